@@ -9,7 +9,7 @@ import { mkdtempSync } from 'node:fs'
 import { createServer, type ServerResponse } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { type AgentPort, DnsServer, httpApi, Readers } from '#api'
+import { type AgentPort, DnsServer, httpApi, WorkerPool } from '#api'
 import { Metrics, silentLogger, systemClock, systemRandom } from '#base'
 import { DirEntry, HealthCheck, KVSRequest, NodeService, RegisterRequest } from '#codec'
 import { catalog, Endpoints, kvs, NO_ACLS, type Router } from '#endpoints'
@@ -169,12 +169,12 @@ function noAgent(): AgentPort {
       serviceMaintenance: refuse,
     },
     leaf: refuse,
-    proxyRuleset: refuse,
-    proxyStops: refuse,
+    proxyConfig: refuse,
+    reportProxyStopping: refuse,
     monitor: absent,
     events: { list: absent, onEvent: absent },
     federationStatus: absent,
-    followingProxies: refuse,
+    connectedProxies: refuse,
     gatewayTraffic: refuse,
   }
 }
@@ -236,7 +236,7 @@ async function main(): Promise<void> {
     const http = httpApi({ ...shared, agent: noAgent(), maxConnectionsPerClient: 0, limits })
     const names = new DnsServer(shared)
     const ports = { api: (await http.listen(local)).port, dns: (await names.listen(local)).port }
-    const readers = new Readers({
+    const readers = new WorkerPool({
       ...base,
       http,
       dns: names,
@@ -261,7 +261,7 @@ async function main(): Promise<void> {
         return
       }
       case 'waiting':
-        tell({ kind: 'waiting', count: endpoints.places.taken + guarded.places.taken + bare.waiting })
+        tell({ kind: 'waiting', count: endpoints.waiterSlots.taken + guarded.waiterSlots.taken + bare.waiting })
         return
       case 'share':
         void share(command.readers).then(tell)

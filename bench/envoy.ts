@@ -71,18 +71,20 @@ export async function run(): Promise<readonly BenchResult[]> {
     await start('first gateway', first, gateway(first, second))
     await start('calling', calling, callingSidecar(calling, first, await world.identityOf('web')))
     const ours = await open(world.portOf('web api'), '/', CONNECTIONS)
-    const bare = await open(calling, '/', CONNECTIONS)
-    for (const each of [ours, bare]) await ask(each, WARM_MS)
+    const baseline = await open(calling, '/', CONNECTIONS)
+    for (const each of [ours, baseline]) await ask(each, WARM_MS)
     const rounds: { ours: Round; baseline: Round }[] = []
-    while (rounds.length < ROUNDS) rounds.push({ ours: await ask(ours, RUN_MS), bare: await ask(bare, RUN_MS) })
-    for (const connection of [...ours, ...bare]) connection.close()
+    while (rounds.length < ROUNDS) rounds.push({ ours: await ask(ours, RUN_MS), baseline: await ask(baseline, RUN_MS) })
+    for (const connection of [...ours, ...baseline]) connection.close()
     const of = (who: keyof (typeof rounds)[number], what: keyof Round) => median(rounds.map((each) => each[who][what]))
     const question = 'HTTP through sidecar, gateway, gateway and sidecar'
     return [
-      benchResult(`${question}: rate`, 'requests/s', of('ours', 'perSecond'), of('bare', 'perSecond'), {
+      benchResult(`${question}: rate`, 'requests/s', of('ours', 'perSecond'), of('baseline', 'perSecond'), {
         ratioAtLeast: 0.95,
       }),
-      benchResult(`${question}: 99th percentile`, 'ms', of('ours', 'p99Ms'), of('bare', 'p99Ms'), { ratioAtMost: 1.1 }),
+      benchResult(`${question}: 99th percentile`, 'ms', of('ours', 'p99Ms'), of('baseline', 'p99Ms'), {
+        ratioAtMost: 1.1,
+      }),
     ]
   } finally {
     await world.stop()

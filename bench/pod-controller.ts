@@ -2,7 +2,7 @@
  * For bench/pods.ts: what the controller does about pods, in a process of its own.
  */
 import { readFileSync } from 'node:fs'
-import { type PodDutiesOptions, startPodDuties } from '../src/kubernetes/pod-duties-fixture.ts'
+import { type PodTasksOptions, startPodTasks } from '../src/kubernetes/pod-duties-fixture.ts'
 
 /** What it has used so far; told for each message. */
 export interface Used {
@@ -16,8 +16,8 @@ const used = (): Used => {
   return { cpuUs: user + system, anonymousMib: Number(kib) / 1_024 }
 }
 
-process.once('message', async (told: PodDutiesOptions) => {
-  await startPodDuties(told)
+process.once('message', async (told: PodTasksOptions) => {
+  await startPodTasks(told)
   process.on('message', () => process.send?.(used()))
   process.send?.(used())
 })

@@ -10,7 +10,7 @@ import { once } from 'node:events'
 import { request } from 'node:https'
 import type { TestContext } from 'node:test'
 import { freePorts } from '#local'
-import type { PodDutiesOptions } from '../src/kubernetes/pod-duties-fixture.ts'
+import type { PodTasksOptions } from '../src/kubernetes/pod-duties-fixture.ts'
 import { eventually } from '../test/support/eventually.ts'
 import { TestBed } from '../test/support/federation.ts'
 import { KubeServer } from '../test/support/kube-api.ts'
@@ -88,7 +88,7 @@ export async function run(): Promise<readonly BenchResult[]> {
     const [webhookPort = 0] = await freePorts(1)
     const { server, caPem } = kube.optionsOf('controller')
     const started = once(controller, 'message')
-    const told: PodDutiesOptions = {
+    const told: PodTasksOptions = {
       kube: { server, caPem },
       server: `127.0.0.1:${datacenter.ports.http}`,
       webhookPort,

@@ -12,9 +12,9 @@ import { Metrics, silentLogger, systemClock } from '#base'
 import { ConnectProxyConfig, Node, NodeService, Upstream } from '#codec'
 import { entryFromValue, storedEntry } from '#mesh'
 import { StoredRoots } from '#state'
-import { ConnectedProxies, loadAnswers } from '#xds'
+import { ConnectedProxies, loadXdsHandlers } from '#xds'
 import { type Datacenter, federation } from '../src/endpoints/datacenters-fixture.ts'
-import { rulesetsOf } from '../src/rulesets/rulesets-fixture.ts'
+import { proxyWatcherFor } from '../src/rulesets/rulesets-fixture.ts'
 import { EnvoyStream, extensionsOf } from '../src/xds/envoy-fixture.ts'
 import { type BenchResult, benchResult } from './result.ts'
 
@@ -43,11 +43,11 @@ async function world<T>(use: (world: World) => Promise<T>): Promise<T> {
     tx.putCaRoots(StoredRoots.of({ ClusterID: 'one' }))
     tx.putNode(Node.of({ Node: NODE, Address: '10.0.0.1' }))
   })
-  const { proxies: rulesets } = rulesetsOf(datacenter)
-  const { ResourceEncoder, serveDelta } = await loadAnswers()
+  const { proxies: proxyConfigs } = proxyWatcherFor(datacenter)
+  const { ResourceEncoder, serveDelta } = await loadXdsHandlers()
   const encoder = ResourceEncoder.load()
   const proxies = new ConnectedProxies({ clock: systemClock, metrics: new Metrics() })
-  const dependencies = { rulesets, proxies, encoder: () => encoder, clock: systemClock, log: silentLogger }
+  const dependencies = { proxyConfigs, proxies, encoder: () => encoder, clock: systemClock, log: silentLogger }
   const streams: EnvoyStream[] = []
   const connect = async (ids: readonly string[], extensions?: Uint8Array) => {
     const fresh = ids.map((id) => new EnvoyStream(id, extensions))
@@ -60,7 +60,7 @@ async function world<T>(use: (world: World) => Promise<T>): Promise<T> {
     return await use({ datacenter, connect })
   } finally {
     for (const stream of streams) stream.end()
-    rulesets.close()
+    proxyConfigs.close()
     await datacenters.close()
   }
 }

@@ -4,21 +4,21 @@
 import { useState } from 'preact/hooks'
 import { CALLS, CHAIN, COORDINATES, FAILURES, LONG, reachOf } from './examples.ts'
 import { Times } from './nodes/round-trips.tsx'
-import { Chosen } from './parts/chosen.tsx'
+import { MultiSelect } from './parts/chosen.tsx'
 import { Code, CodeField } from './parts/code-field.tsx'
 import { Dialog } from './parts/dialog.tsx'
-import { Checks, HEALTH_WORDS, type Health, Mark } from './parts/health.tsx'
+import { Checks, HEALTH_LABELS, type Health, HealthMark } from './parts/health.tsx'
 import { ManagedByKubernetes } from './parts/kubernetes.tsx'
-import { Answer, Copyable, Facts, Notice, Page, When } from './parts/parts.tsx'
-import { Missing } from './parts/rights.tsx'
+import { Copyable, DefinitionList, Notice, Page, QueryResult, RelativeTime } from './parts/parts.tsx'
+import { MissingPermission } from './parts/rights.tsx'
 import { Rows } from './parts/rows.tsx'
 import { RequestError } from './server/request.ts'
 import { ChainDrawing } from './services/routing.tsx'
 import { InMesh, Source } from './services/service-marks.tsx'
-import { Drawing } from './services/topology.tsx'
+import { TopologyDiagram } from './services/topology.tsx'
 
 const COLOURS = ['ground', 'paper', 'line', 'edge', 'soft', 'ink', 'accent', 'good', 'warn', 'bad']
-const HEALTHS = Object.keys(HEALTH_WORDS) as readonly Health[]
+const HEALTHS = Object.keys(HEALTH_LABELS) as readonly Health[]
 
 /** Shows every component in each of its states, without any API requests. */
 export function ComponentsPage({ datacenter }: { readonly datacenter: string }) {
@@ -31,7 +31,7 @@ export function ComponentsPage({ datacenter }: { readonly datacenter: string }) 
         <Rows label="Rows" items={['web', LONG]} keyOf={(name) => name}>
           {(name) => (
             <a href="#page">
-              <Mark health={name === LONG ? 'critical' : 'passing'} />
+              <HealthMark health={name === LONG ? 'critical' : 'passing'} />
               <bdi class="name">{name}</bdi>
               <span class="notes soft">{name === LONG ? LONG : 'v1 · public'}</span>
               <span class="count">3 instances</span>
@@ -52,12 +52,12 @@ export function ComponentsPage({ datacenter }: { readonly datacenter: string }) 
       </section>
       <section>
         <h2>Diagrams</h2>
-        <Drawing datacenter="dc1" service="web" health="passing" {...CALLS} />
+        <TopologyDiagram datacenter="dc1" service="web" health="passing" {...CALLS} />
         <ChainDrawing datacenter="dc1" chain={CHAIN} reachOf={reachOf} />
         <Times datacenter="dc1" node="a" all={COORDINATES} />
       </section>
       <Texts />
-      <Answers />
+      <LoadStates />
     </Page>
   )
 }
@@ -80,7 +80,7 @@ function Words() {
       </p>
       <p class="summary">
         {HEALTHS.map((health) => (
-          <Mark key={health} health={health} words={HEALTH_WORDS[health]} />
+          <HealthMark key={health} health={health} words={HEALTH_LABELS[health]} />
         ))}
         <Source source="kubernetes" hasWords />
         <InMesh hasWords />
@@ -92,10 +92,10 @@ function Words() {
         <Source source="nomad" />
         <span class="badge">{LONG}</span>
       </p>
-      <Facts
+      <DefinitionList
         rows={[
           ['Address', <Copyable key="address" text="10.0.0.1:8080" />],
-          ['Changed', <When key="changed" at="2026-01-01T12:00:00Z" />],
+          ['Changed', <RelativeTime key="changed" at="2026-01-01T12:00:00Z" />],
           ['A long value', LONG],
         ]}
       />
@@ -145,7 +145,7 @@ function Controls() {
         </fieldset>
       </form>
       {isOpen && (
-        <Dialog title="Delete this?" does="Delete" isDangerous onDone={refuse} onClose={() => setOpen(false)}>
+        <Dialog title="Delete this?" confirmLabel="Delete" isDangerous onDone={refuse} onClose={() => setOpen(false)}>
           <p>This text explains what will be lost.</p>
         </Dialog>
       )}
@@ -161,37 +161,40 @@ function Texts() {
       <h2>Editors and pickers</h2>
       <CodeField label="A JSON document" text={text} language="json" onInput={setText} />
       <Code text={'service_prefix "" {\n  policy = "read" # of all\n}'} language="hcl" />
-      <Chosen
+      <MultiSelect
         label="Multiple selection"
-        adds="Add a datacenter"
+        addLabel="Add a datacenter"
         values={values}
         options={new Map(['dc1', 'dc2', LONG].map((name) => [name, name]))}
         onChange={setValues}
       />
-      <Missing right="key:write" on="app/colour" />
+      <MissingPermission right="key:write" on="app/colour" />
       <ManagedByKubernetes kind="service-resolver" name="web" meta={{ 'external-source': 'kubernetes' }} />
     </section>
   )
 }
 
-function Answers() {
+function LoadStates() {
   return (
     <section>
       <h2>Loading, empty and error states</h2>
-      <Answer live={{}} needs="node:read">
+      <QueryResult live={{}} needs="node:read">
         {() => null}
-      </Answer>
+      </QueryResult>
       <Notice title="Nothing here yet">
         <p>This text explains how to get started.</p>
       </Notice>
       {FAILURES.map(([status, message]) => (
-        <Answer key={status} live={{ error: new RequestError(status, message) }} needs="node:read">
+        <QueryResult key={status} live={{ error: new RequestError(status, message) }} needs="node:read">
           {() => null}
-        </Answer>
+        </QueryResult>
       ))}
-      <Answer live={{ value: 'web', error: new RequestError(0, 'The server is not responding') }} needs="node:read">
+      <QueryResult
+        live={{ value: 'web', error: new RequestError(0, 'The server is not responding') }}
+        needs="node:read"
+      >
         {(value) => <p>{value}</p>}
-      </Answer>
+      </QueryResult>
       <p class="banner critical" role="alert">
         An error that affects every page.
       </p>

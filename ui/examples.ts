@@ -2,11 +2,11 @@
  * Sample data for the component gallery.
  */
 
-import type { Decision, Pair } from './intentions/decisions.ts'
+import type { Decision, ServicePair } from './intentions/decisions.ts'
 import type { NodeCoordinate } from './nodes/round-trips.tsx'
 import type { Health } from './parts/health.tsx'
 import type { ChainTarget, DiscoveryChain } from './server/answers.ts'
-import type { Reach } from './services/reach.ts'
+import type { TargetHealth } from './services/reach.ts'
 
 /** An extremely long name, to test overflow. */
 export const LONG = 'a-name-that-somebody-has-made-by-a-program-'.repeat(5)
@@ -18,7 +18,12 @@ export const FAILURES = [
   [500, 'No path to datacenter'],
 ] as const
 
-const neighbour = (name: string, datacenter: string, health: Health, pair: Pair) => ({ name, datacenter, health, pair })
+const neighbour = (name: string, datacenter: string, health: Health, pair: ServicePair) => ({
+  name,
+  datacenter,
+  health,
+  pair,
+})
 
 /** A service's callers and upstreams. */
 export const CALLS = {
@@ -28,7 +33,7 @@ export const CALLS = {
     neighbour('payments', 'dc2', 'warning', { source: 'web', sourceDatacenter: 'dc1', destination: 'payments' }),
     neighbour(LONG, 'dc2', 'unknown', { source: 'web', sourceDatacenter: 'dc1', destination: LONG }),
   ],
-  decide: ({ destination }: Pair): Decision => ({
+  decide: ({ destination }: ServicePair): Decision => ({
     verdict: destination === 'payments' ? 'denied' : destination === LONG ? 'unknown' : 'allowed',
   }),
 }
@@ -71,5 +76,5 @@ export const COORDINATES: readonly NodeCoordinate[] = [...'abcdefgh'].map((Node,
 }))
 
 /** Instance health of the chain's targets: the service has no healthy instance in its own datacenter. */
-export const reachOf = ({ Service, Datacenter }: ChainTarget): Reach =>
+export const reachOf = ({ Service, Datacenter }: ChainTarget): TargetHealth =>
   Service === 'web' && Datacenter === 'dc1' ? { healthy: 0, all: 3 } : { healthy: 2, all: 2 }

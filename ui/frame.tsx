@@ -17,7 +17,7 @@ import { KeysPage } from './keys/keys-page.tsx'
 import { NodePage } from './nodes/node-page.tsx'
 import { NodesPage } from './nodes/nodes-page.tsx'
 import { PageIcon } from './page-icon.tsx'
-import { type Address, address, PAGES, type PageName, pathTo } from './parts/address.ts'
+import { currentRoute, PAGES, type PageName, pathTo, type UiRoute } from './parts/address.ts'
 import { Account, Login } from './parts/login.tsx'
 import { Notice, Page } from './parts/parts.tsx'
 import { facts } from './server/facts.ts'
@@ -38,7 +38,7 @@ const TITLES: Readonly<Record<PageName, string>> = {
 }
 
 export function Frame() {
-  const { datacenter, page } = address.value
+  const { datacenter, page } = currentRoute.value
   return (
     <>
       <a class="skip" href="#page">
@@ -80,14 +80,14 @@ export function Frame() {
 }
 
 function CurrentPage() {
-  const at = address.value
+  const at = currentRoute.value
   // A change of query parameters does not remount the page.
   const key = [at.datacenter, at.page, ...at.names].join('/')
   const page = useMemo(() => pageOf(at), [key])
   return <Fragment key={key}>{page}</Fragment>
 }
 
-function pageOf({ datacenter, page, names, query }: Address) {
+function pageOf({ datacenter, page, names, query }: UiRoute) {
   const [first = '', second = '', node = '', id = '', part = ''] = names
   switch (page) {
     case 'federation':

@@ -3,9 +3,9 @@
  */
 import { render } from 'preact'
 import { Frame } from './frame.tsx'
-import { followLinks } from './parts/address.ts'
+import { interceptLinks } from './parts/address.ts'
 import { applyColours } from './server/settings.ts'
 
 applyColours()
-followLinks()
+interceptLinks()
 render(<Frame />, document.body)

@@ -2,7 +2,7 @@
  * The settings page. Changes apply immediately and only to this browser.
  */
 import { Page } from './parts/parts.tsx'
-import { type Colours, choose, settings } from './server/settings.ts'
+import { type Colours, settings, updateSettings } from './server/settings.ts'
 
 const COLOURS: Readonly<Record<Colours, string>> = { system: 'System', light: 'Light', dark: 'Dark' }
 
@@ -25,7 +25,7 @@ function LiveSetting() {
           type="checkbox"
           checked={settings.value.isLive}
           aria-describedby="live-hint"
-          onChange={({ currentTarget: { checked } }) => choose({ isLive: checked })}
+          onChange={({ currentTarget: { checked } }) => updateSettings({ isLive: checked })}
         />
         Show changes as they happen
       </label>
@@ -47,7 +47,7 @@ function ColoursSetting() {
               type="radio"
               name="colours"
               checked={settings.value.colours === name}
-              onChange={() => choose({ colours: name })}
+              onChange={() => updateSettings({ colours: name })}
             />
             {COLOURS[name]}
           </label>

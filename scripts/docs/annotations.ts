@@ -2,7 +2,7 @@
  * Generates docs/reference/annotations.md. The names come from the source code, the descriptions from
  * annotation-table.ts.
  */
-import { warningsAbout } from '../../src/kubernetes/injection/annotations.ts'
+import { ignoredAnnotationWarnings } from '../../src/kubernetes/injection/annotations.ts'
 import { ON_OTHER_OBJECTS, POD_SECTIONS, REJECTED, WRITTEN } from './annotation-table.ts'
 import { code, differences, page, type Reference, sources, table } from './reference.ts'
 
@@ -48,7 +48,7 @@ export function annotationsIn(source: string): readonly string[] {
 
 /** The annotations that have no effect, with the webhook's explanations for a pod that sets all of them. */
 function ignored(): readonly (readonly string[])[] {
-  const warnings = warningsAbout(new Proxy({}, { get: () => 'true' }))
+  const warnings = ignoredAnnotationWarnings(new Proxy({}, { get: () => 'true' }))
   return warnings.map((warning) => {
     const [, key = '', reason = ''] = /"([^"]+)"[^:]*: (.*)/.exec(warning) ?? []
     const sentence = reason.replace(/^./, (letter) => letter.toUpperCase()).replaceAll('"', '`')

@@ -5,13 +5,13 @@
  */
 import { type Clock, formatDuration } from '#base'
 import type { ACLAuthMethod } from '#codec'
-import type { IdentityShape, LoginIdentity } from './bindings.ts'
+import type { IdentitySchema, LoginIdentity } from './bindings.ts'
 import { aclError } from './errors.ts'
 import type { HttpTransport } from './http-transport.ts'
-import { jwtConfig, jwtShape } from './jwt-config.ts'
+import { jwtConfig, jwtIdentitySchema } from './jwt-config.ts'
 import { KeySource } from './jwt-keys.ts'
 import { jwtLogin } from './jwt-login.ts'
-import { KUBERNETES_SHAPE, kubernetesConfig, kubernetesLogin } from './kubernetes-login.ts'
+import { KUBERNETES_IDENTITY_SCHEMA, kubernetesConfig, kubernetesLogin } from './kubernetes-login.ts'
 import { authMethodNameProblem } from './names.ts'
 import type { ExpirationBounds } from './prepare-token.ts'
 import { HIDDEN_SECRET } from './resolve.ts'
@@ -25,7 +25,7 @@ export interface AuthMethodDependencies {
 /** An auth method that is ready for logins. Reuse it while the method is unchanged, because it caches fetched keys. */
 export interface AuthMethod {
   readonly name: string
-  readonly shape: IdentityShape
+  readonly schema: IdentitySchema
   /** @throws HanseError LOGIN_REFUSED, LOGIN_UNAVAILABLE */
   login(bearerToken: string, signal?: AbortSignal): Promise<LoginIdentity>
 }
@@ -38,10 +38,10 @@ type AuthMethodType = (typeof TYPES)[number]
 
 /** Prepares a stored auth method for logins. @throws HanseError AUTH_METHOD_INVALID */
 export function authMethod(stored: ACLAuthMethod, dependencies: AuthMethodDependencies): AuthMethod {
-  const { shape, login } = MAKERS[typeOf(stored)](stored, dependencies)
+  const { schema, login } = FACTORIES[typeOf(stored)](stored, dependencies)
   return {
     name: stored.Name,
-    shape,
+    schema,
     login: async (bearerToken, signal) => {
       if (bearerToken.length > MAX_BEARER_CHARACTERS) {
         throw aclError('LOGIN_REFUSED', {
@@ -55,17 +55,20 @@ export function authMethod(stored: ACLAuthMethod, dependencies: AuthMethodDepend
 }
 
 /** Returns the fields and variables that the method's binding rules may use in selectors and bind names. */
-export function identityShape(stored: ACLAuthMethod): IdentityShape {
-  return typeOf(stored) === 'kubernetes' ? KUBERNETES_SHAPE : jwtShape(jwtConfig(stored.Config))
+export function identitySchemaOf(stored: ACLAuthMethod): IdentitySchema {
+  return typeOf(stored) === 'kubernetes' ? KUBERNETES_IDENTITY_SCHEMA : jwtIdentitySchema(jwtConfig(stored.Config))
 }
 
-type Maker = (stored: ACLAuthMethod, dependencies: AuthMethodDependencies) => Pick<AuthMethod, 'shape' | 'login'>
+type AuthMethodFactory = (
+  stored: ACLAuthMethod,
+  dependencies: AuthMethodDependencies,
+) => Pick<AuthMethod, 'schema' | 'login'>
 
-const MAKERS: Readonly<Record<AuthMethodType, Maker>> = {
+const FACTORIES: Readonly<Record<AuthMethodType, AuthMethodFactory>> = {
   kubernetes: (stored, { transport }) => {
     const config = kubernetesConfig(stored.Config)
     return {
-      shape: KUBERNETES_SHAPE,
+      schema: KUBERNETES_IDENTITY_SCHEMA,
       login: (bearerToken, signal) => kubernetesLogin(stored.Name, config, bearerToken, transport, signal),
     }
   },
@@ -73,7 +76,7 @@ const MAKERS: Readonly<Record<AuthMethodType, Maker>> = {
     const config = jwtConfig(stored.Config)
     const keys = new KeySource(config.keys, dependencies)
     return {
-      shape: jwtShape(config),
+      schema: jwtIdentitySchema(config),
       login: (bearerToken) => jwtLogin(stored.Name, config, bearerToken, keys, dependencies.clock.wallMs()),
     }
   },
@@ -119,7 +122,7 @@ export function prepareAuthMethod(given: ACLAuthMethod, rules: AuthMethodRules):
   typeOf(method)
   const locality = localityProblem(method.TokenLocality, rules.primary) ?? ttlProblem(method.MaxTokenTTL, rules.bounds)
   if (locality !== undefined) throw invalid(locality)
-  identityShape(method)
+  identitySchemaOf(method)
   if (Type === 'kubernetes') kubernetesConfig(method.Config)
   return method
 }

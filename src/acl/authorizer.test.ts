@@ -8,7 +8,7 @@ import { ACLPolicy } from '#codec'
 import type { Authorizer } from './authorizer.ts'
 import { globalManagementPolicy, globalReadOnlyPolicy } from './builtin.ts'
 import { compileAuthorizer, manageAll } from './compile-authorizer.ts'
-import { type Level, parseRules } from './rules.ts'
+import { type AccessLevel, parseRules } from './rules.ts'
 import { AuthorizerCache } from './shared-authorizers.ts'
 
 function authorizer(...rules: readonly string[]): Authorizer {
@@ -110,10 +110,10 @@ test('an exact name beats prefixes, and the longest prefix wins', () => {
 })
 
 test('policies of one token are merged per name: deny before write before list before read', () => {
-  const levels: readonly Level[] = ['read', 'list', 'write', 'deny']
+  const levels: readonly AccessLevel[] = ['read', 'list', 'write', 'deny']
   for (const [weak, left] of levels.entries()) {
     for (const [strong, right] of levels.entries()) {
-      const rule = (level: Level) => `key_prefix "x" { policy = "${level}" }`
+      const rule = (level: AccessLevel) => `key_prefix "x" { policy = "${level}" }`
       const one = authorizer(rule(left), rule(right))
       const counts = levels[Math.max(weak, strong)]
       assert.deepEqual(
@@ -210,7 +210,7 @@ test('allows() answers by name and refuses what does not exist, as recorded', ()
 interface ModelRule {
   readonly name: string
   readonly prefix: boolean
-  readonly level: Level
+  readonly level: AccessLevel
 }
 
 /** The same questions, by looking at every rule. */
@@ -223,12 +223,12 @@ class Model {
     this.#byDefault = byDefault
   }
 
-  #merged(prefix: boolean, name: string): Level | undefined {
+  #merged(prefix: boolean, name: string): AccessLevel | undefined {
     const said = this.#rules.filter((rule) => rule.prefix === prefix && rule.name === name).map(({ level }) => level)
     return (['deny', 'write', 'list', 'read'] as const).find((level) => said.includes(level))
   }
 
-  #prefix(name: string): Level | undefined {
+  #prefix(name: string): AccessLevel | undefined {
     for (let length = name.length; length >= 0; length--) {
       const level = this.#merged(true, name.slice(0, length))
       if (level !== undefined) return level
@@ -236,12 +236,12 @@ class Model {
     return undefined
   }
 
-  can(name: string, grants: (level: Level) => boolean): boolean {
+  can(name: string, grants: (level: AccessLevel) => boolean): boolean {
     const level = this.#merged(false, name) ?? this.#prefix(name)
     return level === undefined ? this.#byDefault : grants(level)
   }
 
-  canAll(prefix: string, grants: (level: Level) => boolean): boolean {
+  canAll(prefix: string, grants: (level: AccessLevel) => boolean): boolean {
     const base = this.#prefix(prefix)
     const below = this.#rules.filter(({ name }) => name.startsWith(prefix))
     return (
@@ -253,7 +253,7 @@ class Model {
 
 test('a compiled authorizer answers as a model that looks at every rule', () => {
   const random = seededRandom(5)
-  const levels: readonly Level[] = ['read', 'list', 'write', 'deny']
+  const levels: readonly AccessLevel[] = ['read', 'list', 'write', 'deny']
   const name = () => Array.from({ length: random.int(5) }, () => 'ab/'[random.int(3)]).join('')
   for (let round = 0; round < 600; round++) {
     const rules: ModelRule[] = Array.from({ length: random.int(12) }, () => ({

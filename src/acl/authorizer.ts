@@ -15,14 +15,20 @@
 import { foldCase } from '#base'
 import { aclError } from './errors.ts'
 import type { RuleTable } from './rule-table.ts'
-import { type Level, NAMED_RESOURCES, type NamedResource, SCALAR_RESOURCES, type ScalarResource } from './rules.ts'
+import {
+  type AccessLevel,
+  NAMED_RESOURCES,
+  type NamedResource,
+  SCALAR_RESOURCES,
+  type ScalarResource,
+} from './rules.ts'
 
 /** The decision when no rule matches: `acl.default_policy`. */
 export type DefaultPolicy = 'allow' | 'deny'
 /** The requested type of access. `list` applies only to keys. */
 export type Access = 'read' | 'list' | 'write'
 /** How much of a queried range a token may read, regardless of which records exist. */
-export type Reach = 'all' | 'some' | 'none'
+export type ReadCoverage = 'all' | 'some' | 'none'
 
 /** The name rules of one resource, both as written and case-folded. */
 export interface NamedRules {
@@ -34,17 +40,17 @@ export interface NamedRules {
 /** The name rules of each resource, plus the rules for service intentions. */
 export type NamedTables = Readonly<Record<NamedResource | 'intention', NamedRules>>
 
-const READS = (level: Level) => level !== 'deny'
-const LISTS = (level: Level) => level === 'list' || level === 'write'
-const WRITES = (level: Level) => level === 'write'
-const GRANTS: Readonly<Record<Access, (level: Level) => boolean>> = { read: READS, list: LISTS, write: WRITES }
+const READS = (level: AccessLevel) => level !== 'deny'
+const LISTS = (level: AccessLevel) => level === 'list' || level === 'write'
+const WRITES = (level: AccessLevel) => level === 'write'
+const GRANTS: Readonly<Record<Access, (level: AccessLevel) => boolean>> = { read: READS, list: LISTS, write: WRITES }
 
 /** The wildcard source or destination of an intention. */
 export const WILDCARD = '*'
 
 /** Decides what a set of policies permits. See the file header for rule precedence. */
 export class Authorizer {
-  readonly #scalars: ReadonlyMap<ScalarResource, Level>
+  readonly #scalars: ReadonlyMap<ScalarResource, AccessLevel>
   readonly #tables: NamedTables
   readonly #byDefault: boolean
   readonly #aclByDefault: boolean
@@ -53,7 +59,12 @@ export class Authorizer {
    * @param manages - also grants ACL access by default, for a server with ACLs disabled and for the server's own
    *   requests
    */
-  constructor(scalars: ReadonlyMap<ScalarResource, Level>, tables: NamedTables, byDefault: boolean, manages: boolean) {
+  constructor(
+    scalars: ReadonlyMap<ScalarResource, AccessLevel>,
+    tables: NamedTables,
+    byDefault: boolean,
+    manages: boolean,
+  ) {
     this.#scalars = scalars
     this.#tables = tables
     this.#byDefault = byDefault
@@ -192,14 +203,14 @@ export class Authorizer {
   }
 
   /** How much is readable under a prefix, based only on the rules and not on which keys exist. */
-  keyReach(prefix: string): Reach {
+  keyReadCoverage(prefix: string): ReadCoverage {
     if (this.#all('key', prefix, READS)) return 'all'
     const { written } = this.#tables.key
     return this.#grants(written.prefixLevel(prefix), READS) || written.someBelow(prefix, READS) ? 'some' : 'none'
   }
 
   /** How much is readable for a requested name, given that stored records may spell it in a different case. */
-  reach(resource: 'node' | 'service' | 'session', name: string): Reach {
+  readCoverage(resource: 'node' | 'service' | 'session', name: string): ReadCoverage {
     if (this.#named(resource, name, READS)) return 'all'
     const { folded } = this.#tables[resource]
     return folded !== undefined && this.#grants(folded.level(foldCase(name)), READS) ? 'some' : 'none'
@@ -274,13 +285,13 @@ export class Authorizer {
     }
   }
 
-  #scalar(resource: ScalarResource, grants: (level: Level) => boolean, otherwise: boolean): boolean {
+  #scalar(resource: ScalarResource, grants: (level: AccessLevel) => boolean, otherwise: boolean): boolean {
     const level = this.#scalars.get(resource)
     return level === undefined ? otherwise : grants(level)
   }
 
   /** Both the rules as written and the case-folded rules must grant access. */
-  #named(resource: keyof NamedTables, name: string, grants: (level: Level) => boolean): boolean {
+  #named(resource: keyof NamedTables, name: string, grants: (level: AccessLevel) => boolean): boolean {
     const { written, folded } = this.#tables[resource]
     if (!this.#grants(written.level(name), grants)) return false
     if (folded === undefined) return true
@@ -289,14 +300,14 @@ export class Authorizer {
   }
 
   /** Whether everything that begins with `prefix` is granted. */
-  #all(resource: keyof NamedTables, prefix: string, grants: (level: Level) => boolean): boolean {
+  #all(resource: keyof NamedTables, prefix: string, grants: (level: AccessLevel) => boolean): boolean {
     const { written, folded } = this.#tables[resource]
     const below = (table: RuleTable, from: string) =>
       this.#grants(table.prefixLevel(from), grants) && table.everyBelow(from, grants)
     return below(written, prefix) && (folded === undefined || below(folded, foldCase(prefix)))
   }
 
-  #grants(level: Level | undefined, grants: (level: Level) => boolean): boolean {
+  #grants(level: AccessLevel | undefined, grants: (level: AccessLevel) => boolean): boolean {
     return level === undefined ? this.#byDefault : grants(level)
   }
 }

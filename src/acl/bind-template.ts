@@ -9,7 +9,7 @@
  */
 
 /** A template error. The message includes the line and column. */
-export class TemplateProblem extends Error {}
+export class BindTemplateError extends Error {}
 
 /** Maximum template length in characters. */
 export const MAX_TEMPLATE_CHARACTERS = 4096
@@ -20,11 +20,11 @@ const VARIABLE = /^[A-Za-z_][A-Za-z0-9_.-]*$/
  * Substitutes the variables in a template.
  *
  * @param variables - values by variable name, such as `serviceaccount.name`
- * @throws TemplateProblem
+ * @throws BindTemplateError
  */
 export function fillTemplate(template: string, variables: ReadonlyMap<string, string>): string {
   if (template.length > MAX_TEMPLATE_CHARACTERS) {
-    throw new TemplateProblem(`${template.length} characters, the limit is ${MAX_TEMPLATE_CHARACTERS}`)
+    throw new BindTemplateError(`${template.length} characters, the limit is ${MAX_TEMPLATE_CHARACTERS}`)
   }
   let filled = ''
   let at = 0
@@ -51,9 +51,9 @@ export function fillTemplate(template: string, variables: ReadonlyMap<string, st
   }
 }
 
-function problem(template: string, offset: number, what: string): TemplateProblem {
+function problem(template: string, offset: number, what: string): BindTemplateError {
   const before = template.slice(0, offset)
   const line = before.split('\n').length
   const column = offset - before.lastIndexOf('\n')
-  return new TemplateProblem(`${line}:${column}: ${what}`)
+  return new BindTemplateError(`${line}:${column}: ${what}`)
 }

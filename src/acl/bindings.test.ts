@@ -7,18 +7,21 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
 import { ACLAuthMethod, ACLBindingRule, decode } from '#codec'
-import { identityShape } from './auth-methods.ts'
-import { fillTemplate, MAX_TEMPLATE_CHARACTERS, TemplateProblem } from './bind-template.ts'
-import { bindIdentity, type IdentityShape, type LoginIdentity, matchingRules, prepareBindingRule } from './bindings.ts'
+import { identitySchemaOf } from './auth-methods.ts'
+import { BindTemplateError, fillTemplate, MAX_TEMPLATE_CHARACTERS } from './bind-template.ts'
+import { bindIdentity, type IdentitySchema, type LoginIdentity, matchingRules, prepareBindingRule } from './bindings.ts'
 import { MemoryObjects, vector } from './fixture.ts'
-import { jwtShape } from './jwt-config.ts'
-import { KUBERNETES_SHAPE } from './kubernetes-login.ts'
+import { jwtIdentitySchema } from './jwt-config.ts'
+import { KUBERNETES_IDENTITY_SCHEMA } from './kubernetes-login.ts'
 import { loginDescription, loginToken } from './login-token.ts'
 
 const random = seededRandom(2)
 const stored = new MemoryObjects().withRole('r1', { Name: 'web-role' }).withPolicy('p1', { Name: 'web-policy' })
 
-function prepared(given: Partial<ACLBindingRule>, shape: IdentityShape | null = KUBERNETES_SHAPE): ACLBindingRule {
+function prepared(
+  given: Partial<ACLBindingRule>,
+  shape: IdentitySchema | null = KUBERNETES_IDENTITY_SCHEMA,
+): ACLBindingRule {
   return prepareBindingRule(ACLBindingRule.of({ AuthMethod: 'm', ...given }), () => shape ?? undefined, stored, random)
 }
 
@@ -35,12 +38,12 @@ function account(name: string, namespace = 'default'): LoginIdentity {
 
 function bound(identity: LoginIdentity, ...rules: Partial<ACLBindingRule>[]) {
   const all = rules.map((rule) => ACLBindingRule.of(rule))
-  return bindIdentity(matchingRules(all, identity, KUBERNETES_SHAPE), identity, stored, 'dc1')
+  return bindIdentity(matchingRules(all, identity, KUBERNETES_IDENTITY_SCHEMA), identity, stored, 'dc1')
 }
 
 test('prepareBindingRule() refuses an unknown variable in the recorded words', () => {
   const method = ACLAuthMethod.of({ Type: 'jwt', Config: { JWKSURL: 'https://x/jwks' } })
-  assert.throws(() => prepared({ BindType: 'service', BindName: 'x-${value.foo}' }, identityShape(method)), {
+  assert.throws(() => prepared({ BindType: 'service', BindName: 'x-${value.foo}' }, identitySchemaOf(method)), {
     message:
       'Invalid Binding Rule: invalid BindName or BindVars: failed to validate bindType "service": error interpreting template: 1:5: unknown variable accessed: value.foo',
     status: 500,
@@ -77,7 +80,7 @@ test('prepareBindingRule() keeps the auth method of a rule that is changed', () 
   const change = (AuthMethod: string) =>
     prepareBindingRule(
       ACLBindingRule.of({ ID: 'i', AuthMethod, BindType: 'role', BindName: 'x' }),
-      () => KUBERNETES_SHAPE,
+      () => KUBERNETES_IDENTITY_SCHEMA,
       objects,
       random,
     )
@@ -132,8 +135,8 @@ test('bindIdentity() refuses a name that cannot be one, and a variable without a
   })
 })
 
-test('jwtShape() offers the mapped claims to selectors and names', () => {
-  const shape = jwtShape({ claims: new Map([['sub', 'user']]) })
+test('jwtIdentitySchema() offers the mapped claims to selectors and names', () => {
+  const shape = jwtIdentitySchema({ claims: new Map([['sub', 'user']]) })
   const identity = {
     selectable: { value: { user: 'alice' }, list: { teams: ['a', 'b'] } },
     variables: new Map([['value.user', 'alice']]),
@@ -148,7 +151,7 @@ test('jwtShape() offers the mapped claims to selectors and names', () => {
 })
 
 test('selectors of JWT logins may ask whether there is a claim, as those that Nomad sets up do', () => {
-  const shape = jwtShape({
+  const shape = jwtIdentitySchema({
     claims: new Map([
       ['nomad_service', 'nomad_service'],
       ['nomad_namespace', 'nomad_namespace'],
@@ -213,7 +216,7 @@ test('fillTemplate() fills variables, keeps what is escaped, and places what is 
   for (const [template, problem] of problems) {
     assert.throws(() => fillTemplate(template, variables), { message: problem }, template)
   }
-  assert.throws(() => fillTemplate('x'.repeat(MAX_TEMPLATE_CHARACTERS + 1), variables), TemplateProblem)
+  assert.throws(() => fillTemplate('x'.repeat(MAX_TEMPLATE_CHARACTERS + 1), variables), BindTemplateError)
 })
 
 test('fillTemplate() of random texts throws its own problem only', () => {
@@ -225,7 +228,7 @@ test('fillTemplate() of random texts throws its own problem only', () => {
     try {
       fillTemplate(text, new Map([['a', '${b}']]))
     } catch (thrown) {
-      assert.ok(thrown instanceof TemplateProblem, String(thrown))
+      assert.ok(thrown instanceof BindTemplateError, String(thrown))
     }
   }
 })

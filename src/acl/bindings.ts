@@ -8,7 +8,7 @@
  */
 import { HanseError, type Random } from '#base'
 import { type ACLBindingRule, type ACLRole, type ACLToken, compileFilter, type FilterFields } from '#codec'
-import { fillTemplate, TemplateProblem } from './bind-template.ts'
+import { BindTemplateError, fillTemplate } from './bind-template.ts'
 import { aclError } from './errors.ts'
 import { isIdentityName } from './names.ts'
 import { freshId } from './prepare-policy.ts'
@@ -20,7 +20,7 @@ export const BIND_TYPES = ['service', 'node', 'role', 'policy', 'templated-polic
 export type BindType = (typeof BIND_TYPES)[number]
 
 /** The fields and variables of an auth method's identities, for use in selectors and bind names. */
-export interface IdentityShape {
+export interface IdentitySchema {
   readonly fields: FilterFields
   readonly variables: readonly string[]
 }
@@ -42,12 +42,12 @@ export type LoginLinks = Pick<
 /**
  * Validates and normalizes a submitted binding rule for storage.
  *
- * @param shapeOf - returns an auth method's identity schema, or undefined if the method does not exist
+ * @param schemaOf - returns an auth method's identity schema, or undefined if the method does not exist
  * @throws HanseError BINDING_RULE_INVALID, BINDING_RULE_NO_METHOD, ACL_UPDATE_NOT_FOUND
  */
 export function prepareBindingRule(
   given: ACLBindingRule,
-  shapeOf: (authMethod: string) => IdentityShape | undefined,
+  schemaOf: (authMethod: string) => IdentitySchema | undefined,
   stored: Pick<StoredObjects, 'bindingRuleById'>,
   random: Random,
 ): ACLBindingRule {
@@ -60,16 +60,16 @@ export function prepareBindingRule(
   }
   const authMethod = before?.AuthMethod ?? given.AuthMethod
   if (authMethod === '') throw invalid('no AuthMethod is set')
-  const shape = shapeOf(authMethod)
-  if (shape === undefined) throw aclError('BINDING_RULE_NO_METHOD', { name: authMethod })
-  checkSelector(given.Selector, shape)
-  checkBindName(given, shape)
+  const schema = schemaOf(authMethod)
+  if (schema === undefined) throw aclError('BINDING_RULE_NO_METHOD', { name: authMethod })
+  checkSelector(given.Selector, schema)
+  checkBindName(given, schema)
   return { ...given, ID: before?.ID ?? freshId(random, (id) => stored.bindingRuleById(id)), AuthMethod: authMethod }
 }
 
-function checkSelector(selector: string, shape: IdentityShape): void {
+function checkSelector(selector: string, schema: IdentitySchema): void {
   try {
-    compileFilter(selector, shape.fields)
+    compileFilter(selector, schema.fields)
   } catch (thrown) {
     if (!(thrown instanceof HanseError)) throw thrown
     throw invalid(`invalid Selector: ${String(thrown.facts['problem'])}`)
@@ -79,18 +79,18 @@ function checkSelector(selector: string, shape: IdentityShape): void {
 /** A placeholder value that is valid for any variable. */
 const SAMPLE = 'x'
 
-function checkBindName(rule: ACLBindingRule, shape: IdentityShape): void {
+function checkBindName(rule: ACLBindingRule, schema: IdentitySchema): void {
   const bindType = bindTypeOf(rule)
   if (rule.BindName === '') throw invalid('no BindName is set')
   if (bindType !== 'templated-policy' && rule.BindVars !== null && rule.BindVars.Name !== '') {
     throw invalid(`BindVars are for the bind type "templated-policy": bind type is "${bindType}"`)
   }
-  const variables = new Map(shape.variables.map((name) => [name, SAMPLE]))
+  const variables = new Map(schema.variables.map((name) => [name, SAMPLE]))
   try {
     targetOf(rule, bindType, variables)
   } catch (thrown) {
-    if (!(thrown instanceof TemplateProblem) && !(thrown instanceof HanseError)) throw thrown
-    const why = thrown instanceof TemplateProblem ? `error interpreting template: ${thrown.message}` : thrown.message
+    if (!(thrown instanceof BindTemplateError) && !(thrown instanceof HanseError)) throw thrown
+    const why = thrown instanceof BindTemplateError ? `error interpreting template: ${thrown.message}` : thrown.message
     throw invalid(`invalid BindName or BindVars: failed to validate bindType "${bindType}": ${why}`)
   }
 }
@@ -99,7 +99,7 @@ function checkBindName(rule: ACLBindingRule, shape: IdentityShape): void {
 export function matchingRules(
   rules: readonly ACLBindingRule[],
   { selectable }: LoginIdentity,
-  { fields }: IdentityShape,
+  { fields }: IdentitySchema,
 ): readonly ACLBindingRule[] {
   return rules.filter(({ Selector }) => compileFilter(Selector, fields)(selectable))
 }
@@ -123,19 +123,19 @@ export function bindIdentity(
     ...new Set(targets.filter((target) => target.type === type).map(({ name }) => name)),
   ]
   const links: LoginLinks = {
-    Policies: some(
+    Policies: nonEmpty(
       named('policy')
         .flatMap((name) => stored.policyByName(name) ?? [])
         .map(link),
     ),
-    Roles: some(
+    Roles: nonEmpty(
       named('role')
         .flatMap((name) => stored.roleByName(name) ?? [])
         .map(link),
     ),
-    ServiceIdentities: some(named('service').map((name) => ({ ServiceName: name, Datacenters: null }))),
-    NodeIdentities: some(named('node').map((name) => ({ NodeName: name, Datacenter: datacenter }))),
-    TemplatedPolicies: some(targets.flatMap(({ templated }) => templated ?? [])),
+    ServiceIdentities: nonEmpty(named('service').map((name) => ({ ServiceName: name, Datacenters: null }))),
+    NodeIdentities: nonEmpty(named('node').map((name) => ({ NodeName: name, Datacenter: datacenter }))),
+    TemplatedPolicies: nonEmpty(targets.flatMap(({ templated }) => templated ?? [])),
   }
   return Object.values(links).every((list) => list === null) ? undefined : links
 }
@@ -151,12 +151,12 @@ function loginTarget(rule: ACLBindingRule, identity: LoginIdentity): Target {
   try {
     return targetOf(rule, bindType, identity.variables)
   } catch (thrown) {
-    if (!(thrown instanceof TemplateProblem)) throw thrown
+    if (!(thrown instanceof BindTemplateError)) throw thrown
     throw aclError('BIND_NAME_INVALID', { bindType, name: `${rule.BindName}: ${thrown.message}` })
   }
 }
 
-/** @throws TemplateProblem, HanseError BIND_NAME_INVALID or IDENTITY_INVALID */
+/** @throws BindTemplateError, HanseError BIND_NAME_INVALID or IDENTITY_INVALID */
 function targetOf(rule: ACLBindingRule, bindType: BindType, variables: ReadonlyMap<string, string>): Target {
   if (bindType === 'templated-policy') {
     const vars = rule.BindVars === null ? null : { Name: fillTemplate(rule.BindVars.Name, variables) }
@@ -181,7 +181,7 @@ function link({ ID, Name }: { ID: string; Name: string }) {
   return { ID, Name }
 }
 
-function some<T>(list: readonly T[]): readonly T[] | null {
+function nonEmpty<T>(list: readonly T[]): readonly T[] | null {
   return list.length === 0 ? null : list
 }
 

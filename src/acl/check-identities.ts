@@ -14,7 +14,7 @@ type Identities = Pick<ACLRole, 'ServiceIdentities' | 'NodeIdentities' | 'Templa
  * The owner of the identities. `local` marks a token that exists in one datacenter, for which datacenter lists are
  * invalid.
  */
-export interface Holder {
+export interface IdentityOwner {
   readonly kind: 'token' | 'role'
   readonly local: boolean
 }
@@ -25,36 +25,36 @@ export interface Holder {
  * @returns the identities, with each template's ID and name filled in, and null in place of empty lists
  * @throws HanseError IDENTITY_INVALID
  */
-export function checkIdentities(given: Identities, holder: Holder): Identities {
+export function checkIdentities(given: Identities, holder: IdentityOwner): Identities {
   return {
     ServiceIdentities: each(given.ServiceIdentities, (identity) => {
       checkServiceName(identity.ServiceName, holder)
       if (holder.local && (identity.Datacenters ?? []).length > 0) {
-        refuse(`Service identity "${identity.ServiceName}" cannot specify a list of datacenters on a local token`)
+        reject(`Service identity "${identity.ServiceName}" cannot specify a list of datacenters on a local token`)
       }
       return { ...identity, Datacenters: distinct(identity.Datacenters) }
     }),
     NodeIdentities: each(given.NodeIdentities, (identity) => {
-      if (identity.NodeName === '') refuse(`Node identity is missing the node name field on this ${holder.kind}`)
-      if (identity.Datacenter === '') refuse(`Node identity is missing the datacenter field on this ${holder.kind}`)
+      if (identity.NodeName === '') reject(`Node identity is missing the node name field on this ${holder.kind}`)
+      if (identity.Datacenter === '') reject(`Node identity is missing the datacenter field on this ${holder.kind}`)
       if (!isIdentityName(identity.NodeName)) {
-        refuse("Node identity has an invalid name. Only lowercase alphanumeric characters, '-' and '_' are allowed")
+        reject("Node identity has an invalid name. Only lowercase alphanumeric characters, '-' and '_' are allowed")
       }
       return identity
     }),
     TemplatedPolicies: each(given.TemplatedPolicies, (templated) => {
       if (holder.local && (templated.Datacenters ?? []).length > 0) {
-        refuse(`Templated Policy "${templated.TemplateName}" cannot specify a list of datacenters on a local token`)
+        reject(`Templated Policy "${templated.TemplateName}" cannot specify a list of datacenters on a local token`)
       }
       return { ...checkTemplatedPolicy(templated, holder.kind), Datacenters: distinct(templated.Datacenters) }
     }),
   }
 }
 
-function checkServiceName(name: string, holder: Holder): void {
-  if (name === '') refuse(`Service identity is missing the service name field on this ${holder.kind}`)
+function checkServiceName(name: string, holder: IdentityOwner): void {
+  if (name === '') reject(`Service identity is missing the service name field on this ${holder.kind}`)
   if (!isIdentityName(name)) {
-    refuse(
+    reject(
       `Service identity "${name}" has an invalid name. Only lowercase alphanumeric characters, '-' and '_' are allowed`,
     )
   }
@@ -68,6 +68,6 @@ function distinct(names: readonly string[] | null): readonly string[] | null {
   return names === null || names.length === 0 ? null : [...new Set(names)]
 }
 
-function refuse(text: string): never {
+function reject(text: string): never {
   throw aclError('IDENTITY_INVALID', { text })
 }

@@ -7,7 +7,13 @@
 import { foldCase } from '#base'
 import { Authorizer, type DefaultPolicy, type NamedRules, type NamedTables } from './authorizer.ts'
 import { RuleTable, stronger, type TableEntry } from './rule-table.ts'
-import { type Level, NAMED_RESOURCES, type NamedResource, type PolicyRules, type ScalarResource } from './rules.ts'
+import {
+  type AccessLevel,
+  NAMED_RESOURCES,
+  type NamedResource,
+  type PolicyRules,
+  type ScalarResource,
+} from './rules.ts'
 
 export interface AuthorizerOptions {
   readonly defaultPolicy: DefaultPolicy
@@ -29,8 +35,8 @@ export function mergeRules(policies: readonly PolicyRules[]): PolicyRules {
   return { scalars: mergedScalars(policies), named }
 }
 
-function mergedScalars(policies: readonly PolicyRules[]): ReadonlyMap<ScalarResource, Level> {
-  const scalars = new Map<ScalarResource, Level>()
+function mergedScalars(policies: readonly PolicyRules[]): ReadonlyMap<ScalarResource, AccessLevel> {
+  const scalars = new Map<ScalarResource, AccessLevel>()
   for (const policy of policies) {
     for (const [resource, level] of policy.scalars) scalars.set(resource, stronger(scalars.get(resource), level))
   }
@@ -72,25 +78,29 @@ function tablesOf(policies: readonly PolicyRules[]): NamedTables {
 interface Merged {
   readonly entry: TableEntry
   /** The level for intentions. If no rule for the name sets it, any access to the service implies read. */
-  readonly intentions: Level
+  readonly intentions: AccessLevel
 }
 
-/** @param spelled - normalizes names, so that equivalent names are merged */
-function merged(policies: readonly PolicyRules[], resource: NamedResource, spelled = (name: string) => name): Merged[] {
-  const byName = new Map<string, { entry: TableEntry; said: Level | undefined; follows: boolean }>()
+/** @param normalize - normalizes names, so that equivalent names are merged */
+function merged(
+  policies: readonly PolicyRules[],
+  resource: NamedResource,
+  normalize = (name: string) => name,
+): Merged[] {
+  const byName = new Map<string, { entry: TableEntry; explicit: AccessLevel | undefined; implied: boolean }>()
   for (const rule of policies.flatMap((policy) => policy.named)) {
     if (rule.resource !== resource) continue
     const { prefix } = rule
-    const name = spelled(rule.name)
+    const name = normalize(rule.name)
     const key = `${prefix ? 'p' : 'e'}${name}`
     const before = byName.get(key)
     const level = stronger(before?.entry.level, rule.policy)
-    const said = rule.intentions === undefined ? before?.said : stronger(before?.said, rule.intentions)
-    const follows = before?.follows === true || rule.silentOnIntentions === undefined
-    byName.set(key, { entry: { name, prefix, level }, said, follows })
+    const explicit = rule.intentions === undefined ? before?.explicit : stronger(before?.explicit, rule.intentions)
+    const implied = before?.implied === true || rule.silentOnIntentions === undefined
+    byName.set(key, { entry: { name, prefix, level }, explicit, implied })
   }
-  return [...byName.values()].map(({ entry, said, follows }) => ({
+  return [...byName.values()].map(({ entry, explicit, implied }) => ({
     entry,
-    intentions: said ?? (entry.level === 'deny' || !follows ? 'deny' : 'read'),
+    intentions: explicit ?? (entry.level === 'deny' || !implied ? 'deny' : 'read'),
   }))
 }

@@ -8,7 +8,7 @@ import { request as httpRequest } from 'node:http'
 import { request as httpsRequest } from 'node:https'
 import { codeOf } from '#base'
 
-export interface HttpQuestion {
+export interface ProviderRequest {
   readonly method: 'GET' | 'POST'
   /** An `https://` URL. An auth method may also specify an `http://` URL on loopback. */
   readonly url: string
@@ -20,7 +20,7 @@ export interface HttpQuestion {
 }
 
 /** The provider's response, with any status. */
-export interface HttpAnswer {
+export interface ProviderResponse {
   readonly status: number
   readonly body: string
 }
@@ -31,14 +31,14 @@ export interface HttpAnswer {
  * @throws Error with the network error's message: connection refused, unreachable, bad certificate, response too large,
  *   or timeout
  */
-export type HttpTransport = (question: HttpQuestion) => Promise<HttpAnswer>
+export type HttpTransport = (providerRequest: ProviderRequest) => Promise<ProviderResponse>
 
 /** Maximum response size. */
-export const MAX_ANSWER_BYTES = 1024 * 1024
+export const MAX_PROVIDER_RESPONSE_BYTES = 1024 * 1024
 /** Timeout for one request, including connecting. */
-export const QUESTION_TIMEOUT_MS = 10_000
+export const PROVIDER_TIMEOUT_MS = 10_000
 
-const ANOTHER_AUTHORITY = new Set([
+const UNKNOWN_CA_CODES = new Set([
   'DEPTH_ZERO_SELF_SIGNED_CERT',
   'SELF_SIGNED_CERT_IN_CHAIN',
   'UNABLE_TO_GET_ISSUER_CERT',
@@ -47,18 +47,18 @@ const ANOTHER_AUTHORITY = new Set([
 ])
 
 /** Replaces Node's error for an unknown CA, which suggests Node options. The fix belongs in the auth method. */
-function plainly(error: Error, caPem: string | undefined): Error {
-  if (!ANOTHER_AUTHORITY.has(codeOf(error) ?? '')) return error
+function explainUnknownCa(error: Error, caPem: string | undefined): Error {
+  if (!UNKNOWN_CA_CODES.has(codeOf(error) ?? '')) return error
   const trusted = caPem === undefined ? 'a CA that this system trusts' : "the auth method's CA"
   return new Error(`its certificate is not signed by ${trusted}`, { cause: error })
 }
 
 /** The real network transport. Tests use other transports. */
-export const httpsTransport: HttpTransport = (question) => {
-  const limit = AbortSignal.timeout(QUESTION_TIMEOUT_MS)
-  const signal = question.signal === undefined ? limit : AbortSignal.any([limit, question.signal])
+export const httpsTransport: HttpTransport = (providerRequest) => {
+  const limit = AbortSignal.timeout(PROVIDER_TIMEOUT_MS)
+  const signal = providerRequest.signal === undefined ? limit : AbortSignal.any([limit, providerRequest.signal])
   return new Promise((resolve, reject) => {
-    const { method, url, headers, caPem } = question
+    const { method, url, headers, caPem } = providerRequest
     const ca = caPem === undefined ? {} : { ca: caPem }
     const send = url.startsWith('http:') ? httpRequest : httpsRequest
     const request = send(url, { method, headers, signal, agent: false, ...ca }, (response) => {
@@ -66,7 +66,8 @@ export const httpsTransport: HttpTransport = (question) => {
       let size = 0
       response.on('data', (chunk: Buffer) => {
         size += chunk.length
-        if (size > MAX_ANSWER_BYTES) request.destroy(new Error(`the response is larger than ${MAX_ANSWER_BYTES} bytes`))
+        if (size > MAX_PROVIDER_RESPONSE_BYTES)
+          request.destroy(new Error(`the response is larger than ${MAX_PROVIDER_RESPONSE_BYTES} bytes`))
         else chunks.push(chunk)
       })
       response.on('end', () =>
@@ -75,8 +76,8 @@ export const httpsTransport: HttpTransport = (question) => {
       response.on('error', reject)
     })
     request.on('error', (error) => {
-      reject(limit.aborted ? new Error(`no response within ${QUESTION_TIMEOUT_MS} ms`) : plainly(error, caPem))
+      reject(limit.aborted ? new Error(`no response within ${PROVIDER_TIMEOUT_MS} ms`) : explainUnknownCa(error, caPem))
     })
-    request.end(question.body)
+    request.end(providerRequest.body)
   })
 }

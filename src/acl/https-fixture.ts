@@ -5,7 +5,7 @@ import { createServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { createCertificate, createCertificateAuthority } from '#codec'
 
-export interface Asked {
+export interface ReceivedRequest {
   readonly method: string
   readonly path: string
   readonly authorization: string | undefined
@@ -15,14 +15,16 @@ export interface Asked {
 export interface TestServer {
   readonly url: string
   readonly caPem: string
-  readonly asked: readonly Asked[]
+  readonly received: readonly ReceivedRequest[]
   close(): Promise<void>
 }
 
 /**
  * Starts a server that responds with the handler's result. An object is sent as JSON, and the default status is 200.
  */
-export async function httpsServer(answer: (asked: Asked) => { status?: number; body: unknown }): Promise<TestServer> {
+export async function httpsServer(
+  handler: (received: ReceivedRequest) => { status?: number; body: unknown },
+): Promise<TestServer> {
   const ca = createCertificateAuthority()
   const { certPem, keyPem } = createCertificate({
     ca,
@@ -30,19 +32,19 @@ export async function httpsServer(answer: (asked: Asked) => { status?: number; b
     ipAddresses: ['127.0.0.1'],
     serverAuth: true,
   })
-  const asked: Asked[] = []
+  const received: ReceivedRequest[] = []
   const server = createServer({ cert: certPem, key: keyPem }, (request, response) => {
     const chunks: Buffer[] = []
     request.on('data', (chunk: Buffer) => chunks.push(chunk))
     request.on('end', () => {
-      const question = {
+      const incoming = {
         method: request.method ?? '',
         path: request.url ?? '',
         authorization: request.headers.authorization,
         body: Buffer.concat(chunks).toString('utf8'),
       }
-      asked.push(question)
-      const { status = 200, body } = answer(question)
+      received.push(incoming)
+      const { status = 200, body } = handler(incoming)
       response.writeHead(status, { 'Content-Type': 'application/json' })
       response.end(typeof body === 'string' ? body : JSON.stringify(body))
     })
@@ -52,7 +54,7 @@ export async function httpsServer(answer: (asked: Asked) => { status?: number; b
   return {
     url: `https://127.0.0.1:${port}`,
     caPem: ca.certPem,
-    asked,
+    received,
     close: () =>
       new Promise((resolve) => {
         server.close(() => resolve())

@@ -9,7 +9,7 @@ import { anonymousToken, builtinPolicies, managementToken } from './builtin.ts'
 import { MemoryObjects, recordedExchanges, vector } from './fixture.ts'
 import { policyHash, roleHash, tokenHash } from './hashes.ts'
 import { syntheticPolicy } from './identities.ts'
-import { currentLinks, expandToken, isExpired, policiesInForce } from './resolve.ts'
+import { currentLinks, expandToken, isExpired, policiesForDatacenter } from './resolve.ts'
 import { parseRules } from './rules.ts'
 import { checkTemplateVariables, templatedPolicies, templatedPolicy } from './templated-policies.ts'
 
@@ -48,7 +48,7 @@ test('expandToken() makes of every recorded token the recorded policies: IDs, na
   assert.ok(recorded.token_expansion.length >= 9)
 })
 
-test('policiesInForce() leaves out policies of other datacenters', () => {
+test('policiesForDatacenter() leaves out policies of other datacenters', () => {
   const stored = new MemoryObjects().withPolicy('here', { Datacenters: ['dc1'] }).withPolicy('everywhere')
   const token = ACLToken.of({
     Policies: [
@@ -60,7 +60,7 @@ test('policiesInForce() leaves out policies of other datacenters', () => {
     ServiceIdentities: [{ ServiceName: 'web', Datacenters: ['dc2'] }],
   })
   const { policies } = expandToken(token, stored)
-  const rulesIn = (datacenter: string) => policiesInForce(policies, datacenter).map(({ ID }) => ID.slice(0, 10))
+  const rulesIn = (datacenter: string) => policiesForDatacenter(policies, datacenter).map(({ ID }) => ID.slice(0, 10))
   assert.deepEqual(rulesIn('dc1'), ['here', 'everywhere'])
   assert.deepEqual(rulesIn('dc2'), ['everywhere', '0a73657276', '0a6e6f6465'])
 })

@@ -42,12 +42,12 @@ type Holder = Pick<ACLRole, 'ServiceIdentities' | 'NodeIdentities' | 'TemplatedP
 
 /** Returns the deduplicated synthetic policies of a token and its roles, in the order services, nodes, templates. */
 export function identityPolicies(holders: readonly Holder[]): ACLPolicy[] {
-  const services = widest(
+  const services = mergeDatacenters(
     holders.flatMap((holder) => holder.ServiceIdentities ?? []),
     (identity) => identity.ServiceName,
   )
   const nodes = holders.flatMap((holder) => holder.NodeIdentities ?? [])
-  const templated = widest(
+  const templated = mergeDatacenters(
     holders.flatMap((holder) => holder.TemplatedPolicies ?? []),
     (policy) => `${policy.TemplateName} ${policy.TemplateVariables?.Name ?? ''}`,
   )
@@ -59,7 +59,7 @@ export function identityPolicies(holders: readonly Holder[]): ACLPolicy[] {
 }
 
 /** Merges duplicates into one that applies in the union of their datacenters. No datacenters means all. */
-function widest<T extends { readonly Datacenters: readonly string[] | null }>(
+function mergeDatacenters<T extends { readonly Datacenters: readonly string[] | null }>(
   all: readonly T[],
   key: (one: T) => string,
 ): T[] {

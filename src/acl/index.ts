@@ -1,8 +1,14 @@
 /**
  * Access control lists: rules, the authorizer, identities, validation of ACL objects, and login. No storage or routing.
  */
-export { type AuthMethod, authMethod, identityShape, prepareAuthMethod, withoutMethodSecrets } from './auth-methods.ts'
-export type { Access, Authorizer, DefaultPolicy, Reach } from './authorizer.ts'
+export {
+  type AuthMethod,
+  authMethod,
+  identitySchemaOf,
+  prepareAuthMethod,
+  withoutMethodSecrets,
+} from './auth-methods.ts'
+export type { Access, Authorizer, DefaultPolicy, ReadCoverage } from './authorizer.ts'
 export { type BindType, bindIdentity, matchingRules, prepareBindingRule } from './bindings.ts'
 export {
   anonymousToken,
@@ -20,7 +26,7 @@ export { aclError } from './errors.ts'
 export { policyHash, roleHash, tokenHash } from './hashes.ts'
 export { httpsTransport } from './http-transport.ts'
 export { syntheticPolicy } from './identities.ts'
-export { KUBERNETES_SHAPE, serviceAccountIdentity } from './kubernetes-login.ts'
+export { KUBERNETES_IDENTITY_SCHEMA, serviceAccountIdentity } from './kubernetes-login.ts'
 export { loginToken } from './login-token.ts'
 export { allowsMoreWithout } from './lost-denials.ts'
 export { checkPolicyDelete, preparePolicy, prepareRole } from './prepare-policy.ts'
@@ -39,7 +45,7 @@ export {
   HIDDEN_SECRET,
   isExpired,
   type LinkedObjects,
-  policiesInForce,
+  policiesForDatacenter,
 } from './resolve.ts'
 export { type PolicyRules, parseRules } from './rules.ts'
 export { AuthorizerCache } from './shared-authorizers.ts'

@@ -5,9 +5,9 @@
  */
 import { isLoopback } from '#base'
 import type { ACLAuthMethod } from '#codec'
-import type { IdentityShape } from './bindings.ts'
+import type { IdentitySchema } from './bindings.ts'
 import { ConfigReader, configInvalid } from './config-reader.ts'
-import { type KeyPlace, publicKeyOf } from './jwt-keys.ts'
+import { type JwtKeyLocation, publicKeyOf } from './jwt-keys.ts'
 
 /** Only public-key signature algorithms are supported, never `none` or a shared-secret algorithm. */
 export const SIGNATURE_ALGORITHMS = [
@@ -27,7 +27,7 @@ export const SIGNATURE_ALGORITHMS = [
 export const MAX_CONFIG_KEYS = 64
 
 export interface JwtConfig {
-  readonly keys: KeyPlace
+  readonly keys: JwtKeyLocation
   readonly algorithms: readonly string[]
   /** The required issuer. If empty, the discovered issuer is required, or any issuer is accepted without discovery. */
   readonly boundIssuer: string
@@ -70,7 +70,7 @@ const KEYS = [
 /** Parses and validates the config of a jwt auth method. @throws HanseError AUTH_METHOD_INVALID */
 export function jwtConfig(config: ACLAuthMethod['Config']): JwtConfig {
   const reader = new ConfigReader(config, KEYS)
-  const keys = keyPlace(reader)
+  const keys = keyLocation(reader)
   return {
     keys,
     algorithms: algorithms(reader, keys),
@@ -86,14 +86,14 @@ export function jwtConfig(config: ACLAuthMethod['Config']): JwtConfig {
  * Returns the fields and variables that the method's binding rules may use. A missing claim is absent from `value`, so
  * that a selector can test for it: `"nomad_service" in value`.
  */
-export function jwtShape({ claims }: Pick<JwtConfig, 'claims'>): IdentityShape {
+export function jwtIdentitySchema({ claims }: Pick<JwtConfig, 'claims'>): IdentitySchema {
   return {
     fields: { value: 'map', list: { '*': 'list' } },
     variables: [...claims.values()].map((name) => `value.${name}`),
   }
 }
 
-function keyPlace(reader: ConfigReader): KeyPlace {
+function keyLocation(reader: ConfigReader): JwtKeyLocation {
   const pems = reader.texts('JWTValidationPubKeys')
   const jwks = reader.text('JWKSURL')
   const discovery = reader.text('OIDCDiscoveryURL')
@@ -138,7 +138,7 @@ function secureUrl(key: string, url: string): string {
  * A configured key works only with its own algorithms, so all are allowed by default. A fetched key could be of any
  * type, so the default is RS256.
  */
-function algorithms(reader: ConfigReader, keys: KeyPlace): readonly string[] {
+function algorithms(reader: ConfigReader, keys: JwtKeyLocation): readonly string[] {
   const wanted = reader.texts('JWTSupportedAlgs')
   const known: readonly string[] = SIGNATURE_ALGORITHMS
   const unknown = wanted.find((name) => !known.includes(name))

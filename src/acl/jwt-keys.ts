@@ -22,13 +22,13 @@ export interface VerificationKey {
 }
 
 /** The source of an auth method's keys. */
-export type KeyPlace =
+export type JwtKeyLocation =
   | { readonly type: 'keys'; readonly keys: readonly VerificationKey[] }
   /** A JWKS URL, or an issuer whose discovery document contains that URL. */
   | { readonly type: 'jwks' | 'discovery'; readonly url: string; readonly caPem: string | undefined }
 
 /** How long fetched keys are cached. */
-export const KEYS_KEPT_MS = 5 * 60_000
+export const KEYS_CACHE_TTL_MS = 5 * 60_000
 /** How long cached keys are used while the provider is failing. Bounded, because it may have revoked a key. */
 export const KEYS_STALE_MS = 60 * 60_000
 /** Backoff after failed fetches. */
@@ -84,11 +84,11 @@ export interface KeySet {
   readonly issuer: string | undefined
 }
 
-type RemotePlace = Exclude<KeyPlace, { readonly type: 'keys' }>
+type RemoteKeyLocation = Exclude<JwtKeyLocation, { readonly type: 'keys' }>
 
 /** Caches the keys of one auth method. */
 export class KeySource {
-  readonly #place: KeyPlace
+  readonly #location: JwtKeyLocation
   readonly #transport: HttpTransport
   readonly #clock: Clock
   #cached: { readonly atMs: number; readonly set: KeySet } | undefined
@@ -96,17 +96,17 @@ export class KeySource {
   /** Set while the last fetch has failed. */
   #failure: { readonly error: unknown; readonly pauseMs: number; readonly retryAtMs: number } | undefined
 
-  constructor(place: KeyPlace, dependencies: { readonly transport: HttpTransport; readonly clock: Clock }) {
-    this.#place = place
+  constructor(place: JwtKeyLocation, dependencies: { readonly transport: HttpTransport; readonly clock: Clock }) {
+    this.#location = place
     this.#transport = dependencies.transport
     this.#clock = dependencies.clock
   }
 
   /** @throws Error when keys cannot be fetched and none are cached */
   async keys(): Promise<KeySet> {
-    const place = this.#place
+    const place = this.#location
     if (place.type === 'keys') return { keys: place.keys, issuer: undefined }
-    const fresh = this.#cachedWithin(KEYS_KEPT_MS)
+    const fresh = this.#cachedWithin(KEYS_CACHE_TTL_MS)
     if (fresh) return fresh
     const stale = this.#cachedWithin(KEYS_STALE_MS)
     if (!stale) return await this.#fetch(place)
@@ -121,7 +121,7 @@ export class KeySource {
    * @throws Error when keys cannot be fetched
    */
   async newerKeys(tried: KeySet): Promise<KeySet | undefined> {
-    const place = this.#place
+    const place = this.#location
     if (place.type === 'keys') return undefined
     const recent = this.#cachedWithin(KEYS_REFETCH_MS)
     if (!recent) return await this.#fetch(place)
@@ -134,7 +134,7 @@ export class KeySource {
   }
 
   /** Joins the fetch in progress or starts one. During the backoff after a failure, rejects with that failure. */
-  #fetch(place: RemotePlace): Promise<KeySet> {
+  #fetch(place: RemoteKeyLocation): Promise<KeySet> {
     if (this.#failure && this.#clock.nowMs() < this.#failure.retryAtMs) return Promise.reject(this.#failure.error)
     this.#fetching ??= this.#refresh(place).finally(() => {
       this.#fetching = undefined
@@ -142,7 +142,7 @@ export class KeySource {
     return this.#fetching
   }
 
-  async #refresh({ type, url, caPem }: RemotePlace): Promise<KeySet> {
+  async #refresh({ type, url, caPem }: RemoteKeyLocation): Promise<KeySet> {
     try {
       const { jwksUrl, issuer } =
         type === 'jwks' ? { jwksUrl: url, issuer: undefined } : await this.#discover(url, caPem)

@@ -12,7 +12,7 @@ import { type AuthMethod, authMethod, prepareAuthMethod } from './auth-methods.t
 import { vector } from './fixture.ts'
 import { type HttpTransport, httpsTransport } from './http-transport.ts'
 import { httpsServer } from './https-fixture.ts'
-import { KEYS_KEPT_MS, KEYS_REFETCH_MS, KEYS_RETRY, KEYS_STALE_MS, keysOfSet, publicKeyOf } from './jwt-keys.ts'
+import { KEYS_CACHE_TTL_MS, KEYS_REFETCH_MS, KEYS_RETRY, KEYS_STALE_MS, keysOfSet, publicKeyOf } from './jwt-keys.ts'
 import { identityOf } from './jwt-login.ts'
 import { EXPIRATION_BOUNDS } from './prepare-token.ts'
 
@@ -200,17 +200,17 @@ test('keys of a JWK set are kept for a while, and asked for again when none fits
   const first = await signed(times, ec.privateKey, { alg: 'ES256', kid: 'k1' })
   const second = await signed(times, other.privateKey, { alg: 'ES256', kid: 'k2' })
   await Promise.all([method.login(first), method.login(first)])
-  assert.equal(server.asked.length, 1)
+  assert.equal(server.received.length, 1)
   await assert.rejects(method.login(second), { code: 'LOGIN_REFUSED' })
-  assert.equal(server.asked.length, 1, 'no second question within the shortest time')
+  assert.equal(server.received.length, 1, 'no second question within the shortest time')
   keys = [jwk(other.publicKey, 'k2')]
   clock.advance(KEYS_REFETCH_MS)
   await method.login(second)
-  assert.equal(server.asked.length, 2)
+  assert.equal(server.received.length, 2)
   await assert.rejects(method.login(first), { code: 'LOGIN_REFUSED' })
-  clock.advance(KEYS_KEPT_MS)
+  clock.advance(KEYS_CACHE_TTL_MS)
   await method.login(second)
-  assert.equal(server.asked.length, 3)
+  assert.equal(server.received.length, 3)
   await server.close()
   clock.advance(KEYS_STALE_MS)
   await assert.rejects(method.login(second), { code: 'LOGIN_UNAVAILABLE', status: 500 })
@@ -239,7 +239,7 @@ test('concurrent logins with a new key share one fetch, and all succeed', async 
   clock.advance(KEYS_REFETCH_MS)
   addKey()
   await Promise.all(Array.from({ length: 20 }, () => method.login(withNew)))
-  assert.equal(server.asked.length, 2)
+  assert.equal(server.received.length, 2)
 })
 
 test('failed fetches back off, and cached keys stay valid for a limited time', async (context) => {
@@ -247,20 +247,20 @@ test('failed fetches back off, and cached keys stay valid for a limited time', a
   const isUnavailable = (bearer: string) => assert.rejects(method.login(bearer), { code: 'LOGIN_UNAVAILABLE' })
   await method.login(withOld)
   provider.status = 503
-  clock.advance(KEYS_KEPT_MS)
+  clock.advance(KEYS_CACHE_TTL_MS)
   await method.login(withOld)
   await method.login(withOld)
   await isUnavailable(withNew)
-  assert.equal(server.asked.length, 2)
+  assert.equal(server.received.length, 2)
   for (const fetches of [3, 3, 4]) {
     clock.advance(KEYS_RETRY.minMs)
     await isUnavailable(withNew)
-    assert.equal(server.asked.length, fetches)
+    assert.equal(server.received.length, fetches)
   }
   clock.advance(KEYS_STALE_MS)
   await isUnavailable(withOld)
   await isUnavailable(withOld)
-  assert.equal(server.asked.length, 5)
+  assert.equal(server.received.length, 5)
   provider.status = 200
   addKey()
   clock.advance(KEYS_RETRY.maxMs)
@@ -296,7 +296,7 @@ test('an OIDC issuer is asked for its keys; one that names another issuer is not
   const bearer = await issuedBy(`${server.url}/`)
   await method().login(bearer)
   assert.deepEqual(
-    server.asked.map(({ path }) => path),
+    server.received.map(({ path }) => path),
     ['/.well-known/openid-configuration', '/keys'],
   )
   await assert.rejects(method().login(await signed(times, ec.privateKey)), /"ES256" is not one of RS256/)

@@ -7,8 +7,8 @@ import { HanseError, seededRandom, systemClock } from '#base'
 import { ACLAuthMethod, createCertificateAuthority } from '#codec'
 import { type AuthMethod, authMethod, prepareAuthMethod } from './auth-methods.ts'
 import { recordedExchanges } from './fixture.ts'
-import { type HttpTransport, httpsTransport, MAX_ANSWER_BYTES } from './http-transport.ts'
-import { type Asked, httpsServer, type TestServer } from './https-fixture.ts'
+import { type HttpTransport, httpsTransport, MAX_PROVIDER_RESPONSE_BYTES } from './http-transport.ts'
+import { httpsServer, type ReceivedRequest, type TestServer } from './https-fixture.ts'
 import { EXPIRATION_BOUNDS } from './prepare-token.ts'
 
 const SERVICE_ACCOUNT_JWT = 'aaa.bbb.ccc-of-the-method'
@@ -30,7 +30,7 @@ function methodOf(server: Pick<TestServer, 'url' | 'caPem'>, transport: HttpTran
 }
 
 async function withServer(
-  answer: (asked: Asked) => { status?: number; body: unknown },
+  answer: (asked: ReceivedRequest) => { status?: number; body: unknown },
   use: (method: AuthMethod, server: TestServer) => Promise<void>,
 ): Promise<void> {
   const server = await httpsServer(answer)
@@ -42,7 +42,7 @@ async function withServer(
 }
 
 /** Answers the review and the account. */
-const answers = (review: unknown, account: unknown) => (asked: Asked) => ({
+const answers = (review: unknown, account: unknown) => (asked: ReceivedRequest) => ({
   body: asked.method === 'POST' ? review : account,
 })
 
@@ -52,13 +52,13 @@ test('a login asks for one TokenReview and one service account, with the token o
     assert.deepEqual(selectable, { serviceaccount: { namespace: 'default', name: 'web', uid: 'u-1' } })
     assert.equal(variables.get('serviceaccount.name'), 'web')
     assert.deepEqual(
-      server.asked.map(({ method, path, authorization }) => [method, path, authorization]),
+      server.received.map(({ method, path, authorization }) => [method, path, authorization]),
       [
         ['POST', '/apis/authentication.k8s.io/v1/tokenreviews', `Bearer ${SERVICE_ACCOUNT_JWT}`],
         ['GET', '/api/v1/namespaces/default/serviceaccounts/web', `Bearer ${SERVICE_ACCOUNT_JWT}`],
       ],
     )
-    const review = JSON.parse(server.asked[0]?.body ?? '') as { kind: string; spec: unknown }
+    const review = JSON.parse(server.received[0]?.body ?? '') as { kind: string; spec: unknown }
     assert.deepEqual([review.kind, review.spec], ['TokenReview', { token: BEARER }])
   })
 })
@@ -82,7 +82,7 @@ test('a login is refused when Kubernetes does not vouch for a service account', 
   ]) {
     await withServer(answers(reviewOf(status), ACCOUNT), async (method, server) => {
       await assert.rejects(method.login(BEARER), { code: 'LOGIN_REFUSED', status: 403 }, JSON.stringify(status))
-      assert.equal(server.asked.length, 1)
+      assert.equal(server.received.length, 1)
     })
   }
   const error = `[invalid bearer token ${BEARER},\r\nservice account token has expired] ${'x'.repeat(1_000)}`
@@ -124,7 +124,7 @@ test('a login says what is wrong when Kubernetes cannot answer, without a secret
   await answered(302, {}, /status 302/)
   await answered(200, 'not json', /no JSON object/)
   await answered(200, '['.repeat(100_000), /no JSON object/)
-  await answered(200, 'x'.repeat(MAX_ANSWER_BYTES + 1), /longer than/)
+  await answered(200, 'x'.repeat(MAX_PROVIDER_RESPONSE_BYTES + 1), /longer than/)
   const gone = await httpsServer(() => ({ body: {} }))
   await gone.close()
   await fails(methodOf(gone), /not reachable/)
@@ -134,7 +134,7 @@ test('a login says what is wrong when Kubernetes cannot answer, without a secret
       methodOf({ url: server.url, caPem: otherCa }),
       /not reachable: its certificate is not of the authority that the auth method names$/,
     )
-    assert.equal(server.asked.length, 0)
+    assert.equal(server.received.length, 0)
   })
   const all = shown.join()
   assert.ok(!all.includes(SERVICE_ACCOUNT_JWT) && !all.includes(BEARER))

@@ -8,10 +8,10 @@
  */
 import { HANSE_VERSION, type HanseError, messageOf } from '#base'
 import type { ACLAuthMethod, JsonObject } from '#codec'
-import type { IdentityShape, LoginIdentity } from './bindings.ts'
+import type { IdentitySchema, LoginIdentity } from './bindings.ts'
 import { ConfigReader, configInvalid } from './config-reader.ts'
 import { aclError } from './errors.ts'
-import type { HttpAnswer, HttpQuestion, HttpTransport } from './http-transport.ts'
+import type { HttpTransport, ProviderRequest, ProviderResponse } from './http-transport.ts'
 import { jsonObject, textAt, valueAt } from './json-path.ts'
 
 export interface KubernetesConfig {
@@ -35,7 +35,7 @@ const MAX_REASON_CHARACTERS = 300
 const COMPACT_JWT = /^[A-Za-z0-9_-]+\.[A-Za-z0-9_-]+\.[A-Za-z0-9_-]*$/
 
 /** The fields and variables available to selectors and bind names. */
-export const KUBERNETES_SHAPE: IdentityShape = {
+export const KUBERNETES_IDENTITY_SCHEMA: IdentitySchema = {
   fields: { serviceaccount: { namespace: 'string', name: 'string', uid: 'string' } },
   variables: ['serviceaccount.namespace', 'serviceaccount.name', 'serviceaccount.uid'],
 }
@@ -73,9 +73,9 @@ export async function kubernetesLogin(
   signal?: AbortSignal,
 ): Promise<LoginIdentity> {
   if (!COMPACT_JWT.test(bearerToken)) throw refused(method, 'it is not a JWT')
-  const ask = (question: Pick<HttpQuestion, 'method' | 'body'> & { path: string }) =>
-    askKubernetes(method, config, question, transport, signal)
-  const review = await ask({
+  const call = (request: Pick<ProviderRequest, 'method' | 'body'> & { path: string }) =>
+    callKubernetes(method, config, request, transport, signal)
+  const review = await call({
     method: 'POST',
     path: '/apis/authentication.k8s.io/v1/tokenreviews',
     body: JSON.stringify({
@@ -84,12 +84,12 @@ export async function kubernetesLogin(
       spec: { token: bearerToken },
     }),
   })
-  if (review.status !== 200 && review.status !== 201) throw answered(method, 'TokenReview', review)
-  const { namespace, name, uid } = reviewed(method, parsed(method, 'TokenReview', review), bearerToken)
-  const account = await ask({ method: 'GET', path: `/api/v1/namespaces/${namespace}/serviceaccounts/${name}` })
+  if (review.status !== 200 && review.status !== 201) throw statusError(method, 'TokenReview', review)
+  const { namespace, name, uid } = reviewedAccount(method, parseBody(method, 'TokenReview', review), bearerToken)
+  const account = await call({ method: 'GET', path: `/api/v1/namespaces/${namespace}/serviceaccounts/${name}` })
   if (account.status === 404) throw refused(method, `service account "${namespace}/${name}" does not exist`)
-  if (account.status !== 200) throw answered(method, 'ServiceAccount', account)
-  const annotation = textAt(parsed(method, 'ServiceAccount', account), [
+  if (account.status !== 200) throw statusError(method, 'ServiceAccount', account)
+  const annotation = textAt(parseBody(method, 'ServiceAccount', account), [
     'metadata',
     'annotations',
     SERVICE_NAME_ANNOTATION,
@@ -109,26 +109,26 @@ export function serviceAccountIdentity(namespace: string, serviceName: string, u
   }
 }
 
-async function askKubernetes(
+async function callKubernetes(
   method: string,
   config: KubernetesConfig,
-  question: Pick<HttpQuestion, 'method' | 'body'> & { path: string },
+  request: Pick<ProviderRequest, 'method' | 'body'> & { path: string },
   transport: HttpTransport,
   signal: AbortSignal | undefined,
-): Promise<HttpAnswer> {
+): Promise<ProviderResponse> {
   try {
     return await transport({
-      method: question.method,
-      url: `${config.host}${question.path}`,
+      method: request.method,
+      url: `${config.host}${request.path}`,
       headers: {
         Accept: 'application/json',
         Authorization: `Bearer ${config.serviceAccountJwt}`,
         'User-Agent': `hanse/${HANSE_VERSION}`,
-        ...(question.body === undefined
+        ...(request.body === undefined
           ? {}
-          : { 'Content-Type': 'application/json', 'Content-Length': String(Buffer.byteLength(question.body)) }),
+          : { 'Content-Type': 'application/json', 'Content-Length': String(Buffer.byteLength(request.body)) }),
       },
-      ...(question.body === undefined ? {} : { body: question.body }),
+      ...(request.body === undefined ? {} : { body: request.body }),
       caPem: config.caPem,
       ...(signal === undefined ? {} : { signal }),
     })
@@ -137,13 +137,13 @@ async function askKubernetes(
   }
 }
 
-function reviewed(
+function reviewedAccount(
   method: string,
   review: JsonObject,
   bearerToken: string,
 ): { namespace: string; name: string; uid: string } {
   if (valueAt(review, ['status', 'authenticated']) !== true) {
-    const why = plain(textAt(review, ['status', 'error']).replaceAll(bearerToken, '…'))
+    const why = sanitize(textAt(review, ['status', 'error']).replaceAll(bearerToken, '…'))
     throw refused(method, `Kubernetes did not authenticate this service account token${why === '' ? '' : `: ${why}`}`)
   }
   const match = USERNAME.exec(textAt(review, ['status', 'user', 'username']))
@@ -153,27 +153,27 @@ function reviewed(
 }
 
 /** Sanitizes and truncates a Kubernetes message to fit on one line. */
-function plain(text: string): string {
+function sanitize(text: string): string {
   return text
     .replaceAll(/[\p{C}\s]+/gu, ' ')
     .slice(0, MAX_REASON_CHARACTERS)
     .trim()
 }
 
-function parsed(method: string, kind: string, answer: HttpAnswer): JsonObject {
-  const body = jsonObject(answer.body)
+function parseBody(method: string, kind: string, response: ProviderResponse): JsonObject {
+  const body = jsonObject(response.body)
   if (body === undefined) throw unavailable(method, `the Kubernetes ${kind} response is not a JSON object`)
   return body
 }
 
-const WHY_NOT: ReadonlyMap<number, string> = new Map([
+const STATUS_HINTS: ReadonlyMap<number, string> = new Map([
   [401, 'Config.ServiceAccountJWT was not accepted; it may have expired or belong to another cluster'],
   [403, 'Config.ServiceAccountJWT lacks the RBAC permission for this request'],
   [404, 'Config.Host is not a Kubernetes API server'],
 ])
 
-function answered(method: string, kind: string, { status }: HttpAnswer): HanseError {
-  const why = WHY_NOT.get(status)
+function statusError(method: string, kind: string, { status }: ProviderResponse): HanseError {
+  const why = STATUS_HINTS.get(status)
   return unavailable(method, `the Kubernetes ${kind} request returned status ${status}${why ? `: ${why}` : ''}`)
 }
 

@@ -10,7 +10,7 @@ import { compileAuthorizer } from './compile-authorizer.ts'
 import { NAMED_RESOURCES, type PolicyRules, SCALAR_RESOURCES } from './rules.ts'
 
 /** A suffix that no rule's name has. */
-const FURTHER = '\0'
+const PROBE_SUFFIX = '\0'
 
 /**
  * Whether a token would gain any permission by losing some of its policies.
@@ -31,7 +31,7 @@ export function allowsMoreWithout(
     return true
   return NAMED_RESOURCES.some((named) => {
     const rules = [...kept, ...lost].flatMap((policy) => policy.named.filter(({ resource }) => resource === named))
-    const names = new Set(['', ...rules.map(({ name }) => name)].flatMap((name) => [name, name + FURTHER]))
+    const names = new Set(['', ...rules.map(({ name }) => name)].flatMap((name) => [name, name + PROBE_SUFFIX]))
     const accesses = named === 'key' ? ['read', 'list', 'write'] : ['read', 'write']
     const resources = named === 'service' ? ['service', 'intention'] : [named]
     return resources.some((resource) =>

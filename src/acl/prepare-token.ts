@@ -41,11 +41,11 @@ export interface TokenDependencies {
  */
 export function prepareNewToken(given: ACLToken, dependencies: TokenDependencies): ACLToken {
   const { stored, random, wallMs } = dependencies
-  checkWishedId('AccessorID', given.AccessorID, given.AccessorID !== '' && stored.tokenByAccessor(given.AccessorID))
-  checkWishedId('SecretID', given.SecretID, given.SecretID !== '' && stored.tokenBySecret(given.SecretID))
+  checkRequestedId('AccessorID', given.AccessorID, given.AccessorID !== '' && stored.tokenByAccessor(given.AccessorID))
+  checkRequestedId('SecretID', given.SecretID, given.SecretID !== '' && stored.tokenBySecret(given.SecretID))
   if (given.Local && !dependencies.localTokens) throw aclError('LOCAL_TOKENS_DISABLED', {})
   const createTime = timeText(wallMs)
-  return finished(
+  return finalize(
     {
       ...given,
       AccessorID: given.AccessorID || freshId(random, (id) => stored.tokenByAccessor(id)),
@@ -72,10 +72,10 @@ export function prepareChangedToken(
   if (before === undefined || isExpired(before, dependencies.wallMs)) {
     throw aclError('ACL_UPDATE_NOT_FOUND', { kind: 'token', id: given.AccessorID })
   }
-  const refused = refusedChange(given, before)
+  const refused = forbiddenChange(given, before)
   if (refused !== undefined) throw aclError('TOKEN_CHANGE_REFUSED', { text: refused })
   const { SecretID, Local, AuthMethod, CreateTime, ExpirationTime } = before
-  return finished({ ...given, SecretID, Local, AuthMethod, CreateTime, ExpirationTime, ExpirationTTL: 0 }, stored)
+  return finalize({ ...given, SecretID, Local, AuthMethod, CreateTime, ExpirationTime, ExpirationTTL: 0 }, stored)
 }
 
 /**
@@ -138,7 +138,7 @@ export function timeText(wallMs: number): string {
   return new Date(wallMs).toISOString().replace(/\.?0+Z$/, 'Z')
 }
 
-function finished(token: ACLToken, stored: StoredObjects): ACLToken {
+function finalize(token: ACLToken, stored: StoredObjects): ACLToken {
   const linked = {
     ...token,
     ...checkIdentities(token, { kind: 'token', local: token.Local }),
@@ -162,7 +162,7 @@ function finished(token: ACLToken, stored: StoredObjects): ACLToken {
   return { ...linked, Hash: tokenHash(linked) }
 }
 
-function checkWishedId(field: 'AccessorID' | 'SecretID', id: string, taken: unknown): void {
+function checkRequestedId(field: 'AccessorID' | 'SecretID', id: string, taken: unknown): void {
   if (id === '') return
   const problem = !isUuid(id)
     ? `${field} - not a valid UUID`
@@ -202,7 +202,7 @@ function expirationInvalid(text: string) {
   return aclError('TOKEN_EXPIRATION_INVALID', { text })
 }
 
-function refusedChange(given: ACLToken, before: ACLToken): string | undefined {
+function forbiddenChange(given: ACLToken, before: ACLToken): string | undefined {
   if (given.SecretID !== '' && given.SecretID !== before.SecretID) return "Changing a token's SecretID is not permitted"
   if (given.Local !== before.Local) return `Cannot toggle local mode of ${before.AccessorID}`
   if (given.AuthMethod !== '' && given.AuthMethod !== before.AuthMethod) {

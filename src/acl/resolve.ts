@@ -31,7 +31,7 @@ export function expandToken(token: ACLToken, stored: LinkedObjects): ExpandedTok
 }
 
 /** Returns the policies that apply in this datacenter. */
-export function policiesInForce(policies: readonly ACLPolicy[], datacenter: string): ACLPolicy[] {
+export function policiesForDatacenter(policies: readonly ACLPolicy[], datacenter: string): ACLPolicy[] {
   return policies.filter(({ Datacenters }) => {
     return Datacenters === null || Datacenters.length === 0 || Datacenters.includes(datacenter)
   })

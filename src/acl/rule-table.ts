@@ -4,16 +4,16 @@
  * An exact match beats any prefix, and the longest prefix wins. Prefixes are sorted and each points to its longest
  * enclosing prefix, so a check is one hash lookup and one binary search, regardless of the number of rules.
  */
-import type { Level } from './rules.ts'
+import type { AccessLevel } from './rules.ts'
 
 /**
  * Ascending precedence when two of a token's policies have a rule for the same name: deny wins, then write, list and
  * read.
  */
-const PRECEDENCE: readonly Level[] = ['read', 'list', 'write', 'deny']
+const PRECEDENCE: readonly AccessLevel[] = ['read', 'list', 'write', 'deny']
 
 /** Returns the level with the higher precedence. */
-export function stronger(left: Level | undefined, right: Level): Level {
+export function stronger(left: AccessLevel | undefined, right: AccessLevel): AccessLevel {
   if (left === undefined) return right
   return PRECEDENCE.indexOf(right) > PRECEDENCE.indexOf(left) ? right : left
 }
@@ -22,19 +22,19 @@ export function stronger(left: Level | undefined, right: Level): Level {
 export interface TableEntry {
   readonly name: string
   readonly prefix: boolean
-  readonly level: Level
+  readonly level: AccessLevel
 }
 
 /** The rules on the names of one resource, merged and sorted for fast checks. */
 export class RuleTable {
-  readonly #exact = new Map<string, Level>()
+  readonly #exact = new Map<string, AccessLevel>()
   /** Sorted prefixes, their levels, and the index of each one's longest enclosing prefix (-1 for none). */
   readonly #prefixes: readonly string[]
-  readonly #levels: readonly Level[]
-  readonly #holders: readonly number[]
+  readonly #levels: readonly AccessLevel[]
+  readonly #parents: readonly number[]
 
   constructor(entries: Iterable<TableEntry>) {
-    const prefixes = new Map<string, Level>()
+    const prefixes = new Map<string, AccessLevel>()
     for (const { name, prefix, level } of entries) {
       const into = prefix ? prefixes : this.#exact
       into.set(name, stronger(into.get(name), level))
@@ -42,16 +42,16 @@ export class RuleTable {
     const sorted = [...prefixes].sort(([left], [right]) => (left < right ? -1 : 1))
     this.#prefixes = sorted.map(([name]) => name)
     this.#levels = sorted.map(([, level]) => level)
-    this.#holders = holders(this.#prefixes)
+    this.#parents = parentIndexes(this.#prefixes)
   }
 
   /** Returns the effective level for `name`, or undefined if no rule matches. */
-  level(name: string): Level | undefined {
+  level(name: string): AccessLevel | undefined {
     return this.#exact.get(name) ?? this.prefixLevel(name)
   }
 
   /** Returns the level of the longest prefix of `name`. */
-  prefixLevel(name: string): Level | undefined {
+  prefixLevel(name: string): AccessLevel | undefined {
     let low = 0
     let high = this.#prefixes.length
     while (low < high) {
@@ -61,32 +61,32 @@ export class RuleTable {
     }
     // Every matching prefix is either the greatest entry not above `name`, or one of that entry's enclosing prefixes.
     let index = low - 1
-    while (index >= 0 && !name.startsWith(at(this.#prefixes, index, ''))) index = at(this.#holders, index, -1)
+    while (index >= 0 && !name.startsWith(at(this.#prefixes, index, ''))) index = at(this.#parents, index, -1)
     return index < 0 ? undefined : this.#levels[index]
   }
 
   /** Whether every rule under `prefix` passes. The caller must check the level of `prefix` itself. */
-  everyBelow(prefix: string, passes: (level: Level) => boolean): boolean {
+  everyBelow(prefix: string, passes: (level: AccessLevel) => boolean): boolean {
     for (const [name, level] of this.#exact) if (name.startsWith(prefix) && !passes(level)) return false
     return this.#prefixes.every((name, index) => !name.startsWith(prefix) || passes(at(this.#levels, index, 'deny')))
   }
 
-  someBelow(prefix: string, passes: (level: Level) => boolean): boolean {
+  someBelow(prefix: string, passes: (level: AccessLevel) => boolean): boolean {
     return !this.everyBelow(prefix, (level) => !passes(level))
   }
 
-  some(passes: (level: Level) => boolean): boolean {
+  some(passes: (level: AccessLevel) => boolean): boolean {
     for (const level of this.#exact.values()) if (passes(level)) return true
     return this.#levels.some(passes)
   }
 }
 
-function holders(sorted: readonly string[]): number[] {
+function parentIndexes(sorted: readonly string[]): number[] {
   const out: number[] = []
   for (const [index, name] of sorted.entries()) {
-    let holder = index - 1
-    while (holder >= 0 && !name.startsWith(at(sorted, holder, ''))) holder = at(out, holder, -1)
-    out.push(holder)
+    let parent = index - 1
+    while (parent >= 0 && !name.startsWith(at(sorted, parent, ''))) parent = at(out, parent, -1)
+    out.push(parent)
   }
   return out
 }

@@ -12,7 +12,7 @@ import { parseHcl } from '#codec'
 import { aclError } from './errors.ts'
 
 /** The access level of a rule. `list` applies only to keys, and includes read. */
-export type Level = 'deny' | 'read' | 'list' | 'write'
+export type AccessLevel = 'deny' | 'read' | 'list' | 'write'
 
 export const SCALAR_RESOURCES = ['acl', 'keyring', 'mesh', 'operator', 'peering'] as const
 /** A resource that rules grant as a whole, because it has no names. */
@@ -28,16 +28,16 @@ export interface NamedRule {
   /** The exact name, or a name prefix if `prefix` is set. */
   readonly name: string
   readonly prefix: boolean
-  readonly policy: Level
+  readonly policy: AccessLevel
   /** The level for a service's intentions. If missing, it is derived from `policy`. */
-  readonly intentions?: Level
+  readonly intentions?: AccessLevel
   /** Set if the level was not written in lower case, in which case it implies no access to intentions. */
   readonly silentOnIntentions?: true
 }
 
 /** The parsed rules of one policy. */
 export interface PolicyRules {
-  readonly scalars: ReadonlyMap<ScalarResource, Level>
+  readonly scalars: ReadonlyMap<ScalarResource, AccessLevel>
   readonly named: readonly NamedRule[]
 }
 
@@ -53,7 +53,7 @@ type RuleObject = { readonly [key: string]: RuleValue }
  * @throws HanseError RULES_SYNTAX, RULES_INVALID, RULES_TOO_LARGE
  */
 export function parseRules(text: string): PolicyRules {
-  const scalars = new Map<ScalarResource, Level>()
+  const scalars = new Map<ScalarResource, AccessLevel>()
   const named: NamedRule[] = []
   for (const [word, value] of Object.entries(parseText(text))) {
     const keyword = word.toLowerCase()
@@ -122,14 +122,14 @@ function badPolicy(resource: NamedResource, name: string, policy: string): strin
   return `"${policy}" on "${name}": must be one of read, write, deny`
 }
 
-function scalarLevel(resource: ScalarResource, value: RuleValue): Level {
+function scalarLevel(resource: ScalarResource, value: RuleValue): AccessLevel {
   const text = typeof value === 'string' ? value : JSON.stringify(value)
   const level = levelOf(text, false)
   if (level === undefined) throw invalid(resource, `"${text}": must be one of read, write, deny`)
   return level
 }
 
-function levelOf(text: string, canList: boolean): Level | undefined {
+function levelOf(text: string, canList: boolean): AccessLevel | undefined {
   const level = text.toLowerCase()
   if (level === 'read' || level === 'write' || level === 'deny') return level
   return level === 'list' && canList ? level : undefined

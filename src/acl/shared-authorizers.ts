@@ -36,16 +36,16 @@ export class AuthorizerCache {
       return `${ID}:${ModifyIndex}:${Hash?.toString('base64') ?? Rules}`
     })
     const set = [...new Set(keys)].sort().join(' ')
-    return remembered(this.#sets, set, MAX_AUTHORIZERS, () => {
+    return lruGetOrCreate(this.#sets, set, MAX_AUTHORIZERS, () => {
       const rules = policies.map((policy, index) =>
-        remembered(this.#parsed, keys[index] ?? '', MAX_PARSED_POLICIES, () => parseRules(policy.Rules)),
+        lruGetOrCreate(this.#parsed, keys[index] ?? '', MAX_PARSED_POLICIES, () => parseRules(policy.Rules)),
       )
       return compileAuthorizer(rules, { defaultPolicy: this.#defaultPolicy })
     })
   }
 }
 
-function remembered<T>(cache: Map<string, T>, key: string, limit: number, make: () => T): T {
+function lruGetOrCreate<T>(cache: Map<string, T>, key: string, limit: number, make: () => T): T {
   const known = cache.get(key)
   const value = known ?? make()
   if (known !== undefined) cache.delete(key)

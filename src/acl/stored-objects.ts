@@ -30,13 +30,13 @@ type Target = { readonly ID: string; readonly Name: string }
 export function resolveLinks(
   links: readonly ACLLink[] | null,
   find: { byId(id: string): Target | undefined; byName(name: string): Target | undefined },
-  refusals: { unknownId(id: string): string; unknownName(name: string): string },
+  messages: { unknownId(id: string): string; unknownName(name: string): string },
 ): readonly ACLLink[] | null {
   const targets = new Map<string, ACLLink>()
   for (const link of links ?? []) {
     const target = link.ID === '' ? find.byName(link.Name) : find.byId(link.ID)
     if (target === undefined) {
-      throw linkUnknown(link.ID === '' ? refusals.unknownName(link.Name) : refusals.unknownId(link.ID))
+      throw linkUnknown(link.ID === '' ? messages.unknownName(link.Name) : messages.unknownId(link.ID))
     }
     targets.set(target.ID, { ID: target.ID, Name: target.Name })
   }

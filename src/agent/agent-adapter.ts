@@ -8,12 +8,12 @@ import { type Clock, formatHostPort, type LogListener, type LogSink, type Metric
 import { DCSpecificRequest, type GatewayTrafficRequest, type ProxiesReply, type ProxiesRequest } from '#codec'
 import { type CallOptions, proxies } from '#endpoints'
 import { type GossipPool, gossipError } from '#gossip'
-import type { Rulesets } from '#rulesets'
+import type { ProxyConfigWatcher } from '#rulesets'
 import { agentError } from './agent-errors.ts'
-import { agentMember, agentSelf, agentVersion, hostFacts } from './agent-facts.ts'
+import { agentMember, agentSelf, agentVersion, hostInfo } from './agent-facts.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
 import type { ServerCore } from './core/server-core.ts'
-import type { Leafs } from './leafs.ts'
+import type { LeafCache } from './leafs.ts'
 import { ownNodeOf } from './members/catalog-upkeep.ts'
 import type { RegisteredServices } from './services/registered-services.ts'
 import type { UserEvents } from './user-events.ts'
@@ -25,8 +25,8 @@ export interface AgentAdapterDependencies {
   readonly local: RegisteredServices
   readonly events: UserEvents
   /** Undefined if the service mesh (`connect`) is disabled. */
-  readonly leafs: Leafs | undefined
-  readonly proxies: Rulesets
+  readonly leafs: LeafCache | undefined
+  readonly proxies: ProxyConfigWatcher
   readonly logSink: LogSink
   readonly metrics: Metrics
   readonly clock: Clock
@@ -99,7 +99,7 @@ export class AgentAdapter implements AgentPort {
   }
 
   host(): Readonly<Record<string, unknown>> {
-    return hostFacts(this.#dependencies.clock)
+    return hostInfo(this.#dependencies.clock)
   }
 
   members({ wan }: { readonly wan: boolean }): readonly AgentMember[] {
@@ -144,12 +144,12 @@ export class AgentAdapter implements AgentPort {
     return leafs.get(service, options)
   }
 
-  proxyRuleset(...asked: Parameters<AgentPort['proxyRuleset']>): ReturnType<AgentPort['proxyRuleset']> {
+  proxyConfig(...asked: Parameters<AgentPort['proxyConfig']>): ReturnType<AgentPort['proxyConfig']> {
     return this.#dependencies.proxies.get(...asked)
   }
 
-  proxyStops(id: string, token: string): Promise<void> {
-    return this.#dependencies.proxies.stops(id, token)
+  reportProxyStopping(id: string, token: string): Promise<void> {
+    return this.#dependencies.proxies.markStopping(id, token)
   }
 
   monitor(listener: LogListener): () => void {
@@ -162,7 +162,7 @@ export class AgentAdapter implements AgentPort {
     return endpoints.call(federation.statusOperation, DCSpecificRequest.of({ Datacenter }), caller)
   }
 
-  async followingProxies(args: ProxiesRequest, caller: CallOptions): Promise<ProxiesReply> {
+  async connectedProxies(args: ProxiesRequest, caller: CallOptions): Promise<ProxiesReply> {
     const { federation, endpoints } = this.#dependencies.core
     federation.requireProxiesOf(args.Datacenter || this.datacenter)
     return endpoints.call(proxies.listAll, args, caller)

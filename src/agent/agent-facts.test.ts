@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { ManualClock } from '#base'
-import { agentMember, debugConfig, hostFacts } from './agent-facts.ts'
+import { agentMember, debugConfig, hostInfo } from './agent-facts.ts'
 import { loadConfig } from './config/load.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
 
@@ -79,8 +79,8 @@ test('agentMember() says the status as the number that clients know', () => {
   assert.equal(of('alive').ProtocolCur, 2)
 })
 
-test('hostFacts() tells memory, processors and when they were looked at', () => {
-  const { Memory, CPU, CollectionTime } = hostFacts(new ManualClock(0, 5))
+test('hostInfo() tells memory, processors and when they were looked at', () => {
+  const { Memory, CPU, CollectionTime } = hostInfo(new ManualClock(0, 5))
   assert.ok(typeof Memory === 'object' && Array.isArray(CPU))
   assert.equal(CollectionTime, 5_000_000)
 })

@@ -56,14 +56,14 @@ export function debugConfig(config: RuntimeConfig, open: GrpcAddresses): Readonl
   const capital = (key: string) => key.charAt(0).toUpperCase() + key.slice(1)
   const plain: unknown = JSON.parse(JSON.stringify(config, hide))
   const entries = Object.entries(plain as Record<string, unknown>).map(([key, value]) => [capital(key), value] as const)
-  return { ...Object.fromEntries(entries), ...knownToClients(config, open) }
+  return { ...Object.fromEntries(entries), ...consulCompatibleFields(config, open) }
 }
 
 /**
  * The fields of Consul's `DebugConfig` that clients read. Nomad uses them to fingerprint a node's features. A closed
  * port is -1.
  */
-function knownToClients(
+function consulCompatibleFields(
   { connect, listen, ports }: RuntimeConfig,
   { grpc, grpcTls }: GrpcAddresses,
 ): Readonly<Record<string, unknown>> {
@@ -79,7 +79,7 @@ function knownToClients(
 }
 
 /** A snapshot of this server's state, from which /v1/agent/self is built. */
-export interface SelfFacts {
+export interface AgentSelfInputs {
   readonly config: RuntimeConfig
   readonly nodeId: string
   readonly open: GrpcAddresses
@@ -102,7 +102,7 @@ export interface SelfFacts {
 }
 
 /** Builds the response of `GET /v1/agent/self`. */
-export function agentSelf(facts: SelfFacts): AgentSelf {
+export function agentSelf(facts: AgentSelfInputs): AgentSelf {
   const { config, nodeId, lan } = facts
   const own = lan.members().find((member) => member.name === lan.localName)
   return {
@@ -121,12 +121,12 @@ export function agentSelf(facts: SelfFacts): AgentSelf {
     Member: own ? agentMember(own) : emptyMember(config.nodeName),
     Stats: stats(facts),
     Meta: facts.meta,
-    xDS: xdsFacts(facts.open),
+    xDS: xdsInfo(facts.open),
   }
 }
 
 /** Returns the data needed to start Envoy: the supported versions and the xDS ports. `Port` prefers the TLS port. */
-function xdsFacts({ grpc, grpcTls }: GrpcAddresses): AgentSelf['xDS'] {
+function xdsInfo({ grpc, grpcTls }: GrpcAddresses): AgentSelf['xDS'] {
   const Ports = { Plaintext: portOf(grpc), TLS: portOf(grpcTls) }
   const Port = Ports.TLS < 0 ? Ports.Plaintext : Ports.TLS
   return { SupportedProxies: { envoy: ENVOY_VERSIONS }, Port, Ports }
@@ -138,7 +138,7 @@ function emptyMember(name: string): AgentMember {
 }
 
 /** Returns the sections of `hanse info`. Tools read the leader and the state index from the "raft" section. */
-function stats(facts: SelfFacts): AgentSelf['Stats'] {
+function stats(facts: AgentSelfInputs): AgentSelf['Stats'] {
   const index = String(facts.state.index)
   return {
     agent: { check_monitors: '0', check_ttls: '0', checks: String(facts.checks), services: String(facts.services) },
@@ -176,7 +176,7 @@ function lastContact(ms: number): string {
 }
 
 /** Builds the response of `GET /v1/agent/host`. */
-export function hostFacts(clock: Clock): Readonly<Record<string, unknown>> {
+export function hostInfo(clock: Clock): Readonly<Record<string, unknown>> {
   const total = os.totalmem()
   const free = os.freemem()
   return {

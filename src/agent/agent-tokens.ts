@@ -54,7 +54,7 @@ export class AgentTokens {
     this.#options = options
     this.#log = log
     this.#configured = options.configured
-    this.#set = options.persist ? remembered(join(options.dataDir, FILE), options.configured, log) : {}
+    this.#set = options.persist ? readPersistedTokens(join(options.dataDir, FILE), options.configured, log) : {}
     this.#warn()
   }
 
@@ -67,7 +67,7 @@ export class AgentTokens {
     }
     this.#configured = configured
     this.#warn()
-    for (const [at, kind] of TOKEN_KINDS.entries()) if (this.get(kind) !== before[at]) this.#tell(kind)
+    for (const [at, kind] of TOKEN_KINDS.entries()) if (this.get(kind) !== before[at]) this.#notify(kind)
   }
 
   /** Warns about configured tokens that are overridden. */
@@ -98,7 +98,7 @@ export class AgentTokens {
     if (token.length > MAX_TOKEN_CHARACTERS) throw agentError('TOKEN_TOO_LONG', { limit: MAX_TOKEN_CHARACTERS })
     this.#set[kind] = token
     // The token takes effect even if persisting it fails.
-    this.#tell(kind)
+    this.#notify(kind)
     if (this.#options.persist) this.#write()
   }
 
@@ -106,7 +106,7 @@ export class AgentTokens {
     this.#listeners.add(listener)
   }
 
-  #tell(kind: TokenKind): void {
+  #notify(kind: TokenKind): void {
     for (const listener of this.#listeners) listener(kind)
   }
 
@@ -127,7 +127,7 @@ export class AgentTokens {
  * Reads the persisted tokens. A file without the format marker also contains tokens that were configured when it was
  * written, so currently configured tokens take precedence over its entries.
  */
-function remembered(path: string, configured: Tokens, log: Logger): Tokens {
+function readPersistedTokens(path: string, configured: Tokens, log: Logger): Tokens {
   try {
     const parsed: unknown = JSON.parse(readFileSync(path, 'utf8'))
     const entries = typeof parsed === 'object' && parsed !== null ? Object.entries(parsed) : []

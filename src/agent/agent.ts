@@ -3,7 +3,7 @@
  * them in reverse order.
  */
 import { metricsDump } from '#api'
-import { type Clock, collectAtRest, type LogSink, Metrics, ownHeap, type Random } from '#base'
+import { type Clock, collectWhenIdle, type LogSink, Metrics, ownHeap, type Random } from '#base'
 import { type Engine, storeError } from '#store'
 import { AgentAdapter } from './agent-adapter.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
@@ -11,18 +11,18 @@ import type { CoreDependencies, CoreOptions } from './core/options.ts'
 import { type ServerCore, startServerCore } from './core/server-core.ts'
 import { startGrpcServices } from './grpc-services.ts'
 import type { OpenPorts } from './listeners.ts'
-import { startCatalogUpkeep } from './members/catalog-upkeep.ts'
+import { startCatalogReconcilers } from './members/catalog-upkeep.ts'
 import { nodeIdOf } from './node-id.ts'
-import { startOwnServices } from './own-services.ts'
+import { startLocalServices } from './own-services.ts'
 import { makeReload, type ReadConfig } from './reloader.ts'
 import { type Settings, settingsOf } from './settings.ts'
 import { Shutdown } from './shutdown.ts'
-import { Started } from './started.ts'
+import { ComponentStack } from './started.ts'
 import { statsdSenders } from './statsd.ts'
 import { type DataDirectory, openDataDirectory } from './store/data-directory.ts'
 import { checkNotConsulData, locateStore } from './store/location.ts'
 import { startUserServers } from './user-servers.ts'
-import { ownAccess, Watches } from './watches.ts'
+import { localApiAccess, Watches } from './watches.ts'
 
 /** Delay before `leave` begins, so that the HTTP response to the leave request is sent first. */
 const LEAVE_DELAY_MS = 50
@@ -71,24 +71,24 @@ export async function startServer(options: AgentOptions, dependencies: AgentDepe
   const { config } = options
   const settings = settingsOf(config, dependencies.clock)
   checkNotConsulData(config)
-  const started = new Started(dependencies.logSink.logger('agent'))
+  const started = new ComponentStack(dependencies.logSink.logger('agent'))
   const directory = started.add(openDataDirectory(config.dataDir), (opened) => opened.release())
   try {
-    return await startParts(options, dependencies, settings, directory, started)
+    return await startComponents(options, dependencies, settings, directory, started)
   } catch (error) {
     await started.stop()
     // If two servers start at once on an empty directory, its contents belong to the server that locked the store.
-    if (!storeError.is(error, 'STORE_LOCKED')) directory.takeBack()
+    if (!storeError.is(error, 'STORE_LOCKED')) directory.rollBack()
     throw error
   }
 }
 
-async function startParts(
+async function startComponents(
   { config: configured, reloadConfig }: AgentOptions,
   { logSink, clock, random, openStore, signal = new AbortController().signal }: AgentDependencies,
   settings: Settings,
   directory: DataDirectory,
-  started: Started,
+  started: ComponentStack,
 ): Promise<Agent> {
   const log = logSink.logger('agent')
   const metrics = new Metrics()
@@ -112,26 +112,26 @@ async function startParts(
     started.add(sender, (running) => running.stop()).start()
   }
   const heap = ownHeap()
-  if (heap) started.add(collectAtRest(heap, clock), (timer) => timer.cancel())
+  if (heap) started.add(collectWhenIdle(heap, clock), (timer) => timer.cancel())
   const core = await startServerCore(options, dependencies, started)
   if (core.engine.kind === 'etcd') directory.keep()
-  await startCatalogUpkeep(options, dependencies, core, settings, started)
-  const own = await startOwnServices(options, dependencies, core, settings, started)
+  await startCatalogReconcilers(options, dependencies, core, settings, started)
+  const own = await startLocalServices(options, dependencies, core, settings, started)
   const agent = new AgentAdapter(options, { ...dependencies, ...own, core })
   const servers = await startUserServers(options, dependencies, core, agent, started)
   const openGrpc = startGrpcServices(options, dependencies, core, own, servers, started)
   const { http, dns, ports } = servers
-  const access = () => ownAccess(ports, settings.https)
+  const access = () => localApiAccess(ports, settings.https)
   const watches = started.add(new Watches({ access, clock, random, log: log.named('watch') }), (all) => all.stop())
   const reload = makeReload({ read: reloadConfig, settings, core, ...own, http, dns, watches, logSink, clock, log })
 
   // All components exist now. Wire up the dependencies that early components have on later ones.
   core.certificates.connect(() => own.leafs?.certificates() ?? [])
-  core.proxies.connect({ nodeName: config.nodeName, rulesets: own.proxies, envoys: own.envoys })
+  core.proxies.connect({ nodeName: config.nodeName, proxyConfigs: own.proxies, envoys: own.envoys })
   agent.connect({ reload, leave: async () => void clock.after(LEAVE_DELAY_MS, () => void shutdown.leave()) })
 
   // Startup is complete. Begin serving requests, unless a shutdown is already required.
-  core.mustEnd.throwIfAborted()
+  core.mustStop.throwIfAborted()
   shutdown.watch(core)
   core.open()
   servers.open()

@@ -8,7 +8,7 @@ import { createCertificate, createCertificateAuthority } from '#codec'
 import type { TlsIdentity } from '#net'
 import { State } from '#state'
 import { openMemory } from '#store'
-import { Certificates } from './certificates.ts'
+import { CertificateMonitor } from './certificates.ts'
 
 const DAY_MS = 86_400_000
 const LEAF = 'spiffe://x.consul/ns/default/dc/dc2/svc/web'
@@ -31,7 +31,7 @@ test('gauges tell how long certificates last, go down, and go away with a certif
     certPem: own.certPem,
     https: { ...identity, ...api },
   }
-  const certificates = new Certificates('dc2', {
+  const certificates = new CertificateMonitor('dc2', {
     state,
     identity: () => ({ ...identity, certPem: now.certPem }),
     https: () => now.https,

@@ -13,7 +13,7 @@ import type { State } from '#state'
 const MEASURE_INTERVAL_MS = 5_000
 const MS_PER_S = 1_000
 
-export interface CertificatesDependencies {
+export interface CertificateMonitorDependencies {
   readonly state: State
   readonly identity: () => TlsIdentity | undefined
   /** The HTTPS listener's certificate, or undefined if there is none. */
@@ -32,16 +32,16 @@ interface Gauge {
 }
 
 /** Monitors the expiry of this server's certificates. */
-export class Certificates {
+export class CertificateMonitor {
   readonly #datacenter: string
-  readonly #dependencies: CertificatesDependencies
+  readonly #dependencies: CertificateMonitorDependencies
   readonly #expiries = new CertificateExpiries()
   #leafs: () => readonly string[] = () => []
   #gauges: readonly Gauge[] = []
   #failed = ''
   #timer: { cancel(): void } | undefined
 
-  constructor(datacenter: string, dependencies: CertificatesDependencies) {
+  constructor(datacenter: string, dependencies: CertificateMonitorDependencies) {
     this.#datacenter = datacenter
     this.#dependencies = dependencies
   }

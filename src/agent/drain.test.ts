@@ -4,12 +4,12 @@ import { test } from 'node:test'
 import { ManualClock } from '#base'
 import { Drain } from './drain.ts'
 
-function drained(unheardCount = 0) {
+function drained(unacknowledgedCount = 0) {
   const clock = new ManualClock()
   const drain = new Drain()
   let told = false
   const port = {
-    unheardCount,
+    unacknowledgedCount,
     goAway: () => {
       told = true
     },
@@ -41,7 +41,7 @@ test('a server that nobody calls stops at once', async () => {
 test('a question that waits for a change is given half a second', async () => {
   const { passed, call, port } = drained(1)
   call(false)
-  port.unheardCount = 0
+  port.unacknowledgedCount = 0
   assert.equal(await passed(400), false)
   assert.equal(await passed(200), true)
 })
@@ -49,7 +49,7 @@ test('a question that waits for a change is given half a second', async () => {
 test('a write is waited for until it is answered', async () => {
   const { passed, call, port } = drained(1)
   const answer = call(true)
-  port.unheardCount = 0
+  port.unacknowledgedCount = 0
   assert.equal(await passed(5_000), false)
   answer()
   assert.equal(await passed(20), true)
@@ -58,7 +58,7 @@ test('a write is waited for until it is answered', async () => {
 test('a write that is never answered holds nothing up for ever', async () => {
   const { passed, call, port } = drained(1)
   call(true)
-  port.unheardCount = 0
+  port.unacknowledgedCount = 0
   assert.equal(await passed(11_000), true)
 })
 
@@ -66,7 +66,7 @@ test('a caller who hears of it late has its write answered', async () => {
   const { passed, call, port } = drained(1)
   assert.equal(await passed(1_000), false)
   const answer = call(true)
-  port.unheardCount = 0
+  port.unacknowledgedCount = 0
   assert.equal(await passed(5_000), false)
   answer()
   assert.equal(await passed(20), true)

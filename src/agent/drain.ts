@@ -9,12 +9,12 @@ import type { ServerPort } from '#net'
  * How long clients have to acknowledge that they will send no more RPCs. Long enough for a slow connection, but not for
  * a dead one.
  */
-const HEARD_LIMIT_MS = 3_000
+const GO_AWAY_ACK_TIMEOUT_MS = 3_000
 /** How long reads may take after that. Clients retry blocking queries on another server. */
-const DRAIN_LIMIT_MS = 500
+const READ_DRAIN_TIMEOUT_MS = 500
 /** How long writes may take. Clients must not retry writes, so this matches the store's own timeout. */
-const WRITE_LIMIT_MS = 10_000
-const LOOK_MS = 10
+const WRITE_DRAIN_TIMEOUT_MS = 10_000
+const POLL_INTERVAL_MS = 10
 
 /** Counts in-flight RPCs and waits for them at shutdown. */
 export class Drain {
@@ -39,15 +39,15 @@ export class Drain {
     }
   }
 
-  async run(port: Pick<ServerPort, 'goAway' | 'unheardCount'>, clock: Clock): Promise<void> {
+  async run(port: Pick<ServerPort, 'goAway' | 'unacknowledgedCount'>, clock: Clock): Promise<void> {
     const passed = async (limitMs: number, goesOn: () => boolean) => {
       const startedMs = clock.nowMs()
-      while (goesOn() && clock.nowMs() - startedMs < limitMs) await sleep(clock, LOOK_MS)
+      while (goesOn() && clock.nowMs() - startedMs < limitMs) await sleep(clock, POLL_INTERVAL_MS)
     }
     port.goAway()
-    await passed(HEARD_LIMIT_MS, () => port.unheardCount > 0)
-    await passed(DRAIN_LIMIT_MS, () => this.#calls > 0)
-    await passed(WRITE_LIMIT_MS, () => this.#writes > 0)
+    await passed(GO_AWAY_ACK_TIMEOUT_MS, () => port.unacknowledgedCount > 0)
+    await passed(READ_DRAIN_TIMEOUT_MS, () => this.#calls > 0)
+    await passed(WRITE_DRAIN_TIMEOUT_MS, () => this.#writes > 0)
     this.#over = true
   }
 }

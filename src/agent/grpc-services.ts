@@ -2,12 +2,12 @@
  * Wires up the gRPC services that proxies use: xDS and the dataplane services.
  */
 import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler } from '#net'
-import { DELTA_PATH, loadAnswers } from '#xds'
+import { DELTA_PATH, loadXdsHandlers } from '#xds'
 import type { CoreDependencies, CoreOptions } from './core/options.ts'
 import type { ServerCore } from './core/server-core.ts'
-import type { OwnServices } from './own-services.ts'
+import type { LocalServiceComponents } from './own-services.ts'
 import { ServerCertificate } from './server-certificate.ts'
-import type { Started } from './started.ts'
+import type { ComponentStack } from './started.ts'
 import type { UserServers } from './user-servers.ts'
 
 /**
@@ -20,14 +20,14 @@ export function startGrpcServices(
   options: CoreOptions,
   { clock, logSink }: CoreDependencies,
   { grpc, endpoints, state }: ServerCore,
-  { proxies: rulesets, envoys: proxies, leafs }: OwnServices,
+  { proxies: proxyConfigs, envoys: proxies, leafs }: LocalServiceComponents,
   { dns }: Pick<UserServers, 'dns'>,
-  started: Started,
+  started: ComponentStack,
 ): () => void {
   const load = async (): Promise<ReadonlyMap<string, GrpcHandler>> => {
-    const { dataplaneServices, ResourceEncoder, serveDelta } = await loadAnswers()
+    const { dataplaneServices, ResourceEncoder, serveDelta } = await loadXdsHandlers()
     const encoder = loadedOnce(() => ResourceEncoder.load())
-    const delta = { rulesets, proxies, encoder, clock, log: logSink.logger('agent.envoy') }
+    const delta = { proxyConfigs, proxies, encoder, clock, log: logSink.logger('agent.envoy') }
     return new Map([
       ...dataplaneServices({ endpoints, state, dns: (...question) => dns.respond(...question) }),
       [DELTA_PATH, (call) => serveDelta(delta, call)],
@@ -46,7 +46,7 @@ export function startGrpcServices(
   const certificate = new ServerCertificate(options, { leafs, clock, log: logSink.logger('agent.grpc') })
   started.add(certificate, (running) => running.stop())
   if (grpc.addresses.grpcTls.length > 0) certificate.start()
-  return () => grpc.ports.open({ serve, streamed: new Set([DELTA_PATH]), tls: () => certificate.shown() })
+  return () => grpc.ports.open({ serve, streamed: new Set([DELTA_PATH]), tls: () => certificate.currentTls() })
 }
 
 /** Memoizes a lazy load, but retries after a failure: the process may have been out of file descriptors. */

@@ -8,7 +8,7 @@ import { caError } from '#ca'
 import { createCertificate, createCertificateAuthority, IssuedCert } from '#codec'
 import { connectCa, type Endpoints } from '#endpoints'
 import { StoredRoots } from '#state'
-import { Leafs } from './leafs.ts'
+import { LeafCache } from './leafs.ts'
 import { fixture, until } from './services/fixture.ts'
 
 const WAIT = { minIndex: 0, waitMs: 600_000, signal: new AbortController().signal }
@@ -34,7 +34,7 @@ async function leafs(context: TestContext, { refusals, known = true }: { refusal
   })
   let said = 0
   const log: Logger = { ...silentLogger, warn: () => void said++ }
-  const made = new Leafs('dc1', { endpoints: faulty, state, clock, random: seededRandom(1), log }, LIMIT)
+  const made = new LeafCache('dc1', { endpoints: faulty, state, clock, random: seededRandom(1), log }, LIMIT)
   made.start()
   context.after(() => made.stop())
   return { made, clock, begin, refused: (times: number) => until(`it was refused ${times} times`, () => said >= times) }
@@ -83,7 +83,7 @@ test('where no authority has been known for seven seconds, a leaf is refused at 
 
 test('where all leafs are taken, who has the most gives way, and whoever was refused gets one later', async (context) => {
   const { made, clock } = await leafs(context, { refusals: 0 })
-  const ask = (service: string, asker: string) => made.get(service, { ...WAIT, asker })
+  const ask = (service: string, client: string) => made.get(service, { ...WAIT, client })
   await Promise.all(Array.from({ length: LIMIT }, (_, each) => ask(`job-${each}`, 'jobs')))
   // Its own are all in use.
   await assert.rejects(ask('one-more', 'jobs'), { code: 'CA_TOO_MANY_LEAFS' })

@@ -6,7 +6,7 @@
  * Private keys stay in memory and are sent only to authorized clients.
  */
 import { generateKeyPair, type KeyObject } from 'node:crypto'
-import { type Clock, codeOf, FairPlaces, HanseError, type Logger, messageOf, type Random, type Timer } from '#base'
+import { type Clock, codeOf, FairSlots, HanseError, type Logger, messageOf, type Random, type Timer } from '#base'
 import {
   caError,
   formatSpiffeId,
@@ -26,26 +26,26 @@ import { connectCa, type Endpoints } from '#endpoints'
 import type { State } from '#state'
 
 /** A leaf that has not been requested for this long is evicted and no longer renewed. */
-const FORGET_AFTER_MS = 24 * 3_600_000
+const EVICT_AFTER_MS = 24 * 3_600_000
 const MAX_TICK_MS = 60_000
 const MIN_TICK_MS = 100
 /** How long a request for a new leaf waits while the CA is unavailable. RPCs wait equally long for a leader. */
-const HOLD_MS = 7_000
+const CA_WAIT_MS = 7_000
 
 /** A leaf requested within this time counts as in use and is not evicted. Active clients poll more often than this. */
 const IN_USE_MS = 15 * 60_000
 
 /** A leaf certificate, with the index for a blocking query on its successor. */
-export interface LeafAnswer {
+export interface LeafResult {
   readonly certificate: IssuedCert
   readonly index: number
 }
 
 interface LeafRequest {
-  readonly firstAskedMs: number
-  lastAskedMs: number
+  readonly firstRequestedMs: number
+  lastRequestedMs: number
   /** The most recent requester, whose quota the leaf counts against. */
-  asker: string
+  client: string
   index: number
   /** The certificate's SANs, other than its SPIFFE ID. */
   readonly names: Pick<RequestOptions, 'dnsNames' | 'ipAddresses'>
@@ -55,14 +55,14 @@ interface LeafRequest {
 }
 
 /** Blocking query options for a leaf. */
-export interface LeafWait {
+export interface LeafQueryOptions {
   readonly minIndex: number
   readonly waitMs: number
   readonly signal: AbortSignal
-  readonly asker?: string
+  readonly client?: string
 }
 
-export interface LeafsDependencies {
+export interface LeafCacheDependencies {
   readonly endpoints: Endpoints
   readonly state: State
   readonly clock: Clock
@@ -86,16 +86,16 @@ function wakeAll(waiting: Iterable<() => void>): void {
 /**
  * Returns how long to withhold an error from clients waiting for a first leaf, because the CA may only be restarting.
  */
-function heldUntilMs(error: HanseError, { firstAskedMs }: LeafRequest): number {
-  return caError.is(error, 'CA_NOT_READY') ? firstAskedMs + HOLD_MS : Number.NEGATIVE_INFINITY
+function heldUntilMs(error: HanseError, { firstRequestedMs }: LeafRequest): number {
+  return caError.is(error, 'CA_NOT_READY') ? firstRequestedMs + CA_WAIT_MS : Number.NEGATIVE_INFINITY
 }
 
-export class Leafs {
+export class LeafCache {
   readonly #datacenter: string
-  readonly #dependencies: LeafsDependencies
+  readonly #dependencies: LeafCacheDependencies
   readonly #wanted = new Map<string, LeafRequest>()
   /** The cached SPIFFE IDs, by requester. */
-  readonly #places: FairPlaces<string>
+  readonly #slots: FairSlots<string>
   /** Since when the CA roots have been unavailable. Undefined while they are available. */
   #rootlessSinceMs: number | undefined
   /** Requests waiting for the CA roots. */
@@ -106,14 +106,14 @@ export class Leafs {
   #stopped = false
 
   /** @param limit - maximum number of cached leaf certificates */
-  constructor(datacenter: string, dependencies: LeafsDependencies, limit = MAX_LEAFS) {
+  constructor(datacenter: string, dependencies: LeafCacheDependencies, limit = MAX_LEAFS) {
     this.#datacenter = datacenter
-    this.#places = new FairPlaces(limit)
+    this.#slots = new FairSlots(limit)
     this.#dependencies = dependencies
   }
 
   start(): void {
-    this.#followRoots()
+    this.#watchRoots()
     this.#schedule()
   }
 
@@ -132,12 +132,12 @@ export class Leafs {
    * @throws CA_NOT_READY if the CA stays unavailable beyond a grace period for startup or restore; CA_TOO_MANY_LEAFS;
    *   signing errors
    */
-  get(service: string, options: LeafWait): Promise<LeafAnswer> {
+  get(service: string, options: LeafQueryOptions): Promise<LeafResult> {
     return this.#get((trustDomain) => serviceId(trustDomain, this.#datacenter, service), {}, options)
   }
 
   /** Like `get()`, but for this server's own certificate, with the datacenter's server DNS names. */
-  server(domain: string, options: LeafWait): Promise<LeafAnswer> {
+  server(domain: string, options: LeafQueryOptions): Promise<LeafResult> {
     const datacenter = this.#datacenter
     const idOf = (trustDomain: string) => ({ kind: 'server', trustDomain, partition: 'default', datacenter }) as const
     return this.#get(idOf, serverNames(datacenter, domain), options)
@@ -146,12 +146,12 @@ export class Leafs {
   async #get(
     idOf: (trustDomain: string) => SpiffeId,
     names: LeafRequest['names'],
-    options: LeafWait,
-  ): Promise<LeafAnswer> {
+    options: LeafQueryOptions,
+  ): Promise<LeafResult> {
     const deadline = this.#dependencies.clock.nowMs() + options.waitMs
     const clusterId = await this.#clusterId(deadline, options.signal)
     const uri = formatSpiffeId(idOf(trustDomainOf(clusterId)))
-    const wanted = this.#want(uri, options.asker ?? uri, names)
+    const wanted = this.#want(uri, options.client ?? uri, names)
     for (;;) {
       const certificate = this.#manager.leafs.get(uri)?.certificate
       const over = this.#dependencies.clock.nowMs() >= deadline || options.signal.aborted || this.#stopped
@@ -160,7 +160,7 @@ export class Leafs {
       const until = failed ? Math.min(deadline, heldUntilMs(failed, wanted)) : deadline
       if (failed && this.#dependencies.clock.nowMs() >= until) throw failed
       if (over) throw caError('CA_NOT_READY', {})
-      await this.#change(wanted.waiting, until, options.signal)
+      await this.#waitForChange(wanted.waiting, until, options.signal)
     }
   }
 
@@ -169,10 +169,10 @@ export class Leafs {
     for (;;) {
       const known = this.#dependencies.state.read((tx) => tx.caRoots()).value?.ClusterID ?? ''
       if (known !== '') return known
-      const until = Math.min(deadline, (this.#rootlessSinceMs ?? 0) + HOLD_MS)
+      const until = Math.min(deadline, (this.#rootlessSinceMs ?? 0) + CA_WAIT_MS)
       if (this.#dependencies.clock.nowMs() >= until || signal.aborted || this.#stopped)
         throw caError('CA_NOT_READY', {})
-      await this.#change(this.#rootless, until, signal)
+      await this.#waitForChange(this.#rootless, until, signal)
     }
   }
 
@@ -181,18 +181,18 @@ export class Leafs {
     return [...this.#manager.leafs.values()].flatMap(({ certificate }) => (certificate ? [certificate.CertPEM] : []))
   }
 
-  #want(uri: string, asker: string, names: LeafRequest['names']): LeafRequest {
+  #want(uri: string, client: string, names: LeafRequest['names']): LeafRequest {
     const nowMs = this.#dependencies.clock.nowMs()
     const known = this.#wanted.get(uri)
-    if (known) this.#places.leave(known.asker, uri)
-    else if (this.#places.taken >= this.#places.limit) this.#makeRoom(asker)
-    this.#places.take(asker, uri)
-    if (known) return Object.assign(known, { asker, lastAskedMs: nowMs })
+    if (known) this.#slots.leave(known.client, uri)
+    else if (this.#slots.taken >= this.#slots.limit) this.#evictOne(client)
+    this.#slots.take(client, uri)
+    if (known) return Object.assign(known, { client, lastRequestedMs: nowMs })
     const waiting = new Set<() => void>()
     const wanted: LeafRequest = {
-      firstAskedMs: nowMs,
-      lastAskedMs: nowMs,
-      asker,
+      firstRequestedMs: nowMs,
+      lastRequestedMs: nowMs,
+      client,
       index: 0,
       names,
       waiting,
@@ -208,25 +208,25 @@ export class Leafs {
    *
    * @throws CA_TOO_MANY_LEAFS if that leaf is in use, unless its requester holds at least two more than `asker`
    */
-  #makeRoom(asker: string): void {
-    const uri = this.#places.next ?? ''
+  #evictOne(client: string): void {
+    const uri = this.#slots.next ?? ''
     const oldest = this.#wanted.get(uri)
     if (oldest === undefined) return
-    const isInUse = this.#dependencies.clock.nowMs() - oldest.lastAskedMs < IN_USE_MS
-    const tooMany = caError('CA_TOO_MANY_LEAFS', { limit: this.#places.limit })
-    if (isInUse && this.#places.heldBy(oldest.asker) <= this.#places.heldBy(asker) + 1) throw tooMany
+    const isInUse = this.#dependencies.clock.nowMs() - oldest.lastRequestedMs < IN_USE_MS
+    const tooMany = caError('CA_TOO_MANY_LEAFS', { limit: this.#slots.limit })
+    if (isInUse && this.#slots.heldBy(oldest.client) <= this.#slots.heldBy(client) + 1) throw tooMany
     oldest.error = tooMany
     this.#forget(uri, oldest)
     wakeAll(oldest.waiting)
   }
 
-  #forget(uri: string, { asker }: LeafRequest): void {
+  #forget(uri: string, { client }: LeafRequest): void {
     this.#wanted.delete(uri)
-    this.#places.leave(asker, uri)
+    this.#slots.leave(client, uri)
     this.#step({ kind: 'forget', uri })
   }
 
-  #change(waiting: Set<() => void>, until: number, signal: AbortSignal): Promise<void> {
+  #waitForChange(waiting: Set<() => void>, until: number, signal: AbortSignal): Promise<void> {
     const { clock } = this.#dependencies
     return new Promise((resolve) => {
       const done = () => {
@@ -282,14 +282,14 @@ export class Leafs {
     }
   }
 
-  #followRoots(): void {
+  #watchRoots(): void {
     const { value, watch } = this.#dependencies.state.read((tx) => tx.caRoots())
     if (value?.Roots) this.#step({ kind: 'roots', roots: value.Roots })
     this.#rootlessSinceMs =
       value === undefined ? (this.#rootlessSinceMs ?? this.#dependencies.clock.nowMs()) : undefined
     if (value !== undefined) wakeAll(this.#rootless)
     this.#cancelWatch = watch.onFire(() => {
-      if (!this.#stopped) this.#followRoots()
+      if (!this.#stopped) this.#watchRoots()
     })
   }
 
@@ -306,9 +306,9 @@ export class Leafs {
   }
 
   #forgetUnused(): void {
-    const oldest = this.#dependencies.clock.nowMs() - FORGET_AFTER_MS
+    const oldest = this.#dependencies.clock.nowMs() - EVICT_AFTER_MS
     for (const [uri, wanted] of this.#wanted) {
-      if (wanted.lastAskedMs <= oldest && wanted.waiting.size === 0) this.#forget(uri, wanted)
+      if (wanted.lastRequestedMs <= oldest && wanted.waiting.size === 0) this.#forget(uri, wanted)
     }
   }
 }

@@ -6,7 +6,7 @@
 import { readFileSync } from 'node:fs'
 import type { DnsServer, DnsSettings, HttpServer, ListenAddress, Listener } from '#api'
 import { formatHostPort, type Logger, messageOf, parseHostPort } from '#base'
-import { askingContextOf, type GrpcPorts, secureContextOf, type TlsIdentity } from '#net'
+import { clientAuthContextOf, type GrpcPorts, secureContextOf, type TlsIdentity } from '#net'
 import { agentError } from './agent-errors.ts'
 import { UNIX_PREFIX } from './config/addresses.ts'
 import type { RuntimeConfig, UnixSocketsConfig } from './config/runtime.ts'
@@ -141,7 +141,7 @@ function userIdOf(user: string): number {
 /** Returns the TLS options of the HTTPS listener: its certificate and client verification. */
 export function tlsOptions({ tls }: RuntimeConfig, identity: TlsIdentity): NonNullable<ListenAddress['tls']> {
   const { verifyIncoming } = tls.https
-  const context = verifyIncoming ? askingContextOf(identity) : secureContextOf(identity)
+  const context = verifyIncoming ? clientAuthContextOf(identity) : secureContextOf(identity)
   return { ...context, requestCert: verifyIncoming, rejectUnauthorized: verifyIncoming }
 }
 

@@ -11,7 +11,7 @@ import { checkSocketUser } from './listeners.ts'
 import { loadIdentity } from './tls-files.ts'
 
 /** The TLS identities that a configuration refers to. */
-export interface NamedFiles {
+export interface ConfiguredIdentities {
   /** The RPC port's identity, with the names that other datacenters verify through mesh gateways. */
   server: TlsIdentity | undefined
   /** The HTTPS listener's identity, if it is enabled. */
@@ -21,7 +21,7 @@ export interface NamedFiles {
 }
 
 /** Verifies that the binaries required by a configuration are installed. @throws ETCD_NOT_FOUND, ETCD_TOO_OLD */
-export async function checkPrograms({ store }: RuntimeConfig, signal: AbortSignal): Promise<void> {
+export async function checkRequiredBinaries({ store }: RuntimeConfig, signal: AbortSignal): Promise<void> {
   if (store.kind === 'own-etcd') await inspectEtcd(store.binary, { signal })
 }
 
@@ -30,7 +30,7 @@ export async function checkPrograms({ store }: RuntimeConfig, signal: AbortSigna
  *
  * @throws TLS_FILE_UNREADABLE, ETCD_CERTIFICATE, UNKNOWN_USER; X509_ codes of #codec, which name the invalid file
  */
-export function readNamedFiles(config: RuntimeConfig, clock: Clock): NamedFiles {
+export function readConfiguredFiles(config: RuntimeConfig, clock: Clock): ConfiguredIdentities {
   const { connect, datacenter, domain, nodeName, ports, store, tls } = config
   const suffix = `server.${datacenter}.${domain}`
   const names = connect.enableMeshGatewayWanFederation ? [suffix, `${nodeName}.${suffix}`] : []

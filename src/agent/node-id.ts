@@ -47,6 +47,6 @@ function readStored(path: string, replaceable: boolean): string | undefined {
  * Returns when the data directory was first used, as a Unix time in milliseconds. Undefined if the file system does not
  * record creation times.
  */
-export function begunMs(dataDir: string): number | undefined {
+export function dataDirCreatedMs(dataDir: string): number | undefined {
   return Math.floor(statSync(join(dataDir, 'node-id')).birthtimeMs) || undefined
 }

@@ -3,8 +3,8 @@ import { test } from 'node:test'
 import { assertSays } from '../../test/support/pages.ts'
 import { LEASE_TTL_MS } from './core/leadership.ts'
 import { MISSING_MS } from './members/dead-servers.ts'
-import { MAX_PROBES_AT_ONCE } from './services/check-runner.ts'
-import { MAX_ABSENCE_MS } from './services/registry.ts'
+import { MAX_CONCURRENT_PROBES } from './services/check-runner.ts'
+import { MAX_DOWNTIME_MS } from './services/registry.ts'
 
 const MINUTE_MS = 60_000
 
@@ -13,6 +13,6 @@ test('the pages have the times and limits of servers and their checks', () => {
     ['The leader holds a lease', `${LEASE_TTL_MS / 1000} seconds`],
     ['An etcd member whose server', `${MISSING_MS / MINUTE_MS} minute`],
   ])
-  assertSays('docs/operating/health-checks.md', [['If the agent was down', `${MAX_ABSENCE_MS / MINUTE_MS} minutes`]])
-  assertSays('docs/operating/limits.md', [['| Concurrent health checks', String(MAX_PROBES_AT_ONCE)]])
+  assertSays('docs/operating/health-checks.md', [['If the agent was down', `${MAX_DOWNTIME_MS / MINUTE_MS} minutes`]])
+  assertSays('docs/operating/limits.md', [['| Concurrent health checks', String(MAX_CONCURRENT_PROBES)]])
 })

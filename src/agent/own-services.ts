@@ -4,36 +4,36 @@
  */
 import { environment } from '#base'
 import { allowsWithoutIntention } from '#endpoints'
-import { Rulesets } from '#rulesets'
+import { ProxyConfigWatcher } from '#rulesets'
 import { ConnectedProxies } from '#xds'
 import { agentError } from './agent-errors.ts'
 import type { CoreDependencies, CoreOptions } from './core/options.ts'
 import type { ServerCore } from './core/server-core.ts'
-import { Leafs } from './leafs.ts'
+import { LeafCache } from './leafs.ts'
 import { RegisteredServices } from './services/registered-services.ts'
 import { SidecarPresence } from './services/sidecar-presence.ts'
 import type { Settings } from './settings.ts'
-import type { Started } from './started.ts'
+import type { ComponentStack } from './started.ts'
 import { UserEvents } from './user-events.ts'
 
-export interface OwnServices {
+export interface LocalServiceComponents {
   readonly local: RegisteredServices
   readonly events: UserEvents
   /** Undefined if the service mesh (`connect`) is disabled. */
-  readonly leafs: Leafs | undefined
-  readonly proxies: Rulesets
+  readonly leafs: LeafCache | undefined
+  readonly proxies: ProxyConfigWatcher
   /** The Envoy proxies that get their xDS configuration from this server. */
   readonly envoys: ConnectedProxies
 }
 
 /** Restores the agent's local services and starts their supporting components. @throws LOCAL_FILE_UNWRITABLE */
-export async function startOwnServices(
+export async function startLocalServices(
   options: CoreOptions,
   dependencies: CoreDependencies,
   core: ServerCore,
   settings: Settings,
-  started: Started,
-): Promise<OwnServices> {
+  started: ComponentStack,
+): Promise<LocalServiceComponents> {
   const { nodeName } = options.config
   const log = dependencies.logSink.logger('agent')
   const local = started.add(makeRegisteredServices(options, dependencies, core, settings), (running) => running.stop())
@@ -45,9 +45,9 @@ export async function startOwnServices(
     metrics: dependencies.metrics,
   })
   started.add(events, (running) => running.stop())
-  const leafs = makeLeafs(options, dependencies, core)
+  const leafs = makeLeafCache(options, dependencies, core)
   if (leafs) started.add(leafs, (running) => running.stop()).start()
-  const proxies = started.add(makeProxyRulesets(options, dependencies, core, local, leafs), (running) =>
+  const proxies = started.add(makeProxyConfigWatcher(options, dependencies, core, local, leafs), (running) =>
     running.close(),
   )
   return { local, events, leafs, proxies, envoys: new ConnectedProxies(dependencies) }
@@ -78,25 +78,25 @@ function makeRegisteredServices(
   )
 }
 
-function makeLeafs(
+function makeLeafCache(
   { config }: CoreOptions,
   { clock, random, logSink }: CoreDependencies,
   { endpoints, state }: ServerCore,
-): Leafs | undefined {
+): LeafCache | undefined {
   if (!config.connect.enabled) return undefined
-  return new Leafs(config.datacenter, { endpoints, state, clock, random, log: logSink.logger('agent.leaf') })
+  return new LeafCache(config.datacenter, { endpoints, state, clock, random, log: logSink.logger('agent.leaf') })
 }
 
-function makeProxyRulesets(
+function makeProxyConfigWatcher(
   { config }: CoreOptions,
   { clock, random, logSink }: CoreDependencies,
   core: ServerCore,
   local: RegisteredServices,
-  leafs: Leafs | undefined,
-): Rulesets {
+  leafs: LeafCache | undefined,
+): ProxyConfigWatcher {
   const { datacenter, domain, nodeName, acl } = config
   const log = logSink.logger('agent')
-  return new Rulesets(
+  return new ProxyConfigWatcher(
     { datacenter, domain, nodeName, defaultAllow: allowsWithoutIntention(acl) },
     {
       ...core,

@@ -4,19 +4,19 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, silentLogger } from '#base'
-import { IDLE_MS, LOOK_EVERY_MS, READER_BYTES, startReaders } from './reader-threads.ts'
+import { IDLE_MS, SCALING_INTERVAL_MS, startWorkerScaling, WORKER_MEMORY_BYTES } from './reader-threads.ts'
 
 const MIB = 1024 * 1024
 
 async function scaled(wanted: number | undefined, given: { ownMiB: number; limitMiB?: number; cores?: number }) {
   const machine = { limitMiB: Number.POSITIVE_INFINITY, cores: 32, busy: 1, ...given }
   const clock = new ManualClock()
-  const http = { answeredAgain: 0 }
+  const http = { cachedResponseCount: 0 }
   /** The allocator keeps the memory of threads that have ended. */
   let peak = 0
   const readers = {
     count: 0,
-    answers: 0,
+    servedCount: 0,
     sharedBytes: 0,
     get threads() {
       return this.count
@@ -32,17 +32,17 @@ async function scaled(wanted: number | undefined, given: { ownMiB: number; limit
   const resources = {
     cores: () => machine.cores,
     memoryLimitBytes: () => machine.limitMiB * MIB,
-    residentBytes: () => machine.ownMiB * MIB + peak * READER_BYTES,
+    residentBytes: () => machine.ownMiB * MIB + peak * WORKER_MEMORY_BYTES,
     busyShare: () => machine.busy,
   }
-  await startReaders(readers, wanted, { clock, log: silentLogger, http, dns: { answeredAtOnce: 0 }, resources })
+  await startWorkerScaling(readers, wanted, { clock, log: silentLogger, http, dns: { answeredAtOnce: 0 }, resources })
   /** @returns the number of readers after that load */
   const load = async (perS: number, forMs = IDLE_MS) => {
-    for (let ms = 0; ms < forMs; ms += LOOK_EVERY_MS) {
-      const answers = (perS * LOOK_EVERY_MS) / 1_000
-      if (readers.count > 0) readers.answers += answers
-      else http.answeredAgain += answers
-      await clock.advance(LOOK_EVERY_MS)
+    for (let ms = 0; ms < forMs; ms += SCALING_INTERVAL_MS) {
+      const servedCount = (perS * SCALING_INTERVAL_MS) / 1_000
+      if (readers.count > 0) readers.servedCount += servedCount
+      else http.cachedResponseCount += servedCount
+      await clock.advance(SCALING_INTERVAL_MS)
       await new Promise(setImmediate)
     }
     return readers.count
@@ -59,8 +59,8 @@ test('readers start when cached reads keep the server busy, run while the load l
   assert.equal(await load(20_000), 3)
   machine.busy = 0.1
   assert.equal(await load(20_000, 2 * IDLE_MS), 3)
-  assert.equal(await load(0, IDLE_MS - LOOK_EVERY_MS), 3)
-  assert.equal(await load(0, LOOK_EVERY_MS), 0)
+  assert.equal(await load(0, IDLE_MS - SCALING_INTERVAL_MS), 3)
+  assert.equal(await load(0, SCALING_INTERVAL_MS), 0)
   machine.busy = 0.9
   assert.equal(await load(20_000), 3)
 })

@@ -2,16 +2,16 @@
  * Autoscales the worker threads that serve cached reads. Starts them under sustained read load, within CPU and memory
  * limits, and stops them when idle.
  */
-import type { DnsServer, HttpServer, Readers } from '#api'
-import { busyShare, type Clock, CORES, cgroupLimits, type Logger, residentBytes } from '#base'
+import type { DnsServer, HttpServer, WorkerPool } from '#api'
+import { type Clock, CORES, cgroupLimits, eventLoopUtilization, type Logger, residentBytes } from '#base'
 
 /** With more workers, the main thread would have no time left for the requests that they cannot serve. */
-const MOST_READERS = 15
-export const LOOK_EVERY_MS = 5_000
+const MAX_AUTOMATIC_WORKERS = 15
+export const SCALING_INTERVAL_MS = 5_000
 /** Workers stop after this long without load. */
 export const IDLE_MS = 30_000
 /** Resident memory of one worker under load. An empty Node worker thread uses 7 to 10 MiB. */
-export const READER_BYTES = 12 * 1024 * 1024
+export const WORKER_MEMORY_BYTES = 12 * 1024 * 1024
 /** Workers may add this fraction to the memory that the server uses without them. */
 const MEMORY_SHARE = 0.5
 /** No worker is started beyond this fraction of the cgroup's memory limit. */
@@ -37,34 +37,34 @@ const ownResources = (): Resources => ({
   cores: usableCores,
   memoryLimitBytes: () => cgroupLimits().memoryBytes,
   residentBytes,
-  busyShare: busyShare(),
+  busyShare: eventLoopUtilization(),
 })
 
 interface ScalingOptions {
   readonly clock: Clock
   readonly log: Logger
-  readonly http: Pick<HttpServer, 'answeredAgain'>
+  readonly http: Pick<HttpServer, 'cachedResponseCount'>
   readonly dns: Pick<DnsServer, 'answeredAtOnce'>
   readonly resources?: Resources
 }
 
-type Scaled = Pick<Readers, 'start' | 'stop' | 'count' | 'threads' | 'answers' | 'sharedBytes'>
+type ScalablePool = Pick<WorkerPool, 'start' | 'stop' | 'count' | 'threads' | 'servedCount' | 'sharedBytes'>
 
 /** Whether worker threads can ever be used on this host. @param wanted - `performance.reader_threads` */
-export function mayHaveReaders(wanted: number | undefined): boolean {
+export function mayUseWorkers(wanted: number | undefined): boolean {
   return process.platform === 'linux' && (wanted ?? usableCores() - 1) > 0
 }
 
 /** Starts the configured workers, then scales them with the load. @returns a function that stops the autoscaling */
-export async function startReaders(
-  readers: Scaled,
+export async function startWorkerScaling(
+  readers: ScalablePool,
   wanted: number | undefined,
   { clock, log, http, dns, resources = ownResources() }: ScalingOptions,
 ): Promise<() => void> {
   const thresholds = wanted === undefined ? AUTOMATIC : CONFIGURED
   const budget = new MemoryBudget(readers, resources)
   const grow = async () => {
-    const most = wanted ?? Math.min(resources.cores() - 1, MOST_READERS)
+    const most = wanted ?? Math.min(resources.cores() - 1, MAX_AUTOMATIC_WORKERS)
     const before = readers.count
     const more = Math.min(most - before, budget.moreThreads())
     if (more > 0) await readers.start(more)
@@ -75,16 +75,16 @@ export async function startReaders(
     await grow()
     if (readers.count < wanted) log.info('more worker threads will start under load, as memory allows', { wanted })
   }
-  const answered = () => http.answeredAgain + dns.answeredAtOnce + readers.answers
+  const answered = () => http.cachedResponseCount + dns.answeredAtOnce + readers.servedCount
   let before = answered()
   let idleMs = 0
   let growing: Promise<void> | undefined
-  const looking = clock.every(LOOK_EVERY_MS, () => {
+  const looking = clock.every(SCALING_INTERVAL_MS, () => {
     const answers = answered() - before
     before += answers
-    const perS = (answers * 1_000) / LOOK_EVERY_MS
+    const perS = (answers * 1_000) / SCALING_INTERVAL_MS
     const isBusy = resources.busyShare() >= thresholds.busyShare
-    idleMs = perS < thresholds.stopPerS ? idleMs + LOOK_EVERY_MS : 0
+    idleMs = perS < thresholds.stopPerS ? idleMs + SCALING_INTERVAL_MS : 0
     if (growing !== undefined) return
     budget.noteThreads()
     if (idleMs >= IDLE_MS && readers.count > 0) {
@@ -101,7 +101,7 @@ export async function startReaders(
 
 /** Limits the server to 1.5 times its memory without workers, and keeps it below its cgroup's limit. */
 class MemoryBudget {
-  readonly #readers: Scaled
+  readonly #readers: ScalablePool
   readonly #resources: Resources
   readonly #startBytes: number
   /**
@@ -110,7 +110,7 @@ class MemoryBudget {
    */
   #peakThreads = 0
 
-  constructor(readers: Scaled, resources: Resources) {
+  constructor(readers: ScalablePool, resources: Resources) {
     this.#readers = readers
     this.#resources = resources
     this.#startBytes = resources.residentBytes() ?? 0
@@ -121,15 +121,15 @@ class MemoryBudget {
     const { threads, sharedBytes } = this.#readers
     const resident = this.#resources.residentBytes()
     if (resident === undefined) return 0
-    const ownBytes = Math.max(this.#startBytes, resident - this.#peakThreads * READER_BYTES - sharedBytes)
-    const byShare = ownBytes * MEMORY_SHARE - threads * READER_BYTES - sharedBytes
+    const ownBytes = Math.max(this.#startBytes, resident - this.#peakThreads * WORKER_MEMORY_BYTES - sharedBytes)
+    const byShare = ownBytes * MEMORY_SHARE - threads * WORKER_MEMORY_BYTES - sharedBytes
     const byLimit = this.#resources.memoryLimitBytes() * LIMIT_SHARE - resident
-    return Math.floor(Math.min(byShare, byLimit) / READER_BYTES)
+    return Math.floor(Math.min(byShare, byLimit) / WORKER_MEMORY_BYTES)
   }
 
   noteThreads(): void {
     const grownBytes = (this.#resources.residentBytes() ?? Number.POSITIVE_INFINITY) - this.#startBytes
-    const notReturned = Math.min(this.#peakThreads, Math.ceil(grownBytes / READER_BYTES))
+    const notReturned = Math.min(this.#peakThreads, Math.ceil(grownBytes / WORKER_MEMORY_BYTES))
     this.#peakThreads = Math.max(notReturned, this.#readers.threads)
   }
 }

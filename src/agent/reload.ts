@@ -27,7 +27,7 @@ const RELOADABLE: ReadonlySet<keyof RuntimeConfig> = new Set<keyof RuntimeConfig
   'primaryGateways',
 ])
 
-export function reloadable(running: RuntimeConfig, loaded: RuntimeConfig): ReloadPlan {
+export function planReload(running: RuntimeConfig, loaded: RuntimeConfig): ReloadPlan {
   const apply: (keyof RuntimeConfig)[] = []
   const restart: string[] = []
   for (const field of fieldsOf(running)) {
@@ -48,7 +48,7 @@ export function reloadable(running: RuntimeConfig, loaded: RuntimeConfig): Reloa
 }
 
 /** Returns the `verify_*` settings that are enabled in the running configuration and disabled in the new one. */
-export function verificationsEnded({ tls: before }: RuntimeConfig, { tls: after }: RuntimeConfig): string[] {
+export function disabledVerifications({ tls: before }: RuntimeConfig, { tls: after }: RuntimeConfig): string[] {
   const settings = [
     ['tls.internal_rpc.verify_incoming', 'internalRpc', 'verifyIncoming'],
     ['tls.internal_rpc.verify_outgoing', 'internalRpc', 'verifyOutgoing'],

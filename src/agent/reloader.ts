@@ -10,7 +10,7 @@ import type { ServerCore } from './core/server-core.ts'
 import { parseGateway } from './gateway-addresses.ts'
 import { dnsSettings, tlsOptions } from './listeners.ts'
 import { seedEntries } from './members/catalog-upkeep.ts'
-import { reloadable, verificationsEnded } from './reload.ts'
+import { disabledVerifications, planReload } from './reload.ts'
 import type { RegisteredServices } from './services/registered-services.ts'
 import { type Settings, settingsOf } from './settings.ts'
 import type { Watches } from './watches.ts'
@@ -20,7 +20,7 @@ export interface ReadConfig {
   readonly warnings: readonly string[]
 }
 
-export interface ReloadParts {
+export interface ReloadDependencies {
   readonly read: () => ReadConfig
   /** The settings in effect, which a reload updates in place. */
   readonly settings: Settings
@@ -35,17 +35,17 @@ export interface ReloadParts {
 }
 
 /** Returns the reload function. If the new configuration is invalid, that function throws and changes nothing. */
-export function makeReload(parts: ReloadParts): () => Promise<void> {
+export function makeReload(parts: ReloadDependencies): () => Promise<void> {
   const started = parts.settings.config
   const reload = async () => {
     const { config, warnings } = parts.read()
-    const { apply } = reloadable(parts.settings.config, config)
+    const { apply } = planReload(parts.settings.config, config)
     // Compare with the startup configuration: changes from an earlier reload may still need a restart.
-    const { restart } = reloadable(started, config)
+    const { restart } = planReload(started, config)
     const change = prepare(config, parts)
     for (const warning of warnings) parts.log.warn(warning)
     for (const setting of restart) parts.log.warn('changed setting requires a restart to take effect', { setting })
-    for (const setting of verificationsEnded(parts.settings.config, config)) {
+    for (const setting of disabledVerifications(parts.settings.config, config)) {
       parts.log.warn('this reload disables a certificate verification setting', { setting })
     }
     await change()
@@ -63,7 +63,7 @@ export function makeReload(parts: ReloadParts): () => Promise<void> {
  * Validates a configuration and prepares its changes. @returns a function that applies them @throws the validation
  * error
  */
-function prepare(config: RuntimeConfig, parts: ReloadParts): () => Promise<void> {
+function prepare(config: RuntimeConfig, parts: ReloadDependencies): () => Promise<void> {
   const { settings, core, local, http, dns, watches, logSink, clock, log } = parts
   const next = settingsOf(config, clock)
   for (const identity of [next.server, next.https, next.grpc]) if (identity) sharedContextOf(identity)

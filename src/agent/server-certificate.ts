@@ -5,7 +5,7 @@
 import { type Clock, type Logger, messageOf, sleep } from '#base'
 import type { GrpcTls, TlsIdentity } from '#net'
 import type { CoreOptions } from './core/options.ts'
-import type { Leafs } from './leafs.ts'
+import type { LeafCache } from './leafs.ts'
 
 /** Wait time of each blocking query for a renewed certificate. */
 const WAIT_MS = 600_000
@@ -13,7 +13,7 @@ const RETRY_MS = 1_000
 
 export interface ServerCertificateDependencies {
   /** Undefined if the service mesh (`connect`) is disabled. */
-  readonly leafs: Leafs | undefined
+  readonly leafs: LeafCache | undefined
   readonly clock: Clock
   readonly log: Logger
 }
@@ -32,7 +32,7 @@ export class ServerCertificate {
 
   start(): void {
     const { leafs } = this.#dependencies
-    if (leafs) void this.#follow(leafs)
+    if (leafs) void this.#watchLeaf(leafs)
   }
 
   stop(): void {
@@ -43,7 +43,7 @@ export class ServerCertificate {
    * Returns the port's TLS settings. Undefined if there is no certificate yet, or if clients must be verified but there
    * is no CA.
    */
-  shown(): GrpcTls | undefined {
+  currentTls(): GrpcTls | undefined {
     const { verifyIncoming, minVersion, cipherSuites } = this.#options.tls().grpc
     // A reload may have changed the TLS version or cipher suites.
     if (this.#leaf && (this.#leaf.minVersion !== minVersion || this.#leaf.cipherSuites !== cipherSuites)) {
@@ -53,7 +53,7 @@ export class ServerCertificate {
     return identity && (!verifyIncoming || identity.caPem !== '') ? { identity, verifyIncoming } : undefined
   }
 
-  async #follow(leafs: Leafs): Promise<void> {
+  async #watchLeaf(leafs: LeafCache): Promise<void> {
     const { signal } = this.#stop
     const { domain } = this.#options.config
     for (let minIndex = 0; !signal.aborted; ) {

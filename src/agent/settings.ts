@@ -3,14 +3,14 @@
  */
 import type { Clock } from '#base'
 import type { RuntimeConfig } from './config/runtime.ts'
-import { type NamedFiles, readNamedFiles } from './named-files.ts'
+import { type ConfiguredIdentities, readConfiguredFiles } from './named-files.ts'
 
 /** The current configuration, with the TLS identities that it refers to. */
-export interface Settings extends NamedFiles {
+export interface Settings extends ConfiguredIdentities {
   config: RuntimeConfig
 }
 
-/** Loads the TLS identities for a configuration. @throws the errors of `readNamedFiles()` */
+/** Loads the TLS identities for a configuration. @throws the errors of `readConfiguredFiles()` */
 export function settingsOf(config: RuntimeConfig, clock: Clock): Settings {
-  return { config, ...readNamedFiles(config, clock) }
+  return { config, ...readConfiguredFiles(config, clock) }
 }

@@ -4,11 +4,11 @@
  */
 import { aborted, type Clock, HanseError, type Logger, messageOf, sleep } from '#base'
 import type { ServerCore } from './core/server-core.ts'
-import type { Started } from './started.ts'
+import type { ComponentStack } from './started.ts'
 
 /** The components to stop, and how long to wait for other servers to notice a leave. */
 export interface ShutdownDependencies {
-  readonly started: Started
+  readonly started: ComponentStack
   readonly leaveDrainMs: number
   readonly clock: Clock
   readonly log: Logger
@@ -43,10 +43,10 @@ export class Shutdown {
       log.error('the gossip thread exited, shutting down', { error: reason })
       void this.stop(`the gossip thread exited: ${reason}`)
     })
-    void aborted(core.mustEnd).then(() => {
+    void aborted(core.mustStop).then(() => {
       if (this.#stopping !== undefined) return
-      log.error('this server cannot continue serving, shutting down', { reason: messageOf(core.mustEnd.reason) })
-      void this.stop(inFull(core.mustEnd.reason))
+      log.error('this server cannot continue serving, shutting down', { reason: messageOf(core.mustStop.reason) })
+      void this.stop(messageWithHint(core.mustStop.reason))
     })
     if (this.#isRemoved) this.removed()
   }
@@ -113,7 +113,7 @@ export class Shutdown {
 }
 
 /** Formats an error's message together with its hint. */
-function inFull(error: unknown): string {
+function messageWithHint(error: unknown): string {
   const hint = error instanceof HanseError ? error.hint : undefined
   return hint === undefined ? messageOf(error) : `${messageOf(error)}\nhint: ${hint}`
 }

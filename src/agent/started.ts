@@ -5,7 +5,7 @@
 import { type Logger, messageOf } from '#base'
 
 /** The running components, in start order. */
-export class Started {
+export class ComponentStack {
   readonly #log: Logger
   readonly #stops: (() => unknown)[] = []
 

@@ -36,7 +36,7 @@ function readPem(setting: string, path: string): string {
 }
 
 /** Reads an interface's CA certificates. Returns '' only if none are configured. */
-function readAuthorities({ caFile, caPath }: TlsInterfaceConfig): string {
+function readCaCertificates({ caFile, caPath }: TlsInterfaceConfig): string {
   if (caFile !== '') return readTlsFile('ca_file', caFile)
   if (caPath === '') return ''
   const text = readDirectory(caPath)
@@ -73,7 +73,7 @@ export function loadIdentity(
   const { caFile, caPath, certFile, keyFile } = config
   if (certFile === '' || keyFile === '') return undefined
   const identity = {
-    caPem: readAuthorities(config),
+    caPem: readCaCertificates(config),
     certPem: readTlsFile('cert_file', certFile),
     keyPem: readTlsFile('key_file', keyFile),
     minVersion: config.minVersion,

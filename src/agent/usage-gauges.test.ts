@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, Metrics, silentLogger } from '#base'
 import { DirEntry, Node, NodeService } from '#codec'
-import type { FollowingProxy } from '#endpoints'
+import type { ConnectedProxy } from '#endpoints'
 import type { Member } from '#gossip'
 import { State } from '#state'
 import { openMemory } from '#store'
@@ -20,7 +20,7 @@ function member(name: string, role: string, status: Member['status'] = 'alive'):
 
 const NOBODY = { list: () => [] }
 
-function proxy(id: string, dataPlane: FollowingProxy['dataPlane'], ...refused: readonly string[]): FollowingProxy {
+function proxy(id: string, dataPlane: ConnectedProxy['dataPlane'], ...refused: readonly string[]): ConnectedProxy {
   const refusals = refused.map((name) => ({ Kind: 'listeners', Names: [name], Reason: 'bad' }))
   return { id, node: 'n1', dataPlane, version: '', sinceMs: 0, refusals, told: () => undefined }
 }

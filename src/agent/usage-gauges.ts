@@ -5,20 +5,20 @@
  */
 import { type Clock, CONSUL_VERSION, type Labels, type Metrics, ProcessUse } from '#base'
 import { CONFIG_ENTRY_KINDS } from '#codec'
-import { type FollowingProxy, usageOf } from '#endpoints'
+import { type ConnectedProxy, usageOf } from '#endpoints'
 import type { GossipPool } from '#gossip'
 import type { ReadTx, State } from '#state'
 
 const MEASURE_INTERVAL_MS = 10_000
 /** Maximum fraction of time spent counting, because counting blocks requests. */
 const COUNTING_SHARE = 1 / 1000
-const DATA_PLANES: readonly FollowingProxy['dataPlane'][] = ['envoy', 'built-in']
+const DATA_PLANES: readonly ConnectedProxy['dataPlane'][] = ['envoy', 'built-in']
 
 export interface UsageGaugesDependencies {
   readonly state: State
   readonly lan: Pick<GossipPool, 'members'>
   /** The proxies connected to this server. */
-  readonly proxies: { list(): readonly FollowingProxy[] }
+  readonly proxies: { list(): readonly ConnectedProxy[] }
   readonly clock: Clock
   readonly metrics: Metrics
 }

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { Metrics, silentLogger } from '#base'
 import { encodeUserEvent, NodeService, UserEvent } from '#codec'
 import type { GossipEvent } from '#gossip'
-import { EVENT_PREFIX, MAX_KEPT_EVENTS, UserEvents } from './user-events.ts'
+import { EVENT_PREFIX, MAX_BUFFERED_EVENTS, UserEvents } from './user-events.ts'
 
 function setting(services: readonly NodeService[] = []) {
   let listener: (event: GossipEvent) => void = () => {}
@@ -52,14 +52,14 @@ test('the newest events are kept with their Lamport time, and listeners hear of 
   const { events, fire } = setting()
   let heard = 0
   const cancel = events.onEvent(() => heard++)
-  for (let number = 0; number < MAX_KEPT_EVENTS + 10; number++) fire({ ID: String(number) })
-  assert.equal(heard, MAX_KEPT_EVENTS + 10)
-  assert.equal(events.list().length, MAX_KEPT_EVENTS)
-  assert.deepEqual([events.list()[0]?.ID, events.list().at(-1)?.ID], ['10', String(MAX_KEPT_EVENTS + 9)])
-  assert.equal(events.list().at(-1)?.LTime, MAX_KEPT_EVENTS + 10)
+  for (let number = 0; number < MAX_BUFFERED_EVENTS + 10; number++) fire({ ID: String(number) })
+  assert.equal(heard, MAX_BUFFERED_EVENTS + 10)
+  assert.equal(events.list().length, MAX_BUFFERED_EVENTS)
+  assert.deepEqual([events.list()[0]?.ID, events.list().at(-1)?.ID], ['10', String(MAX_BUFFERED_EVENTS + 9)])
+  assert.equal(events.list().at(-1)?.LTime, MAX_BUFFERED_EVENTS + 10)
   cancel()
   fire()
-  assert.equal(heard, MAX_KEPT_EVENTS + 10)
+  assert.equal(heard, MAX_BUFFERED_EVENTS + 10)
   events.stop()
   fire({ ID: 'late' })
   assert.notEqual(events.list().at(-1)?.ID, 'late')

@@ -11,7 +11,7 @@ import { compileRegex, decodeUserEvent, type NodeService, USER_EVENT_VERSION, Us
 import type { GossipEvent, GossipPool } from '#gossip'
 
 /** Buffer size. The oldest event is evicted first. */
-export const MAX_KEPT_EVENTS = 256
+export const MAX_BUFFERED_EVENTS = 256
 /** Prefix that distinguishes user events from Consul's internal events in the pool. */
 export const EVENT_PREFIX = 'consul:event:'
 
@@ -28,7 +28,7 @@ export class UserEvents {
   readonly #dependencies: UserEventsDependencies
   readonly #listeners = new Set<() => void>()
   readonly #cancel: () => void
-  #kept: readonly UserEvent[] = []
+  #buffered: readonly UserEvent[] = []
 
   constructor(node: string, dependencies: UserEventsDependencies) {
     this.#node = node
@@ -42,7 +42,7 @@ export class UserEvents {
 
   /** Returns the buffered events, oldest first. */
   list(): readonly UserEvent[] {
-    return this.#kept
+    return this.#buffered
   }
 
   /** Calls the callback for each buffered event. The returned function unsubscribes. */
@@ -57,8 +57,10 @@ export class UserEvents {
     const { log, metrics } = this.#dependencies
     try {
       const received = decodeUserEvent(event.payload)
-      if (!this.#isMeant(received)) return
-      this.#kept = [...this.#kept, UserEvent.of({ ...received, LTime: event.ltime })].slice(-MAX_KEPT_EVENTS)
+      if (!this.#matchesFilters(received)) return
+      this.#buffered = [...this.#buffered, UserEvent.of({ ...received, LTime: event.ltime })].slice(
+        -MAX_BUFFERED_EVENTS,
+      )
       log.debug('user event', { name: received.Name, id: received.ID })
     } catch (error) {
       metrics.count('hanse.agent.events_unreadable')
@@ -68,7 +70,7 @@ export class UserEvents {
     for (const callback of [...this.#listeners]) callback()
   }
 
-  #isMeant({ Version, NodeFilter, ServiceFilter, TagFilter }: UserEvent): boolean {
+  #matchesFilters({ Version, NodeFilter, ServiceFilter, TagFilter }: UserEvent): boolean {
     if (Version > USER_EVENT_VERSION) return false
     if (NodeFilter !== '' && !compileRegex(NodeFilter)(this.#node)) return false
     if (ServiceFilter === '') return true

@@ -1,15 +1,15 @@
 /**
  * Creates the user-facing HTTP and DNS servers from the configuration.
  */
-import { type AgentPort, DnsServer, type HttpServer, httpApi, Readers } from '#api'
+import { type AgentPort, DnsServer, type HttpServer, httpApi, WorkerPool } from '#api'
 import { openFileLimit } from '#base'
 import { isTokenKind } from './agent-tokens.ts'
 import type { CoreDependencies, CoreOptions } from './core/options.ts'
 import type { ServerCore } from './core/server-core.ts'
 import { usesFastPath } from './http-fast-path.ts'
 import { dnsSettings, type OpenPorts, openPorts } from './listeners.ts'
-import { mayHaveReaders, startReaders } from './reader-threads.ts'
-import type { Started } from './started.ts'
+import { mayUseWorkers, startWorkerScaling } from './reader-threads.ts'
+import type { ComponentStack } from './started.ts'
 
 export interface UserServers {
   readonly http: HttpServer
@@ -25,11 +25,11 @@ export async function startUserServers(
   dependencies: CoreDependencies,
   core: ServerCore,
   agent: AgentPort,
-  started: Started,
+  started: ComponentStack,
 ): Promise<UserServers> {
   let isServing = false
   const wanted = options.config.performance.readerThreads
-  const isShared = mayHaveReaders(wanted)
+  const isShared = mayUseWorkers(wanted)
   const hasFastPath = usesFastPath(options.config.performance.httpFastPath, dependencies.logSink.logger('agent.http'))
   const http = makeHttpServer(options, dependencies, core, agent, { isServing: () => isServing, isShared, hasFastPath })
   const dns = makeDnsServer(options, dependencies, core, isShared)
@@ -40,15 +40,15 @@ export async function startUserServers(
   const staleMs = () => core.engine.staleMs()
   const directory = options.dataDir
   const fileLimit = openFileLimit()
-  const readers = new Readers({ clock, log, http, dns, directory, fileLimit, contact, staleMs, handshakeTimeoutMs })
+  const readers = new WorkerPool({ clock, log, http, dns, directory, fileLimit, contact, staleMs, handshakeTimeoutMs })
   started.add(readers, (running) => running.end())
   started.add(http, (running) => closeHttpServer(running, core))
   started.add(dns, (running) => running.close())
   started.add(readers, (running) => running.close())
   const opened = await openPorts(options.config, { http, dns, httpsIdentity: options.https() })
-  if (isShared) started.add(await startReaders(readers, wanted, { clock, log, http, dns }), (stop) => stop())
+  if (isShared) started.add(await startWorkerScaling(readers, wanted, { clock, log, http, dns }), (stop) => stop())
   // Invalidate the workers' caches: the default token determines what anonymous requests may read.
-  core.tokens.onSet(() => readers.endLoans())
+  core.tokens.onSet(() => readers.invalidateAll())
   const ports = { ...opened, ...core.grpc.addresses }
   const open = () => {
     isServing = true
@@ -95,7 +95,7 @@ function makeHttpServer(
 /** Closes the HTTP API. Pending blocking queries return immediately, so that clients can retry on another server. */
 async function closeHttpServer(http: HttpServer, { endpoints }: ServerCore): Promise<void> {
   const closed = http.close()
-  endpoints.places.finishAll()
+  endpoints.waiterSlots.finishAll()
   await closed
 }
 

@@ -3,9 +3,9 @@
  * token. A reload stops removed watches, starts new ones, and leaves the rest running.
  */
 import { type Clock, environment, FirstBytes, formatHostPort, type Logger, parseHostPort, type Random } from '#base'
-import { type Ask, type ClientTls, HttpClient } from '#client'
+import { type ClientTls, HttpClient, type SendQuery } from '#client'
 import type { TlsIdentity } from '#net'
-import { callHandler, questionOf, runHandler, runWatch, watchError } from '#watch'
+import { callHandler, runHandler, runWatch, watchError, watchQueryOf } from '#watch'
 import { UNIX_PREFIX } from './config/addresses.ts'
 import type { WatchConfig } from './config/watches.ts'
 
@@ -24,7 +24,7 @@ export interface WatchAccess {
  * @param http - the bound addresses, as "host:port" or "unix:///path"; likewise `https`
  * @returns undefined if neither port is open
  */
-export function ownAccess(
+export function localApiAccess(
   { http, https }: { readonly http: readonly string[]; readonly https: readonly string[] },
   identity: TlsIdentity | undefined,
 ): WatchAccess | undefined {
@@ -109,14 +109,14 @@ export class Watches {
     })
     const end = new AbortController()
     const { signal } = end
-    const ask: Ask = (path, query) => client.ask(path, { query, signal })
+    const ask: SendQuery = (path, query) => client.getAllowingNotFound(path, { query, signal })
     const warn = (line: string) => log.warn('watch failed', { watch, error: line })
     const handle = async (text: string, index: string) => {
       const reason = await this.#handle(config, { text, index }, { signal, watch })
       if (reason !== undefined) warn(watchError('WATCH_HANDLER_FAILED', { reason }).message)
     }
     const onRecovery = () => log.info('watch recovered', { watch })
-    const ended = runWatch(questionOf(config.parameters), {
+    const ended = runWatch(watchQueryOf(config.parameters), {
       ...this.#dependencies,
       ask,
       signal,

@@ -8,7 +8,7 @@ import { globalManagementPolicy } from '#acl'
 import { Metrics, seededRandom, silentLogger, systemClock, systemRandom } from '#base'
 import { ACLToken, ACLTokenGetRequest, encode } from '#codec'
 import { seedAcls } from '#endpoints'
-import { ask, emptyAgent, twoDatacenters } from './fixture.ts'
+import { emptyAgent, httpRequest, twoDatacenters } from './fixture.ts'
 import { httpApi } from './http-api.ts'
 
 const MANAGEMENT = 'aaaaaaaa-0000-4000-8000-00000000000a'
@@ -30,7 +30,7 @@ test('an unknown token is 403 when it is read, 404 when it is deleted, 401 when 
     context.after(() => server.close())
     const { port } = await server.listen({ host: '127.0.0.1', port: 0 })
     const status = async (method: string, path: string, token = MANAGEMENT) =>
-      (await ask(port, method, path, { headers: { 'X-Consul-Token': token } })).status
+      (await httpRequest(port, method, path, { headers: { 'X-Consul-Token': token } })).status
     for (const query of ['', '?dc=dc1', '?dc=dc2']) {
       const where = `${name}${query}`
       assert.equal(await status('GET', `/v1/acl/token/${UNKNOWN}${query}`), 403, `${where}: read`)
@@ -61,7 +61,7 @@ test('who asks elsewhere with a local token is told that it is one, and nobody e
   const server = httpApi({ ...base, endpoints, agent: emptyAgent() })
   context.after(() => server.close())
   const { port } = await server.listen({ host: '127.0.0.1', port: 0 })
-  const get = (path: string, token: string) => ask(port, 'GET', path, { headers: { 'X-Consul-Token': token } })
+  const get = (path: string, token: string) => httpRequest(port, 'GET', path, { headers: { 'X-Consul-Token': token } })
   const note = 'this token is local to "dc2": "dc1" does not know it, and answers as without a token'
   const read = await get('/v1/catalog/services?dc=dc1', LOCAL)
   assert.deepEqual([read.status, read.headers['x-hanse-local-token']], [200, note])

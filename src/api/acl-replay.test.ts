@@ -12,7 +12,7 @@ import { Metrics, seededRandom, silentLogger, systemClock, systemRandom } from '
 import { ACLReplicationStatus, HealthCheck, Node, NodeService } from '#codec'
 import { seedAcls } from '#endpoints'
 import { type Exchange, recordedExchanges } from '../../test/support/recordings.ts'
-import { ask, type Datacenter, emptyAgent, type TwoDatacenters, twoDatacenters } from './fixture.ts'
+import { type Datacenter, emptyAgent, httpRequest, type TwoDatacenters, twoDatacenters } from './fixture.ts'
 import type { HttpServer } from './http/server.ts'
 import { httpApi } from './http-api.ts'
 
@@ -116,7 +116,7 @@ const COMPARED_HEADERS = [
 
 async function replay({ request, response: recorded }: Exchange): Promise<void> {
   const headers = Object.entries(request.headers ?? {}).map(([name, value]): [string, string] => [name, ours(value)])
-  const said = await ask(ports.get(request.to) ?? 0, request.method, ours(request.path), {
+  const said = await httpRequest(ports.get(request.to) ?? 0, request.method, ours(request.path), {
     ...(request.body !== undefined && { body: Buffer.from(ours(request.body)) }),
     headers: Object.fromEntries(headers),
   })

@@ -19,7 +19,7 @@ import type {
   UserEvent,
 } from '#codec'
 import type { CallOptions, Registration } from '#endpoints'
-import type { ProxyName, RulesetAnswer, RulesetOptions } from '#rulesets'
+import type { ProxyConfigOptions, ProxyConfigSnapshot, ProxyName } from '#rulesets'
 import type { Watch } from '#state'
 
 /** One member of a gossip pool, in the JSON form of /v1/agent/members. `Status`: 1 alive, 2 leaving, 3 left, 4 failed. */
@@ -80,7 +80,7 @@ export type CheckStatus = 'passing' | 'warning' | 'critical'
  * ACL check for a registration; throws if it is denied. It receives the records as they would be stored, before
  * anything changes.
  */
-export type Judge = (registration: Registration) => void
+export type AuthorizeRegistration = (registration: Registration) => void
 
 /** The services and checks that are registered with an agent. */
 export interface AgentServices {
@@ -97,12 +97,12 @@ export interface AgentServices {
 
   registerService(
     definition: AgentServiceDefinition,
-    options: { readonly replaceExistingChecks: boolean; readonly judge: Judge },
+    options: { readonly replaceExistingChecks: boolean; readonly authorize: AuthorizeRegistration },
   ): Promise<void>
   /** Rejects with 404 `Unknown service ID "x". Ensure that the service ID is passed, not the service name.` */
   deregisterService(id: string): Promise<void>
   /** Rejects with 404 `ServiceID "x" does not exist`. */
-  registerCheck(definition: AgentCheckDefinition, judge: Judge): Promise<void>
+  registerCheck(definition: AgentCheckDefinition, authorize: AuthorizeRegistration): Promise<void>
   /** Rejects with 404 `Unknown check ID "x". Ensure that the check ID is passed, not the check name.` */
   deregisterCheck(id: string): Promise<void>
   /** Rejects with the 404 above, or 500 `CheckID "x" does not have associated TTL`. The agent truncates the output. */
@@ -150,14 +150,14 @@ export interface AgentPort {
       readonly waitMs: number
       readonly signal: AbortSignal
       /** The client's key. The agent caches a limited number of leaf certificates, shared fairly between clients. */
-      readonly asker: string
+      readonly client: string
     },
   ): Promise<{ readonly certificate: IssuedCert; readonly index: number }>
 
   /** See Rulesets.get() in rulesets/. */
-  proxyRuleset(name: ProxyName, options: RulesetOptions): Promise<RulesetAnswer>
+  proxyConfig(name: ProxyName, options: ProxyConfigOptions): Promise<ProxyConfigSnapshot>
   /** Reports that a local sidecar is stopping. It counts as critical until a proxy requests its config again. */
-  proxyStops(proxyId: string, token: string): Promise<void>
+  reportProxyStopping(proxyId: string, token: string): Promise<void>
 
   /** The user events that this agent received and that match it, oldest first. */
   readonly events: { list(): readonly UserEvent[]; onEvent(callback: () => void): () => void }
@@ -173,7 +173,7 @@ export interface AgentPort {
    * Lists the proxies connected to a datacenter's servers. Rejects unauthorized clients, and fails for a Consul
    * datacenter.
    */
-  followingProxies(args: ProxiesRequest, caller: CallOptions): Promise<ProxiesReply>
+  connectedProxies(args: ProxiesRequest, caller: CallOptions): Promise<ProxiesReply>
   /** Accepts a mesh gateway's traffic report. Rejects clients that may not register that gateway. */
   gatewayTraffic(report: GatewayTrafficRequest, caller: CallOptions): Promise<unknown>
 }

@@ -7,7 +7,7 @@ import { HIDDEN_SECRET } from '#acl'
 import { systemClock, systemRandom } from '#base'
 import { ACLToken } from '#codec'
 import { seedAcls } from '#endpoints'
-import { ask, type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from './fixture.ts'
+import { httpRequest, type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from './fixture.ts'
 
 const AGENTS = 'aaaaaaaa-0000-4000-8000-00000000000a'
 
@@ -34,21 +34,21 @@ after(async () => {
 
 test('who brings no token sees what the agent lends, without its secret; its bearer sees it whole', async () => {
   for (const query of ['', '?expanded']) {
-    const lent = JSON.parse(String((await ask(port, 'GET', `/v1/acl/token/self${query}`)).body))
+    const lent = JSON.parse(String((await httpRequest(port, 'GET', `/v1/acl/token/self${query}`)).body))
     assert.deepEqual([lent.Description, lent.SecretID], ['agent', HIDDEN_SECRET])
     const headers = { 'X-Consul-Token': AGENTS }
-    const own = JSON.parse(String((await ask(port, 'GET', `/v1/acl/token/self${query}`, { headers })).body))
+    const own = JSON.parse(String((await httpRequest(port, 'GET', `/v1/acl/token/self${query}`, { headers })).body))
     assert.equal(own.SecretID, AGENTS)
   }
 })
 
 test('a web page of another origin is answered as who brings no token, and may read nothing', async () => {
   const headers = { Origin: 'https://elsewhere.test', 'Access-Control-Request-Method': 'PUT' }
-  const write = await ask(port, 'PUT', '/v1/kv/key', { headers, body: 'x' })
+  const write = await httpRequest(port, 'PUT', '/v1/kv/key', { headers, body: 'x' })
   assert.equal(write.status, 403)
-  const read = await ask(port, 'GET', '/v1/acl/token/self', { headers })
+  const read = await httpRequest(port, 'GET', '/v1/acl/token/self', { headers })
   assert.equal(JSON.parse(String(read.body)).SecretID, HIDDEN_SECRET)
-  const question = await ask(port, 'OPTIONS', '/v1/kv/key', { headers })
+  const question = await httpRequest(port, 'OPTIONS', '/v1/kv/key', { headers })
   for (const answer of [write, read, question]) {
     const names = Object.keys(answer.headers).filter((name) => /^access-control-|^set-cookie$/.test(name))
     assert.deepEqual(names, [])
@@ -56,7 +56,7 @@ test('a web page of another origin is answered as who brings no token, and may r
 })
 
 test('who brings no token logs nobody out', async () => {
-  const logout = (headers: Record<string, string>) => ask(port, 'POST', '/v1/acl/logout', { headers })
+  const logout = (headers: Record<string, string>) => httpRequest(port, 'POST', '/v1/acl/logout', { headers })
   assert.equal((await logout({})).status, 401)
   assert.ok(federation.dc1.state.read((tx) => tx.aclTokens.get(AGENTS)).value)
   assert.equal((await logout({ 'X-Consul-Token': AGENTS })).status, 200)

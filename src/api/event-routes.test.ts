@@ -6,7 +6,7 @@ import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import { decodeUserEvent, UserEvent } from '#codec'
 import { eventually } from '../../test/support/eventually.ts'
 import type { AgentPort } from './agent-port.ts'
-import { ask, emptyAgent, type HttpReply, type TwoDatacenters, twoDatacenters } from './fixture.ts'
+import { emptyAgent, type HttpReply, httpRequest, type TwoDatacenters, twoDatacenters } from './fixture.ts'
 import type { HttpServer } from './http/server.ts'
 import { httpApi } from './http-api.ts'
 
@@ -63,13 +63,13 @@ after(async () => {
   await denying.close()
 })
 
-const list = (query = ''): Promise<HttpReply> => ask(ports.open, 'GET', `/v1/event/list${query}`)
+const list = (query = ''): Promise<HttpReply> => httpRequest(ports.open, 'GET', `/v1/event/list${query}`)
 
 for (const { n, request, response } of recorded) {
   test(`exchange ${n}: ${request.method} ${request.path}`, async () => {
     kept = [UserEvent.of({ ID, Name: 'deploy', Payload: Buffer.from('payload'), Version: 1, LTime: 2 })]
     const port = n === 205 ? ports.denying : ports.open
-    const reply = await ask(port, request.method, request.path, { ...(request.body && { body: request.body }) })
+    const reply = await httpRequest(port, request.method, request.path, { ...(request.body && { body: request.body }) })
     assert.equal(reply.status, response.status)
     const blanked = (text: string) => (request.method === 'PUT' ? text.replace(UUID, 'ID') : text)
     assert.equal(blanked(String(reply.body)), blanked(response.body))
@@ -81,13 +81,13 @@ for (const { n, request, response } of recorded) {
 
 test('an event is fired into the datacenter that is named, in the form of gossip', async () => {
   const { events } = open.dc2
-  const { body } = await ask(ports.open, 'PUT', '/v1/event/fire/deploy?dc=dc2&node=s.&service=web&tag=v1', {
+  const { body } = await httpRequest(ports.open, 'PUT', '/v1/event/fire/deploy?dc=dc2&node=s.&service=web&tag=v1', {
     body: 'p',
   })
   const [{ name, payload } = assert.fail('nothing was fired')] = events
   assert.equal(name, 'deploy')
   assert.deepEqual(UserEvent.toJson(decodeUserEvent(payload)), JSON.parse(String(body)))
-  const long = await ask(ports.open, 'PUT', '/v1/event/fire/deploy', { body: 'x'.repeat(5_000) })
+  const long = await httpRequest(ports.open, 'PUT', '/v1/event/fire/deploy', { body: 'x'.repeat(5_000) })
   assert.equal(long.status, 413)
 })
 
@@ -114,7 +114,7 @@ test('who may not read events sees none, nor whether there are some', async () =
   kept = [UserEvent.of({ ID, Name: 'deploy' })]
   // The index would tell whether there was one, and of which name.
   for (const query of ['', '?name=deploy', '?name=other']) {
-    const { body, headers } = await ask(ports.denying, 'GET', `/v1/event/list${query}`)
+    const { body, headers } = await httpRequest(ports.denying, 'GET', `/v1/event/list${query}`)
     assert.equal(String(body), '[]')
     assert.equal(headers['x-consul-index'], '1')
     assert.equal(headers['x-consul-results-filtered-by-acls'], undefined)

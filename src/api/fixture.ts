@@ -5,7 +5,7 @@
 import { request } from 'node:http'
 import { Metrics, messageOf, seededRandom, silentLogger, systemClock } from '#base'
 import { NodeService, ProxiesReply } from '#codec'
-import { type AclPort, Endpoints, NO_ACLS, type Router, type Waits } from '#endpoints'
+import { type AclPort, Endpoints, NO_ACLS, type QueryTimeouts, type Router } from '#endpoints'
 import { netError } from '#net'
 import { State } from '#state'
 import { openMemory } from '#store'
@@ -47,7 +47,7 @@ function keys(nodes: number) {
 
 /** Starts dc1, the primary, and dc2. @param options.waits - applies only to dc1, as does `maxValueBytes` */
 export async function twoDatacenters(
-  options: { readonly acl?: Partial<AclPort>; readonly waits?: Waits; readonly maxValueBytes?: number } = {},
+  options: { readonly acl?: Partial<AclPort>; readonly waits?: QueryTimeouts; readonly maxValueBytes?: number } = {},
 ): Promise<TwoDatacenters> {
   const members = new Map<string, Datacenter>()
   const failing = new Map<string, 'unreachable' | 'hang'>()
@@ -192,9 +192,9 @@ export function emptyAgent(metrics = new Metrics()): AgentPort {
       checks: () => [],
       check: () => undefined,
       // Like a real agent, check ACLs first.
-      registerService: async ({ ID, Name }, { judge }) => {
+      registerService: async ({ ID, Name }, { authorize }) => {
         const service = NodeService.of({ ID: ID || Name, Service: Name })
-        judge({ services: [service], checks: [], held: { node: 's1', services: () => [], checks: () => [] } })
+        authorize({ services: [service], checks: [], held: { node: 's1', services: () => [], checks: () => [] } })
         return refuse()
       },
       deregisterService: refuse,
@@ -205,12 +205,12 @@ export function emptyAgent(metrics = new Metrics()): AgentPort {
       serviceMaintenance: refuse,
     },
     leaf: () => Promise.reject(new Error('no leafs here')),
-    proxyRuleset: () => Promise.reject(new Error('no proxies here')),
-    proxyStops: () => Promise.reject(new Error('no proxies here')),
+    proxyConfig: () => Promise.reject(new Error('no proxies here')),
+    reportProxyStopping: () => Promise.reject(new Error('no proxies here')),
     events: { list: () => [], onEvent: () => () => {} },
     monitor: () => () => {},
     federationStatus: () => ({ Datacenter: 'dc1' }),
-    followingProxies: async () => ProxiesReply.of(),
+    connectedProxies: async () => ProxiesReply.of(),
     gatewayTraffic: refuse,
   }
 }
@@ -239,7 +239,7 @@ export interface HttpReply {
 }
 
 /** Makes one HTTP request on a new connection. */
-export function ask(
+export function httpRequest(
   port: number,
   method: string,
   path: string,

@@ -6,7 +6,7 @@ import { aclError } from '#acl'
 import type { Clock, Logger, Metrics, Random } from '#base'
 import type { Endpoints } from '#endpoints'
 import type { AgentPort } from './agent-port.ts'
-import { LongWork } from './http/long-work.ts'
+import { TimeSlicer } from './http/long-work.ts'
 import { HttpServer, type HttpServerOptions } from './http/server.ts'
 import { aclRoutes } from './routes/acl.ts'
 import { aclLoginRoutes } from './routes/acl-login.ts'
@@ -66,7 +66,7 @@ export function httpApi(options: HttpApiOptions): HttpServer {
   const { translateWanAddresses = false } = options
   const context = {
     endpoints,
-    work: new LongWork(clock),
+    work: new TimeSlicer(clock),
     random,
     clock,
     agentNode: agent.nodeName,
@@ -74,7 +74,7 @@ export function httpApi(options: HttpApiOptions): HttpServer {
   }
   const { enabled, defaultPolicy } = endpoints.acl
   const allowLargeBody = async (token: string) => {
-    const { allows } = await endpoints.rightsOf(token)
+    const { allows } = await endpoints.permissionsOf(token)
     const reason = 'a large request body requires a token with write permissions'
     if (!allows.sendsLargeRequests()) throw aclError('PERMISSION_REFUSED', { reason })
   }

@@ -2,7 +2,14 @@
  * api/: the HTTP /v1 API and DNS, both built on the RPC endpoints, and the interface that an agent implements for
  * /v1/agent.
  */
-export type { AgentMember, AgentPort, AgentSelf, AgentVersion, CheckStatus, Judge } from './agent-port.ts'
+export type {
+  AgentMember,
+  AgentPort,
+  AgentSelf,
+  AgentVersion,
+  AuthorizeRegistration,
+  CheckStatus,
+} from './agent-port.ts'
 export {
   checksOf,
   type DefinitionRules,
@@ -16,6 +23,6 @@ export { DEFAULT_MAX_CONNECTIONS_PER_CLIENT } from './http/connections.ts'
 export type { ListenAddress, Listener } from './http/ports.ts'
 export type { HttpServer } from './http/server.ts'
 export { httpApi } from './http-api.ts'
-export { Readers } from './readers/readers.ts'
+export { WorkerPool } from './readers/readers.ts'
 export { metricsDump } from './routes/metrics.ts'
 export { DEFAULT_TXN_MAX_BYTES } from './routes/txn.ts'

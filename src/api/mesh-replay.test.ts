@@ -11,7 +11,7 @@ import { after, before, test } from 'node:test'
 import { Metrics, seededRandom, silentLogger, systemClock, systemRandom } from '#base'
 import { seedAcls } from '#endpoints'
 import { type Exchange, recordedExchanges } from '../../test/support/recordings.ts'
-import { ask, emptyAgent, type HttpReply, type TwoDatacenters, twoDatacenters } from './fixture.ts'
+import { emptyAgent, type HttpReply, httpRequest, type TwoDatacenters, twoDatacenters } from './fixture.ts'
 import type { HttpServer } from './http/server.ts'
 import { httpApi } from './http-api.ts'
 
@@ -106,7 +106,7 @@ for (const exchange of exchanges.filter(({ n }) => !LEFT_OUT.has(n))) {
   const { n, request, response: recorded, note } = exchange
   const told = `${n} ${request.method} ${request.path} ${request.body ?? ''}`.trim()
   test(`HTTP answers as recorded: ${told}${note === undefined ? '' : ` (${note})`}`, async () => {
-    const reply = await ask(ports.get(request.to) ?? 0, request.method, pathOf(request), {
+    const reply = await httpRequest(ports.get(request.to) ?? 0, request.method, pathOf(request), {
       ...(request.body !== undefined && { body: request.body }),
       ...(request.headers && { headers: request.headers }),
     })

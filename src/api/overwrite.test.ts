@@ -6,7 +6,7 @@ import { after, before, test } from 'node:test'
 import { systemClock, systemRandom } from '#base'
 import { ACLAuthMethod, ACLAuthMethodSetRequest } from '#codec'
 import { acl, seedAcls } from '#endpoints'
-import { ask, serveApi, type TwoDatacenters, twoDatacenters } from './fixture.ts'
+import { httpRequest, serveApi, type TwoDatacenters, twoDatacenters } from './fixture.ts'
 
 const MANAGEMENT = 'aaaaaaaa-0000-4000-8000-00000000000a'
 const WRITERS = 8
@@ -93,7 +93,7 @@ for (const from of ['dc1', 'dc2'] as const) {
       const server = await serveApi(federation[from].endpoints)
       context.after(() => server.close())
       const call = async (method: string, at: string, body?: object) => {
-        const answer = await ask(server.port, method, `${at}${at.includes('?') ? '&' : '?'}dc=dc1`, {
+        const answer = await httpRequest(server.port, method, `${at}${at.includes('?') ? '&' : '?'}dc=dc1`, {
           headers: { 'X-Consul-Token': MANAGEMENT },
           ...(body && { body: JSON.stringify(body) }),
         })
@@ -131,7 +131,10 @@ for (const from of ['dc1', 'dc2'] as const) {
     context.after(() => server.close())
     const call = async (method: string, at: string, body?: object, token = MANAGEMENT) => {
       const headers = { 'X-Consul-Token': token }
-      const answer = await ask(server.port, method, at, { headers, ...(body && { body: JSON.stringify(body) }) })
+      const answer = await httpRequest(server.port, method, at, {
+        headers,
+        ...(body && { body: JSON.stringify(body) }),
+      })
       return { status: answer.status, text: answer.body.toString() }
     }
     const Rules = 'acl = "read" service_prefix "" { policy = "read" intentions = "read" }'

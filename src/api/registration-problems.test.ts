@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { AgentServiceDefinition } from '#codec'
-import { refuseNewProblem } from './registration-problems.ts'
+import { rejectNewProblems } from './registration-problems.ts'
 
 const of = (body: object) =>
   AgentServiceDefinition.fromJson({ Name: 'web', Port: 80, ...body }, '', { unknownKeys: 'refuse' })
@@ -11,7 +11,7 @@ const proxy = (...upstreams: object[]) => ({
   Proxy: { DestinationServiceName: 'x', Upstreams: upstreams.map((each) => ({ DestinationName: 'a', ...each })) },
 })
 
-test('refuseNewProblem() refuses what would not work, but not what is registered already', () => {
+test('rejectNewProblems() refuses what would not work, but not what is registered already', () => {
   const cases: [body: object, message: RegExp][] = [
     [{ Weights: { Passing: 70_000, Warning: 1 } }, /between 0 and 65535$/],
     [{ TaggedAddresses: { lan_ipv4: { Address: 'x.example', Port: 1 } } }, /"lan_ipv4" must be a valid ipv4 address$/],
@@ -22,13 +22,13 @@ test('refuseNewProblem() refuses what would not work, but not what is registered
     ],
   ]
   for (const [body, message] of cases) {
-    assert.throws(() => refuseNewProblem(of(body), undefined), { code: 'INVALID_DEFINITION', message })
-    assert.throws(() => refuseNewProblem(of(body), of({})), { message })
-    refuseNewProblem(of({ ...body, Tags: ['new'] }), of(body))
+    assert.throws(() => rejectNewProblems(of(body), undefined), { code: 'INVALID_DEFINITION', message })
+    assert.throws(() => rejectNewProblems(of(body), of({})), { message })
+    rejectNewProblems(of({ ...body, Tags: ['new'] }), of(body))
   }
 })
 
-test('refuseNewProblem() takes what works', () => {
+test('rejectNewProblems() takes what works', () => {
   for (const body of [
     {},
     { Weights: { Passing: 65_535, Warning: 1 } },
@@ -36,6 +36,6 @@ test('refuseNewProblem() takes what works', () => {
     proxy({ LocalBindPort: 5 }, { LocalBindPort: 5, LocalBindAddress: '127.0.0.2' }),
     proxy({ LocalBindSocketPath: '/a' }, { LocalBindSocketPath: '/b' }),
   ]) {
-    refuseNewProblem(of(body), undefined)
+    rejectNewProblems(of(body), undefined)
   }
 })

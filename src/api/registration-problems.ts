@@ -23,7 +23,7 @@ const FAMILY_BYTES = { ipv4: 4, ipv6: 16 } as const
  * @param before - the service as currently registered
  * @throws HanseError INVALID_DEFINITION
  */
-export function refuseNewProblem(service: Described, before: Described | undefined): void {
+export function rejectNewProblems(service: Described, before: Described | undefined): void {
   const known = new Set(before === undefined ? [] : problemsOf(before))
   const text = [...problemsOf(service)].find((problem) => !known.has(problem))
   if (text !== undefined) throw apiError('INVALID_DEFINITION', { text })
@@ -34,7 +34,7 @@ export function refuseNewProblem(service: Described, before: Described | undefin
  *
  * @throws HanseError INVALID_DEFINITION
  */
-export function refuseInvalidProxies({ services, held }: Registration, datacenter: string): void {
+export function rejectInvalidProxies({ services, held }: Registration, datacenter: string): void {
   for (const service of services) {
     const problem = newRegistrationProblem(service, held.services(service.ID)[0], datacenter)
     if (problem === undefined) continue

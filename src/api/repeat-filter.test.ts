@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MAX_KNOWN_REQUESTS } from './http/known-requests.ts'
+import { MAX_CACHED_REQUESTS } from './http/known-requests.ts'
 import { ADMIT_AT, RepeatFilter } from './repeat-filter.ts'
 
 test('of an endless stream of requests that are each sent twice, very few are admitted', () => {
@@ -18,7 +18,7 @@ test('of an endless stream of requests that are each sent twice, very few are ad
 
 test('a working set as large as the cache is admitted completely when it is read in turn', () => {
   const filter = new RepeatFilter()
-  const round = () => Array.from({ length: MAX_KNOWN_REQUESTS }, (_, n) => filter.admits(`GET /v1/kv/${n}`))
+  const round = () => Array.from({ length: MAX_CACHED_REQUESTS }, (_, n) => filter.admits(`GET /v1/kv/${n}`))
   for (let times = 1; times < ADMIT_AT; times++) round()
   assert.deepEqual(new Set(round()), new Set([true]))
 })

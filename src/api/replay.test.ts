@@ -13,7 +13,14 @@ import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import { HealthCheck, NodeService, RegisterRequest } from '#codec'
 import { catalog } from '#endpoints'
 import { type Exchange, recordedExchanges } from '../../test/support/recordings.ts'
-import { ask, type Datacenter, emptyAgent, type HttpReply, type TwoDatacenters, twoDatacenters } from './fixture.ts'
+import {
+  type Datacenter,
+  emptyAgent,
+  type HttpReply,
+  httpRequest,
+  type TwoDatacenters,
+  twoDatacenters,
+} from './fixture.ts'
 import type { Listener } from './http/ports.ts'
 import type { HttpServer } from './http/server.ts'
 import { httpApi } from './http-api.ts'
@@ -262,7 +269,7 @@ async function replay(exchange: Exchange): Promise<void> {
   const { request, response: recorded } = exchange
   const body = bodyOf(request)
   await BEFORE.get(exchange.n)?.()
-  const ours = await ask(ports.get(request.to) ?? 0, request.method, pathOf(request), {
+  const ours = await httpRequest(ports.get(request.to) ?? 0, request.method, pathOf(request), {
     ...(body && { body }),
     ...(request.headers && { headers: request.headers }),
   })

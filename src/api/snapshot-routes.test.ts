@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
-import { ask, emptyAgent, type HttpReply, type TwoDatacenters, twoDatacenters } from './fixture.ts'
+import { emptyAgent, type HttpReply, httpRequest, type TwoDatacenters, twoDatacenters } from './fixture.ts'
 import type { HttpServer } from './http/server.ts'
 import { httpApi } from './http-api.ts'
 
@@ -28,11 +28,11 @@ after(async () => {
   await denying.close()
 })
 
-const get = (key: string): Promise<HttpReply> => ask(ports.open, 'GET', `/v1/kv/${key}?raw`)
+const get = (key: string): Promise<HttpReply> => httpRequest(ports.open, 'GET', `/v1/kv/${key}?raw`)
 
 test('GET has the recorded headers and PUT takes its body back', async () => {
-  await ask(ports.open, 'PUT', '/v1/kv/k', { body: 'before' })
-  const saved = await ask(ports.open, 'GET', '/v1/snapshot')
+  await httpRequest(ports.open, 'PUT', '/v1/kv/k', { body: 'before' })
+  const saved = await httpRequest(ports.open, 'GET', '/v1/snapshot')
   const { headers } = saved
   assert.equal(saved.status, 200)
   assert.deepEqual(
@@ -45,19 +45,19 @@ test('GET has the recorded headers and PUT takes its body back', async () => {
   assert.equal(headers['x-consul-default-acl-policy'], 'allow')
   assert.equal(headers['x-consul-index'], String(open.dc1.state.index))
   assert.equal(saved.body.toString('hex', 0, 10), '1f8b0800000000000003')
-  await ask(ports.open, 'PUT', '/v1/kv/k', { body: 'after' })
-  const restored = await ask(ports.open, 'PUT', '/v1/snapshot', { body: saved.body })
+  await httpRequest(ports.open, 'PUT', '/v1/kv/k', { body: 'after' })
+  const restored = await httpRequest(ports.open, 'PUT', '/v1/snapshot', { body: saved.body })
   assert.deepEqual([restored.status, restored.body.length], [200, 0])
   assert.equal(String((await get('k')).body), 'before')
 })
 
 test('a body that is no snapshot gets the recorded text', async () => {
-  const { status, body } = await ask(ports.open, 'PUT', '/v1/snapshot', { body: 'not an archive' })
+  const { status, body } = await httpRequest(ports.open, 'PUT', '/v1/snapshot', { body: 'not an archive' })
   assert.deepEqual([status, String(body)], [500, 'failed to decompress snapshot: gzip: invalid header'])
 })
 
 test('a large body that is refused at its beginning is still answered', async () => {
-  const { status } = await ask(ports.open, 'PUT', '/v1/snapshot', { body: Buffer.alloc(30_000_000, 'x') })
+  const { status } = await httpRequest(ports.open, 'PUT', '/v1/snapshot', { body: Buffer.alloc(30_000_000, 'x') })
   assert.equal(status, 500)
 })
 
@@ -66,7 +66,7 @@ test('nobody without a token gets or brings a snapshot', async () => {
     ['GET', undefined],
     ['PUT', 'x'],
   ] as const) {
-    const reply = await ask(ports.denying, method, '/v1/snapshot', body === undefined ? {} : { body })
+    const reply = await httpRequest(ports.denying, method, '/v1/snapshot', body === undefined ? {} : { body })
     assert.equal(reply.status, 403)
     assert.equal(reply.headers['content-type'], 'text/plain; charset=utf-8')
     assert.equal(

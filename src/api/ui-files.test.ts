@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { gunzipSync } from 'node:zlib'
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
-import { ask, emptyAgent, type TwoDatacenters, twoDatacenters } from './fixture.ts'
+import { emptyAgent, httpRequest, type TwoDatacenters, twoDatacenters } from './fixture.ts'
 import type { HttpServer } from './http/server.ts'
 import { httpApi } from './http-api.ts'
 
@@ -36,7 +36,7 @@ async function portWith(ui: boolean): Promise<number> {
 
 test('every address below /ui/ gets the page, with the facts of its server, compressed for who takes it', async () => {
   const port = await portWith(true)
-  const plain = await ask(port, 'GET', '/ui/dc1/services/web%2F1')
+  const plain = await httpRequest(port, 'GET', '/ui/dc1/services/web%2F1')
   assert.equal(plain.headers['content-type'], 'text/html; charset=utf-8')
   const facts = /name="hanse" content="([^"]*)"/.exec(plain.body.toString())?.[1]?.replaceAll('&quot;', '"') ?? ''
   const { version, entryKinds, ...rest } = JSON.parse(facts)
@@ -45,15 +45,16 @@ test('every address below /ui/ gets the page, with the facts of its server, comp
   const example = { Kind: 'service-intentions', Name: 'web', Sources: [{ Name: 'shop', Action: 'allow' }] }
   assert.deepEqual(entryKinds['service-intentions'].example, example)
   assert.equal(entryKinds['service-intentions'].write, 'intention')
-  const zipped = await ask(port, 'GET', '/ui/', { headers: { 'Accept-Encoding': 'gzip' } })
+  const zipped = await httpRequest(port, 'GET', '/ui/', { headers: { 'Accept-Encoding': 'gzip' } })
   assert.deepEqual(gunzipSync(zipped.body), plain.body)
-  assert.equal((await ask(port, 'GET', '/')).headers.location, '/ui/')
-  assert.equal((await ask(port, 'GET', '/ui/assets/none.js')).status, 404)
-  assert.equal((await ask(port, 'GET', '/other')).status, 404)
-  assert.match((await ask(port, 'GET', '/robots.txt')).body.toString(), /^User-agent: \*\nDisallow: \/\n$/)
+  assert.equal((await httpRequest(port, 'GET', '/')).headers.location, '/ui/')
+  assert.equal((await httpRequest(port, 'GET', '/ui/assets/none.js')).status, 404)
+  assert.equal((await httpRequest(port, 'GET', '/other')).status, 404)
+  assert.match((await httpRequest(port, 'GET', '/robots.txt')).body.toString(), /^User-agent: \*\nDisallow: \/\n$/)
 })
 
 test('nothing is there when it is turned off', async () => {
   const port = await portWith(false)
-  for (const path of ['/', '/ui', '/ui/', '/robots.txt']) assert.equal((await ask(port, 'GET', path)).status, 404, path)
+  for (const path of ['/', '/ui', '/ui/', '/robots.txt'])
+    assert.equal((await httpRequest(port, 'GET', path)).status, 404, path)
 })

@@ -8,7 +8,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { codeOf, HANSE_VERSION } from '#base'
 import type { Endpoints } from '#endpoints'
 import { ENTRY_KINDS } from '#mesh'
-import { type Answer, type HeaderList, TEXT_TYPE } from './http/answer.ts'
+import { type ApiResponse, type HeaderList, TEXT_TYPE } from './http/answer.ts'
 import { gzipBytes, gzipHeaders } from './http/gzip.ts'
 import type { ApiRequest } from './http/request.ts'
 import { call, type Route } from './http/route.ts'
@@ -28,7 +28,7 @@ const TYPES: Readonly<Record<string, string>> = {
 }
 
 /** Security headers: the browser loads only resources from this server and does not allow framing. */
-const SAFE: HeaderList = [
+const SECURITY_HEADERS: HeaderList = [
   'Content-Security-Policy',
   "default-src 'none'; script-src 'self'; style-src 'self'; font-src 'self'; img-src 'self'; connect-src 'self'; " +
     "base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
@@ -43,17 +43,17 @@ const SAFE: HeaderList = [
  * Asset names contain a content hash, so assets are cached forever. The page refers to them and is revalidated every
  * time.
  */
-const FOR_EVER: HeaderList = ['Cache-Control', 'public, max-age=31536000, immutable']
-const ASK_AGAIN: HeaderList = ['Cache-Control', 'no-cache']
+const CACHE_FOREVER: HeaderList = ['Cache-Control', 'public, max-age=31536000, immutable']
+const NO_CACHE: HeaderList = ['Cache-Control', 'no-cache']
 
 interface File {
-  readonly plain: Answer
-  readonly zipped: Answer
+  readonly plain: ApiResponse
+  readonly zipped: ApiResponse
 }
 
 export function uiRoutes(endpoints: Pick<Endpoints, 'datacenter' | 'primaryDatacenter' | 'acl'>): Route[] {
   let files: ReadonlyMap<string, File> | undefined
-  const serve = (request: ApiRequest): Answer => {
+  const serve = (request: ApiRequest): ApiResponse => {
     files ??= readFiles({
       datacenter: endpoints.datacenter,
       primaryDatacenter: endpoints.primaryDatacenter,
@@ -63,17 +63,17 @@ export function uiRoutes(endpoints: Pick<Endpoints, 'datacenter' | 'primaryDatac
     })
     // An asset of an older page must be a 404. If the page were returned instead, the browser would run it as a script.
     const file = files.get(request.rest) ?? (request.rest.startsWith('assets/') ? undefined : files.get(PAGE))
-    if (file === undefined) return notThere(files.has(PAGE))
+    if (file === undefined) return notFound(files.has(PAGE))
     return /\bgzip\b/.test(request.header('accept-encoding') ?? '') ? file.zipped : file.plain
   }
   const toPage = call(() => ({ status: 307, headers: ['Location', '/ui/'], body: Buffer.alloc(0) }))
   const robots = call(() => ({ status: 200, headers: TEXT_TYPE, body: Buffer.from('User-agent: *\nDisallow: /\n') }))
   return [
     // Keep search engines out.
-    { pattern: '/robots.txt', methods: { GET: robots }, refuses: 'nothing' },
-    { pattern: '/', methods: { GET: toPage }, refuses: 'nothing' },
-    { pattern: '/ui', methods: { GET: toPage }, refuses: 'nothing' },
-    { pattern: '/ui/', methods: { GET: call(serve) }, refuses: 'nothing' },
+    { pattern: '/robots.txt', methods: { GET: robots }, rejectsParams: 'nothing' },
+    { pattern: '/', methods: { GET: toPage }, rejectsParams: 'nothing' },
+    { pattern: '/ui', methods: { GET: toPage }, rejectsParams: 'nothing' },
+    { pattern: '/ui/', methods: { GET: call(serve) }, rejectsParams: 'nothing' },
   ]
 }
 
@@ -86,9 +86,9 @@ function entryKinds(): object {
   return Object.fromEntries(kinds)
 }
 
-function notThere(isBuilt: boolean): Answer {
+function notFound(isBuilt: boolean): ApiResponse {
   const text = isBuilt ? 'No such file\n' : 'The web interface is not built in this checkout: run "npm run build"\n'
-  return { status: 404, headers: [...TEXT_TYPE, ...SAFE], body: Buffer.from(text) }
+  return { status: 404, headers: [...TEXT_TYPE, ...SECURITY_HEADERS], body: Buffer.from(text) }
 }
 
 /** Reads all files, both plain and gzipped. Returns none if the web interface is not built. */
@@ -99,7 +99,7 @@ function readFiles(facts: object): ReadonlyMap<string, File> {
       const read = readFileSync(new URL(name, BUILT))
       const body = name === PAGE ? Buffer.from(read.toString().replace(FACTS, () => text)) : read
       const type = TYPES[name.slice(name.lastIndexOf('.') + 1)] ?? 'application/octet-stream'
-      const headers = ['Content-Type', type, ...(name === PAGE ? ASK_AGAIN : FOR_EVER), ...SAFE]
+      const headers = ['Content-Type', type, ...(name === PAGE ? NO_CACHE : CACHE_FOREVER), ...SECURITY_HEADERS]
       const zipped = { status: 200, headers: gzipHeaders(headers), body: gzipBytes(body) }
       return [name, { plain: { status: 200, headers, body }, zipped }]
     }),

@@ -8,7 +8,7 @@ import { after, before, test } from 'node:test'
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import { Node, NodeService } from '#codec'
 import { DnsServer } from './dns/server.ts'
-import { ask, emptyAgent, type TwoDatacenters, twoDatacenters } from './fixture.ts'
+import { emptyAgent, httpRequest, type TwoDatacenters, twoDatacenters } from './fixture.ts'
 import type { HttpServer } from './http/server.ts'
 import { httpApi } from './http-api.ts'
 
@@ -80,7 +80,7 @@ const placeOf = (node: Place | undefined, service: Place | undefined) => [
 
 test('HTTP shows nodes and services of another datacenter at their WAN addresses, and says that it does', async () => {
   const shown = async (port: number, path: string, read: (json: never) => readonly string[]) => {
-    const { body, headers } = await ask(port, 'GET', path)
+    const { body, headers } = await httpRequest(port, 'GET', path)
     assert.equal(headers['x-consul-translate-addresses'], port === ports.on ? 'true' : undefined)
     return read(JSON.parse(body.toString()) as never)
   }
@@ -96,8 +96,8 @@ test('HTTP shows nodes and services of another datacenter at their WAN addresses
 test('a query that fails over gives WAN addresses', async () => {
   await all.dc1.state.write((tx) => tx.deleteService('n', 'api'))
   const body = JSON.stringify({ Name: 'q', Service: { Service: 'api', Failover: { Datacenters: ['dc2'] } } })
-  await ask(ports.on, 'POST', '/v1/query', { body })
-  const { Nodes } = JSON.parse((await ask(ports.on, 'GET', '/v1/query/q/execute')).body.toString())
+  await httpRequest(ports.on, 'POST', '/v1/query', { body })
+  const { Nodes } = JSON.parse((await httpRequest(ports.on, 'GET', '/v1/query/q/execute')).body.toString())
   assert.deepEqual(placeOf(Nodes[0].Node, Nodes[0].Service), OVER_WAN)
 })
 

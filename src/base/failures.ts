@@ -14,10 +14,10 @@ import { codeOf } from './errors.ts'
 export type ReportFailure = (what: string, thrown: unknown) => void
 
 /** Error codes of sockets, TLS and HTTP, for both invalid values and connection failures. */
-const OF_CONNECTIONS =
+const CONNECTION_ERROR_CODES =
   /^(?:ERR_(?:SOCKET|SSL|TLS|HTTP2?|STREAM)_.+|ERR_(?:INVALID_(?:CHAR|HTTP_TOKEN|IP_ADDRESS|PROTOCOL|URL)|UNESCAPED_CHARACTERS)|HPE_.+|E(?:CONNRESET|CONNABORTED|NOTCONN|PIPE|TIMEDOUT))$/
 /** System calls that only sockets make, so any of their errors is a connection error. */
-const CALLS_OF_CONNECTIONS: ReadonlySet<unknown> = new Set(['connect', 'getaddrinfo', 'recvmsg', 'send', 'shutdown'])
+const SOCKET_SYSCALLS: ReadonlySet<unknown> = new Set(['connect', 'getaddrinfo', 'recvmsg', 'send', 'shutdown'])
 
 /**
  * Makes this thread report such exceptions and keep running.
@@ -25,10 +25,10 @@ const CALLS_OF_CONNECTIONS: ReadonlySet<unknown> = new Set(['connect', 'getaddri
  * @param options.holdsData - false if the thread has no data that could be left inconsistent; it then survives every
  *   exception
  */
-export function outliveFailures(report: ReportFailure, { holdsData }: { readonly holdsData: boolean }): void {
+export function surviveUncaughtErrors(report: ReportFailure, { holdsData }: { readonly holdsData: boolean }): void {
   reportFailedTasks((thrown) => report('uncaught exception in a timer task', thrown))
   process.on('uncaughtException', (thrown: unknown) => {
-    if (holdsData && !isOfConnection(thrown)) end(thrown)
+    if (holdsData && !isConnectionError(thrown)) crash(thrown)
     report('unhandled connection error', thrown)
   })
 }
@@ -37,15 +37,15 @@ export function outliveFailures(report: ReportFailure, { holdsData }: { readonly
  * Exits the process as Node.js would, or terminates this worker thread. Rethrowing from the uncaught exception handler
  * would skip the `exit` event, which is needed to kill child processes.
  */
-function end(thrown: unknown): never {
+function crash(thrown: unknown): never {
   if (!isMainThread) throw thrown
   process.stderr.write(`${inspect(thrown)}\n`)
   process.exit(1)
 }
 
-function isOfConnection(thrown: unknown): boolean {
+function isConnectionError(thrown: unknown): boolean {
   // Connecting to a name with several addresses fails with one error for each.
-  if (thrown instanceof AggregateError && thrown.errors.length > 0) return thrown.errors.every(isOfConnection)
+  if (thrown instanceof AggregateError && thrown.errors.length > 0) return thrown.errors.every(isConnectionError)
   const call = typeof thrown === 'object' && thrown !== null && 'syscall' in thrown ? thrown.syscall : undefined
-  return OF_CONNECTIONS.test(codeOf(thrown) ?? '') || CALLS_OF_CONNECTIONS.has(call)
+  return CONNECTION_ERROR_CODES.test(codeOf(thrown) ?? '') || SOCKET_SYSCALLS.has(call)
 }

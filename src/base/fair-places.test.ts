@@ -1,11 +1,11 @@
 /** Places are for everyone: whoever holds the most gives way. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FairPlaces } from './fair-places.ts'
+import { FairSlots } from './fair-places.ts'
 import { seededRandom } from './random.ts'
 
 test('when all places are taken, the one who holds the most gives up the oldest of theirs', () => {
-  const places = new FairPlaces<string>(4)
+  const places = new FairSlots<string>(4)
   for (const item of ['g1', 'g2', 'g3']) assert.equal(places.take('greedy', item), undefined)
   assert.equal(places.take('modest', 'm1'), undefined)
   assert.equal(places.take('modest', 'm2'), 'g1')
@@ -17,7 +17,7 @@ test('when all places are taken, the one who holds the most gives up the oldest 
 })
 
 test('one who holds few keeps them, however many others ask for', () => {
-  const places = new FairPlaces<number>(1000)
+  const places = new FairSlots<number>(1000)
   const random = seededRandom(7)
   const modest = new Set([1, 2, 3])
   for (const item of modest) places.take('modest', item)

@@ -9,7 +9,7 @@
 const RANKS = 32
 
 /** Holds up to `limit` items, grouped by holder, and picks the item to evict when another is added. */
-export class FairPlaces<T> {
+export class FairSlots<T> {
   readonly limit: number
   /** Each holder's items, oldest first. */
   readonly #holders = new Map<string, Set<T>>()
@@ -25,7 +25,7 @@ export class FairPlaces<T> {
   }
 
   items(): T[] {
-    return [...this.#holders.values()].flatMap((places) => [...places])
+    return [...this.#holders.values()].flatMap((slots) => [...slots])
   }
 
   heldBy(holder: string): number {
@@ -39,39 +39,39 @@ export class FairPlaces<T> {
    * @returns the item that was evicted to make room, which the caller must close
    */
   take(holder: string, item: T): T | undefined {
-    let places = this.#holders.get(holder)
-    if (places === undefined) {
-      places = new Set()
-      this.#holders.set(holder, places)
+    let slots = this.#holders.get(holder)
+    if (slots === undefined) {
+      slots = new Set()
+      this.#holders.set(holder, slots)
     }
-    places.add(item)
+    slots.add(item)
     this.#taken++
-    this.#rerank(holder, places.size - 1, places.size)
-    return this.#taken > this.limit ? this.#giveUp() : undefined
+    this.#rerank(holder, slots.size - 1, slots.size)
+    return this.#taken > this.limit ? this.#evict() : undefined
   }
 
   /** Releases a slot. @returns false if the item was already evicted or released */
   leave(holder: string, item: T): boolean {
-    const places = this.#holders.get(holder)
-    if (!places?.delete(item)) return false
+    const slots = this.#holders.get(holder)
+    if (!slots?.delete(item)) return false
     this.#taken--
-    this.#rerank(holder, places.size + 1, places.size)
-    if (places.size === 0) this.#holders.delete(holder)
+    this.#rerank(holder, slots.size + 1, slots.size)
+    if (slots.size === 0) this.#holders.delete(holder)
     return true
   }
 
   /** The item that would be evicted next. */
   get next(): T | undefined {
-    return this.#holders.get(this.#greediest())?.values().next().value
+    return this.#holders.get(this.#largestHolder())?.values().next().value
   }
 
-  #giveUp(): T | undefined {
+  #evict(): T | undefined {
     const { next } = this
-    if (next !== undefined) this.leave(this.#greediest(), next)
+    if (next !== undefined) this.leave(this.#largestHolder(), next)
     return next
   }
 
-  #greediest(): string {
+  #largestHolder(): string {
     const [holder = ''] = this.#ranks.findLast((rank) => rank.size > 0) ?? []
     return holder
   }

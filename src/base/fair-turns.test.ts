@@ -2,15 +2,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
-import { FairTurns } from './fair-turns.ts'
+import { TickBudget } from './fair-turns.ts'
 
 test('tasks beyond those of one turn wait, and each asker has its turn', async () => {
-  const turns = new FairTurns(4)
+  const turns = new TickBudget(4)
   const done: string[] = []
-  const ask = (asker: string) => {
-    const wait = turns.wait(asker)
-    if (wait === undefined) done.push(asker)
-    else void wait.then(() => done.push(asker))
+  const ask = (client: string) => {
+    const wait = turns.wait(client)
+    if (wait === undefined) done.push(client)
+    else void wait.then(() => done.push(client))
   }
   for (let each = 0; each < 100; each++) ask('greedy')
   assert.equal(done.length, 4)

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MadeInStretches, STRETCH_ITEMS } from './made-in-stretches.ts'
+import { CHUNK_ITEMS, ChunkedMemo } from './made-in-stretches.ts'
 import { seededRandom } from './random.ts'
 
 interface Item {
@@ -15,10 +15,10 @@ const items = (count: number): Item[] => Array.from({ length: count }, (_, value
 test('what is made of a list is what is made of its items, however the list changes', () => {
   const random = seededRandom(1)
   // Some items have nothing that is made of them, and some have two.
-  const doubled = new MadeInStretches((all: readonly Item[]) =>
+  const doubled = new ChunkedMemo((all: readonly Item[]) =>
     all.flatMap(({ value }) => Array.from({ length: value % 3 }, () => ({ value: value * 2 }))),
   )
-  const text = new MadeInStretches((all: readonly Item[]) => [{ text: all.map(({ value }) => `${value};`).join('') }])
+  const text = new ChunkedMemo((all: readonly Item[]) => [{ text: all.map(({ value }) => `${value};`).join('') }])
   let list = items(1_000)
   for (let change = 0; change < 500; change++) {
     const at = random.int(list.length + 1)
@@ -39,11 +39,11 @@ test('what is made of a list is what is made of its items, however the list chan
 
 test('a change makes little anew, at whichever place, also of what is made again', () => {
   let looked = 0
-  const copied = new MadeInStretches((all: readonly Item[]) => {
+  const copied = new ChunkedMemo((all: readonly Item[]) => {
     looked += all.length
     return all.map(({ value }) => ({ value }))
   })
-  const again = new MadeInStretches((all: readonly Item[]) => {
+  const again = new ChunkedMemo((all: readonly Item[]) => {
     looked += all.length
     return [...all]
   })
@@ -54,6 +54,6 @@ test('a change makes little anew, at whichever place, also of what is made again
     looked = 0
     list = list.toSpliced(random.int(list.length), random.int(2), ...items(random.int(2)))
     again.get(copied.get(list))
-    assert.ok(looked <= 2 * 3 * STRETCH_ITEMS, `${looked} items at change ${change}`)
+    assert.ok(looked <= 2 * 3 * CHUNK_ITEMS, `${looked} items at change ${change}`)
   }
 })

@@ -7,20 +7,20 @@
  */
 
 /** The target number of items per chunk. A growing chunk is recomputed on each change, up to twice this size. */
-export const STRETCH_ITEMS = 64
+export const CHUNK_ITEMS = 64
 
 type Items = readonly object[]
 
 /** The most recent chunk that starts with each item. */
-const stretchAt = new WeakMap<object, Items>()
+const chunkAt = new WeakMap<object, Items>()
 /** The chunks that each output list was assembled from. */
-const stretchesOf = new WeakMap<Items, readonly Items[]>()
+const chunksOf = new WeakMap<Items, readonly Items[]>()
 
 /** Memoizes a list transformation chunk by chunk. */
-export class MadeInStretches<I extends object, O extends object> {
+export class ChunkedMemo<I extends object, O extends object> {
   readonly #make: (items: readonly I[]) => readonly O[]
   /** Memoized output per chunk. */
-  readonly #made = new WeakMap<Items, readonly O[]>()
+  readonly #outputs = new WeakMap<Items, readonly O[]>()
 
   /** @param make - transforms one chunk; it must not depend on where the list is split */
   constructor(make: (items: readonly I[]) => readonly O[]) {
@@ -29,45 +29,45 @@ export class MadeInStretches<I extends object, O extends object> {
 
   /** Returns the transformed list, in order and frozen. */
   get(list: readonly I[]): readonly O[] {
-    const made = divided(list).map((stretch) => {
-      const known = this.#made.get(stretch)
+    const made = chunked(list).map((chunk) => {
+      const known = this.#outputs.get(chunk)
       if (known) return known
-      const fresh = this.#make(stretch)
-      this.#made.set(stretch, fresh)
+      const fresh = this.#make(chunk)
+      this.#outputs.set(chunk, fresh)
       return fresh
     })
     const joined = Object.freeze(([] as O[]).concat(...made))
-    stretchesOf.set(joined, made)
+    chunksOf.set(joined, made)
     return joined
   }
 }
 
-function divided<I extends object>(list: readonly I[]): readonly (readonly I[])[] {
+function chunked<I extends object>(list: readonly I[]): readonly (readonly I[])[] {
   // The casts are safe because the chunks recorded for a list or an item consist of items of the same type.
-  const known = stretchesOf.get(list) as readonly (readonly I[])[] | undefined
+  const known = chunksOf.get(list) as readonly (readonly I[])[] | undefined
   if (known) return known
-  const stretches: (readonly I[])[] = []
+  const chunks: (readonly I[])[] = []
   for (let from = 0; from < list.length; ) {
     const first = list[from]!
-    let stretch = stretchAt.get(first) as readonly I[] | undefined
-    if (!stretch || !standsAt(list, from, stretch)) {
-      stretch = list.slice(from, endOf(list, from))
-      stretchAt.set(first, stretch)
+    let chunk = chunkAt.get(first) as readonly I[] | undefined
+    if (!chunk || !matchesAt(list, from, chunk)) {
+      chunk = list.slice(from, chunkEnd(list, from))
+      chunkAt.set(first, chunk)
     }
-    stretches.push(stretch)
-    from += stretch.length
+    chunks.push(chunk)
+    from += chunk.length
   }
-  return stretches
+  return chunks
 }
 
 /** Ends a chunk before the next item that already starts one, so that the chunks after a change stay the same. */
-function endOf(list: Items, from: number): number {
-  const most = Math.min(from + 2 * STRETCH_ITEMS, list.length)
-  for (let end = from + 1; end < most; end++) if (stretchAt.has(list[end]!)) return end
-  return most === list.length ? most : from + STRETCH_ITEMS
+function chunkEnd(list: Items, from: number): number {
+  const most = Math.min(from + 2 * CHUNK_ITEMS, list.length)
+  for (let end = from + 1; end < most; end++) if (chunkAt.has(list[end]!)) return end
+  return most === list.length ? most : from + CHUNK_ITEMS
 }
 
-function standsAt(list: Items, from: number, items: Items): boolean {
+function matchesAt(list: Items, from: number, items: Items): boolean {
   if (from + items.length > list.length) return false
   for (let index = 0; index < items.length; index++) if (items[index] !== list[from + index]) return false
   return true

@@ -3,10 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MadeOnce } from './made-once.ts'
+import { IdentityMemo } from './made-once.ts'
 
 test('something is made once of the same values, and anew of others or of more', () => {
-  const made = new MadeOnce<object>()
+  const made = new IdentityMemo<object>()
   const [a, b] = [{}, {}]
   const get = (...inputs: readonly object[]) => made.get(inputs, () => ({}))
   const first = get(a, b)
@@ -17,7 +17,7 @@ test('something is made once of the same values, and anew of others or of more',
 })
 
 test('what throws is tried again', () => {
-  const made = new MadeOnce<number>()
+  const made = new IdentityMemo<number>()
   const input = {}
   const fail = () => {
     throw new Error('not yet')

@@ -3,7 +3,7 @@
  */
 
 /** Returns a function that calls `make` once and then returns its cached result. */
-export function onFirstUse<T extends object>(make: () => T): () => T {
+export function lazy<T extends object>(make: () => T): () => T {
   let made: T | undefined
   return () => {
     made ??= make()

@@ -30,7 +30,7 @@ export function openFileLimit(): number {
 }
 
 /** Returns a function that reports this thread's event-loop utilization since its previous call. */
-export function busyShare(): () => number {
+export function eventLoopUtilization(): () => number {
   let before = performance.eventLoopUtilization()
   return () => {
     const now = performance.eventLoopUtilization()

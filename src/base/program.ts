@@ -10,14 +10,14 @@ import { Socket } from 'node:net'
 import { Writable } from 'node:stream'
 
 /** How long to wait for remaining output after exit, if other processes still hold the pipes. */
-const LAST_WORDS_MS = 1_000
+const OUTPUT_DRAIN_MS = 1_000
 
 /** Process groups to kill when this process exits. That cannot happen if this process is itself killed. */
 const groups = new Set<number>()
 let isWatched = false
 
 /** Kills a process group when this process exits. @returns a function to call once the group has exited */
-export function endWithUs(group: number): () => void {
+export function killGroupOnExit(group: number): () => void {
   groups.add(group)
   if (!isWatched) {
     isWatched = true
@@ -52,7 +52,7 @@ export interface ProgramOptions {
 }
 
 /** How a child process exited. */
-export type ProgramEnd =
+export type ProgramExit =
   | { readonly kind: 'exit'; readonly code: number }
   /** It was killed by a signal, from this process or another. */
   | { readonly kind: 'signal'; readonly signal: string }
@@ -62,7 +62,7 @@ export type ProgramEnd =
 /**
  * Starts a child process and resolves with how it exited. It never rejects: a process that cannot start is a `failure`.
  */
-export function runProgram(options: ProgramOptions): Promise<ProgramEnd> {
+export function runProgram(options: ProgramOptions): Promise<ProgramExit> {
   const { words, env, input, stdout, stderr, signal, graceMs } = options
   const [program = '', ...args] = words
   return new Promise((resolve) => {
@@ -87,13 +87,13 @@ export function runProgram(options: ProgramOptions): Promise<ProgramEnd> {
     const kill = (how: NodeJS.Signals) => {
       if (child.pid !== undefined) killGroup(child.pid, how)
     }
-    const isOver = child.pid === undefined ? undefined : endWithUs(child.pid)
+    const isOver = child.pid === undefined ? undefined : killGroupOnExit(child.pid)
     const killNow = () => {
       kill('SIGKILL')
       // A process that left the group may hold the pipes open forever.
       timer = setTimeout(() => {
         for (const pipe of [child.stdout, child.stderr]) pipe?.destroy()
-      }, LAST_WORDS_MS)
+      }, OUTPUT_DRAIN_MS)
     }
     const stop = () => {
       clearTimeout(timer)
@@ -101,7 +101,7 @@ export function runProgram(options: ProgramOptions): Promise<ProgramEnd> {
       kill('SIGTERM')
       timer = setTimeout(killNow, graceMs)
     }
-    const done = (end: ProgramEnd) => {
+    const done = (end: ProgramExit) => {
       clearTimeout(timer)
       isOver?.()
       signal.removeEventListener('abort', stop)
@@ -112,34 +112,34 @@ export function runProgram(options: ProgramOptions): Promise<ProgramEnd> {
       if (signal.aborted) return
       timer = setTimeout(() => {
         for (const pipe of [child.stdout, child.stderr]) if (pipe instanceof Socket) pipe.unref()
-        done(endOf(code, killed))
-      }, LAST_WORDS_MS)
+        done(exitOf(code, killed))
+      }, OUTPUT_DRAIN_MS)
     })
-    child.once('close', (code, killed) => done(endOf(code, killed)))
+    child.once('close', (code, killed) => done(exitOf(code, killed)))
     signal.addEventListener('abort', stop, { once: true })
     if (signal.aborted) stop()
   })
 }
 
-function endOf(code: number | null, killed: string | null): ProgramEnd {
+function exitOf(code: number | null, killed: string | null): ProgramExit {
   return killed === null ? { kind: 'exit', code: code ?? 0 } : { kind: 'signal', signal: killed }
 }
 
 /** A stream that retains the first bytes written to it and counts the rest. */
 export class FirstBytes extends Writable {
-  readonly #most: number
+  readonly #maxBytes: number
   readonly #chunks: Buffer[] = []
   #kept = 0
   /** The total number of bytes written. */
   total = 0
 
-  constructor(most: number) {
+  constructor(maxBytes: number) {
     super()
-    this.#most = most
+    this.#maxBytes = maxBytes
   }
 
   override _write(chunk: Buffer, _: BufferEncoding, done: () => void): void {
-    const kept = chunk.subarray(0, this.#most - this.#kept)
+    const kept = chunk.subarray(0, this.#maxBytes - this.#kept)
     if (kept.length > 0) this.#chunks.push(Buffer.from(kept))
     this.#kept += kept.length
     this.total += chunk.length

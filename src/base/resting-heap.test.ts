@@ -3,18 +3,18 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
 import { ManualClock } from './clock.ts'
-import { collectAtRest, GARBAGE_BYTES, LOOK_MS, MAX_HEAP_BYTES, ownHeap } from './resting-heap.ts'
+import { collectWhenIdle, GARBAGE_BYTES, IDLE_CHECK_MS, MAX_HEAP_BYTES, ownHeap } from './resting-heap.ts'
 
 const LIVE_BYTES = 10 * GARBAGE_BYTES
 
-test('collectAtRest() collects only a small heap that has grown, and only at rest', () => {
+test('collectWhenIdle() collects only a small heap that has grown, and only at rest', () => {
   const clock = new ManualClock()
   const now = { bytes: LIVE_BYTES, share: 0, collected: false }
   const collect = () => Object.assign(now, { bytes: Math.min(now.bytes, LIVE_BYTES), collected: true })
-  const timer = collectAtRest({ usedBytes: () => now.bytes, busyShare: () => now.share, collect }, clock)
+  const timer = collectWhenIdle({ usedBytes: () => now.bytes, busyShare: () => now.share, collect }, clock)
   const collects = (bytes: number, share = 0): boolean => {
     Object.assign(now, { bytes, share, collected: false })
-    clock.advance(LOOK_MS)
+    clock.advance(IDLE_CHECK_MS)
     return now.collected
   }
   assert.equal(collects(LIVE_BYTES + 1), true, 'what the start has left')

@@ -6,11 +6,11 @@
  * almost all the time.
  */
 import type { Clock, Timer } from './clock.ts'
-import { busyShare } from './process-use.ts'
+import { eventLoopUtilization } from './process-use.ts'
 
-export const LOOK_MS = 30_000
+export const IDLE_CHECK_MS = 30_000
 /** A process is idle up to this event-loop utilization. */
-const REST_SHARE = 0.03
+const IDLE_UTILIZATION = 0.03
 /** Minimum heap growth that justifies a collection. */
 export const GARBAGE_BYTES = 2_097_152
 /**
@@ -36,7 +36,7 @@ export function ownHeap(): Heap | undefined {
   if (gc === undefined) return undefined
   // Only this flavor returns memory to the operating system and shrinks the young generation.
   const collect = () => void gc({ type: 'major', execution: 'sync', flavor: 'last-resort' })
-  return { usedBytes: () => process.memoryUsage().heapUsed, busyShare: busyShare(), collect }
+  return { usedBytes: () => process.memoryUsage().heapUsed, busyShare: eventLoopUtilization(), collect }
 }
 
 /**
@@ -54,13 +54,13 @@ export function youngCollector(limitBytes: number): (bytes: number) => void {
 }
 
 /** Collects garbage whenever a small heap has grown and the thread has been idle, until the timer is cancelled. */
-export function collectAtRest(heap: Heap, clock: Clock): Timer {
+export function collectWhenIdle(heap: Heap, clock: Clock): Timer {
   let leastBytes = 0
-  return clock.every(LOOK_MS, () => {
-    const isResting = heap.busyShare() <= REST_SHARE
+  return clock.every(IDLE_CHECK_MS, () => {
+    const isIdle = heap.busyShare() <= IDLE_UTILIZATION
     const usedBytes = heap.usedBytes()
     leastBytes = Math.min(leastBytes, usedBytes)
-    if (!isResting || usedBytes > MAX_HEAP_BYTES || usedBytes - leastBytes < GARBAGE_BYTES) return
+    if (!isIdle || usedBytes > MAX_HEAP_BYTES || usedBytes - leastBytes < GARBAGE_BYTES) return
     heap.collect()
     leastBytes = heap.usedBytes()
   })

@@ -25,11 +25,11 @@ export class SharedBytes<T> {
     this.#totalBytes += bytes - (this.#held.get(holder) ?? 0)
     if (bytes > 0) this.#held.set(holder, bytes)
     else this.#held.delete(holder)
-    return this.#totalBytes > this.limitBytes ? this.#letGo() : undefined
+    return this.#totalBytes > this.limitBytes ? this.#evictLargest() : undefined
   }
 
   /** Scans all holders. This happens only above the limit, and frees as much as a single eviction can. */
-  #letGo(): T | undefined {
+  #evictLargest(): T | undefined {
     let [most, largest]: [T | undefined, number] = [undefined, 0]
     for (const [holder, bytes] of this.#held) if (bytes > largest) [most, largest] = [holder, bytes]
     if (most !== undefined) this.hold(most, 0)

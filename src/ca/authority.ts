@@ -22,7 +22,7 @@ import {
   signerFromPem,
 } from '#codec'
 import { makeLeaf } from './certificates.ts'
-import type { CASettings, CheckedConfiguration, KeyShape } from './configuration.ts'
+import type { CASettings, CheckedConfiguration, KeySpec } from './configuration.ts'
 import { caError } from './errors.ts'
 import { parseSpiffeId, type SpiffeId, serverNames, trustDomainOf } from './names.ts'
 import { type RateLimit, rateLimit, takeToken } from './rate-limit.ts'
@@ -30,14 +30,14 @@ import { type RateLimit, rateLimit, takeToken } from './rate-limit.ts'
 /** Maximum number of roots trusted at once. Each rotation adds one for twice the leaf TTL. */
 export const MAX_ROOTS = 8
 /** Each server reserves serial numbers in the store in blocks, so that signing a leaf rarely needs a write. */
-export const SERIAL_BLOCK = 256
+export const SERIAL_BLOCK_SIZE = 256
 
 /** Maximum length of a DNS name, in characters (RFC 1035 §2.3.4). */
 const MAX_DNS_NAME = 253
 const DNS_LABEL = /^[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?$/
 
 /** The current time and the source of randomness for one step. */
-export interface Moment {
+export interface CAStepContext {
   /** Wall-clock time, because certificate validity is based on it. */
   readonly nowMs: number
   readonly random: Random
@@ -87,7 +87,7 @@ export type CAEffect =
   /** Must be durable before the next effect runs. */
   | { readonly kind: 'store'; readonly record: StoredCA }
   /** The driver responds with the input `key` or `key-failed`. */
-  | { readonly kind: 'make-key'; readonly key: KeyShape }
+  | { readonly kind: 'make-key'; readonly key: KeySpec }
   | { readonly kind: 'log'; readonly level: 'info' | 'warn' | 'error'; readonly text: string }
   /**
    * The driver calls ConnectCA.SignIntermediate on the primary, and responds with `intermediate` or
@@ -207,7 +207,7 @@ export function takeSerial<S extends CACore>(state: S): { state: S; serial: numb
   const { nextSerial, reservedSerial, storedSerial } = state
   if (nextSerial < reservedSerial)
     return { state: { ...state, nextSerial: nextSerial + 1 }, serial: nextSerial, stored: [] }
-  const end = storedSerial + SERIAL_BLOCK
+  const end = storedSerial + SERIAL_BLOCK_SIZE
   const reserved = { ...state, nextSerial: storedSerial + 1, reservedSerial: end, storedSerial: end }
   return { state: reserved, serial: storedSerial, stored: [storeEffect(reserved)] }
 }
@@ -267,7 +267,7 @@ function checkServerNames({ dnsNames, ipAddresses }: CertificateRequest, { datac
   if (foreign.length > 0) throw caError('CA_CSR_NAMES', { reason: `it requests ${foreign.length} other names` })
 }
 
-function checkOurs({ id }: CsrIdentity, trustDomain: string, datacenter: string, uri: string): void {
+function checkScope({ id }: CsrIdentity, trustDomain: string, datacenter: string, uri: string): void {
   // An agent that requests its first certificate does not know the trust domain yet, so the CSR's value is replaced
   // with the real one.
   if (id.kind !== 'agent' && id.trustDomain !== trustDomain) {
@@ -300,7 +300,7 @@ export function signLeaf<S extends CACore>(state: S, requestId: number, csr: str
     if (!allowed) throw caError('CA_RATE_LIMITED', {})
     const asked = csrIdentity(csr)
     const { trustDomain } = authority
-    checkOurs(asked, trustDomain, datacenter, asked.request.uris[0] ?? '')
+    checkScope(asked, trustDomain, datacenter, asked.request.uris[0] ?? '')
     if (asked.id.kind === 'server') checkServerNames(asked.request, state)
     else for (const name of asked.request.dnsNames) checkAgentName(name, state.domain)
     const { state: next, serial, stored } = takeSerial(limited)
@@ -325,7 +325,7 @@ export function sameKey(a: CASettings, b: CASettings): boolean {
 }
 
 /** Returns the ConnectCA.Roots response without its query metadata. */
-export function rootsAnswer(
+export function rootsResponse(
   core: Pick<CACore, 'clusterId' | 'roots'>,
 ): Pick<IndexedCARoots, 'ActiveRootID' | 'TrustDomain' | 'Roots'> {
   return {

@@ -10,7 +10,6 @@ import { createHash, type KeyObject, X509Certificate } from 'node:crypto'
 import {
   CARoot,
   type CertificateRequest,
-  certificateFacts,
   certificateNames,
   EMPTY_NAME,
   IssuedCert,
@@ -20,6 +19,7 @@ import {
   meshName,
   type Signer,
   serialBytes,
+  summarizeCertificate,
 } from '#codec'
 import { PROVIDER } from './configuration.ts'
 import { formatSpiffeId, type SpiffeId, trustDomainOf } from './names.ts'
@@ -115,7 +115,7 @@ export function crossSign(newRootPem: string, oldRoot: Signer, serial: number, n
       publicKey: root.publicKey,
       ...backdated(oldRoot, nowMs, CROSS_SIGNED_TTL_MS),
       use: { authority: true },
-      uris: certificateFacts(root).uris,
+      uris: summarizeCertificate(root).uris,
       urisCritical: false,
     },
     oldRoot,
@@ -186,7 +186,7 @@ function identityFields(id: SpiffeId, uri: string): Partial<IssuedCert> {
 /** Builds the CARoot record that publishes a root. */
 export function rootRow(pem: string, clusterId: string, intermediates: readonly string[]): CARoot {
   const certificate = new X509Certificate(pem)
-  const { notBeforeMs, notAfterMs } = certificateFacts(certificate)
+  const { notBeforeMs, notAfterMs } = summarizeCertificate(certificate)
   const { asymmetricKeyType, asymmetricKeyDetails } = certificate.publicKey
   const serial = BigInt(`0x${certificate.serialNumber}`)
   return CARoot.of({

@@ -13,8 +13,8 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { createServer, type TLSSocket, connect as tlsConnect } from 'node:tls'
 import { systemClock } from '#base'
-import { certificateFacts, IndexedCARoots, splitPem } from '#codec'
-import { rootsAnswer } from './authority.ts'
+import { IndexedCARoots, splitPem, summarizeCertificate } from '#codec'
+import { rootsResponse } from './authority.ts'
 import { certificateId, rootRow } from './certificates.ts'
 import { Authorities, ChainChecker, configured, type SignedLeaf } from './fixture.ts'
 
@@ -80,7 +80,7 @@ async function handshake(server: SignedLeaf, client: SignedLeaf, roots: readonly
     await once(socket, 'secureConnect')
     const [peer] = (await accepted) as [TLSSocket]
     const uri = (tls: TLSSocket) =>
-      certificateFacts(new X509Certificate(tls.getPeerCertificate(false).raw)).uris[0] ?? ''
+      summarizeCertificate(new X509Certificate(tls.getPeerCertificate(false).raw)).uris[0] ?? ''
     const seen = [uri(socket), uri(peer)]
     peer.destroy()
     return seen
@@ -97,7 +97,7 @@ test('OpenSSL and Node accept every chain, before, during and after a rotation, 
   const old = all.bundle('dc1')
   all.configure('dc1', configured({ PrivateKeyBits: 384 }))
   const during = all.leaf('dc2', 'front')
-  all.tell('dc2')
+  all.deliverRoots('dc2')
   const afterwards = [all.leaf('dc1', 'web'), all.leaf('dc2', 'front')]
   const leafs = [...before, during, ...afterwards]
   assert.deepEqual(
@@ -128,7 +128,7 @@ test('the recorded chains verify with the recorded bundles by the same rules', (
   for (const { name, certificates } of entries) {
     if (!/(leaf|intermediate returned)/.test(name) || certificates === undefined) continue
     for (const bundle of name.startsWith('intermediate') ? bundles.slice(1) : bundles) {
-      assert.ok(checker.leadsToRoot(certificates.join(''), bundle, atMs), name)
+      assert.ok(checker.chainsToRoot(certificates.join(''), bundle, atMs), name)
       if (checked++ % 6 === 0 && !name.startsWith('inter'))
         assert.ok(opensslVerifies(certificates.join(''), bundle, atMs), name)
     }
@@ -148,11 +148,11 @@ test('rootRow() is the recorded row of every recorded root', () => {
   }
 })
 
-test('rootsAnswer() has the recorded form: names of fields, their order, the text of values', () => {
+test('rootsResponse() has the recorded form: names of fields, their order, the text of values', () => {
   const all = new Authorities(['dc2'])
   all.start()
   all.configure('dc1', configured({ PrivateKeyBits: 384 }))
-  all.tell('dc2')
+  all.deliverRoots('dc2')
   const shapeOf = (json: string) =>
     json
       .replace(/-----BEGIN[^"]+-----\\n"/g, 'PEM"')
@@ -160,7 +160,7 @@ test('rootsAnswer() has the recorded form: names of fields, their order, the tex
       .replace(/\d{4}-\d\d-\d\dT[\d:]+Z/g, 'TIME')
       .replace(/"(SerialNumber|CreateIndex|ModifyIndex)":\d+/g, '"$1":N')
   for (const name of ['dc1', 'dc2']) {
-    const ours = JSON.stringify(IndexedCARoots.toJson(IndexedCARoots.of(rootsAnswer(all.of(name)))))
+    const ours = JSON.stringify(IndexedCARoots.toJson(IndexedCARoots.of(rootsResponse(all.of(name)))))
     const theirs = JSON.stringify(
       IndexedCARoots.toJson(recordedRoots(`after rotation: /v1/connect/ca/roots of ${name}`)),
     )

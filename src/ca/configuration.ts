@@ -25,7 +25,7 @@ const RSA_BITS = [2048, 4096]
 const DEFAULT_TTLS = { IntermediateCertTTL: '8760h', LeafCertTTL: '72h', RootCertTTL: '87600h' } as const
 
 /** The type of a private key, and its size in bits. */
-export interface KeyShape {
+export interface KeySpec {
   readonly type: 'ec' | 'rsa'
   readonly bits: number
 }
@@ -34,7 +34,7 @@ export interface CASettings {
   readonly leafTtlMs: number
   readonly intermediateTtlMs: number
   readonly rootTtlMs: number
-  readonly key: KeyShape
+  readonly key: KeySpec
   /** Maximum number of leaves signed per second; 0 means no limit. */
   readonly csrMaxPerSecond: number
   readonly forceWithoutCrossSigning: boolean
@@ -144,12 +144,12 @@ function ttlsOf(values: Values): Pick<CASettings, 'leafTtlMs' | 'intermediateTtl
   return { leafTtlMs, intermediateTtlMs, rootTtlMs }
 }
 
-function keyShapeOf(values: Values): KeyShape {
+function keySpecOf(values: Values): KeySpec {
   const type = textOf(values, 'PrivateKeyType') || 'ec'
   if (type !== 'ec' && type !== 'rsa') throw badConfig("private key type must be either 'ec' or 'rsa'")
   const allowed = type === 'ec' ? EC_BITS : RSA_BITS
-  const asked = numberOf(values, 'PrivateKeyBits', 0)
-  const bits = asked === 0 ? (type === 'ec' ? 256 : 2048) : asked
+  const requested = numberOf(values, 'PrivateKeyBits', 0)
+  const bits = requested === 0 ? (type === 'ec' ? 256 : 2048) : requested
   if (!allowed.includes(bits)) {
     throw badConfig(`${type.toUpperCase()} key length must be one of (${allowed.join(', ')}) bits`)
   }
@@ -174,7 +174,7 @@ export function checkConfiguration(configuration: CAConfiguration): CheckedConfi
   if (csrMaxPerSecond < 0) throw badConfig('CSRMaxPerSecond must not be negative')
   const settings: CASettings = {
     ...ttlsOf(values),
-    key: keyShapeOf(values),
+    key: keySpecOf(values),
     csrMaxPerSecond,
     forceWithoutCrossSigning: ForceWithoutCrossSigning,
     given: givenOf(values),

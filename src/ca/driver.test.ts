@@ -9,9 +9,9 @@ import { type TestContext, test } from 'node:test'
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import { createCertificateAuthority, createCertificateRequest, IndexedCARoots } from '#codec'
 import { State } from '#state'
-import { type Content, type Engine, openMemory, storeError } from '#store'
+import { type Engine, type KeyValueRecord, openMemory, storeError } from '#store'
 import { eventually } from '../../test/support/eventually.ts'
-import { SERIAL_BLOCK } from './authority.ts'
+import { SERIAL_BLOCK_SIZE } from './authority.ts'
 import { CADriver, type PrimaryAuthority } from './driver.ts'
 import { configured } from './fixture.ts'
 import { formatSpiffeId, serviceId, trustDomainOf } from './names.ts'
@@ -60,7 +60,7 @@ test('a follower signs with the root that the leader made, and numbers differ ov
   const [leader, follower] = await servers(context, 2)
   await assert.rejects(follower.driver.sign(follower.csr('early')), { code: 'CA_NOT_READY' })
   await leader.driver.lead()
-  const asked = Array.from({ length: SERIAL_BLOCK + 20 }, (_, each) => each)
+  const asked = Array.from({ length: SERIAL_BLOCK_SIZE + 20 }, (_, each) => each)
   // The default of 50 a second would refuse most.
   await follower.driver.configure(configured({ CSRMaxPerSecond: 0 }))
   const leafs = await Promise.all(
@@ -119,7 +119,7 @@ test('a new root that could not be stored can be asked for again, and keeps no o
 
 test('an authority that was not yet there when a snapshot was saved outlives its restore, at all servers', async (context) => {
   const [leader, follower] = await servers(context, 2)
-  const saved: (readonly Content[])[] = []
+  const saved: (readonly KeyValueRecord[])[] = []
   const { index } = await leader.state.dump((records) => saved.push(records))
   await leader.driver.lead()
   await leader.driver.sign(leader.csr('web'))

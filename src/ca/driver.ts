@@ -26,7 +26,7 @@ import { CAConfiguration, type IndexedCARoots, type IssuedCert } from '#codec'
 import { netError } from '#net'
 import { hasRootKey, type ReadTx, type State, StoredAuthority, StoredRoots, type Watch } from '#state'
 import { type AuthorityDatacenter, type CAEffect, comparable, recordOf, type StoredCA } from './authority.ts'
-import type { KeyShape } from './configuration.ts'
+import type { KeySpec } from './configuration.ts'
 import { caError } from './errors.ts'
 import {
   newPrimaryCA,
@@ -34,18 +34,18 @@ import {
   type PrimaryInput,
   primaryWakeAtMs,
   stepPrimary,
-  withoutChange,
+  withoutPendingChange,
 } from './primary.ts'
 import { newSecondaryCA, type SecondaryCA, type SecondaryInput, secondaryWakeAtMs, stepSecondary } from './secondary.ts'
 
 /** Maximum number of queued requests. Further requests are rejected. */
-export const MAX_WAITING = 4_096
+export const MAX_QUEUED_REQUESTS = 4_096
 /** Deadlines use the wall clock, which can jump, so they are rechecked at least this often. */
 const MAX_TICK_MS = 300_000
 /** Delay before retrying scheduled work after a failed write. */
 const FAILED_PAUSE_MS = 10_000
 /** Maximum number of attempts for a step that keeps conflicting with other servers' writes. */
-const MAX_OVERTAKEN = 32
+const MAX_CONFLICT_ATTEMPTS = 32
 /** A root rotation in the primary must reach this datacenter soon after connectivity returns. */
 const ROOTS_RETRY: BackoffLimits = { minMs: 250, maxMs: 10_000 }
 
@@ -78,7 +78,7 @@ type Request =
 type Input = PrimaryInput | SecondaryInput
 type EffectResult = IssuedCert | string | true
 
-function makeKey({ type, bits }: KeyShape): Promise<KeyObject> {
+function makeKey({ type, bits }: KeySpec): Promise<KeyObject> {
   return new Promise((resolve, reject) => {
     const done = (error: Error | null, _publicKey: KeyObject, privateKey: KeyObject) =>
       error ? reject(error) : resolve(privateKey)
@@ -90,7 +90,7 @@ function makeKey({ type, bits }: KeyShape): Promise<KeyObject> {
 const CURVES: Readonly<Record<number, string>> = { 224: 'secp224r1', 256: 'P-256', 384: 'P-384', 521: 'P-521' }
 
 /** Thrown inside a step when another server has modified the record first. */
-const OVERTAKEN = new Error('another server modified the CA state first')
+const WRITE_CONFLICT = new Error('another server modified the CA state first')
 const NOTHING_STORED = ''
 
 function storedIn(tx: ReadTx): StoredCA | undefined {
@@ -128,7 +128,7 @@ export class CADriver {
   #cancelWatch: () => void = () => {}
   #cancelRestores: () => void = () => {}
   /** Aborts the blocking query for the primary's roots, so that they are compared with the local ones immediately. */
-  #askAnew = new AbortController()
+  #refetchRoots = new AbortController()
 
   /** @throws CA_UNKNOWN_PROVIDER, CA_BAD_CONFIG */
   constructor(place: AuthorityDatacenter, dependencies: CADriverDependencies) {
@@ -146,9 +146,9 @@ export class CADriver {
    */
   async start(): Promise<void> {
     await this.#enqueue(() => this.#step())
-    this.#follow()
-    const askAnew = () => this.#askAnew.abort(new Error('the local roots were restored from a snapshot'))
-    this.#cancelRestores = this.#dependencies.state.onRestored(askAnew)
+    this.#watchState()
+    const refetchRoots = () => this.#refetchRoots.abort(new Error('the local roots were restored from a snapshot'))
+    this.#cancelRestores = this.#dependencies.state.onRestored(refetchRoots)
   }
 
   /**
@@ -163,7 +163,7 @@ export class CADriver {
     await this.#enqueue(() => this.#step(() => ({ kind: 'start', stored: this.#stored(), clusterId })))
     this.#leading = true
     if (this.#dependencies.primary) {
-      void this.#followRoots(this.#dependencies.primary, AbortSignal.any([lead.signal, this.#stop.signal]))
+      void this.#watchPrimaryRoots(this.#dependencies.primary, AbortSignal.any([lead.signal, this.#stop.signal]))
     }
     this.#schedule()
     return () => {
@@ -191,9 +191,9 @@ export class CADriver {
 
   /** Signs a leaf for this datacenter. The calling code must have authorized the client for the CSR's identity. */
   async sign(csr: string): Promise<IssuedCert> {
-    const answer = await this.#request({ kind: 'sign-leaf', csr })
-    if (typeof answer !== 'object') throw caError('CA_NOT_READY', {})
-    return answer
+    const result = await this.#request({ kind: 'sign-leaf', csr })
+    if (typeof result !== 'object') throw caError('CA_NOT_READY', {})
+    return result
   }
 
   /**
@@ -202,9 +202,9 @@ export class CADriver {
    * @returns PEM
    */
   async signIntermediate(csr: string): Promise<string> {
-    const answer = await this.#request({ kind: 'sign-intermediate', csr })
-    if (typeof answer !== 'string') throw caError('CA_NOT_READY', {})
-    return answer
+    const result = await this.#request({ kind: 'sign-intermediate', csr })
+    if (typeof result !== 'string') throw caError('CA_NOT_READY', {})
+    return result
   }
 
   async configure(configuration: CAConfiguration): Promise<void> {
@@ -212,7 +212,7 @@ export class CADriver {
   }
 
   #request(request: Request): Promise<EffectResult> {
-    if (this.#stop.signal.aborted || this.#waiting.size >= MAX_WAITING)
+    if (this.#stop.signal.aborted || this.#waiting.size >= MAX_QUEUED_REQUESTS)
       return Promise.reject(caError('CA_NOT_READY', {}))
     const requestId = this.#nextRequest++
     const waiting = Promise.withResolvers<EffectResult>()
@@ -239,15 +239,15 @@ export class CADriver {
     const inputs: (Input | (() => Input) | undefined)[] = [first]
     try {
       while (inputs.length > 0) {
-        for (const effect of await this.#advanced(inputs.shift())) {
-          const answer = await this.#carryOut(effect)
-          if (answer) inputs.push(answer)
+        for (const effect of await this.#commitStep(inputs.shift())) {
+          const result = await this.#runEffect(effect)
+          if (result) inputs.push(result)
         }
       }
       this.#schedule()
     } catch (error) {
       // The key that was generated for a new root is lost with this step.
-      if (this.#ca.kind === 'primary') this.#ca = withoutChange(this.#ca)
+      if (this.#ca.kind === 'primary') this.#ca = withoutPendingChange(this.#ca)
       this.#schedule(FAILED_PAUSE_MS)
       throw error
     }
@@ -258,9 +258,9 @@ export class CADriver {
    *
    * @returns the effects that remain to be run
    */
-  async #advanced(input: Input | (() => Input) | undefined): Promise<readonly CAEffect[]> {
+  async #commitStep(input: Input | (() => Input) | undefined): Promise<readonly CAEffect[]> {
     const adopted: CAEffect[] = []
-    for (let attempt = 0; attempt < MAX_OVERTAKEN; attempt++) {
+    for (let attempt = 0; attempt < MAX_CONFLICT_ATTEMPTS; attempt++) {
       adopted.push(...this.#adopt())
       const before = this.#ca
       try {
@@ -271,7 +271,7 @@ export class CADriver {
         return [...adopted, ...effects.filter(({ kind }) => kind !== 'store')]
       } catch (error) {
         this.#ca = before
-        if (error !== OVERTAKEN) throw error
+        if (error !== WRITE_CONFLICT) throw error
       }
     }
     throw caError('CA_BUSY', {})
@@ -302,27 +302,27 @@ export class CADriver {
   }
 
   /** Watches for other servers' changes between requests too, because the leader may have to act on them. */
-  #follow(): void {
+  #watchState(): void {
     this.#cancelWatch = this.#dependencies.state.read(storedIn).watch.onFire(() => {
       if (this.#stop.signal.aborted) return
-      this.#follow()
+      this.#watchState()
       this.#enqueue(() => this.#step()).catch(() => undefined)
     })
   }
 
   #advance(input: Input): readonly CAEffect[] {
-    const moment = { nowMs: this.#dependencies.clock.wallMs(), random: this.#dependencies.random }
+    const context = { nowMs: this.#dependencies.clock.wallMs(), random: this.#dependencies.random }
     // The casts are safe: the two input types differ only in inputs that the other kind of CA never receives.
     const step =
       this.#ca.kind === 'primary'
-        ? stepPrimary(this.#ca, input as PrimaryInput, moment)
-        : stepSecondary(this.#ca, input as SecondaryInput, moment)
+        ? stepPrimary(this.#ca, input as PrimaryInput, context)
+        : stepSecondary(this.#ca, input as SecondaryInput, context)
     this.#ca = step.state
     return step.effects
   }
 
   /** @returns the input that results from the effect, if any */
-  async #carryOut(effect: CAEffect): Promise<Input | undefined> {
+  async #runEffect(effect: CAEffect): Promise<Input | undefined> {
     switch (effect.kind) {
       case 'reply':
         this.#reply(effect.requestId, effect.ok ? undefined : effect.error, effect.ok ? effect.value : undefined)
@@ -341,12 +341,12 @@ export class CADriver {
         }
       case 'sign-intermediate':
         // Not awaited: the current intermediate keeps signing leaves in the meantime.
-        void this.#askForIntermediate(effect.csr)
+        void this.#requestIntermediate(effect.csr)
         return undefined
     }
   }
 
-  async #askForIntermediate(csr: string): Promise<void> {
+  async #requestIntermediate(csr: string): Promise<void> {
     let input: SecondaryInput
     try {
       const pem = await this.#dependencies.primary?.signIntermediate(csr)
@@ -385,7 +385,7 @@ export class CADriver {
       Roots: roots,
     })
     const { value: text } = await state.write((tx) => {
-      if (textOf(storedIn(tx)) !== this.#known.text) throw OVERTAKEN
+      if (textOf(storedIn(tx)) !== this.#known.text) throw WRITE_CONFLICT
       tx.putCaAuthority(signer)
       tx.putCaRoots(trusted)
       // Roots from one snapshot may be stored again after another was restored. As in a restore, roots without their
@@ -409,25 +409,25 @@ export class CADriver {
   }
 
   /** Watches the primary's roots from a secondary. */
-  async #followRoots(primary: PrimaryAuthority, signal: AbortSignal): Promise<void> {
+  async #watchPrimaryRoots(primary: PrimaryAuthority, signal: AbortSignal): Promise<void> {
     const { log } = this.#dependencies
     const backoff = new Backoff(ROOTS_RETRY, this.#dependencies)
     let index = 0
     while (!signal.aborted) {
-      this.#askAnew = new AbortController()
-      const anew = this.#askAnew.signal
+      this.#refetchRoots = new AbortController()
+      const refetch = this.#refetchRoots.signal
       try {
-        const roots = await primary.roots(index, AbortSignal.any([signal, anew]))
+        const roots = await primary.roots(index, AbortSignal.any([signal, refetch]))
         // A primary whose CA is not initialized yet returns no roots.
         if (roots.ActiveRootID !== '' && !signal.aborted) {
           await this.#enqueue(async () => (signal.aborted ? undefined : this.#step({ kind: 'roots', roots })))
         }
-        index = roots.Index < index || anew.aborted ? 0 : roots.Index
+        index = roots.Index < index || refetch.aborted ? 0 : roots.Index
         backoff.reset()
       } catch (error) {
         if (signal.aborted) return
         index = 0
-        if (anew.aborted) continue
+        if (refetch.aborted) continue
         if (backoff.failures === 0 && !netError.is(error, 'REMOTE_DC_UNREACHABLE')) {
           log.warn('failed to read the roots of the primary datacenter, retrying', { error: messageOf(error) })
         }

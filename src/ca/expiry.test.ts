@@ -14,7 +14,7 @@ test('CertificateExpiries lists every root, intermediate, leaf and server certif
   const all = new Authorities(['dc2'])
   all.start()
   all.configure('dc1', configured({ PrivateKeyBits: 384 }))
-  all.tell('dc2')
+  all.deliverRoots('dc2')
   const ca = createCertificateAuthority({}, { clock: all.clock })
   const server = createCertificate({ ca, commonName: 'server.dc2.consul', days: 30 }, { clock: all.clock })
   const leafs = [all.leaf('dc2', 'web').certificate.CertPEM]

@@ -1,7 +1,7 @@
 /**
  * Certificate expiry for status output and metrics: roots, intermediates, leaves and the server's own certificates.
  */
-import { type CARoot, certificateFacts, certificatesFromPem } from '#codec'
+import { type CARoot, certificatesFromPem, summarizeCertificate } from '#codec'
 import { colonHex, keyIdOf } from './certificates.ts'
 
 /** A certificate's role, as named in status output and metrics. */
@@ -45,7 +45,7 @@ type ReadCertificate = Pick<CertificateExpiry, 'name' | 'serial' | 'keyId' | 'no
 function read(pem: string, source: string): ReadCertificate | undefined {
   const [certificate] = certificatesFromPem(pem, source)
   if (!certificate) return undefined
-  const { subject, uris, dnsNames, notBeforeMs, notAfterMs } = certificateFacts(certificate)
+  const { subject, uris, dnsNames, notBeforeMs, notAfterMs } = summarizeCertificate(certificate)
   return {
     subject,
     name: /CN=([^,]+)/.exec(subject)?.[1] ?? uris[0] ?? dnsNames[0] ?? subject,

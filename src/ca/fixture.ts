@@ -4,9 +4,9 @@
  */
 import { generateKeyPairSync, type KeyObject, X509Certificate } from 'node:crypto'
 import { HanseError, ManualClock, type Random, seededRandom } from '#base'
-import { CAConfiguration, certificateFacts, createCertificateRequest, type IssuedCert, splitPem } from '#codec'
-import { type CAEffect, keyPem, type Moment, rootsAnswer, type Step, type StoredCA } from './authority.ts'
-import { DEFAULT_CONFIGURATION, type KeyShape } from './configuration.ts'
+import { CAConfiguration, createCertificateRequest, type IssuedCert, splitPem, summarizeCertificate } from '#codec'
+import { type CAEffect, type CAStepContext, keyPem, rootsResponse, type Step, type StoredCA } from './authority.ts'
+import { DEFAULT_CONFIGURATION, type KeySpec } from './configuration.ts'
 import { formatSpiffeId, serviceId, trustDomainOf } from './names.ts'
 import { newPrimaryCA, type PrimaryCA, type PrimaryInput, stepPrimary } from './primary.ts'
 import { newSecondaryCA, type SecondaryCA, type SecondaryInput, stepSecondary } from './secondary.ts'
@@ -14,7 +14,7 @@ import { newSecondaryCA, type SecondaryCA, type SecondaryInput, stepSecondary } 
 const CLUSTER_ID = '66679aad-6740-68de-6eb4-3b50d0fc5ad2'
 
 /** Generates a private key synchronously, unlike the driver. */
-export function makeKey({ type, bits }: KeyShape): KeyObject {
+export function makeKey({ type, bits }: KeySpec): KeyObject {
   if (type === 'rsa') return generateKeyPairSync('rsa', { modulusLength: bits }).privateKey
   return generateKeyPairSync('ec', { namedCurve: `P-${bits}` }).privateKey
 }
@@ -55,26 +55,26 @@ export class Authorities {
       this.secondaries.set(name, newSecondaryCA({ datacenter: name, domain: 'consul' }, this.clock.wallMs()))
   }
 
-  get moment(): Moment {
+  get moment(): CAStepContext {
     return { nowMs: this.clock.wallMs(), random: this.random }
   }
 
   /** Starts the primary and delivers its roots to the secondaries. */
   start(clusterId = CLUSTER_ID): void {
     this.inPrimary({ kind: 'start', stored: undefined, clusterId })
-    for (const name of this.secondaries.keys()) this.tell(name)
+    for (const name of this.secondaries.keys()) this.deliverRoots(name)
   }
 
   inPrimary(input: PrimaryInput): void {
     const step = stepPrimary(this.primary, input, this.moment)
     this.primary = step.state
-    this.#carryOut('dc1', step)
+    this.#runEffects('dc1', step)
   }
 
   inSecondary(name: string, input: SecondaryInput): void {
     const step = stepSecondary(this.secondary(name), input, this.moment)
     this.secondaries.set(name, step.state)
-    this.#carryOut(name, step)
+    this.#runEffects(name, step)
   }
 
   secondary(name: string): SecondaryCA {
@@ -88,11 +88,11 @@ export class Authorities {
   }
 
   /** Delivers the primary's roots to a secondary. */
-  tell(name: string): void {
-    this.inSecondary(name, { kind: 'roots', roots: rootsAnswer(this.primary) })
+  deliverRoots(name: string): void {
+    this.inSecondary(name, { kind: 'roots', roots: rootsResponse(this.primary) })
   }
 
-  #carryOut(name: string, { effects }: Step<unknown>): void {
+  #runEffects(name: string, { effects }: Step<unknown>): void {
     for (const effect of effects) this.#effect(name, effect)
   }
 
@@ -120,37 +120,37 @@ export class Authorities {
    * @returns PEM
    */
   intermediate(csr: string): string {
-    const answer = this.#ask((requestId) => this.inPrimary({ kind: 'sign-intermediate', requestId, csr }))
-    if (typeof answer !== 'string') throw answer
-    return answer
+    const result = this.#request((requestId) => this.inPrimary({ kind: 'sign-intermediate', requestId, csr }))
+    if (typeof result !== 'string') throw result
+    return result
   }
 
-  #ask(send: (requestId: number) => void): IssuedCert | string | true | HanseError {
+  #request(send: (requestId: number) => void): IssuedCert | string | true | HanseError {
     const requestId = ++this.#requests
     send(requestId)
-    const answer = this.#replies.get(requestId)
-    if (answer === undefined) throw new Error('no reply')
-    return answer
+    const result = this.#replies.get(requestId)
+    if (result === undefined) throw new Error('no reply')
+    return result
   }
 
   /** Sets a configuration, and throws on error. */
   configure(name: string, configuration: CAConfiguration): void {
-    const answer = this.#ask((requestId) => {
+    const result = this.#request((requestId) => {
       if (name === 'dc1') this.inPrimary({ kind: 'configure', requestId, configuration })
       else this.inSecondary(name, { kind: 'configure', requestId, configuration })
     })
-    if (answer instanceof HanseError) throw answer
+    if (result instanceof HanseError) throw result
   }
 
   /** Signs a CSR, and throws on error. */
   sign(name: string, csr: string): IssuedCert {
-    const answer = this.#ask((requestId) => {
+    const result = this.#request((requestId) => {
       if (name === 'dc1') this.inPrimary({ kind: 'sign-leaf', requestId, csr })
       else this.inSecondary(name, { kind: 'sign-leaf', requestId, csr })
     })
-    if (answer instanceof HanseError) throw answer
-    if (typeof answer === 'string' || answer === true) throw new Error('no leaf')
-    return answer
+    if (result instanceof HanseError) throw result
+    if (typeof result === 'string' || result === true) throw new Error('no leaf')
+    return result
   }
 
   /** Issues a service's leaf with a new key. */
@@ -185,7 +185,7 @@ export class ChainChecker {
   }
 
   /** Whether a chain (leaf first, the rest in any order) verifies against one of `roots` at this time. */
-  leadsToRoot(certPem: string, roots: readonly string[], nowMs: number): boolean {
+  chainsToRoot(certPem: string, roots: readonly string[], nowMs: number): boolean {
     const valid = (one: X509Certificate) => one.validFromDate.getTime() <= nowMs && nowMs < one.validToDate.getTime()
     const [leaf, ...rest] = splitPem(certPem).map((pem) => this.#read(pem))
     const chain = rest.filter(valid)
@@ -201,13 +201,13 @@ export class ChainChecker {
 
 /** Whether a leaf verifies against one of `roots` at the federation's current time. */
 export function verifies(leaf: SignedLeaf, roots: readonly string[], at: Authorities): boolean {
-  return new ChainChecker().leadsToRoot(leaf.certificate.CertPEM, roots, at.clock.wallMs())
+  return new ChainChecker().chainsToRoot(leaf.certificate.CertPEM, roots, at.clock.wallMs())
 }
 
 /** Returns the kinds of the certificates in a chain, in order. */
 export function subjectsOf(certPem: string): string[] {
   return splitPem(certPem).map((pem) => {
-    const { subject, isCa } = certificateFacts(new X509Certificate(pem))
+    const { subject, isCa } = summarizeCertificate(new X509Certificate(pem))
     return subject !== '' ? 'root' : isCa ? 'intermediate' : 'leaf'
   })
 }

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, type Random, seededRandom } from '#base'
 import { CARoot } from '#codec'
-import { rootsAnswer } from './authority.ts'
+import { rootsResponse } from './authority.ts'
 import { Authorities, configured, makeKey } from './fixture.ts'
 import { stepLeafs } from './leaf-manager.ts'
 import { stepSecondary } from './secondary.ts'
@@ -23,7 +23,7 @@ function damaged(text: string, random: Random): string {
 test('a secondary answers damaged roots and intermediates by keeping what it has', () => {
   const all = new Authorities(['dc2'])
   all.start()
-  const good = rootsAnswer(all.primary)
+  const good = rootsResponse(all.primary)
   const before = all.secondary('dc2')
   const wanted = stepSecondary({ ...before, renewNow: true }, { kind: 'tick' }, all.moment).state
   const asked = stepSecondary(wanted, { kind: 'key', key: makeKey({ type: 'ec', bits: 256 }) }, all.moment).state

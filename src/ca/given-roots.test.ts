@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { systemClock } from '#base'
 import { IndexedCARoots, signerFromPem } from '#codec'
-import { keyPem, MAX_ROOTS, rootsAnswer } from './authority.ts'
+import { keyPem, MAX_ROOTS, rootsResponse } from './authority.ts'
 import { rootRow } from './certificates.ts'
 import { Authorities, configured, makeKey, type SignedLeaf } from './fixture.ts'
 import { secondaryWakeAtMs } from './secondary.ts'
@@ -89,7 +89,7 @@ test('a root with constraints that the mesh meets is accepted, and peers that kn
     const [all, given] = [started(), root(extensions)]
     const old = all.bundle('dc1')
     all.configure('dc1', configured(given))
-    all.tell('dc2')
+    all.deliverRoots('dc2')
     for (const name of ['dc1', 'dc2']) {
       for (const trusted of [[given.RootCert], old]) assert.ok(opensslAccepts(all.leaf(name, 'web'), trusted), name)
     }
@@ -109,7 +109,7 @@ test('pathlen:0 is rejected in a federation only, and a secondary keeps its inte
   all.primary = { ...all.primary, isFederated: false }
   all.configure('dc1', configured(given))
   assert.ok(opensslAccepts(all.leaf('dc1', 'web'), [given.RootCert]))
-  all.tell('dc2')
+  all.deliverRoots('dc2')
   assert.match(all.secondary('dc2').lastError, /allows no intermediate CA/)
   assert.ok(opensslAccepts(all.leaf('dc2', 'web'), all.bundle('dc1')))
 })
@@ -119,7 +119,7 @@ test('rotating back and forth lists each root once, and does not lengthen the ch
   for (let round = 0; round < MAX_ROOTS; round++) {
     for (const given of [one, other]) {
       all.configure('dc1', configured(given))
-      all.tell('dc2')
+      all.deliverRoots('dc2')
     }
   }
   for (const name of ['dc1', 'dc2']) {
@@ -132,7 +132,7 @@ test('rotating back and forth lists each root once, and does not lengthen the ch
 
 test('a secondary lists a root once that an earlier release lists twice', () => {
   const all = started()
-  const roots = rootsAnswer(all.primary)
+  const roots = rootsResponse(all.primary)
   const Roots = [...all.primary.roots, ...all.primary.roots]
   all.inSecondary('dc2', { kind: 'roots', roots: IndexedCARoots.of({ ...roots, Roots }) })
   assert.equal(all.secondary('dc2').roots.length, 1)
@@ -142,10 +142,10 @@ test('a root that is renewed with the same key is adopted with one intermediate,
   const [all, first] = [started(), root({}, 2)]
   const renewed = root({}, 4000, first.PrivateKey)
   all.configure('dc1', configured(first))
-  all.tell('dc2')
+  all.deliverRoots('dc2')
   const before = { leaf: all.leaf('dc2', 'web'), intermediates: intermediates(all) }
   all.configure('dc1', configured(renewed))
-  all.tell('dc2')
+  all.deliverRoots('dc2')
   assert.equal(intermediates(all), before.intermediates + 1)
   assert.deepEqual(activeIds(all, 'dc2'), activeIds(all, 'dc1'))
   for (const leaf of [before.leaf, all.leaf('dc1', 'web'), all.leaf('dc2', 'web')]) {
@@ -153,7 +153,7 @@ test('a root that is renewed with the same key is adopted with one intermediate,
   }
   all.clock.advance(3 * DAY_MS)
   all.inPrimary({ kind: 'tick' })
-  all.tell('dc2')
+  all.deliverRoots('dc2')
   for (const name of ['dc1', 'dc2']) assert.ok(!all.bundle(name).includes(first.RootCert), name)
 })
 
@@ -161,7 +161,7 @@ test('a secondary backs off while the primary signs with a root that it does not
   const all = started()
   const signing = all.primary
   all.configure('dc1', configured(root()))
-  const roots = rootsAnswer(all.primary)
+  const roots = rootsResponse(all.primary)
   all.primary = signing
   const before = intermediates(all)
   all.inSecondary('dc2', { kind: 'roots', roots })
@@ -175,6 +175,6 @@ test('a secondary backs off while the primary signs with a root that it does not
   assert.equal(all.secondary('dc2').failures, 2)
 
   // When that root is active again, no retry is left over.
-  all.tell('dc2')
+  all.deliverRoots('dc2')
   assert.ok((secondaryWakeAtMs(all.secondary('dc2')) ?? 0) > all.clock.wallMs() + DAY_MS)
 })

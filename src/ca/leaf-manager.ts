@@ -12,7 +12,7 @@
 import { X509Certificate } from 'node:crypto'
 import { type BackoffLimits, backoffMs } from '#base'
 import { type CARoot, IssuedCert } from '#codec'
-import type { Moment } from './authority.ts'
+import type { CAStepContext } from './authority.ts'
 import { authorityKeyIdOf } from './certificates.ts'
 import { caError } from './errors.ts'
 
@@ -23,13 +23,13 @@ export const ROOT_CHANGE_SPREAD_MS = 30_000
 const RENEW_FROM = 0.6
 const RENEW_UNTIL = 0.9
 /** Minimum time between renewals. Leaves get ever shorter as their CA nears expiry. */
-const RENEW_LEAST_MS = 30_000
+const MIN_RENEW_INTERVAL_MS = 30_000
 /**
  * Backoff after a failed request, so that a primary that is busy with a whole datacenter's leaves is not overloaded.
  */
 const RETRY: BackoffLimits = { minMs: 1_000, maxMs: 60_000 }
 /** A request without a response in this time is repeated. */
-const ANSWER_LIMIT_MS = 60_000
+const REQUEST_TIMEOUT_MS = 60_000
 
 /** One cached leaf certificate and its renewal state. */
 export interface Leaf {
@@ -41,7 +41,7 @@ export interface Leaf {
   /** When to request the next certificate, in wall-clock time. */
   readonly dueAtMs: number
   /** When the request in progress started. */
-  readonly askedAtMs: number | undefined
+  readonly requestedAtMs: number | undefined
   readonly failures: number
   /** Why the last call failed; empty after a success. */
   readonly lastError: string
@@ -91,7 +91,7 @@ type On = {
   readonly [K in LeafInput['kind']]: (
     state: LeafManager,
     input: Extract<LeafInput, { kind: K }>,
-    moment: Moment,
+    context: CAStepContext,
   ) => LeafStep
 }
 
@@ -104,7 +104,7 @@ const on: On = {
       certificate: undefined,
       authorityKeyId: '',
       dueAtMs: nowMs,
-      askedAtMs: nowMs,
+      requestedAtMs: nowMs,
       failures: 0,
       lastError: '',
     }
@@ -115,14 +115,14 @@ const on: On = {
     leafs.delete(uri)
     return { state: { ...state, leafs }, effects: [] }
   },
-  roots: (state, { roots }, moment) => rootsCame(state, roots, moment),
-  issued: (state, { uri, certificate, keyPem }, moment) => issued(state, uri, certificate, keyPem, moment),
-  refused: (state, { uri, reason }, moment) => refused(state, uri, reason, moment),
+  roots: (state, { roots }, context) => onRoots(state, roots, context),
+  issued: (state, { uri, certificate, keyPem }, context) => issued(state, uri, certificate, keyPem, context),
+  refused: (state, { uri, reason }, context) => refused(state, uri, reason, context),
   tick: (state, _input, { nowMs }) => {
     const due = [...state.leafs.values()].filter((leaf) => isDue(leaf, nowMs))
     if (due.length === 0) return { state, effects: [] }
     const leafs = new Map(state.leafs)
-    for (const leaf of due) leafs.set(leaf.uri, { ...leaf, askedAtMs: nowMs })
+    for (const leaf of due) leafs.set(leaf.uri, { ...leaf, requestedAtMs: nowMs })
     return { state: { ...state, leafs }, effects: due.map(({ uri }) => ({ kind: 'issue', uri })) }
   },
 }
@@ -132,67 +132,67 @@ const on: On = {
  *
  * @throws CA_TOO_MANY_LEAFS for `want`
  */
-export function stepLeafs(state: LeafManager, input: LeafInput, moment: Moment): LeafStep {
+export function stepLeafs(state: LeafManager, input: LeafInput, context: CAStepContext): LeafStep {
   // The cast is safe: the handler is looked up by the input's own kind.
-  const handle = on[input.kind] as (state: LeafManager, input: LeafInput, moment: Moment) => LeafStep
-  return handle(state, input, moment)
+  const handle = on[input.kind] as (state: LeafManager, input: LeafInput, context: CAStepContext) => LeafStep
+  return handle(state, input, context)
 }
 
-function soon({ nowMs, random }: Moment): number {
+function jitteredSoon({ nowMs, random }: CAStepContext): number {
   return nowMs + random.float() * ROOT_CHANGE_SPREAD_MS
 }
 
-function rootsCame(
+function onRoots(
   state: LeafManager,
   roots: readonly Pick<CARoot, 'Active' | 'SigningKeyID'>[],
-  moment: Moment,
+  context: CAStepContext,
 ): LeafStep {
   const signingKeyId = roots.find(({ Active }) => Active)?.SigningKeyID ?? ''
   if (signingKeyId === '' || signingKeyId === state.signingKeyId) return { state, effects: [] }
   const leafs = new Map(state.leafs)
   for (const leaf of leafs.values()) {
     if (leaf.certificate === undefined || leaf.authorityKeyId === signingKeyId) continue
-    leafs.set(leaf.uri, { ...leaf, dueAtMs: Math.min(leaf.dueAtMs, soon(moment)) })
+    leafs.set(leaf.uri, { ...leaf, dueAtMs: Math.min(leaf.dueAtMs, jitteredSoon(context)) })
   }
   return { state: { ...state, leafs, signingKeyId }, effects: [] }
 }
 
-function issued(state: LeafManager, uri: string, signed: IssuedCert, keyPem: string, moment: Moment): LeafStep {
+function issued(state: LeafManager, uri: string, signed: IssuedCert, keyPem: string, context: CAStepContext): LeafStep {
   const leaf = state.leafs.get(uri)
   if (!leaf) return { state, effects: [] }
   let authorityKeyId: string
   try {
     authorityKeyId = authorityKeyIdOf(new X509Certificate(signed.CertPEM))
   } catch {
-    return refused(state, uri, 'the signed certificate cannot be parsed', moment)
+    return refused(state, uri, 'the signed certificate cannot be parsed', context)
   }
   const certificate = IssuedCert.of({ ...signed, PrivateKeyPEM: keyPem })
   // If the signer has been replaced in the meantime, renew soon, like all other leaves.
   const outdated = state.signingKeyId !== '' && authorityKeyId !== state.signingKeyId
-  const renewal = Math.max(renewAtMs(signed, moment), moment.nowMs + RENEW_LEAST_MS)
+  const renewal = Math.max(renewAtMs(signed, context), context.nowMs + MIN_RENEW_INTERVAL_MS)
   // If the signer's clock is ahead of the local clock, retry after a delay rather than immediately.
-  const early = Date.parse(signed.ValidAfter) > moment.nowMs
-  const dueAtMs = outdated ? Math.min(renewal, soon(moment)) : early ? moment.nowMs + RETRY.maxMs : renewal
-  const next: Leaf = { uri, certificate, authorityKeyId, dueAtMs, askedAtMs: undefined, failures: 0, lastError: '' }
+  const early = Date.parse(signed.ValidAfter) > context.nowMs
+  const dueAtMs = outdated ? Math.min(renewal, jitteredSoon(context)) : early ? context.nowMs + RETRY.maxMs : renewal
+  const next: Leaf = { uri, certificate, authorityKeyId, dueAtMs, requestedAtMs: undefined, failures: 0, lastError: '' }
   return { state: withLeaf(state, next), effects: [{ kind: 'changed', uri, certificate }] }
 }
 
-function renewAtMs({ ValidAfter, ValidBefore }: IssuedCert, { random }: Moment): number {
+function renewAtMs({ ValidAfter, ValidBefore }: IssuedCert, { random }: CAStepContext): number {
   const [from, until] = [Date.parse(ValidAfter), Date.parse(ValidBefore)]
   return from + (until - from) * (RENEW_FROM + random.float() * (RENEW_UNTIL - RENEW_FROM))
 }
 
-function refused(state: LeafManager, uri: string, reason: string, { nowMs, random }: Moment): LeafStep {
+function refused(state: LeafManager, uri: string, reason: string, { nowMs, random }: CAStepContext): LeafStep {
   const leaf = state.leafs.get(uri)
   if (!leaf) return { state, effects: [] }
   const dueAtMs = nowMs + backoffMs(RETRY, leaf.failures, random)
-  const next = { ...leaf, dueAtMs, askedAtMs: undefined, failures: leaf.failures + 1, lastError: reason }
+  const next = { ...leaf, dueAtMs, requestedAtMs: undefined, failures: leaf.failures + 1, lastError: reason }
   const effects: LeafEffect[] = leaf.certificate ? [] : [{ kind: 'unavailable', uri, reason }]
   return { state: withLeaf(state, next), effects }
 }
 
-function wakeOf({ dueAtMs, askedAtMs }: Leaf): number {
-  return askedAtMs === undefined ? dueAtMs : askedAtMs + ANSWER_LIMIT_MS
+function wakeOf({ dueAtMs, requestedAtMs }: Leaf): number {
+  return requestedAtMs === undefined ? dueAtMs : requestedAtMs + REQUEST_TIMEOUT_MS
 }
 
 /**
@@ -201,7 +201,7 @@ function wakeOf({ dueAtMs, askedAtMs }: Leaf): number {
  */
 function isDue(leaf: Leaf, nowMs: number): boolean {
   if (wakeOf(leaf) <= nowMs) return true
-  if (leaf.askedAtMs !== undefined) return leaf.askedAtMs > nowMs
+  if (leaf.requestedAtMs !== undefined) return leaf.requestedAtMs > nowMs
   const fromMs = leaf.certificate ? Date.parse(leaf.certificate.ValidAfter) : 0
   return (fromMs > nowMs || !leaf.certificate) && leaf.dueAtMs > nowMs + RETRY.maxMs
 }

@@ -14,7 +14,7 @@ export function trustDomainOf(clusterId: string): string {
 }
 
 /** Maximum length of a SPIFFE ID, in characters (SPIFFE-ID §2.3). */
-export const MAX_SPIFFE_ID = 2048
+export const MAX_SPIFFE_ID_LENGTH = 2048
 
 interface InDatacenter {
   readonly trustDomain: string
@@ -90,10 +90,10 @@ function decoded(uri: string, segment: string | undefined): string {
  * @throws CA_NOT_SPIFFE, CA_BAD_SPIFFE_ID
  */
 export function parseSpiffeId(uri: string): SpiffeId {
-  if (uri.length > MAX_SPIFFE_ID) {
+  if (uri.length > MAX_SPIFFE_ID_LENGTH) {
     throw caError('CA_BAD_SPIFFE_ID', {
       uri: `${uri.slice(0, 64)}…`,
-      reason: `longer than ${MAX_SPIFFE_ID} characters`,
+      reason: `longer than ${MAX_SPIFFE_ID_LENGTH} characters`,
     })
   }
   const match = /^spiffe:\/\/([^/?#]*)([^?#]*)$/i.exec(uri)

@@ -14,19 +14,19 @@ import { uuid } from '#base'
 import {
   type CAConfiguration,
   type CARoot,
-  certificateFacts,
   meshKeyIdentifier,
   parseCertificateRequest,
   privateKeyFromPem,
   signerFrom,
   signerFromPem,
+  summarizeCertificate,
 } from '#codec'
 import {
   type AuthorityDatacenter,
   type CACore,
   type CAEffect,
+  type CAStepContext,
   MAX_ROOTS,
-  type Moment,
   newCore,
   replyError,
   replyOk,
@@ -110,27 +110,27 @@ type On = {
   readonly [K in PrimaryInput['kind']]: (
     state: PrimaryCA,
     input: Extract<PrimaryInput, { kind: K }>,
-    moment: Moment,
+    context: CAStepContext,
   ) => Step<PrimaryCA>
 }
 
 const on: On = {
-  start: (state, { stored, clusterId }, moment) => {
+  start: (state, { stored, clusterId }, context) => {
     if (stored) {
       const restored = restoreCore(state, stored, checkConfiguration(stored.configuration))
-      if (signsWithRoot(restored)) return tick(restored, moment)
+      if (signsWithRoot(restored)) return tick(restored, context)
       // A secondary has been promoted to primary. Its intermediate cannot sign other intermediates, so it needs a new
       // root.
-      if (restored.authority) return change(restored, restored.configuration, undefined, moment)
+      if (restored.authority) return change(restored, restored.configuration, undefined, context)
     }
-    const begun = { ...state, clusterId: stored?.clusterId || clusterId || uuid(moment.random) }
-    return change(begun, begun.configuration, undefined, moment)
+    const begun = { ...state, clusterId: stored?.clusterId || clusterId || uuid(context.random) }
+    return change(begun, begun.configuration, undefined, context)
   },
   adopt: (state, { stored }) => ({
     state: restoreCore(state, stored, checkConfiguration(stored.configuration)),
     effects: [],
   }),
-  key: (state, { key }, moment) => rotate(state, key, undefined, moment),
+  key: (state, { key }, context) => rotate(state, key, undefined, context),
   'key-failed': (state, { reason }) => {
     const { requestId } = state.making ?? {}
     const error = caError('CA_NO_KEY', { reason })
@@ -138,9 +138,9 @@ const on: On = {
     if (requestId !== undefined) effects.push(replyError(requestId, error))
     return { state: { ...state, making: undefined }, effects }
   },
-  configure: (state, { requestId, configuration }, moment) => {
+  configure: (state, { requestId, configuration }, context) => {
     try {
-      return configure(state, configuration, requestId, moment)
+      return configure(state, configuration, requestId, context)
     } catch (error) {
       return { state, effects: [replyError(requestId, error)] }
     }
@@ -153,7 +153,7 @@ const on: On = {
       return { state, effects: [replyError(requestId, error)] }
     }
   },
-  tick: (state, _input, moment) => tick(state, moment),
+  tick: (state, _input, context) => tick(state, context),
 }
 
 /**
@@ -161,24 +161,29 @@ const on: On = {
  *
  * @throws CA_BAD_STATE for `start` with an unusable record; X509_* for `start` with an unusable supplied root
  */
-export function stepPrimary(state: PrimaryCA, input: PrimaryInput, moment: Moment): Step<PrimaryCA> {
+export function stepPrimary(state: PrimaryCA, input: PrimaryInput, context: CAStepContext): Step<PrimaryCA> {
   // The cast is safe: the handler is looked up by the input's own kind.
-  const handle = on[input.kind] as (state: PrimaryCA, input: PrimaryInput, moment: Moment) => Step<PrimaryCA>
-  return handle(state, input, moment)
+  const handle = on[input.kind] as (state: PrimaryCA, input: PrimaryInput, context: CAStepContext) => Step<PrimaryCA>
+  return handle(state, input, context)
 }
 
-function configure(state: PrimaryCA, asked: CAConfiguration, requestId: number, moment: Moment): Step<PrimaryCA> {
-  const checked = checkConfiguration(asked)
+function configure(
+  state: PrimaryCA,
+  requested: CAConfiguration,
+  requestId: number,
+  context: CAStepContext,
+): Step<PrimaryCA> {
+  const checked = checkConfiguration(requested)
   if (state.making) throw caError('CA_BUSY', {})
   if (!state.authority) throw caError('CA_NOT_READY', {})
   if (!needsNewRoot(state, checked)) {
-    const next = withConfiguration(state, checked, moment.nowMs)
+    const next = withConfiguration(state, checked, context.nowMs)
     return { state: next, effects: [storeEffect(next), replyOk(requestId, true)] }
   }
   const rootPem = checked.settings.given?.rootPem
   const givenId = rootPem ? certificateId(new X509Certificate(givenCertificate(rootPem))) : undefined
   if (otherRoots(state.roots, givenId).length >= MAX_ROOTS) throw caError('CA_TOO_MANY_ROOTS', { limit: MAX_ROOTS })
-  return change(state, checked, requestId, moment)
+  return change(state, checked, requestId, context)
 }
 
 /** Returns the other roots, deduplicated: earlier releases stored a second record when rotating back to a root. */
@@ -187,7 +192,7 @@ function otherRoots(roots: readonly CARoot[], exceptId: string | undefined): CAR
 }
 
 /** Abandons the change in progress, if any, because its key will never arrive. */
-export function withoutChange(state: PrimaryCA): PrimaryCA {
+export function withoutPendingChange(state: PrimaryCA): PrimaryCA {
   return { ...state, making: undefined }
 }
 
@@ -195,15 +200,15 @@ export function withoutChange(state: PrimaryCA): PrimaryCA {
 function needsNewRoot(state: PrimaryCA, { settings, shown }: CheckedConfiguration): boolean {
   const current = state.configuration
   if (settings.given?.rootPem) {
-    const asked = new X509Certificate(givenCertificate(settings.given.rootPem))
-    return asked.fingerprint256 !== new X509Certificate(state.authority?.signer.certPem ?? '').fingerprint256
+    const requested = new X509Certificate(givenCertificate(settings.given.rootPem))
+    return requested.fingerprint256 !== new X509Certificate(state.authority?.signer.certPem ?? '').fingerprint256
   }
   if (settings.given?.keyPem) {
-    const asked = createPublicKey(privateKeyFromPem(settings.given.keyPem, 'PrivateKey'))
+    const requested = createPublicKey(privateKeyFromPem(settings.given.keyPem, 'PrivateKey'))
     // Avoids KeyObject.equals(): for keys of different types it leaves an error behind that makes the next key parse
     // fail.
-    const inForce = new X509Certificate(state.authority?.signer.certPem ?? '').publicKey
-    return !meshKeyIdentifier(inForce).equals(meshKeyIdentifier(asked))
+    const activeKey = new X509Certificate(state.authority?.signer.certPem ?? '').publicKey
+    return !meshKeyIdentifier(activeKey).equals(meshKeyIdentifier(requested))
   }
   const wasGiven = current.shown.Config?.RootCert !== undefined && shown.Config?.RootCert === undefined
   return wasGiven || !sameKey(current.settings, settings)
@@ -235,7 +240,7 @@ function change(
   state: PrimaryCA,
   configuration: CheckedConfiguration,
   requestId: number | undefined,
-  moment: Moment,
+  context: CAStepContext,
 ): Step<PrimaryCA> {
   const making = { configuration, requestId }
   const { given, key } = configuration.settings
@@ -243,11 +248,11 @@ function change(
   if (given.keyPem === '') throw caError('CA_BAD_CONFIG', { reason: 'RootCert needs its PrivateKey' })
   const givenKey = privateKeyFromPem(given.keyPem, 'PrivateKey')
   checkKeyKind(givenKey)
-  if (given.rootPem === '') return rotate({ ...state, making }, givenKey, undefined, moment)
+  if (given.rootPem === '') return rotate({ ...state, making }, givenKey, undefined, context)
   const signer = signerFromPem(given.rootPem, given.keyPem, 'RootCert')
   const { datacenter, isFederated } = state
-  checkRoot(signer, { trustDomain: trustDomainOf(state.clusterId), datacenter, isFederated, nowMs: moment.nowMs })
-  return rotate({ ...state, making }, signer.key, signer.certPem, moment)
+  checkRoot(signer, { trustDomain: trustDomainOf(state.clusterId), datacenter, isFederated, nowMs: context.nowMs })
+  return rotate({ ...state, making }, signer.key, signer.certPem, context)
 }
 
 /**
@@ -262,14 +267,19 @@ function checkKeyKind(key: KeyObject): void {
 }
 
 /** Rotates to a new root, either created with `key` or supplied as `certPem`. */
-function rotate(state: PrimaryCA, key: KeyObject, certPem: string | undefined, moment: Moment): Step<PrimaryCA> {
+function rotate(
+  state: PrimaryCA,
+  key: KeyObject,
+  certPem: string | undefined,
+  context: CAStepContext,
+): Step<PrimaryCA> {
   const { making } = state
   // Ignore a key that was requested before a restart, or twice.
   if (!making) return { state, effects: [] }
   // Another server has created the first root in the meantime.
   if (making.requestId === undefined && signsWithRoot(state))
     return { state: { ...state, making: undefined }, effects: [] }
-  const { nowMs, random } = moment
+  const { nowMs, random } = context
   const { settings } = making.configuration
   const own = takeSerial({ ...state, making: undefined })
   const cross = takeSerial(own.state)
@@ -309,7 +319,7 @@ function crossSigned(rootPem: string, old: SigningAuthority, serial: number, now
   const root = new X509Certificate(rootPem)
   return [crossSign(rootPem, old.signer, serial, nowMs), ...old.chain].filter((pem) => {
     const certificate = new X509Certificate(pem)
-    return certificateFacts(certificate).notAfterMs > nowMs && !isIssuedBy(certificate, root)
+    return summarizeCertificate(certificate).notAfterMs > nowMs && !isIssuedBy(certificate, root)
   })
 }
 
@@ -336,20 +346,20 @@ function signIntermediate(state: PrimaryCA, requestId: number, csr: string, nowM
 }
 
 /** Whether a cross-signed certificate is still useful: it has not expired, and its issuer is still trusted. */
-function leadsSomewhere(pem: string, trustedKeyIds: readonly string[], nowMs: number): boolean {
+function isStillUseful(pem: string, trustedKeyIds: readonly string[], nowMs: number): boolean {
   const certificate = new X509Certificate(pem)
-  return certificateFacts(certificate).notAfterMs > nowMs && trustedKeyIds.includes(authorityKeyIdOf(certificate))
+  return summarizeCertificate(certificate).notAfterMs > nowMs && trustedKeyIds.includes(authorityKeyIdOf(certificate))
 }
 
 /** Prunes retired roots that are due, and cross-signed certificates that are no longer useful. */
-function tick(state: PrimaryCA, { nowMs }: Moment): Step<PrimaryCA> {
+function tick(state: PrimaryCA, { nowMs }: CAStepContext): Step<PrimaryCA> {
   const { authority } = state
   const wakeAt = primaryWakeAtMs(state)
   if (!authority || wakeAt === undefined || wakeAt > nowMs) return { state, effects: [] }
   const gone = state.roots.filter(({ ID, Active }) => !Active && (state.pruneAtMs[ID] ?? 0) <= nowMs)
   const kept = state.roots.filter((row) => !gone.includes(row))
   const keyIds = kept.map(({ RootCert }) => keyIdOf(new X509Certificate(RootCert)))
-  const chain = authority.chain.filter((pem) => leadsSomewhere(pem, keyIds, nowMs))
+  const chain = authority.chain.filter((pem) => isStillUseful(pem, keyIds, nowMs))
   const intermediates = chain.length === 0 ? null : chain
   const roots = kept.map((row) => (row.Active ? { ...row, IntermediateCerts: intermediates } : row))
   const pruneAtMs = Object.fromEntries(
@@ -363,7 +373,7 @@ function tick(state: PrimaryCA, { nowMs }: Moment): Step<PrimaryCA> {
 /** When the next `tick` is due, in wall-clock milliseconds; undefined if nothing is scheduled. */
 export function primaryWakeAtMs(state: PrimaryCA): number | undefined {
   const pruned = state.roots.filter(({ Active }) => !Active).map(({ ID }) => state.pruneAtMs[ID] ?? 0)
-  const crossed = (state.authority?.chain ?? []).map((pem) => certificateFacts(new X509Certificate(pem)).notAfterMs)
+  const crossed = (state.authority?.chain ?? []).map((pem) => summarizeCertificate(new X509Certificate(pem)).notAfterMs)
   const times = [...pruned, ...crossed]
   return times.length === 0 ? undefined : Math.min(...times)
 }

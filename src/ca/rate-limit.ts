@@ -25,8 +25,8 @@ function capacity(perSecond: number): number {
 /** Takes a token if one is available. A clock that moves backwards neither adds nor removes tokens. */
 export function takeToken(limit: RateLimit, nowMs: number): { limit: RateLimit; allowed: boolean } {
   if (limit.perSecond === 0) return { limit, allowed: true }
-  const brought = (Math.max(0, nowMs - limit.atMs) / 1000) * limit.perSecond
-  const tokens = Math.min(capacity(limit.perSecond), limit.tokens + brought)
+  const refilled = (Math.max(0, nowMs - limit.atMs) / 1000) * limit.perSecond
+  const tokens = Math.min(capacity(limit.perSecond), limit.tokens + refilled)
   const allowed = tokens >= 1
   return { limit: { ...limit, tokens: allowed ? tokens - 1 : tokens, atMs: nowMs }, allowed }
 }

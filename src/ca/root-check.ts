@@ -4,12 +4,12 @@
  */
 import { X509Certificate } from 'node:crypto'
 import {
-  certificateFacts,
   chainProblem,
   createCertificateRequest,
   parseCertificateRequest,
   type Signer,
   signerFrom,
+  summarizeCertificate,
 } from '#codec'
 import { makeIntermediate, makeLeaf, timeText } from './certificates.ts'
 import { caError } from './errors.ts'
@@ -36,7 +36,7 @@ export function checkRoot(root: Signer, use: RootUse): void {
 
 function rootProblem(root: Signer, use: RootUse): string | undefined {
   const certificate = new X509Certificate(root.certPem)
-  const { uris, notBeforeMs, notAfterMs } = certificateFacts(certificate)
+  const { uris, notBeforeMs, notAfterMs } = summarizeCertificate(certificate)
   const wanted = `spiffe://${use.trustDomain}`
   if (uris[0] !== undefined && uris[0] !== wanted) return `is for "${uris[0]}", but this federation is "${wanted}"`
   if (notAfterMs <= use.nowMs) return `expired at ${timeText(notAfterMs)}`

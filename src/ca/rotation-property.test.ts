@@ -14,7 +14,7 @@ for (const seed of [1, 2, 3, 4]) {
     all.start()
     const checker = new ChainChecker()
     const holds = ({ certificate }: SignedLeaf, roots: readonly string[]) =>
-      checker.leadsToRoot(certificate.CertPEM, roots, all.clock.wallMs())
+      checker.chainsToRoot(certificate.CertPEM, roots, all.clock.wallMs())
     const leafs = new Map(names.map((name) => [name, [all.leaf(name, 'web')]]))
     const bundles = new Map(names.map((name) => [name, all.bundle(name)]))
     let rotations = 0
@@ -26,7 +26,7 @@ for (const seed of [1, 2, 3, 4]) {
       }
       for (const name of names) {
         // News and renewals come in any order, some not in this round.
-        if (name !== 'dc1' && all.random.int(3) > 0) all.tell(name)
+        if (name !== 'dc1' && all.random.int(3) > 0) all.deliverRoots(name)
         if (name !== 'dc1') all.inSecondary(name, { kind: 'tick' })
         if (all.random.int(2) > 0) bundles.set(name, all.bundle(name))
         const kept = (leafs.get(name) ?? []).filter(

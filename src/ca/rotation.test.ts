@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
 import { inspect } from 'node:util'
-import { certificateFacts } from '#codec'
+import { summarizeCertificate } from '#codec'
 import { Authorities, configured, subjectsOf, verifies } from './fixture.ts'
 import { primaryWakeAtMs } from './primary.ts'
 
@@ -44,11 +44,11 @@ test('a rotation keeps the old root, cross-signs the new one, and makes chains a
     [old?.Active, root?.Active, root?.PrivateKeyBits, root?.IntermediateCerts?.length],
     [false, true, 384, 1],
   )
-  const cross = certificateFacts(new X509Certificate(root?.IntermediateCerts?.[0] ?? ''))
+  const cross = summarizeCertificate(new X509Certificate(root?.IntermediateCerts?.[0] ?? ''))
   assert.equal(cross.notAfterMs - cross.notBeforeMs, 7 * DAY_MS)
   // The secondary has not heard of it: it goes on as before.
   const meanwhile = all.leaf('dc2', 'front')
-  all.tell('dc2')
+  all.deliverRoots('dc2')
   const [oldThere, rootThere] = all.secondary('dc2').roots
   assert.deepEqual([oldThere?.Active, oldThere?.IntermediateCerts?.length], [false, 1])
   assert.deepEqual([rootThere?.Active, rootThere?.IntermediateCerts?.length], [true, 2])
@@ -68,7 +68,7 @@ test('the authority of a secondary that becomes the primary makes a root of its 
   const after = new Authorities(['dc3'])
   const begin = () => after.inPrimary({ kind: 'start', stored: after.stored.get('dc1') ?? before.stored.get('dc2') })
   begin()
-  after.tell('dc3')
+  after.deliverRoots('dc3')
   assert.equal(after.primary.clusterId, before.primary.clusterId)
   const [first, own] = after.primary.roots
   assert.deepEqual([first?.RootCert, first?.Active, own?.Active], [before.bundle('dc1')[0], false, true])
@@ -84,14 +84,14 @@ test('the old root is forgotten after twice the leaf TTL, and the cross-signed o
   const all = new Authorities(['dc2'])
   all.start()
   all.configure('dc1', P384)
-  all.tell('dc2')
+  all.deliverRoots('dc2')
   assert.equal(primaryWakeAtMs(all.primary), all.clock.wallMs() + 6 * DAY_MS)
   all.clock.advance(6 * DAY_MS - 1)
   all.inPrimary({ kind: 'tick' })
   assert.equal(all.primary.roots.length, 2)
   all.clock.advance(1)
   all.inPrimary({ kind: 'tick' })
-  all.tell('dc2')
+  all.deliverRoots('dc2')
   for (const name of ['dc1', 'dc2']) {
     assert.equal(all.of(name).roots.length, 1, name)
     const chain = subjectsOf(all.leaf(name, 'web').certificate.CertPEM)
@@ -139,7 +139,7 @@ test("an operator's own root and key take over by a rotation, and the key is sho
   assert.throws(() => all.configure('dc1', configured({ RootCert: certPem })), /RootCert needs its PrivateKey/)
   const leaf = all.leaf('dc1', 'web')
   all.configure('dc1', configured({ RootCert: certPem, PrivateKey: keyPem }))
-  all.tell('dc2')
+  all.deliverRoots('dc2')
   assert.equal(all.primary.roots.at(-1)?.RootCert, certPem)
   for (const shown of [all.primary, all.stored.get('dc1')?.configuration, all.log]) {
     assert.ok(!JSON.stringify(shown).includes('PRIVATE KEY') && !inspect(shown, { depth: 9 }).includes('PRIVATE KEY'))

@@ -6,13 +6,13 @@
  * Source: docs/protocol/federation.md §9.
  */
 import { X509Certificate } from 'node:crypto'
-import { CARoot, certificateFacts, type IndexedCARoots, ZERO_TIME } from '#codec'
+import { CARoot, type IndexedCARoots, summarizeCertificate, ZERO_TIME } from '#codec'
 import { type CACore, MAX_ROOTS, rotatedOut } from './authority.ts'
 import { certificateId, colonHex, isIssuedBy, timeText } from './certificates.ts'
 import { caError } from './errors.ts'
 
 /** The ConnectCA.Roots response without its query metadata. */
-export type RootsAnswer = Pick<IndexedCARoots, 'ActiveRootID' | 'TrustDomain' | 'Roots'>
+export type RootsResponse = Pick<IndexedCARoots, 'ActiveRootID' | 'TrustDomain' | 'Roots'>
 
 /** Maximum number of intermediates per root, including cross-signed certificates and those from other CA providers. */
 const MAX_INTERMEDIATES = 16
@@ -31,7 +31,7 @@ function idOfAuthority(pem: string): string {
  *
  * @throws CA_BAD_STATE
  */
-export function checkedRoots(roots: RootsAnswer): readonly CARoot[] {
+export function checkedRoots(roots: RootsResponse): readonly CARoot[] {
   const rows = roots.Roots ?? []
   const bad = (reason: string) => caError('CA_BAD_STATE', { reason: `the primary's roots: ${reason}` })
   if (rows.length > 2 * MAX_ROOTS) throw bad(`more than ${2 * MAX_ROOTS}`)
@@ -56,7 +56,10 @@ export function activeOf(rows: readonly CARoot[]): CARoot | undefined {
 }
 
 /** Updates the published roots: the primary's, with the local intermediate added to the root that issued it. */
-export function withRows<S extends CACore & { readonly primaryRoots: readonly CARoot[] }>(state: S, nowMs: number): S {
+export function withPublishedRoots<S extends CACore & { readonly primaryRoots: readonly CARoot[] }>(
+  state: S,
+  nowMs: number,
+): S {
   const { authority, primaryRoots, roots } = state
   const at = timeText(nowMs)
   const before = new Map(roots.map((row) => [row.ID, row]))
@@ -65,7 +68,7 @@ export function withRows<S extends CACore & { readonly primaryRoots: readonly CA
     const own = known?.Active || known?.RotatedOutAt !== ZERO_TIME ? known : undefined
     if (!authority) return row
     if (row.ID === authority.rootId) {
-      return signingRow(row, authority.signer.keyId, crossOf(row, nowMs), authority.signer.certPem)
+      return signingRow(row, authority.signer.keyId, crossSignedOf(row, nowMs), authority.signer.certPem)
     }
     return rotatedOut(own ?? CARoot.of({ ...row, Active: false }), at)
   })
@@ -79,12 +82,12 @@ export function withRows<S extends CACore & { readonly primaryRoots: readonly CA
 }
 
 /** Returns the unexpired cross-signed certificates that link other roots to this one. */
-export function crossOf(row: CARoot, nowMs: number): readonly string[] {
+export function crossSignedOf(row: CARoot, nowMs: number): readonly string[] {
   return (row.IntermediateCerts ?? []).filter((pem) => notAfterMs(pem) > nowMs)
 }
 
 export function notAfterMs(pem: string): number {
-  return certificateFacts(new X509Certificate(pem)).notAfterMs
+  return summarizeCertificate(new X509Certificate(pem)).notAfterMs
 }
 
 function signingRow(row: CARoot, keyId: Buffer, cross: readonly string[], intermediate: string): CARoot {

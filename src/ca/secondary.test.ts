@@ -5,8 +5,8 @@ import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { certificateFacts, IndexedCARoots, parseCertificateRequest } from '#codec'
-import { rootsAnswer } from './authority.ts'
+import { IndexedCARoots, parseCertificateRequest, summarizeCertificate } from '#codec'
+import { rootsResponse } from './authority.ts'
 import { Authorities, configured, makeKey, subjectsOf, verifies } from './fixture.ts'
 import { type SecondaryInput, secondaryWakeAtMs, stepSecondary } from './secondary.ts'
 
@@ -21,7 +21,10 @@ test('stepSecondary() gets an intermediate, shows it with the root, and signs le
   const [row] = all.secondary('dc2').roots
   assert.equal(row?.IntermediateCerts?.length, 1)
   const intermediate = new X509Certificate(row?.IntermediateCerts?.[0] ?? '')
-  assert.equal(certificateFacts(intermediate).notAfterMs - certificateFacts(intermediate).notBeforeMs, 8760 * HOUR_MS)
+  assert.equal(
+    summarizeCertificate(intermediate).notAfterMs - summarizeCertificate(intermediate).notBeforeMs,
+    8760 * HOUR_MS,
+  )
   assert.notEqual(row?.SigningKeyID, all.primary.roots[0]?.SigningKeyID)
   const leaf = all.leaf('dc2', 'front')
   assert.deepEqual(subjectsOf(leaf.certificate.CertPEM), ['leaf', 'intermediate'])
@@ -62,7 +65,7 @@ test('a secondary renews an intermediate that is not valid yet because the clock
   all.clock.advance(-31 * DAY_MS)
   all.inSecondary('dc2', { kind: 'tick' })
   assert.notEqual(signer(), first)
-  assert.ok(certificateFacts(new X509Certificate(signer())).notBeforeMs <= all.clock.wallMs())
+  assert.ok(summarizeCertificate(new X509Certificate(signer())).notBeforeMs <= all.clock.wallMs())
   const second = signer()
   all.inSecondary('dc2', { kind: 'tick' })
   assert.equal(signer(), second)
@@ -72,7 +75,7 @@ test('a secondary whose clock is ahead, or whose root ends soon, asks for few in
   const all = new Authorities(['dc2'])
   all.inPrimary({ kind: 'start', stored: undefined })
   all.configure('dc1', configured({ IntermediateCertTTL: '3h', LeafCertTTL: '1h' }))
-  const roots = rootsAnswer(all.primary)
+  const roots = rootsResponse(all.primary)
   const aheadMs = 95 * 60_000
   let secondary = all.secondary('dc2')
   let asked = 0
@@ -125,7 +128,7 @@ test('a secondary that comes back after the primary forgot its root keeps trusti
   all.inPrimary({ kind: 'tick' })
   const leaf = all.leaf('dc2', 'web')
   all.refusal = 'away'
-  all.tell('dc2')
+  all.deliverRoots('dc2')
   assert.equal(all.secondary('dc2').roots.length, 2)
   assert.ok(verifies(all.leaf('dc2', 'web'), all.bundle('dc2'), all))
   all.refusal = ''
@@ -142,7 +145,7 @@ test('a secondary drops a cross-signed certificate when it ends, though the prim
   const all = new Authorities(['dc2'])
   all.start()
   all.configure('dc1', P384)
-  all.tell('dc2')
+  all.deliverRoots('dc2')
   assert.deepEqual(subjectsOf(all.leaf('dc2', 'web').certificate.CertPEM), ['leaf', 'root', 'intermediate'])
   for (let wakes = 0; wakes < 2; wakes++) {
     all.clock.advance((secondaryWakeAtMs(all.secondary('dc2')) ?? 0) - all.clock.wallMs())

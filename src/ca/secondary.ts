@@ -17,17 +17,17 @@ import { type BackoffLimits, backoffMs, HanseError, messageOf } from '#base'
 import {
   type CAConfiguration,
   type CARoot,
-  certificateFacts,
   createCertificateRequest,
   maxPathLength,
   signerFrom,
+  summarizeCertificate,
 } from '#codec'
 import {
   type AuthorityDatacenter,
   type CACore,
   type CAEffect,
+  type CAStepContext,
   comparable,
-  type Moment,
   newCore,
   replyError,
   replyOk,
@@ -42,12 +42,20 @@ import {
 import { checkConfiguration, DEFAULT_CONFIGURATION } from './configuration.ts'
 import { caError } from './errors.ts'
 import { trustDomainOf } from './names.ts'
-import { activeOf, checkedRoots, crossOf, notAfterMs, type RootsAnswer, rootOf, withRows } from './secondary-rows.ts'
+import {
+  activeOf,
+  checkedRoots,
+  crossSignedOf,
+  notAfterMs,
+  type RootsResponse,
+  rootOf,
+  withPublishedRoots,
+} from './secondary-rows.ts'
 
 /** Backoff after a rejection. What is missing, such as a replication token, is often provided within minutes. */
 const RETRY: BackoffLimits = { minMs: 1_000, maxMs: 60_000 }
 /** A key or signature that has not arrived in this time is requested again. */
-export const ANSWER_LIMIT_MS = 120_000
+export const INTERMEDIATE_TIMEOUT_MS = 120_000
 
 /** A request for an intermediate that is in progress. */
 interface PendingIntermediate {
@@ -69,7 +77,7 @@ export interface SecondaryCA extends CACore {
    * Set if the intermediate was already past its renewal time on arrival: how long it is used anyway, in wall-clock
    * time.
    */
-  readonly cameLate: { readonly atMs: number; readonly untilMs: number } | undefined
+  readonly lateArrival: { readonly atMs: number; readonly untilMs: number } | undefined
   readonly failures: number
   readonly retryAtMs: number
   /** The last attempt's error, for display; empty after a success. */
@@ -84,7 +92,7 @@ export type SecondaryInput =
   /** This server is no longer the leader; another server now watches the primary. */
   | { readonly kind: 'follow' }
   /** The primary's ConnectCA.Roots response, on every change. */
-  | { readonly kind: 'roots'; readonly roots: RootsAnswer }
+  | { readonly kind: 'roots'; readonly roots: RootsResponse }
   | { readonly kind: 'key'; readonly key: KeyObject }
   | { readonly kind: 'key-failed'; readonly reason: string }
   /** The ConnectCA.SignIntermediate response. */
@@ -113,7 +121,7 @@ export function newSecondaryCA(
     primaryRoots: [],
     wanted: undefined,
     renewNow: false,
-    cameLate: undefined,
+    lateArrival: undefined,
     failures: 0,
     retryAtMs: 0,
     lastError: '',
@@ -124,23 +132,23 @@ type On = {
   readonly [K in SecondaryInput['kind']]: (
     state: SecondaryCA,
     input: Extract<SecondaryInput, { kind: K }>,
-    moment: Moment,
+    context: CAStepContext,
   ) => Step<SecondaryCA>
 }
 
 const on: On = {
   start: (state, { stored }) => ({ state: stored ? restored(state, stored) : state, effects: [] }),
-  adopt: (state, { stored }, moment) => consider(restored(state, stored), moment),
-  follow: (state) => ({ state: { ...state, ...NOTHING_UNDER_WAY, primaryRoots: [] }, effects: [] }),
-  roots: (state, { roots }, moment) => rootsCame(state, roots, moment),
-  key: (state, { key }, moment) => keyCame(state, key, moment),
-  'key-failed': (state, { reason }, moment) => failed(state, caError('CA_NO_KEY', { reason }).message, moment),
-  intermediate: (state, { pem }, moment) => intermediateCame(state, pem, moment),
-  'intermediate-refused': (state, { reason }, moment) =>
-    failed(state, `the primary did not sign the intermediate certificate: ${reason}`, moment),
-  configure: (state, { requestId, configuration }, moment) => {
+  adopt: (state, { stored }, context) => reconcileIntermediate(restored(state, stored), context),
+  follow: (state) => ({ state: { ...state, ...IDLE_STATE, primaryRoots: [] }, effects: [] }),
+  roots: (state, { roots }, context) => onRoots(state, roots, context),
+  key: (state, { key }, context) => onKey(state, key, context),
+  'key-failed': (state, { reason }, context) => failed(state, caError('CA_NO_KEY', { reason }).message, context),
+  intermediate: (state, { pem }, context) => onIntermediate(state, pem, context),
+  'intermediate-refused': (state, { reason }, context) =>
+    failed(state, `the primary did not sign the intermediate certificate: ${reason}`, context),
+  configure: (state, { requestId, configuration }, context) => {
     try {
-      return configure(state, configuration, requestId, moment)
+      return configure(state, configuration, requestId, context)
     } catch (error) {
       return { state, effects: [replyError(requestId, error)] }
     }
@@ -150,7 +158,7 @@ const on: On = {
     state,
     effects: [replyError(requestId, caError('CA_NOT_PRIMARY', {}))],
   }),
-  tick: (state, _input, moment) => tick(state, moment),
+  tick: (state, _input, context) => tick(state, context),
 }
 
 /**
@@ -158,10 +166,14 @@ const on: On = {
  *
  * @throws CA_BAD_STATE for `start` with an unusable record
  */
-export function stepSecondary(state: SecondaryCA, input: SecondaryInput, moment: Moment): Step<SecondaryCA> {
+export function stepSecondary(state: SecondaryCA, input: SecondaryInput, context: CAStepContext): Step<SecondaryCA> {
   // The cast is safe: the handler is looked up by the input's own kind.
-  const handle = on[input.kind] as (state: SecondaryCA, input: SecondaryInput, moment: Moment) => Step<SecondaryCA>
-  return handle(state, input, moment)
+  const handle = on[input.kind] as (
+    state: SecondaryCA,
+    input: SecondaryInput,
+    context: CAStepContext,
+  ) => Step<SecondaryCA>
+  return handle(state, input, context)
 }
 
 function restored(state: SecondaryCA, stored: StoredCA): SecondaryCA {
@@ -182,7 +194,7 @@ function signsWithOtherKey({ authority, configuration }: SecondaryCA): boolean {
 
 const CURVE_BITS: Readonly<Record<string, number>> = { secp224r1: 224, prime256v1: 256, secp384r1: 384, secp521r1: 521 }
 
-function rootsCame(state: SecondaryCA, roots: RootsAnswer, moment: Moment): Step<SecondaryCA> {
+function onRoots(state: SecondaryCA, roots: RootsResponse, context: CAStepContext): Step<SecondaryCA> {
   let rows: readonly CARoot[]
   try {
     rows = checkedRoots(roots)
@@ -196,59 +208,60 @@ function rootsCame(state: SecondaryCA, roots: RootsAnswer, moment: Moment): Step
     effects.push({ kind: 'log', level: 'warn', text })
   }
   const activeChanged = activeOf(state.primaryRoots)?.ID !== roots.ActiveRootID
-  const told = { ...state, clusterId, primaryRoots: rows, ...(activeChanged ? { failures: 0, retryAtMs: 0 } : {}) }
-  const next = withRows(told, moment.nowMs)
+  const updated = { ...state, clusterId, primaryRoots: rows, ...(activeChanged ? { failures: 0, retryAtMs: 0 } : {}) }
+  const next = withPublishedRoots(updated, context.nowMs)
   if (changed(state, next)) effects.push(storeEffect(next))
-  return also(effects, consider(next, moment))
+  return prependEffects(effects, reconcileIntermediate(next, context))
 }
 
 function changed(before: CACore, after: CACore): boolean {
   return before.clusterId !== after.clusterId || comparable(before.roots) !== comparable(after.roots)
 }
 
-function also<S>(effects: readonly CAEffect[], step: Step<S>): Step<S> {
+function prependEffects<S>(effects: readonly CAEffect[], step: Step<S>): Step<S> {
   return { state: step.state, effects: [...effects, ...step.effects] }
 }
 
-interface Life {
+interface Lifetime {
   readonly fromMs: number
   readonly renewAtMs: number
   readonly untilMs: number
 }
 
 /** Returns the start, renewal time (halfway) and end of the intermediate's lifetime, in wall-clock time. */
-function lifeOf({ authority }: SecondaryCA): Life {
+function lifetimeOf({ authority }: SecondaryCA): Lifetime {
   if (!authority) return { fromMs: 0, renewAtMs: 0, untilMs: 0 }
-  const { notBeforeMs, notAfterMs } = certificateFacts(new X509Certificate(authority.signer.certPem))
+  const { notBeforeMs, notAfterMs } = summarizeCertificate(new X509Certificate(authority.signer.certPem))
   return { fromMs: notBeforeMs, renewAtMs: notBeforeMs + (notAfterMs - notBeforeMs) / 2, untilMs: notAfterMs }
 }
 
 /** Whether an intermediate that arrived past its renewal time is still used. A replacement would be just as late. */
-function doesStill({ cameLate }: SecondaryCA, nowMs: number): boolean {
-  return cameLate !== undefined && cameLate.atMs <= nowMs && nowMs < cameLate.untilMs
+function isInLateGrace({ lateArrival }: SecondaryCA, nowMs: number): boolean {
+  return lateArrival !== undefined && lateArrival.atMs <= nowMs && nowMs < lateArrival.untilMs
 }
 
 /** Whether the intermediate was signed by this root and does not need renewal. */
 function hasIntermediateUnder(state: SecondaryCA, rootId: string, nowMs: number): boolean {
-  const { fromMs, renewAtMs } = lifeOf(state)
+  const { fromMs, renewAtMs } = lifetimeOf(state)
   // Not valid yet: it was signed before the clock was set back.
-  const valid = fromMs <= nowMs && (nowMs < renewAtMs || doesStill(state, nowMs))
+  const valid = fromMs <= nowMs && (nowMs < renewAtMs || isInLateGrace(state, nowMs))
   return state.authority?.rootId === rootId && !state.renewNow && valid
 }
 
 /** Requests a new intermediate if one is needed and no request is in progress. */
-function consider(state: SecondaryCA, { nowMs }: Moment): Step<SecondaryCA> {
+function reconcileIntermediate(state: SecondaryCA, { nowMs }: CAStepContext): Step<SecondaryCA> {
   const active = activeOf(state.primaryRoots)
   if (!active) return { state, effects: [] }
-  if (hasIntermediateUnder(state, active.ID, nowMs)) return { state: { ...state, ...NOTHING_UNDER_WAY }, effects: [] }
-  const underWay = state.wanted?.rootId === active.ID && Math.abs(nowMs - state.wanted.sinceMs) < ANSWER_LIMIT_MS
+  if (hasIntermediateUnder(state, active.ID, nowMs)) return { state: { ...state, ...IDLE_STATE }, effects: [] }
+  const isInProgress =
+    state.wanted?.rootId === active.ID && Math.abs(nowMs - state.wanted.sinceMs) < INTERMEDIATE_TIMEOUT_MS
   const waits = nowMs < state.retryAtMs && state.retryAtMs <= nowMs + RETRY.maxMs
-  if (underWay || waits) return { state, effects: [] }
+  if (isInProgress || waits) return { state, effects: [] }
   const wanted: PendingIntermediate = { rootId: active.ID, sinceMs: nowMs, key: undefined }
   return { state: { ...state, wanted }, effects: [{ kind: 'make-key', key: state.configuration.settings.key }] }
 }
 
-function keyCame(state: SecondaryCA, key: KeyObject, { nowMs }: Moment): Step<SecondaryCA> {
+function onKey(state: SecondaryCA, key: KeyObject, { nowMs }: CAStepContext): Step<SecondaryCA> {
   const { wanted } = state
   // Ignore a key that was requested before a restart, or for a root that is no longer active.
   if (!wanted || wanted.key) return { state, effects: [] }
@@ -261,7 +274,7 @@ function keyCame(state: SecondaryCA, key: KeyObject, { nowMs }: Moment): Step<Se
 }
 
 /** Schedules a retry with exponential backoff and jitter, so that secondaries do not retry all at once. */
-function failed(state: SecondaryCA, reason: string, { nowMs, random }: Moment): Step<SecondaryCA> {
+function failed(state: SecondaryCA, reason: string, { nowMs, random }: CAStepContext): Step<SecondaryCA> {
   const retryAtMs = nowMs + backoffMs(RETRY, state.failures, random)
   const next = { ...state, wanted: undefined, failures: state.failures + 1, retryAtMs, lastError: reason }
   // Do not log the same error twice in a row.
@@ -269,7 +282,7 @@ function failed(state: SecondaryCA, reason: string, { nowMs, random }: Moment): 
   return { state: next, effects }
 }
 
-function intermediateCame(state: SecondaryCA, pem: string, moment: Moment): Step<SecondaryCA> {
+function onIntermediate(state: SecondaryCA, pem: string, context: CAStepContext): Step<SecondaryCA> {
   const { wanted } = state
   if (!wanted?.key) return { state, effects: [] }
   let intermediate: X509Certificate
@@ -278,18 +291,24 @@ function intermediateCame(state: SecondaryCA, pem: string, moment: Moment): Step
     const signer = signerFrom(intermediate.toString(), wanted.key, 'intermediate')
     const row = rootOf(intermediate, state.primaryRoots)
     const trustDomain = trustDomainOf(state.clusterId)
-    const facts = certificateFacts(intermediate)
-    if (!row) return failed(state, 'the intermediate certificate was signed by an unknown root', moment)
-    if (!facts.uris.includes(`spiffe://${trustDomain}`) || facts.notAfterMs <= moment.nowMs) {
-      return failed(state, `the intermediate certificate is not currently valid for "${trustDomain}"`, moment)
+    const facts = summarizeCertificate(intermediate)
+    if (!row) return failed(state, 'the intermediate certificate was signed by an unknown root', context)
+    if (!facts.uris.includes(`spiffe://${trustDomain}`) || facts.notAfterMs <= context.nowMs) {
+      return failed(state, `the intermediate certificate is not currently valid for "${trustDomain}"`, context)
     }
-    if (maxPathLength(new X509Certificate(row.RootCert)) === 0) return failed(state, ROOT_WITHOUT_INTERMEDIATES, moment)
-    if (!row.Active && hasIntermediateUnder(state, row.ID, moment.nowMs)) return failed(state, INACTIVE_ROOT, moment)
-    const authority = { signer, chain: [...crossOf(row, moment.nowMs), signer.certPem], rootId: row.ID, trustDomain }
-    return take({ ...state, authority }, state.authority?.rootId, moment)
+    if (maxPathLength(new X509Certificate(row.RootCert)) === 0)
+      return failed(state, ROOT_WITHOUT_INTERMEDIATES, context)
+    if (!row.Active && hasIntermediateUnder(state, row.ID, context.nowMs)) return failed(state, INACTIVE_ROOT, context)
+    const authority = {
+      signer,
+      chain: [...crossSignedOf(row, context.nowMs), signer.certPem],
+      rootId: row.ID,
+      trustDomain,
+    }
+    return activate({ ...state, authority }, state.authority?.rootId, context)
   } catch (error) {
     const reason = error instanceof HanseError ? error.message : 'unreadable'
-    return failed(state, `cannot use the intermediate certificate that the primary signed: ${reason}`, moment)
+    return failed(state, `cannot use the intermediate certificate that the primary signed: ${reason}`, context)
   }
 }
 
@@ -298,11 +317,11 @@ const LATE =
 const INACTIVE_ROOT = 'the primary signed the intermediate certificate with a root that is not its active one'
 const ROOT_WITHOUT_INTERMEDIATES =
   'the root certificate of the primary allows no intermediate CA (pathlen:0): set another one there with "hanse connect ca set-config"'
-const NOTHING_UNDER_WAY = { wanted: undefined, renewNow: false, failures: 0, retryAtMs: 0, lastError: '' }
+const IDLE_STATE = { wanted: undefined, renewNow: false, failures: 0, retryAtMs: 0, lastError: '' }
 
 /** Activates the new intermediate. Leaves from the old one stay valid: their root is kept for twice the leaf TTL. */
-function take(state: SecondaryCA, oldRootId: string | undefined, moment: Moment): Step<SecondaryCA> {
-  const { nowMs } = moment
+function activate(state: SecondaryCA, oldRootId: string | undefined, context: CAStepContext): Step<SecondaryCA> {
+  const { nowMs } = context
   const rootId = state.authority?.rootId ?? ''
   const rotated = oldRootId !== undefined && oldRootId !== rootId
   const oldRoot = state.roots.find(({ ID }) => ID === oldRootId)
@@ -310,36 +329,41 @@ function take(state: SecondaryCA, oldRootId: string | undefined, moment: Moment)
   const until = Math.min(nowMs + 2 * state.configuration.settings.leafTtlMs, expiresMs)
   const pruneAtMs = rotated ? { ...state.pruneAtMs, [oldRootId]: until } : state.pruneAtMs
   // If the primary's clock is ahead, the intermediate is not valid here yet. Do not request another immediately.
-  const { fromMs, renewAtMs, untilMs } = lifeOf(state)
+  const { fromMs, renewAtMs, untilMs } = lifetimeOf(state)
   const retryAtMs = fromMs > nowMs ? nowMs + RETRY.maxMs : 0
   const restMs = Math.max(RETRY.maxMs, (untilMs - nowMs) / 2)
-  const cameLate = renewAtMs <= nowMs ? { atMs: nowMs, untilMs: nowMs + restMs } : undefined
-  const next = withRows({ ...state, ...NOTHING_UNDER_WAY, cameLate, retryAtMs, pruneAtMs }, nowMs)
+  const lateArrival = renewAtMs <= nowMs ? { atMs: nowMs, untilMs: nowMs + restMs } : undefined
+  const next = withPublishedRoots({ ...state, ...IDLE_STATE, lateArrival: lateArrival, retryAtMs, pruneAtMs }, nowMs)
   const text = `intermediate certificate of datacenter "${state.datacenter}" signed under root ${rootId}`
   const effects: CAEffect[] = [storeEffect(next), { kind: 'log', level: 'info', text }]
-  if (cameLate) effects.push({ kind: 'log', level: 'warn', text: LATE })
-  if (rootId === activeOf(state.primaryRoots)?.ID) return also(effects, consider(next, moment))
+  if (lateArrival) effects.push({ kind: 'log', level: 'warn', text: LATE })
+  if (rootId === activeOf(state.primaryRoots)?.ID) return prependEffects(effects, reconcileIntermediate(next, context))
   // An intermediate under an inactive root is better than none, but must be replaced. The next attempt backs off like
   // any other retry.
-  return also(effects, failed({ ...next, failures: state.failures }, INACTIVE_ROOT, moment))
+  return prependEffects(effects, failed({ ...next, failures: state.failures }, INACTIVE_ROOT, context))
 }
 
-function configure(state: SecondaryCA, asked: CAConfiguration, requestId: number, moment: Moment): Step<SecondaryCA> {
-  const checked = checkConfiguration(asked)
+function configure(
+  state: SecondaryCA,
+  requested: CAConfiguration,
+  requestId: number,
+  context: CAStepContext,
+): Step<SecondaryCA> {
+  const checked = checkConfiguration(requested)
   if (checked.settings.given) {
     throw caError('CA_BAD_CONFIG', { reason: 'RootCert and PrivateKey can only be set in the primary datacenter' })
   }
   const renewNow = state.renewNow || !sameKey(state.configuration.settings, checked.settings)
-  const next = { ...withConfiguration(state, checked, moment.nowMs), renewNow }
-  return also([storeEffect(next), replyOk(requestId, true)], consider(next, moment))
+  const next = { ...withConfiguration(state, checked, context.nowMs), renewNow }
+  return prependEffects([storeEffect(next), replyOk(requestId, true)], reconcileIntermediate(next, context))
 }
 
-function tick(state: SecondaryCA, moment: Moment): Step<SecondaryCA> {
-  const { nowMs } = moment
+function tick(state: SecondaryCA, context: CAStepContext): Step<SecondaryCA> {
+  const { nowMs } = context
   const pruneAtMs = Object.fromEntries(Object.entries(state.pruneAtMs).filter(([, at]) => at > nowMs))
-  const next = withRows({ ...state, pruneAtMs }, nowMs)
+  const next = withPublishedRoots({ ...state, pruneAtMs }, nowMs)
   const effects: CAEffect[] = changed(state, next) ? [storeEffect(next)] : []
-  return also(effects, consider(next, moment))
+  return prependEffects(effects, reconcileIntermediate(next, context))
 }
 
 /** When the next `tick` is due, in wall-clock milliseconds; undefined if nothing is scheduled. */
@@ -349,9 +373,9 @@ export function secondaryWakeAtMs(state: SecondaryCA): number | undefined {
   const crossed = authority?.chain.filter((pem) => pem !== authority.signer.certPem) ?? []
   const times = [...Object.values(state.pruneAtMs), ...crossed.map(notAfterMs)]
   if (state.primaryRoots.length > 0) {
-    if (state.wanted) times.push(state.wanted.sinceMs + ANSWER_LIMIT_MS)
+    if (state.wanted) times.push(state.wanted.sinceMs + INTERMEDIATE_TIMEOUT_MS)
     else if (state.lastError !== '') times.push(state.retryAtMs)
-    else times.push(Math.max(lifeOf(state).renewAtMs, state.cameLate?.untilMs ?? 0))
+    else times.push(Math.max(lifetimeOf(state).renewAtMs, state.lateArrival?.untilMs ?? 0))
   }
   return times.length === 0 ? undefined : Math.min(...times)
 }

@@ -37,7 +37,7 @@ test('after a restart both go on where they were, with new serial numbers', () =
     assert.ok(verifies(leaf, all.bundle('dc1'), again))
     assert.notEqual(leaf.certificate.SerialNumber, used[index])
   }
-  again.tell('dc2')
+  again.deliverRoots('dc2')
   assert.equal(again.secondary('dc2').authority?.signer.certPem, all.secondary('dc2').authority?.signer.certPem)
   const stored = all.stored.get('dc1')
   assert.ok(stored?.authority)

@@ -9,15 +9,15 @@
 import http from 'node:http'
 import { codeOf, FirstBytes, messageOf, parseHostPort } from '#base'
 import { withBodyLength } from '#client'
-import { inTime, PROGRAM_TIMEOUT_MS, type Probe, type ProbeDependencies, probeTimeoutMs } from './probe.ts'
+import { type Probe, type ProbeDependencies, probeTimeoutMs, SCRIPT_TIMEOUT_MS, withProbeTimeout } from './probe.ts'
 import { argsOf, statusOfExit } from './programs.ts'
-import { critical, cutOutput, MAX_OUTPUT_BYTES, outputBytesOf } from './results.ts'
+import { critical, MAX_OUTPUT_BYTES, outputBytesOf, truncateOutput } from './results.ts'
 
 const DEFAULT_SOCKET = 'unix:///var/run/docker.sock'
 /** API version to use if Docker does not report one. It supports every request made here. */
 const OLDEST_API = '1.24'
 /** Maximum size of a JSON response. */
-const MAX_ANSWER_BYTES = 65_536
+const MAX_RESPONSE_BYTES = 65_536
 /** Each output frame has a header: the stream type, three zero bytes and a four-byte length. */
 const HEADER_BYTES = 8
 
@@ -25,12 +25,12 @@ const HEADER_BYTES = 8
 export const probeDocker: Probe = async (type, dependencies) => {
   const args = argsOf(type)
   const words = type.Shell === '' ? args : [type.Shell, '-c', args.join(' ')]
-  const timeoutMs = probeTimeoutMs(type, PROGRAM_TIMEOUT_MS)
-  return inTime(dependencies, timeoutMs, async (signal) => {
+  const timeoutMs = probeTimeoutMs(type, SCRIPT_TIMEOUT_MS)
+  return withProbeTimeout(dependencies, timeoutMs, async (signal) => {
     const docker = new Docker(dependencies.env, signal)
     try {
       const { code, printed } = await docker.run(type.DockerContainerID, words)
-      const output = cutOutput(printed.text, outputBytesOf(type, dependencies.maxOutputBytes), printed.total)
+      const output = truncateOutput(printed.text, outputBytesOf(type, dependencies.maxOutputBytes), printed.total)
       return { status: statusOfExit(code), output }
     } catch (error) {
       if (signal.aborted) return critical(`Timed out (${timeoutMs} ms) running check`)
@@ -62,8 +62,8 @@ class Docker {
     if (typeof Id !== 'string') throw new DockerProblem('the response has no Id')
     const path = `/exec/${encodeURIComponent(Id)}`
     const printed = new FirstBytes(MAX_OUTPUT_BYTES + 1)
-    const pieces = new OutputPieces((piece) => printed.write(piece))
-    await this.#ask('POST', `${path}/start`, { Detach: false, Tty: false }, (chunk) => pieces.take(chunk))
+    const pieces = new DockerStreamDecoder((piece) => printed.write(piece))
+    await this.#request('POST', `${path}/start`, { Detach: false, Tty: false }, (chunk) => pieces.take(chunk))
     const { ExitCode } = await this.#json('GET', `${path}/json`)
     if (typeof ExitCode !== 'number') throw new DockerProblem('the command has not exited')
     return { code: ExitCode, printed }
@@ -74,7 +74,7 @@ class Docker {
    * at any time.
    */
   async #version(): Promise<string> {
-    const headers = await this.#ask('GET', '/_ping', undefined, () => {})
+    const headers = await this.#request('GET', '/_ping', undefined, () => {})
     const version = headers['api-version']
     return typeof version === 'string' && /^\d+\.\d+$/.test(version) ? version : OLDEST_API
   }
@@ -82,9 +82,9 @@ class Docker {
   async #json(method: string, path: string, body?: object): Promise<Readonly<Record<string, unknown>>> {
     const chunks: Buffer[] = []
     let length = 0
-    await this.#ask(method, path, body, (chunk) => {
+    await this.#request(method, path, body, (chunk) => {
       length += chunk.length
-      if (length > MAX_ANSWER_BYTES) throw new DockerProblem('the response is too large')
+      if (length > MAX_RESPONSE_BYTES) throw new DockerProblem('the response is too large')
       chunks.push(chunk)
     })
     const json: unknown = parsed(Buffer.concat(chunks).toString('utf8'))
@@ -96,7 +96,7 @@ class Docker {
    * Sends a request and streams the response body to `take`. @returns the response headers @throws DockerProblem with
    * Docker's error message
    */
-  #ask(
+  #request(
     method: string,
     path: string,
     body: object | undefined,
@@ -119,7 +119,7 @@ class Docker {
       request.on('error', fail)
       request.on('response', (response) => {
         const { statusCode = 0 } = response
-        const refusal = new FirstBytes(MAX_ANSWER_BYTES)
+        const refusal = new FirstBytes(MAX_RESPONSE_BYTES)
         response.on('data', (chunk: Buffer) => {
           try {
             if (statusCode >= 300) refusal.write(chunk)
@@ -131,7 +131,7 @@ class Docker {
         response.on('error', fail)
         response.on('end', () => {
           if (statusCode < 300) resolve(response.headers)
-          else fail(new DockerProblem(refusalText(statusCode, refusal.text)))
+          else fail(new DockerProblem(errorText(statusCode, refusal.text)))
         })
       })
       request.end(text)
@@ -140,7 +140,7 @@ class Docker {
 }
 
 /** Returns Docker's error message, if there is one: `{"message": "No such container: x"}`. */
-function refusalText(status: number, text: string): string {
+function errorText(status: number, text: string): string {
   const json = parsed(text)
   const said = typeof json === 'object' && json !== null && 'message' in json ? json.message : undefined
   return typeof said === 'string' ? said : `unexpected status ${status}`
@@ -164,14 +164,14 @@ function dockerTarget(address: string): http.RequestOptions {
 }
 
 /** Demultiplexes Docker's output stream into frame payloads. Chunks may be split at any byte. */
-export class OutputPieces {
-  readonly #give: (piece: Buffer) => void
+export class DockerStreamDecoder {
+  readonly #emit: (piece: Buffer) => void
   #header = Buffer.alloc(0)
   /** Bytes remaining in the current frame. */
   #left = 0
 
   constructor(give: (piece: Buffer) => void) {
-    this.#give = give
+    this.#emit = give
   }
 
   take(chunk: Buffer): void {
@@ -189,7 +189,7 @@ export class OutputPieces {
       const piece = rest.subarray(0, this.#left)
       this.#left -= piece.length
       rest = rest.subarray(piece.length)
-      this.#give(piece)
+      this.#emit(piece)
     }
   }
 }

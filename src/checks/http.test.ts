@@ -9,12 +9,12 @@ import { type TestContext, test } from 'node:test'
 import type { AgentCheckType } from '#codec'
 import { probeHttp } from './http.ts'
 import { probeTimeoutMs } from './probe.ts'
-import { asked, check, dependencies, identity, listening, SECOND } from './probe-fixture.ts'
-import { cutOutput, MAX_OUTPUT_BYTES } from './results.ts'
+import { check, dependencies, identity, listening, runProbe, SECOND } from './probe-fixture.ts'
+import { MAX_OUTPUT_BYTES, truncateOutput } from './results.ts'
 import { probeTcp } from './tcp.ts'
 
-const ask = (given: Partial<AgentCheckType>) => asked(probeHttp, given)
-const dial = (given: Partial<AgentCheckType>) => asked(probeTcp, given)
+const ask = (given: Partial<AgentCheckType>) => runProbe(probeHttp, given)
+const dial = (given: Partial<AgentCheckType>) => runProbe(probeTcp, given)
 
 const web = (context: TestContext, answer: http.RequestListener) => listening(context, http.createServer(answer))
 
@@ -158,8 +158,8 @@ test('probeHttp() shows the agent to servers that want to see who asks, where it
     https.createServer(options, (_, response) => response.end('tls')),
   )
   const given = { HTTP: `https://${at}/`, TLSServerName: 'web.test' }
-  assert.equal((await asked(probeHttp, given, { identity: own })).status, 'passing')
-  assert.equal((await asked(probeHttp, { ...given, TLSSkipVerify: true })).status, 'critical')
+  assert.equal((await runProbe(probeHttp, given, { identity: own })).status, 'passing')
+  assert.equal((await runProbe(probeHttp, { ...given, TLSSkipVerify: true })).status, 'critical')
 })
 
 test('probeTcp() passes when the port takes a connection, with TLS where it is asked for', async (context) => {
@@ -198,8 +198,8 @@ test('probeTimeoutMs() takes the timeout, else ten seconds or a shorter interval
   assert.equal(probeTimeoutMs(check({ Interval: 1 })), 1_000)
 })
 
-test('cutOutput() says what it left out and cuts no character in two', () => {
-  assert.equal(cutOutput('äää', 6), 'äää')
-  assert.equal(cutOutput('äää', 5), 'ää ... (captured 5 of 6 bytes)')
-  assert.equal(cutOutput('', 0), '')
+test('truncateOutput() says what it left out and cuts no character in two', () => {
+  assert.equal(truncateOutput('äää', 6), 'äää')
+  assert.equal(truncateOutput('äää', 5), 'ää ... (captured 5 of 6 bytes)')
+  assert.equal(truncateOutput('', 0), '')
 })

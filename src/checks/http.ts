@@ -7,23 +7,33 @@ import { formatHostPort } from '#base'
 import { type RequestHeaders, withBodyLength } from '#client'
 import type { AgentCheckType } from '#codec'
 import type { TlsIdentity } from '#net'
-import { dialReason, inTime, type Probe, type ProbeDependencies, probeTimeoutMs, tlsOptions } from './probe.ts'
+import {
+  dialReason,
+  type Probe,
+  type ProbeDependencies,
+  probeTimeoutMs,
+  tlsOptions,
+  withProbeTimeout,
+} from './probe.ts'
 import { critical, outputBytesOf, type ProbeResult } from './results.ts'
 
 const MAX_REDIRECTS = 10
 const USER_AGENT = 'Consul Health Check'
 /** Default headers. Any other header may contain a secret, and is sent only to the original host. */
-const OWN_HEADERS: Readonly<Record<string, string>> = { 'user-agent': USER_AGENT, accept: 'text/plain, text/*, */*' }
+const DEFAULT_HEADERS: Readonly<Record<string, string>> = {
+  'user-agent': USER_AGENT,
+  accept: 'text/plain, text/*, */*',
+}
 const TIMED_OUT = 'context deadline exceeded'
 
-interface HttpQuestion {
+interface ProbeRequest {
   readonly method: string
   readonly url: URL
   readonly headers: RequestHeaders
   readonly body: string
 }
 
-interface HttpAnswer {
+interface ProbeResponse {
   readonly code: number
   readonly reason: string
   readonly body: string
@@ -32,15 +42,19 @@ interface HttpAnswer {
 
 /** Requests the check's URL and evaluates the status code. Follows redirects unless the check disables them. */
 export const probeHttp: Probe = (type, dependencies) =>
-  inTime(dependencies, probeTimeoutMs(type), (limit) => follow(type, dependencies, limit))
+  withProbeTimeout(dependencies, probeTimeoutMs(type), (limit) => requestWithRedirects(type, dependencies, limit))
 
-async function follow(type: AgentCheckType, dependencies: ProbeDependencies, limit: AbortSignal): Promise<ProbeResult> {
+async function requestWithRedirects(
+  type: AgentCheckType,
+  dependencies: ProbeDependencies,
+  limit: AbortSignal,
+): Promise<ProbeResult> {
   const method = type.Method.toUpperCase() || 'GET'
   const maxBytes = outputBytesOf(type, dependencies.maxOutputBytes)
   const verb = method.charAt(0) + method.slice(1).toLowerCase()
   const failed = (url: string, reason: string) => critical(`${verb} ${JSON.stringify(url)}: ${reason}`)
   if (!URL.canParse(type.HTTP)) return critical(`parse ${JSON.stringify(type.HTTP)}: invalid URL`)
-  let question: HttpQuestion = { method, url: new URL(type.HTTP), headers: headersOf(type), body: type.Body }
+  let question: ProbeRequest = { method, url: new URL(type.HTTP), headers: headersOf(type), body: type.Body }
   for (let redirects = 0; ; redirects++) {
     const { url } = question
     const shown = redirects === 0 && url.password === '' ? type.HTTP : withoutPassword(url)
@@ -73,7 +87,7 @@ function withoutPassword(url: URL): string {
 }
 
 function headersOf(type: AgentCheckType): Record<string, string | string[]> {
-  const headers: Record<string, string | string[]> = { ...OWN_HEADERS }
+  const headers: Record<string, string | string[]> = { ...DEFAULT_HEADERS }
   for (const [name, values] of Object.entries(type.Header ?? {})) {
     const [first, ...others] = values ?? []
     if (first !== undefined) headers[name.toLowerCase()] = others.length === 0 ? first : [first, ...others]
@@ -85,18 +99,18 @@ function headersOf(type: AgentCheckType): Record<string, string | string[]> {
  * Builds the redirected request as browsers and Go do: 301 to 303 become a GET without a body. The check's headers are
  * dropped for another host, and on a downgrade to plaintext.
  */
-function redirected({ method, url, headers, body }: HttpQuestion, code: number, next: URL): HttpQuestion {
+function redirected({ method, url, headers, body }: ProbeRequest, code: number, next: URL): ProbeRequest {
   const keep = code === 307 || code === 308
   const isAsSafe = next.host === url.host && !(url.protocol === 'https:' && next.protocol === 'http:')
   return {
     method: keep || method === 'HEAD' ? method : 'GET',
     url: next,
-    headers: isAsSafe ? headers : OWN_HEADERS,
+    headers: isAsSafe ? headers : DEFAULT_HEADERS,
     body: keep ? body : '',
   }
 }
 
-interface HttpHow {
+interface ProbeRequestOptions {
   readonly type: AgentCheckType
   readonly identity: TlsIdentity | undefined
   readonly maxBytes: number
@@ -104,9 +118,9 @@ interface HttpHow {
 }
 
 function request(
-  { method, url, headers, body }: HttpQuestion,
-  { type, identity, maxBytes, signal }: HttpHow,
-): Promise<HttpAnswer> {
+  { method, url, headers, body }: ProbeRequest,
+  { type, identity, maxBytes, signal }: ProbeRequestOptions,
+): Promise<ProbeResponse> {
   const secure = url.protocol === 'https:'
   return new Promise((resolve, reject) => {
     const outgoing = (secure ? https : http).request(url, {

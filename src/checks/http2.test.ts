@@ -9,7 +9,7 @@ import { Server, ServerCredentials, type ServerUnaryCall, type sendUnaryData, st
 import { seededRandom } from '#base'
 import { GrpcHealthReply, GrpcHealthRequest } from '#codec'
 import { healthProblem, probeGrpc, probeH2Ping } from './http2.ts'
-import { asked, identity, listening } from './probe-fixture.ts'
+import { identity, listening, runProbe } from './probe-fixture.ts'
 import { probeUdp } from './udp.ts'
 
 const HALF_A_SECOND = 500_000_000
@@ -48,7 +48,7 @@ async function grpcServer(context: TestContext, tls?: ReturnType<typeof identity
 
 test('probeGrpc() passes when the server, or the service after the slash, is serving', async (context) => {
   const at = await grpcServer(context)
-  const ask = (GRPC: string) => asked(probeGrpc, { GRPC })
+  const ask = (GRPC: string) => runProbe(probeGrpc, { GRPC })
   assert.deepEqual(await ask(at), { status: 'passing', output: `gRPC check ${at}: success` })
   const outputs = await Promise.all([`${at}/down`, `${at}/other`, '127.0.0.1:1', 'nonsense'].map(ask))
   assert.deepEqual(outputs, [
@@ -63,22 +63,22 @@ test('a host name that there cannot be is critical, and ends nothing else', asyn
   // A label of more than 63 characters is refused without a DNS query.
   const at = `no host ${'x'.repeat(64)}:80`
   const wanted = { status: 'critical', output: `dial tcp: address ${at}: invalid host name` }
-  assert.deepEqual(await asked(probeGrpc, { GRPC: at }), wanted)
-  assert.deepEqual(await asked(probeH2Ping, { H2PING: at, H2PINGUseTLS: false }), wanted)
-  assert.equal((await asked(probeUdp, { UDP: at })).status, 'critical')
+  assert.deepEqual(await runProbe(probeGrpc, { GRPC: at }), wanted)
+  assert.deepEqual(await runProbe(probeH2Ping, { H2PING: at, H2PINGUseTLS: false }), wanted)
+  assert.equal((await runProbe(probeUdp, { UDP: at })).status, 'critical')
 })
 
 test('probeGrpc() speaks TLS where the check says so, and shows the agent where it is given one', async (context) => {
   const own = identity()
   const at = await grpcServer(context, own)
   const secure = { GRPC: at, GRPCUseTLS: true, TLSServerName: 'web.test' }
-  assert.equal((await asked(probeGrpc, secure)).status, 'critical', 'a CA that nobody knows')
-  assert.equal((await asked(probeGrpc, secure, { identity: own })).status, 'passing')
+  assert.equal((await runProbe(probeGrpc, secure)).status, 'critical', 'a CA that nobody knows')
+  assert.equal((await runProbe(probeGrpc, secure, { identity: own })).status, 'passing')
   assert.equal(
-    (await asked(probeGrpc, { ...secure, TLSServerName: 'other.test' }, { identity: own })).status,
+    (await runProbe(probeGrpc, { ...secure, TLSServerName: 'other.test' }, { identity: own })).status,
     'critical',
   )
-  assert.equal((await asked(probeGrpc, { GRPC: at, Timeout: HALF_A_SECOND })).status, 'critical', 'without TLS')
+  assert.equal((await runProbe(probeGrpc, { GRPC: at, Timeout: HALF_A_SECOND })).status, 'critical', 'without TLS')
 })
 
 test('probeH2Ping() passes when the PING is answered, over TLS unless the check says otherwise', async (context) => {
@@ -86,13 +86,13 @@ test('probeH2Ping() passes when the PING is answered, over TLS unless the check 
   const secure = await listening(context, http2.createSecureServer({ cert: certPem, key: keyPem }))
   const plain = await listening(context, http2.createServer())
   const status = async (H2PING: string, H2PINGUseTLS: boolean | null, TLSSkipVerify = true) =>
-    (await asked(probeH2Ping, { H2PING, H2PINGUseTLS, TLSSkipVerify })).status
+    (await runProbe(probeH2Ping, { H2PING, H2PINGUseTLS, TLSSkipVerify })).status
   assert.deepEqual(
     [await status(secure, null), await status(secure, true, false), await status(plain, false)],
     ['passing', 'critical', 'passing'],
   )
   const silent = await listening(context, net.createServer())
-  const result = await asked(probeH2Ping, { H2PING: silent, H2PINGUseTLS: false, Timeout: HALF_A_SECOND })
+  const result = await runProbe(probeH2Ping, { H2PING: silent, H2PINGUseTLS: false, Timeout: HALF_A_SECOND })
   assert.deepEqual(result, { status: 'critical', output: `dial tcp ${silent}: context deadline exceeded` })
   const old = await listening(context, (await import('node:https')).createServer({ cert: certPem, key: keyPem }))
   assert.equal(await status(old, true), 'critical')
@@ -116,11 +116,11 @@ test('probeUdp() passes when there is an answer or silence, and is critical when
   await once(socket, 'listening')
   context.after(() => socket.close())
   const UDP = `127.0.0.1:${socket.address().port}`
-  const silent = await asked(probeUdp, { UDP, Timeout: 100_000_000 })
+  const silent = await runProbe(probeUdp, { UDP, Timeout: 100_000_000 })
   assert.deepEqual(silent, { status: 'passing', output: `UDP connect ${UDP}: no answer within 100 ms, and no refusal` })
   socket.on('message', (_, from) => socket.send('here', from.port, from.address))
-  assert.deepEqual(await asked(probeUdp, { UDP }), { status: 'passing', output: `UDP connect ${UDP}: Success` })
-  const closed = await asked(probeUdp, { UDP: '127.0.0.1:1' })
+  assert.deepEqual(await runProbe(probeUdp, { UDP }), { status: 'passing', output: `UDP connect ${UDP}: Success` })
+  const closed = await runProbe(probeUdp, { UDP: '127.0.0.1:1' })
   assert.deepEqual(closed, { status: 'critical', output: 'read udp 127.0.0.1:1: connection refused' })
-  assert.equal((await asked(probeUdp, { UDP: 'nonsense' })).status, 'critical')
+  assert.equal((await runProbe(probeUdp, { UDP: 'nonsense' })).status, 'critical')
 })

@@ -8,7 +8,14 @@ import { connect } from 'node:net'
 import tls from 'node:tls'
 import { type HostPort, messageOf, parseHostPort } from '#base'
 import { type AgentCheckType, GRPC_HEALTH_CHECK, GRPC_SERVING, GrpcHealthReply, GrpcHealthRequest } from '#codec'
-import { dialReason, inTime, type Probe, type ProbeDependencies, probeTimeoutMs, tlsOptions } from './probe.ts'
+import {
+  dialReason,
+  type Probe,
+  type ProbeDependencies,
+  probeTimeoutMs,
+  tlsOptions,
+  withProbeTimeout,
+} from './probe.ts'
 import { critical, type ProbeResult } from './results.ts'
 
 /** Maximum response size. A real response has only a few bytes. */
@@ -29,7 +36,7 @@ const STATUS_NAMES: Readonly<Record<string, string>> = {
 export const probeGrpc: Probe = (type, dependencies) => {
   const [address = '', ...rest] = type.GRPC.split('/')
   const ask = async (session: ClientHttp2Session) => {
-    const state = await askHealth(session, rest.join('/'))
+    const state = await queryHealth(session, rest.join('/'))
     if (state === undefined) return { status: 'passing', output: `gRPC check ${type.GRPC}: success` } as const
     return critical(`gRPC check ${type.GRPC}: ${state}`)
   }
@@ -62,7 +69,7 @@ async function overHttp2(
   const url = `${secure ? 'https' : 'http'}://${address}`
   // Node's HTTP/2 client would throw and leave a socket without an error handler, which would crash the process.
   if (!URL.canParse(url)) return critical(`dial tcp: address ${address}: invalid host name`)
-  return inTime(dependencies, probeTimeoutMs(type), (limit) => {
+  return withProbeTimeout(dependencies, probeTimeoutMs(type), (limit) => {
     const socket = secure ? secureSocket(type, target, dependencies) : connect(target)
     socket.unref()
     const session = connectHttp2(url, { createConnection: () => socket })
@@ -88,7 +95,7 @@ function secureSocket(type: AgentCheckType, target: HostPort, { identity }: Prob
  * Calls the gRPC health service, and rejects if there is no response. @returns why the service is unhealthy, or
  * undefined if it is healthy
  */
-function askHealth(session: ClientHttp2Session, service: string): Promise<string | undefined> {
+function queryHealth(session: ClientHttp2Session, service: string): Promise<string | undefined> {
   const stream = session.request({
     ':method': 'POST',
     ':path': GRPC_HEALTH_CHECK,

@@ -5,11 +5,11 @@
 export { type CheckKind, isProbed, kindOf, PROBES, type ProbedKind } from './kinds.ts'
 export type { ProbeDependencies } from './probe.ts'
 export {
-  cutOutput,
   DEFAULT_OUTPUT_BYTES,
   isStatus,
   MAX_TIMER_MS,
   NS_PER_MS,
   outputBytesOf,
   type ProbeResult,
+  truncateOutput,
 } from './results.ts'

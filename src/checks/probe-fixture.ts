@@ -18,7 +18,7 @@ export function dependencies(more: Partial<ProbeDependencies> = {}): ProbeDepend
 
 export const check = (given: Partial<AgentCheckType>) => AgentCheckType.of({ Interval: 30 * SECOND, ...given })
 
-export function asked(
+export function runProbe(
   probe: Probe,
   given: Partial<AgentCheckType>,
   more?: Partial<ProbeDependencies>,

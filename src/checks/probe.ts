@@ -13,7 +13,7 @@ import { NS_PER_MS, type ProbeResult } from './results.ts'
 /** Default timeout of network probes. */
 export const DEFAULT_TIMEOUT_MS = 10_000
 /** Default timeout of probes that run a command. */
-export const PROGRAM_TIMEOUT_MS = 30_000
+export const SCRIPT_TIMEOUT_MS = 30_000
 
 /** Maximum timeout that a check can set, because a hanging probe occupies a concurrency slot. */
 export const MAX_TIMEOUT_MS = 600_000
@@ -43,7 +43,7 @@ export function probeTimeoutMs(type: AgentCheckType, defaultMs = DEFAULT_TIMEOUT
 }
 
 /** Runs `work` with a signal that is aborted on timeout or when the check is removed. */
-export async function inTime<T>(
+export async function withProbeTimeout<T>(
   { clock, signal }: Pick<ProbeDependencies, 'clock' | 'signal'>,
   timeoutMs: number,
   work: (limit: AbortSignal) => Promise<T>,

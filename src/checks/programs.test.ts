@@ -7,8 +7,8 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { ManualClock, seededRandom } from '#base'
 import { eventually } from '../../test/support/eventually.ts'
-import { OutputPieces, probeDocker } from './docker.ts'
-import { asked } from './probe-fixture.ts'
+import { DockerStreamDecoder, probeDocker } from './docker.ts'
+import { runProbe } from './probe-fixture.ts'
 import { probeOsService, probeScript } from './programs.ts'
 
 const env = { PATH: process.env.PATH }
@@ -29,19 +29,19 @@ function hasEnded(pid: number): boolean {
 }
 
 test('probeScript() takes the exit status as state and what is printed as output, without a shell', async () => {
-  const run = (...Args: string[]) => asked(probeScript, { Args }, { env })
+  const run = (...Args: string[]) => runProbe(probeScript, { Args }, { env })
   assert.deepEqual(await run('echo', '$HOME; ok'), { status: 'passing', output: '$HOME; ok' })
   assert.deepEqual(await run('sh', '-c', 'echo hot >&2; exit 1'), { status: 'warning', output: 'hot' })
   assert.deepEqual(await run('sh', '-c', 'exit 2'), { status: 'critical', output: '' })
   assert.match((await run('/no/such/program')).output, /^Cannot run "\/no\/such\/program": .*ENOENT/)
   assert.equal((await run('echo', 'a\0b')).status, 'critical')
-  const old = await asked(probeScript, { ScriptArgs: ['echo', 'old name'] }, { env })
+  const old = await runProbe(probeScript, { ScriptArgs: ['echo', 'old name'] }, { env })
   assert.equal(old.output, 'old name')
 })
 
 test('probeScript() keeps a bounded part of an endless output', async () => {
   const Args = ['sh', '-c', 'yes | head -c 1000000']
-  const { output } = await asked(probeScript, { Args, OutputMaxSize: 4 }, { env })
+  const { output } = await runProbe(probeScript, { Args, OutputMaxSize: 4 }, { env })
   assert.equal(output, 'y\ny\n ... (captured 4 of 1000000 bytes)')
 })
 
@@ -51,12 +51,12 @@ test('probeScript() kills a program and what it started when its time is over, a
   const warn = (message: string) => void lines.push(message)
   const clock = new ManualClock()
   const Args = ['sh', '-c', `trap "" TERM; echo begun; sleep 300 & echo $! > ${file}; wait`]
-  const probe = asked(probeScript, { Args, Timeout: 1e9 }, { env, warn, clock })
+  const probe = runProbe(probeScript, { Args, Timeout: 1e9 }, { env, warn, clock })
   await eventually('the program runs', () => existsSync(file) && readFileSync(file, 'utf8') !== '')
   clock.advance(1_000)
   assert.deepEqual(await probe, { status: 'critical', output: 'Timed out (1000 ms) running check: begun' })
   await eventually('the program has ended', () => hasEnded(Number(readFileSync(file, 'utf8'))))
-  const killed = await asked(probeScript, { Args: ['sh', '-c', 'kill -9 $$'] }, { env, warn })
+  const killed = await runProbe(probeScript, { Args: ['sh', '-c', 'kill -9 $$'] }, { env, warn })
   assert.deepEqual(killed, { status: 'critical', output: 'The program was killed by SIGKILL' })
   assert.deepEqual(lines, [
     'the program of a check was killed, its time was over',
@@ -67,7 +67,7 @@ test('probeScript() kills a program and what it started when its time is over, a
 test('probeScript() neither waits for what its program leaves running, nor hurts it', async (context) => {
   const file = join(directory(context), 'said')
   const daemon = `while sleep 0.1; do echo alive; echo $$ > ${file}; done`
-  const result = await asked(probeScript, { Args: ['sh', '-c', `sh -c '${daemon}' & echo done`] }, { env })
+  const result = await runProbe(probeScript, { Args: ['sh', '-c', `sh -c '${daemon}' & echo done`] }, { env })
   assert.equal(result.status, 'passing')
   rmSync(file, { force: true })
   // It has printed since then, and lives.
@@ -77,7 +77,11 @@ test('probeScript() neither waits for what its program leaves running, nor hurts
 
 test('the program of a check does not get the secrets of the agent', async () => {
   const secrets = { CONSUL_HTTP_TOKEN: 'a', HANSE_REPLICATION_TOKEN: 'b', CONSUL_HTTP_AUTH: 'c' }
-  const { output } = await asked(probeScript, { Args: ['env'] }, { env: { ...env, ...secrets, CONSUL_HTTP_ADDR: 'd' } })
+  const { output } = await runProbe(
+    probeScript,
+    { Args: ['env'] },
+    { env: { ...env, ...secrets, CONSUL_HTTP_ADDR: 'd' } },
+  )
   assert.match(output, /^CONSUL_HTTP_ADDR=d$/m)
   assert.doesNotMatch(output, /TOKEN|AUTH/)
 })
@@ -93,14 +97,14 @@ case "$4" in
   *) echo "Failed to connect to bus" >&2; exit 1;;
 esac`
   writeFileSync(join(folder, 'systemctl'), systemctl, { mode: 0o755 })
-  const ask = (OSService: string) => asked(probeOsService, { OSService }, { env: { PATH: `${folder}:${env.PATH}` } })
+  const ask = (OSService: string) => runProbe(probeOsService, { OSService }, { env: { PATH: `${folder}:${env.PATH}` } })
   assert.deepEqual(await Promise.all(['up', 'down', 'none', 'x'].map(ask)), [
     { status: 'passing', output: 'The service "up" is active' },
     { status: 'critical', output: 'The service "down" is failed' },
     { status: 'critical', output: 'The service "none" does not exist' },
     { status: 'warning', output: 'Cannot ask systemd for the service "x": Failed to connect to bus' },
   ])
-  const missing = await asked(probeOsService, { OSService: 'up' }, { env: { PATH: '/nowhere' } })
+  const missing = await runProbe(probeOsService, { OSService: 'up' }, { env: { PATH: '/nowhere' } })
   assert.match(missing.output, /^Cannot ask systemd for the service "up": .*ENOENT/)
 })
 
@@ -155,7 +159,7 @@ test('probeDocker() runs a program in a container, in a shell only where the che
 async function runsPrograms(context: TestContext, engine: (typeof ENGINES)[number]): Promise<void> {
   const { DOCKER_HOST, commands } = await docker(context, engine)
   const ask = (DockerContainerID: string, Args: string[], more = {}) =>
-    asked(probeDocker, { DockerContainerID, Args, ...more }, { env: { DOCKER_HOST } })
+    runProbe(probeDocker, { DockerContainerID, Args, ...more }, { env: { DOCKER_HOST } })
   assert.deepEqual(await ask('web', ['check', '0']), { status: 'passing', output: 'out err' })
   assert.deepEqual(await ask('web', ['check', '1']), { status: 'warning', output: 'out err' })
   assert.equal((await ask('web', ['check', '126'])).status, 'critical')
@@ -166,17 +170,17 @@ async function runsPrograms(context: TestContext, engine: (typeof ENGINES)[numbe
   const late = await ask('web', ['hang'], { Timeout: 200_000_000 })
   assert.deepEqual(late, { status: 'critical', output: 'Timed out (200 ms) running check' })
   const without = { env: { DOCKER_HOST: 'unix:///nowhere/docker.sock' } }
-  const { output } = await asked(probeDocker, { DockerContainerID: 'web', Args: ['x'] }, without)
+  const { output } = await runProbe(probeDocker, { DockerContainerID: 'web', Args: ['x'] }, without)
   assert.equal(output, 'Docker, container "web": there is no Docker on this machine')
   assert.equal(existsSync('/nowhere'), false)
 }
 
-test('OutputPieces gives what is in the pieces, wherever the stream is cut, and takes any bytes', () => {
+test('DockerStreamDecoder gives what is in the pieces, wherever the stream is cut, and takes any bytes', () => {
   const random = seededRandom(5)
   const stream = Buffer.from([1, 0, 0, 0, 0, 0, 0, 2, 65, 66, 2, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 1, 67])
   for (let round = 0; round < 500; round++) {
     const given: Buffer[] = []
-    const pieces = new OutputPieces((piece) => void given.push(piece))
+    const pieces = new DockerStreamDecoder((piece) => void given.push(piece))
     for (let at = 0; at < stream.length; ) {
       const end = at + 1 + random.int(6)
       pieces.take(stream.subarray(at, end))
@@ -185,7 +189,7 @@ test('OutputPieces gives what is in the pieces, wherever the stream is cut, and 
     assert.equal(Buffer.concat(given).toString(), 'ABC')
     const noise = Buffer.from(Array.from({ length: random.int(64) }, () => random.int(256)))
     given.length = 0
-    new OutputPieces((piece) => void given.push(piece)).take(noise)
+    new DockerStreamDecoder((piece) => void given.push(piece)).take(noise)
     assert.ok(Buffer.concat(given).length <= noise.length)
   }
 })

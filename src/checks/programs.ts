@@ -3,10 +3,10 @@
  *
  * On timeout, the command and all its descendants are killed. That is logged, as is a kill by another process.
  */
-import { FirstBytes, type ProgramEnd, runProgram } from '#base'
+import { FirstBytes, type ProgramExit, runProgram } from '#base'
 import type { AgentCheckType } from '#codec'
-import { inTime, PROGRAM_TIMEOUT_MS, type Probe, type ProbeDependencies, probeTimeoutMs } from './probe.ts'
-import { critical, cutOutput, MAX_OUTPUT_BYTES, outputBytesOf, type ProbeResult } from './results.ts'
+import { type Probe, type ProbeDependencies, probeTimeoutMs, SCRIPT_TIMEOUT_MS, withProbeTimeout } from './probe.ts'
+import { critical, MAX_OUTPUT_BYTES, outputBytesOf, type ProbeResult, truncateOutput } from './results.ts'
 
 /** Environment variables with secrets of the agent or its user, which are not passed to check commands. */
 const SECRET_VARIABLE = /^(?:CONSUL|HANSE)_.*(?:TOKEN|AUTH|SECRET|KEY|PASSWORD)/i
@@ -55,20 +55,20 @@ export const probeOsService: Probe = async (type, dependencies) => {
   return { status: runs ? 'passing' : 'critical', output: `The service "${name}" is ${state}` }
 }
 
-interface Ran {
-  readonly end: ProgramEnd
+interface CommandOutcome {
+  readonly end: ProgramExit
   readonly output: string
   /** The timeout, if the command exceeded it. */
   readonly timedOutMs: number | undefined
 }
 
-function run(words: readonly string[], type: AgentCheckType, dependencies: ProbeDependencies): Promise<Ran> {
-  const timeoutMs = probeTimeoutMs(type, PROGRAM_TIMEOUT_MS)
+function run(words: readonly string[], type: AgentCheckType, dependencies: ProbeDependencies): Promise<CommandOutcome> {
+  const timeoutMs = probeTimeoutMs(type, SCRIPT_TIMEOUT_MS)
   const printed = new FirstBytes(MAX_OUTPUT_BYTES + 1)
   const env = Object.fromEntries(Object.entries(dependencies.env).filter(([name]) => !SECRET_VARIABLE.test(name)))
-  return inTime(dependencies, timeoutMs, async (signal) => {
+  return withProbeTimeout(dependencies, timeoutMs, async (signal) => {
     const end = await runProgram({ words, env, stdout: printed, stderr: printed, signal, graceMs: 0 })
-    const output = cutOutput(printed.text, outputBytesOf(type, dependencies.maxOutputBytes), printed.total)
+    const output = truncateOutput(printed.text, outputBytesOf(type, dependencies.maxOutputBytes), printed.total)
     return { end, output, timedOutMs: signal.aborted ? timeoutMs : undefined }
   })
 }

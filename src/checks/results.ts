@@ -39,7 +39,7 @@ export function outputBytesOf(type: AgentCheckType, agentBytes: number): number 
  *
  * @param totalBytes - the original length, if the text was already truncated
  */
-export function cutOutput(text: string, maxBytes: number, totalBytes = 0): string {
+export function truncateOutput(text: string, maxBytes: number, totalBytes = 0): string {
   const bytes = Buffer.from(text)
   if (bytes.length <= maxBytes) return text
   let end = maxBytes

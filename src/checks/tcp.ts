@@ -4,7 +4,7 @@
 import { connect } from 'node:net'
 import tls from 'node:tls'
 import { parseHostPort } from '#base'
-import { dialReason, inTime, type Probe, probeTimeoutMs, tlsOptions } from './probe.ts'
+import { dialReason, type Probe, probeTimeoutMs, tlsOptions, withProbeTimeout } from './probe.ts'
 import { critical, type ProbeResult } from './results.ts'
 
 /** Connects to the check's port and immediately closes the connection. */
@@ -29,5 +29,5 @@ export const probeTcp: Probe = (type, dependencies) => {
       socket.on('error', (error) => finish(critical(dialReason(type.TCP, error))))
       socket.on('close', () => finish(critical(`dial tcp ${type.TCP}: EOF`)))
     })
-  return inTime(dependencies, probeTimeoutMs(type), dial)
+  return withProbeTimeout(dependencies, probeTimeoutMs(type), dial)
 }

@@ -4,8 +4,8 @@
  */
 import { lookup } from 'node:dns/promises'
 import { codeOf, messageOf, parseHostPort } from '#base'
-import { askByUdp } from '#net'
-import { inTime, type Probe, probeTimeoutMs } from './probe.ts'
+import { udpRequest } from '#net'
+import { type Probe, probeTimeoutMs, withProbeTimeout } from './probe.ts'
 import { critical, type ProbeResult } from './results.ts'
 
 /** Sends the datagram and waits for a response or a refusal until the check's timeout. */
@@ -13,10 +13,10 @@ export const probeUdp: Probe = async (type, dependencies) => {
   const target = parseHostPort(type.UDP)
   if (!target) return critical(`dial udp: address ${type.UDP}: missing port in address`)
   const timeoutMs = probeTimeoutMs(type)
-  return inTime(dependencies, timeoutMs, async (limit) => {
+  return withProbeTimeout(dependencies, timeoutMs, async (limit) => {
     try {
       const { address: host } = await lookup(target.host)
-      const heard = await askByUdp({ host, port: target.port }, { bytes: Buffer.alloc(0), signal: limit })
+      const heard = await udpRequest({ host, port: target.port }, { bytes: Buffer.alloc(0), signal: limit })
       const how = heard ? 'Success' : `no response within ${timeoutMs} ms, but the port was not refused`
       return { status: 'passing', output: `UDP connect ${type.UDP}: ${how}` } satisfies ProbeResult
     } catch (error) {

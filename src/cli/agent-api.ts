@@ -6,7 +6,7 @@
  * comes from the HTTP client.
  */
 import { HanseError, messageOf } from '#base'
-import type { ApiAnswer, HttpClient, Query, Question, RequestOptions } from '#client'
+import type { ApiResource, ClientResponse, HttpClient, Query, RequestOptions } from '#client'
 import { apiClient } from './api-flags.ts'
 import type { CommandContext } from './command.ts'
 import { cliError } from './errors.ts'
@@ -26,33 +26,35 @@ export class AgentApi {
    * @param doing - error prefix, such as "Error retrieving members"
    * @throws REQUEST_FAILED
    */
-  get<T>(doing: string, question: Question<T>, query: Query = {}): Promise<T> {
-    return this.#framed(doing, () => this.#client.get(question, { query, signal: this.#signal }))
+  get<T>(doing: string, question: ApiResource<T>, query: Query = {}): Promise<T> {
+    return this.#withErrorPrefix(doing, () => this.#client.get(question, { query, signal: this.#signal }))
   }
 
   /** Like `get()`, but returns undefined if the object does not exist. @throws REQUEST_FAILED */
-  find<T>(doing: string, question: Question<T>, query: Query = {}): Promise<T | undefined> {
-    return this.#framed(doing, () => this.#client.find(question, { query, signal: this.#signal }))
+  find<T>(doing: string, question: ApiResource<T>, query: Query = {}): Promise<T | undefined> {
+    return this.#withErrorPrefix(doing, () => this.#client.find(question, { query, signal: this.#signal }))
   }
 
   /** Sends a write request and returns the object as written. @throws REQUEST_FAILED */
-  write<T>(doing: string, method: string, question: Question<T>, body: unknown, query: Query = {}): Promise<T> {
-    return this.#framed(doing, () => this.#client.send(method, question, { query, body, signal: this.#signal }))
+  write<T>(doing: string, method: string, question: ApiResource<T>, body: unknown, query: Query = {}): Promise<T> {
+    return this.#withErrorPrefix(doing, () =>
+      this.#client.send(method, question, { query, body, signal: this.#signal }),
+    )
   }
 
   /** Sends a request and fails unless the status is 200. @throws REQUEST_FAILED */
-  send(doing: string, method: string, path: string, options: RequestOptions = {}): Promise<ApiAnswer> {
-    return this.#framed(doing, () => this.#client.expect(method, path, { ...options, signal: this.#signal }))
+  send(doing: string, method: string, path: string, options: RequestOptions = {}): Promise<ClientResponse> {
+    return this.#withErrorPrefix(doing, () => this.#client.expect(method, path, { ...options, signal: this.#signal }))
   }
 
   /** Sends a GET request and returns the raw response for status 200 or 404. @throws REQUEST_FAILED */
-  ask(doing: string, path: string, query: Query): Promise<ApiAnswer> {
-    return this.#framed(doing, () => this.#client.ask(path, { query, signal: this.#signal }))
+  getRaw(doing: string, path: string, query: Query): Promise<ClientResponse> {
+    return this.#withErrorPrefix(doing, () => this.#client.getAllowingNotFound(path, { query, signal: this.#signal }))
   }
 
   /** Returns the index and the streamed body of a large response. @throws REQUEST_FAILED */
   async open(doing: string, path: string): Promise<{ readonly index: number; readonly body: AsyncIterable<Buffer> }> {
-    return this.#framed(doing, () => this.#client.open('GET', path, { signal: this.#signal }))
+    return this.#withErrorPrefix(doing, () => this.#client.open('GET', path, { signal: this.#signal }))
   }
 
   /** Yields the chunks of an unbounded streaming response. @throws REQUEST_FAILED */
@@ -64,7 +66,7 @@ export class AgentApi {
     }
   }
 
-  async #framed<T>(doing: string, request: () => Promise<T>): Promise<T> {
+  async #withErrorPrefix<T>(doing: string, request: () => Promise<T>): Promise<T> {
     try {
       return await request()
     } catch (error) {

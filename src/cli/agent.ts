@@ -9,7 +9,7 @@ import {
   HANSE_VERSION,
   LogSink,
   messageOf,
-  outliveFailures,
+  surviveUncaughtErrors,
   systemClock,
   systemRandom,
 } from '#base'
@@ -36,10 +36,10 @@ async function serve(
   logSink: LogSink,
   { args, print, warn, signal }: CommandContext,
 ): Promise<number> {
-  const { followFiles, loadConfig, startAgent } = await import('#agent')
+  const { watchFiles: followFiles, loadConfig, startAgent } = await import('#agent')
   const log = logSink.logger('agent')
   const failures = limitedLogger(log)
-  outliveFailures((what, thrown) => failures.error(what, { error: messageOf(thrown) }), { holdsData: true })
+  surviveUncaughtErrors((what, thrown) => failures.error(what, { error: messageOf(thrown) }), { holdsData: true })
   let running: Agent | undefined
   let isReloadDue = false
   const reload = () => {
@@ -80,8 +80,8 @@ async function serve(
   flushCompileCache()
   running = agent
   if (isReloadDue) reload()
-  const tellMetrics = () => warn(agent.metrics())
-  process.on('SIGUSR1', tellMetrics)
+  const dumpMetrics = () => warn(agent.metrics())
+  process.on('SIGUSR1', dumpMetrics)
   print(`         Datacenter: '${config.datacenter}' (primary: '${config.primaryDatacenter}')`)
   print(`          Node name: '${config.nodeName}'`)
   print(`        Client Addr: HTTP ${agent.ports.http.join(' ')} DNS ${agent.ports.dns.join(' ')}`)
@@ -89,7 +89,7 @@ async function serve(
   print(`  Gossip Encryption: ${agent.core.gossip.lan.encrypted}`)
   await Promise.race([agent.stopped, aborted(signal)])
   endReloads()
-  process.off('SIGUSR1', tellMetrics)
+  process.off('SIGUSR1', dumpMetrics)
   if (signal.aborted) log.info(`${messageOf(signal.reason)}: ${config.leaveOnTerminate ? 'leaving' : 'stopping'}`)
   if (signal.aborted && config.leaveOnTerminate) await agent.leave()
   else await agent.shutdown()
@@ -129,7 +129,7 @@ SIGTERM and SIGINT stop the server, SIGHUP reloads the reloadable settings, and 
       pid?.remove()
       return status
     } catch (error) {
-      pid?.takeBack()
+      pid?.restore()
       throw error
     } finally {
       file?.close()

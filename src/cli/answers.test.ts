@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, type Random, seededRandom } from '#base'
-import { AGENT_SELF, FEDERATION_STATUS, MEMBERS, type Question } from '#client'
+import { AGENT_SELF, type ApiResource, FEDERATION_STATUS, MEMBERS } from '#client'
 import { runCommand } from './test-run.ts'
 
 const ROUNDS = 4_000
@@ -37,7 +37,7 @@ function anything(random: Random, depth: number): unknown {
 
 test('shapes of answers only ever refuse with JSON_TYPE, for any JSON', () => {
   const random = seededRandom(11)
-  const questions: readonly Question<unknown>[] = [MEMBERS, AGENT_SELF, FEDERATION_STATUS]
+  const questions: readonly ApiResource<unknown>[] = [MEMBERS, AGENT_SELF, FEDERATION_STATUS]
   for (let round = 0; round < ROUNDS; round++) {
     const json = anything(random, 0)
     for (const { kind } of questions) {

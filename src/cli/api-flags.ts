@@ -54,7 +54,7 @@ export function readTextFile(path: string): string {
 /**
  * Rejects an empty CA file. TLS would treat it as "no CA configured" and trust every public CA. @throws FILE_UNREADABLE
  */
-export function refuseEmptyCa(pem: string | undefined, path = ''): void {
+export function rejectEmptyCa(pem: string | undefined, path = ''): void {
   if (pem?.trim() === '')
     throw cliError('FILE_UNREADABLE', { path, reason: 'the file is empty, but must contain a CA certificate' })
 }
@@ -75,13 +75,13 @@ export function readCaDirectory(path: string): string {
     .join('\n')
 }
 
-type Where = Pick<CommandContext, 'flags' | 'env'> & Partial<Pick<CommandContext, 'warn'>>
+type ClientContext = Pick<CommandContext, 'flags' | 'env'> & Partial<Pick<CommandContext, 'warn'>>
 
 /**
  * Creates an HTTP client for the agent that the flags and environment select. @throws FILE_UNREADABLE, ADDRESS_INVALID,
  * X509_*
  */
-export function apiClient(where: Where): HttpClient {
+export function apiClient(where: ClientContext): HttpClient {
   return new HttpClient(clientOptions(where))
 }
 
@@ -89,7 +89,7 @@ export function apiClient(where: Where): HttpClient {
  * Creates the HTTP client for long-running commands. If the environment names an auth method, the client logs in using
  * the CONSUL_LOGIN_* variables, and logs in again when necessary.
  */
-export function programClient(where: Where): HttpClient {
+export function longRunningClient(where: ClientContext): HttpClient {
   const { env } = where
   const { CONSUL_LOGIN_AUTH_METHOD: method = '', CONSUL_LOGIN_BEARER_TOKEN_FILE: bearerTokenFile = '' } = env
   if (method === '') return apiClient(where)
@@ -103,12 +103,13 @@ export function programClient(where: Where): HttpClient {
 const HTTPS_PORT = /:8501$/
 
 /** Whether a namespace or partition name is set to something other than "default", which every datacenter has. */
-const isOther = (name: string | undefined): name is string => name !== undefined && name !== '' && name !== 'default'
+const isNonDefault = (name: string | undefined): name is string =>
+  name !== undefined && name !== '' && name !== 'default'
 
 /**
  * Builds the HTTP client options (address, token, TLS) from the flags and environment. @throws FILE_UNREADABLE, X509_*
  */
-export function clientOptions({ flags, env, warn }: Where): HttpClientOptions {
+export function clientOptions({ flags, env, warn }: ClientContext): HttpClientOptions {
   const pick = (flag: string, variable: string) => flags.string(flag) ?? (env[variable] || undefined)
   const file = (flag: string, variable: string) => {
     const path = pick(flag, variable)
@@ -122,7 +123,7 @@ export function clientOptions({ flags, env, warn }: Where): HttpClientOptions {
     !address.includes('://') &&
     (env.CONSUL_HTTP_SSL ? /^(1|t|true)$/i.test(env.CONSUL_HTTP_SSL) : caPem !== undefined && HTTPS_PORT.test(address))
   if (secure || URL.parse(address)?.protocol === 'https:')
-    refuseEmptyCa(caPem, pick('ca-file', 'CONSUL_CACERT') ?? caPath)
+    rejectEmptyCa(caPem, pick('ca-file', 'CONSUL_CACERT') ?? caPath)
   const certPem = file('client-cert', 'CONSUL_CLIENT_CERT')
   const keyPem = file('client-key', 'CONSUL_CLIENT_KEY')
   if (keyPem !== undefined) privateKeyFromPem(keyPem, 'client-key')
@@ -134,8 +135,8 @@ export function clientOptions({ flags, env, warn }: Where): HttpClientOptions {
     ...(token === undefined ? {} : { token }),
     ...(datacenter === undefined ? {} : { datacenter }),
     ...(basicAuth ? { basicAuth } : {}),
-    ...(isOther(namespace) ? { namespace } : {}),
-    ...(isOther(partition) ? { partition } : {}),
+    ...(isNonDefault(namespace) ? { namespace } : {}),
+    ...(isNonDefault(partition) ? { partition } : {}),
     stale: flags.bool('stale'),
     ...(warn && { onNote: once(warn) }),
     tls: {

@@ -6,7 +6,7 @@
 import { API_FLAGS, CLIENT_FLAGS, SERVER_FLAGS } from './api-flags.ts'
 import type { Command, FlagSpecs } from './command.ts'
 import { COMMANDS } from './commands.ts'
-import { about } from './help.ts'
+import { commandDescription } from './help.ts'
 
 const INTRODUCTION = `# Commands
 
@@ -50,7 +50,7 @@ function section(command: Command): string {
   return [
     `## hanse ${command.name}`,
     code(`hanse ${command.name}${options}${command.usage === undefined ? '' : ` ${command.usage}`}`),
-    about(command),
+    commandDescription(command),
     exits.join('\n'),
     Object.keys(own).length > 0 ? flagTable(own) : '',
     asks ? `Also accepts the [client flags](#client-flags)${elsewhere ? ' and `-datacenter`, `-stale`' : ''}.` : '',

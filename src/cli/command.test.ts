@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
-import { type Command, checkArgs, type FlagSpecs, nearest, parseFlags } from './command.ts'
+import { type Command, checkArgs, closestMatch, type FlagSpecs, parseFlags } from './command.ts'
 
 const SPECS: FlagSpecs = {
   name: { kind: 'string', help: 'a text' },
@@ -87,14 +87,14 @@ test('checkArgs() counts the words behind the flags', () => {
   assert.throws(() => checkArgs(several, []), refused('ARGUMENT_COUNT', /takes 1 or more arguments: 0 given/))
 })
 
-test('nearest() finds a slip and a beginning, and nothing for a word of another kind', () => {
+test('closestMatch() finds a slip and a beginning, and nothing for a word of another kind', () => {
   const known = ['members', 'monitor', 'up', 'info']
-  assert.equal(nearest('membrs', known), 'members')
-  assert.equal(nearest('memb', known), 'members')
-  assert.equal(nearest('inof', known), 'info')
-  assert.equal(nearest('x', known), '')
-  assert.equal(nearest('kubernetes', known), '')
-  assert.equal(nearest('', known), '')
+  assert.equal(closestMatch('membrs', known), 'members')
+  assert.equal(closestMatch('memb', known), 'members')
+  assert.equal(closestMatch('inof', known), 'info')
+  assert.equal(closestMatch('x', known), '')
+  assert.equal(closestMatch('kubernetes', known), '')
+  assert.equal(closestMatch('', known), '')
 })
 
 test('parseFlags() only ever throws what it documents, for any words', () => {
@@ -135,6 +135,6 @@ test('parseFlags() only ever throws what it documents, for any words', () => {
   }
 })
 
-test('nearest() is bounded for a very long word', () => {
-  assert.equal(nearest('x'.repeat(100_000), Object.keys(SPECS)), '')
+test('closestMatch() is bounded for a very long word', () => {
+  assert.equal(closestMatch('x'.repeat(100_000), Object.keys(SPECS)), '')
 })

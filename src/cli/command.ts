@@ -158,7 +158,7 @@ export function parseFlags(
     const equals = body.indexOf('=')
     const name = equals < 0 ? body : body.slice(0, equals)
     const spec = Object.hasOwn(specs, name) ? specs[name] : undefined
-    if (!spec) throw cliError('FLAG_UNKNOWN', { flag: name, nearest: nearest(name, Object.keys(specs)) })
+    if (!spec) throw cliError('FLAG_UNKNOWN', { flag: name, nearest: closestMatch(name, Object.keys(specs)) })
     let value = equals < 0 ? undefined : body.slice(equals + 1)
     if (value === undefined) {
       if (spec.kind === 'bool') value = 'true'
@@ -198,7 +198,7 @@ const MIN_PREFIX_CHARACTERS = 3
  * Suggests a correction for a typo: the known word with the smallest edit distance, or, if none is close enough, a
  * known word with this prefix.
  */
-export function nearest(word: string, known: readonly string[]): string {
+export function closestMatch(word: string, known: readonly string[]): string {
   const begins = word.length < MIN_PREFIX_CHARACTERS ? undefined : known.find((each) => each.startsWith(word))
   let best = begins ?? ''
   // A typo changes only a small part of the word.

@@ -7,7 +7,7 @@
 import type { Command } from './command.ts'
 
 /** A command with its one-line summary. */
-type Described = Command & { readonly summary: string }
+type CommandWithSummary = Command & { readonly summary: string }
 
 export type Shell = 'bash' | 'zsh' | 'fish'
 
@@ -18,7 +18,7 @@ interface CompletionPoint {
   readonly flags: readonly string[]
 }
 
-function placesOf(commands: readonly Described[]): readonly CompletionPoint[] {
+function completionPointsOf(commands: readonly CommandWithSummary[]): readonly CompletionPoint[] {
   const next = new Map<string, Set<string>>()
   const flags = new Map(
     commands.map(({ name, flags }) => [
@@ -86,7 +86,7 @@ ${bash(places)}`
  * Renders the fish script. fish evaluates a condition for each candidate: the line must have these command words and no
  * further subcommand.
  */
-function fish(commands: readonly Described[], places: readonly CompletionPoint[]): string {
+function fish(commands: readonly CommandWithSummary[], places: readonly CompletionPoint[]): string {
   const quoted = (text: string) => `'${text.replaceAll('\\', '\\\\').replaceAll("'", "\\'")}'`
   const summaries = new Map(commands.map(({ name, summary }) => [name, summary]))
   const offers = places.flatMap(({ words, next }) =>
@@ -115,8 +115,8 @@ ${[...offers, ...flags].join('\n')}
 }
 
 /** Returns the completion script for a shell. @param commands - all commands, already loaded */
-export function completionScript(shell: Shell, commands: readonly Described[]): string {
-  const places = placesOf(commands)
+export function completionScript(shell: Shell, commands: readonly CommandWithSummary[]): string {
+  const places = completionPointsOf(commands)
   if (shell === 'fish') return fish(commands, places)
   return shell === 'zsh' ? zsh(places) : bash(places)
 }

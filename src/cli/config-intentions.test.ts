@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { after, test } from 'node:test'
 import { seededRandom } from '#base'
-import { type CannedAnswers, runCommand } from './test-run.ts'
+import { type CannedResponses, runCommand } from './test-run.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'hanse-config-'))
 after(() => rmSync(folder, { recursive: true }))
@@ -20,7 +20,7 @@ function file(name: string, text: string): string {
 }
 
 test('config write takes HCL, also from standard input, and says the name that the one entry of a kind has', async () => {
-  const answers: CannedAnswers = { 'PUT /v1/config': { body: 'true' } }
+  const answers: CannedResponses = { 'PUT /v1/config': { body: 'true' } }
   const hcl = 'kind = "mesh"\ntransparent_proxy {\n  mesh_destinations_only = true\n}\n'
   const ran = await runCommand(['config', 'write', '-'], { answers, stdin: Readable.from([hcl]) })
   assert.equal(ran.both, 'Config entry written: mesh/mesh\n')
@@ -32,7 +32,7 @@ test('config write takes HCL, also from standard input, and says the name that t
 
 test('config write -cas fails with status 1 when the entry is another by now', async () => {
   const path = file('web.json', '{"Kind": "service-defaults", "Name": "web"}')
-  const answers: CannedAnswers = { 'PUT /v1/config?cas=7': { body: 'false' } }
+  const answers: CannedResponses = { 'PUT /v1/config?cas=7': { body: 'false' } }
   const ran = await runCommand(['config', 'write', '-cas', '-modify-index=7', path], { answers })
   assert.equal(ran.status, 1)
   assert.equal(ran.stderr, 'Config entry not updated: service-defaults/web\n')
@@ -56,7 +56,7 @@ test('config write survives any text (fuzz)', async () => {
   for (let round = 0; round < 100; round++) {
     const text = Buffer.from(seeds[round % 2] ?? '')
     for (let i = 0; i < 3; i++) text[random.int(text.length)] = random.int(256)
-    const answers: CannedAnswers = { 'PUT /v1/config': { body: 'true' } }
+    const answers: CannedResponses = { 'PUT /v1/config': { body: 'true' } }
     const { status, stderr } = await runCommand(['config', 'write', '-'], { answers, stdin: Readable.from([text]) })
     const said = /^(Failed to decode config entry input|Cannot read "standard input": line \d+ is not UTF-8): /
     assert.ok(status === 0 || said.test(stderr), stderr)
@@ -81,7 +81,7 @@ test('config read, list and delete say what they need', async () => {
 
 test('config read says what is missing in the words that scripts match on', async () => {
   const text = 'Config entry not found for "service-defaults" / "nope"'
-  const answers: CannedAnswers = { 'GET /v1/config/service-defaults/nope': { status: 404, body: text } }
+  const answers: CannedResponses = { 'GET /v1/config/service-defaults/nope': { status: 404, body: text } }
   const ran = await runCommand(['config', 'read', '-kind', 'service-defaults', '-name', 'nope'], { answers })
   assert.equal(ran.status, 1)
   assert.match(
@@ -92,7 +92,7 @@ test('config read says what is missing in the words that scripts match on', asyn
 
 test('config delete takes the entry from a file, and tells whether its condition held', async () => {
   const path = file('web.hcl', 'kind = "service-defaults"\nname = "web"\n')
-  const answers: CannedAnswers = {
+  const answers: CannedResponses = {
     'DELETE /v1/config/service-defaults/web': { body: '{}' },
     'DELETE /v1/config/service-defaults/web?cas=3': { body: 'false' },
   }
@@ -130,7 +130,7 @@ test('intention create -replace changes the one that is there, by its ID or by i
 
 test('intention create -file reads intentions from files', async () => {
   const path = file('i.json', JSON.stringify({ SourceName: 'web', DestinationName: 'db', Action: 'deny' }))
-  const answers: CannedAnswers = { 'POST /v1/connect/intentions': { body: { ID } } }
+  const answers: CannedResponses = { 'POST /v1/connect/intentions': { body: { ID } } }
   const ran = await runCommand(['intention', 'create', '-file', path], { answers })
   assert.equal(ran.both, 'Created: web => db (deny)\n')
   const wrong = await runCommand(['intention', 'create', '-file', file('w.json', '{"Nope": 1}')])
@@ -155,7 +155,7 @@ test('intention create, match and delete refuse words that contradict or are mis
 test('intention get shows one by its ID, with description, metadata and permissions', async () => {
   const Permissions = [{ Action: 'allow', HTTP: { PathPrefix: '/' } }]
   const shown = intention({ ID, Description: 'why', Meta: { b: '2', a: '1' }, Action: '', Permissions })
-  const answers: CannedAnswers = { [`GET /v1/connect/intentions/${ID}`]: { body: shown } }
+  const answers: CannedResponses = { [`GET /v1/connect/intentions/${ID}`]: { body: shown } }
   const ran = await runCommand(['intention', 'get', ID], { answers })
   const lines = [
     'Source:       web',
@@ -170,7 +170,7 @@ test('intention get shows one by its ID, with description, metadata and permissi
 })
 
 test('intention list says when there are none', async () => {
-  const answers: CannedAnswers = { 'GET /v1/connect/intentions': { body: [] } }
+  const answers: CannedResponses = { 'GET /v1/connect/intentions': { body: [] } }
   const ran = await runCommand(['intention', 'list'], { answers })
   assert.deepEqual([ran.status, ran.stdout, ran.stderr], [0, '', 'There are no intentions.\n'])
 })

@@ -35,7 +35,7 @@ interface DebugFile {
 }
 
 /** The requests that are made only once, by -capture target. */
-const ONCE: Readonly<Record<string, readonly DebugFile[]>> = {
+const STATIC_TARGETS: Readonly<Record<string, readonly DebugFile[]>> = {
   agent: [{ file: 'agent.json', path: AGENT_SELF.path }],
   host: [{ file: 'host.json', path: '/v1/agent/host' }],
   members: [
@@ -44,7 +44,7 @@ const ONCE: Readonly<Record<string, readonly DebugFile[]>> = {
   ],
   federation: [{ file: 'federation.json', path: FEDERATION_STATUS.path }],
 }
-const TARGETS = [...Object.keys(ONCE), 'metrics', 'logs']
+const TARGETS = [...Object.keys(STATIC_TARGETS), 'metrics', 'logs']
 
 interface Plan {
   readonly targets: readonly string[]
@@ -94,7 +94,7 @@ The archive contains no tokens or keys, but names, addresses and log lines are n
       const { Config } = await agent.get('Error querying target agent', AGENT_SELF)
       makeDirectory(plan.directory)
       print('==> Starting debugger and capturing static information...')
-      for (const [name, value] of shown(plan, Config.Version)) print(`${name.padStart(18)}: '${value}'`)
+      for (const [name, value] of summaryFields(plan, Config.Version)) print(`${name.padStart(18)}: '${value}'`)
       await capture.once(agent)
       return 0
     })
@@ -121,7 +121,7 @@ The archive contains no tokens or keys, but names, addresses and log lines are n
 
 const durationText = (ms: number): string => formatDuration(ms * NS_PER_MS)
 
-const shown = (plan: Plan, version: string): readonly (readonly [name: string, value: string])[] => [
+const summaryFields = (plan: Plan, version: string): readonly (readonly [name: string, value: string])[] => [
   ['Agent Version', version],
   ['Interval', durationText(plan.intervalMs)],
   ['Duration', durationText(plan.durationMs)],
@@ -152,7 +152,7 @@ class Capture {
   }
 
   async once(agent: AgentApi): Promise<void> {
-    for (const [target, questions] of Object.entries(ONCE)) {
+    for (const [target, questions] of Object.entries(STATIC_TARGETS)) {
       for (const { file, path, query = {} } of questions) {
         await this.#into(target, file, async (write) => {
           await write((await agent.send(`Error capturing ${target}`, 'GET', path, { query })).body)

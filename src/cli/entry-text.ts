@@ -33,7 +33,7 @@ export async function readEntryText(
 }
 
 /** Returns a string field in either JSON or HCL spelling ("Kind" or "kind"), or '' if it is missing or not a string. */
-export function wordOf(entry: EntryText, key: string): string {
+export function entryStringField(entry: EntryText, key: string): string {
   const spelt = [key, key.toLowerCase()].find((each) => Object.hasOwn(entry, each))
   const value = spelt === undefined ? undefined : entry[spelt]
   return typeof value === 'string' ? value : ''

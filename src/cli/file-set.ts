@@ -33,7 +33,7 @@ export function writeFileSet(files: readonly NewFile[], { replace }: { replace: 
   })
   const beside = ({ path }: NewFile) => `${path}.new`
   try {
-    for (const file of files) writable(file.path, () => writeBeside(file, beside(file)))
+    for (const file of files) writable(file.path, () => writeTemporary(file, beside(file)))
     for (const file of files) writable(file.path, () => renameSync(beside(file), file.path))
   } finally {
     for (const file of files) rmSync(beside(file), { force: true })
@@ -50,7 +50,7 @@ function presentText(path: string): string | undefined {
   }
 }
 
-function writeBeside({ text, mode }: NewFile, path: string): void {
+function writeTemporary({ text, mode }: NewFile, path: string): void {
   mkdirSync(dirname(path), { recursive: true })
   // A temporary file left by an interrupted run may be readable by other users.
   rmSync(path, { force: true })

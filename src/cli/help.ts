@@ -18,7 +18,7 @@ export function overview(group: string): string {
   return `${head}\n\nCommands:\n${columns(rows, 4)}\n`
 }
 
-export function about({ name, help }: Command): string {
+export function commandDescription({ name, help }: Command): string {
   return help ?? `${COMMANDS[name]?.summary}.`
 }
 
@@ -29,5 +29,5 @@ export function commandHelp(command: Command): string {
   const usage = `Usage: hanse ${command.name}${rows.length > 0 ? ' [options]' : ''}${command.usage ? ` ${command.usage}` : ''}`
   const exits = Object.entries(command.exits ?? {}).map(([status, says]) => `  ${status}: ${says}`)
   const statuses = exits.length > 0 ? `\nExit statuses:\n${exits.join('\n')}\n` : ''
-  return `${usage}\n\n${about(command)}\n${rows.length > 0 ? `\nOptions:\n${columns(rows, 4)}\n` : ''}${statuses}`
+  return `${usage}\n\n${commandDescription(command)}\n${rows.length > 0 ? `\nOptions:\n${columns(rows, 4)}\n` : ''}${statuses}`
 }

@@ -5,10 +5,10 @@ import { fileURLToPath } from 'node:url'
 import { systemClock } from '#base'
 import type { ClusterTools, Finding } from '#kubernetes'
 import type { CommandContext, FlagSpecs } from './command.ts'
-import { lengthOf } from './lengths.ts'
+import { humanDuration } from './lengths.ts'
 
 /** Path of the bundled Helm chart, in either the source checkout or the release. */
-export const CHART = fileURLToPath(new URL('../../charts/hanse', import.meta.url))
+export const BUNDLED_CHART_PATH = fileURLToPath(new URL('../../charts/hanse', import.meta.url))
 
 export const CLUSTER_FLAGS: FlagSpecs = {
   context: { kind: 'string', value: 'name', help: 'kubeconfig context (default: the current context)' },
@@ -28,7 +28,7 @@ export async function clusterTools(
 const LEVELS: Readonly<Record<Finding['level'], string>> = { ok: 'ok     ', warning: 'WARNING', problem: 'PROBLEM' }
 
 /** Prints the findings, with warnings and problems last. @returns the exit status */
-export function report(
+export function printFindings(
   findings: readonly Finding[],
   print: (line: string) => void,
   nowMs = systemClock.wallMs(),
@@ -40,7 +40,8 @@ export function report(
   for (const finding of [...of('warning'), ...wrong]) {
     print(line(finding))
     const sinceMs = Date.parse(finding.since ?? '')
-    if (!Number.isNaN(sinceMs)) print(`         since: ${finding.since}, ${lengthOf((nowMs - sinceMs) / 1000)} ago`)
+    if (!Number.isNaN(sinceMs))
+      print(`         since: ${finding.since}, ${humanDuration((nowMs - sinceMs) / 1000)} ago`)
     if (finding.hint !== undefined) print(`         hint: ${finding.hint}`)
   }
   return wrong.length === 0 ? 0 : 1

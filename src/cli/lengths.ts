@@ -10,9 +10,9 @@ const UNITS = [
 ] as const
 
 /** Formats seconds with at most one decimal place. */
-export const seconds = (value: number): string => `${Math.round(value * 10) / 10} s`
+export const formatSeconds = (value: number): string => `${Math.round(value * 10) / 10} s`
 
-export function lengthOf(wholeSeconds: number): string {
+export function humanDuration(wholeSeconds: number): string {
   for (const [size, unit] of UNITS) if (wholeSeconds >= 2 * size) return `${Math.floor(wholeSeconds / size)} ${unit}`
-  return seconds(wholeSeconds)
+  return formatSeconds(wholeSeconds)
 }

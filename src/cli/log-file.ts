@@ -36,7 +36,7 @@ export class LogFile {
   /** Never throws: a full disk must not stop the agent. */
   write(line: string): void {
     const bytes = Buffer.byteLength(line) + 1
-    if (this.#isOver(bytes)) this.#beginAnew()
+    if (this.#needsRotation(bytes)) this.#rotate()
     if (this.#bytes === 0) this.#sinceMs = this.#clock.nowMs()
     if (this.#lines.write(line)) this.#bytes += bytes
   }
@@ -45,14 +45,14 @@ export class LogFile {
     closeSync(this.#file)
   }
 
-  #isOver(more: number): boolean {
+  #needsRotation(more: number): boolean {
     const { bytes, afterMs } = this.#rotation
     if (this.#bytes === 0) return false
     return (bytes > 0 && this.#bytes + more > bytes) || (afterMs > 0 && this.#clock.nowMs() - this.#sinceMs >= afterMs)
   }
 
   /** If the rename fails, logging continues in the same file: keeping the log matters more than its size. */
-  #beginAnew(): void {
+  #rotate(): void {
     const { dir, name, ext } = parse(this.#path)
     const stamp = new Date(this.#clock.wallMs()).toISOString().replaceAll(':', '-')
     const older = join(dir, `${name}-${stamp}${ext}`)
@@ -64,14 +64,14 @@ export class LogFile {
       const file = openSync(this.#path, 'a', OWNER_ONLY)
       closeSync(this.#file)
       this.#file = file
-      for (const old of this.#tooMany()) rmSync(old, { force: true })
+      for (const old of this.#excessFiles()) rmSync(old, { force: true })
     } catch {
       // Retry after another full size or age interval.
     }
   }
 
   /** Returns the oldest rotated files beyond the retention limit. */
-  #tooMany(): readonly string[] {
+  #excessFiles(): readonly string[] {
     const { maxFiles } = this.#rotation
     if (maxFiles === 0) return []
     const { name, ext } = parse(this.#path)

@@ -6,7 +6,7 @@ import { withAgent } from './agent-api.ts'
 import { CLIENT_FLAGS } from './api-flags.ts'
 import type { Command } from './command.ts'
 import { cliError } from './errors.ts'
-import { writePart } from './output.ts'
+import { writeChunk } from './output.ts'
 
 export const command: Command = {
   name: 'monitor',
@@ -25,7 +25,7 @@ export const command: Command = {
       const query = { loglevel, logjson: flags.bool('log-json') }
       for await (const chunk of agent.stream('Error starting monitor', '/v1/agent/monitor', query)) {
         // Apply backpressure from a slow terminal, so that lines do not accumulate in memory.
-        await writePart(stdout, chunk, signal)
+        await writeChunk(stdout, chunk, signal)
       }
       if (signal.aborted) return 0
       warn('Remote side ended the monitor! This usually means that the\nremote side exited or crashed.')

@@ -7,11 +7,11 @@ import http from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import { type CannedAnswers, runCommand } from './test-run.ts'
+import { type CannedResponses, runCommand } from './test-run.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'hanse-operations-'))
 after(() => rmSync(folder, { recursive: true }))
-const hanse = (line: string, answers: CannedAnswers = {}) => runCommand(line.split(' '), { answers })
+const hanse = (line: string, answers: CannedResponses = {}) => runCommand(line.split(' '), { answers })
 
 const pool = (Datacenter: string, more: object) => {
   return { WAN: false, Datacenter, Segment: '', Keys: {}, PrimaryKeys: {}, NumNodes: 0, ...more }

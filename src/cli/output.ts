@@ -12,7 +12,7 @@ export class OutputClosed extends Error {
 }
 
 /** Writes a chunk and waits for the stream to drain. @throws OutputClosed; the signal's reason */
-export async function writePart(output: Writable, part: string | Uint8Array, signal: AbortSignal): Promise<void> {
+export async function writeChunk(output: Writable, part: string | Uint8Array, signal: AbortSignal): Promise<void> {
   if (output.destroyed) throw new OutputClosed()
   if (output.write(part)) return
   try {

@@ -8,29 +8,29 @@ import { ACLReplicationStatus } from '#codec'
 import type { AgentApi } from './agent-api.ts'
 
 /** HTTP status of a failed check-and-set. Servers that do not support `?cas=` never return it. */
-const CHANGED = 409
+const STATUS_CAS_CONFLICT = 409
 const MAX_TRIES = 5
 const REPLICATION = { path: '/v1/acl/replication', kind: ACLReplicationStatus } as const
 
 /** Query for a non-stale read. The command's `-stale` flag applies only to data that is displayed. */
-export const NOW: Query = { stale: false }
+export const FRESH_READ: Query = { stale: false }
 
 /**
  * Returns the query for a non-stale read from the primary, where all policies, roles, global tokens and intentions are
  * written.
  */
-export async function inPrimary(agent: AgentApi): Promise<Query> {
+export async function primaryReadQuery(agent: AgentApi): Promise<Query> {
   const doing = 'Error finding the primary datacenter'
   // The first request needs agent:read. The second needs no permission, and works in secondaries with ACLs enabled.
   const ways = [
-    async () => (await agent.get(doing, AGENT_SELF, NOW)).Config.PrimaryDatacenter,
-    async () => (await agent.get(doing, REPLICATION, NOW)).SourceDatacenter,
+    async () => (await agent.get(doing, AGENT_SELF, FRESH_READ)).Config.PrimaryDatacenter,
+    async () => (await agent.get(doing, REPLICATION, FRESH_READ)).SourceDatacenter,
   ]
   for (const way of ways) {
     const dc = await way().catch(() => '')
-    if (dc !== '') return { ...NOW, dc }
+    if (dc !== '') return { ...FRESH_READ, dc }
   }
-  return NOW
+  return FRESH_READ
 }
 
 /**
@@ -38,17 +38,17 @@ export async function inPrimary(agent: AgentApi): Promise<Query> {
  *
  * @param change - reads the record and writes it with `cas: ModifyIndex`
  */
-export async function overwrite<T>(change: () => Promise<T>): Promise<T> {
+export async function retryOnCasConflict<T>(change: () => Promise<T>): Promise<T> {
   for (let tries = 1; ; tries++) {
     try {
       return await change()
     } catch (thrown) {
-      if (tries === MAX_TRIES || !isOvertaken(thrown)) throw thrown
+      if (tries === MAX_TRIES || !isCasConflict(thrown)) throw thrown
     }
   }
 }
 
-function isOvertaken(thrown: unknown): boolean {
+function isCasConflict(thrown: unknown): boolean {
   const cause = thrown instanceof HanseError ? thrown.cause : undefined
-  return clientError.is(cause, 'API_STATUS') && cause.facts['statusCode'] === CHANGED
+  return clientError.is(cause, 'API_STATUS') && cause.facts['statusCode'] === STATUS_CAS_CONFLICT
 }

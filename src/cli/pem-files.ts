@@ -25,7 +25,7 @@ function writeNew(path: string, text: string, mode: number): void {
 }
 
 /** Fails early, before a key is generated, if either file exists. @throws FILE_EXISTS */
-export function refuseExisting({ cert, key }: PemPaths): void {
+export function rejectExistingFiles({ cert, key }: PemPaths): void {
   for (const path of [cert, key]) if (existsSync(path)) throw cliError('FILE_EXISTS', { path })
 }
 

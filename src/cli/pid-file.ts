@@ -8,7 +8,7 @@ export interface PidFile {
   /** Removes the file after the server has stopped. */
   remove(): void
   /** Restores the previous content after a failed start. */
-  takeBack(): void
+  restore(): void
 }
 
 /** Writes this process's ID to a file. @throws the file system error */
@@ -22,5 +22,5 @@ export function writePidFile(path: string): PidFile {
     // Another server may have started since.
     if (read() === own) rmSync(path, { force: true })
   }
-  return { remove, takeBack: () => (before === undefined || read() !== own ? remove() : write(before)) }
+  return { remove, restore: () => (before === undefined || read() !== own ? remove() : write(before)) }
 }

@@ -5,12 +5,12 @@
  */
 import type { Writable } from 'node:stream'
 import { codeOf, HanseError, messageOf, visibleText } from '#base'
-import { type Command, type CommandIo, checkArgs, nearest, parseFlags } from './command.ts'
+import { type Command, type CommandIo, checkArgs, closestMatch, parseFlags } from './command.ts'
 import { COMMANDS } from './commands.ts'
 import { cliError } from './errors.ts'
 import { commandHelp, overview } from './help.ts'
 import { OutputClosed } from './output.ts'
-import { interruptible, isInterruption } from './signals.ts'
+import { installSignalHandlers, isInterruption } from './signals.ts'
 
 /** Exit statuses for an unknown command and for an interrupt, following shell conventions. */
 const STATUS_UNKNOWN = 127
@@ -96,7 +96,7 @@ function withoutCommand(words: readonly string[], print: (line: string) => void)
   const known = names
     .filter((name) => name.startsWith(group))
     .map((name) => name.slice(group.length).split(' ')[0] ?? '')
-  const slip = nearest(word, known)
+  const slip = closestMatch(word, known)
   throw cliError('COMMAND_UNKNOWN', { name: `${group}${word}`, nearest: slip === '' ? '' : `${group}${slip}` })
 }
 
@@ -131,7 +131,7 @@ export async function run(words: readonly string[], io: CommandIo): Promise<numb
 export async function runProcess({ isHungUp }: { readonly isHungUp: boolean }): Promise<void> {
   const { env, stdin, stdout, stderr } = process
   const words = process.argv.slice(2)
-  const signal = interruptible({ isService: isService(words), isHungUp })
+  const signal = installSignalHandlers({ isService: isService(words), isHungUp })
   /**
    * The first write error on standard output, other than EPIPE. The command continues, so that its changes are not left
    * half done.

@@ -6,7 +6,7 @@ import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import { type CannedAnswer, type CannedAnswers, runCommand } from './test-run.ts'
+import { type CannedResponse, type CannedResponses, runCommand } from './test-run.ts'
 
 interface Recorded {
   readonly words: readonly string[]
@@ -120,7 +120,7 @@ function recordedStats(): Record<string, Record<string, string>> {
   return Object.fromEntries(blocks.map(([name, pairs]) => [name, Object.fromEntries(pairs)]))
 }
 
-const ANSWERS: CannedAnswers = {
+const ANSWERS: CannedResponses = {
   'PUT /v1/agent/service/register?replace-existing-checks=true': {},
   'PUT /v1/agent/service/deregister/web': {},
   'GET /v1/agent/members?segment=_all': { body: lan },
@@ -186,7 +186,7 @@ const ANSWERS: CannedAnswers = {
 }
 
 /** The second request finds an intention of that name. */
-const created: CannedAnswer[] = [
+const created: CannedResponse[] = [
   { body: { ID: '005ca8fc-95d5-f80e-857a-95a340dabc34' } },
   { status: 500, body: 'Sources[1] defines "web" more than once' },
 ]

@@ -8,7 +8,7 @@ import { CLIENT_FLAGS } from './api-flags.ts'
 import type { Command } from './command.ts'
 import { cliError } from './errors.ts'
 
-const DOING = 'Error getting coordinates'
+const ERROR_PREFIX = 'Error getting coordinates'
 const MS_PER_S = 1000
 const NODES = { path: '/v1/coordinate/nodes', kind: listOf(NodeCoordinate) } as const
 const DATACENTERS = { path: '/v1/coordinate/datacenters', kind: listOf(DatacenterMap) } as const
@@ -25,10 +25,10 @@ function named(name: string, coordinate: Coordinate | null): readonly Named[] {
 /** Returns the coordinates of the LAN nodes or, for the WAN, of all servers named `node.datacenter`. */
 async function coordinates(agent: AgentApi, wan: boolean): Promise<readonly Named[]> {
   if (!wan) {
-    const nodes = await agent.get(DOING, NODES)
+    const nodes = await agent.get(ERROR_PREFIX, NODES)
     return nodes.flatMap(({ Node, Coord }) => named(Node, Coord))
   }
-  const maps = await agent.get(DOING, DATACENTERS)
+  const maps = await agent.get(ERROR_PREFIX, DATACENTERS)
   return maps.flatMap(({ Datacenter, Coordinates }) =>
     (Coordinates ?? []).flatMap(({ Node, Coord }) => named(`${Node}.${Datacenter}`, Coord)),
   )

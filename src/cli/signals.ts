@@ -6,11 +6,11 @@
 import { systemClock } from '#base'
 
 /** Repeated signals within this time are debounced: a closing terminal and wrapper scripts send several at once. */
-const SAME_WISH_MS = 1_000
+const SIGNAL_DEBOUNCE_MS = 1_000
 const STATUS_INTERRUPTED = 130
-const STOPPING = ['SIGINT', 'SIGTERM', 'SIGQUIT'] as const
+const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGQUIT'] as const
 
-interface Hangups {
+interface HangupOptions {
   /** SIGHUP does not stop a daemon. It requests a reload, and may arrive before startup has finished. */
   readonly isService: boolean
   /** Whether SIGHUP has already arrived. */
@@ -22,7 +22,7 @@ interface Hangups {
  *
  * @returns an AbortSignal that the first signal aborts. A second signal, at least one second later, exits the process.
  */
-export function interruptible({ isService, isHungUp }: Hangups): AbortSignal {
+export function installSignalHandlers({ isService, isHungUp }: HangupOptions): AbortSignal {
   const abort = new AbortController()
   /** Whether `hanse up` started this process and controls its shutdown. */
   const started = process.env.HANSE_STOP_WITH_STDIN === '1'
@@ -35,9 +35,9 @@ export function interruptible({ isService, isHungUp }: Hangups): AbortSignal {
     }
     // Ctrl-C reaches the whole process group, and `hanse up` then signals this process again. That is not a request to
     // exit immediately.
-    if (!started && systemClock.nowMs() - sinceMs >= SAME_WISH_MS) process.exit(STATUS_INTERRUPTED)
+    if (!started && systemClock.nowMs() - sinceMs >= SIGNAL_DEBOUNCE_MS) process.exit(STATUS_INTERRUPTED)
   }
-  for (const signal of STOPPING) process.on(signal, () => stop(signal))
+  for (const signal of STOP_SIGNALS) process.on(signal, () => stop(signal))
   process.on('SIGHUP', () => {
     if (!isService) stop('SIGHUP')
   })

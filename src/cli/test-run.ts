@@ -6,34 +6,34 @@ import { PassThrough, Readable, Writable } from 'node:stream'
 import { run } from './program.ts'
 
 /** A canned response of the fake agent. */
-export interface CannedAnswer {
+export interface CannedResponse {
   readonly status?: number
   readonly body?: unknown
   readonly headers?: Readonly<Record<string, string>>
 }
 
 /** Responses by "METHOD path?query". A list is served in order, and its last response repeats. */
-export type CannedAnswers = Readonly<Record<string, CannedAnswer | readonly CannedAnswer[]>>
+export type CannedResponses = Readonly<Record<string, CannedResponse | readonly CannedResponse[]>>
 
 /** A request that the fake agent received. */
-export interface AskedRequest {
+export interface RecordedCliRequest {
   readonly line: string
   readonly headers: http.IncomingHttpHeaders
   readonly body: string
 }
 
 /** A command's exit status, output and recorded requests. */
-export interface RanCommand {
+export interface CliRunResult {
   readonly status: number
   readonly stdout: string
   readonly stderr: string
   /** Standard output and standard error, interleaved as on a terminal. */
   readonly both: string
-  readonly asked: readonly AskedRequest[]
+  readonly asked: readonly RecordedCliRequest[]
 }
 
 export interface RunOptions {
-  readonly answers?: CannedAnswers
+  readonly answers?: CannedResponses
   readonly stdin?: Readable
   readonly env?: Readonly<Record<string, string | undefined>>
   readonly signal?: AbortSignal
@@ -41,12 +41,12 @@ export interface RunOptions {
   readonly isTerminal?: boolean
 }
 
-function send(response: http.ServerResponse, { status = 200, body = '', headers = {} }: CannedAnswer): void {
+function send(response: http.ServerResponse, { status = 200, body = '', headers = {} }: CannedResponse): void {
   const text = typeof body === 'string' || Buffer.isBuffer(body) ? body : JSON.stringify(body)
   response.writeHead(status, headers).end(text)
 }
 
-function startServer(answers: CannedAnswers, asked: AskedRequest[]): Promise<http.Server> {
+function startServer(answers: CannedResponses, asked: RecordedCliRequest[]): Promise<http.Server> {
   const turns = new Map<string, number>()
   const server = http.createServer(async (request, response) => {
     const line = `${request.method} ${request.url}`
@@ -55,14 +55,14 @@ function startServer(answers: CannedAnswers, asked: AskedRequest[]): Promise<htt
     const prepared = answers[line]
     const turn = turns.get(line) ?? 0
     turns.set(line, turn + 1)
-    const list: readonly (CannedAnswer | undefined)[] = Array.isArray(prepared) ? prepared : [prepared]
+    const list: readonly (CannedResponse | undefined)[] = Array.isArray(prepared) ? prepared : [prepared]
     send(response, list[turn] ?? list.at(-1) ?? { status: 500, body: `no canned response for ${line}` })
   })
   return new Promise((resolve) => server.listen(0, '127.0.0.1', () => resolve(server)))
 }
 
 /** Returns a stream that records its output twice: in its own buffer and in the interleaved buffer. */
-function keeper(own: Buffer[], both: Buffer[], isTTY: boolean): Writable {
+function recordingStream(own: Buffer[], both: Buffer[], isTTY: boolean): Writable {
   const kept = new Writable({
     write(chunk: Buffer, _, done) {
       own.push(Buffer.from(chunk))
@@ -74,8 +74,8 @@ function keeper(own: Buffer[], both: Buffer[], isTTY: boolean): Writable {
 }
 
 /** Runs a command in this process, against a fake agent that returns the canned responses. */
-export async function runCommand(words: readonly string[], options: RunOptions = {}): Promise<RanCommand> {
-  const asked: AskedRequest[] = []
+export async function runCommand(words: readonly string[], options: RunOptions = {}): Promise<CliRunResult> {
+  const asked: RecordedCliRequest[] = []
   const server = options.answers ? await startServer(options.answers, asked) : undefined
   const [stdout, stderr, both]: [Buffer[], Buffer[], Buffer[]] = [[], [], []]
   const address = server?.address()
@@ -84,8 +84,8 @@ export async function runCommand(words: readonly string[], options: RunOptions =
     const status = await run(words, {
       env: { CONSUL_HTTP_ADDR: `127.0.0.1:${port}`, ...options.env },
       stdin: options.stdin ?? Readable.from([]),
-      stdout: keeper(stdout, both, options.isTerminal ?? false),
-      stderr: keeper(stderr, both, options.isTerminal ?? false),
+      stdout: recordingStream(stdout, both, options.isTerminal ?? false),
+      stderr: recordingStream(stderr, both, options.isTerminal ?? false),
       signal: options.signal ?? new AbortController().signal,
     })
     const text = (parts: readonly Buffer[]) => Buffer.concat(parts).toString('utf8')

@@ -28,8 +28,14 @@ are free and its directories are writable.`,
   rawArgs: true,
   async run({ args: words, print, warn, signal }) {
     // Use the agent's own loader, so that both accept the same files. It is imported only when needed.
-    const { checkNotConsulData, checkPrograms, holdDefinitionsOnly, loadConfig, readNamedFiles, separateFlags } =
-      await import('#agent')
+    const {
+      checkNotConsulData,
+      checkRequiredBinaries: checkPrograms,
+      containsOnlyDefinitions: holdDefinitionsOnly,
+      loadConfig,
+      readConfiguredFiles: readNamedFiles,
+      separateFlags,
+    } = await import('#agent')
     const isOwn = (word: string) => /^--?quiet(=|$)/.test(word)
     const own = parseFlags(words.filter(isOwn), command.flags)
     const { flags, rest: paths } = separateFlags(

@@ -8,12 +8,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { eventually } from '../../test/support/eventually.ts'
-import { type CannedAnswer, runCommand } from './test-run.ts'
+import { type CannedResponse, runCommand } from './test-run.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'hanse-watch-'))
 after(() => rmSync(folder, { recursive: true }))
 
-const indexed = (body: unknown, index: string): CannedAnswer => ({ body, headers: { 'X-Consul-Index': index } })
+const indexed = (body: unknown, index: string): CannedResponse => ({ body, headers: { 'X-Consul-Index': index } })
 
 test('event fires and prints the ID, as recorded', async () => {
   const ID = '208df370-11da-c217-2849-6821a24d73eb'

@@ -2,14 +2,14 @@
  * `hanse watch`: prints the result of a query once, or runs a handler each time the result changes.
  */
 import { aborted, systemClock, systemRandom } from '#base'
-import type { Ask } from '#client'
+import type { SendQuery } from '#client'
 import { goJson } from '#codec'
-import { questionOf, runHandler, runWatch, WATCH_TYPES, watchError, watched } from '#watch'
+import { queryOnce, runHandler, runWatch, WATCH_TYPES, watchError, watchQueryOf } from '#watch'
 import { withAgent } from './agent-api.ts'
 import { API_FLAGS } from './api-flags.ts'
 import type { Command } from './command.ts'
 
-const DOING = 'Error querying Consul agent'
+const ERROR_PREFIX = 'Error querying Consul agent'
 
 export const command: Command = {
   name: 'watch',
@@ -44,7 +44,7 @@ export const command: Command = {
   run(context) {
     const { args, flags, print, warn, signal } = context
     const text = (name: string) => flags.string(name)
-    const question = questionOf({
+    const question = watchQueryOf({
       type: text('type'),
       key: text('key'),
       prefix: text('prefix'),
@@ -56,9 +56,9 @@ export const command: Command = {
       filter: text('filter'),
     })
     return withAgent(context, async (agent) => {
-      const ask: Ask = (path, query) => agent.ask(DOING, path, query)
+      const ask: SendQuery = (path, query) => agent.getRaw(ERROR_PREFIX, path, query)
       if (args.length === 0) {
-        print(goJson(await watched(ask, question), { indent: '    ' }))
+        print(goJson(await queryOnce(ask, question), { indent: '    ' }))
         return 0
       }
       const handler = { words: args, shell: !flags.has('shell') || flags.bool('shell') }

@@ -13,13 +13,13 @@ interface Waiting {
 export class BlockingServer {
   readonly #server: http.Server
   readonly #waiting = new Set<Waiting>()
-  #onAsked: () => void = () => {}
+  #onRequest: () => void = () => {}
   #status = 200
   #headers: http.OutgoingHttpHeaders = {}
   #version = ''
   #body = ''
   /** The path and query string of each request. */
-  readonly asked: string[] = []
+  readonly requests: string[] = []
   readonly client: HttpClient
 
   private constructor(server: http.Server) {
@@ -27,10 +27,10 @@ export class BlockingServer {
     this.client = new HttpClient({ address: `127.0.0.1:${(server.address() as AddressInfo).port}` })
     server.on('request', (request, response) => {
       const url = new URL(request.url ?? '', 'http://agent')
-      this.asked.push(url.pathname + url.search)
+      this.requests.push(url.pathname + url.search)
       this.#waiting.add({ response, known: url.searchParams.get('index') ?? url.searchParams.get('hash') ?? '' })
-      this.#answer()
-      this.#onAsked()
+      this.#respond()
+      this.#onRequest()
     })
   }
 
@@ -46,19 +46,19 @@ export class BlockingServer {
     this.#headers = headers
     this.#version = Object.values(headers)[0] ?? ''
     this.#body = body
-    this.#answer()
+    this.#respond()
   }
 
   /** Responds to all blocked requests as if they had timed out. */
   timeOut(): void {
-    this.#answer(true)
+    this.#respond(true)
   }
 
   /** Resolves once `count` requests have been received. */
-  async questions(count: number): Promise<void> {
-    while (this.asked.length < count) {
+  async waitForRequests(count: number): Promise<void> {
+    while (this.requests.length < count) {
       await new Promise<void>((resolve) => {
-        this.#onAsked = resolve
+        this.#onRequest = resolve
       })
     }
   }
@@ -69,7 +69,7 @@ export class BlockingServer {
     await new Promise((resolve) => this.#server.close(resolve))
   }
 
-  #answer(always = false): void {
+  #respond(always = false): void {
     for (const waiting of this.#waiting) {
       if (!always && this.#version !== '' && waiting.known === this.#version) continue
       this.#waiting.delete(waiting)

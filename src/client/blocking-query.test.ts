@@ -5,30 +5,30 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { codeOf, systemClock } from '#base'
 import { BlockingServer } from './blocking-fixture.ts'
-import { type Ask, type BlockingQuery, blockingAnswers } from './index.ts'
+import { type BlockingQuery, blockingResponses, type SendQuery } from './index.ts'
 
 const index = (value: string) => ({ 'X-Consul-Index': value })
 
 /** The texts of the answers, each when it is asked for. */
 function answersOf(server: BlockingServer, question: BlockingQuery, signal = new AbortController().signal) {
-  const ask: Ask = (path, query) => server.client.ask(path, { query, signal })
-  const answers = blockingAnswers(question, { ask, clock: systemClock, signal })
+  const ask: SendQuery = (path, query) => server.client.getAllowingNotFound(path, { query, signal })
+  const answers = blockingResponses(question, { ask, clock: systemClock, signal })
   return async () => {
-    const { answer, version } = (await answers.next()).value
+    const { response: answer, version } = (await answers.next()).value
     return `${version} ${answer.body}`
   }
 }
 
-test('blockingAnswers() gives what is there, then each answer with another index, also with a lower one', async () => {
+test('blockingResponses() gives what is there, then each answer with another index, also with a lower one', async () => {
   const server = await BlockingServer.start()
   server.set('one', index('7'))
   const next = answersOf(server, { path: '/v1/x', query: { passing: true }, wait: '10s' })
   assert.equal(await next(), '7 one')
   const startedMs = performance.now()
   const second = next()
-  await server.questions(2)
+  await server.waitForRequests(2)
   server.timeOut()
-  await server.questions(3)
+  await server.waitForRequests(3)
   // Timers of Node may be a millisecond early.
   assert.ok(performance.now() - startedMs >= 999, 'an agent that does not wait is asked once a second')
   server.set('two', index('9'))
@@ -37,15 +37,15 @@ test('blockingAnswers() gives what is there, then each answer with another index
   server.set('three', index('3'))
   assert.equal(await next(), '3 three')
   const last = next()
-  await server.questions(5)
+  await server.waitForRequests(5)
   server.set('four', index('9'))
   assert.equal(await last, '9 four')
   const waited = ['7', '7', '9', '3'].map((known) => `/v1/x?passing&index=${known}&wait=10s`)
-  assert.deepEqual(server.asked, ['/v1/x?passing', ...waited])
+  assert.deepEqual(server.requests, ['/v1/x?passing', ...waited])
   await server.close()
 })
 
-test('blockingAnswers() keeps all digits of an index, and waits where nothing was ever written', async () => {
+test('blockingResponses() keeps all digits of an index, and waits where nothing was ever written', async () => {
   const server = await BlockingServer.start()
   server.set('none', index('0'))
   const next = answersOf(server, { path: '/v1/event/list' })
@@ -53,28 +53,28 @@ test('blockingAnswers() keeps all digits of an index, and waits where nothing wa
   server.set('one', index('7412515306198788971'))
   assert.equal(await next(), '7412515306198788971 one')
   void next().catch(() => undefined)
-  await server.questions(3)
-  assert.deepEqual(server.asked.slice(1), [
+  await server.waitForRequests(3)
+  assert.deepEqual(server.requests.slice(1), [
     '/v1/event/list?index=1&wait=300s',
     '/v1/event/list?index=7412515306198788971&wait=300s',
   ])
   await server.close()
 })
 
-test('blockingAnswers() tells answers apart by their hash where it is asked to', async () => {
+test('blockingResponses() tells answers apart by their hash where it is asked to', async () => {
   const server = await BlockingServer.start()
   server.set('one', { 'X-Consul-ContentHash': 'a1' })
   const next = answersOf(server, { path: '/v1/agent/service/web', by: 'hash' })
   assert.equal(await next(), 'a1 one')
   const second = next()
-  await server.questions(2)
+  await server.waitForRequests(2)
   server.set('two', { 'X-Consul-ContentHash': 'b2' })
   assert.equal(await second, 'b2 two')
-  assert.deepEqual(server.asked, ['/v1/agent/service/web', '/v1/agent/service/web?hash=a1&wait=300s'])
+  assert.deepEqual(server.requests, ['/v1/agent/service/web', '/v1/agent/service/web?hash=a1&wait=300s'])
   await server.close()
 })
 
-test('blockingAnswers() refuses an answer without an index, and ends with the signal of who asks', async () => {
+test('blockingResponses() refuses an answer without an index, and ends with the signal of who asks', async () => {
   const server = await BlockingServer.start()
   server.set('<html>', {})
   await assert.rejects(answersOf(server, { path: '/v1/x' })(), (error) => codeOf(error) === 'API_NO_INDEX')
@@ -83,7 +83,7 @@ test('blockingAnswers() refuses an answer without an index, and ends with the si
   const next = answersOf(server, { path: '/v1/x' }, stop.signal)
   await next()
   const waiting = next()
-  await server.questions(3)
+  await server.waitForRequests(3)
   stop.abort(new Error('no longer wanted'))
   await assert.rejects(waiting, { message: 'no longer wanted' })
   await server.close()

@@ -7,15 +7,15 @@
  */
 import { type Clock, sleep } from '#base'
 import { clientError } from './errors.ts'
-import type { ApiAnswer, HttpClient, Query } from './http-client.ts'
-import type { Question } from './questions.ts'
+import type { ClientResponse, HttpClient, Query } from './http-client.ts'
+import type { ApiResource } from './questions.ts'
 
 const DEFAULT_WAIT = '300s'
 /** Minimum interval between requests when the response is unchanged, in case the agent does not block. */
-const UNCHANGED_MS = 1_000
+const MIN_POLL_INTERVAL_MS = 1_000
 
 /** Makes one request. Throws if the response is unusable, and as soon as the query is cancelled. */
-export type Ask = (path: string, query: Query) => Promise<ApiAnswer>
+export type SendQuery = (path: string, query: Query) => Promise<ClientResponse>
 
 /** A blocking query: an API path, and how changes to its response are detected. */
 export interface BlockingQuery {
@@ -28,15 +28,15 @@ export interface BlockingQuery {
 }
 
 /** A changed response, with the version that the next request blocks on. */
-export interface BlockingAnswer {
-  readonly answer: ApiAnswer
+export interface BlockingResponse {
+  readonly response: ClientResponse
   /** The index or hash. It is a string because event indexes use all 64 bits. */
   readonly version: string
 }
 
 /** The dependencies of a blocking query: the request function, a clock and an abort signal. */
 export interface BlockingDependencies {
-  readonly ask: Ask
+  readonly ask: SendQuery
   readonly clock: Clock
   /** Cancels the query. `ask` must also honor it. */
   readonly signal: AbortSignal
@@ -45,39 +45,39 @@ export interface BlockingDependencies {
 /**
  * Yields the current response and each changed response. @throws API_NO_INDEX; the signal's reason; errors from `ask`
  */
-export async function* blockingAnswers(
+export async function* blockingResponses(
   { path, query, by = 'index', wait = DEFAULT_WAIT }: BlockingQuery,
   { ask, clock, signal }: BlockingDependencies,
-): AsyncGenerator<BlockingAnswer, never> {
+): AsyncGenerator<BlockingResponse, never> {
   let known = ''
   for (;;) {
-    const askedMs = clock.nowMs()
-    const answer = await ask(path, known === '' ? { ...query } : { ...query, [by]: known, wait })
-    const version = versionOf(answer, by)
+    const startedMs = clock.nowMs()
+    const response = await ask(path, known === '' ? { ...query } : { ...query, [by]: known, wait })
+    const version = versionOf(response, by)
     // Without a version, the next request would not block.
     if (version === '') throw clientError('API_NO_INDEX', { path })
-    if (version !== known) yield { answer, version }
-    else await sleep(clock, askedMs + UNCHANGED_MS - clock.nowMs(), signal)
+    if (version !== known) yield { response, version }
+    else await sleep(clock, startedMs + MIN_POLL_INTERVAL_MS - clock.nowMs(), signal)
     known = version
   }
 }
 
 /**
- * Yields the decoded current value of a resource and each changed value. @throws like blockingAnswers() and
+ * Yields the decoded current value of a resource and each changed value. @throws like blockingResponses() and
  * HttpClient.get()
  */
-export async function* valuesOf<T>(
+export async function* watchValues<T>(
   client: HttpClient,
-  question: Question<T>,
+  resource: ApiResource<T>,
   how: Omit<BlockingQuery, 'path'>,
   { clock, signal }: Omit<BlockingDependencies, 'ask'>,
 ): AsyncGenerator<T> {
-  const ask: Ask = (path, query) => client.expect('GET', path, { query, signal })
-  const answers = blockingAnswers({ ...how, path: question.path }, { ask, clock, signal })
-  for await (const { answer } of answers) yield client.decode(question, answer)
+  const ask: SendQuery = (path, query) => client.expect('GET', path, { query, signal })
+  const responses = blockingResponses({ ...how, path: resource.path }, { ask, clock, signal })
+  for await (const { response } of responses) yield client.decode(resource, response)
 }
 
-function versionOf({ headers }: ApiAnswer, by: 'index' | 'hash'): string {
+function versionOf({ headers }: ClientResponse, by: 'index' | 'hash'): string {
   const version = headers[by === 'hash' ? 'x-consul-contenthash' : 'x-consul-index']
   if (typeof version !== 'string') return ''
   // Nothing has ever been written. A request with index 0 would not block, so use 1.

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { messageOf, seededRandom, systemClock } from '#base'
 import { BlockingServer } from './blocking-fixture.ts'
-import { type Ask, blockingAnswers, follow } from './index.ts'
+import { blockingResponses, type SendQuery, watchWithRetry } from './index.ts'
 
 const index = (value: number) => ({ 'X-Consul-Index': String(value) })
 
@@ -20,14 +20,14 @@ async function following(take: (text: string) => unknown = () => undefined) {
     told.push(line)
     onTold()
   }
-  const ask: Ask = (path, query) => server.client.expect('GET', path, { query, signal })
-  const open = () => blockingAnswers({ path: '/v1/x' }, { ask, clock: systemClock, signal })
-  const ended = follow(open, {
+  const ask: SendQuery = (path, query) => server.client.expect('GET', path, { query, signal })
+  const open = () => blockingResponses({ path: '/v1/x' }, { ask, clock: systemClock, signal })
+  const ended = watchWithRetry(open, {
     clock: systemClock,
     random: seededRandom(1),
     signal,
     retry: { minMs: 1, maxMs: 5 },
-    onAnswer: async ({ answer }) => {
+    onValue: async ({ response: answer }) => {
       await take(answer.body.toString())
       tell(answer.body.toString())
     },
@@ -49,13 +49,13 @@ async function following(take: (text: string) => unknown = () => undefined) {
   return { server, told, says, end }
 }
 
-test('follow() tells a failure and its end once, and hands over at once what is there then', async () => {
+test('watchWithRetry() tells a failure and its end once, and hands over at once what is there then', async () => {
   const { server, told, says, end } = await following()
   server.set('one', index(7))
   await says(/one/)
   server.set('No cluster leader', index(8), 500)
   await says(/failed/)
-  await server.questions(server.asked.length + 3)
+  await server.waitForRequests(server.requests.length + 3)
   server.set('one', index(7))
   await says(/recovered/)
   const failure = 'failed: Unexpected response code: 500 (No cluster leader)'
@@ -65,7 +65,7 @@ test('follow() tells a failure and its end once, and hands over at once what is 
   await end()
 })
 
-test('follow() hands over again what could not be taken, and ends while nobody answers', async () => {
+test('watchWithRetry() hands over again what could not be taken, and ends while nobody answers', async () => {
   let tries = 0
   const { server, told, says, end } = await following(() => {
     if (++tries <= 3) throw new Error('the port is taken')

@@ -1,19 +1,19 @@
 /**
  * Watches a stream of values, such as a blocking query, with retries, until the signal is aborted.
  *
- * When the source or `onAnswer` fails, the source is reopened after a backoff, and its first value covers anything that
+ * When the source or `onValue` fails, the source is reopened after a backoff, and its first value covers anything that
  * was missed. A repeated failure is reported only once, as is the recovery.
  */
 import { Backoff, type BackoffLimits, type Clock, messageOf, type Random, sleep } from '#base'
 
 /** The callbacks and the retry backoff of a watch. */
-export interface FollowOptions<T> {
+export interface WatchWithRetryOptions<T> {
   readonly clock: Clock
   readonly random: Random
   readonly signal: AbortSignal
   readonly retry: BackoffLimits
   /** Called for each value. Calls are sequential: the next waits until this one has finished. */
-  onAnswer(answer: T): unknown
+  onValue(value: T): unknown
   /** @param pauseMs - the delay until the next attempt */
   onFailure(error: unknown, pauseMs: number): void
   /** Called when a value is processed after a reported failure. */
@@ -21,30 +21,33 @@ export interface FollowOptions<T> {
 }
 
 /**
- * Passes each value of a source to `onAnswer`, and reopens the source when it fails or ends. Resolves once the signal
- * is aborted and `onAnswer` has finished.
+ * Passes each value of a source to `onValue`, and reopens the source when it fails or ends. Resolves once the signal
+ * is aborted and `onValue` has finished.
  *
  * @param open - opens the source, whose first value is the current state
  */
-export async function follow<T>(open: () => AsyncIterable<T>, options: FollowOptions<T>): Promise<void> {
-  const { clock, signal, retry, onAnswer, onFailure, onRecovery } = options
+export async function watchWithRetry<T>(
+  open: () => AsyncIterable<T>,
+  options: WatchWithRetryOptions<T>,
+): Promise<void> {
+  const { clock, signal, retry, onValue, onFailure, onRecovery } = options
   const backoff = new Backoff(retry, options)
-  let told: string | undefined
+  let reported: string | undefined
   while (!signal.aborted) {
     try {
-      for await (const answer of open()) {
+      for await (const value of open()) {
         if (signal.aborted) return
-        await onAnswer(answer)
+        await onValue(value)
         backoff.reset()
-        if (told !== undefined) onRecovery?.()
-        told = undefined
+        if (reported !== undefined) onRecovery?.()
+        reported = undefined
       }
       throw new Error('the watched source ended unexpectedly')
     } catch (error) {
       if (signal.aborted) return
       const pauseMs = backoff.nextMs()
-      if (messageOf(error) !== told) onFailure(error, pauseMs)
-      told = messageOf(error)
+      if (messageOf(error) !== reported) onFailure(error, pauseMs)
+      reported = messageOf(error)
       await sleep(clock, pauseMs, signal).catch(() => undefined)
     }
   }

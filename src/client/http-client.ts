@@ -1,7 +1,7 @@
 /**
  * The HTTP API client: one request function that handles the API's query parameters, headers and errors.
  *
- * The CLI, the proxies, the Kubernetes controller and `hanse up` reach a server only through it. A `Question` carries
+ * The CLI, the proxies, the Kubernetes controller and `hanse up` reach a server only through it. A `ApiResource` carries
  * the schema of its response, and a response that does not match is rejected.
  */
 import http from 'node:http'
@@ -9,10 +9,10 @@ import { pipeline, Readable } from 'node:stream'
 import { codeOf, messageOf } from '#base'
 import { codecError, parseGoJson } from '#codec'
 import { clientError } from './errors.ts'
-import type { Question } from './questions.ts'
+import type { ApiResource } from './questions.ts'
 
 /** Maximum response size. */
-export const MAX_ANSWER_BYTES = 256 * 1024 * 1024
+export const MAX_RESPONSE_BYTES = 256 * 1024 * 1024
 const DEFAULT_TIMEOUT_MS = 60_000
 /** The connect timeout is short because a deleted pod never responds, and a retry may reach another pod. */
 const CONNECT_TIMEOUT_MS = 5_000
@@ -72,7 +72,7 @@ export interface RequestOptions {
 }
 
 /** A fully read response, with any status. */
-export interface ApiAnswer {
+export interface ClientResponse {
   readonly status: number
   readonly headers: http.IncomingHttpHeaders
   readonly body: Buffer
@@ -162,13 +162,13 @@ export class HttpClient {
    * @param path - starts with "/v1/"; the caller percent-encodes its segments (`segment()`)
    * @throws API_UNREACHABLE, API_TIMEOUT, API_TOO_LARGE; the signal's reason if it is aborted
    */
-  request(method: string, path: string, options: RequestOptions = {}): Promise<ApiAnswer> {
+  request(method: string, path: string, options: RequestOptions = {}): Promise<ClientResponse> {
     const { index, hash, wait } = options.query ?? {}
     const waitsMs = (index ?? hash) === undefined ? 0 : WAIT_SLACK_MS + waitMs(wait)
     const timeoutMs = options.timeoutMs ?? DEFAULT_TIMEOUT_MS + waitsMs
     const signal = options.signal ?? this.#options.signal
     if (signal?.aborted) return Promise.reject(signal.reason)
-    const { promise, resolve, reject } = Promise.withResolvers<ApiAnswer>()
+    const { promise, resolve, reject } = Promise.withResolvers<ClientResponse>()
     const request = this.#open(method, path, options)
     const url = this.#urlOf(path)
     const timer = setTimeout(() => fail(clientError('API_TIMEOUT', { method, url, timeoutMs })), timeoutMs)
@@ -193,7 +193,8 @@ export class HttpClient {
       let length = 0
       response.on('data', (chunk: Buffer) => {
         length += chunk.length
-        if (length > MAX_ANSWER_BYTES) fail(clientError('API_TOO_LARGE', { method, url, limitBytes: MAX_ANSWER_BYTES }))
+        if (length > MAX_RESPONSE_BYTES)
+          fail(clientError('API_TOO_LARGE', { method, url, limitBytes: MAX_RESPONSE_BYTES }))
         else chunks.push(chunk)
       })
       response.on('error', (error) =>
@@ -214,20 +215,20 @@ export class HttpClient {
   }
 
   /** Makes a request that must succeed. @throws API_STATUS for any status but 200; errors from request() */
-  async expect(method: string, path: string, options: RequestOptions = {}): Promise<ApiAnswer> {
+  async expect(method: string, path: string, options: RequestOptions = {}): Promise<ClientResponse> {
     return this.#successful(await this.request(method, path, options), method, path)
   }
 
-  #successful(answer: ApiAnswer, method: string, path: string): ApiAnswer {
-    if (answer.status === 200) return answer
-    const body = answer.body.toString('utf8').trim()
-    throw clientError('API_STATUS', { statusCode: answer.status, body, method, path })
+  #successful(response: ClientResponse, method: string, path: string): ClientResponse {
+    if (response.status === 200) return response
+    const body = response.body.toString('utf8').trim()
+    throw clientError('API_STATUS', { statusCode: response.status, body, method, path })
   }
 
   /** Makes a GET request that may return 404. @throws API_STATUS for any other error status; errors from request() */
-  async ask(path: string, options: RequestOptions = {}): Promise<ApiAnswer> {
-    const answer = await this.request('GET', path, options)
-    return answer.status === 404 ? answer : this.#successful(answer, 'GET', path)
+  async getAllowingNotFound(path: string, options: RequestOptions = {}): Promise<ClientResponse> {
+    const response = await this.request('GET', path, options)
+    return response.status === 404 ? response : this.#successful(response, 'GET', path)
   }
 
   /** Returns the JSON of a successful response. @throws API_NOT_JSON; errors from expect() */
@@ -236,39 +237,39 @@ export class HttpClient {
   }
 
   /** Gets and decodes a resource. @throws API_ANSWER_SHAPE; errors from json() */
-  get<T>(question: Question<T>, options: RequestOptions = {}): Promise<T> {
-    return this.send('GET', question, options)
+  get<T>(resource: ApiResource<T>, options: RequestOptions = {}): Promise<T> {
+    return this.send('GET', resource, options)
   }
 
   /** Makes a request with any method and decodes the response. @throws like get() */
-  async send<T>(method: string, question: Question<T>, options: RequestOptions = {}): Promise<T> {
-    return this.decode(question, await this.expect(method, question.path, options), method)
+  async send<T>(method: string, resource: ApiResource<T>, options: RequestOptions = {}): Promise<T> {
+    return this.decode(resource, await this.expect(method, resource.path, options), method)
   }
 
   /** Gets and decodes a resource, or returns undefined if it does not exist. @throws like get() */
-  async find<T>(question: Question<T>, options: RequestOptions = {}): Promise<T | undefined> {
-    return this.found(question, await this.ask(question.path, options))
+  async find<T>(resource: ApiResource<T>, options: RequestOptions = {}): Promise<T | undefined> {
+    return this.decodeIfFound(resource, await this.getAllowingNotFound(resource.path, options))
   }
 
   /**
-   * Decodes a response from ask(), or returns undefined if the resource does not exist.
+   * Decodes a response from getAllowingNotFound(), or returns undefined if the resource does not exist.
    *
    * @throws API_STATUS if the server does not know the path; API_NOT_JSON, API_ANSWER_SHAPE
    */
-  found<T>(question: Question<T>, answer: ApiAnswer): T | undefined {
-    if (answer.status !== 404) return this.decode(question, answer)
+  decodeIfFound<T>(resource: ApiResource<T>, response: ClientResponse): T | undefined {
+    if (response.status !== 404) return this.decode(resource, response)
     // The 404 for a missing object has an empty body, and the 404 for an unknown path has a message.
-    if (answer.body.length > 0) this.#successful(answer, 'GET', question.path)
+    if (response.body.length > 0) this.#successful(response, 'GET', resource.path)
     return undefined
   }
 
   /** Decodes a successful response. @throws API_NOT_JSON, API_ANSWER_SHAPE */
-  decode<T>({ path, kind }: Question<T>, answer: ApiAnswer, method = 'GET'): T {
-    const json = this.#parse(method, path, answer)
+  decode<T>({ path, kind }: ApiResource<T>, response: ClientResponse, method = 'GET'): T {
+    const json = this.#parse(method, path, response)
     try {
       return kind.fromJson(json, '', { unknownKeys: 'skip' })
     } catch (error) {
-      throw clientError('API_ANSWER_SHAPE', { method, url: this.#urlOf(path), reason: shapeProblem(error) }, error)
+      throw clientError('API_ANSWER_SHAPE', { method, url: this.#urlOf(path), reason: schemaProblem(error) }, error)
     }
   }
 
@@ -350,8 +351,8 @@ export class HttpClient {
     return request
   }
 
-  #parse(method: string, path: string, answer: ApiAnswer): unknown {
-    const text = answer.body.toString('utf8')
+  #parse(method: string, path: string, response: ClientResponse): unknown {
+    const text = response.body.toString('utf8')
     try {
       // JSON.parse() is much faster, but rounds integers wider than 53 bits.
       return WIDE_INTEGER.test(text) ? parseGoJson(text, Number.POSITIVE_INFINITY) : JSON.parse(text)
@@ -397,7 +398,7 @@ function waitMs(wait: Query[string]): number {
 }
 
 /** Describes a schema mismatch. The codec's own message is worded for a server that rejects a request. */
-function shapeProblem(error: unknown): string {
+function schemaProblem(error: unknown): string {
   if (!codecError.is(error, 'JSON_TYPE')) return messageOf(error)
   const { path, got, wanted } = error.facts
   return `${path === '' ? 'the body' : path} is ${got}, not ${wanted}`

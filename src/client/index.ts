@@ -2,16 +2,16 @@
  * client/: the HTTP API client that everything except the server uses, and blocking-query watches.
  */
 export * from './answers.ts'
-export { type Ask, type BlockingQuery, blockingAnswers, valuesOf } from './blocking-query.ts'
+export { type BlockingQuery, blockingResponses, type SendQuery, watchValues } from './blocking-query.ts'
 export { type RequestHeaders, withBodyLength } from './body-length.ts'
 export { clientError } from './errors.ts'
-export { follow } from './follow.ts'
+export { watchWithRetry } from './follow.ts'
 export {
-  type ApiAnswer,
+  type ClientResponse,
   type ClientTls,
   HttpClient,
   type HttpClientOptions,
-  MAX_ANSWER_BYTES,
+  MAX_RESPONSE_BYTES,
   type Query,
   type RequestOptions,
 } from './http-client.ts'

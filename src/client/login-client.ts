@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs'
 import { textOf } from '#codec'
 import { clientError } from './errors.ts'
-import { type ApiAnswer, HttpClient, type HttpClientOptions, type RequestOptions } from './http-client.ts'
+import { type ClientResponse, HttpClient, type HttpClientOptions, type RequestOptions } from './http-client.ts'
 import { LOGIN } from './questions.ts'
 
 /** The auth method to log in with, and the location of its credential. */
@@ -35,11 +35,11 @@ export class LoginClient extends HttpClient {
   /**
    * Logs in if necessary, then makes the request. @throws LOGIN_FAILED with the servers' reason; errors from HttpClient
    */
-  override async request(method: string, path: string, options: RequestOptions = {}): Promise<ApiAnswer> {
+  override async request(method: string, path: string, options: RequestOptions = {}): Promise<ClientResponse> {
     if (options.token !== undefined) return super.request(method, path, options)
     const used = this.#loggedIn()
-    const answer = await super.request(method, path, { ...options, token: await used })
-    if (answer.status !== 403 || !UNKNOWN_TOKEN.test(answer.body.toString('utf8'))) return answer
+    const response = await super.request(method, path, { ...options, token: await used })
+    if (response.status !== 403 || !UNKNOWN_TOKEN.test(response.body.toString('utf8'))) return response
     if (this.#token === used) this.#token = undefined
     return super.request(method, path, { ...options, token: await this.#loggedIn() })
   }
@@ -76,10 +76,10 @@ export class LoginClient extends HttpClient {
       Meta: meta,
     }
     const query = datacenter === undefined ? {} : { dc: datacenter }
-    const answer = await super.request('POST', LOGIN.path, { body, query, token: '' })
+    const response = await super.request('POST', LOGIN.path, { body, query, token: '' })
     const failed = (reason: string) => clientError('LOGIN_FAILED', { method, reason })
-    if (answer.status !== 200) throw failed(answer.body.toString('utf8').trim())
-    const { SecretID } = this.decode(LOGIN, answer, 'POST')
+    if (response.status !== 200) throw failed(response.body.toString('utf8').trim())
+    const { SecretID } = this.decode(LOGIN, response, 'POST')
     if (SecretID === '') throw failed('the response contains no token')
     return SecretID
   }

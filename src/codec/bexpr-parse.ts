@@ -13,7 +13,7 @@ export const MAX_FILTER_CHARACTERS = 16 * 1024
 export const MAX_FILTER_DEPTH = 64
 
 /** A filter error, without the message prefix that the caller adds. */
-export class FilterProblem extends Error {}
+export class FilterSyntaxError extends Error {}
 
 /** The operators of the filter language, named as in error messages. */
 export type FilterOperator =
@@ -37,10 +37,10 @@ export type FilterNode =
       readonly value: string
     }
 
-/** @throws FilterProblem with the text that follows `Failed to create boolean expression evaluator: ` */
+/** @throws FilterSyntaxError with the text that follows `Failed to create boolean expression evaluator: ` */
 export function parseFilter(text: string): FilterNode {
   if (text.length > MAX_FILTER_CHARACTERS) {
-    throw new FilterProblem(`filter of ${text.length} characters is longer than ${MAX_FILTER_CHARACTERS}`)
+    throw new FilterSyntaxError(`filter of ${text.length} characters is longer than ${MAX_FILTER_CHARACTERS}`)
   }
   return new FilterParser(text).parse()
 }
@@ -74,14 +74,14 @@ class FilterParser {
   }
 
   parse(): FilterNode {
-    this.#blank()
+    this.#skipWhitespace()
     const node = this.#or()
     if (node) {
-      this.#blank()
+      this.#skipWhitespace()
       if (this.#at === this.#text.length) return node
-      this.#want('EOF')
+      this.#expect('EOF')
     }
-    throw new FilterProblem(this.#noMatch())
+    throw new FilterSyntaxError(this.#noMatch())
   }
 
   #or(): FilterNode | undefined {
@@ -104,16 +104,17 @@ class FilterParser {
 
   #connective(word: string): boolean {
     const start = this.#at
-    if (this.#blank() && this.#literal(word) && this.#blank()) return true
+    if (this.#skipWhitespace() && this.#literal(word) && this.#skipWhitespace()) return true
     this.#at = start
     return false
   }
 
   #not(): FilterNode | undefined {
     const start = this.#at
-    if (++this.#depth > MAX_FILTER_DEPTH) throw new FilterProblem(`filter nests deeper than ${MAX_FILTER_DEPTH} levels`)
+    if (++this.#depth > MAX_FILTER_DEPTH)
+      throw new FilterSyntaxError(`filter nests deeper than ${MAX_FILTER_DEPTH} levels`)
     let node: FilterNode | undefined
-    if (this.#literal('not') && this.#blank()) {
+    if (this.#literal('not') && this.#skipWhitespace()) {
       const inner = this.#not()
       node = inner && { type: 'not', inner }
     }
@@ -131,9 +132,9 @@ class FilterParser {
 
   #parenthesis(): FilterNode | undefined {
     if (!this.#literal('(')) return undefined
-    this.#blank()
+    this.#skipWhitespace()
     const inner = this.#or()
-    this.#blank()
+    this.#skipWhitespace()
     return inner && this.#literal(')') ? inner : undefined
   }
 
@@ -147,10 +148,10 @@ class FilterParser {
     }
     this.#at = start
     const value = this.#value()
-    if (value === undefined || !this.#blank()) return undefined
+    if (value === undefined || !this.#skipWhitespace()) return undefined
     const negated = this.#literal('not')
-    if (negated && !this.#blank()) return undefined
-    if (!this.#literal('in') || !this.#blank()) return undefined
+    if (negated && !this.#skipWhitespace()) return undefined
+    if (!this.#literal('in') || !this.#skipWhitespace()) return undefined
     const container = this.#pointer() ?? this.#selector()
     return container && { type: 'match', selector: container, operator: negated ? 'Not In' : 'In', value }
   }
@@ -160,11 +161,11 @@ class FilterParser {
     for (const { words, operator, takesValue } of OPERATORS) {
       this.#at = afterSelector
       const symbolic = takesValue && (operator === 'Equal' || operator === 'Not Equal')
-      const spaced = this.#blank()
+      const spaced = this.#skipWhitespace()
       if (!spaced && !symbolic) continue
-      if (!words.every((word, index) => (index === 0 || this.#blank()) && this.#literal(word))) continue
+      if (!words.every((word, index) => (index === 0 || this.#skipWhitespace()) && this.#literal(word))) continue
       if (!takesValue) return { type: 'match', selector, operator, value: '' }
-      if (!this.#blank() && !symbolic) continue
+      if (!this.#skipWhitespace() && !symbolic) continue
       const value = this.#value()
       if (value !== undefined) return { type: 'match', selector, operator, value }
     }
@@ -193,9 +194,9 @@ class FilterParser {
 
   #indexed(): string | undefined {
     if (!this.#literal('[')) return undefined
-    this.#blank()
+    this.#skipWhitespace()
     const key = this.#quoted()
-    this.#blank()
+    this.#skipWhitespace()
     return key !== undefined && this.#literal(']') ? key : undefined
   }
 
@@ -218,8 +219,8 @@ class FilterParser {
   }
 
   #number(): string | undefined {
-    this.#wantUnless('-', '"-"')
-    this.#wantUnless('0', '"0"')
+    this.#expectUnless('-', '"-"')
+    this.#expectUnless('0', '"0"')
     return this.#pattern(NUMBER, '[1-9]')
   }
 
@@ -232,7 +233,7 @@ class FilterParser {
         return this.#text.slice(start + 1, end)
       }
       this.#at = this.#text.length
-      this.#want('"`"')
+      this.#expect('"`"')
     } else if (this.#literal('"')) {
       const body = /(?:[^"\\]|\\.)*"/sy
       body.lastIndex = this.#at
@@ -242,23 +243,23 @@ class FilterParser {
         return unescaped(found[0].slice(0, -1))
       }
       this.#at = this.#text.length
-      this.#want('"\\""')
+      this.#expect('"\\""')
     }
     this.#at = start
     return undefined
   }
 
   /** Skips whitespace and returns whether there was any. */
-  #blank(): boolean {
+  #skipWhitespace(): boolean {
     const start = this.#at
     while (/[ \t\r\n]/.test(this.#text[this.#at] ?? '')) this.#at++
-    this.#want(BLANK)
+    this.#expect(BLANK)
     return this.#at > start
   }
 
   #literal(word: string): boolean {
     if (!this.#text.startsWith(word, this.#at)) {
-      this.#want(JSON.stringify(word))
+      this.#expect(JSON.stringify(word))
       return false
     }
     this.#at += word.length
@@ -269,18 +270,18 @@ class FilterParser {
     pattern.lastIndex = this.#at
     const found = pattern.exec(this.#text)
     if (!found) {
-      this.#want(label)
+      this.#expect(label)
       return undefined
     }
     this.#at += found[0].length
     return found[0]
   }
 
-  #wantUnless(char: string, label: string): void {
-    if (this.#text[this.#at] !== char) this.#want(label)
+  #expectUnless(char: string, label: string): void {
+    if (this.#text[this.#at] !== char) this.#expect(label)
   }
 
-  #want(label: string): void {
+  #expect(label: string): void {
     if (this.#at > this.#furthest) {
       this.#furthest = this.#at
       this.#expected.clear()

@@ -2,11 +2,11 @@
  * RE2 regular expressions, matched by re2js in linear time and within a work budget.
  *
  * Linear time is not cheap enough for a client-supplied pattern: one character can cost as many steps as the pattern
- * has states. re2js has no budget, so this file charges a `FilterWork` for each DFA state that re2js builds. A
+ * has states. re2js has no budget, so this file charges a `FilterBudget` for each DFA state that re2js builds. A
  * character that follows a cached transition costs one step. For capture groups, see regex-groups.ts.
  */
-import { FilterWork } from './bexpr-work.ts'
-import { type ParsedRegex, parseRegex, type RegexLimits, RegexProblem } from './re2-parse.ts'
+import { FilterBudget } from './bexpr-work.ts'
+import { type ParsedRegex, parseRegex, RegexCompileError, type RegexLimits } from './re2-parse.ts'
 
 /** Limits for the patterns of filters, events, queries and templates. */
 export const FILTER_REGEX_LIMITS: RegexLimits = { characters: 1000, states: 5000, byteStates: 1_000_000 }
@@ -21,11 +21,11 @@ const STEPS_PER_INSTRUCTION = 6
  * @param work - budget that is charged for the pattern's states and for the steps of each match
  * @returns a function that tests whether the pattern matches anywhere in a text, and throws FILTER_TOO_COSTLY when the
  *   budget is exhausted
- * @throws RegexProblem
+ * @throws RegexCompileError
  */
-export function compileRegex(pattern: string, work = new FilterWork()): (text: string) => boolean {
+export function compileRegex(pattern: string, work = new FilterBudget()): (text: string) => boolean {
   const parsed = parseRegex(pattern, { limits: FILTER_REGEX_LIMITS, work })
-  if (!work.addStates(parsed.states + 1)) throw new RegexProblem('expression too large')
+  if (!work.addStates(parsed.states + 1)) throw new RegexCompileError('expression too large')
   const matches = meteredMatcher(parsed)
   return (text) => matches(text, work)
 }
@@ -34,10 +34,10 @@ export function compileRegex(pattern: string, work = new FilterWork()): (text: s
  * Compiles a parsed pattern. Each match is charged to its `work` budget and throws FILTER_TOO_COSTLY when the budget is
  * exhausted.
  */
-export function meteredMatcher({ set, states }: ParsedRegex): (text: string, work: FilterWork) => boolean {
+export function meteredMatcher({ set, states }: ParsedRegex): (text: string, work: FilterBudget) => boolean {
   set.compile()
   const { dfa } = set
-  let charged = new FilterWork()
+  let charged = new FilterBudget()
   let characters = 0
   const closure = dfa.closure.bind(dfa)
   dfa.closure = (from, flags) => {

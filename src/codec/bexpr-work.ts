@@ -15,7 +15,7 @@ export const MAX_FILTER_STATES = 10_000
 const CHARACTERS_PER_STEP = 16
 
 /** Counts the steps of one filter on one list, and throws when they exceed the limit. */
-export class FilterWork {
+export class FilterBudget {
   readonly #limit: number
   #steps = 0
   #states = 0

@@ -7,7 +7,7 @@ import { HanseError, seededRandom } from '#base'
 import { checkFilterSyntax, compileFilter, type FilterFields } from './bexpr.ts'
 import { MAX_FILTER_CHARACTERS } from './bexpr-parse.ts'
 import { compileRegex } from './bexpr-regex.ts'
-import { RegexProblem } from './re2-parse.ts'
+import { RegexCompileError } from './re2-parse.ts'
 
 const fields: FilterFields = {
   Node: { ID: 'string', Node: 'string', Meta: 'map' },
@@ -324,7 +324,7 @@ test('compileRegex() refuses what RE2 refuses and patterns too large', () => {
     `(?i)${'[B-\\x{1E900}]'.repeat(70)}`,
     'a{0,1000}'.repeat(110),
   ]
-  for (const pattern of bad) assert.throws(() => compileRegex(pattern), RegexProblem, pattern.slice(0, 30))
+  for (const pattern of bad) assert.throws(() => compileRegex(pattern), RegexCompileError, pattern.slice(0, 30))
   assert.equal(compileRegex('(((){10}){10}){10}')('x'), true)
 })
 

@@ -7,10 +7,10 @@
  * Source: the public description of Consul's filter language; error texts as in test/vectors/http-operations.json.
  */
 import { filterError } from './bexpr-errors.ts'
-import { type FilterNode, type FilterOperator, FilterProblem, parseFilter } from './bexpr-parse.ts'
+import { type FilterNode, type FilterOperator, FilterSyntaxError, parseFilter } from './bexpr-parse.ts'
 import { compileRegex } from './bexpr-regex.ts'
-import { FilterWork } from './bexpr-work.ts'
-import { RegexProblem } from './re2-parse.ts'
+import { FilterBudget } from './bexpr-work.ts'
+import { RegexCompileError } from './re2-parse.ts'
 
 /**
  * The type of one field: `number` is an integer, `list` a list of strings, `map` a map of strings, `{…}` an object,
@@ -41,7 +41,7 @@ export type Filter = (record: unknown) => boolean
  */
 export function compileFilter(text: string, fields: FilterFields): Filter {
   if (text.trim() === '') return () => true
-  return framed(() => compileNode(parseFilter(text), { fields, work: new FilterWork() }))
+  return withFilterError(() => compileNode(parseFilter(text), { fields, work: new FilterBudget() }))
 }
 
 /**
@@ -50,24 +50,24 @@ export function compileFilter(text: string, fields: FilterFields): Filter {
  * @throws HanseError FILTER_INVALID, whose `problem` fact is the message without its prefix
  */
 export function checkFilterSyntax(text: string): void {
-  framed(() => parseFilter(text))
+  withFilterError(() => parseFilter(text))
 }
 
-function framed<T>(run: () => T): T {
+function withFilterError<T>(run: () => T): T {
   try {
     return run()
   } catch (thrown) {
-    if (!(thrown instanceof FilterProblem)) throw thrown
+    if (!(thrown instanceof FilterSyntaxError)) throw thrown
     throw filterError('FILTER_INVALID', { problem: thrown.message })
   }
 }
 
-interface Compiling {
+interface CompileContext {
   readonly fields: FilterFields
-  readonly work: FilterWork
+  readonly work: FilterBudget
 }
 
-function compileNode(node: FilterNode, compiling: Compiling): Filter {
+function compileNode(node: FilterNode, compiling: CompileContext): Filter {
   switch (node.type) {
     case 'and': {
       const left = compileNode(node.left, compiling)
@@ -90,7 +90,7 @@ function compileNode(node: FilterNode, compiling: Compiling): Filter {
 
 type MatchNode = FilterNode & { type: 'match' }
 
-function compileMatch(node: MatchNode, { fields, work }: Compiling): Filter {
+function compileMatch(node: MatchNode, { fields, work }: CompileContext): Filter {
   const name = node.selector.join('.')
   let field: FilterField = fields
   const steps: Step[] = []
@@ -100,7 +100,7 @@ function compileMatch(node: MatchNode, { fields, work }: Compiling): Filter {
       field = field[0]
     }
     const inner: FilterField | undefined = field === 'map' ? 'string' : fieldOf(field, part)
-    if (inner === undefined) throw new FilterProblem(`Selector "${name}" is not valid`)
+    if (inner === undefined) throw new FilterSyntaxError(`Selector "${name}" is not valid`)
     steps.push({ key: part, optional: field === 'map' || !hasField(field, part) })
     field = inner
   }
@@ -172,11 +172,11 @@ function kindOf(field: FilterField): string {
   return Object.hasOwn(field, '*') ? 'anyMap' : 'object'
 }
 
-function testOf(field: FilterField, node: MatchNode, { name, work }: { name: string; work: FilterWork }): Filter {
+function testOf(field: FilterField, node: MatchNode, { name, work }: { name: string; work: FilterBudget }): Filter {
   const { operator, value } = node
   const kind = kindOf(field)
   if (!OPERATORS_OF[kind]?.includes(operator)) {
-    throw new FilterProblem(`Invalid match operator "${operator}" for selector "${name}"`)
+    throw new FilterSyntaxError(`Invalid match operator "${operator}" for selector "${name}"`)
   }
   switch (operator) {
     case 'Equal':
@@ -229,9 +229,9 @@ function coerce(kind: string, text: string, name: string): number | boolean {
   return number
 }
 
-function coercionProblem(text: string, name: string, parser: string, problem: string): FilterProblem {
+function coercionProblem(text: string, name: string, parser: string, problem: string): FilterSyntaxError {
   const quoted = JSON.stringify(text)
-  return new FilterProblem(
+  return new FilterSyntaxError(
     `Failed to coerce value ${quoted} for selector "${name}": strconv.${parser}: parsing ${quoted}: ${problem}`,
   )
 }
@@ -248,13 +248,13 @@ function isEmpty(value: unknown): boolean {
   return Array.isArray(value) ? value.length === 0 : Object.keys(value).length === 0
 }
 
-function matches(pattern: string, name: string, work: FilterWork): Filter {
+function matches(pattern: string, name: string, work: FilterBudget): Filter {
   try {
     const regex = compileRegex(pattern, work)
     return (value) => regex(typeof value === 'string' ? value : '')
   } catch (thrown) {
-    if (!(thrown instanceof RegexProblem)) throw thrown
-    throw new FilterProblem(
+    if (!(thrown instanceof RegexCompileError)) throw thrown
+    throw new FilterSyntaxError(
       `Failed to compile regular expression ${JSON.stringify(pattern)} for selector "${name}": error parsing regexp: ${thrown.message}`,
     )
   }

@@ -23,7 +23,7 @@ export interface JsonObject {
 }
 
 /** A syntax error, which go-json.ts converts to a coded error. `offset` is in UTF-16 code units. */
-export class JsonProblem extends Error {
+export class JsonSyntaxError extends Error {
   readonly offset: number
   constructor(problem: string, offset: number) {
     super(problem)
@@ -81,10 +81,10 @@ class JsonReader {
   }
 
   read(): JsonValue {
-    this.#blank()
-    if (this.#at >= this.#text.length) throw new JsonProblem(this.#options.empty, this.#at)
+    this.#skipWhitespace()
+    if (this.#at >= this.#text.length) throw new JsonSyntaxError(this.#options.empty, this.#at)
     const value = this.#value()
-    this.#blank()
+    this.#skipWhitespace()
     if (this.#at < this.#text.length) this.#unexpected('after top-level value')
     return value
   }
@@ -102,9 +102,9 @@ class JsonReader {
   }
 
   #nested(read: () => JsonValue): JsonValue {
-    if (++this.#depth > MAX_JSON_DEPTH) throw new JsonProblem('exceeded max depth', this.#at)
+    if (++this.#depth > MAX_JSON_DEPTH) throw new JsonSyntaxError('exceeded max depth', this.#at)
     if (++this.#objects > this.#options.maxObjects) {
-      throw new JsonProblem(`more than ${this.#options.maxObjects} objects and lists`, this.#at)
+      throw new JsonSyntaxError(`more than ${this.#options.maxObjects} objects and lists`, this.#at)
     }
     this.#at++
     const value = read()
@@ -114,20 +114,20 @@ class JsonReader {
 
   #object(): JsonObject {
     const object: JsonObject = {}
-    this.#blank()
+    this.#skipWhitespace()
     if (this.#take('}')) return object
     for (;;) {
-      this.#blank()
+      this.#skipWhitespace()
       const place = this.#options.notePlace ? this.#position(this.#at) : undefined
       if (this.#text[this.#at] !== '"') this.#unexpected('looking for beginning of object key string')
       const key = this.#string()
-      this.#blank()
+      this.#skipWhitespace()
       if (!this.#take(':')) this.#unexpected('after object key')
-      this.#blank()
+      this.#skipWhitespace()
       if (this.#options.noteRepeat && Object.hasOwn(object, key)) this.#options.noteRepeat(object, key)
       setOwnJson(object, key, this.#value())
       if (place) this.#options.notePlace?.(object, key, place)
-      this.#blank()
+      this.#skipWhitespace()
       if (this.#take('}')) return object
       if (!this.#take(',')) this.#unexpected('after object key:value pair')
     }
@@ -135,13 +135,13 @@ class JsonReader {
 
   #list(): JsonValue[] {
     const list: JsonValue[] = []
-    this.#blank()
+    this.#skipWhitespace()
     if (this.#take(']')) return list
     for (;;) {
-      this.#blank()
+      this.#skipWhitespace()
       this.#options.notePlace?.(list, list.length, this.#position(this.#at))
       list.push(this.#value())
-      this.#blank()
+      this.#skipWhitespace()
       if (this.#take(']')) return list
       if (!this.#take(',')) this.#unexpected('after array element')
     }
@@ -240,7 +240,7 @@ class JsonReader {
     while (this.#isDigit()) this.#at++
   }
 
-  #blank(): void {
+  #skipWhitespace(): void {
     for (;;) {
       const char = this.#text[this.#at]
       if (char !== ' ' && char !== '\n' && char !== '\t' && char !== '\r') return
@@ -249,8 +249,8 @@ class JsonReader {
   }
 
   #unexpected(where: string): never {
-    if (this.#at >= this.#text.length) throw new JsonProblem(this.#options.truncated, this.#at)
-    throw new JsonProblem(`invalid character ${quoteCharacter(this.#text, this.#at)} ${where}`, this.#at)
+    if (this.#at >= this.#text.length) throw new JsonSyntaxError(this.#options.truncated, this.#at)
+    throw new JsonSyntaxError(`invalid character ${quoteCharacter(this.#text, this.#at)} ${where}`, this.#at)
   }
 }
 

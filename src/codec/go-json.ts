@@ -6,7 +6,7 @@
  * schema.ts converts them to typed values.
  */
 import { goJsonError } from './go-json-errors.ts'
-import { JsonProblem, type JsonValue, MAX_JSON_DEPTH, MAX_JSON_OBJECTS, readJson } from './go-json-reader.ts'
+import { JsonSyntaxError, type JsonValue, MAX_JSON_DEPTH, MAX_JSON_OBJECTS, readJson } from './go-json-reader.ts'
 import { textError } from './hcl-errors.ts'
 import { MAX_TEXT_CHARACTERS, MAX_TEXT_VALUES, positionAt, type TextSource, type TextValue } from './hcl-positions.ts'
 
@@ -148,26 +148,30 @@ function goNumberName(value: number): string {
  *   `invalid character 'b' looking for beginning of object key string`, …
  */
 export function parseGoJson(text: string, maxObjects = MAX_JSON_OBJECTS): JsonValue {
-  const quick = parseQuickly(text, maxObjects)
+  const quick = parseFastPath(text, maxObjects)
   if (quick !== undefined) return quick
   try {
     return readJson(text, { empty: 'EOF', truncated: 'unexpected EOF', bigIntegers: true, maxObjects })
   } catch (thrown) {
-    if (!(thrown instanceof JsonProblem)) throw thrown
+    if (!(thrown instanceof JsonSyntaxError)) throw thrown
     throw goJsonError('JSON_DECODE', { problem: thrown.message })
   }
 }
 
 /** Matches input that Go parses differently from JSON.parse: integers that may exceed 2^53, and surrogates. */
-const READ_OTHERWISE = /\d{16}|\\u[dD]/
+const NEEDS_STRICT_PARSER = /\d{16}|\\u[dD]/
 
 /**
  * Fast path: parses with JSON.parse, which is five times faster.
  *
  * @returns undefined if the strict parser could give a different result (limits, errors, unusual values)
  */
-function parseQuickly(text: string, maxObjects: number): JsonValue | undefined {
-  if (READ_OTHERWISE.test(text) || !text.isWellFormed() || !opensAtMost(text, Math.min(maxObjects, MAX_JSON_DEPTH))) {
+function parseFastPath(text: string, maxObjects: number): JsonValue | undefined {
+  if (
+    NEEDS_STRICT_PARSER.test(text) ||
+    !text.isWellFormed() ||
+    !opensAtMost(text, Math.min(maxObjects, MAX_JSON_DEPTH))
+  ) {
     return undefined
   }
   try {
@@ -214,7 +218,7 @@ export function parseJson(text: string, source: TextSource): TextValue {
       }),
     )
   } catch (thrown) {
-    if (!(thrown instanceof JsonProblem)) throw thrown
+    if (!(thrown instanceof JsonSyntaxError)) throw thrown
     throw textError('JSON_SYNTAX', {
       file: source.file,
       ...positionAt(body, thrown.offset),

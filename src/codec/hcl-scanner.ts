@@ -35,13 +35,13 @@ export interface Token {
 }
 
 /** A syntax error, which parseHcl() converts to HCL_SYNTAX with the file name. */
-export class HclProblem extends Error {
+export class HclSyntaxError extends Error {
   readonly at: Position
   /** The message without any quoted input, for files that may contain secrets. */
-  readonly discreet: string
-  constructor(problem: string, at: Position, discreet = problem) {
+  readonly redactedMessage: string
+  constructor(problem: string, at: Position, redactedMessage = problem) {
     super(problem)
-    this.discreet = discreet
+    this.redactedMessage = redactedMessage
     this.at = at
   }
 }
@@ -105,14 +105,14 @@ export class HclScanner {
 
   #number(char: string, at: Position): Token {
     const number = this.#match(NUMBER)
-    if (!number) throw new HclProblem(`illegal character ${JSON.stringify(char)}`, at)
+    if (!number) throw new HclSyntaxError(`illegal character ${JSON.stringify(char)}`, at)
     const text = number[0]
     const isHex = /^-?0[xX]/.test(text)
     if (!isHex && /[.eE]/.test(text)) return this.#token('FLOAT', text, Number(text), at)
     const digits = text.replace('-', '')
     const octal = /^0[0-7]+$/.test(digits)
     if (!octal && /^0\d+$/.test(digits))
-      throw new HclProblem(`illegal octal number ${text}`, at, 'illegal octal number')
+      throw new HclSyntaxError(`illegal octal number ${text}`, at, 'illegal octal number')
     const size = octal ? Number.parseInt(digits, 8) : Number(digits)
     return this.#token('NUMBER', text, text.startsWith('-') ? -size : size, at)
   }
@@ -124,7 +124,7 @@ export class HclScanner {
     this.#at++
     for (;;) {
       const char = this.#text[this.#at]
-      if (char === undefined || (char === '\n' && braces === 0)) throw new HclProblem('literal not terminated', at)
+      if (char === undefined || (char === '\n' && braces === 0)) throw new HclSyntaxError('literal not terminated', at)
       if (char === '"' && braces === 0) break
       if (char === '\n') this.#newline(this.#at)
       if (char === '\\' && braces === 0) {
@@ -159,14 +159,14 @@ export class HclScanner {
     this.#at += isOctal ? 1 : 2
     const digits = pattern && this.#match(pattern)
     const code = digits ? Number.parseInt(digits[0], isOctal ? 8 : 16) : -1
-    if (!digits || code > 0x10ffff) throw new HclProblem('illegal char escape', at)
+    if (!digits || code > 0x10ffff) throw new HclSyntaxError('illegal char escape', at)
     this.#at += digits[0].length
     return String.fromCodePoint(code)
   }
 
   #heredoc(at: Position): Token {
     const head = this.#match(HEREDOC)
-    if (!head) throw new HclProblem('heredoc expected: << and a marker', at)
+    if (!head) throw new HclSyntaxError('heredoc expected: << and a marker', at)
     const [opening, dash, marker = ''] = head
     const bodyStart = this.#at + opening.length
     const lines: string[] = []
@@ -179,7 +179,7 @@ export class HclScanner {
         this.#at = lineStart + line.replace(/\r$/, '').length
         break
       }
-      if (end === -1) throw new HclProblem(`heredoc not terminated: no line "${marker}"`, at)
+      if (end === -1) throw new HclSyntaxError(`heredoc not terminated: no line "${marker}"`, at)
       lines.push(`${line}\n`)
       this.#newline(end)
       lineStart = end + 1
@@ -225,7 +225,7 @@ export class HclScanner {
 
   #skipBlock(): void {
     const end = this.#text.indexOf('*/', this.#at + 2)
-    if (end === -1) throw new HclProblem('comment not terminated', this.#position())
+    if (end === -1) throw new HclSyntaxError('comment not terminated', this.#position())
     for (let at = this.#text.indexOf('\n', this.#at); at !== -1 && at < end; at = this.#text.indexOf('\n', at + 1)) {
       this.#newline(at)
     }

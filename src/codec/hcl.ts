@@ -18,7 +18,7 @@ import {
   type TextSource,
   type TextValue,
 } from './hcl-positions.ts'
-import { HclProblem, HclScanner, type Token, type TokenType } from './hcl-scanner.ts'
+import { HclScanner, HclSyntaxError, type Token, type TokenType } from './hcl-scanner.ts'
 
 /** Maximum nesting depth of objects and lists. */
 export const MAX_TEXT_DEPTH = 100
@@ -40,8 +40,8 @@ export function parseHcl(text: string, source: TextSource): TextObject {
   try {
     return new HclParser(text, source).parse()
   } catch (thrown) {
-    if (!(thrown instanceof HclProblem)) throw thrown
-    const problem = source.holdsSecrets ? thrown.discreet : thrown.message
+    if (!(thrown instanceof HclSyntaxError)) throw thrown
+    const problem = source.holdsSecrets ? thrown.redactedMessage : thrown.message
     throw textError('HCL_SYNTAX', { file: source.file, ...thrown.at, problem })
   }
 }
@@ -93,7 +93,7 @@ class HclParser {
     if (this.#token.type !== 'LBRACE') {
       if (this.#token.type === 'EOF') this.#fail('end of file reached')
       const expected = "expected start of object ('{') or assignment ('=')"
-      throw new HclProblem(`key '${keys.map((key) => key.text).join(' ')}' ${expected}`, this.#token.at, expected)
+      throw new HclSyntaxError(`key '${keys.map((key) => key.text).join(' ')}' ${expected}`, this.#token.at, expected)
     }
     this.#enter(keys.length)
     this.#count()
@@ -117,7 +117,7 @@ class HclParser {
     if (type !== 'LBRACE' && type !== 'LBRACK') {
       if (type === 'EOF') this.#fail('value expected got: EOF')
       const advice = type === 'IDENT' ? ', text needs double quotes' : ''
-      throw new HclProblem(`Unknown token: ${type} ${text}`, at, `Unknown token: ${type}${advice}`)
+      throw new HclSyntaxError(`Unknown token: ${type} ${text}`, at, `Unknown token: ${type}${advice}`)
     }
     this.#enter(1)
     const nested = type === 'LBRACE' ? this.#object() : this.#list()
@@ -189,7 +189,7 @@ class HclParser {
   }
 
   #fail(problem: string): never {
-    throw new HclProblem(problem, this.#token.at)
+    throw new HclSyntaxError(problem, this.#token.at)
   }
 }
 

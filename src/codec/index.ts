@@ -4,7 +4,7 @@
  */
 export { checkFilterSyntax, compileFilter, type Filter, type FilterFields } from './bexpr.ts'
 export { compileRegex } from './bexpr-regex.ts'
-export { FilterWork } from './bexpr-work.ts'
+export { FilterBudget } from './bexpr-work.ts'
 export { codecError } from './errors.ts'
 export { pemTextOf, textOf } from './file-text.ts'
 export { goJson, goJsonError, parseGoJson, parseJson } from './go-json.ts'
@@ -14,10 +14,10 @@ export { compressLzw, decompressLzw } from './lzw.ts'
 export { MAX_DEPTH, MSGPACK_REQUEST_LIMITS, MsgpackReader, type OnUnreadable } from './msgpack-reader.ts'
 export { type MsgpackValue, writeValue } from './msgpack-value.ts'
 export { MsgpackWriter } from './msgpack-writer.ts'
-export { withOlderForm, withoutDatacenters } from './older-form.ts'
+export { withLegacyForm, withoutDatacenters } from './older-form.ts'
 export type { MessageOf, ProtobufMessage } from './protobuf-message.ts'
 export { checkProxyRegex, proxyRegexMatches } from './proxy-regex.ts'
-export { RegexProblem } from './re2-parse.ts'
+export { RegexCompileError } from './re2-parse.ts'
 export { compileGroups } from './regex-groups.ts'
 export {
   any,
@@ -103,7 +103,13 @@ export {
   signerFrom,
   signerFromPem,
 } from './x509-issue.ts'
-export { certificateFacts, certificateNames, certificatesFromPem, privateKeyFromPem, splitPem } from './x509-read.ts'
+export {
+  certificateNames,
+  certificatesFromPem,
+  privateKeyFromPem,
+  splitPem,
+  summarizeCertificate,
+} from './x509-read.ts'
 export {
   type CertificateRequest,
   createCertificateRequest,

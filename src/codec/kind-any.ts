@@ -1,7 +1,7 @@
 /**
  * Codec for schemaless values, such as opaque `Config` maps.
  */
-import { deeper, type Json, type Kind, setKey } from './kind.ts'
+import { checkNestingDepth, type Json, type Kind, setKey } from './kind.ts'
 import { rawJson } from './kind-scalars.ts'
 import type { MsgpackReader } from './msgpack-reader.ts'
 import { type MsgpackValue, writeValue } from './msgpack-value.ts'
@@ -42,7 +42,7 @@ function isList(value: MsgpackValue): value is readonly MsgpackValue[] {
 }
 
 function readAny(reader: MsgpackReader, depth: number): MsgpackValue {
-  deeper(reader, depth)
+  checkNestingDepth(reader, depth)
   const code = reader.peek()
   const integer = code < 0x80 || code >= 0xe0 || (code >= 0xcc && code <= 0xd3)
   if (integer) return BigInt(reader.integer())

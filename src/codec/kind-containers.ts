@@ -2,7 +2,7 @@
  * Codecs for lists, maps and pointers. Go's nil is null, because nil and empty encode differently in both msgpack and
  * JSON.
  */
-import { deeper, type Json, jsonType, type Kind, setKey } from './kind.ts'
+import { checkNestingDepth, type Json, type Kind, setKey, throwJsonTypeError } from './kind.ts'
 
 /** A list; nil is null. */
 export function list<T>(item: Kind<T>): Kind<readonly T[] | null> {
@@ -18,7 +18,7 @@ export function list<T>(item: Kind<T>): Kind<readonly T[] | null> {
     },
     read: (reader, depth) => {
       if (reader.nil()) return null
-      deeper(reader, depth)
+      checkNestingDepth(reader, depth)
       const count = reader.arrayHeader()
       if (reader.onUnreadable) return reader.items(count, () => item.read(reader, depth + 1))
       const out: T[] = []
@@ -28,7 +28,7 @@ export function list<T>(item: Kind<T>): Kind<readonly T[] | null> {
     toJson: (value) => (value === null ? null : value.map(item.toJson)),
     fromJson: (json, path, options) => {
       if (json === null) return null
-      if (!Array.isArray(json)) return jsonType('array', json, path)
+      if (!Array.isArray(json)) return throwJsonTypeError('array', json, path)
       return json.map((entry: unknown, index) => item.fromJson(entry, `${path}[${index}]`, options))
     },
   }
@@ -53,7 +53,7 @@ export function map<T>(item: Kind<T>): Kind<Readonly<Record<string, T>> | null> 
     },
     read: (reader, depth) => {
       if (reader.nil()) return null
-      deeper(reader, depth)
+      checkNestingDepth(reader, depth)
       const count = reader.mapHeader()
       const out: Record<string, T> = {}
       for (let i = 0; i < count; i++) {
@@ -70,7 +70,7 @@ export function map<T>(item: Kind<T>): Kind<Readonly<Record<string, T>> | null> 
     },
     fromJson: (json, path, options) => {
       if (json === null) return null
-      if (typeof json !== 'object' || Array.isArray(json)) return jsonType('object', json, path)
+      if (typeof json !== 'object' || Array.isArray(json)) return throwJsonTypeError('object', json, path)
       const out: Record<string, T> = {}
       for (const [key, entry] of Object.entries(json)) setKey(out, key, item.fromJson(entry, `${path}.${key}`, options))
       return out

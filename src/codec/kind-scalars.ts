@@ -1,7 +1,7 @@
 /**
  * Codecs for scalars: strings, booleans, numbers and bytes.
  */
-import { type Json, jsonType, type Kind } from './kind.ts'
+import { type Json, type Kind, throwJsonTypeError } from './kind.ts'
 import type { MsgpackReader } from './msgpack-reader.ts'
 
 export const string: Kind<string> = {
@@ -11,7 +11,8 @@ export const string: Kind<string> = {
   write: (writer, value) => writer.string(value),
   read: (reader) => (reader.nil() ? '' : reader.string()),
   toJson: (value) => value,
-  fromJson: (json, path) => (json === null ? '' : typeof json === 'string' ? json : jsonType('string', json, path)),
+  fromJson: (json, path) =>
+    json === null ? '' : typeof json === 'string' ? json : throwJsonTypeError('string', json, path),
 }
 
 export const bool: Kind<boolean> = {
@@ -21,7 +22,8 @@ export const bool: Kind<boolean> = {
   write: (writer, value) => writer.bool(value),
   read: (reader) => (reader.nil() ? false : reader.bool()),
   toJson: (value) => value,
-  fromJson: (json, path) => (json === null ? false : typeof json === 'boolean' ? json : jsonType('bool', json, path)),
+  fromJson: (json, path) =>
+    json === null ? false : typeof json === 'boolean' ? json : throwJsonTypeError('bool', json, path),
 }
 
 function numberKind(kindName: string, read: (reader: MsgpackReader) => number, integer: boolean): Kind<number> {
@@ -35,7 +37,7 @@ function numberKind(kindName: string, read: (reader: MsgpackReader) => number, i
     fromJson: (json, path) => {
       if (json === null) return 0
       const fits = typeof json === 'number' && (!integer || Number.isSafeInteger(json))
-      return fits && (kindName !== 'uint' || json >= 0) ? json : jsonType(kindName, json, path)
+      return fits && (kindName !== 'uint' || json >= 0) ? json : throwJsonTypeError(kindName, json, path)
     },
   }
 }
@@ -57,7 +59,7 @@ function wideKind(kindName: string, signed: boolean): Kind<number | bigint> {
       if (json === null) return 0
       if (typeof json === 'bigint') return json
       const fits = typeof json === 'number' && Number.isInteger(json) && (signed || json >= 0)
-      return fits ? json : jsonType(kindName, json, path)
+      return fits ? json : throwJsonTypeError(kindName, json, path)
     },
   }
 }
@@ -104,7 +106,7 @@ export const bytes: Kind<Buffer | null> = {
   toJson: (value) => (value === null ? null : value.toString('base64')),
   fromJson: (json, path) => {
     if (json === null) return null
-    if (typeof json !== 'string') return jsonType('[]uint8', json, path)
+    if (typeof json !== 'string') return throwJsonTypeError('[]uint8', json, path)
     return Buffer.from(json, 'base64')
   },
 }

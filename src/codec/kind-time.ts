@@ -4,7 +4,7 @@
  * Source: docs/protocol/rpc.md §4.
  */
 import { codecError } from './errors.ts'
-import { jsonType, type Kind } from './kind.ts'
+import { type Kind, throwJsonTypeError } from './kind.ts'
 
 const EPOCH_OFFSET_S = 62_135_596_800n
 /** Go's zero time in its JSON form. */
@@ -19,7 +19,11 @@ export const time: Kind<string> = {
   read: (reader) => (reader.nil() ? ZERO_TIME : timeFromBytes(reader.raw(), reader.offset)),
   toJson: (value) => value,
   fromJson: (json, path) =>
-    json === null ? ZERO_TIME : typeof json === 'string' && TIME_TEXT.test(json) ? json : jsonType('time', json, path),
+    json === null
+      ? ZERO_TIME
+      : typeof json === 'string' && TIME_TEXT.test(json)
+        ? json
+        : throwJsonTypeError('time', json, path),
 }
 
 const TIME_TEXT = /^(\d{4})-(\d\d)-(\d\d)T(\d\d):(\d\d):(\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:\d\d)$/

@@ -27,11 +27,11 @@ export interface Kind<T> {
   fromJson(json: unknown, path: string, options: JsonReadOptions): T
   readonly traits?: FieldTraits
   /** The inner structure, for code that introspects schemas: an object's fields, or the item kind of a list or map. */
-  readonly inside?: Inside
+  readonly inside?: KindStructure
 }
 
 /** The structure of a composite value: its fields, or the kind of its items. */
-export type Inside =
+export type KindStructure =
   | { readonly fields: Readonly<Record<string, Kind<unknown>>> }
   | { readonly list: Kind<unknown> }
   | { readonly map: Kind<unknown> }
@@ -57,7 +57,7 @@ export interface JsonReadOptions {
 export type Infer<K> = K extends Kind<infer T> ? T : never
 
 /** Throws a JSON type mismatch, worded as by Go's decoder. */
-export function jsonType(wanted: string, json: unknown, path: string): never {
+export function throwJsonTypeError(wanted: string, json: unknown, path: string): never {
   const got = json === null ? 'null' : Array.isArray(json) ? 'array' : typeof json === 'boolean' ? 'bool' : typeof json
   throw codecError('JSON_TYPE', { wanted, got, path })
 }
@@ -70,6 +70,6 @@ export function setKey<T>(target: Record<string, T>, key: string, value: T): voi
 }
 
 /** Throws if the nesting depth exceeds the limit. */
-export function deeper(reader: MsgpackReader, depth: number): void {
+export function checkNestingDepth(reader: MsgpackReader, depth: number): void {
   if (depth > MAX_DEPTH) throw codecError('MSGPACK_LIMIT', { what: 'depth', limit: MAX_DEPTH, offset: reader.offset })
 }

@@ -29,7 +29,7 @@ export const MSGPACK_REQUEST_LIMITS: MsgpackLimits = { records: 16_384, values: 
 const MAX_SAFE = BigInt(Number.MAX_SAFE_INTEGER)
 
 /** Called with a list record that failed to decode and the error. Decoding continues with the next record. */
-export type OnUnreadable = (record: MsgpackValue, error: unknown) => void
+export type OnUnreadable = (countRecord: MsgpackValue, error: unknown) => void
 
 /** Sequential msgpack decoder. On invalid input, every method throws a HanseError with a MSGPACK_ code. */
 export class MsgpackReader {
@@ -51,7 +51,7 @@ export class MsgpackReader {
   }
 
   /** Returns a reader for the msgpack embedded in the next byte string, with the same limits. */
-  within(): MsgpackReader {
+  nestedReader(): MsgpackReader {
     const inner = new MsgpackReader(this.raw(), 0, this.#limits)
     inner.onUnreadable = this.onUnreadable
     return inner
@@ -95,12 +95,12 @@ export class MsgpackReader {
     return at
   }
 
-  #wrong(wanted: string, at: number): never {
+  #throwTypeError(wanted: string, at: number): never {
     throw codecError('MSGPACK_TYPE', { wanted, got: this.buffer[at]!.toString(16).padStart(2, '0'), offset: at })
   }
 
   /** Counts a record against the limit, before it is allocated. */
-  record(): void {
+  countRecord(): void {
     if (++this.#records > this.#limits.records) this.#tooMany('number of records', this.#limits.records)
   }
 
@@ -121,7 +121,7 @@ export class MsgpackReader {
     const code = this.buffer[at]!
     if (code === 0xc3 || code === 1) return true
     if (code === 0xc2 || code === 0) return false
-    return this.#wrong('a bool', at)
+    return this.#throwTypeError('a bool', at)
   }
 
   /** Reads an integer of any width. Returns a bigint beyond 2^53. */
@@ -148,7 +148,7 @@ export class MsgpackReader {
       case 0xd3:
         return narrow(this.buffer.readBigInt64BE(this.#take(8)))
       default:
-        return this.#wrong('an integer', at)
+        return this.#throwTypeError('an integer', at)
     }
   }
 
@@ -164,7 +164,7 @@ export class MsgpackReader {
   uint(): number {
     const at = this.offset
     const value = this.int()
-    return value < 0 ? this.#wrong('an unsigned integer', at) : value
+    return value < 0 ? this.#throwTypeError('an unsigned integer', at) : value
   }
 
   /** Reads a float of either width, or an integer. */
@@ -180,11 +180,11 @@ export class MsgpackReader {
       return this.buffer.readFloatBE(this.#take(4))
     }
     const value = this.integer()
-    return typeof value === 'bigint' ? this.#wrong('a float', at) : value
+    return typeof value === 'bigint' ? this.#throwTypeError('a float', at) : value
   }
 
   /** Consumes these bytes if they are next. */
-  short(encoded: Uint8Array): boolean {
+  consumeIfNext(encoded: Uint8Array): boolean {
     const { buffer, offset } = this
     for (let position = 0; position < encoded.length; position++) {
       if (buffer[offset + position] !== encoded[position]) return false
@@ -215,7 +215,7 @@ export class MsgpackReader {
     if (code === 0xd9 || (binAllowed && code === 0xc4)) return this.buffer[this.#take(1)]!
     if (code === 0xda || (binAllowed && code === 0xc5)) return this.buffer.readUInt16BE(this.#take(2))
     if (code === 0xdb || (binAllowed && code === 0xc6)) return this.buffer.readUInt32BE(this.#take(4))
-    return this.#wrong(binAllowed ? 'bytes' : 'a string', at)
+    return this.#throwTypeError(binAllowed ? 'bytes' : 'a string', at)
   }
 
   /**
@@ -224,22 +224,22 @@ export class MsgpackReader {
   arrayHeader(): number {
     const at = this.#take(1)
     const code = this.buffer[at]!
-    if (code >= 0x90 && code <= 0x9f) return this.#fitting(code & 0x0f, at)
-    if (code === 0xdc) return this.#fitting(this.buffer.readUInt16BE(this.#take(2)), at)
-    if (code === 0xdd) return this.#fitting(this.buffer.readUInt32BE(this.#take(4)), at)
-    return this.#wrong('an array', at)
+    if (code >= 0x90 && code <= 0x9f) return this.#checkCount(code & 0x0f, at)
+    if (code === 0xdc) return this.#checkCount(this.buffer.readUInt16BE(this.#take(2)), at)
+    if (code === 0xdd) return this.#checkCount(this.buffer.readUInt32BE(this.#take(4)), at)
+    return this.#throwTypeError('an array', at)
   }
 
   mapHeader(): number {
     const at = this.#take(1)
     const code = this.buffer[at]!
-    if (code >= 0x80 && code <= 0x8f) return this.#fitting(code & 0x0f, at)
-    if (code === 0xde) return this.#fitting(this.buffer.readUInt16BE(this.#take(2)), at)
-    if (code === 0xdf) return this.#fitting(this.buffer.readUInt32BE(this.#take(4)), at)
-    return this.#wrong('a map', at)
+    if (code >= 0x80 && code <= 0x8f) return this.#checkCount(code & 0x0f, at)
+    if (code === 0xde) return this.#checkCount(this.buffer.readUInt16BE(this.#take(2)), at)
+    if (code === 0xdf) return this.#checkCount(this.buffer.readUInt32BE(this.#take(4)), at)
+    return this.#throwTypeError('a map', at)
   }
 
-  #fitting(count: number, at: number): number {
+  #checkCount(count: number, at: number): number {
     if (count > this.remaining) {
       if (count > 0xffff) throw codecError('MSGPACK_LIMIT', { what: 'count', limit: this.remaining, offset: at })
       throw codecError('MSGPACK_TRUNCATED', { offset: this.buffer.length })
@@ -275,7 +275,7 @@ export class MsgpackReader {
       this.#take(1 + SCALAR_BYTES[code - 0xca]!)
       return 0
     }
-    return this.#wrong('a value', at)
+    return this.#throwTypeError('a value', at)
   }
 
   /** Reads one value without a schema. Raw strings become text if they are valid UTF-8, and stay bytes otherwise. */

@@ -8,21 +8,21 @@
  * Source: docs/protocol/gossip.md §1, docs/protocol/rpc.md §4.
  */
 
-import { giveBackScratch, largerScratch, NO_SCRATCH, takeScratch } from './scratch.ts'
+import { acquireScratch, growScratch, NO_SCRATCH, releaseScratch } from './scratch.ts'
 
 /** Maximum length of a string with a one-byte header. */
-const MAX_SHORT = 31
+const MAX_FIXSTR_LENGTH = 31
 
 const MAX_SAFE = BigInt(Number.MAX_SAFE_INTEGER)
 
 /** Appends msgpack values to a growing buffer. */
 export class MsgpackWriter {
-  #buffer = takeScratch()
+  #buffer = acquireScratch()
   #length = 0
 
   /** Returns a copy of the written bytes. The writer must not be used afterwards. */
   finish(): Buffer {
-    const written = giveBackScratch(this.#buffer, this.#length)
+    const written = releaseScratch(this.#buffer, this.#length)
     this.#buffer = NO_SCRATCH
     this.#length = 0
     return written
@@ -31,7 +31,7 @@ export class MsgpackWriter {
   #reserve(bytes: number): number {
     const at = this.#length
     const need = at + bytes
-    if (need > this.#buffer.length) this.#buffer = largerScratch(this.#buffer, at, need)
+    if (need > this.#buffer.length) this.#buffer = growScratch(this.#buffer, at, need)
     this.#length = need
     return at
   }
@@ -107,7 +107,7 @@ export class MsgpackWriter {
   }
 
   string(value: string): void {
-    if (value.length <= MAX_SHORT && this.#shortAscii(value)) return
+    if (value.length <= MAX_FIXSTR_LENGTH && this.#shortAscii(value)) return
     const bytes = Buffer.byteLength(value)
     this.#rawHeader(bytes)
     const at = this.#reserve(bytes)
@@ -132,7 +132,7 @@ export class MsgpackWriter {
   }
 
   /** Appends a few bytes of pre-encoded msgpack, such as a field name. */
-  short(encoded: Uint8Array): void {
+  appendShort(encoded: Uint8Array): void {
     const at = this.#reserve(encoded.length)
     const buffer = this.#buffer
     for (let position = 0; position < encoded.length; position++) buffer[at + position] = encoded[position] ?? 0

@@ -7,42 +7,45 @@
  */
 import { jsonOmitEmpty, type Struct, struct, wireOmitEmpty } from './schema.ts'
 
-export interface OlderForm<T> {
+export interface LegacyForm<T> {
   /** The field that all versions decode. */
   readonly field: keyof T & string
   /** The name of the extra field that carries the full list. */
-  readonly beside: string
+  readonly fullField: string
   /** Returns the version for older decoders, or undefined if they understand the value as it is. */
-  told(value: T): T | undefined
+  downgrade(value: T): T | undefined
 }
 
 /**
  * Wraps a struct so that it is encoded in both forms when necessary, in msgpack and in JSON. Decoding always yields the
  * full value.
  */
-export function withOlderForm<T extends object>(plain: Struct<T>, { field, beside, told }: OlderForm<T>): Struct<T> {
+export function withLegacyForm<T extends object>(
+  plain: Struct<T>,
+  { field, fullField, downgrade }: LegacyForm<T>,
+): Struct<T> {
   const kind = plain.fields[field]!
-  const both = struct(plain.kindName, { ...plain.fields, [beside]: wireOmitEmpty(jsonOmitEmpty(kind)) })
-  const split = (value: T, older: T) => ({ ...older, [beside]: value[field] })
-  const joined = ({ [beside]: whole, ...known }: Readonly<Record<string, unknown>>): T =>
+  const both = struct(plain.kindName, { ...plain.fields, [fullField]: wireOmitEmpty(jsonOmitEmpty(kind)) })
+  const split = (value: T, older: T) => ({ ...older, [fullField]: value[field] })
+  const joined = ({ [fullField]: whole, ...known }: Readonly<Record<string, unknown>>): T =>
     (kind.isEmpty(whole) ? known : { ...known, [field]: whole }) as T
   return {
     ...plain,
     write(writer, value) {
-      const older = told(value)
+      const older = downgrade(value)
       if (older === undefined) plain.write(writer, value)
       else both.write(writer, split(value, older))
     },
     read: (reader, depth) => joined(both.read(reader, depth)),
     toJson(value) {
-      const older = told(value)
+      const older = downgrade(value)
       return older === undefined ? plain.toJson(value) : both.toJson(split(value, older))
     },
     fromJson: (json, path, options) => joined(both.fromJson(json, path, options)),
   }
 }
 
-export interface Denial<T> {
+export interface CallerRuleAccessors<T> {
   /** Returns the caller datacenter that an item is restricted to, or empty for all datacenters. */
   datacenterOf(item: T): string
   /** Returns a key that identifies an item's callers, ignoring their datacenter. */
@@ -59,17 +62,17 @@ export interface Denial<T> {
  */
 export function withoutDatacenters<T>(
   items: readonly (T | null)[] | null,
-  { datacenterOf, callersOf, denied }: Denial<T>,
+  { datacenterOf, callersOf, denied }: CallerRuleAccessors<T>,
 ): readonly T[] | undefined {
   const rules = (items ?? []).filter((item) => item !== null)
   const named = new Set(rules.flatMap((item) => (datacenterOf(item) === '' ? [] : callersOf(item))))
   if (named.size === 0) return undefined
-  const told = new Set<string>()
+  const downgrade = new Set<string>()
   return rules.flatMap((item) => {
     const callers = callersOf(item)
     if (!named.has(callers)) return [item]
-    if (told.has(callers)) return []
-    told.add(callers)
+    if (downgrade.has(callers)) return []
+    downgrade.add(callers)
     return [denied(item)]
   })
 }

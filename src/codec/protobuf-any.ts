@@ -18,7 +18,7 @@ type AnyMap = { readonly [key: string]: MsgpackValue }
 const VALUE = { null: 1, number: 2, text: 3, bool: 4, map: 5, list: 6 } as const
 
 /** A field of type google.protobuf.Struct. An empty map is omitted. */
-export function anyMap(number: number): ProtobufField<AnyMap | null> {
+export function structField(number: number): ProtobufField<AnyMap | null> {
   return {
     number,
     wire: WIRE.bytes,
@@ -73,7 +73,7 @@ function writeList(writer: ProtobufWriter, list: readonly MsgpackValue[]): void 
 
 function readMap(bytes: Buffer, depth: number): AnyMap {
   const map: Record<string, MsgpackValue> = {}
-  for (const entry of parts(bytes, depth)) {
+  for (const entry of repeatedItems(bytes, depth)) {
     const [key, value] = readMapEntry<MsgpackValue>(entry, null, (reader) => readValue(reader.bytes(), depth + 1))
     setKey(map, key, value)
   }
@@ -105,13 +105,13 @@ function readOne(reader: ProtobufReader, field: number, depth: number): MsgpackV
   if (field === VALUE.text) return reader.string()
   if (field === VALUE.bool) return reader.varint() !== 0n
   if (field === VALUE.map) return readMap(reader.bytes(), depth + 1)
-  if (field === VALUE.list) return parts(reader.bytes(), depth + 1).map((each) => readValue(each, depth + 2))
+  if (field === VALUE.list) return repeatedItems(reader.bytes(), depth + 1).map((each) => readValue(each, depth + 2))
   reader.varint()
   return null
 }
 
 /** Returns the items of repeated field 1, the only field of both Struct and ListValue. */
-function parts(bytes: Buffer, depth: number): Buffer[] {
+function repeatedItems(bytes: Buffer, depth: number): Buffer[] {
   if (depth > MAX_DEPTH) throw codecError('PROTOBUF_INVALID', { what: 'values nested too deep', offset: 0 })
   const reader = new ProtobufReader(bytes)
   const found: Buffer[] = []

@@ -11,7 +11,7 @@ import { MAX_DEPTH } from './msgpack-reader.ts'
 import { fieldOf, ProtobufReader, ProtobufWriter, readMapEntry, WIRE, wireOf } from './protobuf.ts'
 
 /** Accumulates the occurrences of one field in a message into the field's value. */
-export interface Gathering<T> {
+export interface FieldAccumulator<T> {
   add(reader: ProtobufReader, depth: number): void
   value(): T
 }
@@ -26,7 +26,7 @@ export interface ProtobufField<T> {
   write(writer: ProtobufWriter, value: T): void
   /** Fast path for singular fields, where the last occurrence wins and no accumulator is needed. */
   readonly read?: (reader: ProtobufReader, depth: number) => T
-  gather(): Gathering<T>
+  gather(): FieldAccumulator<T>
 }
 
 /** Encoder and decoder for one message type. `depth` is the nesting depth of the message. */
@@ -66,7 +66,7 @@ export function message<F extends Fields>(fields: F): ProtobufMessage<Shape<F>> 
       if (depth > MAX_DEPTH) throw codecError('PROTOBUF_INVALID', { what: 'messages nested too deep', offset: 0 })
       // Avoid `{ ...zeros }`: all message types share this line, and V8 optimizes a spread only if it is monomorphic.
       const value: Record<string, unknown> = Object.assign({}, zeros)
-      let gathered: Map<string, Gathering<unknown>> | undefined
+      let gathered: Map<string, FieldAccumulator<unknown>> | undefined
       const reader = depth === 0 ? ProtobufReader.outermost(bytes) : new ProtobufReader(bytes)
       for (let tag = reader.tag(); tag !== 0; tag = reader.tag()) {
         const entry = byNumber[fieldOf(tag)]
@@ -99,7 +99,7 @@ interface Single<T> {
 
 /** A singular field. If it occurs more than once, the last value wins. */
 function single<T>(number: number, { wire, zero, write, read }: Single<T>): ProtobufField<T> {
-  const gather = (): Gathering<T> => {
+  const gather = (): FieldAccumulator<T> => {
     let last = zero
     return {
       add(reader, depth) {

@@ -18,7 +18,7 @@ import {
   subscribeEvent,
 } from './index.ts'
 import { ProtobufReader, ProtobufWriter } from './protobuf.ts'
-import { anyMap } from './protobuf-any.ts'
+import { structField } from './protobuf-any.ts'
 import { count, message, optional, text } from './protobuf-message.ts'
 
 const tableNode = NodeShape.of({})
@@ -143,7 +143,7 @@ test('nested messages are written in place, whatever the length of their length'
 })
 
 test('maps without a schema keep every kind of value, and a key that names the prototype', () => {
-  const type = message({ Config: anyMap(5) })
+  const type = message({ Config: structField(5) })
   const Config = JSON.parse('{"a":null,"b":[1,"two",2.5,true,{}],"c":{"d":false},"__proto__":{"x":1},"e":""}')
   assert.deepEqual(type.decode(type.encode({ Config })), { Config })
   assert.equal(type.encode({ Config: {} }).length, 0)
@@ -167,7 +167,7 @@ test('what is not protobuf is refused with a reason', () => {
   refused('a306a406', 'PROTOBUF_INVALID')
   refused(`08${'ff'.repeat(10)}01`, 'PROTOBUF_INVALID')
   refused('20ffffffffffffffffff01', 'PROTOBUF_INVALID')
-  const deep = message({ Config: anyMap(5) })
+  const deep = message({ Config: structField(5) })
   let value: Record<string, unknown> = {}
   for (let i = 0; i < 200; i++) value = { a: value }
   const bytes = deep.encode({ Config: value as { a: null } })

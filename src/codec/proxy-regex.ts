@@ -3,8 +3,8 @@
  * A pattern is valid only if both accept it.
  */
 import { meteredMatcher } from './bexpr-regex.ts'
-import { FilterWork } from './bexpr-work.ts'
-import { parseRegex, type RegexLimits, RegexProblem } from './re2-parse.ts'
+import { FilterBudget } from './bexpr-work.ts'
+import { parseRegex, RegexCompileError, type RegexLimits } from './re2-parse.ts'
 
 /** With its default memory limit of 8 MiB, C++ RE2 fails at about 700,000 instructions. */
 const LIMITS: RegexLimits = { characters: 16_384, states: 50_000, byteStates: 650_000 }
@@ -23,14 +23,15 @@ const MAX_BYTE = 0xff
  * Checks that every supported Envoy and the built-in sidecar can compile a pattern.
  *
  * @param work - budget charged for the check; share one budget to bound the work across many patterns
- * @throws RegexProblem
+ * @throws RegexCompileError
  */
-export function checkProxyRegex(pattern: string, work = new FilterWork()): void {
+export function checkProxyRegex(pattern: string, work = new FilterBudget()): void {
   parseRegex(pattern, { limits: LIMITS, work })
   for (const [sequence, unicodeClass = '', hex = '0', octal = '0'] of pattern.matchAll(ESCAPE)) {
-    if (UNKNOWN_TO_ENVOY.has(unicodeClass)) throw new RegexProblem(`invalid character class range: \`${sequence}\``)
+    if (UNKNOWN_TO_ENVOY.has(unicodeClass))
+      throw new RegexCompileError(`invalid character class range: \`${sequence}\``)
     if (Number.parseInt(hex, 16) > MAX_BYTE || Number.parseInt(octal, 8) > MAX_BYTE) {
-      throw new RegexProblem(`invalid escape sequence, Envoy matches bytes: \`${sequence}\``)
+      throw new RegexCompileError(`invalid escape sequence, Envoy matches bytes: \`${sequence}\``)
     }
   }
   // Newer Envoy versions read the pattern as Latin-1, and C++ RE2 applies its limit on nested repetition counts inside
@@ -47,7 +48,7 @@ const MAX_CACHED_PATTERNS = 128
 const MAX_CACHED_STATES = 200_000
 
 interface CachedRegex {
-  readonly matches: ReturnType<typeof meteredMatcher> | RegexProblem
+  readonly matches: ReturnType<typeof meteredMatcher> | RegexCompileError
   readonly states: number
 }
 
@@ -59,13 +60,13 @@ let cachedStates = 0
  * Whether a pattern matches the entire text. Compiled patterns are cached, because a proxy matches the same few against
  * every request.
  *
- * @throws RegexProblem
+ * @throws RegexCompileError
  * @throws HanseError FILTER_TOO_COSTLY
  */
 export function proxyRegexMatches(pattern: string, text: string): boolean {
   const { matches } = cachedRegex(pattern)
-  if (matches instanceof RegexProblem) throw matches
-  return matches(text, new FilterWork())
+  if (matches instanceof RegexCompileError) throw matches
+  return matches(text, new FilterBudget())
 }
 
 function cachedRegex(pattern: string): CachedRegex {
@@ -84,13 +85,13 @@ function compileWhole(pattern: string): CachedRegex {
   try {
     const parsed = parseRegex(pattern, {
       limits: LIMITS,
-      work: new FilterWork(),
+      work: new FilterBudget(),
       whole: true,
       cacheBytes: DFA_CACHE_BYTES,
     })
     return { matches: meteredMatcher(parsed), states: parsed.states }
   } catch (thrown) {
-    if (!(thrown instanceof RegexProblem)) throw thrown
+    if (!(thrown instanceof RegexCompileError)) throw thrown
     return { matches: thrown, states: 0 }
   }
 }

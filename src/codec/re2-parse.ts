@@ -4,15 +4,15 @@
  */
 import { createRequire } from 'node:module'
 import { fileURLToPath } from 'node:url'
-import { onFirstUse } from '#base'
-import type { FilterWork } from './bexpr-work.ts'
+import { lazy } from '#base'
+import type { FilterBudget } from './bexpr-work.ts'
 import type * as Engine from './re2-engine.ts'
 
 /** A pattern that cannot be compiled. The message is RE2's: ``missing closing ]: `[a` ``. */
-export class RegexProblem extends Error {}
+export class RegexCompileError extends Error {}
 
 /** re2js, loaded synchronously at the first call. */
-export const re2 = onFirstUse((): typeof Engine =>
+export const re2 = lazy((): typeof Engine =>
   createRequire(import.meta.url)(fileURLToPath(new URL('./re2-engine.ts', import.meta.url))),
 )
 
@@ -38,28 +38,28 @@ export interface ParsedRegex extends RegexSize {
 interface ParseOptions {
   readonly limits: RegexLimits
   /** Budget charged for parsing and compiling. */
-  readonly work: FilterWork
+  readonly work: FilterBudget
   /** Whether the pattern must match the entire text. */
   readonly whole?: boolean
   /** Size of the DFA state cache in bytes. */
   readonly cacheBytes?: number
 }
 
-/** @throws RegexProblem */
+/** @throws RegexCompileError */
 export function parseRegex(pattern: string, { limits, work, whole = false, cacheBytes }: ParseOptions): ParsedRegex {
-  if (pattern.length > limits.characters) throw new RegexProblem('expression too long')
-  if (!work.tryTake(parseSteps(pattern))) throw new RegexProblem('expression too large')
+  if (pattern.length > limits.characters) throw new RegexCompileError('expression too long')
+  if (!work.tryTake(parseSteps(pattern))) throw new RegexCompileError('expression too large')
   const { RE2Set, RE2JSSyntaxException } = re2()
   const set = new RE2Set(whole ? RE2Set.ANCHOR_BOTH : RE2Set.UNANCHORED, 0, cacheBytes)
   try {
     set.add(pattern)
   } catch (thrown) {
     if (!(thrown instanceof RE2JSSyntaxException)) throw thrown
-    throw new RegexProblem(thrown.message.replace(/^error parsing regexp: /, ''))
+    throw new RegexCompileError(thrown.message.replace(/^error parsing regexp: /, ''))
   }
   const size = sizeOf(set.regexps[0], new Map())
   const fits = size.states <= limits.states && size.byteStates <= limits.byteStates
-  if (!fits || !work.tryTake(size.byteStates)) throw new RegexProblem('expression too large')
+  if (!fits || !work.tryTake(size.byteStates)) throw new RegexCompileError('expression too large')
   return { set, ...size }
 }
 

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
-import { RegexProblem } from './re2-parse.ts'
+import { RegexCompileError } from './re2-parse.ts'
 import { compileGroups, MAX_GROUP_TEXT } from './regex-groups.ts'
 
 test('compileGroups() tells the whole match and each group, as few or as many characters as the pattern says', () => {
@@ -23,8 +23,8 @@ test('compileGroups() tells the whole match and each group, as few or as many ch
 })
 
 test('compileGroups() has limits for pattern and text', () => {
-  assert.throws(() => compileGroups('(a{1000}){2}'), RegexProblem)
-  assert.throws(() => compileGroups('(a'), RegexProblem)
+  assert.throws(() => compileGroups('(a{1000}){2}'), RegexCompileError)
+  assert.throws(() => compileGroups('(a'), RegexCompileError)
   assert.equal(compileGroups('a')('a'.repeat(MAX_GROUP_TEXT + 1)), undefined)
 })
 

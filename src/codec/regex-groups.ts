@@ -4,7 +4,7 @@
  * Capturing cannot use the DFA, so the work is bounded by limiting the size of both pattern and text.
  */
 import { FILTER_REGEX_LIMITS } from './bexpr-regex.ts'
-import { FilterWork } from './bexpr-work.ts'
+import { FilterBudget } from './bexpr-work.ts'
 import { parseRegex, re2 } from './re2-parse.ts'
 
 /** Maximum states of a capturing pattern. Each state may carry its own captures across each character. */
@@ -17,10 +17,10 @@ export const MAX_GROUP_TEXT = 1024
  *
  * @returns a function that returns the full match and each group (empty if the group did not participate), or undefined
  *   if nothing matches or the text is longer than MAX_GROUP_TEXT
- * @throws RegexProblem
+ * @throws RegexCompileError
  */
 export function compileGroups(pattern: string): (text: string) => readonly string[] | undefined {
-  parseRegex(pattern, { limits: { ...FILTER_REGEX_LIMITS, states: MAX_GROUP_STATES }, work: new FilterWork() })
+  parseRegex(pattern, { limits: { ...FILTER_REGEX_LIMITS, states: MAX_GROUP_STATES }, work: new FilterBudget() })
   const regex = re2().RE2JS.compile(pattern)
   return (text) => {
     if (text.length > MAX_GROUP_TEXT) return undefined

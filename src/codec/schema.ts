@@ -8,9 +8,16 @@
  *
  * Source: docs/protocol/gossip.md §1 (reading rules), docs/protocol/rpc.md §4.
  */
-import { onFirstUse } from '#base'
+import { lazy } from '#base'
 import { codecError } from './errors.ts'
-import { deeper, type FieldTraits, type Json, type JsonReadOptions, jsonType, type Kind } from './kind.ts'
+import {
+  checkNestingDepth,
+  type FieldTraits,
+  type Json,
+  type JsonReadOptions,
+  type Kind,
+  throwJsonTypeError,
+} from './kind.ts'
 import { type MsgpackLimits, MsgpackReader, type OnUnreadable } from './msgpack-reader.ts'
 import { MsgpackWriter } from './msgpack-writer.ts'
 
@@ -90,26 +97,26 @@ export function struct<F extends Fields>(name: string, declared: F): Struct<Shap
   const fields: Fields = declared
   const entries = Object.entries(fields)
   // Copying a template is faster than building each record. All records share its values, so they must not be mutated.
-  const template = onFirstUse(() => {
+  const template = lazy(() => {
     const values = Object.fromEntries(entries.map(([field, kind]) => [field, Object.freeze(kind.zero())]))
     // Copy it: V8 stores an object built key by key in dictionary mode, which is a hundred times slower to copy.
     return { ...values }
   })
   // Lazy, because a process declares hundreds of types and uses only a few.
-  const wire = onFirstUse(() => wireForm(fields, template()))
-  const json = onFirstUse(() => jsonForm(fields))
+  const wire = lazy(() => wireForm(fields, template()))
+  const json = lazy(() => jsonForm(fields))
 
   const typed = (record: Record<string, unknown>): T => record as T
   // Not `{ ...template() }`: all types share this call site, and V8's spread is fast only when monomorphic.
-  const begun = (): Record<string, unknown> => Object.assign({}, template())
+  const newRecord = (): Record<string, unknown> => Object.assign({}, template())
   const untyped = (value: T): Readonly<Record<string, unknown>> => value as Readonly<Record<string, unknown>>
 
   return {
     kindName: name,
     fields,
     inside: { fields },
-    of: (given) => typed(Object.assign(begun(), given)),
-    zero: () => typed(begun()),
+    of: (given) => typed(Object.assign(newRecord(), given)),
+    zero: () => typed(newRecord()),
     isEmpty: (value) => entries.every(([field, kind]) => kind.isEmpty(untyped(value)[field])),
     write: (writer, value) => {
       const record = untyped(value)
@@ -119,28 +126,28 @@ export function struct<F extends Fields>(name: string, declared: F): Struct<Shap
         : all.filter(({ field, kind, optional }) => !(optional && kind.isEmpty(record[field])))
       writer.mapHeader(sent.length)
       for (const { field, kind, name: encoded, zero, empty } of sent) {
-        writer.short(encoded)
-        if (Object.is(record[field], zero)) writer.short(empty)
+        writer.appendShort(encoded)
+        if (Object.is(record[field], zero)) writer.appendShort(empty)
         else kind.write(writer, record[field])
       }
     },
     read: (reader, depth) => {
-      reader.record()
-      const out = begun()
+      reader.countRecord()
+      const out = newRecord()
       if (reader.nil()) return typed(out)
-      deeper(reader, depth)
+      checkNestingDepth(reader, depth)
       const count = reader.mapHeader()
       const { all, byName } = wire()
       let expected = 0
       for (let i = 0; i < count; i++) {
         // Peers write fields in this order, so a name can usually be compared as bytes without being decoded.
         const next = all[expected]
-        const entry = next !== undefined && reader.short(next.name) ? next : byName.get(reader.string())
+        const entry = next !== undefined && reader.consumeIfNext(next.name) ? next : byName.get(reader.string())
         if (entry === undefined) reader.skip()
         else {
           // Most fields have their zero value, which the record already holds. This does not apply to a field that may
           // be a duplicate.
-          const isEmpty = entry.place >= expected && reader.short(entry.empty)
+          const isEmpty = entry.place >= expected && reader.consumeIfNext(entry.empty)
           if (!isEmpty) out[entry.field] = entry.kind.read(reader, depth + 1)
           expected = Math.max(expected, entry.place + 1)
         }
@@ -157,9 +164,9 @@ export function struct<F extends Fields>(name: string, declared: F): Struct<Shap
       return out
     },
     fromJson: (given, path, options) => {
-      const out = begun()
+      const out = newRecord()
       if (given === null) return typed(out)
-      if (typeof given !== 'object' || Array.isArray(given)) return jsonType('object', given, path)
+      if (typeof given !== 'object' || Array.isArray(given)) return throwJsonTypeError('object', given, path)
       const { byName } = json()
       for (const [key, entry] of Object.entries(given)) {
         const match = byName.get(key.toLowerCase())

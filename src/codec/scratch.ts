@@ -4,22 +4,22 @@
  */
 
 /** Initial buffer size. */
-const FIRST_BYTES = 4_096
+const INITIAL_BYTES = 4_096
 /** Maximum size of a buffer that is retained for reuse. */
-const MAX_KEPT_BYTES = 262_144
+const MAX_RETAINED_BYTES = 262_144
 
 /** Undefined while a message is being written. */
-let kept: Buffer | undefined
+let spare: Buffer | undefined
 
 /** Returns a buffer to write to. It may contain bytes of earlier messages. */
-export function takeScratch(): Buffer {
-  const buffer = kept ?? Buffer.allocUnsafeSlow(FIRST_BYTES)
-  kept = undefined
+export function acquireScratch(): Buffer {
+  const buffer = spare ?? Buffer.allocUnsafeSlow(INITIAL_BYTES)
+  spare = undefined
   return buffer
 }
 
 /** Returns a buffer of at least `needed` bytes that starts with the first `length` bytes of `buffer`. */
-export function largerScratch(buffer: Buffer, length: number, needed: number): Buffer {
+export function growScratch(buffer: Buffer, length: number, needed: number): Buffer {
   const larger = Buffer.allocUnsafeSlow(Math.max(needed, 2 * buffer.length))
   buffer.copy(larger, 0, 0, length)
   return larger
@@ -29,10 +29,10 @@ export function largerScratch(buffer: Buffer, length: number, needed: number): B
  * Copies out the first `length` bytes and releases the buffer. The caller must stop writing, because the next message
  * reuses it.
  */
-export function giveBackScratch(buffer: Buffer, length: number): Buffer {
+export function releaseScratch(buffer: Buffer, length: number): Buffer {
   const written = Buffer.allocUnsafe(length)
   buffer.copy(written, 0, 0, length)
-  if (buffer.length <= MAX_KEPT_BYTES) kept = buffer
+  if (buffer.length <= MAX_RETAINED_BYTES) spare = buffer
   return written
 }
 

@@ -6,7 +6,7 @@
  */
 import type { X509Certificate } from 'node:crypto'
 import { x509Error } from './x509-errors.ts'
-import { type CertificateFacts, certificateFacts, certificatesFromPem, privateKeyFromPem } from './x509-read.ts'
+import { type CertificateSummary, certificatesFromPem, privateKeyFromPem, summarizeCertificate } from './x509-read.ts'
 
 /** A certificate, its key and its trusted CAs, as PEM. `certPem` may be a chain, with the leaf first. */
 export interface PemIdentity {
@@ -34,7 +34,11 @@ function signedBy(certificate: X509Certificate, issuer: X509Certificate): boolea
 }
 
 /** Whether `leaf` chains to one of `roots` through the intermediates in `chain`. */
-function leadsTo(leaf: X509Certificate, chain: readonly X509Certificate[], roots: readonly X509Certificate[]): boolean {
+function chainsTo(
+  leaf: X509Certificate,
+  chain: readonly X509Certificate[],
+  roots: readonly X509Certificate[],
+): boolean {
   let at = leaf
   for (let step = 0; step <= chain.length; step++) {
     const current = at
@@ -61,13 +65,13 @@ export function nameCovers(pattern: string, host: string): boolean {
  * @throws X509_NOT_PEM, X509_BAD_CERTIFICATE, X509_BAD_KEY, X509_EXPIRED, X509_NOT_YET_VALID, X509_KEY_MISMATCH,
  *   X509_UNKNOWN_CA, X509_MISSING_NAME
  */
-export function checkTlsIdentity(identity: PemIdentity, check: IdentityCheck): CertificateFacts {
+export function checkTlsIdentity(identity: PemIdentity, check: IdentityCheck): CertificateSummary {
   const sources = check.sources ?? { ca: 'ca_file', cert: 'cert_file', key: 'key_file' }
   const roots = identity.caPem === '' ? undefined : certificatesFromPem(identity.caPem, sources.ca)
   const [leaf, ...chain] = certificatesFromPem(identity.certPem, sources.cert)
   if (!leaf) throw x509Error('X509_NOT_PEM', { source: sources.cert, label: 'CERTIFICATE' })
   const key = privateKeyFromPem(identity.keyPem, sources.key)
-  const facts = certificateFacts(leaf)
+  const facts = summarizeCertificate(leaf)
   const source = sources.cert
   const subject = facts.subject
   if (!leaf.checkPrivateKey(key)) throw x509Error('X509_KEY_MISMATCH', { source, key: sources.key, subject })
@@ -77,7 +81,7 @@ export function checkTlsIdentity(identity: PemIdentity, check: IdentityCheck): C
   if (facts.notBeforeMs > check.nowMs) {
     throw x509Error('X509_NOT_YET_VALID', { source, subject, notBefore: new Date(facts.notBeforeMs).toISOString() })
   }
-  if (roots && !leadsTo(leaf, chain, roots)) {
+  if (roots && !chainsTo(leaf, chain, roots)) {
     throw x509Error('X509_UNKNOWN_CA', { source, issuer: facts.issuer, ca: sources.ca })
   }
   for (const name of check.names ?? []) {

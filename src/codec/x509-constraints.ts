@@ -6,7 +6,7 @@
 import type { X509Certificate } from 'node:crypto'
 import { DER_TAG, type DerItem, derItems, derOid } from './der.ts'
 import { OID } from './x509-build.ts'
-import { certificateExtensions, certificateFacts } from './x509-read.ts'
+import { certificateExtensions, summarizeCertificate } from './x509-read.ts'
 
 /** Extensions that TLS libraries process. Any other critical extension makes them reject the chain. */
 const KNOWN_EXTENSIONS = [
@@ -80,7 +80,7 @@ export function chainProblem(chain: readonly X509Certificate[], root: X509Certif
   }
   const uri = forbiddenUri(
     root,
-    chain.flatMap((certificate) => certificateFacts(certificate).uris),
+    chain.flatMap((certificate) => summarizeCertificate(certificate).uris),
   )
   return uri === undefined ? undefined : `its name constraints do not permit "${uri}"`
 }

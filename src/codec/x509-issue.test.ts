@@ -15,7 +15,7 @@ import {
   selfSignatureDigest,
   signerFrom,
 } from './x509-issue.ts'
-import { certificateFacts, certificateNames } from './x509-read.ts'
+import { certificateNames, summarizeCertificate } from './x509-read.ts'
 
 interface Entry {
   readonly name: string
@@ -29,7 +29,7 @@ const certificates = recorded.map((pem) => new X509Certificate(pem))
 
 /** The template that a recorded certificate must have been made from; nothing is taken from its extensions but names. */
 function templateOf(certificate: X509Certificate): MeshCertificate {
-  const facts = certificateFacts(certificate)
+  const facts = summarizeCertificate(certificate)
   // Which of both a name without parts is depends on the release of Node.
   const isNamed = (certificate.subject ?? '') !== ''
   const selfSigned = isNamed && certificate.subject === certificate.issuer

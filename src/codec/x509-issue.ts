@@ -25,9 +25,9 @@ import { x509Error } from './x509-errors.ts'
 import { certificateNames, certificatesFromPem, privateKeyFromPem } from './x509-read.ts'
 
 /** digitalSignature, keyCertSign, cRLSign (RFC 5280 §4.2.1.3, first bit first). */
-const AUTHORITY_USAGE = derBitString(Buffer.from([0b1000_0110]), 1)
+const CA_KEY_USAGE = derBitString(Buffer.from([0b1000_0110]), 1)
 /** digitalSignature, keyEncipherment, dataEncipherment, keyAgreement. */
-const LEAF_USAGE = derBitString(Buffer.from([0b1011_1000]), 3)
+const LEAF_KEY_USAGE = derBitString(Buffer.from([0b1011_1000]), 3)
 
 /** The contents of a mesh certificate to issue. */
 export interface MeshCertificate extends AlternativeNames {
@@ -104,7 +104,7 @@ export function meshCertificateBody(certificate: MeshCertificate, issuer: Issuer
     notAfterMs: certificate.notAfterMs,
     publicKey,
     extensions: [
-      extension(OID.keyUsage, true, use.authority ? AUTHORITY_USAGE : LEAF_USAGE),
+      extension(OID.keyUsage, true, use.authority ? CA_KEY_USAGE : LEAF_KEY_USAGE),
       ...(use.authority
         ? []
         : [extension(OID.extendedKeyUsage, false, derSequence(derOid(OID.clientAuth), derOid(OID.serverAuth)))]),

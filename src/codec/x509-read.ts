@@ -17,7 +17,7 @@ const SUBJECT_KEY_ID_OID = derOid('2.5.29.14')
 const AUTHORITY_KEY_ID_OID = derOid('2.5.29.35')
 
 /** Returns the last part of a crypto error message, dropping the library and routine names before it. */
-export function messageOfCrypto(error: unknown): string {
+export function cryptoErrorMessage(error: unknown): string {
   return messageOf(error).split(':').at(-1)?.trim() ?? 'unreadable'
 }
 
@@ -55,10 +55,10 @@ function readCertificate(block: string, source: string): X509Certificate {
   try {
     certificate = new X509Certificate(block)
   } catch (error) {
-    throw x509Error('X509_BAD_CERTIFICATE', { source, reason: messageOfCrypto(error) })
+    throw x509Error('X509_BAD_CERTIFICATE', { source, reason: cryptoErrorMessage(error) })
   }
   // OpenSSL accepts any bytes as a timestamp, and all later checks rely on valid dates.
-  const { notBeforeMs, notAfterMs } = certificateFacts(certificate)
+  const { notBeforeMs, notAfterMs } = summarizeCertificate(certificate)
   if (Number.isNaN(notBeforeMs) || Number.isNaN(notAfterMs)) {
     throw x509Error('X509_BAD_CERTIFICATE', { source, reason: 'invalid validity dates' })
   }
@@ -82,12 +82,12 @@ export function privateKeyFromPem(text: string, source: string): KeyObject {
   try {
     return createPrivateKey(text)
   } catch (error) {
-    throw x509Error('X509_BAD_KEY', { source, reason: messageOfCrypto(error) })
+    throw x509Error('X509_BAD_KEY', { source, reason: cryptoErrorMessage(error) })
   }
 }
 
 /** A summary of a certificate, for display, logs and validation. */
-export interface CertificateFacts {
+export interface CertificateSummary {
   /** For example "CN=server.dc1.consul". Multiple components are joined by ", ". Empty for mesh leaf certificates. */
   readonly subject: string
   readonly issuer: string
@@ -129,7 +129,7 @@ function timeOf(text: string, date: Date): number {
 }
 
 /** Summarizes one certificate. */
-export function certificateFacts(certificate: X509Certificate): CertificateFacts {
+export function summarizeCertificate(certificate: X509Certificate): CertificateSummary {
   const names = certificate.subjectAltName ?? ''
   return {
     subject: (certificate.subject ?? '').replaceAll('\n', ', '),

@@ -21,7 +21,7 @@ import {
   signedPem,
 } from './x509-build.ts'
 import { x509Error } from './x509-errors.ts'
-import { messageOfCrypto } from './x509-read.ts'
+import { cryptoErrorMessage } from './x509-read.ts'
 
 /** Maximum length of a PEM CSR. A CSR with an 8192-bit RSA key has 3,000 characters. */
 export const MAX_REQUEST_CHARACTERS = 16_384
@@ -73,12 +73,12 @@ export function createCertificateRequest({ key, authority = false, ...wanted }: 
   return signedPem('CERTIFICATE REQUEST', content, key, 'sha256')
 }
 
-function bad(reason: string): HanseError {
+function invalidCsr(reason: string): HanseError {
   return x509Error('X509_BAD_REQUEST', { reason })
 }
 
 function requestDer(text: string): Buffer {
-  if (text.length > MAX_REQUEST_CHARACTERS) throw bad(`it is longer than ${MAX_REQUEST_CHARACTERS} characters`)
+  if (text.length > MAX_REQUEST_CHARACTERS) throw invalidCsr(`it is longer than ${MAX_REQUEST_CHARACTERS} characters`)
   const match = /-----BEGIN (CERTIFICATE REQUEST|NEW CERTIFICATE REQUEST)-----([A-Za-z0-9+/=\s]+)-----END \1-----/.exec(
     text,
   )
@@ -86,10 +86,10 @@ function requestDer(text: string): Buffer {
   return Buffer.from(match[2], 'base64')
 }
 
-function one(bytes: Buffer, tag: number, what: string): Buffer {
+function singleItem(bytes: Buffer, tag: number, what: string): Buffer {
   const items = derItems(bytes)
   const first = items[0]
-  if (items.length !== 1 || first?.tag !== tag) throw bad(`its ${what} is malformed`)
+  if (items.length !== 1 || first?.tag !== tag) throw invalidCsr(`its ${what} is malformed`)
   return first.content
 }
 
@@ -98,13 +98,13 @@ function publicKeyOf(spki: Buffer): KeyObject {
   try {
     key = createPublicKey({ key: spki, format: 'der', type: 'spki' })
   } catch (error) {
-    throw bad(`its public key cannot be read: ${messageOfCrypto(error)}`)
+    throw invalidCsr(`its public key cannot be read: ${cryptoErrorMessage(error)}`)
   }
   const { namedCurve = '', modulusLength = 0, publicExponent = 0n } = key.asymmetricKeyDetails ?? {}
   if (key.asymmetricKeyType === 'ec' && CURVES.includes(namedCurve)) return key
-  if (key.asymmetricKeyType !== 'rsa') throw bad('its key is neither RSA nor EC on a NIST curve')
+  if (key.asymmetricKeyType !== 'rsa') throw invalidCsr('its key is neither RSA nor EC on a NIST curve')
   if (modulusLength < MIN_RSA_BITS || modulusLength > MAX_RSA_BITS || publicExponent > MAX_RSA_EXPONENT) {
-    throw bad(`its RSA key is not between ${MIN_RSA_BITS} and ${MAX_RSA_BITS} bits`)
+    throw invalidCsr(`its RSA key is not between ${MIN_RSA_BITS} and ${MAX_RSA_BITS} bits`)
   }
   return key
 }
@@ -113,7 +113,7 @@ function digestOf(algorithm: Buffer, key: KeyObject): SignatureDigest {
   const oid = derItems(algorithm)[0]?.whole
   const table = SIGNATURE_OID[key.asymmetricKeyType === 'rsa' ? 'rsa' : 'ec']
   for (const digest of ['sha256', 'sha384', 'sha512'] as const) if (oid?.equals(derOid(table[digest]))) return digest
-  throw bad('its signature algorithm does not match its key or is not supported')
+  throw invalidCsr('its signature algorithm does not match its key or is not supported')
 }
 
 function checkSignature(content: DerItem, algorithm: DerItem, signature: DerItem, key: KeyObject): void {
@@ -125,7 +125,7 @@ function checkSignature(content: DerItem, algorithm: DerItem, signature: DerItem
   } catch {
     holds = false
   }
-  if (!holds) throw bad('its signature does not verify with its public key')
+  if (!holds) throw invalidCsr('its signature does not verify with its public key')
 }
 
 interface RequestedNames {
@@ -137,13 +137,13 @@ interface RequestedNames {
 }
 
 function addNames(wanted: RequestedNames, value: Buffer): void {
-  const names = derItems(one(value, DER_TAG.sequence, 'list of names'))
-  if (names.length > MAX_REQUEST_NAMES) throw bad(`it requests more than ${MAX_REQUEST_NAMES} names`)
+  const names = derItems(singleItem(value, DER_TAG.sequence, 'list of names'))
+  if (names.length > MAX_REQUEST_NAMES) throw invalidCsr(`it requests more than ${MAX_REQUEST_NAMES} names`)
   for (const { tag, content } of names) {
     const text = content.toString('latin1')
     const printable = /^[\x21-\x7e]+$/.test(text)
     if ((tag === NAME_TAG.uri || tag === NAME_TAG.dns) && !printable)
-      throw bad('it contains a name that is not printable ASCII')
+      throw invalidCsr('it contains a name that is not printable ASCII')
     if (tag === NAME_TAG.uri) wanted.uris.push(text)
     else if (tag === NAME_TAG.dns) wanted.dnsNames.push(text)
     else {
@@ -158,16 +158,16 @@ function addExtension(wanted: RequestedNames, item: DerItem): void {
   const parts = derItems(item.content)
   const [oid, value] = [parts[0]?.whole, parts.at(-1)]
   if (item.tag !== DER_TAG.sequence || parts.length < 2 || parts.length > 3 || value?.tag !== DER_TAG.octetString) {
-    throw bad('it contains a malformed extension')
+    throw invalidCsr('it contains a malformed extension')
   }
   if (oid?.equals(derOid(OID.subjectAltName))) addNames(wanted, value.content)
   if (oid?.equals(derOid(OID.basicConstraints))) {
-    const flag = derItems(one(value.content, DER_TAG.sequence, 'basic constraints'))[0]
+    const flag = derItems(singleItem(value.content, DER_TAG.sequence, 'basic constraints'))[0]
     wanted.authority = flag?.tag === DER_TAG.boolean && flag.content[0] === 0xff
   }
 }
 
-function wantedIn(attributes: DerItem | undefined): RequestedNames {
+function requestedNames(attributes: DerItem | undefined): RequestedNames {
   const wanted: RequestedNames = { uris: [], dnsNames: [], ipAddresses: [], otherNames: 0, authority: false }
   if (attributes?.tag !== 0xa0) return wanted
   for (const attribute of derItems(attributes.content)) {
@@ -181,17 +181,17 @@ function wantedIn(attributes: DerItem | undefined): RequestedNames {
 }
 
 function parse(der: Buffer): CertificateRequest {
-  const [content, algorithm, signature, ...rest] = derItems(one(der, DER_TAG.sequence, 'outer structure'))
+  const [content, algorithm, signature, ...rest] = derItems(singleItem(der, DER_TAG.sequence, 'outer structure'))
   if (!content || !algorithm || signature?.tag !== DER_TAG.bitString || rest.length > 0) {
-    throw bad('its outer structure is malformed')
+    throw invalidCsr('its outer structure is malformed')
   }
   const [version, subject, spki, attributes] = derItems(content.content)
   if (version?.whole.equals(derInteger(Buffer.from([0]))) !== true || subject?.tag !== DER_TAG.sequence || !spki) {
-    throw bad('its content is malformed')
+    throw invalidCsr('its content is malformed')
   }
   const publicKey = publicKeyOf(spki.whole)
   checkSignature(content, algorithm, signature, publicKey)
-  return { subject: subject.whole, publicKey, ...wantedIn(attributes) }
+  return { subject: subject.whole, publicKey, ...requestedNames(attributes) }
 }
 
 /**
@@ -204,7 +204,7 @@ export function parseCertificateRequest(pem: string): CertificateRequest {
   try {
     return parse(der)
   } catch (error) {
-    if (x509Error.is(error, 'X509_BAD_DER')) throw bad(String(error.facts.reason))
+    if (x509Error.is(error, 'X509_BAD_DER')) throw invalidCsr(String(error.facts.reason))
     throw error
   }
 }

@@ -14,7 +14,7 @@ import { derItems } from './der.ts'
 import { createCertificate, createCertificateAuthority } from './x509.ts'
 import { checkTlsIdentity, nameCovers } from './x509-check.ts'
 import { signerFromPem } from './x509-issue.ts'
-import { certificateFacts, certificateNames, certificatesFromPem, splitPem } from './x509-read.ts'
+import { certificateNames, certificatesFromPem, splitPem, summarizeCertificate } from './x509-read.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'hanse-x509-'))
 after(() => rmSync(directory, { recursive: true }))
@@ -87,7 +87,7 @@ test('createCertificateAuthority() with a name constraint refuses names outside 
     additionalNameConstraints: ['example.org'],
     clusterId: '8b1bc506-0000-4000-8000-000000000000',
   })
-  assert.deepEqual(certificateFacts(new X509Certificate(bound.certPem)).uris, [
+  assert.deepEqual(summarizeCertificate(new X509Certificate(bound.certPem)).uris, [
     'spiffe://8b1bc506-0000-4000-8000-000000000000.consul',
   ])
   if (!hasOpenssl()) return
@@ -137,14 +137,14 @@ test('createCertificate() makes pairs that two ends of a mutual TLS connection a
   assert.equal(answer, 'welcome')
 })
 
-test('certificateFacts() reads names, issuer and dates back', () => {
-  const facts = certificateFacts(new X509Certificate(leaf.certPem))
+test('summarizeCertificate() reads names, issuer and dates back', () => {
+  const facts = summarizeCertificate(new X509Certificate(leaf.certPem))
   assert.equal(facts.subject, 'CN=server.dc1.consul')
   assert.match(facts.issuer, /^CN=Hanse Agent CA \d+$/)
   assert.deepEqual(facts.dnsNames, serverNames)
   assert.deepEqual(facts.ipAddresses, ['127.0.0.1', '0:0:0:0:0:0:0:1'])
   assert.equal(Math.round((facts.notAfterMs - systemClock.wallMs()) / 86_400_000), 365)
-  const caFacts = certificateFacts(new X509Certificate(ca.certPem))
+  const caFacts = summarizeCertificate(new X509Certificate(ca.certPem))
   assert.ok(caFacts.isCa)
   assert.equal(Math.round((caFacts.notAfterMs - systemClock.wallMs()) / 86_400_000), 1825)
 })
@@ -152,7 +152,7 @@ test('certificateFacts() reads names, issuer and dates back', () => {
 test('createCertificate() writes dates after 2049 so that they are read back', () => {
   const clock = new ManualClock(0, Date.parse('2049-06-01T00:00:00Z'))
   const far = createCertificateAuthority({ days: 730 }, { clock })
-  assert.equal(new Date(certificateFacts(new X509Certificate(far.certPem)).notAfterMs).getUTCFullYear(), 2051)
+  assert.equal(new Date(summarizeCertificate(new X509Certificate(far.certPem)).notAfterMs).getUTCFullYear(), 2051)
 })
 
 test('createCertificate() names the argument that cannot be in a certificate', () => {

@@ -58,6 +58,6 @@ export function allowsWithoutIntention(acl: {
 }
 
 /** Returns whether a secondary replicates all global tokens, in which case a token missing locally does not exist. */
-export function copiesTokens(acl: AclPort): boolean {
+export function hasTokenReplication(acl: AclPort): boolean {
   return acl.replicatesTokens && acl.replicationToken() !== ''
 }

@@ -3,34 +3,34 @@
  * datacenters return.
  */
 import type { DatacenterField, Scope } from './operation.ts'
-import type { Facts } from './rights.ts'
+import type { AuthorizationContext } from './rights.ts'
 
 /** The fields of an operation that determine which token authorizes a request. */
-export interface Judged<A> {
+export interface TokenSelector<A> {
   bearer?(args: A): string
-  readonly anyone?: string
+  readonly publicReason?: string
 }
 
 /**
  * Returns the token that authorizes a request. Unauthenticated operations ignore the token, even an invalid one, unless
  * they define `bearer`.
  */
-export function judgedBy<A extends object>({ bearer, anyone }: Judged<A>, args: A): string {
+export function authorizingToken<A extends object>({ bearer, publicReason }: TokenSelector<A>, args: A): string {
   if (bearer !== undefined) return bearer(args)
-  return anyone === undefined ? tokenOf(args) : ''
+  return publicReason === undefined ? tokenOf(args) : ''
 }
 
 /** The fields of an operation that determine which datacenter executes a request. */
-export interface Routed<A> {
+export interface RoutingFields<A> {
   readonly scope: Scope
   readonly route?: DatacenterField<A>
-  inPrimary?(args: A, facts: Facts): boolean
+  inPrimary?(args: A, facts: AuthorizationContext): boolean
 }
 
-const NOT_FOUND_THERE =
+const REMOTE_NOT_FOUND_PATTERN =
   /Cannot find \w[\w ]* to delete|^[^"]*Requested [\w ]+ does not exist: ACL not found|Intention not found$|Query not found$/
 
-const CHANGED_THERE = /^(?:rpc error making call: )*Cannot write .* over index \d+: /s
+const REMOTE_CONFLICT_PATTERN = /^(?:rpc error making call: )*Cannot write .* over index \d+: /s
 
 type RemoteCode = 'REMOTE_ERROR' | 'REMOTE_CHANGED' | 'REMOTE_REFUSED' | 'REMOTE_NOT_FOUND' | 'REMOTE_LOGGED_OUT'
 
@@ -39,8 +39,8 @@ type RemoteCode = 'REMOTE_ERROR' | 'REMOTE_CHANGED' | 'REMOTE_REFUSED' | 'REMOTE
  */
 export function remoteCode(text: string): RemoteCode {
   if (text.endsWith('Supplied token does not exist')) return 'REMOTE_LOGGED_OUT'
-  if (NOT_FOUND_THERE.test(text)) return 'REMOTE_NOT_FOUND'
-  if (CHANGED_THERE.test(text)) return 'REMOTE_CHANGED'
+  if (REMOTE_NOT_FOUND_PATTERN.test(text)) return 'REMOTE_NOT_FOUND'
+  if (REMOTE_CONFLICT_PATTERN.test(text)) return 'REMOTE_CHANGED'
   return /Permission denied|ACL not found/.test(text) ? 'REMOTE_REFUSED' : 'REMOTE_ERROR'
 }
 
@@ -49,7 +49,7 @@ export function tokenOf(args: object): string {
 }
 
 /** Returns whether the request looks up a token by its secret, which only the token's holder knows. */
-export function namesTokenBySecret(args: object): args is { readonly TokenID: string } {
+export function isLookupBySecret(args: object): args is { readonly TokenID: string } {
   const isBySecret = 'TokenIDType' in args && args.TokenIDType === 'secret'
   return isBySecret && 'TokenID' in args && typeof args.TokenID === 'string'
 }

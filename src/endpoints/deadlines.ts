@@ -7,7 +7,7 @@
  */
 
 /** An item that expires if it has not changed for `durationMs`. */
-export interface Timed {
+export interface ExpiringItem {
   readonly key: string
   readonly version: number
   readonly durationMs: number
@@ -28,22 +28,22 @@ export class Deadlines {
    * @param nowMs - monotonic time
    * @returns the expired items, which are reported again until they change or disappear
    */
-  due(things: Iterable<Timed>, nowMs: number): Timed[] {
+  due(items: Iterable<ExpiringItem>, nowMs: number): ExpiringItem[] {
     const next = new Map<string, Deadline>()
-    const over: Timed[] = []
-    for (const thing of things) {
-      const known = this.#known.get(thing.key)
-      const kept = known?.version === thing.version ? known : undefined
-      const deadline = kept ?? { version: thing.version, atMs: nowMs + thing.durationMs }
-      next.set(thing.key, deadline)
-      if (nowMs >= deadline.atMs) over.push(thing)
+    const over: ExpiringItem[] = []
+    for (const item of items) {
+      const known = this.#known.get(item.key)
+      const kept = known?.version === item.version ? known : undefined
+      const deadline = kept ?? { version: item.version, atMs: nowMs + item.durationMs }
+      next.set(item.key, deadline)
+      if (nowMs >= deadline.atMs) over.push(item)
     }
     this.#known = next
     return over
   }
 
   /** Postpones an expired item until `atMs`, unless it changes first. */
-  putOff({ key, version }: Timed, atMs: number): void {
+  postpone({ key, version }: ExpiringItem, atMs: number): void {
     this.#known.set(key, { version, atMs })
   }
 

@@ -5,10 +5,10 @@ import type { Clock, Logger, Metrics, Random } from '#base'
 import type { OnUnreadable } from '#codec'
 import type { State } from '#state'
 import type { AclPort } from './acl-port.ts'
-import type { LiveLimits } from './live-answers.ts'
+import type { QueryCacheLimits } from './live-answers.ts'
 import type { AnyOperation } from './operation.ts'
 import type { Ports, Router } from './ports.ts'
-import type { Waits } from './waits.ts'
+import type { QueryTimeouts } from './waits.ts'
 
 export interface EndpointsOptions {
   readonly datacenter: string
@@ -20,13 +20,13 @@ export interface EndpointsOptions {
   readonly random: Random
   readonly log: Logger
   readonly metrics: Metrics
-  readonly limits?: Partial<LiveLimits>
+  readonly limits?: Partial<QueryCacheLimits>
   /** Minimum session TTL. */
   readonly minSessionTtlMs?: number
   /** `limits.kv_max_value_size`: maximum size of a KV value, in bytes. */
   readonly maxValueBytes?: number
   /** `default_query_time`, `max_query_time`, `limits.rpc_client_timeout`. */
-  readonly waits?: Waits
+  readonly waits?: QueryTimeouts
   /** ACL settings. If unset, everything is allowed. */
   readonly acl?: AclPort
   /** Additional operations that other modules provide. */

@@ -223,7 +223,7 @@ test('a blocking read ends with its caller, here and in another datacenter', asy
 test('a consistent read sees every write that was answered before it', async () => {
   await put(dc1, 'consistent', 'yes')
   const args = kvs.get.args.of({ Key: 'consistent', RequireConsistent: true })
-  assert.equal(dc1.endpoints.live(kvs.get, args), undefined)
+  assert.equal(dc1.endpoints.cachedRead(kvs.get, args), undefined)
   assert.equal((await dc1.endpoints.call(kvs.get, args)).Entries?.[0]?.Value?.toString(), 'yes')
 })
 
@@ -246,27 +246,27 @@ test('followers of a storm of writes miss nothing: indexes only grow and the las
   await Promise.all(followers)
 })
 
-test('live() shares one answer between callers that differ only in how they ask', async () => {
+test('cachedRead() shares one answer between callers that differ only in how they ask', async () => {
   const shape = catalog.listServices.args
-  const plain = dc1.endpoints.live(catalog.listServices, shape.of())
+  const plain = dc1.endpoints.cachedRead(catalog.listServices, shape.of())
   const Source = QuerySource.of({ Datacenter: 'dc1', Ip: '192.0.2.77' })
   const stale = shape.of({ AllowStale: true, Datacenter: 'dc1', Token: 'x', Source })
   assert.ok(plain)
-  assert.equal(dc1.endpoints.live(catalog.listServices, stale), plain)
-  assert.notEqual(dc1.endpoints.live(catalog.listServices, shape.of({ NodeMetaFilters: { a: 'b' } })), plain)
-  assert.equal(dc1.endpoints.live(catalog.listServices, shape.of({ Datacenter: 'dc2' })), undefined)
+  assert.equal(dc1.endpoints.cachedRead(catalog.listServices, stale), plain)
+  assert.notEqual(dc1.endpoints.cachedRead(catalog.listServices, shape.of({ NodeMetaFilters: { a: 'b' } })), plain)
+  assert.equal(dc1.endpoints.cachedRead(catalog.listServices, shape.of({ Datacenter: 'dc2' })), undefined)
   const near = catalog.listNodes.args.of({ Source: QuerySource.of({ Datacenter: 'dc1', Node: 'n' }) })
-  assert.equal(dc1.endpoints.live(catalog.listNodes, near), undefined, 'distances change without an index')
+  assert.equal(dc1.endpoints.cachedRead(catalog.listNodes, near), undefined, 'distances change without an index')
   await register(dc1, 'brand-new')
-  assert.equal(plain.validity.outdated, true)
-  const next = dc1.endpoints.live(catalog.listServices, stale)
+  assert.equal(plain.validity.invalidated, true)
+  const next = dc1.endpoints.cachedRead(catalog.listServices, stale)
   assert.ok(next && next.index > plain.index)
   assert.deepEqual(next.reply.Services?.['brand-new'], [])
 })
 
-test('live().wait() wakes with the answer that all others get too', async () => {
+test('cachedRead().wait() wakes with the answer that all others get too', async () => {
   const args = kvs.list.args.of({ Key: 'live/' })
-  const live = dc1.endpoints.live(kvs.list, args)
+  const live = dc1.endpoints.cachedRead(kvs.list, args)
   assert.ok(live)
   const wait = () => new Promise<typeof live>((ended, failed) => live.wait(live.index, 60_000, '', { ended, failed }))
   const waiting = [wait(), wait()]
@@ -289,10 +289,10 @@ test('above the limit the client that waits most ends its oldest wait, be it her
   const modest = wait('10.0.0.1', 'dc1')
   const greedy = ['dc2', 'dc1', 'dc2', 'dc1'].map((datacenter) => wait('10.0.0.2', datacenter))
   for (const refused of greedy.slice(0, 2)) await assert.rejects(refused, { code: 'TOO_MANY_WAITERS', status: 429 })
-  assert.equal(endpoints.places.taken, 3)
+  assert.equal(endpoints.waiterSlots.taken, 3)
   caller.abort()
   for (const each of [modest, ...greedy.slice(2)]) await assert.rejects(each, /the caller has gone/)
-  assert.equal(endpoints.places.taken, 0)
+  assert.equal(endpoints.waiterSlots.taken, 0)
   await small.close()
 })
 
@@ -346,7 +346,7 @@ test('what is asked for is looked up once, in however many ways it is narrowed, 
     args: DCSpecificRequest,
     reply: IndexedNodes,
     scope: 'datacenter',
-    anyone: 'a test',
+    publicReason: 'a test',
     query(tx) {
       lookups++
       return IndexedNodes.of({ Nodes: tx.nodes.all() })

@@ -12,16 +12,16 @@ import { LimitedLog, UnknownMethodError } from '#net'
 import { stateError } from '#state'
 import { tokenRead } from './acl/tokens.ts'
 import { type AclPort, allowsWithoutIntention, NO_ACLS } from './acl-port.ts'
-import { datacenterOf, namesTokenBySecret, serviceOf, tokenOf, withToken } from './addressing.ts'
+import { datacenterOf, isLookupBySecret, serviceOf, tokenOf, withToken } from './addressing.ts'
 import { distancesFrom } from './catalog/distances.ts'
 import type { CallOptions, EndpointsOptions, WireContext } from './endpoints-options.ts'
 import { endpointError } from './errors.ts'
-import { type Forwarded, Forwarder } from './forwarder.ts'
-import { ALWAYS_FRESH, type Contact, catchUp, stamped } from './freshness.ts'
-import { onGrounds } from './grounds.ts'
+import { type ForwardableOperation, Forwarder } from './forwarder.ts'
+import { ALWAYS_FRESH, catchUp, type LeaderContact, withLeaderContact } from './freshness.ts'
+import { withAclPreconditions } from './grounds.ts'
 import { DEFAULT_MAX_VALUE_BYTES } from './kv/kvs.ts'
 import { DEFAULT_MIN_TTL_MS } from './kv/session.ts'
-import type { LiveAnswer } from './live-answers.ts'
+import type { CachedResult } from './live-answers.ts'
 import type {
   AnyOperation,
   CallContext,
@@ -31,17 +31,23 @@ import type {
   ReadOperation,
   RoutedArgs,
 } from './operation.ts'
-import { noteTime } from './operation-times.ts'
+import { recordLatency } from './operation-times.ts'
 import { allOperations } from './operations.ts'
-import { PrimaryWord } from './primary-word.ts'
-import { askerOf } from './question-key.ts'
-import { ReadAnswers, rightsFor } from './read-answers.ts'
-import { ALL_RIGHTS, type Facts, type Rights } from './rights.ts'
-import { checkCaller, elsewhere, leaderCall, refuseAsPrimary, type Site } from './routing.ts'
+import { PrimaryVerifier } from './primary-word.ts'
+import { sourceNodeOf } from './question-key.ts'
+import { LocalReads, resolveRequestPermissions } from './read-answers.ts'
+import { type AclPermissions, ALL_PERMISSIONS, type AuthorizationContext } from './rights.ts'
+import {
+  checkCaller,
+  forwardingTarget,
+  leaderCall,
+  type RoutingContext,
+  rejectMisdirectedPrimaryCall,
+} from './routing.ts'
 import { Snapshots } from './snapshot/snapshots.ts'
 import { TokenResolver } from './token-resolver.ts'
-import { askerAt, type WaitPlaces } from './wait-places.ts'
-import { DEFAULT_WAITS } from './waits.ts'
+import { clientKeyOf, type WaiterSlots } from './wait-places.ts'
+import { DEFAULT_QUERY_TIMEOUTS } from './waits.ts'
 
 /** Runs operations for this server's own components and for incoming RPC calls. */
 export class Endpoints {
@@ -52,16 +58,16 @@ export class Endpoints {
   readonly #options: EndpointsOptions
   readonly acl: AclPort
   readonly snapshots: Snapshots
-  readonly #word: PrimaryWord
+  readonly #primaryVerifier: PrimaryVerifier
   readonly #tokens: TokenResolver
   readonly #forwarder: Forwarder
-  readonly #facts: Facts
-  readonly #site: Site
-  readonly #reads: ReadAnswers
+  readonly #facts: AuthorizationContext
+  readonly #site: RoutingContext
+  readonly #reads: LocalReads
   /** The part of the call context that all calls share. */
   readonly #shared: Omit<
     CallContext,
-    'state' | 'rights' | 'rightsNow' | 'remoteAddress' | 'signal' | 'ask' | 'readToken'
+    'state' | 'permissions' | 'currentPermissions' | 'remoteAddress' | 'signal' | 'callRemote' | 'readToken'
   >
   /** Operations by RPC method name, and the RPC services (the part before the dot) that they belong to. */
   readonly #operations: ReadonlyMap<string, AnyOperation>
@@ -73,26 +79,26 @@ export class Endpoints {
     this.maxValueBytes = options.maxValueBytes ?? DEFAULT_MAX_VALUE_BYTES
     this.#options = options
     this.acl = options.acl ?? NO_ACLS
-    this.#facts = { acl: this.acl, look: (query) => options.state.read(query).value }
+    this.#facts = { acl: this.acl, readState: (query) => options.state.read(query).value }
     this.#site = { datacenter: this.datacenter, primaryDatacenter: this.primaryDatacenter, facts: this.#facts }
-    const waits = options.waits ?? DEFAULT_WAITS
+    const waits = options.waits ?? DEFAULT_QUERY_TIMEOUTS
     this.#forwarder = new Forwarder(options.router, waits, options.metrics)
-    this.#word = new PrimaryWord({
+    this.#primaryVerifier = new PrimaryVerifier({
       ...options,
-      askRoots: (own) => this.#forwarder.askRoots(options.primaryDatacenter, own),
+      fetchRoots: (own) => this.#forwarder.fetchRoots(options.primaryDatacenter, own),
     })
     this.#tokens = new TokenResolver({
       ...options,
       acl: this.acl,
-      askPrimary: (secret, wasGood) => this.#forwarder.askAboutToken(secret, options.primaryDatacenter, wasGood),
-      word: this.#word,
-      primaryAnswers: () => this.#forwarder.answers(options.primaryDatacenter),
+      fetchFromPrimary: (secret, wasGood) => this.#forwarder.fetchToken(secret, options.primaryDatacenter, wasGood),
+      primaryVerifier: this.#primaryVerifier,
+      isPrimaryReachable: () => this.#forwarder.isReachable(options.primaryDatacenter),
     })
     this.snapshots = new Snapshots({
       ...options,
       log: options.log.named('snapshot'),
       directory: options.ports.spoolDirectory,
-      rightsOf: (token) => this.latestRightsOf(token),
+      permissionsOf: (token) => this.latestPermissionsOf(token),
       forwarded: (token) => this.#tokens.forwarded(token),
     })
     const served = [...allOperations, ...(options.operations ?? [])]
@@ -108,10 +114,21 @@ export class Endpoints {
     }
     const { acl, maxValueBytes } = this
     const minSessionTtlMs = options.minSessionTtlMs ?? DEFAULT_MIN_TTL_MS
-    const rightsOf = (token: string) => this.rightsOf(token)
+    const permissionsOf = (token: string) => this.permissionsOf(token)
     const logs = { log, limitedLog: new LimitedLog(log, clock) }
-    this.#shared = { ...context, ...logs, router, ports, clock, random, minSessionTtlMs, maxValueBytes, acl, rightsOf }
-    this.#reads = new ReadAnswers({
+    this.#shared = {
+      ...context,
+      ...logs,
+      router,
+      ports,
+      clock,
+      random,
+      minSessionTtlMs,
+      maxValueBytes,
+      acl,
+      permissionsOf,
+    }
+    this.#reads = new LocalReads({
       ...options,
       waits,
       tokens: this.#tokens,
@@ -135,9 +152,9 @@ export class Endpoints {
   call<A extends RoutedArgs, R>(operation: CallOperation<A, R>, args: A, options?: CallOptions): Promise<R>
   call(operation: AnyOperation, args: RoutedArgs, options: CallOptions = {}): Promise<unknown> {
     // The overloads guarantee that a read operation has read arguments.
-    const asked = withToken(args, options.token)
-    if (operation.access === 'read') return this.#callRead(operation, asked as ReadArgs, options)
-    return this.#callOther(operation, asked, options)
+    const request = withToken(args, options.token)
+    if (operation.access === 'read') return this.#callRead(operation, request as ReadArgs, options)
+    return this.#callOther(operation, request, options)
   }
 
   /**
@@ -148,10 +165,17 @@ export class Endpoints {
    *   by distance) or the primary must resolve the token; use call() instead
    * @throws HanseError from the operation
    */
-  live<A extends ReadArgs, R extends QueryMeta>(operation: ReadOperation<A, R>, args: A): LiveAnswer<R> | undefined {
-    if (!this.fresh(args) || askerOf(args) !== '' || elsewhere(operation, args, this.#site) !== undefined)
+  cachedRead<A extends ReadArgs, R extends QueryMeta>(
+    operation: ReadOperation<A, R>,
+    args: A,
+  ): CachedResult<R> | undefined {
+    if (
+      !this.isFreshEnough(args) ||
+      sourceNodeOf(args) !== '' ||
+      forwardingTarget(operation, args, this.#site) !== undefined
+    )
       return undefined
-    return this.#reads.now(operation, args)
+    return this.#reads.cached(operation, args)
   }
 
   /** All operations that can be called over RPC. */
@@ -165,17 +189,17 @@ export class Endpoints {
   }
 
   /** Returns whether local state is fresh enough to serve this read without a round trip to the store. */
-  fresh(args: Pick<ReadArgs, 'RequireConsistent' | 'AllowStale' | 'MaxStaleDuration'>): boolean {
-    return this.#reads.fresh(args)
+  isFreshEnough(args: Pick<ReadArgs, 'RequireConsistent' | 'AllowStale' | 'MaxStaleDuration'>): boolean {
+    return this.#reads.isFreshEnough(args)
   }
 
   /** The blocking query slots, for components that do their own blocking. */
-  get places(): WaitPlaces {
-    return this.#reads.places
+  get waiterSlots(): WaiterSlots {
+    return this.#reads.waiterSlots
   }
 
   /** Returns the current freshness metadata (known leader, last contact) for a response. */
-  contact(): Contact {
+  contact(): LeaderContact {
     return this.#reads.contact()
   }
 
@@ -185,24 +209,24 @@ export class Endpoints {
    * @param remoteAddress - address of the client that sent the token
    * @throws HanseError ACL_NOT_FOUND
    */
-  rightsOf(token: string, remoteAddress?: string): Rights | Promise<Rights> {
+  permissionsOf(token: string, remoteAddress?: string): AclPermissions | Promise<AclPermissions> {
     return this.#tokens.resolve(token, remoteAddress)
   }
 
   /**
-   * Like `rightsOf()`, but catches up with the store first. For actions outside a store transaction. @throws HanseError
+   * Like `permissionsOf()`, but catches up with the store first. For actions outside a store transaction. @throws HanseError
    * ACL_NOT_FOUND
    */
-  latestRightsOf(token: string, remoteAddress?: string): Promise<Rights> {
-    return this.#latest(() => this.rightsOf(token, remoteAddress))
+  latestPermissionsOf(token: string, remoteAddress?: string): Promise<AclPermissions> {
+    return this.#latest(() => this.permissionsOf(token, remoteAddress))
   }
 
   /**
-   * Calls back once when a token's permissions may have changed or been revoked since rightsOf() returned them.
+   * Calls back once when a token's permissions may have changed or been revoked since permissionsOf() returned them.
    *
    * @returns a function that cancels the subscription
    */
-  onRightsChange(token: string, callback: () => void): () => void {
+  onPermissionsChange(token: string, callback: () => void): () => void {
     return this.#tokens.onChange(token, callback)
   }
 
@@ -238,17 +262,17 @@ export class Endpoints {
     args: A,
     options: CallOptions,
   ): Promise<R> {
-    const target = elsewhere(operation, args, this.#site)
+    const target = forwardingTarget(operation, args, this.#site)
     if (target !== undefined) {
       const bytes = await this.#forwardRead(operation, args, target, options)
       return decode(operation.reply, bytes, undefined, options.onUnreadable)
     }
-    return stamped((await this.#reads.answer(operation, args, options)).reply, this.contact())
+    return withLeaderContact((await this.#reads.result(operation, args, options)).reply, this.contact())
   }
 
   async #callOther<A extends RoutedArgs, R>(operation: CallOperation<A, R>, args: A, options: CallOptions): Promise<R> {
     if (this.#mayBeMisrouted(operation, args)) await this.#catchUp()
-    const target = elsewhere(operation, args, this.#site)
+    const target = forwardingTarget(operation, args, this.#site)
     if (target !== undefined) {
       return decode(
         operation.reply,
@@ -268,12 +292,12 @@ export class Endpoints {
     options: CallOptions & WireContext,
   ): Promise<Buffer> {
     checkCaller(operation, args, options, this)
-    const target = elsewhere(operation, args, this.#site)
+    const target = forwardingTarget(operation, args, this.#site)
     if (target !== undefined) return this.#forwardRead(operation, args, target, options)
-    const answer = await this.#reads.answer(operation, args, options)
+    const result = await this.#reads.result(operation, args, options)
     const contact = this.contact()
-    if (contact !== ALWAYS_FRESH) return encode(operation.reply, stamped(answer.reply, contact))
-    return answer.bytes('msgpack', (reply) => encode(operation.reply, reply))
+    if (contact !== ALWAYS_FRESH) return encode(operation.reply, withLeaderContact(result.reply, contact))
+    return result.bytes('msgpack', (reply) => encode(operation.reply, reply))
   }
 
   async #handleOther<A extends RoutedArgs, R>(
@@ -283,9 +307,9 @@ export class Endpoints {
   ): Promise<Buffer> {
     checkCaller(operation, args, options, this)
     if (this.#mayBeMisrouted(operation, args)) await this.#catchUp()
-    const target = elsewhere(operation, args, this.#site)
+    const target = forwardingTarget(operation, args, this.#site)
     if (target !== undefined) {
-      refuseAsPrimary(operation, args, this)
+      rejectMisdirectedPrimaryCall(operation, args, this)
       return this.#forward(operation, args, target, options)
     }
     const askLeader = leaderCall(operation, this.#options.ports.servers, options)
@@ -294,25 +318,25 @@ export class Endpoints {
   }
 
   async #run<A extends RoutedArgs, R>(operation: CallOperation<A, R>, args: A, options: CallOptions): Promise<R> {
-    const rightsNow = () => rightsFor(this.#tokens, operation, args, options)
-    for (let isAskedAnew = false; ; isAskedAnew = true) {
-      const known = rightsNow()
-      let rights = known instanceof Promise ? await known : known
-      operation.authorize?.(args, rights, this.#facts)
-      if (operation.beyondTables) {
-        rights = await this.#latest(rightsNow)
-        operation.authorize?.(args, rights, this.#facts)
+    const currentPermissions = () => resolveRequestPermissions(this.#tokens, operation, args, options)
+    for (let isRetry = false; ; isRetry = true) {
+      const known = currentPermissions()
+      let permissions = known instanceof Promise ? await known : known
+      operation.authorize?.(args, permissions, this.#facts)
+      if (operation.hasExternalEffects) {
+        permissions = await this.#latest(currentPermissions)
+        operation.authorize?.(args, permissions, this.#facts)
       }
       const startedMs = this.#options.clock.nowMs()
       try {
-        return await operation.run(this.#callContext(options, rights, rightsNow, isAskedAnew), args)
+        return await operation.run(this.#callContext(options, permissions, currentPermissions, isRetry), args)
       } catch (error) {
         // Nothing was written, and local state now includes every write acknowledged before the call, so retry with the
         // current permissions. The retry has no ACL preconditions, or a frequently changing policy could block it
         // forever.
-        if (isAskedAnew || !stateError.is(error, 'STATE_GROUNDS_CHANGED')) throw error
+        if (isRetry || !stateError.is(error, 'STATE_GROUNDS_CHANGED')) throw error
       } finally {
-        noteTime(operation.name, startedMs, this.#options)
+        recordLatency(operation.name, startedMs, this.#options)
       }
     }
   }
@@ -321,11 +345,11 @@ export class Endpoints {
    * Resolves permissions after catching up with the store. If the store does not respond, local state is used, as for
    * reads.
    */
-  async #latest(rightsNow: () => Rights | Promise<Rights>): Promise<Rights> {
-    const rights = await rightsNow()
-    if (rights === ALL_RIGHTS) return rights
+  async #latest(currentPermissions: () => AclPermissions | Promise<AclPermissions>): Promise<AclPermissions> {
+    const permissions = await currentPermissions()
+    if (permissions === ALL_PERMISSIONS) return permissions
     await this.#catchUp()
-    return rightsNow()
+    return currentPermissions()
   }
 
   #catchUp(): Promise<void> {
@@ -350,25 +374,28 @@ export class Endpoints {
     datacenter: string,
     options: CallOptions,
   ): Promise<Buffer> {
-    let asked = args
-    const send = () => this.#forward(operation, asked, datacenter, options)
+    let request = args
+    const send = () => this.#forward(operation, request, datacenter, options)
     const { sourceOf, reply } = operation
-    if (sourceOf === undefined || !namesTokenBySecret(args) || datacenterOf(args) === datacenter) return send()
+    if (sourceOf === undefined || !isLookupBySecret(args) || datacenterOf(args) === datacenter) return send()
     const ask = async () => {
       const sent = send()
       // A retry must not block, because the client has already waited as long as it requested.
-      asked = { ...args, MinQueryIndex: 0 }
+      request = { ...args, MinQueryIndex: 0 }
       const bytes = await sent
       return { bytes, SourceRoots: sourceOf(decode(reply, bytes)) }
     }
-    const heard = await this.#word.heard(ask, { wasGood: this.#tokens.wasGood(args.TokenID), own: false })
-    if (heard === undefined)
+    const verified = await this.#primaryVerifier.verifiedLookup(ask, {
+      wasGood: this.#tokens.wasGood(args.TokenID),
+      own: false,
+    })
+    if (verified === undefined)
       throw endpointError('TOKEN_NOT_CHECKED', { reason: 'it is not the primary that this datacenter replicated from' })
-    return heard.bytes
+    return verified.bytes
   }
 
   async #forward<A extends RoutedArgs>(
-    operation: Forwarded<A>,
+    operation: ForwardableOperation<A>,
     args: A,
     datacenter: string,
     { signal, remoteAddress, internal: own = false }: CallOptions,
@@ -376,7 +403,7 @@ export class Endpoints {
     operation.checkSent?.(args, datacenter, this.#options.ports)
     const seen = this.#withForwardedToken(args)
     // The other datacenter resolves the token, so the client is identified by its address.
-    const name = askerAt(remoteAddress)
+    const name = clientKeyOf(remoteAddress)
     const send = (end: AbortSignal | undefined) =>
       this.#forwarder.forward(operation, seen, datacenter, { name, own, signal: end }).catch((error: unknown) => {
         const note = this.localTokenNote(tokenOf(args), datacenter)
@@ -392,7 +419,7 @@ export class Endpoints {
       return reply
     }
     // A forwarded blocking query also uses a local slot.
-    return this.places.during(name, signal, send)
+    return this.waiterSlots.withSlot(name, signal, send)
   }
 
   /**
@@ -421,25 +448,34 @@ export class Endpoints {
   /** @param areLatest - the permissions were just resolved again, so writes need no ACL preconditions */
   #callContext(
     options: CallOptions,
-    rights: Rights,
-    rightsNow: CallContext['rightsNow'],
+    permissions: AclPermissions,
+    currentPermissions: CallContext['currentPermissions'],
     areLatest: boolean,
   ): CallContext {
     const { remoteAddress = '' } = options
-    const grounds = areLatest ? undefined : rights.grounds
-    const state = grounds ? onGrounds(this.#options.state, grounds) : this.#options.state
+    const preconditions = areLatest ? undefined : permissions.preconditions
+    const state = preconditions ? withAclPreconditions(this.#options.state, preconditions) : this.#options.state
     const signal = () => options.signal
-    const ask: CallContext['ask'] = (wire, args, to) =>
-      this.#forwarder.ask(wire, this.#withForwardedToken(args), to, options.signal)
+    const ask: CallContext['callRemote'] = (wire, args, to) =>
+      this.#forwarder.call(wire, this.#withForwardedToken(args), to, options.signal)
     const readToken: CallContext['readToken'] = (args) => this.call(tokenRead, args, options)
-    return { ...this.#shared, state, rights, rightsNow, remoteAddress, signal, ask, readToken }
+    return {
+      ...this.#shared,
+      state,
+      permissions,
+      currentPermissions,
+      remoteAddress,
+      signal,
+      callRemote: ask,
+      readToken,
+    }
   }
 
   /** Arguments with the token that another datacenter may see. */
   #withForwardedToken<A>(args: A): A {
     if (typeof args !== 'object' || args === null || !('Token' in args)) return args
     const Token = this.#tokens.forwarded(tokenOf(args))
-    if (!namesTokenBySecret(args)) return { ...args, Token }
+    if (!isLookupBySecret(args)) return { ...args, Token }
     return { ...args, Token, TokenID: this.#tokens.forwarded(args.TokenID) }
   }
 }

@@ -8,7 +8,7 @@ import { errorTable } from '#base'
 /** Maximum names listed in a message. The rest are only counted. */
 const MAX_NAMES_SHOWN = 8
 /** The higher limit for names that the operator's next step would delete. */
-const MAX_NAMES_AT_STAKE = 100
+const MAX_NAMES_SHOWN_BEFORE_DELETE = 100
 
 function someOf(names: readonly string[], shown = MAX_NAMES_SHOWN): string {
   const more = names.length - shown
@@ -67,7 +67,7 @@ export const endpointError = errorTable({
   PRIMARY_HAS_OTHERS: {
     status: 409,
     message: ({ primary, names }: { primary: string; names: readonly string[] }) =>
-      `Cannot keep all local data: primary "${primary}" has different objects with the same names: ${someOf(names, MAX_NAMES_AT_STAKE)}`,
+      `Cannot keep all local data: primary "${primary}" has different objects with the same names: ${someOf(names, MAX_NAMES_SHOWN_BEFORE_DELETE)}`,
     hint: () =>
       'update these objects in the primary as needed, then follow it without -keep; nothing is deleted locally until then',
   },

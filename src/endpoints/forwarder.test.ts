@@ -8,7 +8,7 @@ import { ACLToken, ACLTokenGetRequest, ACLTokenResponse, decode, encode } from '
 import { netError } from '#net'
 import { Forwarder } from './forwarder.ts'
 import type { Router } from './ports.ts'
-import { DEFAULT_WAITS } from './waits.ts'
+import { DEFAULT_QUERY_TIMEOUTS } from './waits.ts'
 
 const nowhere = () => assert.fail('not asked here')
 
@@ -35,17 +35,17 @@ function asking(answers: {
       return encode(ACLTokenResponse, ACLTokenResponse.of({ Token: ACLToken.of(), KnownLeader: true, ...answer }))
     },
   }
-  const forwarder = new Forwarder(router, DEFAULT_WAITS, new Metrics())
-  return { asked, ask: (wasGood: boolean) => forwarder.askAboutToken('secret', 'dc1', wasGood) }
+  const forwarder = new Forwarder(router, DEFAULT_QUERY_TIMEOUTS, new Metrics())
+  return { asked, ask: (wasGood: boolean) => forwarder.fetchToken('secret', 'dc1', wasGood) }
 }
 
-test('askAboutToken() has the store of the primary confirm a token that was not known', async () => {
+test('fetchToken() has the store of the primary confirm a token that was not known', async () => {
   const { asked, ask } = asking({ stale: {}, consistent: {} })
   await ask(false)
   assert.deepEqual(asked, ['consistent'])
 })
 
-test('askAboutToken() takes any server at its word about a token that was good, if that hears of changes', async () => {
+test('fetchToken() takes any server at its word about a token that was good, if that hears of changes', async () => {
   const current = asking({ stale: { LastContact: 1e9 } })
   await current.ask(true)
   assert.deepEqual(current.asked, ['stale'])
@@ -55,7 +55,7 @@ test('askAboutToken() takes any server at its word about a token that was good, 
   }
 })
 
-test('askAboutToken() has the store confirm that a token is none any more', async () => {
+test('fetchToken() has the store confirm that a token is none any more', async () => {
   const behind = asking({ consistent: {} })
   await behind.ask(true)
   assert.deepEqual(behind.asked, ['stale', 'consistent'])

@@ -22,8 +22,8 @@ import { endpointError } from './errors.ts'
 import { DEFAULT_STALENESS_MS } from './freshness.ts'
 import type { DatacenterField, WireCall } from './operation.ts'
 import type { ForwardRequest, Ports, Router } from './ports.ts'
-import { RemoteWaits } from './remote-waits.ts'
-import { forwardedWait, type Waits } from './waits.ts'
+import { RemoteBlockingQueries } from './remote-waits.ts'
+import { forwardedWait, type QueryTimeouts } from './waits.ts'
 
 /** Prefix added to a remote error, once per hop. */
 const HOP_PREFIX = 'rpc error making call: '
@@ -44,7 +44,7 @@ const PING_TIMEOUT_MS = 5_000
 const NS_PER_MS = 1e6
 
 /** The fields of an operation that are needed to forward a call. */
-export interface Forwarded<A> {
+export interface ForwardableOperation<A> {
   readonly name: string
   readonly access: string
   readonly args: Struct<A>
@@ -53,7 +53,7 @@ export interface Forwarded<A> {
 }
 
 /** The client that a call is forwarded for, and its cancellation signal. */
-export interface Asker {
+export interface ForwardingClient {
   /** Key for sharing blocking query slots fairly. */
   readonly name: string
   /** Whether this is the server's own call. */
@@ -63,13 +63,13 @@ export interface Asker {
 
 export class Forwarder {
   readonly #router: Router
-  readonly #waits: Waits
-  readonly #remoteWaits: RemoteWaits
+  readonly #waits: QueryTimeouts
+  readonly #remoteWaits: RemoteBlockingQueries
 
-  constructor(router: Router, waits: Waits, metrics: Metrics) {
+  constructor(router: Router, waits: QueryTimeouts, metrics: Metrics) {
     this.#router = router
     this.#waits = waits
-    this.#remoteWaits = new RemoteWaits(metrics)
+    this.#remoteWaits = new RemoteBlockingQueries(metrics)
   }
 
   /**
@@ -80,17 +80,17 @@ export class Forwarder {
    *   confirm it, so the client does not wait for an unresponsive store. The call also counts as the server's own, so
    *   that client load cannot delay a revocation.
    */
-  async askAboutToken(secret: string, datacenter: string, wasGood: boolean): Promise<ACLTokenResponse> {
-    const ask = (how: Pick<QueryOptions, 'AllowStale'> | Pick<QueryOptions, 'RequireConsistent'>) => {
-      const asked = { Datacenter: datacenter, TokenID: secret, TokenIDType: 'secret', Expanded: true, ...how }
-      return this.ask(TOKEN_READ, ACLTokenGetRequest.of(asked), {
+  async fetchToken(secret: string, datacenter: string, wasGood: boolean): Promise<ACLTokenResponse> {
+    const call = (how: Pick<QueryOptions, 'AllowStale'> | Pick<QueryOptions, 'RequireConsistent'>) => {
+      const query = { Datacenter: datacenter, TokenID: secret, TokenIDType: 'secret', Expanded: true, ...how }
+      return this.call(TOKEN_READ, ACLTokenGetRequest.of(query), {
         datacenter,
         timeoutMs: TOKEN_READ_TIMEOUT_MS,
         own: wasGood,
       })
     }
     if (wasGood) {
-      const reply = await ask({ AllowStale: true }).catch((error: unknown) => {
+      const reply = await call({ AllowStale: true }).catch((error: unknown) => {
         if (!endpointError.is(error, 'REMOTE_REFUSED')) throw error
       })
       const isCurrent = reply?.KnownLeader === true && reply.LastContact <= DEFAULT_STALENESS_MS * NS_PER_MS
@@ -99,17 +99,17 @@ export class Forwarder {
         throw endpointError('NO_CLUSTER_LEADER', {})
       }
     }
-    return ask({ RequireConsistent: true })
+    return call({ RequireConsistent: true })
   }
 
   /** Fetches a datacenter's CA roots, which identify a primary. */
-  askRoots(datacenter: string, own: boolean): Promise<IndexedCARoots> {
+  fetchRoots(datacenter: string, own: boolean): Promise<IndexedCARoots> {
     const to = { datacenter, timeoutMs: TOKEN_READ_TIMEOUT_MS, own }
-    return this.ask(ROOTS, DCSpecificRequest.of({ Datacenter: datacenter }), to)
+    return this.call(ROOTS, DCSpecificRequest.of({ Datacenter: datacenter }), to)
   }
 
   /** Returns whether a datacenter responds at all, even with an error. */
-  async answers(datacenter: string): Promise<boolean> {
+  async isReachable(datacenter: string): Promise<boolean> {
     const body = encode(EmptyReadRequest, EmptyReadRequest.of())
     const ping = { datacenter, method: 'Status.Ping', body, timeoutMs: PING_TIMEOUT_MS, repeatable: true, own: true }
     try {
@@ -120,7 +120,7 @@ export class Forwarder {
     }
   }
 
-  async ask<A, R>(
+  async call<A, R>(
     { name, args: shape, reply }: WireCall<A, R>,
     args: A,
     to: Pick<ForwardRequest, 'datacenter' | 'timeoutMs' | 'own'>,
@@ -136,17 +136,22 @@ export class Forwarder {
    * @param args - must contain a token that may leave this datacenter
    * @returns the encoded reply
    */
-  forward<A extends object>(operation: Forwarded<A>, args: A, datacenter: string, from: Asker): Promise<Buffer> {
-    const { args: asked, timeoutMs, blocks } = forwardedWait(this.#waits, args)
-    const there = operation.route?.with(asked, datacenter) ?? { ...asked, Datacenter: datacenter }
+  forward<A extends object>(
+    operation: ForwardableOperation<A>,
+    args: A,
+    datacenter: string,
+    from: ForwardingClient,
+  ): Promise<Buffer> {
+    const { args: query, timeoutMs, blocks } = forwardedWait(this.#waits, args)
+    const there = operation.route?.with(query, datacenter) ?? { ...query, Datacenter: datacenter }
     const body = encode(operation.args, there)
     const { name: method, access } = operation
-    const { signal, own, name: asker } = from
+    const { signal, own, name: client } = from
     const request = { datacenter, method, body, timeoutMs, repeatable: access === 'read', own }
     const send = (end: AbortSignal | undefined) => this.#send({ ...request, ...(end && { signal: end }) })
     if (!blocks || own || !signal) return send(signal)
     const consistent = 'RequireConsistent' in args && args.RequireConsistent === true
-    return this.#remoteWaits.ask({ datacenter, method, body, consistent, asker }, signal, send)
+    return this.#remoteWaits.call({ datacenter, method, body, consistent, client }, signal, send)
   }
 
   /** Sends a call to another datacenter and adds the hop prefix to a remote error. */

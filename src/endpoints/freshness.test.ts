@@ -5,7 +5,15 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { codeOf, ManualClock } from '#base'
 import { QueryMeta } from '#codec'
-import { ALWAYS_FRESH, catchUp, contactOf, DEFAULT_STALENESS_MS, freshEnough, SILENT_MS, stamped } from './freshness.ts'
+import {
+  ALWAYS_FRESH,
+  catchUp,
+  DEFAULT_STALENESS_MS,
+  freshEnough,
+  leaderContactOf,
+  STORE_UNRESPONSIVE_MS,
+  withLeaderContact,
+} from './freshness.ts'
 import type { Freshness } from './ports.ts'
 
 const aged = (ms: number, leader = true): Freshness => ({ knownLeader: () => leader, lastContactMs: () => ms })
@@ -32,11 +40,11 @@ for (const [what, freshness, mode, fromMemory] of cases) {
 
 test('an answer says whether there is a leader, and how old it may be', () => {
   const reply = QueryMeta.of({ Index: 7, KnownLeader: true })
-  assert.equal(contactOf(undefined), ALWAYS_FRESH)
-  assert.equal(contactOf(aged(0.4)), ALWAYS_FRESH)
-  assert.equal(stamped(reply, ALWAYS_FRESH), reply)
-  assert.deepEqual(stamped(reply, contactOf(aged(12.6))), { ...reply, LastContact: 13e6 })
-  assert.deepEqual(stamped(reply, contactOf(aged(0, false))), { ...reply, KnownLeader: false })
+  assert.equal(leaderContactOf(undefined), ALWAYS_FRESH)
+  assert.equal(leaderContactOf(aged(0.4)), ALWAYS_FRESH)
+  assert.equal(withLeaderContact(reply, ALWAYS_FRESH), reply)
+  assert.deepEqual(withLeaderContact(reply, leaderContactOf(aged(12.6))), { ...reply, LastContact: 13e6 })
+  assert.deepEqual(withLeaderContact(reply, leaderContactOf(aged(0, false))), { ...reply, KnownLeader: false })
 })
 
 test('a default read waits for a store as long as it may answer, the others until it has said no', async () => {
@@ -49,9 +57,9 @@ test('a default read waits for a store as long as it may answer, the others unti
   })
   await Promise.resolve()
   assert.equal(answered, false)
-  clock.advance(SILENT_MS - LATE)
+  clock.advance(STORE_UNRESPONSIVE_MS - LATE)
   await waiting
-  await catchUp({ state, clock, freshness: aged(SILENT_MS) }, MODE)
+  await catchUp({ state, clock, freshness: aged(STORE_UNRESPONSIVE_MS) }, MODE)
   const strict = catchUp({ state, clock, freshness: aged(1e9) }, { ...MODE, RequireConsistent: true })
   const bounded = catchUp({ state, clock, freshness: aged(1e9) }, { ...STALE, MaxStaleDuration: 1e9 })
   silent.reject(new Error('nobody answers'))

@@ -19,7 +19,7 @@ import type { Freshness } from './ports.ts'
 /** Maximum staleness of a read in the default consistency mode. */
 export const DEFAULT_STALENESS_MS = 2_000
 /** Default reads stop waiting for a store that has not responded for this long. */
-export const SILENT_MS = 5_000
+export const STORE_UNRESPONSIVE_MS = 5_000
 const NS_PER_MS = 1e6
 
 type Mode = Pick<ReadArgs, 'RequireConsistent' | 'AllowStale' | 'MaxStaleDuration'>
@@ -55,7 +55,7 @@ export async function catchUp(
     })
     return
   }
-  const waitMs = SILENT_MS - (freshness?.lastContactMs() ?? 0)
+  const waitMs = STORE_UNRESPONSIVE_MS - (freshness?.lastContactMs() ?? 0)
   // The store watcher is already retrying, and one more request per read would only pile up.
   if (waitMs <= 0) return
   const done = new AbortController()
@@ -65,13 +65,13 @@ export async function catchUp(
 }
 
 /** The freshness metadata of a response: known leader and last contact. */
-export interface Contact {
+export interface LeaderContact {
   readonly knownLeader: boolean
   /** Whole milliseconds. */
   readonly lastContactMs: number
 }
 
-export function contactOf(freshness: Freshness | undefined): Contact {
+export function leaderContactOf(freshness: Freshness | undefined): LeaderContact {
   if (!freshness) return ALWAYS_FRESH
   const knownLeader = freshness.knownLeader()
   const lastContactMs = Math.round(freshness.lastContactMs())
@@ -79,10 +79,10 @@ export function contactOf(freshness: Freshness | undefined): Contact {
 }
 
 /** The freshness of cached results. It is a singleton, so that it can be compared by identity. */
-export const ALWAYS_FRESH: Contact = { knownLeader: true, lastContactMs: 0 }
+export const ALWAYS_FRESH: LeaderContact = { knownLeader: true, lastContactMs: 0 }
 
 /** Adds freshness metadata to a reply. */
-export function stamped<R extends QueryMeta>(reply: R, contact: Contact): R {
+export function withLeaderContact<R extends QueryMeta>(reply: R, contact: LeaderContact): R {
   if (contact === ALWAYS_FRESH) return reply
   return { ...reply, KnownLeader: contact.knownLeader, LastContact: contact.lastContactMs * NS_PER_MS }
 }

@@ -17,7 +17,7 @@ const MAX_LINKS = 32
 export type CallState = Pick<State, 'read' | 'write' | 'consistent' | 'index'>
 
 /** Returns a watch on the token, its roles, and the policies of both. */
-export function groundsOf(state: Pick<State, 'read'>, accessor: string): Watch {
+export function aclPreconditionsOf(state: Pick<State, 'read'>, accessor: string): Watch {
   return state.read((tx) => {
     const token = tx.aclTokens.get(accessor)
     const roles = (token?.Roles ?? []).slice(0, MAX_LINKS).map(({ ID }) => tx.aclRoles.get(ID))
@@ -30,12 +30,12 @@ export function groundsOf(state: Pick<State, 'read'>, accessor: string): Watch {
  * Wraps the state so that a call's first write has ACL preconditions: write() throws STATE_GROUNDS_CHANGED if the call
  * must be authorized again. After the first write succeeds, the call continues even if its permissions change.
  */
-export function onGrounds(state: State, grounds: Watch): CallState {
+export function withAclPreconditions(state: State, preconditions: Watch): CallState {
   let begun = false
   return {
     read: (query) => state.read(query),
     async write(work, options) {
-      const written = await state.write(work, begun ? options : { ...options, grounds })
+      const written = await state.write(work, begun ? options : { ...options, preconditions: preconditions })
       begun = true
       return written
     },

@@ -3,7 +3,7 @@
  * query cache.
  */
 export * as acl from './acl/acl.ts'
-export { readInParts } from './acl/batch-reads.ts'
+export { readInBatches } from './acl/batch-reads.ts'
 export { seedAcls } from './acl/bootstrap.ts'
 export { reapExpiredTokens } from './acl/reaper.ts'
 export { type AclPort, allowsWithoutIntention, type DownPolicy, NO_ACLS } from './acl-port.ts'
@@ -11,22 +11,22 @@ export * as autoEncrypt from './ca/auto-encrypt.ts'
 export * as connectCa from './ca/connect-ca.ts'
 export * as catalog from './catalog/catalog.ts'
 export * as coordinate from './catalog/coordinate.ts'
-export { linksOf } from './catalog/gateway-links.ts'
+export { gatewayLinks } from './catalog/gateway-links.ts'
 export * as health from './catalog/health.ts'
 export * as proxies from './catalog/proxies.ts'
 export {
-  type Followed,
-  heldIn,
+  type AliasTarget,
+  authorizeRegistration,
+  catalogRecordsOf,
   type NodeRecords,
   type Registration,
-  requireRightsToRegister,
   requireServiceWrite,
 } from './catalog/registration-rights.ts'
-export { serviceBehind } from './catalog/service-topology.ts'
+export { logicalServiceName } from './catalog/service-topology.ts'
 export { serveSubscription } from './catalog/subscribe.ts'
 export { usageOf } from './catalog/usage.ts'
-export { withoutVirtualAddresses } from './catalog/virtual-address-tags.ts'
-export { keepVirtualAddresses, servicesInMesh } from './catalog/virtual-addresses.ts'
+export { withoutVirtualIpTags } from './catalog/virtual-address-tags.ts'
+export { reconcileVirtualIps, servicesInMesh } from './catalog/virtual-addresses.ts'
 export { VIRTUAL_GATEWAY_MODE } from './catalog/virtual-upstreams.ts'
 export { withCentralConfig } from './config/central-config.ts'
 export * as configEntry from './config/config-entry.ts'
@@ -38,37 +38,37 @@ export { Endpoints } from './endpoints.ts'
 export type { CallOptions } from './endpoints-options.ts'
 export { endpointError } from './errors.ts'
 export { checkServiceNodeFields, healthCheckFields } from './filter-fields.ts'
-export { ALWAYS_FRESH, type Contact } from './freshness.ts'
+export { ALWAYS_FRESH, type LeaderContact } from './freshness.ts'
 export * as internal from './internal.ts'
 export * as kvs from './kv/kvs.ts'
 export * as session from './kv/session.ts'
 export { expireSessions } from './kv/session-expiry.ts'
 export * as txn from './kv/txn.ts'
-export type { LiveAnswer, WaitEnd } from './live-answers.ts'
+export type { CachedResult, WaitCallbacks } from './live-answers.ts'
 export type { AnyOperation, CallOperation, Operation, ReadArgs, ReadOperation } from './operation.ts'
 export { allOperations } from './operations.ts'
 export {
-  amountAtStake,
-  isBesideCopies,
-  isCopiedPrimary,
-  knownBy,
+  coexistsWithCopies,
+  describeDataAtRisk,
+  isReplicatedPrimary,
   knownPrimary,
-  mayBe,
-  NONE_COPIED,
-  type PrimaryMarks,
-  wasCopied,
+  matchesPrimary,
+  NO_REPLICATED_PRIMARY,
+  type PrimaryFingerprint,
+  primaryFingerprintOf,
+  wasReplicated,
 } from './operator/copied-primary.ts'
 export * as federationState from './operator/federation-state.ts'
 export { followPrimary } from './operator/followed-primary.ts'
 export * as operator from './operator/operator.ts'
-export { amountOf, ownData } from './operator/own-data.ts'
+export { ownData, summarizeOwnData } from './operator/own-data.ts'
 export * as status from './operator/status.ts'
 export { TRUST_BUNDLES_PATH, TrustBundles } from './operator/trust-bundles.ts'
-export { refuseOvertaken } from './overtaken.ts'
+export { checkCasIndex } from './overtaken.ts'
 export type {
   AutoEncryptPort,
+  ConnectedProxy,
   DatacenterServer,
-  FollowingProxy,
   ForwardRequest,
   Freshness,
   Ports,
@@ -77,11 +77,11 @@ export type {
   StreamRequest,
 } from './ports.ts'
 export * as preparedQuery from './queries/prepared-query.ts'
-export { recoveryRights } from './recovery.ts'
-export { type Facts, type FilteredReply, keep, Rights } from './rights.ts'
+export { recoveryPermissions } from './recovery.ts'
+export { AclPermissions, type AuthorizationContext, type FilteredReply, filterVisible } from './rights.ts'
 export { filtered } from './selection.ts'
 export { serveSnapshot } from './snapshot/snapshot-stream.ts'
 export type { Snapshots } from './snapshot/snapshots.ts'
 export type { Validity } from './validity.ts'
-export { askerAt, type ParkedWait } from './wait-places.ts'
-export { DEFAULT_WAITS, type Waits } from './waits.ts'
+export { type BlockedRequest, clientKeyOf } from './wait-places.ts'
+export { DEFAULT_QUERY_TIMEOUTS, type QueryTimeouts } from './waits.ts'

@@ -19,7 +19,7 @@ import { authMethodDelete, authMethodSet, bindingRuleSet } from './acl/auth-meth
 import { seedAcls } from './acl/bootstrap.ts'
 import { login, logout } from './acl/login.ts'
 import { tokenDelete, tokenSet } from './acl/tokens.ts'
-import { assignVirtualAddresses } from './catalog/virtual-addresses.ts'
+import { assignVirtualIps } from './catalog/virtual-addresses.ts'
 import { type Datacenter, federation } from './fixture.ts'
 import { kvs, txn } from './index.ts'
 
@@ -52,7 +52,7 @@ async function twoServers(
   await seed(first, Token)
   await put(first, 'tree/old')
   await prepare?.(first)
-  const { engine: held, committing, letGo } = lagging(inner)
+  const { engine: held, committing, resume: letGo } = lagging(inner)
   let isStarted = false
   const barrier: Engine['barrier'] = () => {
     if (isStarted) letGo()
@@ -202,14 +202,14 @@ const addressOf = ({ state }: Datacenter) => {
 test('the leader leaves a virtual address as it is that another server has just given out', async (t) => {
   const { first, late } = await twoServers(t, { prepare: putDefaults })
   await putAddress(first)
-  await assignVirtualAddresses(late.state)
+  await assignVirtualIps(late.state)
   assert.deepEqual(addressOf(late), ['240.0.0.9', ['10.0.0.9']])
 })
 
 test('and one that has just come into use again', async (t) => {
   const { first, late } = await twoServers(t, { prepare: putAddress })
   await putDefaults(first)
-  await assignVirtualAddresses(late.state)
+  await assignVirtualIps(late.state)
   assert.deepEqual(addressOf(late), ['240.0.0.9', ['10.0.0.9']])
 })
 

@@ -6,16 +6,16 @@ import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import { ManualClock, Metrics } from '#base'
 import { QueryMeta } from '#codec'
-import type { Reading } from '#state'
+import type { StateReadResult } from '#state'
 import { federation } from './fixture.ts'
 import { get as kvsGet } from './kv/kvs.ts'
 import {
+  type CacheableQuery,
   type ChangeOptions,
-  changed,
-  LIVE_LIMITS,
-  LiveAnswers,
-  type LiveLimits,
-  type Question,
+  QUERY_CACHE_LIMITS,
+  QueryCache,
+  type QueryCacheLimits,
+  waitForChange,
 } from './live-answers.ts'
 
 /** Data that one question reads. */
@@ -26,7 +26,7 @@ class Topic {
   #listeners = new Set<() => void>()
   #readings = new Set<() => void>()
 
-  question(key: string, volatile = false): Question<QueryMeta> {
+  question(key: string, volatile = false): CacheableQuery<QueryMeta> {
     return { key, operation: 'Test.Read', volatile, run: () => this.#read() }
   }
 
@@ -34,7 +34,7 @@ class Topic {
     return this.#listeners.size
   }
 
-  #read(): Reading<QueryMeta> {
+  #read(): StateReadResult<QueryMeta> {
     this.runs++
     if (this.failing) throw new Error('cannot read')
     let fired = false
@@ -65,9 +65,9 @@ class Topic {
   }
 }
 
-function fixture(limits: Partial<LiveLimits> = {}) {
+function fixture(limits: Partial<QueryCacheLimits> = {}) {
   const clock = new ManualClock()
-  const answers = new LiveAnswers({ clock, metrics: new Metrics(), limits: { ...LIVE_LIMITS, ...limits } })
+  const answers = new QueryCache({ clock, metrics: new Metrics(), limits: { ...QUERY_CACHE_LIMITS, ...limits } })
   return { clock, answers, topic: new Topic() }
 }
 
@@ -78,8 +78,12 @@ async function turns(count: number): Promise<void> {
 const MINUTE = { timeoutMs: 60_000, remoteAddress: 'somebody' }
 
 /** Waits for a change of the answer to a question. */
-const next = (answers: LiveAnswers, question: Question<QueryMeta>, minIndex: number, options: Partial<ChangeOptions>) =>
-  changed(answers.get(question), minIndex, { ...MINUTE, operation: question.operation, ...options })
+const next = (
+  answers: QueryCache,
+  question: CacheableQuery<QueryMeta>,
+  minIndex: number,
+  options: Partial<ChangeOptions>,
+) => waitForChange(answers.get(question), minIndex, { ...MINUTE, operation: question.operation, ...options })
 
 test('get() gives the same answer to all until it changes, then a new one', () => {
   const { answers, topic } = fixture()
@@ -89,7 +93,7 @@ test('get() gives the same answer to all until it changes, then a new one', () =
   assert.equal(first.reply.Index, 7)
   assert.equal(first.reply.KnownLeader, true)
   topic.change(1)
-  assert.equal(first.validity.outdated, true)
+  assert.equal(first.validity.invalidated, true)
   assert.equal(answers.size, 0)
   assert.equal(answers.get(topic.question('a')).index, 8)
   assert.equal(topic.runs, 2)
@@ -121,13 +125,13 @@ test('bytes() are made once per format', () => {
   )
 })
 
-test('changed() answers at once where the index has passed already', async () => {
+test('waitForChange() answers at once where the index has passed already', async () => {
   const { answers, topic } = fixture()
   const answer = answers.get(topic.question('a'))
   assert.equal(await next(answers, topic.question('a'), 6, MINUTE), answer)
 })
 
-test('changed() wakes 5,000 waiters with one object from one run, a part per turn', async () => {
+test('waitForChange() wakes 5,000 waiters with one object from one run, a part per turn', async () => {
   const { answers, topic } = fixture()
   const woken: unknown[] = []
   for (let i = 0; i < 5_000; i++) next(answers, topic.question('a'), 7, MINUTE).then((each) => woken.push(each))
@@ -142,7 +146,7 @@ test('changed() wakes 5,000 waiters with one object from one run, a part per tur
   assert.equal(answers.parked, 0)
 })
 
-test('changed() sleeps on when what was read changed but the index did not pass', async () => {
+test('waitForChange() sleeps on when what was read changed but the index did not pass', async () => {
   const { clock, answers, topic } = fixture()
   let woken = 0
   const waiting = next(answers, topic.question('a'), 7, MINUTE)
@@ -156,7 +160,7 @@ test('changed() sleeps on when what was read changed but the index did not pass'
   assert.equal(clock.nowMs(), 0)
 })
 
-test('changed() gives the current answer when the time is over, also for an index of the future', async () => {
+test('waitForChange() gives the current answer when the time is over, also for an index of the future', async () => {
   const { clock, answers, topic } = fixture()
   const waiting = next(answers, topic.question('a'), 99_999_999, { ...MINUTE, timeoutMs: 1000 })
   topic.change(1)
@@ -166,7 +170,7 @@ test('changed() gives the current answer when the time is over, also for an inde
   assert.equal(answers.parked, 0)
 })
 
-test('changed() ends with its caller and leaves no watch behind', async () => {
+test('waitForChange() ends with its caller and leaves no watch behind', async () => {
   const { answers, topic } = fixture({ answers: 0 })
   const caller = new AbortController()
   const waiting = next(answers, topic.question('a'), 7, { ...MINUTE, signal: caller.signal })
@@ -180,10 +184,10 @@ test('changed() ends with its caller and leaves no watch behind', async () => {
   assert.equal(topic.watched, 0)
 })
 
-test('changed() above the limit ends the oldest wait of who has the most, and gives places back', async () => {
+test('waitForChange() above the limit ends the oldest wait of who has the most, and gives places back', async () => {
   const { clock, answers, topic } = fixture({ parkedWaiters: 3 })
-  const by = (asker: string, timeoutMs = 60_000) =>
-    next(answers, topic.question('a'), 7, { timeoutMs, remoteAddress: asker })
+  const by = (client: string, timeoutMs = 60_000) =>
+    next(answers, topic.question('a'), 7, { timeoutMs, remoteAddress: client })
   const modest = by('modest')
   const [oldest, second] = [by('greedy'), by('greedy', 10)]
   const third = by('greedy')
@@ -201,7 +205,7 @@ test('changed() above the limit ends the oldest wait of who has the most, and gi
   assert.equal(answers.places.taken, 0)
 })
 
-test('changed() fails for all waiters when the query cannot be run again', async () => {
+test('waitForChange() fails for all waiters when the query cannot be run again', async () => {
   const { answers, topic } = fixture()
   const waiting = [next(answers, topic.question('a'), 7, MINUTE), next(answers, topic.question('a'), 7, MINUTE)]
   topic.failing = true
@@ -229,7 +233,7 @@ test('wait() ends by one call at most, and without one when whoever waits has go
 })
 
 test('answers kept are bounded by count and by rendered bytes, the least used go first', () => {
-  const { answers, topic } = fixture({ answers: 3, answerBytes: 100 })
+  const { answers, topic } = fixture({ answers: 3, maxBytes: 100 })
   const a = answers.get(topic.question('a'))
   for (const key of ['b', 'c']) answers.get(topic.question(key))
   assert.equal(answers.get(topic.question('a')), a)
@@ -246,7 +250,7 @@ test('answers kept are bounded by count and by rendered bytes, the least used go
 })
 
 test('bytes that come in time are made once and count when they are there; those that fail are made anew', async () => {
-  const { answers, topic } = fixture({ answers: 3, answerBytes: 100 })
+  const { answers, topic } = fixture({ answers: 3, maxBytes: 100 })
   answers.get(topic.question('b')).bytes('json', () => Buffer.alloc(60))
   const a = answers.get(topic.question('a'))
   await assert.rejects(async () => a.bytes('json', () => Promise.reject(new Error('too long'))), /too long/)
@@ -262,7 +266,7 @@ test('bytes that come in time are made once and count when they are there; those
 })
 
 test('the texts of questions and formats count, and one answer keeps few renderings', () => {
-  const { answers, topic } = fixture({ answers: 100, answerBytes: 100_000 })
+  const { answers, topic } = fixture({ answers: 100, maxBytes: 100_000 })
   for (let n = 0; n < 50; n++) answers.get(topic.question(`${n}`.padEnd(10_000)))
   assert.equal(answers.size, 5)
   const a = answers.get(topic.question('a'))
@@ -283,27 +287,27 @@ test('the texts of questions and formats count, and one answer keeps few renderi
 })
 
 test('the lists of a reply count although nothing is rendered, and one long list still fits', () => {
-  const { answers, topic } = fixture({ answerBytes: 1_000_000 })
-  const list = (key: string, length: number): Question<QueryMeta> => {
+  const { answers, topic } = fixture({ maxBytes: 1_000_000 })
+  const list = (key: string, length: number): CacheableQuery<QueryMeta> => {
     const question = topic.question(key)
     const value = { ...QueryMeta.of(), Nodes: Array.from({ length }, () => ({})) }
     return { ...question, run: () => ({ ...question.run(), value }) }
   }
   for (let n = 0; n < 100; n++) answers.get(list(`${n}`, 380))
   assert.equal(answers.size, 10)
-  assert.equal(answers.get(list('long', 10_000)).validity.outdated, false)
+  assert.equal(answers.get(list('long', 10_000)).validity.invalidated, false)
 })
 
 test('arguments that are not in the key count', async (context) => {
-  const servers = await federation(['dc1'], { limits: { answerBytes: 100_000 } })
+  const servers = await federation(['dc1'], { limits: { maxBytes: 100_000 } })
   context.after(() => servers.close())
   const read = (Key: string, Token: string) =>
-    servers.of('dc1').endpoints.live(kvsGet, kvsGet.args.of({ Key, Token }))?.validity
+    servers.of('dc1').endpoints.cachedRead(kvsGet, kvsGet.args.of({ Key, Token }))?.validity
   const first = read('first', '')
   for (let n = 0; n < 10; n++) read(`short/${n}`, '')
-  assert.equal(first?.outdated, false)
+  assert.equal(first?.invalidated, false)
   for (let n = 0; n < 10; n++) read(`long/${n}`, 'x'.repeat(10_000))
-  assert.equal(first?.outdated, true)
+  assert.equal(first?.invalidated, true)
 })
 
 test('an answer pushed out of the cache stays with its waiters', async () => {
@@ -318,16 +322,16 @@ test('an answer that makes room for others is outdated for all who keep somethin
   const { answers, topic } = fixture({ answers: 1 })
   const { validity } = answers.get(topic.question('first'))
   let told = 0
-  validity.onOutdated(() => told++)
+  validity.onInvalidated(() => told++)
   answers.get(new Topic().question('second'))
   await turn()
-  assert.deepEqual([validity.outdated, told, topic.watched], [true, 1, 0])
+  assert.deepEqual([validity.invalidated, told, topic.watched], [true, 1, 0])
 })
 
 test('it is made and kept anew when it is asked for again, also while somebody waits for its change', () => {
   const { answers, topic } = fixture({ answers: 1 })
   const leave = answers.get(topic.question('first')).wait(7, 1_000, '', { ended() {}, failed() {} })
   answers.get(new Topic().question('second'))
-  assert.equal(answers.get(topic.question('first')).validity.outdated, false)
+  assert.equal(answers.get(topic.question('first')).validity.invalidated, false)
   leave()
 })

@@ -7,23 +7,27 @@
  */
 import type { Clock, Metrics, Timer } from '#base'
 import type { QueryMeta } from '#codec'
-import type { Reading, Watch } from '#state'
+import type { StateReadResult, Watch } from '#state'
 import { endpointError } from './errors.ts'
 import { type Rendered, Renderings, textBytes } from './renderings.ts'
-import { HeldValidity, type Standing, type Validity, WatchedValidity } from './validity.ts'
-import { askerAt, type ParkedWait, WaitPlaces } from './wait-places.ts'
+import { type PermissionsValidity, TokenValidity, type Validity, WatchedValidity } from './validity.ts'
+import { type BlockedRequest, clientKeyOf, WaiterSlots } from './wait-places.ts'
 
 /** Limits on the size of the query cache and on the number of blocking queries. */
-export interface LiveLimits {
+export interface QueryCacheLimits {
   /** Maximum number of cached results. */
   readonly answers: number
   /** Maximum memory for cached results: their keys, arguments, replies and renderings. */
-  readonly answerBytes: number
+  readonly maxBytes: number
   /** Maximum number of blocked requests, across all queries and clients. */
   readonly parkedWaiters: number
 }
 
-export const LIVE_LIMITS: LiveLimits = { answers: 8_192, answerBytes: 64 * 1024 * 1024, parkedWaiters: 50_000 }
+export const QUERY_CACHE_LIMITS: QueryCacheLimits = {
+  answers: 8_192,
+  maxBytes: 64 * 1024 * 1024,
+  parkedWaiters: 50_000,
+}
 
 /** Approximate size of an item in a reply's list. Some queries build a new object for each. */
 const ITEM_BYTES = 256
@@ -36,7 +40,7 @@ const WAKE_CHUNK = 128
 /** The timeout of a blocking query, and the client whose slots it counts against. */
 export interface WaitOptions {
   readonly timeoutMs: number
-  readonly asker: string
+  readonly client: string
 }
 
 export interface ChangeOptions {
@@ -51,15 +55,15 @@ export interface ChangeOptions {
  * Completion callbacks of a blocking query; exactly one is called. Callbacks are cheaper than promises when thousands
  * of requests block and wake together.
  */
-export interface WaitEnd<R> {
+export interface WaitCallbacks<R> {
   /** Receives the changed result, or the current result on timeout. */
-  ended(answer: LiveAnswer<R>): void
+  ended(result: CachedResult<R>): void
   /** Receives TOO_MANY_WAITERS or the query's error. */
   failed(error: unknown): void
 }
 
 /** A cached query result that tracks its own validity. */
-export interface LiveAnswer<R> {
+export interface CachedResult<R> {
   /** The reply with its QueryMeta. It is shared and must not be changed. */
   readonly reply: R
   /** The highest index that modified the state read by the query, at least 1. */
@@ -73,10 +77,10 @@ export interface LiveAnswer<R> {
    * @param remoteAddress - the client's address, used to share blocking query slots fairly
    * @returns a function that cancels the wait without calling `end`
    */
-  wait(minIndex: number, timeoutMs: number, remoteAddress: string, end: WaitEnd<R>): () => void
+  wait(minIndex: number, timeoutMs: number, remoteAddress: string, end: WaitCallbacks<R>): () => void
 }
 
-export interface Question<R extends QueryMeta> {
+export interface CacheableQuery<R extends QueryMeta> {
   /** The cache key. */
   readonly key: string
   /** The operation name, for error messages. */
@@ -85,141 +89,147 @@ export interface Question<R extends QueryMeta> {
   readonly volatile: boolean
   /** The arguments that `run` retains in memory, including any that are not in the key. */
   readonly args?: object
-  run(): Reading<R>
+  run(): StateReadResult<R>
 }
 
-class Answer<R extends QueryMeta> implements LiveAnswer<R> {
+class QueryResult<R extends QueryMeta> implements CachedResult<R> {
   readonly reply: R
   readonly index: number
   readonly watch: Watch
   readonly validity: WatchedValidity
-  readonly #question: Question<R>
-  readonly #answers: LiveAnswers
+  readonly #query: CacheableQuery<R>
+  readonly #cache: QueryCache
   readonly #renderings: Renderings
 
-  constructor(answers: LiveAnswers, question: Question<R>) {
-    const reading = question.run()
+  constructor(answers: QueryCache, query: CacheableQuery<R>) {
+    const reading = query.run()
     this.index = Math.max(1, reading.index)
     this.reply = Object.freeze({ ...reading.value, Index: this.index, KnownLeader: true, LastContact: 0 })
     this.watch = reading.watch
     this.validity = new WatchedValidity(reading.watch)
-    this.#question = question
-    this.#answers = answers
-    this.#renderings = new Renderings((byBytes) => answers.rendered(question.key, this, byBytes))
+    this.#query = query
+    this.#cache = answers
+    this.#renderings = new Renderings((byBytes) => answers.rendered(query.key, this, byBytes))
   }
 
   bytes(format: string, make: (reply: R) => Rendered): Rendered {
     return this.#renderings.get(format, () => make(this.reply))
   }
 
-  wait(minIndex: number, timeoutMs: number, remoteAddress: string, end: WaitEnd<R>): () => void {
-    return this.#answers.wait(this.#question, minIndex, { timeoutMs, asker: askerAt(remoteAddress) }, end)
+  wait(minIndex: number, timeoutMs: number, remoteAddress: string, end: WaitCallbacks<R>): () => void {
+    return this.#cache.wait(this.#query, minIndex, { timeoutMs, client: clientKeyOf(remoteAddress) }, end)
   }
 }
 
 /** Determines how long a token may use a cached result, and how it blocks for the next result. */
-export interface Hold<R> extends Standing {
-  wait: LiveAnswer<R>['wait']
+export interface TokenScope<R> extends PermissionsValidity {
+  wait: CachedResult<R>['wait']
 }
 
 /**
  * A cached result as seen by one token: also invalidated when the token or its permissions change. Anything derived
  * from the result must be cached with this object's validity.
  */
-export class HeldAnswer<R> implements LiveAnswer<R> {
-  readonly wait: LiveAnswer<R>['wait']
+export class TokenScopedResult<R> implements CachedResult<R> {
+  readonly wait: CachedResult<R>['wait']
   readonly validity: Validity
-  readonly #answer: LiveAnswer<R>
+  readonly #result: CachedResult<R>
 
-  constructor(answer: LiveAnswer<R>, hold: Hold<R>) {
-    this.#answer = answer
-    this.validity = new HeldValidity(answer.validity, hold)
+  constructor(result: CachedResult<R>, hold: TokenScope<R>) {
+    this.#result = result
+    this.validity = new TokenValidity(result.validity, hold)
     this.wait = hold.wait
   }
 
   get reply(): R {
-    return this.#answer.reply
+    return this.#result.reply
   }
 
   get index(): number {
-    return this.#answer.index
+    return this.#result.index
   }
 
   bytes(format: string, make: (reply: R) => Rendered): Rendered {
-    return this.#answer.bytes(format, make)
+    return this.#result.bytes(format, make)
   }
 }
 
-interface KeptAnswer {
-  readonly answer: Answer<QueryMeta>
+interface CacheEntry {
+  readonly result: QueryResult<QueryMeta>
   readonly unwatch: () => void
   bytes: number
 }
 
 /** A blocked request. It is a class because thousands are allocated at once. */
-class Waiter implements ParkedWait {
-  readonly group: Group
+class Waiter implements BlockedRequest {
+  readonly group: WaiterGroup
   readonly minIndex: number
-  readonly asker: string
-  readonly end: WaitEnd<QueryMeta>
-  readonly #answers: LiveAnswers
+  readonly client: string
+  readonly end: WaitCallbacks<QueryMeta>
+  readonly #cache: QueryCache
   timer: Timer | undefined
 
-  constructor(answers: LiveAnswers, group: Group, minIndex: number, asker: string, end: WaitEnd<QueryMeta>) {
-    this.#answers = answers
+  constructor(
+    answers: QueryCache,
+    group: WaiterGroup,
+    minIndex: number,
+    client: string,
+    end: WaitCallbacks<QueryMeta>,
+  ) {
+    this.#cache = answers
     this.group = group
     this.minIndex = minIndex
-    this.asker = asker
+    this.client = client
     this.end = end
   }
 
-  wake(answer: LiveAnswer<QueryMeta>): void {
-    if (this.#answers.leave(this)) this.end.ended(answer)
+  wake(result: CachedResult<QueryMeta>): void {
+    if (this.#cache.leave(this)) this.end.ended(result)
   }
 
   finish(): void {
     try {
-      this.wake(this.#answers.get(this.group.question))
+      this.wake(this.#cache.get(this.group.query))
     } catch (error) {
       this.fail(error)
     }
   }
 
   fail(error: unknown): void {
-    if (this.#answers.leave(this)) this.end.failed(error)
+    if (this.#cache.leave(this)) this.end.failed(error)
   }
 }
 
 /** All requests blocked on the same query. */
-interface Group {
-  readonly question: Question<QueryMeta>
+interface WaiterGroup {
+  readonly query: CacheableQuery<QueryMeta>
   readonly waiters: Set<Waiter>
-  answer: Answer<QueryMeta>
+  result: QueryResult<QueryMeta>
   unwatch: () => void
 }
 
 /** LRU cache of query results, with the requests that are blocked on them. */
-export class LiveAnswers {
+export class QueryCache {
   readonly #clock: Clock
-  readonly places: WaitPlaces
+  readonly places: WaiterSlots
   readonly #metrics: Metrics
-  readonly #limits: LiveLimits
+  readonly #limits: QueryCacheLimits
   /** Cached results in LRU order, least recently used first. */
-  readonly #kept = new Map<string, KeptAnswer>()
-  readonly #groups = new Map<string, Group>()
-  #keptBytes = 0
+  readonly #entries = new Map<string, CacheEntry>()
+  readonly #groups = new Map<string, WaiterGroup>()
+  #totalBytes = 0
   #parked = 0
 
-  constructor(options: { clock: Clock; metrics: Metrics; limits: LiveLimits }) {
+  constructor(options: { clock: Clock; metrics: Metrics; limits: QueryCacheLimits }) {
     this.#clock = options.clock
     this.#metrics = options.metrics
     this.#limits = options.limits
-    this.places = new WaitPlaces({ metrics: options.metrics, limit: options.limits.parkedWaiters })
+    this.places = new WaiterSlots({ metrics: options.metrics, limit: options.limits.parkedWaiters })
   }
 
   /** The number of cached results, for tests and metrics. */
   get size(): number {
-    return this.#kept.size
+    return this.#entries.size
   }
 
   /** The number of currently blocked requests. */
@@ -228,30 +238,30 @@ export class LiveAnswers {
   }
 
   /** Returns the cached result, running the query on a miss. @throws the query's error */
-  get<R extends QueryMeta>(question: Question<R>): LiveAnswer<R> {
-    return this.#current(question)
+  get<R extends QueryMeta>(query: CacheableQuery<R>): CachedResult<R> {
+    return this.#current(query)
   }
 
-  /** Returns the current result as a `Reading`, for derived queries. @throws the query's error */
-  read<R extends QueryMeta>(question: Question<R>): Reading<R> {
-    const { reply, index, watch } = this.#current(question)
+  /** Returns the current result as a `StateReadResult`, for derived queries. @throws the query's error */
+  read<R extends QueryMeta>(query: CacheableQuery<R>): StateReadResult<R> {
+    const { reply, index, watch } = this.#current(query)
     return { value: reply, index, watch }
   }
 
-  /** Blocks like LiveAnswer.wait(). @throws the query's error */
+  /** Blocks like CachedResult.wait(). @throws the query's error */
   wait<R extends QueryMeta>(
-    question: Question<R>,
+    query: CacheableQuery<R>,
     minIndex: number,
-    { timeoutMs, asker }: WaitOptions,
-    end: WaitEnd<R>,
+    { timeoutMs, client }: WaitOptions,
+    end: WaitCallbacks<R>,
   ): () => void {
-    const group = this.#groupOf(question, this.#current(question))
+    const group = this.#groupOf(query, this.#current(query))
     // The cast is safe because the group only delivers results of this query.
-    const waiter = new Waiter(this, group, minIndex, asker, end as WaitEnd<QueryMeta>)
+    const waiter = new Waiter(this, group, minIndex, client, end as WaitCallbacks<QueryMeta>)
     waiter.timer = this.#clock.after(timeoutMs, () => waiter.finish())
     group.waiters.add(waiter)
     this.#park(1)
-    this.places.take(asker, waiter)
+    this.places.take(client, waiter)
     return () => void this.leave(waiter)
   }
 
@@ -260,98 +270,98 @@ export class LiveAnswers {
     const { group } = waiter
     if (!group.waiters.delete(waiter)) return false
     this.#park(-1)
-    this.places.leave(waiter.asker, waiter)
+    this.places.leave(waiter.client, waiter)
     waiter.timer?.cancel()
     if (group.waiters.size === 0) {
       group.unwatch()
-      if (this.#groups.get(group.question.key) === group) this.#groups.delete(group.question.key)
+      if (this.#groups.get(group.query.key) === group) this.#groups.delete(group.query.key)
     }
     return true
   }
 
   /** Accounts for the growth of a result's renderings, if the result is still cached. */
-  rendered(key: string, answer: Answer<QueryMeta>, bytes: number): void {
-    const kept = this.#kept.get(key)
-    if (kept?.answer !== answer) return
-    kept.bytes += bytes
-    this.#keptBytes += bytes
+  rendered(key: string, result: QueryResult<QueryMeta>, bytes: number): void {
+    const entry = this.#entries.get(key)
+    if (entry?.result !== result) return
+    entry.bytes += bytes
+    this.#totalBytes += bytes
     this.#evict()
   }
 
-  #current<R extends QueryMeta>(question: Question<R>): Answer<R> {
-    const { key } = question
-    if (question.volatile) return new Answer(this, question)
-    const kept = this.#kept.get(key)
-    if (kept !== undefined && !kept.answer.watch.fired) {
-      this.#kept.delete(key)
-      this.#kept.set(key, kept)
-      return ofQuestion(kept.answer)
+  #current<R extends QueryMeta>(query: CacheableQuery<R>): QueryResult<R> {
+    const { key } = query
+    if (query.volatile) return new QueryResult(this, query)
+    const entry = this.#entries.get(key)
+    if (entry !== undefined && !entry.result.watch.fired) {
+      this.#entries.delete(key)
+      this.#entries.set(key, entry)
+      return castResult(entry.result)
     }
-    const waitedFor = this.#groups.get(key)?.answer
-    if (waitedFor !== undefined && !waitedFor.validity.outdated) return ofQuestion(waitedFor)
+    const waitedFor = this.#groups.get(key)?.result
+    if (waitedFor !== undefined && !waitedFor.validity.invalidated) return castResult(waitedFor)
     this.#drop(key)
-    const answer = new Answer(this, question)
-    this.#keep(question, answer)
-    return answer
+    const result = new QueryResult(this, query)
+    this.#insert(query, result)
+    return result
   }
 
-  #keep({ key, args }: Question<QueryMeta>, answer: Answer<QueryMeta>): void {
-    const unwatch = answer.watch.onFire(() => {
-      if (this.#kept.get(key)?.answer === answer) this.#drop(key)
+  #insert({ key, args }: CacheableQuery<QueryMeta>, result: QueryResult<QueryMeta>): void {
+    const unwatch = result.watch.onFire(() => {
+      if (this.#entries.get(key)?.result === result) this.#drop(key)
     })
     // Estimate the reply's size, because a reply that is only filtered further or read by DNS is never rendered.
-    const replyBytes = Math.min(itemsOf(answer.reply) * ITEM_BYTES, this.#limits.answerBytes * MAX_REPLY_SHARE)
+    const replyBytes = Math.min(itemsOf(result.reply) * ITEM_BYTES, this.#limits.maxBytes * MAX_REPLY_SHARE)
     const bytes = textBytes(key) + textBytes(JSON.stringify(args) ?? '') + replyBytes
-    this.#kept.set(key, { answer, unwatch, bytes })
-    this.#keptBytes += bytes
+    this.#entries.set(key, { result, unwatch, bytes })
+    this.#totalBytes += bytes
     this.#evict()
   }
 
   #drop(key: string): void {
-    const kept = this.#kept.get(key)
-    if (kept === undefined) return
-    this.#kept.delete(key)
-    this.#keptBytes -= kept.bytes
-    kept.unwatch()
-    kept.answer.validity.end()
+    const entry = this.#entries.get(key)
+    if (entry === undefined) return
+    this.#entries.delete(key)
+    this.#totalBytes -= entry.bytes
+    entry.unwatch()
+    entry.result.validity.end()
   }
 
   #evict(): void {
-    while (this.#kept.size > this.#limits.answers || this.#keptBytes > this.#limits.answerBytes) {
-      const oldest = this.#kept.keys().next().value
+    while (this.#entries.size > this.#limits.answers || this.#totalBytes > this.#limits.maxBytes) {
+      const oldest = this.#entries.keys().next().value
       if (oldest === undefined) return
       this.#drop(oldest)
     }
   }
 
-  #groupOf(question: Question<QueryMeta>, answer: Answer<QueryMeta>): Group {
-    const known = this.#groups.get(question.key)
+  #groupOf(query: CacheableQuery<QueryMeta>, result: QueryResult<QueryMeta>): WaiterGroup {
+    const known = this.#groups.get(query.key)
     if (known !== undefined) return known
-    const group: Group = { question, waiters: new Set(), answer, unwatch: () => {} }
-    this.#groups.set(question.key, group)
+    const group: WaiterGroup = { query, waiters: new Set(), result, unwatch: () => {} }
+    this.#groups.set(query.key, group)
     this.#watch(group)
     return group
   }
 
   /** Reruns the query when its result is invalidated, coalescing all changes of one event-loop tick. */
-  #watch(group: Group): void {
-    group.unwatch = group.answer.watch.onFire(() => setImmediate(() => this.#renew(group)))
+  #watch(group: WaiterGroup): void {
+    group.unwatch = group.result.watch.onFire(() => setImmediate(() => this.#renew(group)))
   }
 
-  #renew(group: Group): void {
+  #renew(group: WaiterGroup): void {
     if (group.waiters.size === 0) return
     group.unwatch()
     try {
-      group.answer = this.#current(group.question)
+      group.result = this.#current(group.query)
     } catch (error) {
-      this.#groups.delete(group.question.key)
+      this.#groups.delete(group.query.key)
       inChunks([...group.waiters], (waiter) => waiter.fail(error))
       return
     }
     this.#watch(group)
-    const { answer } = group
-    const ready = [...group.waiters].filter((waiter) => answer.index > waiter.minIndex)
-    inChunks(ready, (waiter) => waiter.wake(answer))
+    const { result } = group
+    const ready = [...group.waiters].filter((waiter) => result.index > waiter.minIndex)
+    inChunks(ready, (waiter) => waiter.wake(result))
   }
 
   #park(by: 1 | -1): void {
@@ -365,16 +375,16 @@ export class LiveAnswers {
  *
  * @throws HanseError TOO_MANY_WAITERS, REQUEST_CANCELLED; the query's error
  */
-export async function changed<R>(
-  answer: LiveAnswer<R>,
+export async function waitForChange<R>(
+  result: CachedResult<R>,
   minIndex: number,
   { operation, timeoutMs, remoteAddress = '', signal }: ChangeOptions,
-): Promise<LiveAnswer<R>> {
+): Promise<CachedResult<R>> {
   const cancelled = () => endpointError('REQUEST_CANCELLED', { operation }, signal?.reason)
   if (signal?.aborted) throw cancelled()
-  if (answer.index > minIndex) return answer
-  const { promise, resolve, reject } = Promise.withResolvers<LiveAnswer<R>>()
-  const leave = answer.wait(minIndex, timeoutMs, remoteAddress, { ended: resolve, failed: reject })
+  if (result.index > minIndex) return result
+  const { promise, resolve, reject } = Promise.withResolvers<CachedResult<R>>()
+  const leave = result.wait(minIndex, timeoutMs, remoteAddress, { ended: resolve, failed: reject })
   const onAbort = () => {
     leave()
     reject(cancelled())
@@ -387,8 +397,8 @@ const itemsOf = (reply: object): number =>
   Object.values(reply).reduce((sum: number, field) => sum + (Array.isArray(field) ? field.length : 0), 0)
 
 /** The cast is safe because a key starts with the operation name, which determines the reply type. */
-function ofQuestion<R extends QueryMeta>(answer: Answer<QueryMeta>): Answer<R> {
-  return answer as Answer<R>
+function castResult<R extends QueryMeta>(result: QueryResult<QueryMeta>): QueryResult<R> {
+  return result as QueryResult<R>
 }
 
 /** Runs `task` for every item, one chunk per event-loop tick. The first chunk runs synchronously. */

@@ -1,23 +1,23 @@
 /** Holds the limits of operations in the pages for operators to their constants. */
 import { test } from 'node:test'
 import { assertSays } from '../../test/support/pages.ts'
-import { DEFAULT_MAX_VALUE_BYTES, MOST_VALUE_BYTES } from './kv/kvs.ts'
+import { DEFAULT_MAX_VALUE_BYTES, MAX_CONFIGURABLE_VALUE_BYTES } from './kv/kvs.ts'
 import { DEFAULT_MIN_TTL_MS, MAX_TTL_MS } from './kv/session.ts'
 import { MAX_TXN_OPERATIONS } from './kv/txn.ts'
-import { LIVE_LIMITS } from './live-answers.ts'
-import { REMOTE_WAITS } from './remote-waits.ts'
-import { MAX_SNAPSHOTS } from './snapshot/snapshots.ts'
+import { QUERY_CACHE_LIMITS } from './live-answers.ts'
+import { MAX_REMOTE_BLOCKING_QUERIES } from './remote-waits.ts'
+import { MAX_CONCURRENT_SNAPSHOTS } from './snapshot/snapshots.ts'
 
 const HOUR_MS = 3_600_000
 const count = (value: number) => value.toLocaleString('en')
 
 test('the page of limits has those of operations', () => {
   assertSays('docs/operating/limits.md', [
-    ['| KV value |', `${DEFAULT_MAX_VALUE_BYTES / 1024} KiB`, `${MOST_VALUE_BYTES / 1024} KiB`],
-    ['| Pending blocking queries |', count(LIVE_LIMITS.parkedWaiters)],
-    ['| Pending blocking queries per remote', count(REMOTE_WAITS)],
+    ['| KV value |', `${DEFAULT_MAX_VALUE_BYTES / 1024} KiB`, `${MAX_CONFIGURABLE_VALUE_BYTES / 1024} KiB`],
+    ['| Pending blocking queries |', count(QUERY_CACHE_LIMITS.parkedWaiters)],
+    ['| Pending blocking queries per remote', count(MAX_REMOTE_BLOCKING_QUERIES)],
     ['| Transaction', `${MAX_TXN_OPERATIONS} operations`],
     ['| Session', `${DEFAULT_MIN_TTL_MS / 1000} s to ${MAX_TTL_MS / HOUR_MS} h`],
-    ['| Concurrent snapshot saves', count(MAX_SNAPSHOTS)],
+    ['| Concurrent snapshot saves', count(MAX_CONCURRENT_SNAPSHOTS)],
   ])
 })

@@ -6,13 +6,13 @@ import { test } from 'node:test'
 import { DirEntry } from '#codec'
 import { federation } from './fixture.ts'
 import { kvs } from './index.ts'
-import { METRIC_OF } from './operation-times.ts'
+import { LATENCY_METRICS } from './operation-times.ts'
 import { allOperations } from './operations.ts'
 
-test('METRIC_OF names operations that there are', () => {
+test('LATENCY_METRICS names operations that there are', () => {
   const names = new Set(allOperations.map(({ name }) => name))
   assert.deepEqual(
-    Object.keys(METRIC_OF).filter((name) => !names.has(name)),
+    Object.keys(LATENCY_METRICS).filter((name) => !names.has(name)),
     [],
   )
 })

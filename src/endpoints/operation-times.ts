@@ -6,7 +6,7 @@
 import type { Clock, Metrics } from '#base'
 
 /** Metric name for each timed operation. */
-export const METRIC_OF: Readonly<Record<string, string>> = {
+export const LATENCY_METRICS: Readonly<Record<string, string>> = {
   'ACL.AuthMethodDelete': 'consul.acl.authmethod.delete',
   'ACL.AuthMethodSet': 'consul.acl.authmethod.upsert',
   'ACL.BindingRuleDelete': 'consul.acl.bindingrule.delete',
@@ -37,11 +37,11 @@ export const METRIC_OF: Readonly<Record<string, string>> = {
 }
 
 /** Records an operation's latency, whether or not it succeeded. @param name - the operation name */
-export function noteTime(
+export function recordLatency(
   name: string,
   startedMs: number,
   { clock, metrics }: { readonly clock: Clock; readonly metrics: Metrics },
 ): void {
-  const metric = METRIC_OF[name]
+  const metric = LATENCY_METRICS[name]
   if (metric !== undefined) metrics.sample(metric, clock.nowMs() - startedMs)
 }

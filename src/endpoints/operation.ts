@@ -5,7 +5,7 @@
  * routing, blocking queries, consistency, caching and query metadata; an operation only defines what it reads or does.
  */
 
-import type { Reach } from '#acl'
+import type { ReadCoverage } from '#acl'
 import type { Clock, Logger, Random } from '#base'
 import type {
   ACLTokenGetRequest,
@@ -22,8 +22,8 @@ import type { ReadTx } from '#state'
 import type { AclPort } from './acl-port.ts'
 import type { CallState } from './grounds.ts'
 import type { Ports, Router } from './ports.ts'
-import type { AnswerArgs, Named } from './question-key.ts'
-import type { Facts, FilteredReply, Rights, SharedRights } from './rights.ts'
+import type { QueryArgs, UnfilteredArgs } from './question-key.ts'
+import type { AclPermissions, AuthorizationContext, FilteredReply, SharedPermissions } from './rights.ts'
 
 /**
  * Where an operation runs:
@@ -58,14 +58,14 @@ export interface OperationBase<A extends RoutedArgs, R> {
   /** Accessors for the target datacenter, if it is not in the `Datacenter` field. */
   readonly route?: DatacenterField<A>
   /** Returns whether a request for the local datacenter must be forwarded to the primary. */
-  inPrimary?(args: A, facts: Facts): boolean
+  inPrimary?(args: A, facts: AuthorizationContext): boolean
   /**
    * Extracts the responding datacenter's identity from a reply that grants a token permissions. Such a reply is trusted
    * only from the primary that this datacenter replicates from.
    */
   sourceOf?(reply: R): PrimaryRoots | null
   /** ACL check, run before anything is read or written. @throws HanseError PERMISSION_DENIED */
-  authorize?(args: A, rights: Rights, facts: Facts): void
+  authorize?(args: A, permissions: AclPermissions, facts: AuthorizationContext): void
   /** Returns the token that authorizes the request, if it is not `Token`. */
   bearer?(args: A): string
   /**
@@ -78,7 +78,7 @@ export interface OperationBase<A extends RoutedArgs, R> {
   /** Whether only the leader can serve the operation. Other servers forward it to the leader. */
   readonly onLeader?: boolean
   /** The reason why no permission is required, for an operation without `authorize` or `filter`. */
-  readonly anyone?: string
+  readonly publicReason?: string
 }
 
 /** The inputs of a read other than the state tables. */
@@ -99,7 +99,7 @@ export interface ReadContext {
 /** The context for filtering and sorting, which must use only data that the token may see. */
 export interface SelectContext extends ReadContext {
   readonly tx: ReadTx
-  readonly rights: SharedRights
+  readonly permissions: SharedPermissions
 }
 
 /**
@@ -118,22 +118,22 @@ export interface ReadOperation<A extends ReadArgs, R extends QueryMeta> extends 
    * Computes the reply. It must be pure: the same tables and arguments give the same reply. QueryMeta is filled in
    * later.
    */
-  query(tx: ReadTx, args: Named<A>, context: ReadContext): R
+  query(tx: ReadTx, args: UnfilteredArgs<A>, context: ReadContext): R
   /** Removes the records that the token may not see. It must be pure. */
-  filter?(reply: R, rights: SharedRights, args: Named<A>): FilteredReply<R>
+  filter?(reply: R, permissions: SharedPermissions, args: UnfilteredArgs<A>): FilteredReply<R>
   /**
    * Returns how much of the query's scope the token may see; the default is all. With less than all, every response is
    * flagged as filtered by ACLs, even if nothing was removed. With none, the response never changes. Otherwise that
    * header, a moving index or a returning blocking query would reveal hidden names.
    */
-  reach?(args: Named<A>, rights: SharedRights): Reach
+  reach?(args: UnfilteredArgs<A>, permissions: SharedPermissions): ReadCoverage
   /**
    * Reads every record that a query of this type can cover, so that for a token with partial access the index moves
    * with any of them.
    */
   among?(tx: ReadTx): void
   /** Applies the client's filters and sorting. It must be pure. @throws HanseError FILTER_INVALID, FILTER_TOO_COSTLY */
-  select?(reply: R, args: AnswerArgs<A>, context: SelectContext): R
+  select?(reply: R, args: QueryArgs<A>, context: SelectContext): R
 }
 
 /** The context passed to the handler of a write or call. */
@@ -151,14 +151,14 @@ export interface CallContext extends ReadContext {
   /** Maximum size of a KV value, in bytes. */
   readonly maxValueBytes: number
   /** The permissions of the request's token. */
-  readonly rights: Rights
+  readonly permissions: AclPermissions
   readonly acl: AclPort
   /** The client's address; empty for the server's own calls. */
   readonly remoteAddress: string
   /** Resolves the token's permissions again, for calls that have waited. @throws HanseError ACL_NOT_FOUND */
-  rightsNow(): Rights | Promise<Rights>
+  currentPermissions(): AclPermissions | Promise<AclPermissions>
   /** Resolves the permissions of a different token. @throws HanseError ACL_NOT_FOUND */
-  rightsOf(token: string): Rights | Promise<Rights>
+  permissionsOf(token: string): AclPermissions | Promise<AclPermissions>
   /** Runs `ACL.TokenRead` on the client's behalf, in whichever datacenter stores the token. */
   readToken(args: ACLTokenGetRequest): Promise<ACLTokenResponse>
   /** Returns a signal that aborts when the client disconnects. It is created lazily because that has a cost. */
@@ -167,7 +167,7 @@ export interface CallContext extends ReadContext {
    * Makes one RPC call to another datacenter. Local tokens are not forwarded. @throws HanseError REMOTE_ERROR and the
    * router's errors
    */
-  ask<A, R>(wire: WireCall<A, R>, args: A, to: { datacenter: string; timeoutMs: number }): Promise<R>
+  callRemote<A, R>(wire: WireCall<A, R>, args: A, to: { datacenter: string; timeoutMs: number }): Promise<R>
 }
 
 /** The method name and schemas needed to call an operation remotely. */
@@ -184,12 +184,12 @@ export interface CallOperation<A extends RoutedArgs, R> extends OperationBase<A,
    * Whether the operation has effects outside store transactions, such as signing, sending or removing something. If
    * so, the server catches up with the store and authorizes again first.
    */
-  readonly beyondTables?: boolean
+  readonly hasExternalEffects?: boolean
   /**
    * Returns whether `inPrimary` depends on a record that is missing locally. Another server may have just created it,
    * so the server catches up with the store before forwarding to the primary.
    */
-  missesRecord?(args: A, facts: Facts): boolean
+  missesRecord?(args: A, facts: AuthorizationContext): boolean
   run(context: CallContext, args: A): Promise<R>
 }
 

@@ -15,7 +15,7 @@ interface Versioned {
  * @param what - describes the object, such as `role "ops"`
  * @throws HanseError CHANGED_MEANWHILE
  */
-export function refuseOvertaken(what: string, stored: Versioned | null | undefined, over: number): void {
+export function checkCasIndex(what: string, stored: Versioned | null | undefined, over: number): void {
   const index = stored?.ModifyIndex ?? 0
   if (index !== over) throw endpointError('CHANGED_MEANWHILE', { what, index, over })
 }

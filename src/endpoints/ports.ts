@@ -10,7 +10,7 @@ import type {
   CAConfiguration,
   DatacenterMap,
   IssuedCert,
-  ProxyRefusal,
+  ProxyNack,
   ProxyUpstream,
   RaftStats,
 } from '#codec'
@@ -134,7 +134,7 @@ export interface ServersPort {
    *
    * @throws NO_CLUSTER_LEADER; RPC_REMOTE with the leader's text
    */
-  askLeader(method: string, body: Buffer, options: { timeoutMs: number; signal?: AbortSignal }): Promise<Buffer>
+  callLeader(method: string, body: Buffer, options: { timeoutMs: number; signal?: AbortSignal }): Promise<Buffer>
   /** Gives up leadership and stays out of elections for `holdOffMs`. */
   standDown(holdOffMs: number): Promise<void>
   /** The Autopilot settings from the configuration file, used until an operator sets them. */
@@ -150,14 +150,14 @@ export interface Freshness {
 }
 
 /** A proxy that gets its configuration from this server. */
-export interface FollowingProxy {
+export interface ConnectedProxy {
   readonly id: string
   readonly node: string
   readonly dataPlane: 'envoy' | 'built-in'
   /** The Envoy version; empty if not reported. */
   readonly version: string
   readonly sinceMs: number
-  readonly refusals: readonly ProxyRefusal[]
+  readonly refusals: readonly ProxyNack[]
   /** Returns a summary of the last configuration pushed to the proxy, or undefined if none was pushed yet. */
   told(): { readonly certificateEnds: string; readonly upstreams: readonly ProxyUpstream[] } | undefined
 }
@@ -205,7 +205,7 @@ export interface Ports {
   /** Fires user events. If unset, the operation fails. */
   readonly events?: EventPort
   /** Lists the proxies connected to this server. If unset, there are none. */
-  readonly proxies?: () => readonly FollowingProxy[]
+  readonly proxies?: () => readonly ConnectedProxy[]
   /** Returns the leader's RPC address as "ip:port", or an empty string if there is no leader. */
   leaderAddress(): string
   /** Returns the "ip:port" of every server in the datacenter. */

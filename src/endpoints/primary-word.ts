@@ -9,14 +9,14 @@ import { aclError } from '#acl'
 import { type HanseError, messageOf } from '#base'
 import type { PrimaryRoots } from '#codec'
 import type { State } from '#state'
-import { isFollowed, knownPrimary } from './operator/copied-primary.ts'
+import { isTrustedPrimary, knownPrimary } from './operator/copied-primary.ts'
 
 /** A response that may carry the identity of the datacenter that served it. */
-export interface Sourced {
+export interface SourcedResponse {
   readonly SourceRoots: PrimaryRoots | null
 }
 
-interface Asking {
+interface LookupOptions {
   /** Whether the token was valid before. If so, only the trusted primary can declare it not found. */
   readonly wasGood: boolean
   /**
@@ -26,17 +26,17 @@ interface Asking {
   readonly own: boolean
 }
 
-export interface PrimaryWordOptions {
+export interface PrimaryVerifierOptions {
   readonly primaryDatacenter: string
   readonly state: Pick<State, 'read'>
   /** Fetches the primary's identity. */
-  readonly askRoots: (own: boolean) => Promise<PrimaryRoots>
+  readonly fetchRoots: (own: boolean) => Promise<PrimaryRoots>
 }
 
-export class PrimaryWord {
-  readonly #options: PrimaryWordOptions
+export class PrimaryVerifier {
+  readonly #options: PrimaryVerifierOptions
 
-  constructor(options: PrimaryWordOptions) {
+  constructor(options: PrimaryVerifierOptions) {
     this.#options = options
   }
 
@@ -46,25 +46,31 @@ export class PrimaryWord {
    * @returns undefined if the response is not trusted
    * @throws the lookup's error
    */
-  async heard<T extends Sourced>(ask: () => Promise<T>, { wasGood, own }: Asking): Promise<T | undefined> {
-    const counts = async () => this.#isFollowed(await this.#options.askRoots(own))
+  async verifiedLookup<T extends SourcedResponse>(
+    lookup: () => Promise<T>,
+    { wasGood, own }: LookupOptions,
+  ): Promise<T | undefined> {
+    const isTrusted = async () => this.#isTrusted(await this.#options.fetchRoots(own))
     try {
-      return await this.#answered(ask, counts)
+      return await this.#lookup(lookup, isTrusted)
     } catch (error) {
-      if (!wasGood || !isNotFound(error)) throw error
-      if (!(await counts())) return undefined
+      if (!wasGood || !isTokenNotFound(error)) throw error
+      if (!(await isTrusted())) return undefined
       // The primary may have regained its data since the first lookup.
-      return this.#answered(ask, counts)
+      return this.#lookup(lookup, isTrusted)
     }
   }
 
-  /** @param counts - checks whether the primary is the trusted one */
-  async #answered<T extends Sourced>(ask: () => Promise<T>, counts: () => Promise<boolean>): Promise<T | undefined> {
-    const answer = await ask()
-    if (answer.SourceRoots !== null) return this.#isFollowed(answer.SourceRoots) ? answer : undefined
-    if (!(await counts())) return undefined
-    const between = await ask()
-    return (await counts()) ? between : undefined
+  /** @param isTrusted - checks whether the primary is the trusted one */
+  async #lookup<T extends SourcedResponse>(
+    lookup: () => Promise<T>,
+    isTrusted: () => Promise<boolean>,
+  ): Promise<T | undefined> {
+    const response = await lookup()
+    if (response.SourceRoots !== null) return this.#isTrusted(response.SourceRoots) ? response : undefined
+    if (!(await isTrusted())) return undefined
+    const between = await lookup()
+    return (await isTrusted()) ? between : undefined
   }
 
   /** Whether a different primary has been detected and no operator has decided to follow it yet. */
@@ -80,13 +86,13 @@ export class PrimaryWord {
     return aclError('ACL_NOT_FOUND', { subject })
   }
 
-  #isFollowed(roots: PrimaryRoots): boolean {
+  #isTrusted(roots: PrimaryRoots): boolean {
     const { state, primaryDatacenter } = this.#options
-    return state.read((tx) => isFollowed(tx, primaryDatacenter, roots)).value
+    return state.read((tx) => isTrustedPrimary(tx, primaryDatacenter, roots)).value
   }
 }
 
 /** Returns whether a local or remote error means that the token does not exist. */
-export function isNotFound(error: unknown): boolean {
+export function isTokenNotFound(error: unknown): boolean {
   return aclError.is(error, 'ACL_NOT_FOUND') || /ACL not found/.test(messageOf(error))
 }

@@ -7,14 +7,14 @@
 import type { Kind, QueryOptions } from '#codec'
 
 /** The fields of an operation that its cache key depends on. */
-interface Questioned {
+interface KeyedOperation {
   readonly name: string
   readonly args: { readonly fields: Readonly<Record<string, Kind<unknown>>> }
   readonly route?: unknown
 }
 
 /** Per-request options. They are removed before the query runs, so that no result can depend on them. */
-const NOT_ASKED = [
+const REQUEST_OPTION_FIELDS = [
   'Token',
   'MinQueryIndex',
   'MaxQueryTime',
@@ -29,10 +29,10 @@ const NOT_ASKED = [
 ] as const satisfies readonly (keyof QueryOptions)[]
 
 /** The arguments that a result is computed from. */
-export type AnswerArgs<A> = Omit<A, (typeof NOT_ASKED)[number]>
+export type QueryArgs<A> = Omit<A, (typeof REQUEST_OPTION_FIELDS)[number]>
 
 /** Arguments that only filter or sort a result. */
-const NARROWING = [
+const FILTER_FIELDS = [
   'Filter',
   'NodeMetaFilters',
   'ServiceTag',
@@ -44,19 +44,19 @@ const NARROWING = [
 ] as const
 
 /** The arguments that select the data, without the filters, which are applied after ACL filtering. */
-export type Named<A> = Omit<AnswerArgs<A>, (typeof NARROWING)[number]>
+export type UnfilteredArgs<A> = Omit<QueryArgs<A>, (typeof FILTER_FIELDS)[number]>
 
-/** Also excluded from the key: the datacenter is always local, and only the source's node matters (askerOf). */
-const NOT_IN_KEY: ReadonlySet<string> = new Set([...NOT_ASKED, 'Datacenter', 'Source'])
+/** Also excluded from the key: the datacenter is always local, and only the source's node matters (sourceNodeOf). */
+const NOT_IN_KEY: ReadonlySet<string> = new Set([...REQUEST_OPTION_FIELDS, 'Datacenter', 'Source'])
 
 /** Returns the arguments without the per-request options. */
-export function askedOf<A extends object>(args: A): AnswerArgs<A> {
-  return without(args, NOT_ASKED)
+export function queryArgsOf<A extends object>(args: A): QueryArgs<A> {
+  return without(args, REQUEST_OPTION_FIELDS)
 }
 
 /** Returns the arguments without the per-request options and the filters. */
-export function namedOf<A extends object>(args: A): Named<A> {
-  return without(without(args, NOT_ASKED), NARROWING)
+export function unfilteredArgsOf<A extends object>(args: A): UnfilteredArgs<A> {
+  return without(without(args, REQUEST_OPTION_FIELDS), FILTER_FIELDS)
 }
 
 function without<A extends object, K extends string>(args: A, fields: readonly K[]): Omit<A, K> {
@@ -66,8 +66,10 @@ function without<A extends object, K extends string>(args: A, fields: readonly K
 }
 
 /** Returns whether the request has no filters and no sorting. */
-export function wantsAll(args: object): boolean {
-  return askerOf(args) === '' && NARROWING.every((field) => field === 'Source' || isEmpty(Reflect.get(args, field)))
+export function isUnfiltered(args: object): boolean {
+  return (
+    sourceNodeOf(args) === '' && FILTER_FIELDS.every((field) => field === 'Source' || isEmpty(Reflect.get(args, field)))
+  )
 }
 
 function isEmpty(value: unknown): boolean {
@@ -82,26 +84,26 @@ interface KeyFields {
 const fieldsOf = new WeakMap<object, KeyFields>()
 
 /** Returns the argument fields that belong in the key, memoized per operation. */
-function keyFields(operation: Omit<Questioned, 'name'>): KeyFields {
+function keyFields(operation: Omit<KeyedOperation, 'name'>): KeyFields {
   const known = fieldsOf.get(operation)
   if (known !== undefined) return known
   // If another field routes the request, `Datacenter` is part of the query.
   const routedOtherwise = operation.route !== undefined
-  const asked = Object.keys(operation.args.fields).filter(
+  const all = Object.keys(operation.args.fields).filter(
     (field) => !NOT_IN_KEY.has(field) || (field === 'Datacenter' && routedOtherwise),
   )
-  const fields = { asked, named: asked.filter((field) => !NARROWING.some((each) => each === field)) }
+  const fields = { asked: all, named: all.filter((field) => !FILTER_FIELDS.some((each) => each === field)) }
   fieldsOf.set(operation, fields)
   return fields
 }
 
 /** Returns the cache key of a query, including its filters. */
-export function questionKey(operation: Questioned, args: object): string {
-  return `${operation.name}${JSON.stringify([askerOf(args), ...valuesOf(keyFields(operation).asked, args)])}`
+export function queryKey(operation: KeyedOperation, args: object): string {
+  return `${operation.name}${JSON.stringify([sourceNodeOf(args), ...valuesOf(keyFields(operation).asked, args)])}`
 }
 
 /** Returns the cache key of a query, ignoring its filters. */
-export function namedKey(operation: Questioned, args: object): string {
+export function unfilteredQueryKey(operation: KeyedOperation, args: object): string {
   return `${operation.name} ${JSON.stringify(valuesOf(keyFields(operation).named, args))}`
 }
 
@@ -114,7 +116,7 @@ function valuesOf(fields: readonly string[], args: object): unknown[] {
  * Returns the source node for sorting by distance, or an empty string if there is no sorting. Proxies and gateways also
  * send their node, but with `DisableNode`, which turns sorting off.
  */
-export function askerOf(args: object): string {
+export function sourceNodeOf(args: object): string {
   if (!('Source' in args) || typeof args.Source !== 'object' || args.Source === null) return ''
   if ('DisableNode' in args.Source && args.Source.DisableNode === true) return ''
   return 'Node' in args.Source && typeof args.Source.Node === 'string' ? args.Source.Node : ''

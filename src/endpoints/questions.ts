@@ -6,64 +6,79 @@
  */
 import type { QueryMeta } from '#codec'
 import type { State, Watch } from '#state'
-import type { LiveAnswers, Question } from './live-answers.ts'
+import type { CacheableQuery, QueryCache } from './live-answers.ts'
 import type { ReadArgs, ReadContext, ReadOperation } from './operation.ts'
-import { askedOf, askerOf, namedKey, namedOf, questionKey, wantsAll } from './question-key.ts'
-import { ALL_RIGHTS, type Rights } from './rights.ts'
+import {
+  isUnfiltered,
+  queryArgsOf,
+  queryKey,
+  sourceNodeOf,
+  unfilteredArgsOf,
+  unfilteredQueryKey,
+} from './question-key.ts'
+import { type AclPermissions, ALL_PERMISSIONS } from './rights.ts'
 
-export interface QuestionsOptions {
+export interface QueryBuilderOptions {
   readonly state: State
   readonly context: ReadContext
   /** The query cache, which lets differently filtered requests share the first stage. */
-  readonly answers: LiveAnswers
+  readonly answers: QueryCache
 }
 
-export class Questions {
-  readonly #options: QuestionsOptions
+export class QueryBuilder {
+  readonly #options: QueryBuilderOptions
 
-  constructor(options: QuestionsOptions) {
+  constructor(options: QueryBuilderOptions) {
     this.#options = options
   }
 
   /** Returns the query for a read. Tokens with equal permissions share its result. */
-  of<A extends ReadArgs, R extends QueryMeta>(operation: ReadOperation<A, R>, args: A, rights: Rights): Question<R> {
+  of<A extends ReadArgs, R extends QueryMeta>(
+    operation: ReadOperation<A, R>,
+    args: A,
+    permissions: AclPermissions,
+  ): CacheableQuery<R> {
     operation.check?.(args)
     const { select } = operation
-    const seen = this.#seen(operation, args, rights)
-    if (select === undefined || wantsAll(args)) return seen
+    const aclFiltered = this.#aclFiltered(operation, args, permissions)
+    if (select === undefined || isUnfiltered(args)) return aclFiltered
     const { state, answers, context } = this.#options
     return {
-      key: questionKey(operation, args) + keyOf(rights),
+      key: queryKey(operation, args) + keyOf(permissions),
       operation: operation.name,
-      volatile: askerOf(args) !== '',
+      volatile: sourceNodeOf(args) !== '',
       args,
       run: () => {
         // The ACL-filtered data are read once, however many different filters clients apply.
-        const from = answers.read(seen)
-        const narrowed = state.read((tx) => select(from.value, askedOf(args), { ...context, rights, tx }))
+        const from = answers.read(aclFiltered)
+        const narrowed = state.read((tx) => select(from.value, queryArgsOf(args), { ...context, permissions, tx }))
         return { ...narrowed, index: Math.max(from.index, narrowed.index), watch: eitherOf(from.watch, narrowed.watch) }
       },
     }
   }
 
   /** Returns the first-stage query, which reads the data and applies ACL filtering. */
-  #seen<A extends ReadArgs, R extends QueryMeta>(operation: ReadOperation<A, R>, args: A, rights: Rights): Question<R> {
+  #aclFiltered<A extends ReadArgs, R extends QueryMeta>(
+    operation: ReadOperation<A, R>,
+    args: A,
+    permissions: AclPermissions,
+  ): CacheableQuery<R> {
     const { query, filter, reach: reachOf, among } = operation
     return {
       // Tokens with equal permissions share a result. Without ACL filtering, all tokens do.
-      key: namedKey(operation, args) + (filter === undefined ? '' : keyOf(rights)),
+      key: unfilteredQueryKey(operation, args) + (filter === undefined ? '' : keyOf(permissions)),
       operation: operation.name,
       volatile: false,
       args,
       run: () => {
-        const named = namedOf(args)
-        const reach = rights === ALL_RIGHTS ? 'all' : (reachOf?.(named, rights) ?? 'all')
+        const named = unfilteredArgsOf(args)
+        const reach = permissions === ALL_PERMISSIONS ? 'all' : (reachOf?.(named, permissions) ?? 'all')
         const reading = this.#options.state.read((tx): R => {
           if (reach === 'some') among?.(tx)
           const found = query(tx, named, this.#options.context)
-          if (rights === ALL_RIGHTS || filter === undefined) return found
-          const { reply, filtered } = filter(found, rights, named)
-          return filtered || reach !== 'all' ? { ...reply, ResultsFilteredByACLs: rights.authenticated } : reply
+          if (permissions === ALL_PERMISSIONS || filter === undefined) return found
+          const { reply, filtered } = filter(found, permissions, named)
+          return filtered || reach !== 'all' ? { ...reply, ResultsFilteredByACLs: permissions.authenticated } : reply
         })
         return reach === 'none' ? { value: reading.value, index: 1, watch: NEVER } : reading
       },
@@ -74,7 +89,7 @@ export class Questions {
 /** A watch that never fires, for a token that may see nothing in the query's scope. */
 const NEVER: Watch = { fired: false, onFire: () => () => {} }
 
-const keyOf = ({ key }: Rights): string => (key === '' ? '' : ` ${key}`)
+const keyOf = ({ key }: AclPermissions): string => (key === '' ? '' : ` ${key}`)
 
 /** Returns a watch that fires when either of two watches fires. */
 function eitherOf(left: Watch, right: Watch): Watch {

@@ -5,75 +5,75 @@
 import type { Clock, Metrics, Random } from '#base'
 import type { QueryMeta } from '#codec'
 import type { State } from '#state'
-import { type Judged, judgedBy } from './addressing.ts'
+import { authorizingToken, type TokenSelector } from './addressing.ts'
 import type { CallOptions } from './endpoints-options.ts'
-import { type Contact, catchUp, contactOf, freshEnough } from './freshness.ts'
+import { catchUp, freshEnough, type LeaderContact, leaderContactOf } from './freshness.ts'
 import {
-  changed,
-  HeldAnswer,
-  LIVE_LIMITS,
-  type LiveAnswer,
-  LiveAnswers,
-  type LiveLimits,
-  type Question,
-  type WaitEnd,
+  type CacheableQuery,
+  type CachedResult,
+  QUERY_CACHE_LIMITS,
+  QueryCache,
+  type QueryCacheLimits,
+  TokenScopedResult,
+  type WaitCallbacks,
+  waitForChange,
 } from './live-answers.ts'
 import type { ReadArgs, ReadContext, ReadOperation, RoutedArgs } from './operation.ts'
 import type { Ports } from './ports.ts'
-import { Questions } from './questions.ts'
-import { ALL_RIGHTS, type Facts, type Rights } from './rights.ts'
+import { QueryBuilder } from './questions.ts'
+import { type AclPermissions, ALL_PERMISSIONS, type AuthorizationContext } from './rights.ts'
 import type { TokenResolver } from './token-resolver.ts'
-import { askerAt, type WaitPlaces } from './wait-places.ts'
-import { cappedWaitMs, stretchedMs, type Waits } from './waits.ts'
+import { clientKeyOf, type WaiterSlots } from './wait-places.ts'
+import { cappedWaitMs, type QueryTimeouts, withJitterMs } from './waits.ts'
 
-export interface ReadAnswersDependencies {
+export interface LocalReadsDependencies {
   readonly state: State
   readonly ports: Ports
   readonly clock: Clock
   readonly random: Random
   readonly metrics: Metrics
-  readonly limits?: Partial<LiveLimits>
-  readonly waits: Waits
+  readonly limits?: Partial<QueryCacheLimits>
+  readonly waits: QueryTimeouts
   readonly tokens: TokenResolver
-  readonly facts: Facts
+  readonly facts: AuthorizationContext
   readonly context: ReadContext
 }
 
 /** Resolves the permissions of a request. @throws HanseError ACL_NOT_FOUND */
-export function rightsFor<A extends RoutedArgs>(
+export function resolveRequestPermissions<A extends RoutedArgs>(
   tokens: TokenResolver,
-  operation: Judged<A>,
+  operation: TokenSelector<A>,
   args: A,
   { internal, remoteAddress }: CallOptions,
-): Rights | Promise<Rights> {
-  return internal ? ALL_RIGHTS : tokens.resolve(judgedBy(operation, args), remoteAddress)
+): AclPermissions | Promise<AclPermissions> {
+  return internal ? ALL_PERMISSIONS : tokens.resolve(authorizingToken(operation, args), remoteAddress)
 }
 
-export class ReadAnswers {
-  readonly #dependencies: ReadAnswersDependencies
-  readonly #answers: LiveAnswers
-  readonly #questions: Questions
+export class LocalReads {
+  readonly #dependencies: LocalReadsDependencies
+  readonly #cache: QueryCache
+  readonly #queries: QueryBuilder
 
-  constructor(dependencies: ReadAnswersDependencies) {
+  constructor(dependencies: LocalReadsDependencies) {
     const { state, context, limits } = dependencies
     this.#dependencies = dependencies
-    this.#answers = new LiveAnswers({ ...dependencies, limits: { ...LIVE_LIMITS, ...limits } })
-    this.#questions = new Questions({ state, context, answers: this.#answers })
+    this.#cache = new QueryCache({ ...dependencies, limits: { ...QUERY_CACHE_LIMITS, ...limits } })
+    this.#queries = new QueryBuilder({ state, context, answers: this.#cache })
   }
 
   /** The slots for blocking queries. */
-  get places(): WaitPlaces {
-    return this.#answers.places
+  get waiterSlots(): WaiterSlots {
+    return this.#cache.places
   }
 
   /** Returns whether local state is fresh enough to serve this read without a round trip to the store. */
-  fresh(args: Pick<ReadArgs, 'RequireConsistent' | 'AllowStale' | 'MaxStaleDuration'>): boolean {
+  isFreshEnough(args: Pick<ReadArgs, 'RequireConsistent' | 'AllowStale' | 'MaxStaleDuration'>): boolean {
     return freshEnough(this.#dependencies.ports.freshness, args)
   }
 
   /** Returns the current freshness metadata for a response. */
-  contact(): Contact {
-    return contactOf(this.#dependencies.ports.freshness)
+  contact(): LeaderContact {
+    return leaderContactOf(this.#dependencies.ports.freshness)
   }
 
   /**
@@ -82,76 +82,79 @@ export class ReadAnswers {
    * @returns undefined if the primary must resolve the token
    * @throws HanseError from the operation
    */
-  now<A extends ReadArgs, R extends QueryMeta>(operation: ReadOperation<A, R>, args: A): LiveAnswer<R> | undefined {
-    const rights = this.#dependencies.tokens.now(judgedBy(operation, args))
-    return rights && this.#held(operation, args, rights)
+  cached<A extends ReadArgs, R extends QueryMeta>(
+    operation: ReadOperation<A, R>,
+    args: A,
+  ): CachedResult<R> | undefined {
+    const permissions = this.#dependencies.tokens.resolveLocally(authorizingToken(operation, args))
+    return permissions && this.#tokenScoped(operation, args, permissions)
   }
 
   /**
-   * Like `now()`, but waits for token resolution, for the requested consistency and, with `MinQueryIndex`, for a
+   * Like `resolveLocally()`, but waits for token resolution, for the requested consistency and, with `MinQueryIndex`, for a
    * change.
    */
-  async answer<A extends ReadArgs, R extends QueryMeta>(
+  async result<A extends ReadArgs, R extends QueryMeta>(
     operation: ReadOperation<A, R>,
     args: A,
     options: CallOptions,
-  ): Promise<LiveAnswer<R>> {
+  ): Promise<CachedResult<R>> {
     const { state, clock, ports, metrics, tokens } = this.#dependencies
-    const known = rightsFor(tokens, operation, args, options)
-    let rights = known instanceof Promise ? await known : known
-    if (!this.fresh(args)) {
+    const known = resolveRequestPermissions(tokens, operation, args, options)
+    let permissions = known instanceof Promise ? await known : known
+    if (!this.isFreshEnough(args)) {
       // Authorize first, so that a denied request causes no round trip to the store.
-      this.#question(operation, args, rights)
+      this.#authorizedQuery(operation, args, permissions)
       await catchUp({ state, clock, freshness: ports.freshness }, args)
       // Resolve again: the tables may now show that the token is deleted, or that the requested object exists or has a
       // different owner.
-      rights = await rightsFor(tokens, operation, args, options)
+      permissions = await resolveRequestPermissions(tokens, operation, args, options)
     }
-    const answer = this.#held(operation, args, rights)
+    const result = this.#tokenScoped(operation, args, permissions)
     metrics.count('consul.rpc.query')
-    if (args.MinQueryIndex === 0) return answer
+    if (args.MinQueryIndex === 0) return result
     const { remoteAddress, signal } = options
     const wait = { timeoutMs: this.waitMs(args.MaxQueryTime), remoteAddress, signal, operation: operation.name }
-    return changed(answer, args.MinQueryIndex, wait)
+    return waitForChange(result, args.MinQueryIndex, wait)
   }
 
   /** Authorizes a read and builds its query. */
-  #question<A extends ReadArgs, R extends QueryMeta>(
+  #authorizedQuery<A extends ReadArgs, R extends QueryMeta>(
     operation: ReadOperation<A, R>,
     args: A,
-    rights: Rights,
-  ): Question<R> {
-    operation.authorize?.(args, rights, this.#dependencies.facts)
-    return this.#questions.of(operation, args, rights)
+    permissions: AclPermissions,
+  ): CacheableQuery<R> {
+    operation.authorize?.(args, permissions, this.#dependencies.facts)
+    return this.#queries.of(operation, args, permissions)
   }
 
   /** Returns the cached result, scoped to one token. */
-  #held<A extends ReadArgs, R extends QueryMeta>(
+  #tokenScoped<A extends ReadArgs, R extends QueryMeta>(
     operation: ReadOperation<A, R>,
     args: A,
-    rights: Rights,
-  ): LiveAnswer<R> {
-    const question = this.#question(operation, args, rights)
-    const answer = this.#answers.get(question)
-    if (rights === ALL_RIGHTS) return answer
+    permissions: AclPermissions,
+  ): CachedResult<R> {
+    const query = this.#authorizedQuery(operation, args, permissions)
+    const result = this.#cache.get(query)
+    if (permissions === ALL_PERMISSIONS) return result
     const { tokens } = this.#dependencies
-    const token = judgedBy(operation, args)
-    const stands = () => tokens.holds(token, rights)
+    const token = authorizingToken(operation, args)
+    const stands = () => tokens.isCurrent(token, permissions)
     // The token may have lost access while blocked, because its permissions or the object's owner changed.
-    const again = (next: LiveAnswer<R>, remoteAddress: string): LiveAnswer<R> | Promise<LiveAnswer<R>> => {
-      if (!stands()) return this.answer(operation, { ...args, MinQueryIndex: 0 }, { remoteAddress })
+    const reauthorize = (next: CachedResult<R>, remoteAddress: string): CachedResult<R> | Promise<CachedResult<R>> => {
+      if (!stands()) return this.result(operation, { ...args, MinQueryIndex: 0 }, { remoteAddress })
       if (operation.authorize === undefined) return next
-      const allowed = this.#question(operation, args, rights)
+      const allowed = this.#authorizedQuery(operation, args, permissions)
       // The ACL check used the current state, so the result must be current too.
-      return next.validity.outdated ? this.#answers.get(allowed) : next
+      return next.validity.invalidated ? this.#cache.get(allowed) : next
     }
-    return new HeldAnswer(answer, {
-      stands,
+    return new TokenScopedResult(result, {
+      isCurrent: stands,
       onChange: (callback) => tokens.onChange(token, callback),
       wait: (minIndex, timeoutMs, remoteAddress, end) => {
-        const options = { timeoutMs, asker: askerAt(remoteAddress, rights.accessor) }
-        return this.#answers.wait(question, minIndex, options, {
-          ended: (next) => hand(() => again(next, remoteAddress), end),
+        const options = { timeoutMs, client: clientKeyOf(remoteAddress, permissions.accessor) }
+        return this.#cache.wait(query, minIndex, options, {
+          ended: (next) => complete(() => reauthorize(next, remoteAddress), end),
           failed: (error) => end.failed(error),
         })
       },
@@ -169,13 +172,13 @@ export class ReadAnswers {
 
   /** `cappedWaitMs()` plus jitter, so that blocking queries do not all time out at once. */
   waitMs(maxQueryTimeNs: number): number {
-    return stretchedMs(this.cappedWaitMs(maxQueryTimeNs), this.#dependencies.random)
+    return withJitterMs(this.cappedWaitMs(maxQueryTimeNs), this.#dependencies.random)
   }
 }
 
 /** Completes a blocking query with the result of `make`, which may be asynchronous. */
-function hand<R>(make: () => LiveAnswer<R> | Promise<LiveAnswer<R>>, end: WaitEnd<R>): void {
-  let made: LiveAnswer<R> | Promise<LiveAnswer<R>>
+function complete<R>(make: () => CachedResult<R> | Promise<CachedResult<R>>, end: WaitCallbacks<R>): void {
+  let made: CachedResult<R> | Promise<CachedResult<R>>
   try {
     made = make()
   } catch (error) {

@@ -8,21 +8,21 @@
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { compileAuthorizer, type PolicyRules } from '#acl'
 import type { AclPort } from './acl-port.ts'
-import { Rights } from './rights.ts'
+import { AclPermissions } from './rights.ts'
 
 /**
  * Returns the permissions of an agent recovery token, or undefined for any other token.
  *
  * @param among - the set of recovery tokens to accept
  */
-export function recoveryRights(
+export function recoveryPermissions(
   acl: AclPort,
   secret: string,
   among: 'tokens' | 'ofFiles' = 'tokens',
-): Rights | undefined {
+): AclPermissions | undefined {
   const { node = '', [among]: tokens = [] } = acl.enabled && secret !== '' ? (acl.recovery?.() ?? {}) : {}
-  const asked = digest(secret)
-  if (!tokens.some((token) => token !== '' && timingSafeEqual(digest(token), asked))) return undefined
+  const presented = digest(secret)
+  if (!tokens.some((token) => token !== '' && timingSafeEqual(digest(token), presented))) return undefined
   const rules: PolicyRules = {
     scalars: new Map(),
     named: [
@@ -30,7 +30,12 @@ export function recoveryRights(
       { resource: 'node', name: '', prefix: true, policy: 'read' },
     ],
   }
-  return new Rights('agent-recovery', compileAuthorizer([rules], { defaultPolicy: 'deny' }), 'agent-recovery', true)
+  return new AclPermissions(
+    'agent-recovery',
+    compileAuthorizer([rules], { defaultPolicy: 'deny' }),
+    'agent-recovery',
+    true,
+  )
 }
 
 function digest(text: string): Buffer {

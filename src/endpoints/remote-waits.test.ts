@@ -7,7 +7,7 @@ import { Metrics } from '#base'
 import { DCSpecificRequest, Node } from '#codec'
 import { listNodes } from './catalog/catalog.ts'
 import { federation } from './fixture.ts'
-import { RemoteWaits } from './remote-waits.ts'
+import { RemoteBlockingQueries } from './remote-waits.ts'
 
 /** Calls that are under way, by what they ask. */
 function calls() {
@@ -24,15 +24,19 @@ function calls() {
 
 function waits(limit?: number) {
   const { sent, send } = calls()
-  const remote = new RemoteWaits(new Metrics(), limit)
-  const ask = (text: string, { asker = 'a', signal = new AbortController().signal, consistent = false } = {}) =>
-    remote.ask({ datacenter: 'dc1', method: 'A.B', body: Buffer.from(text), consistent, asker }, signal, send(text))
+  const remote = new RemoteBlockingQueries(new Metrics(), limit)
+  const ask = (text: string, { client = 'a', signal = new AbortController().signal, consistent = false } = {}) =>
+    remote.call(
+      { datacenter: 'dc1', method: 'A.B', body: Buffer.from(text), consistent, client },
+      signal,
+      send(text),
+    )
   return { sent, ask }
 }
 
 test('all who ask the same get the answer of one call, and another question has its own', async () => {
   const { sent, ask } = waits()
-  const same = Array.from({ length: 2_000 }, (_, n) => ask('services above 7', { asker: `${n}` }))
+  const same = Array.from({ length: 2_000 }, (_, n) => ask('services above 7', { client: `${n}` }))
   const other = ask('services above 8')
   assert.deepEqual(
     sent.map(({ text }) => text),
@@ -70,11 +74,11 @@ test('a call ends with the last who waits for it, and whoever asks then makes a 
 
 test('at the limit whoever asks the most gives way, and nobody who only asks the same as they do', async () => {
   const { sent, ask } = waits(8)
-  const greedy = Array.from({ length: 8 }, (_, n) => ask(`g${n}`, { asker: 'greedy' }))
-  const shares = ask('g0', { asker: 'modest' })
+  const greedy = Array.from({ length: 8 }, (_, n) => ask(`g${n}`, { client: 'greedy' }))
+  const shares = ask('g0', { client: 'modest' })
   for (const each of greedy.slice(1)) each.catch(() => {})
   const refused = assert.rejects(greedy[0] ?? Promise.resolve(), { code: 'TOO_MANY_WAITERS', status: 429 })
-  void ask('other', { asker: 'modest' })
+  void ask('other', { client: 'modest' })
   await refused
   const again = sent.findLast(({ text }) => text === 'g0')
   assert.notEqual(again, sent[0])

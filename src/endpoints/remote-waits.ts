@@ -8,15 +8,15 @@
 import { createHash } from 'node:crypto'
 import { type Metrics, untilAborted } from '#base'
 import { endpointError } from './errors.ts'
-import { WaitPlaces } from './wait-places.ts'
+import { WaiterSlots } from './wait-places.ts'
 
 /**
  * Maximum concurrent blocking queries per datacenter. It is below the connection pool's limit on calls to one server,
  * so that non-blocking calls still get through.
  */
-export const REMOTE_WAITS = 3_072
+export const MAX_REMOTE_BLOCKING_QUERIES = 3_072
 
-export interface RemoteQuestion {
+export interface RemoteQuery {
   readonly datacenter: string
   readonly method: string
   /** The encoded arguments. */
@@ -24,26 +24,26 @@ export interface RemoteQuestion {
   /** Whether the result must include every write before the request, in which case it cannot join an earlier call. */
   readonly consistent: boolean
   /** The client whose slot the query uses. */
-  readonly asker: string
+  readonly client: string
 }
 
-interface Shared {
-  readonly asker: string
-  readonly answer: Promise<Buffer>
+interface SharedCall {
+  readonly client: string
+  readonly response: Promise<Buffer>
   readonly end: AbortController
   /** The number of requests waiting for the response. */
   waiting: number
 }
 
-export class RemoteWaits {
+export class RemoteBlockingQueries {
   readonly #metrics: Metrics
   readonly #limit: number
-  readonly #shared = new Map<string, Shared>()
+  readonly #shared = new Map<string, SharedCall>()
   /** Slots by datacenter, only for datacenters with queries in flight. */
-  readonly #places = new Map<string, WaitPlaces>()
-  #asked = 0
+  readonly #slots = new Map<string, WaiterSlots>()
+  #sequence = 0
 
-  constructor(metrics: Metrics, limit = REMOTE_WAITS) {
+  constructor(metrics: Metrics, limit = MAX_REMOTE_BLOCKING_QUERIES) {
     this.#metrics = metrics
     this.#limit = limit
   }
@@ -54,46 +54,42 @@ export class RemoteWaits {
    * @param send - makes the call; its signal is aborted when no request is waiting for it any more
    * @throws TOO_MANY_WAITERS, REQUEST_CANCELLED; errors from `send`
    */
-  async ask(
-    question: RemoteQuestion,
-    signal: AbortSignal,
-    send: (signal: AbortSignal) => Promise<Buffer>,
-  ): Promise<Buffer> {
-    const { datacenter, method, body, consistent, asker } = question
-    const about = JSON.stringify([datacenter, method, consistent ? ++this.#asked : 0])
+  async call(query: RemoteQuery, signal: AbortSignal, send: (signal: AbortSignal) => Promise<Buffer>): Promise<Buffer> {
+    const { datacenter, method, body, consistent, client } = query
+    const about = JSON.stringify([datacenter, method, consistent ? ++this.#sequence : 0])
     const key = createHash('sha256').update(about).update(body).digest('base64')
     for (;;) {
-      const shared = this.#shared.get(key) ?? this.#begin(key, question, send)
+      const shared = this.#shared.get(key) ?? this.#begin(key, query, send)
       try {
         return await this.#join(key, shared, { operation: method, signal })
       } catch (error) {
         // The client that started the call exceeded its share of slots. That must not fail other clients, so retry.
-        if (shared.asker === asker || !endpointError.is(error, 'TOO_MANY_WAITERS')) throw error
+        if (shared.client === client || !endpointError.is(error, 'TOO_MANY_WAITERS')) throw error
       }
     }
   }
 
-  #begin(key: string, { datacenter, asker }: RemoteQuestion, send: (signal: AbortSignal) => Promise<Buffer>): Shared {
-    const places = this.#places.get(datacenter) ?? new WaitPlaces({ metrics: this.#metrics, limit: this.#limit })
-    this.#places.set(datacenter, places)
+  #begin(key: string, { datacenter, client }: RemoteQuery, send: (signal: AbortSignal) => Promise<Buffer>): SharedCall {
+    const slots = this.#slots.get(datacenter) ?? new WaiterSlots({ metrics: this.#metrics, limit: this.#limit })
+    this.#slots.set(datacenter, slots)
     const end = new AbortController()
-    const answer = places.during(asker, end.signal, send).finally(() => {
+    const response = slots.withSlot(client, end.signal, send).finally(() => {
       this.#forget(key, shared)
-      if (places.taken === 0) this.#places.delete(datacenter)
+      if (slots.taken === 0) this.#slots.delete(datacenter)
     })
-    const shared: Shared = { asker, answer, end, waiting: 0 }
+    const shared: SharedCall = { client, response, end, waiting: 0 }
     this.#shared.set(key, shared)
     return shared
   }
 
   async #join(
     key: string,
-    shared: Shared,
+    shared: SharedCall,
     { operation, signal }: { readonly operation: string; readonly signal: AbortSignal },
   ): Promise<Buffer> {
     shared.waiting++
     try {
-      return await untilAborted(shared.answer, signal)
+      return await untilAborted(shared.response, signal)
     } catch (error) {
       throw signal.aborted ? endpointError('REQUEST_CANCELLED', { operation }, signal.reason) : error
     } finally {
@@ -105,7 +101,7 @@ export class RemoteWaits {
     }
   }
 
-  #forget(key: string, shared: Shared): void {
+  #forget(key: string, shared: SharedCall): void {
     if (this.#shared.get(key) === shared) this.#shared.delete(key)
   }
 }

@@ -90,9 +90,9 @@ async function behind<T>(
   const second = await federation(['dc1'], { acl, engine: late.engine })
   try {
     const changed = await change()
-    await use(second.of('dc1'), changed, late.letGo, late.committing)
+    await use(second.of('dc1'), changed, late.resume, late.committing)
   } finally {
-    late.letGo()
+    late.resume()
     await second.close()
   }
 }
@@ -268,7 +268,9 @@ for (const way of ['call', 'live'] as const) {
     const waiting =
       way === 'call'
         ? endpoints.call(queries.get, { ...args, MinQueryIndex: index })
-        : new Promise((ended, failed) => endpoints.live(queries.get, args)?.wait(index, 60_000, '', { ended, failed }))
+        : new Promise((ended, failed) =>
+            endpoints.cachedRead(queries.get, args)?.wait(index, 60_000, '', { ended, failed }),
+          )
     const refused = assert.rejects(waiting, { code: 'PERMISSION_DENIED' })
     await new Promise(setImmediate)
     await state.write((tx) => tx.putPreparedQuery({ ...query, Name: 'payroll' }))

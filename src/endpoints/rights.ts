@@ -6,16 +6,16 @@ import type { ReadTx, Watch } from '#state'
 import type { AclPort } from './acl-port.ts'
 
 /** Reads the current state, for ACL checks that depend on the requested object. */
-export type Look = <T>(query: (tx: ReadTx) => T) => T
+export type StateReader = <T>(query: (tx: ReadTx) => T) => T
 
 /** The inputs of an ACL or routing decision other than the arguments and permissions. */
-export interface Facts {
-  readonly look: Look
+export interface AuthorizationContext {
+  readonly readState: StateReader
   readonly acl: AclPort
 }
 
 /** A token's identity and authorizer. */
-export class Rights {
+export class AclPermissions {
   /** The token's accessor ID; empty for the server's own calls and when ACLs are disabled. */
   readonly accessor: string
   readonly allows: Authorizer
@@ -27,14 +27,14 @@ export class Rights {
    * Fires when a record that the permissions derive from changes. Undefined if those records are not stored locally or
    * ACLs do not apply.
    */
-  readonly grounds: Watch | undefined
+  readonly preconditions: Watch | undefined
 
-  constructor(accessor: string, allows: Authorizer, key: string, authenticated: boolean, grounds?: Watch) {
+  constructor(accessor: string, allows: Authorizer, key: string, authenticated: boolean, preconditions?: Watch) {
     this.accessor = accessor
     this.allows = allows
     this.key = key
     this.authenticated = authenticated
-    this.grounds = grounds
+    this.preconditions = preconditions
   }
 
   /**
@@ -50,10 +50,10 @@ export class Rights {
 }
 
 /** The part of the permissions that all tokens with the same key share. Cached results may depend only on this part. */
-export type SharedRights = Pick<Rights, 'allows'>
+export type SharedPermissions = Pick<AclPermissions, 'allows'>
 
 /** Full permissions, for the server's own calls and when ACLs are disabled. */
-export const ALL_RIGHTS = new Rights('', manageAll, '', false)
+export const ALL_PERMISSIONS = new AclPermissions('', manageAll, '', false)
 
 /** A reply after ACL filtering. */
 export interface FilteredReply<R> {
@@ -63,7 +63,7 @@ export interface FilteredReply<R> {
 }
 
 /** Returns the visible items and whether any were removed. A null list stays null. */
-export function keep<T>(
+export function filterVisible<T>(
   items: readonly T[] | null,
   visible: (item: T) => boolean,
 ): { readonly items: readonly T[] | null; readonly filtered: boolean } {

@@ -6,11 +6,11 @@
 
 import { messageOf } from '#base'
 import { netError } from '#net'
-import { datacenterOf, type Routed, remoteCode } from './addressing.ts'
+import { datacenterOf, type RoutingFields, remoteCode } from './addressing.ts'
 import { endpointError } from './errors.ts'
 import { ANY_DATACENTER, type AnyOperation, type OperationBase, type RoutedArgs, type Scope } from './operation.ts'
 import type { Ports } from './ports.ts'
-import type { Facts } from './rights.ts'
+import type { AuthorizationContext } from './rights.ts'
 
 /** Timeout for the leader's response, including the wait for an election. */
 const LEADER_TIMEOUT_MS = 20_000
@@ -21,12 +21,16 @@ interface Datacenters {
 }
 
 /** The local and primary datacenter names, with access to local state. */
-export interface Site extends Datacenters {
-  readonly facts: Facts
+export interface RoutingContext extends Datacenters {
+  readonly facts: AuthorizationContext
 }
 
 /** Returns the datacenter to forward a call to, or undefined if it runs locally. */
-export function elsewhere<A extends RoutedArgs>(operation: Routed<A>, args: A, site: Site): string | undefined {
+export function forwardingTarget<A extends RoutedArgs>(
+  operation: RoutingFields<A>,
+  args: A,
+  site: RoutingContext,
+): string | undefined {
   const { datacenter, primaryDatacenter, facts } = site
   const { scope, route } = operation
   if (scope === 'here') return undefined
@@ -43,7 +47,7 @@ export function elsewhere<A extends RoutedArgs>(operation: Routed<A>, args: A, s
  *
  * @throws HanseError NOT_PRIMARY
  */
-export function refuseAsPrimary(
+export function rejectMisdirectedPrimaryCall(
   { name, scope }: { readonly name: string; readonly scope: Scope },
   args: object,
   { datacenter, primaryDatacenter }: Datacenters,
@@ -89,7 +93,7 @@ export function leaderCall(
   return async (body) => {
     const { signal } = caller
     try {
-      return await servers.askLeader(name, body, { timeoutMs: LEADER_TIMEOUT_MS, ...(signal && { signal }) })
+      return await servers.callLeader(name, body, { timeoutMs: LEADER_TIMEOUT_MS, ...(signal && { signal }) })
     } catch (error) {
       if (!netError.is(error, 'RPC_REMOTE')) throw error
       const text = messageOf(error)

@@ -22,8 +22,8 @@ interface TagQuery {
 
 /** Returns a case-insensitive test for the requested tags. Legacy clients send `ServiceTag`. */
 export function tagTest(query: TagQuery): (tags: readonly string[] | null) => boolean {
-  const asked = query.ServiceTags?.length ? query.ServiceTags : [query.ServiceTag]
-  const wanted = asked.filter((tag) => tag !== '').map((tag) => tag.toLowerCase())
+  const requested = query.ServiceTags?.length ? query.ServiceTags : [query.ServiceTag]
+  const wanted = requested.filter((tag) => tag !== '').map((tag) => tag.toLowerCase())
   if (!query.TagFilter || wanted.length === 0) return () => true
   return (tags) => {
     const present = new Set(tags?.map((tag) => tag.toLowerCase()))

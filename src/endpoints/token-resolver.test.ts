@@ -26,7 +26,7 @@ import type { AclPort } from './acl-port.ts'
 import * as catalog from './catalog/catalog.ts'
 import { type Datacenter, type Federation, federation } from './fixture.ts'
 import * as kvs from './kv/kvs.ts'
-import { UNKNOWN_TOKENS } from './token-resolver.ts'
+import { UNKNOWN_TOKEN_LIMITS } from './token-resolver.ts'
 
 const POLICY = 'dddddddd-0000-4000-8000-00000000000d'
 const id = (digit: number) => `aaaaaaaa-0000-4000-8000-00000000000${digit}`
@@ -139,7 +139,7 @@ test('tokens with equal rights share an answer; the anonymous is told of nothing
     const [one, two] = [await putToken(dc1, 1), await putToken(dc1, 2)]
     const other = await putToken(dc1, 3, { Policies: null })
     await dc1.state.write((tx) => tx.putNode(Node.of({ Node: 'n', Address: '10.0.0.1' })))
-    const live = (Token: string) => dc1.endpoints.live(catalog.listNodes, DCSpecificRequest.of({ Token }))
+    const live = (Token: string) => dc1.endpoints.cachedRead(catalog.listNodes, DCSpecificRequest.of({ Token }))
     assert.ok(live(one))
     assert.equal(live(one)?.reply, live(two)?.reply)
     assert.equal(live(one)?.reply.ResultsFilteredByACLs, false)
@@ -153,11 +153,11 @@ test('an answer that someone holds is over with the rights of that one alone', (
   withFederation(async (all) => {
     const dc1 = all.of('dc1')
     const [one, two] = [await putToken(dc1, 1), await putToken(dc1, 2)]
-    const live = (Token: string) => dc1.endpoints.live(catalog.listNodes, DCSpecificRequest.of({ Token }))
+    const live = (Token: string) => dc1.endpoints.cachedRead(catalog.listNodes, DCSpecificRequest.of({ Token }))
     const held = [live(one), live(two)]
     await dc1.state.write((tx) => tx.deleteAclToken(one))
     assert.deepEqual(
-      held.map((answer) => answer?.validity.outdated),
+      held.map((answer) => answer?.validity.invalidated),
       [true, false],
     )
     const waited = (answer: (typeof held)[number]) =>
@@ -312,7 +312,7 @@ test('the down policy never decides while the primary answers, however many unkn
       const dc2 = all.of('dc2')
       const [known, fresh] = [await putToken(all.of('dc1'), 1), await putToken(all.of('dc1'), 2)]
       await nodes(dc2, known)
-      const made = Array.from({ length: 2 * UNKNOWN_TOKENS.running }, (_, n) => `made-up-${n}`)
+      const made = Array.from({ length: 2 * UNKNOWN_TOKEN_LIMITS.running }, (_, n) => `made-up-${n}`)
       const refused = made.map((token) => assert.rejects(nodes(dc2, token), { code: 'ACL_NOT_FOUND' }))
       // Good ones come through: that which was good before at once, the other in its turn.
       await Promise.all([nodes(dc2, known), nodes(dc2, fresh), ...refused])
@@ -372,9 +372,9 @@ test('who holds an answer hears of the end of a token, however far away it was',
   const all = await federation(['dc1'], { acl: ON, clock })
   const days = 3 * 24 * 3_600_000
   const token = await putToken(all.of('dc1'), 1, { ExpirationTime: new Date(clock.wallMs() + days).toISOString() })
-  await all.of('dc1').endpoints.rightsOf(token)
+  await all.of('dc1').endpoints.permissionsOf(token)
   let calls = 0
-  all.of('dc1').endpoints.onRightsChange(token, () => calls++)
+  all.of('dc1').endpoints.onPermissionsChange(token, () => calls++)
   clock.advance(days - 1)
   assert.equal(calls, 0)
   clock.advance(1)

@@ -25,24 +25,24 @@ import {
   compileAuthorizer,
   expandToken,
   isExpired,
-  policiesInForce,
+  policiesForDatacenter,
 } from '#acl'
 import { type Clock, type Logger, messageOf, networkOf } from '#base'
 import type { ACLPolicy, ACLRole, ACLToken, ACLTokenResponse } from '#codec'
 import type { ReadTx, State, Watch } from '#state'
-import { type AclPort, copiesTokens } from './acl-port.ts'
+import { type AclPort, hasTokenReplication } from './acl-port.ts'
 import { endpointError } from './errors.ts'
-import { groundsOf } from './grounds.ts'
-import { isNotFound, type PrimaryWord } from './primary-word.ts'
-import { ALL_RIGHTS, Rights } from './rights.ts'
-import { type TurnLimits, Turns } from './turns.ts'
+import { aclPreconditionsOf } from './grounds.ts'
+import { isTokenNotFound, type PrimaryVerifier } from './primary-word.ts'
+import { AclPermissions, ALL_PERMISSIONS } from './rights.ts'
+import { FairSemaphore, type SemaphoreLimits } from './turns.ts'
 
 /** Maximum cached tokens. The least recently used is evicted. */
 export const MAX_RESOLVED_TOKENS = 8192
 /** Limits on running and queued lookups of unknown tokens in the primary. Further lookups are rejected. */
-export const UNKNOWN_TOKENS: TurnLimits = { running: 256, waiting: 8192 }
+export const UNKNOWN_TOKEN_LIMITS: SemaphoreLimits = { running: 256, waiting: 8192 }
 /** The same limits for previously valid tokens, whose number is bounded by the cache size. */
-const KNOWN_TOKENS: TurnLimits = { running: 256, waiting: MAX_RESOLVED_TOKENS }
+const KNOWN_TOKEN_LIMITS: SemaphoreLimits = { running: 256, waiting: MAX_RESOLVED_TOKENS }
 /** Longer secrets are rejected: a token is a UUID or a value from the configuration. */
 const MAX_TOKEN_CHARACTERS = 256
 
@@ -53,19 +53,19 @@ const ALLOW_ALL = compileAuthorizer([], { defaultPolicy: 'allow' })
 interface Lifetime {
   readonly watch: Watch
   /** When to resolve the token in the primary again; infinite for locally stored tokens. */
-  readonly askAgainMs: number
+  readonly refreshAtMs: number
   /** Whether the token was stored locally. If it then disappears, it was deleted. */
   readonly isHere: boolean
 }
 
 interface Resolved extends Lifetime {
-  readonly rights: Rights
+  readonly permissions: AclPermissions
   /** The token's expiration, as wall-clock time. */
-  readonly endsWallMs: number
+  readonly expiresWallMs: number
 }
 
 /** A stored token with its policies and roles. */
-type LinkedToken = { readonly token: ACLToken } & ReturnType<typeof linked>
+type LinkedToken = { readonly token: ACLToken } & ReturnType<typeof expandTokenLinks>
 
 const tooMany = () => endpointError('TOKEN_NOT_CHECKED', { reason: 'too many lookups of unknown tokens are pending' })
 
@@ -79,10 +79,10 @@ export interface TokenResolverOptions {
   /**
    * Looks up a token by secret in the primary, with its policies and roles. `wasGood` means that it was valid before.
    */
-  readonly askPrimary: (secret: string, wasGood: boolean) => Promise<ACLTokenResponse>
-  readonly word: PrimaryWord
+  readonly fetchFromPrimary: (secret: string, wasGood: boolean) => Promise<ACLTokenResponse>
+  readonly primaryVerifier: PrimaryVerifier
   /** Returns whether the primary responds at all. */
-  readonly primaryAnswers: () => Promise<boolean>
+  readonly isPrimaryReachable: () => Promise<boolean>
 }
 
 export class TokenResolver {
@@ -91,9 +91,9 @@ export class TokenResolver {
   readonly #keys = new WeakMap<Authorizer, string>()
   /** Cached permissions in LRU order, least recently used first. */
   readonly #resolved = new Map<string, Resolved>()
-  readonly #asking = new Map<string, Promise<Rights>>()
-  readonly #known = new Turns(KNOWN_TOKENS, tooMany)
-  readonly #unknown = new Turns(UNKNOWN_TOKENS, tooMany)
+  readonly #inFlight = new Map<string, Promise<AclPermissions>>()
+  readonly #known = new FairSemaphore(KNOWN_TOKEN_LIMITS, tooMany)
+  readonly #unknown = new FairSemaphore(UNKNOWN_TOKEN_LIMITS, tooMany)
   #lastKey = 0
   #isDown = false
   #probe: Promise<boolean> | undefined
@@ -110,40 +110,40 @@ export class TokenResolver {
    * @returns undefined if the primary must resolve the token; use resolve() instead
    * @throws HanseError ACL_NOT_FOUND
    */
-  now(token: string): Rights | undefined {
+  resolveLocally(token: string): AclPermissions | undefined {
     const { acl } = this.#options
-    if (!acl.enabled) return ALL_RIGHTS
+    if (!acl.enabled) return ALL_PERMISSIONS
     const secret = token === '' ? ANONYMOUS_SECRET : token
-    return this.#valid(secret)?.rights ?? this.#fromTables(secret)
+    return this.#valid(secret)?.permissions ?? this.#fromTables(secret)
   }
 
   /** Returns whether a token still has these permissions, as far as is known locally. */
-  holds(token: string, rights: Rights): boolean {
+  isCurrent(token: string, permissions: AclPermissions): boolean {
     try {
-      return this.now(token)?.key === rights.key
+      return this.resolveLocally(token)?.key === permissions.key
     } catch {
       return false
     }
   }
 
   /**
-   * Like `now()`, but falls back to the primary.
+   * Like `resolveLocally()`, but falls back to the primary.
    *
    * @param remoteAddress - the client's address, used to queue lookups fairly
    * @throws HanseError ACL_NOT_FOUND, TOKEN_NOT_CHECKED
    */
-  resolve(token: string, remoteAddress = ''): Rights | Promise<Rights> {
-    const known = this.now(token)
+  resolve(token: string, remoteAddress = ''): AclPermissions | Promise<AclPermissions> {
+    const known = this.resolveLocally(token)
     if (known !== undefined) return known
     const secret = token === '' ? ANONYMOUS_SECRET : token
     if (secret.length > MAX_TOKEN_CHARACTERS) throw aclError('ACL_NOT_FOUND', { subject: '' })
-    const asked = this.#asking.get(secret)
-    if (asked !== undefined) return asked
+    const inFlight = this.#inFlight.get(secret)
+    if (inFlight !== undefined) return inFlight
     const turns = this.wasGood(secret) ? this.#known : this.#unknown
-    const turn = turns.take(networkOf(remoteAddress), () => this.#ask(secret))
-    const asking = turn.finally(() => this.#asking.delete(secret))
-    this.#asking.set(secret, asking)
-    return asking
+    const turn = turns.run(networkOf(remoteAddress), () => this.#resolveInPrimary(secret))
+    const lookup = turn.finally(() => this.#inFlight.delete(secret))
+    this.#inFlight.set(secret, lookup)
+    return lookup
   }
 
   /** Returns whether a token is stored locally or was resolved before. */
@@ -163,7 +163,7 @@ export class TokenResolver {
     const { clock, acl } = this.#options
     const known = acl.enabled ? this.#resolved.get(token === '' ? ANONYMOUS_SECRET : token) : undefined
     if (known === undefined) return () => {}
-    const leftMs = Math.min(known.endsWallMs - clock.wallMs(), known.askAgainMs - clock.nowMs())
+    const leftMs = Math.min(known.expiresWallMs - clock.wallMs(), known.refreshAtMs - clock.nowMs())
     const timer = Number.isFinite(leftMs) ? clock.after(Math.max(0, leftMs), callback) : undefined
     const unwatch = known.watch.onFire(callback)
     return () => {
@@ -193,27 +193,28 @@ export class TokenResolver {
     const known = this.#resolved.get(secret)
     if (known === undefined) return undefined
     const { clock } = this.#options
-    if (known.watch.fired || clock.wallMs() >= known.endsWallMs || clock.nowMs() >= known.askAgainMs) return undefined
+    if (known.watch.fired || clock.wallMs() >= known.expiresWallMs || clock.nowMs() >= known.refreshAtMs)
+      return undefined
     this.#resolved.delete(secret)
     this.#resolved.set(secret, known)
     return known
   }
 
-  #fromTables(secret: string): Rights | undefined {
+  #fromTables(secret: string): AclPermissions | undefined {
     const { value, watch } = this.#find(secret)
     if (value === undefined) {
-      if (secret === ANONYMOUS_SECRET) return this.#nobody(watch)
+      if (secret === ANONYMOUS_SECRET) return this.#anonymousFallback(watch)
       // Evict a deleted token, or it would count as previously valid while the primary is unreachable.
       if (this.#resolved.get(secret)?.isHere) this.#resolved.delete(secret)
       if (this.#secondary) return undefined
       throw aclError('ACL_NOT_FOUND', { subject: '' })
     }
-    this.#refuseExpired(value.token)
+    this.#rejectExpired(value.token)
     // In a secondary, a missing policy or role may simply not be replicated yet.
     if (this.#secondary && !value.token.Local && value.missing) return undefined
-    return this.#keep(secret, value.token, value.policies, {
+    return this.#cache(secret, value.token, value.policies, {
       watch,
-      askAgainMs: Number.POSITIVE_INFINITY,
+      refreshAtMs: Number.POSITIVE_INFINITY,
       isHere: true,
     })
   }
@@ -222,64 +223,70 @@ export class TokenResolver {
     return this.#options.state.read((tx) => {
       const token = tx.aclTokens.bySecret(secret)
       if (token === undefined) return undefined
-      const links = linked(tx, token)
-      return { token, ...links, missing: links.missing && copiesPrimary(tx) }
+      const links = expandTokenLinks(tx, token)
+      return { token, ...links, missing: links.missing && replicatesFromPrimary(tx) }
     })
   }
 
   /** Returns the permissions of the anonymous token before it has been created. */
-  #nobody(watch: Watch): Rights {
+  #anonymousFallback(watch: Watch): AclPermissions {
     const none = { AccessorID: ANONYMOUS_ACCESSOR, ExpirationTime: null }
-    return this.#keep(ANONYMOUS_SECRET, none, [], { watch, askAgainMs: Number.POSITIVE_INFINITY, isHere: true })
+    return this.#cache(ANONYMOUS_SECRET, none, [], { watch, refreshAtMs: Number.POSITIVE_INFINITY, isHere: true })
   }
 
-  async #ask(secret: string): Promise<Rights> {
-    const { state, clock, acl, word, askPrimary } = this.#options
+  async #resolveInPrimary(secret: string): Promise<AclPermissions> {
+    const { state, clock, acl, primaryVerifier, fetchFromPrimary } = this.#options
     const { value: local, watch } = this.#find(secret)
     const isHere = local !== undefined
-    const forAWhile = (): Lifetime => ({ watch, askAgainMs: clock.nowMs() + acl.tokenTtlMs, isHere })
+    const ttlLifetime = (): Lifetime => ({ watch, refreshAtMs: clock.nowMs() + acl.tokenTtlMs, isHere })
     try {
       const wasGood = this.wasGood(secret)
       // Verify the primary's identity now, because the leader may not have noticed a change yet. A primary that lost
       // its data would deny existing services and admit its new operators.
-      const told = await word.heard(() => askPrimary(secret, wasGood), { wasGood, own: wasGood })
-      if (told === undefined) {
-        const known = this.#extended(secret, local, forAWhile())
+      const response = await primaryVerifier.verifiedLookup(() => fetchFromPrimary(secret, wasGood), {
+        wasGood,
+        own: wasGood,
+      })
+      if (response === undefined) {
+        const known = this.#extended(secret, local, ttlLifetime())
         if (known !== undefined) return known
-        throw word.refusal()
+        throw primaryVerifier.refusal()
       }
-      const { Token, ExpandedPolicies, ExpandedRoles } = told
+      const { Token, ExpandedPolicies, ExpandedRoles } = response
       this.#isDown = false
       if (Token === null || Token.Local) throw aclError('ACL_NOT_FOUND', { subject: '' })
-      this.#refuseExpired(Token)
-      const { policies } = state.read((tx) => linked(tx, Token, ExpandedPolicies ?? [], ExpandedRoles ?? [])).value
-      return this.#keep(secret, Token, policies, forAWhile())
+      this.#rejectExpired(Token)
+      const { policies } = state.read((tx) =>
+        expandTokenLinks(tx, Token, ExpandedPolicies ?? [], ExpandedRoles ?? []),
+      ).value
+      return this.#cache(secret, Token, policies, ttlLifetime())
     } catch (error) {
-      if (isNotFound(error)) {
+      if (isTokenNotFound(error)) {
         this.#resolved.delete(secret)
         if (aclError.is(error, 'ACL_NOT_FOUND')) throw error
-        throw word.isUndecided ? word.refusal() : aclError('ACL_NOT_FOUND', { subject: '' })
+        throw primaryVerifier.isUndecided ? primaryVerifier.refusal() : aclError('ACL_NOT_FOUND', { subject: '' })
       }
       // Cache the fallback too, or every request would wait for the unreachable primary.
-      return this.#extended(secret, local, forAWhile()) ?? this.#byDownPolicy(error)
+      return this.#extended(secret, local, ttlLifetime()) ?? this.#byDownPolicy(error)
     }
   }
 
   /** Returns the last known permissions of a token that the primary could not resolve. */
-  #extended(secret: string, local: LinkedToken | undefined, lifetime: Lifetime): Rights | undefined {
+  #extended(secret: string, local: LinkedToken | undefined, lifetime: Lifetime): AclPermissions | undefined {
     const { acl, clock } = this.#options
     const extendsCache = acl.downPolicy === 'extend-cache' || acl.downPolicy === 'async-cache'
     const known = extendsCache ? this.#resolved.get(secret) : undefined
-    const before = known !== undefined && clock.wallMs() < known.endsWallMs ? known : undefined
+    const before = known !== undefined && clock.wallMs() < known.expiresWallMs ? known : undefined
     // The local record may lack policies that the primary returned. It takes precedence only if it has changed since.
     if (local !== undefined && before?.watch.fired !== false) {
-      return this.#keep(secret, local.token, local.policies, lifetime)
+      return this.#cache(secret, local.token, local.policies, lifetime)
     }
     // With token replication, a token that arrived after the primary's response and is now gone was deleted, even if it
     // was never used here.
-    if (before === undefined || (local === undefined && before.watch.fired && copiesTokens(acl))) return undefined
+    if (before === undefined || (local === undefined && before.watch.fired && hasTokenReplication(acl)))
+      return undefined
     this.#resolved.set(secret, { ...before, ...lifetime })
-    return before.rights
+    return before.permissions
   }
 
   /**
@@ -287,25 +294,25 @@ export class TokenResolver {
    *
    * @throws HanseError ACL_NOT_FOUND, TOKEN_NOT_CHECKED
    */
-  async #byDownPolicy(error: unknown): Promise<Rights> {
+  async #byDownPolicy(error: unknown): Promise<AclPermissions> {
     const { acl } = this.#options
-    if (await this.#primaryAnswers()) throw endpointError('TOKEN_NOT_CHECKED', { reason: messageOf(error) }, error)
-    if (copiesTokens(acl)) throw aclError('ACL_NOT_FOUND', { subject: '' })
-    this.#tellDown(error)
+    if (await this.#probePrimary()) throw endpointError('TOKEN_NOT_CHECKED', { reason: messageOf(error) }, error)
+    if (hasTokenReplication(acl)) throw aclError('ACL_NOT_FOUND', { subject: '' })
+    this.#logPrimaryDown(error)
     const authorizer = acl.downPolicy === 'allow' ? ALLOW_ALL : DENY_ALL
-    return new Rights('', authorizer, this.#keyOf(authorizer, true), true)
+    return new AclPermissions('', authorizer, this.#keyOf(authorizer, true), true)
   }
 
   /** Probes the primary. Concurrent callers share one probe. */
-  #primaryAnswers(): Promise<boolean> {
-    this.#probe ??= this.#options.primaryAnswers().finally(() => {
+  #probePrimary(): Promise<boolean> {
+    this.#probe ??= this.#options.isPrimaryReachable().finally(() => {
       this.#probe = undefined
     })
     return this.#probe
   }
 
   /** Logs that the primary is unreachable, once per outage. */
-  #tellDown(error: unknown): void {
+  #logPrimaryDown(error: unknown): void {
     const { acl, log } = this.#options
     if (this.#isDown) return
     this.#isDown = true
@@ -316,32 +323,46 @@ export class TokenResolver {
     })
   }
 
-  #refuseExpired(token: ACLToken): void {
+  #rejectExpired(token: ACLToken): void {
     if (isExpired(token, this.#options.clock.wallMs())) throw aclError('ACL_NOT_FOUND', { subject: '' })
   }
 
-  #keep(
+  #cache(
     secret: string,
     token: Pick<ACLToken, 'AccessorID' | 'ExpirationTime'>,
     policies: readonly ACLPolicy[],
     lifetime: Lifetime,
-  ): Rights {
+  ): AclPermissions {
     // Only locally stored records can be write preconditions.
-    const isKnownHere = lifetime.askAgainMs === Number.POSITIVE_INFINITY
-    const grounds = isKnownHere ? groundsOf(this.#options.state, token.AccessorID) : undefined
-    const rights = this.#rights(token, policiesInForce(policies, this.#options.datacenter), grounds)
-    const endsWallMs = token.ExpirationTime === null ? Number.POSITIVE_INFINITY : Date.parse(token.ExpirationTime)
+    const isKnownHere = lifetime.refreshAtMs === Number.POSITIVE_INFINITY
+    const preconditions = isKnownHere ? aclPreconditionsOf(this.#options.state, token.AccessorID) : undefined
+    const permissions = this.#permissions(
+      token,
+      policiesForDatacenter(policies, this.#options.datacenter),
+      preconditions,
+    )
+    const expiresWallMs = token.ExpirationTime === null ? Number.POSITIVE_INFINITY : Date.parse(token.ExpirationTime)
     this.#resolved.delete(secret)
-    this.#resolved.set(secret, { ...lifetime, rights, endsWallMs })
+    this.#resolved.set(secret, { ...lifetime, permissions, expiresWallMs })
     const oldest = this.#resolved.size > MAX_RESOLVED_TOKENS ? this.#resolved.keys().next().value : undefined
     if (oldest !== undefined) this.#resolved.delete(oldest)
-    return rights
+    return permissions
   }
 
-  #rights(token: Pick<ACLToken, 'AccessorID'>, policies: readonly ACLPolicy[], grounds?: Watch): Rights {
+  #permissions(
+    token: Pick<ACLToken, 'AccessorID'>,
+    policies: readonly ACLPolicy[],
+    preconditions?: Watch,
+  ): AclPermissions {
     const authorizer = this.#authorizers.of(policies)
     const authenticated = token.AccessorID !== ANONYMOUS_ACCESSOR
-    return new Rights(token.AccessorID, authorizer, this.#keyOf(authorizer, authenticated), authenticated, grounds)
+    return new AclPermissions(
+      token.AccessorID,
+      authorizer,
+      this.#keyOf(authorizer, authenticated),
+      authenticated,
+      preconditions,
+    )
   }
 
   #keyOf(authorizer: Authorizer, authenticated: boolean): string {
@@ -357,7 +378,7 @@ export class TokenResolver {
 /**
  * Returns whether missing records may still arrive from the primary, which requires that this datacenter follows it.
  */
-function copiesPrimary(tx: ReadTx): boolean {
+function replicatesFromPrimary(tx: ReadTx): boolean {
   const followed = tx.followedPrimary()
   return followed === undefined || (followed.Datacenter !== '' && followed.Offered === '')
 }
@@ -366,7 +387,7 @@ function copiesPrimary(tx: ReadTx): boolean {
  * Collects a token's policies and roles from the supplied objects and the tables. `missing` is true if any is in
  * neither.
  */
-export function linked(
+export function expandTokenLinks(
   tx: ReadTx,
   token: ACLToken,
   withPolicies: readonly ACLPolicy[] = [],

@@ -3,10 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Turns } from './turns.ts'
+import { FairSemaphore } from './turns.ts'
 
 function turnsOf(limits: { readonly running: number; readonly waiting: number }) {
-  const turns = new Turns(limits, () => new Error('refused'))
+  const turns = new FairSemaphore(limits, () => new Error('refused'))
   const begun: string[] = []
   const ends = new Map<string, PromiseWithResolvers<void>>()
   return {
@@ -14,7 +14,7 @@ function turnsOf(limits: { readonly running: number; readonly waiting: number })
     take(name: string): Promise<void> {
       const end = Promise.withResolvers<void>()
       ends.set(name, end)
-      const task = turns.take(name.slice(0, 1), () => {
+      const task = turns.run(name.slice(0, 1), () => {
         begun.push(name)
         return end.promise
       })

@@ -3,7 +3,7 @@
  * the others. When the queue is full, the client with the most queued tasks is rejected.
  */
 
-export interface TurnLimits {
+export interface SemaphoreLimits {
   /** Maximum concurrent tasks. */
   readonly running: number
   /** Maximum queued tasks, across all clients. */
@@ -15,24 +15,24 @@ interface WaitingTask {
   refuse(): void
 }
 
-export class Turns {
-  readonly #limits: TurnLimits
-  readonly #refusal: () => Error
+export class FairSemaphore {
+  readonly #limits: SemaphoreLimits
+  readonly #rejection: () => Error
   /** Queued tasks per client, in round-robin order. */
   readonly #clients = new Map<string, WaitingTask[]>()
   #running = 0
   #waiting = 0
 
-  /** @param refusal - creates the error for a rejected task */
-  constructor(limits: TurnLimits, refusal: () => Error) {
+  /** @param rejection - creates the error for a rejected task */
+  constructor(limits: SemaphoreLimits, rejection: () => Error) {
     this.#limits = limits
-    this.#refusal = refusal
+    this.#rejection = rejection
   }
 
   /** Runs a task once a slot is free. @throws the rejection error, or the task's error */
-  async take<T>(client: string, task: () => Promise<T>): Promise<T> {
+  async run<T>(client: string, task: () => Promise<T>): Promise<T> {
     if (this.#running < this.#limits.running) this.#running++
-    else await this.#turn(client)
+    else await this.#enqueue(client)
     try {
       return await task()
     } finally {
@@ -43,12 +43,12 @@ export class Turns {
     }
   }
 
-  #turn(client: string): Promise<void> {
+  #enqueue(client: string): Promise<void> {
     return new Promise((resolve, reject) => {
       const queue = this.#clients.get(client) ?? []
       this.#clients.set(client, queue)
-      queue.push({ begin: resolve, refuse: () => reject(this.#refusal()) })
-      if (++this.#waiting > this.#limits.waiting) this.#refuseOne()
+      queue.push({ begin: resolve, refuse: () => reject(this.#rejection()) })
+      if (++this.#waiting > this.#limits.waiting) this.#rejectOne()
     })
   }
 
@@ -65,7 +65,7 @@ export class Turns {
   }
 
   /** Rejects the newest task of the client with the longest queue. */
-  #refuseOne(): void {
+  #rejectOne(): void {
     let longest: WaitingTask[] = []
     for (const queue of this.#clients.values()) if (queue.length > longest.length) longest = queue
     const refused = longest.pop()

@@ -9,12 +9,12 @@ import type { Watch } from '#state'
 /** Tracks whether data derived from a query result may still be served. */
 export interface Validity {
   /** True once the state that the query read has changed, or the result was evicted. */
-  readonly outdated: boolean
+  readonly invalidated: boolean
   /**
    * Calls back on invalidation, before any client can learn of the change. @returns a function that cancels the
    * subscription
    */
-  onOutdated(callback: () => void): () => void
+  onInvalidated(callback: () => void): () => void
 }
 
 const FIRED = {
@@ -42,11 +42,11 @@ export class WatchedValidity implements Validity {
     this.#watch = watch
   }
 
-  get outdated(): boolean {
+  get invalidated(): boolean {
     return this.#watch.fired
   }
 
-  onOutdated(callback: () => void): () => void {
+  onInvalidated(callback: () => void): () => void {
     const listener = { callback, cancel: this.#watch.onFire(callback) }
     this.#listeners ??= new Set()
     this.#listeners.add(listener)
@@ -59,7 +59,7 @@ export class WatchedValidity implements Validity {
   /** Invalidates the result because it was evicted. */
   end(): void {
     // A watch that has fired notifies its listeners itself.
-    for (const listener of this.outdated ? [] : (this.#listeners ?? [])) {
+    for (const listener of this.invalidated ? [] : (this.#listeners ?? [])) {
       listener.cancel()
       listener.cancel = FIRED.onFire(listener.callback)
     }
@@ -69,29 +69,29 @@ export class WatchedValidity implements Validity {
 }
 
 /** Validity of the permissions that a result was computed for. */
-export interface Standing {
+export interface PermissionsValidity {
   /** Returns whether the token still has those permissions. */
-  stands(): boolean
+  isCurrent(): boolean
   /** Calls back once the permissions may have changed. @returns a function that cancels the subscription */
   onChange(callback: () => void): () => void
 }
 
 /** Validity of a cached result for one token: also invalidated when the token's permissions change. */
-export class HeldValidity implements Validity {
+export class TokenValidity implements Validity {
   readonly #shared: Validity
-  readonly #standing: Standing
+  readonly #permissions: PermissionsValidity
 
-  constructor(shared: Validity, standing: Standing) {
+  constructor(shared: Validity, permissions: PermissionsValidity) {
     this.#shared = shared
-    this.#standing = standing
+    this.#permissions = permissions
   }
 
-  get outdated(): boolean {
-    return this.#shared.outdated || !this.#standing.stands()
+  get invalidated(): boolean {
+    return this.#shared.invalidated || !this.#permissions.isCurrent()
   }
 
-  onOutdated(callback: () => void): () => void {
-    const cancels = [this.#shared.onOutdated(callback), this.#standing.onChange(callback)]
+  onInvalidated(callback: () => void): () => void {
+    const cancels = [this.#shared.onInvalidated(callback), this.#permissions.onChange(callback)]
     return () => {
       for (const cancel of cancels) cancel()
     }

@@ -2,45 +2,45 @@
  * Limits the number of blocking queries on a server. When all slots are taken, the client with the most loses its
  * oldest, so no client can starve the others.
  */
-import { FairPlaces, type Metrics, networkOf } from '#base'
+import { FairSlots, type Metrics, networkOf } from '#base'
 import { endpointError } from './errors.ts'
 
 /** A blocked request. */
-export interface ParkedWait {
+export interface BlockedRequest {
   /** Completes the request as if it had timed out, if a result is available locally. */
   finish(): void
   /** Fails the request with an error. */
   fail(error: unknown): void
 }
 
-export class WaitPlaces {
+export class WaiterSlots {
   readonly #metrics: Metrics
-  readonly #places: FairPlaces<ParkedWait>
+  readonly #slots: FairSlots<BlockedRequest>
 
   constructor({ metrics, limit }: { readonly metrics: Metrics; readonly limit: number }) {
     this.#metrics = metrics
-    this.#places = new FairPlaces(limit)
+    this.#slots = new FairSlots(limit)
   }
 
   get taken(): number {
-    return this.#places.taken
+    return this.#slots.taken
   }
 
   /** Takes a slot. This may evict another request, which fails with TOO_MANY_WAITERS. */
-  take(asker: string, waiting: ParkedWait): void {
-    const gone = this.#places.take(asker, waiting)
-    if (gone === undefined) return
+  take(client: string, waiting: BlockedRequest): void {
+    const evicted = this.#slots.take(client, waiting)
+    if (evicted === undefined) return
     this.#metrics.count('hanse.endpoints.waits_ended')
-    gone.fail(endpointError('TOO_MANY_WAITERS', { limit: this.#places.limit }))
+    evicted.fail(endpointError('TOO_MANY_WAITERS', { limit: this.#slots.limit }))
   }
 
   /** Completes all blocked requests with their current results, for server shutdown. */
   finishAll(): void {
-    for (const waiting of this.#places.items()) waiting.finish()
+    for (const waiting of this.#slots.items()) waiting.finish()
   }
 
-  leave(asker: string, waiting: ParkedWait): void {
-    this.#places.leave(asker, waiting)
+  leave(client: string, waiting: BlockedRequest): void {
+    this.#slots.leave(client, waiting)
   }
 
   /**
@@ -49,15 +49,15 @@ export class WaitPlaces {
    * @param wait - receives a signal that aborts with the caller's signal or when the slot is evicted
    * @throws HanseError TOO_MANY_WAITERS; errors from `wait`
    */
-  async during<T>(
-    asker: string,
+  async withSlot<T>(
+    client: string,
     signal: AbortSignal | undefined,
     wait: (signal: AbortSignal) => Promise<T>,
   ): Promise<T> {
     const end = new AbortController()
     // Only the remote side has a result, so `finish` does nothing.
     const waiting = { finish: () => {}, fail: (error: unknown) => end.abort(error) }
-    this.take(asker, waiting)
+    this.take(client, waiting)
     try {
       const waited = await wait(signal === undefined ? end.signal : AbortSignal.any([signal, end.signal]))
       end.signal.throwIfAborted()
@@ -65,7 +65,7 @@ export class WaitPlaces {
     } catch (error) {
       throw end.signal.aborted ? end.signal.reason : error
     } finally {
-      this.leave(asker, waiting)
+      this.leave(client, waiting)
     }
   }
 }
@@ -74,6 +74,6 @@ export class WaitPlaces {
  * Returns the key that blocking queries are counted under: the client's address plus, if known, its token. A token
  * alone may be shared by a whole fleet, and an address alone by a gateway or by many processes on one host.
  */
-export function askerAt(remoteAddress = '', accessor = ''): string {
+export function clientKeyOf(remoteAddress = '', accessor = ''): string {
   return `${networkOf(remoteAddress)} ${accessor}`
 }

@@ -4,7 +4,7 @@
 import type { Random } from '#base'
 
 /** The configured timeouts. */
-export interface Waits {
+export interface QueryTimeouts {
   /** `default_query_time`: the wait time of a blocking query without MaxQueryTime. */
   readonly defaultMs: number
   /** `max_query_time`: the cap on a requested wait time. */
@@ -13,7 +13,7 @@ export interface Waits {
   readonly callMs: number
 }
 
-export const DEFAULT_WAITS: Waits = { defaultMs: 300_000, maxMs: 600_000, callMs: 60_000 }
+export const DEFAULT_QUERY_TIMEOUTS: QueryTimeouts = { defaultMs: 300_000, maxMs: 600_000, callMs: 60_000 }
 /** Maximum jitter as a fraction of the wait time, so that blocking queries do not all time out at once. */
 const JITTER_FRACTION = 1 / 16
 /** Jitter is quantized because Node.js keeps one timer list per duration, and thousands of lists are expensive. */
@@ -23,19 +23,19 @@ const FORWARD_HOLD_MS = 7_000
 const NS_PER_MS = 1_000_000
 
 /** Returns the requested wait time in milliseconds, with the default and the cap applied but no jitter. */
-export function cappedWaitMs({ defaultMs, maxMs }: Waits, maxQueryTimeNs: number): number {
-  const askedMs = maxQueryTimeNs / NS_PER_MS
-  return Math.min(askedMs > 0 ? askedMs : defaultMs, maxMs)
+export function cappedWaitMs({ defaultMs, maxMs }: QueryTimeouts, maxQueryTimeNs: number): number {
+  const requestedMs = maxQueryTimeNs / NS_PER_MS
+  return Math.min(requestedMs > 0 ? requestedMs : defaultMs, maxMs)
 }
 
 /** Adds jitter to a wait time and rounds it up to whole milliseconds. */
-export function stretchedMs(waitMs: number, random: Random): number {
+export function withJitterMs(waitMs: number, random: Random): number {
   return Math.ceil(waitMs * (1 + (JITTER_FRACTION * random.int(JITTER_STEPS)) / JITTER_STEPS))
 }
 
 /** Returns the arguments and timeout for a forwarded call. A blocking query (`blocks`) gets a longer timeout. */
 export function forwardedWait<A extends object>(
-  waits: Waits,
+  waits: QueryTimeouts,
   args: A,
 ): { readonly args: A; readonly timeoutMs: number; readonly blocks: boolean } {
   const blocks = 'MinQueryIndex' in args && args.MinQueryIndex !== 0

@@ -6,7 +6,7 @@ import {
   builtinPolicyById,
   expandToken,
   parseRules,
-  policiesInForce,
+  policiesForDatacenter,
   policyHash,
   roleHash,
   tokenHash,
@@ -25,7 +25,7 @@ const IN_RULES = 5
 export const [POLICIES, ROLES] = [6, 3]
 
 /** Returns a seeded generator of random policies, roles and tokens. */
-export function maker(seed: number) {
+export function randomAclGenerator(seed: number) {
   const random = seededRandom(seed)
   const below = (n: number) => random.int(n)
   const one = <T>(all: readonly T[]): T => all[below(all.length)] as T
@@ -83,7 +83,7 @@ export function rulesOf(tx: ReadTx, token: ACLToken, datacenter = 'dc2') {
     policy: (ID) => tx.aclPolicies.get(ID) ?? builtinPolicyById(ID),
     role: (ID) => tx.aclRoles.get(ID),
   })
-  return policiesInForce(policies, datacenter).map(({ Rules }) => parseRules(Rules))
+  return policiesForDatacenter(policies, datacenter).map(({ Rules }) => parseRules(Rules))
 }
 
 /** Lists everything that an authorizer allows, among the resources and names that the generated rules can mention. */

@@ -10,7 +10,7 @@ import { entryFromValue, storedEntry } from '#mesh'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { federation } from '../endpoints/datacenters-fixture.ts'
-import { copiesInto } from './replication/copies-fixture.ts'
+import { createReplicators } from './replication/copies-fixture.ts'
 import { PrimaryIdentity } from './replication/primary-identity.ts'
 
 const [FORMER, PRIMARY] = ['11111111-1111-1111-1111-111111111111', '22222222-2222-2222-2222-222222222222']
@@ -25,7 +25,7 @@ test('a denial that is kept is in force all the time, though an older list of th
   await dc1.state.write((tx) => [tx.putCaRoots(StoredRoots.of({ ClusterID: FORMER })), tx.putConfigEntry(denial)])
   const isThere = () => dc2.state.read((tx) => tx.configEntries.get('service-intentions', 'db')).value !== undefined
   const identity = new PrimaryIdentity('dc1', { ...dependencies, state: dc2.state })
-  const copies = copiesInto(dc2.state, dependencies)
+  const copies = createReplicators(dc2.state, dependencies)
   // The primary gets the data of another cluster, and the answer to one list is held back until somebody has decided.
   let isOther = false
   const decided = Promise.withResolvers<void>()

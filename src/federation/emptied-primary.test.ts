@@ -10,23 +10,23 @@ import { CADriver } from '#ca'
 import { CAConfiguration, DataSet, FollowedPrimary, FollowPrimaryRequest, ServiceDefaults } from '#codec'
 import { configEntry, federationState, followPrimary } from '#endpoints'
 import { StoredRoots } from '#state'
-import type { Content } from '#store'
+import type { KeyValueRecord } from '#store'
 import { eventually } from '../../test/support/eventually.ts'
 import { authorityOf } from './authority-fixture.ts'
-import { type CopyingPair, copiesInto, copyingPair, dependencies } from './replication/copies-fixture.ts'
+import { createReplicators, dependencies, type ReplicatingPair, replicatingPair } from './replication/copies-fixture.ts'
 
 const CLUSTER = '11111111-1111-1111-1111-111111111111'
 const Configuration = CAConfiguration.of({ Provider: 'consul' })
 
-let both: CopyingPair['both']
-let dc1: CopyingPair['dc1']
-let dc2: CopyingPair['dc2']
-let copies: CopyingPair['copies']
-let identity: CopyingPair['identity']
-let close: CopyingPair['close']
+let both: ReplicatingPair['both']
+let dc1: ReplicatingPair['dc1']
+let dc2: ReplicatingPair['dc2']
+let copies: ReplicatingPair['copies']
+let identity: ReplicatingPair['identity']
+let close: ReplicatingPair['close']
 
 beforeEach(async () => {
-  ;({ both, dc1, dc2, copies, identity, close } = await copyingPair())
+  ;({ both, dc1, dc2, copies, identity, close } = await replicatingPair())
 })
 afterEach(() => close())
 
@@ -53,12 +53,12 @@ const isRefused = () =>
 const trust = (root: string) =>
   dc2.state.write((tx) => tx.putCaRoots(StoredRoots.of({ ClusterID: CLUSTER, Roots: [authorityOf(root).root] })))
 
-async function dump(): Promise<{ readonly records: readonly Content[]; readonly index: number }> {
-  const records: Content[] = []
+async function dump(): Promise<{ readonly records: readonly KeyValueRecord[]; readonly index: number }> {
+  const records: KeyValueRecord[] = []
   const { index } = await dc1.state.dump((some) => void records.push(...some))
   return { records, index }
 }
-const withoutDataSet = (records: readonly Content[]) => records.filter(({ key }) => !key.startsWith('data-set/'))
+const withoutDataSet = (records: readonly KeyValueRecord[]) => records.filter(({ key }) => !key.startsWith('data-set/'))
 const restore = ({ records, index }: Awaited<ReturnType<typeof dump>>) =>
   dc1.state.restore(
     (async function* () {
@@ -158,7 +158,7 @@ test('a primary is followed through an upgrade to a release that says where its 
 test('what fails is not tried without a pause while servers of two releases answer in the primary', async () => {
   await begin('first', 'old')
   await trust('old')
-  const patient = copiesInto(dc2.state, { ...dependencies, clock: new ManualClock() })
+  const patient = createReplicators(dc2.state, { ...dependencies, clock: new ManualClock() })
   const types = ['config-entries', 'federation-state']
   for (const method of [configEntry.listAll.name, federationState.list.name]) both.failing.set(method, 'not now')
   patient.start(dc2.endpoints)

@@ -4,12 +4,12 @@
 import { errorTable } from '#base'
 
 /** Warns the operator what happens to local tokens when the primary's data is adopted. */
-export const LOSING_TOKENS = 'local tokens that would lose a deny rule are deleted'
+export const TOKEN_DELETION_NOTE = 'local tokens that would lose a deny rule are deleted'
 
 /**
  * Explains which token can accept a primary when ACLs are enabled; the primary's own tokens are not valid until then.
  */
-export const AS_OPERATOR =
+export const OPERATOR_TOKEN_NOTE =
   '(with ACLs: use a token of this datacenter with operator:write, or "recovery.token" in the data directory of one of its servers)'
 
 export const federationError = errorTable({
@@ -42,7 +42,7 @@ export const federationError = errorTable({
         ? `Cannot replicate from primary "${datacenter}": it ${found === '' ? 'has' : `is cluster "${found}" with`} a reinitialized data store, and the local data was replicated before that`
         : `Cannot replicate from primary "${datacenter}": ${found === '' ? 'it reports no cluster ID' : `it is cluster "${found}"`}, but the local data was replicated from cluster "${known}"`,
     hint: ({ found }: { found: string }) =>
-      `restore the primary from its snapshot; or, to accept the new primary (its data replaces the local data, and ${LOSING_TOKENS}): ${found === '' ? 'set connect.enabled in the primary, which gives it a cluster ID' : `hanse federation follow-primary ${found} ${AS_OPERATOR}`}`,
+      `restore the primary from its snapshot; or, to accept the new primary (its data replaces the local data, and ${TOKEN_DELETION_NOTE}): ${found === '' ? 'set connect.enabled in the primary, which gives it a cluster ID' : `hanse federation follow-primary ${found} ${OPERATOR_TOKEN_NOTE}`}`,
   },
   REPLICATED_ELSEWHERE: {
     status: 500,
@@ -61,7 +61,7 @@ export const federationError = errorTable({
     hint: ({ found }: { found: string }) =>
       found === ''
         ? 'the primary has no CA yet, which is needed to identify it: set connect.enabled in the primary'
-        : `to keep the data, run in this datacenter: hanse federation follow-primary -keep ${found}; to discard it (${LOSING_TOKENS}), run the same without -keep ${AS_OPERATOR}`,
+        : `to keep the data, run in this datacenter: hanse federation follow-primary -keep ${found}; to discard it (${TOKEN_DELETION_NOTE}), run the same without -keep ${OPERATOR_TOKEN_NOTE}`,
   },
   REPLICATION_FILTERED: {
     status: 500,

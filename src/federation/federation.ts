@@ -4,18 +4,18 @@
  */
 import { type Clock, formatHostPort, type Logger, type Metrics, type Random } from '#base'
 import type { CertificateExpiry, PrimaryAuthority } from '#ca'
-import { ACLReplicationStatus, type FederationState, FederationStateRequest, type SpeakingServer } from '#codec'
+import { ACLReplicationStatus, type FederationState, FederationStateRequest, type ReportingServer } from '#codec'
 import { type AnyOperation, type Endpoints, federationState } from '#endpoints'
 import type { GossipEvent, GossipPool } from '#gossip'
 import { RpcConnectionPool } from '#net'
 import type { State } from '#state'
 import { catalogGateways, FederationStateAntiEntropy } from './gateways/federation-states.ts'
 import { type TrafficOperation, trafficOperation } from './gateways/gateway-traffic.ts'
-import { forgetGoneDatacenters } from './gateways/gone-datacenters.ts'
+import { startDatacenterReaper } from './gateways/gone-datacenters.ts'
 import { PrimaryGatewaysPusher, primaryGatewaysOperation } from './gateways/primary-gateways.ts'
-import { Probe } from './gateways/probe.ts'
+import { DatacenterProbe } from './gateways/probe.ts'
 import { primaryAuthority } from './primary-authority.ts'
-import { copyNowOperation, untilCopied } from './replication/own-writes.ts'
+import { replicateNowOperation, untilReplicated } from './replication/own-writes.ts'
 import { PrimaryIdentity } from './replication/primary-identity.ts'
 import { Replicators } from './replication/replicators.ts'
 import { Diagnostics } from './status/diagnostics.ts'
@@ -30,7 +30,7 @@ import type { WanLink } from './wan/wan-link.ts'
 import { WanRejoin } from './wan/wan-rejoin.ts'
 
 /** How often followers poll the leader for the replication status. */
-const LEARN_INTERVAL_MS = 10_000
+const STATUS_POLL_INTERVAL_MS = 10_000
 
 export interface FederationOptions {
   readonly datacenter: string
@@ -63,10 +63,10 @@ export class Federation {
   readonly #dependencies: FederationDependencies
   readonly #pool: RpcConnectionPool
   readonly #diagnostics: Diagnostics
-  readonly #probe: Probe
+  readonly #probe: DatacenterProbe
   readonly #replicators: Replicators
   readonly #history: FederationHistory
-  readonly #copyNow = copyNowOperation((type) => this.#replicators.copyNow(type))
+  readonly #replicateNow = replicateNowOperation((type) => this.#replicators.replicateNow(type))
   /** Tracks which primary cluster a secondary replicates from. */
   readonly identity: PrimaryIdentity
   /** Returns this server's federation status to servers of any datacenter. */
@@ -98,7 +98,13 @@ export class Federation {
       isConnected: (datacenter) => this.#pool.isConnected(datacenter),
     })
     const retryFailed = link.dialer.retryFailed.bind(link.dialer)
-    this.#probe = new Probe({ router: this.router, reachability: link.reachability, clock, random, retryFailed })
+    this.#probe = new DatacenterProbe({
+      router: this.router,
+      reachability: link.reachability,
+      clock,
+      random,
+      retryFailed,
+    })
     this.identity = new PrimaryIdentity(options.primaryDatacenter, dependencies)
     this.#replicators = new Replicators(options.primaryDatacenter, {
       ...dependencies,
@@ -117,7 +123,7 @@ export class Federation {
       router: this.router,
       replication: () => this.#replicators.status,
       identity: this.identity,
-      onLook: (view) => this.#history.look(view),
+      onCheck: (view) => this.#history.record(view),
     })
   }
 
@@ -133,7 +139,7 @@ export class Federation {
         this.#wake()
       }),
       this.#replicators.operation,
-      this.#copyNow,
+      this.#replicateNow,
       this.statusOperation,
       this.trafficOperation,
       this.#history.operation,
@@ -150,8 +156,8 @@ export class Federation {
   /** In a secondary, first fetches the replication status from the leader. */
   async #status(): Promise<FederationStatus> {
     const endpoints = this.#endpoints
-    if (!this.#primary && this.#options.enabled && endpoints) await this.#replicators.learn(endpoints)
-    const history = endpoints ? await this.#history.ask(endpoints) : this.#history.own
+    if (!this.#primary && this.#options.enabled && endpoints) await this.#replicators.fetchLeaderStatus(endpoints)
+    const history = endpoints ? await this.#history.fetchFromLeader(endpoints) : this.#history.own
     return { ...this.#diagnostics.status(), ...history }
   }
 
@@ -200,7 +206,7 @@ export class Federation {
     const { wan, link } = this.#dependencies
     if (wan && this.#options.enabled) this.#startRejoin(wan)
     if (wan) this.#startFlood(wan)
-    this.#followStates()
+    this.#watchStates()
     this.#diagnostics.start()
     this.#stops.push(() => this.#diagnostics.stop())
     if (!this.#options.enabled) return
@@ -209,8 +215,11 @@ export class Federation {
     if (wan) this.#stops.push(wan.on((event) => this.#onGossip(event)))
     this.#stops.push(link.reachability.onChange((datacenter, reachable) => this.#onReachable(datacenter, reachable)))
     if (this.#primary || !wan) return
-    this.#keepJoined(wan)
-    const learning = this.#dependencies.clock.every(LEARN_INTERVAL_MS, () => void this.#replicators.learn(endpoints))
+    this.#startWanJoin(wan)
+    const learning = this.#dependencies.clock.every(
+      STATUS_POLL_INTERVAL_MS,
+      () => void this.#replicators.fetchLeaderStatus(endpoints),
+    )
     this.#stops.push(() => learning.cancel())
   }
 
@@ -225,11 +234,11 @@ export class Federation {
     const { enabled } = this.#options
     if (!enabled) return () => {}
     const endpoints = this.#connected
-    const stopTelling = this.#startAntiEntropy(endpoints)
+    const stopAntiEntropy = this.#startAntiEntropy(endpoints)
     const stopRest = this.#primary ? this.#startPrimary(endpoints) : this.#startReplicators(endpoints)
     const stop = () => {
       stopRest()
-      stopTelling()
+      stopAntiEntropy()
     }
     // Stop immediately: other leader tasks may be slow to stop, while the next leader is already replicating.
     signal.addEventListener('abort', stop, { once: true })
@@ -264,7 +273,7 @@ export class Federation {
     }
   }
 
-  #ownServers(): readonly SpeakingServer[] {
+  #ownServers(): readonly ReportingServer[] {
     return this.#dependencies.lan.members().flatMap((member) => {
       const server = member.status === 'alive' ? asServer(member) : undefined
       if (!server) return []
@@ -276,7 +285,7 @@ export class Federation {
     const pusher = new PrimaryGatewaysPusher(this.#options.datacenter, { ...this.#dependencies, router: this.router })
     this.#pusher = pusher
     pusher.start()
-    const stopForgetting = forgetGoneDatacenters({
+    const stopForgetting = startDatacenterReaper({
       ...this.#dependencies,
       datacenters: () => this.router.datacenters(),
       remove: async (State) => {
@@ -297,7 +306,7 @@ export class Federation {
     return this.#replicators.start(endpoints)
   }
 
-  #keepJoined(wan: GossipPool): void {
+  #startWanJoin(wan: GossipPool): void {
     const { clock, random, log } = this.#dependencies
     const { primaryDatacenter } = this.#options
     const wanJoin = new WanJoin(primaryDatacenter, {
@@ -313,9 +322,9 @@ export class Federation {
   }
 
   /** Waits briefly until a write made in the primary has been replicated to this datacenter. */
-  async untilCopied(method: string): Promise<void> {
+  async untilReplicated(method: string): Promise<void> {
     const endpoints = this.#endpoints
-    if (endpoints) await untilCopied(method, { ...this.#dependencies, endpoints, operation: this.#copyNow })
+    if (endpoints) await untilReplicated(method, { ...this.#dependencies, endpoints, operation: this.#replicateNow })
   }
 
   /** Serves GET /v1/acl/replication. `enabled` is whether ACLs are enabled. */
@@ -326,7 +335,7 @@ export class Federation {
 
   /** Restarts replication from scratch after the token has changed. */
   retryReplication(): void {
-    this.#replicators.again()
+    this.#replicators.resync()
   }
 
   /** Federation states are replicated only when every server on both sides knows them. */
@@ -342,14 +351,14 @@ export class Federation {
    * Feeds store changes to the gateway locator. Local gateways come from the catalog, because the local federation
    * state is stale while the primary is unreachable.
    */
-  #followStates(): void {
+  #watchStates(): void {
     const { state, link } = this.#dependencies
     let cancel = () => {}
     const follow = () => {
       const { value, watch } = state.read((tx) => ({ states: tx.federationStates.all(), own: catalogGateways(tx) }))
       link.locator.setStates(value.states)
       link.locator.setOwn(value.own)
-      this.#rejoin?.follow(value.states.flatMap((entry) => (this.#isOther(entry) ? [entry.Datacenter] : [])))
+      this.#rejoin?.setDatacenters(value.states.flatMap((entry) => (this.#isOther(entry) ? [entry.Datacenter] : [])))
       this.#onGateways()
       cancel = watch.onFire(follow)
     }
@@ -383,8 +392,8 @@ export class Federation {
     this.#rejoin?.wake()
     for (const datacenter of this.router.datacenters()) {
       if (datacenter === this.#options.datacenter || reachability.path(datacenter)?.reachable) continue
-      reachability.reopen(datacenter)
-      if (this.#options.enabled) this.#probe.now(datacenter)
+      reachability.resetCircuit(datacenter)
+      if (this.#options.enabled) this.#probe.pingNow(datacenter)
     }
   }
 
@@ -398,7 +407,7 @@ export class Federation {
     if (event.type !== 'member-join' && event.type !== 'member-update') return
     for (const member of event.members) {
       const server = asServer(member)
-      if (server && server.datacenter !== this.#options.datacenter) this.#probe.now(server.datacenter)
+      if (server && server.datacenter !== this.#options.datacenter) this.#probe.pingNow(server.datacenter)
     }
   }
 
@@ -407,10 +416,10 @@ export class Federation {
     const primary = datacenter === this.#options.primaryDatacenter
     if (reachable) log.info('datacenter reachable', { datacenter, primary })
     else {
-      const way = this.#dependencies.link.reachability.path(datacenter)
+      const path = this.#dependencies.link.reachability.path(datacenter)
       log.warn(primary ? 'degraded: primary unreachable' : 'datacenter unreachable', {
         datacenter,
-        error: way?.lastError,
+        error: path?.lastError,
       })
     }
     if (!reachable) {
@@ -419,7 +428,7 @@ export class Federation {
       return
     }
     if (primary) {
-      if (this.#primaryWasLost) this.#wanJoin?.again()
+      if (this.#primaryWasLost) this.#wanJoin?.rejoin()
       this.#primaryWasLost = false
       this.#wake()
     }

@@ -11,8 +11,8 @@ import { followPrimary, seedAcls } from '#endpoints'
 import { type ReadTx, StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { federation } from '../endpoints/datacenters-fixture.ts'
-import { allowed, id, maker, POLICIES, ROLES, rulesOf } from './chance-fixture.ts'
-import { copiesInto } from './replication/copies-fixture.ts'
+import { allowed, id, POLICIES, ROLES, randomAclGenerator, rulesOf } from './chance-fixture.ts'
+import { createReplicators } from './replication/copies-fixture.ts'
 
 const [SHARED, OWN] = ['00000000-0000-0000-0000-00000000bbbb', '00000000-0000-0000-0000-00000000cccc']
 const CLUSTER = '11111111-1111-1111-1111-111111111111'
@@ -35,11 +35,11 @@ for (const { how, Token, Keep, defaultPolicy, seeds } of [
       } as const
       const both = await federation(['dc1', 'dc2'], { acl })
       const [dc1, dc2] = [both.of('dc1'), both.of('dc2')]
-      const copies = copiesInto(dc2.state, dependencies)
+      const copies = createReplicators(dc2.state, dependencies)
       try {
         await seedAcls(dc1.state, dependencies, { primary: true, initialManagement: SHARED })
         await seedAcls(dc2.state, dependencies, { primary: true, initialManagement: Token })
-        const make = maker(seed)
+        const make = randomAclGenerator(seed)
         const policies = Array.from({ length: POLICIES }, (_, n) => make.policy(n))
         const roles = Array.from({ length: ROLES }, (_, n) => make.role(n))
         const tokens = Array.from({ length: TOKENS }, (_, n) => make.token(n, true))
@@ -114,12 +114,12 @@ test('with -keep, every token keeps its rights where the primary has other objec
     } as const
     const both = await federation(['dc1', 'dc2'], { acl })
     const [dc1, dc2] = [both.of('dc1'), both.of('dc2')]
-    const copies = copiesInto(dc2.state, dependencies)
+    const copies = createReplicators(dc2.state, dependencies)
     try {
       for (const { state } of [dc1, dc2]) {
         await seedAcls(state, dependencies, { primary: true, initialManagement: SHARED })
       }
-      const make = maker(seed)
+      const make = randomAclGenerator(seed)
       const tokens = Array.from({ length: TOKENS }, (_, n) => make.token(n, n % 2 === 0))
       await dc2.state.write((tx) => {
         tx.putCaRoots(StoredRoots.of({ ClusterID: id(1, 1) }))

@@ -17,9 +17,14 @@ import {
 } from '#codec'
 import { followPrimary, seedAcls } from '#endpoints'
 import { StoredAuthority, StoredRoots, type WriteTx } from '#state'
-import type { Content } from '#store'
+import type { KeyValueRecord } from '#store'
 import { eventually } from '../../test/support/eventually.ts'
-import { type CopyingPair, copyingPair, copyingTokens, dependencies } from './replication/copies-fixture.ts'
+import {
+  dependencies,
+  type ReplicatingPair,
+  replicatingPair,
+  tokenReplicationAcl,
+} from './replication/copies-fixture.ts'
 import { PrimaryIdentity } from './replication/primary-identity.ts'
 
 const Token = '00000000-0000-0000-0000-00000000bbbb'
@@ -30,11 +35,11 @@ const [root, intermediate] = [createCertificateAuthority().certPem, createCertif
 const rootsOf = (TrustDomain: string) => IndexedCARoots.of({ TrustDomain })
 
 /** The former primary. */
-let dc1: CopyingPair['dc1']
+let dc1: ReplicatingPair['dc1']
 /** The primary. */
-let dc2: CopyingPair['dc2']
-let identity: CopyingPair['identity']
-let close: CopyingPair['close']
+let dc2: ReplicatingPair['dc2']
+let identity: ReplicatingPair['identity']
+let close: ReplicatingPair['close']
 
 function putPolicy(tx: WriteTx, name: string): void {
   const ID = `00000000-0000-0000-0000-${Buffer.from(name.padEnd(6)).toString('hex')}`
@@ -48,7 +53,7 @@ const putAuthority = (tx: WriteTx, CertPEM: string) => {
 }
 
 before(async () => {
-  ;({ dc1, dc2, identity, close } = await copyingPair({ acl: copyingTokens(Token) }, 'dc2'))
+  ;({ dc1, dc2, identity, close } = await replicatingPair({ acl: tokenReplicationAcl(Token) }, 'dc2'))
   for (const { state } of [dc1, dc2]) {
     await seedAcls(state, dependencies, { primary: true, initialManagement: Token })
     await state.write((tx) => {
@@ -68,7 +73,7 @@ const noteFollowed = (followed: Partial<FollowedPrimary>) =>
 test('nothing is copied over data of its own from a primary that has no authority yet', async () => {
   await dc1.state.write((tx) => putAuthority(tx, root))
   await assert.rejects(identity.check(rootsOf('')), { code: 'OWN_DATA', hint: /connect\.enabled/ })
-  assert.equal(identity.stranger, undefined, 'there is nothing to decide for')
+  assert.equal(identity.unacceptedPrimary, undefined, 'there is nothing to decide for')
 })
 
 test('a datacenter that signed with the root has data of its own, though it has the cluster ID of the primary', async () => {
@@ -77,7 +82,7 @@ test('a datacenter that signed with the root has data of its own, though it has 
     code: 'OWN_DATA',
     message: /1 other config entry, 2 policies$/,
   })
-  assert.equal(identity.stranger?.Offered, CLUSTER)
+  assert.equal(identity.unacceptedPrimary?.Offered, CLUSTER)
 })
 
 test('what it wrote since goes to the primary, and what both have is no obstacle', async () => {
@@ -86,11 +91,11 @@ test('what it wrote since goes to the primary, and what both have is no obstacle
   assert.deepEqual(policies.find(({ Name }) => Name === 'since')?.Datacenters, ['dc1'])
   assert.equal(policies.find(({ Name }) => Name === 'both')?.Datacenters, null)
   await identity.check(rootsOf(TRUST_DOMAIN))
-  assert.equal(identity.stranger, undefined)
+  assert.equal(identity.unacceptedPrimary, undefined)
 })
 
 test('of two clusters that two servers meet at the same time, one alone is copied', async () => {
-  const other = await copyingPair()
+  const other = await replicatingPair()
   const checks = await Promise.allSettled(
     ['a.consul', 'b.consul'].map((domain) => other.identity.check(rootsOf(domain))),
   )
@@ -110,7 +115,7 @@ test('a secondary that an earlier release made the primary for a while has data 
   await dc1.state.write((tx) => putAuthority(tx, root))
   await noteFollowed({ Datacenter: 'dc2', ClusterID: CLUSTER })
   await assert.rejects(identity.check(rootsOf(TRUST_DOMAIN)), { code: 'OWN_DATA' })
-  assert.equal(identity.stranger?.Offered, CLUSTER)
+  assert.equal(identity.unacceptedPrimary?.Offered, CLUSTER)
   await dc1.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: CLUSTER, Token }))
   // Its own root signs until the primary has signed an intermediate.
   await identity.check(rootsOf(TRUST_DOMAIN))
@@ -118,7 +123,7 @@ test('a secondary that an earlier release made the primary for a while has data 
 
 test('a primary that gets back a snapshot of its time as a secondary still has data of its own', async () => {
   await noteFollowed({ Datacenter: 'dc2', ClusterID: CLUSTER, EndIsNoted: true })
-  const records: Content[] = []
+  const records: KeyValueRecord[] = []
   const { index } = await dc1.state.dump((some) => void records.push(...some))
   const end = await new PrimaryIdentity('dc1', { ...dependencies, state: dc1.state }).forget()
   await dc1.state.restore(

@@ -8,7 +8,7 @@ export { Federation } from './federation.ts'
 export { compareFederationStates } from './gateways/federation-states.ts'
 export { GatewayLocator } from './gateways/gateway-locator.ts'
 export { Reachability } from './gateways/reachability.ts'
-export { type Listed, Replicator } from './replication/replication.ts'
+export { type PrimaryList, Replicator } from './replication/replication.ts'
 export { exportFederationSecret, gossipKeyInUse } from './secret/export-secret.ts'
 export { type FederationSecret, parseFederationSecret, renderFederationSecret } from './secret/secret.ts'
 export { secretFlaws } from './secret/secret-check.ts'
@@ -18,10 +18,10 @@ export { LocalServers } from './wan/local-servers.ts'
 export {
   asServer,
   concernsServers,
+  datacentersWithoutServers,
   isServerCertificate,
+  serversWithoutCallerDatacenters,
   serverTags,
-  unawareOfCallerDatacenters,
-  unheardDatacenters,
 } from './wan/servers.ts'
 export { WanFlood } from './wan/wan-flood.ts'
 export { WanJoin } from './wan/wan-join.ts'

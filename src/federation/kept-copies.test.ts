@@ -24,7 +24,7 @@ import { acl, followPrimary, seedAcls } from '#endpoints'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { type Datacenter, type Federation, federation } from '../endpoints/datacenters-fixture.ts'
-import { copiesInto } from './replication/copies-fixture.ts'
+import { createReplicators } from './replication/copies-fixture.ts'
 import type { Replicators } from './replication/replicators.ts'
 
 const Token = '00000000-0000-0000-0000-00000000bbbb'
@@ -54,8 +54,8 @@ function token(ID: string, Local: boolean, links: readonly string[], roles: read
 }
 const follow = (Keep: boolean) =>
   dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: CLUSTER, Keep, Token }))
-const mayRead = async (secret: string, key: string) => (await dc2.endpoints.rightsOf(secret)).allows.keyRead(key)
-const mayWrite = async (secret: string, key: string) => (await dc2.endpoints.rightsOf(secret)).allows.keyWrite(key)
+const mayRead = async (secret: string, key: string) => (await dc2.endpoints.permissionsOf(secret)).allows.keyRead(key)
+const mayWrite = async (secret: string, key: string) => (await dc2.endpoints.permissionsOf(secret)).allows.keyWrite(key)
 const isCopied = () =>
   eventually('the primary is copied', () =>
     ['acl-policies', 'acl-roles', 'acl-tokens'].every((type) => {
@@ -81,7 +81,7 @@ beforeEach(async () => {
     tx.putAclPolicy(policy(DENYING, 'no-secrets', 'key_prefix "secret/" { policy = "deny" }'))
     tx.putAclToken(token(LOCAL, true, [ALLOWING, DENYING]))
   })
-  copies = copiesInto(dc2.state, dependencies)
+  copies = createReplicators(dc2.state, dependencies)
 })
 afterEach(async () => {
   copies.stop()
@@ -229,10 +229,10 @@ test('what one role denied is denied at every moment when another one takes that
   await dc2.state.write((tx) => void tx.putAclToken(token(GLOBAL, true, [], [emptied, deleted, id(9)])))
   const seen: boolean[][] = []
   const look = () => {
-    const rights = dc2.endpoints.rightsOf(GLOBAL)
+    const rights = dc2.endpoints.permissionsOf(GLOBAL)
     assert.ok(!(rights instanceof Promise))
     seen.push(['a/x', 'b/x', 'c'].map((key) => rights.allows.keyRead(key)))
-    dc2.endpoints.onRightsChange(GLOBAL, look)
+    dc2.endpoints.onPermissionsChange(GLOBAL, look)
   }
   look()
   await dc1.state.write((tx) => {

@@ -6,12 +6,12 @@ import { test } from 'node:test'
 import { policyHash, roleHash } from '#acl'
 import { Metrics, silentLogger, systemClock, systemRandom } from '#base'
 import { ACLPolicy, ACLRole, ACLToken, FollowPrimaryRequest } from '#codec'
-import { acl, followPrimary, type Rights, seedAcls } from '#endpoints'
+import { type AclPermissions, acl, followPrimary, seedAcls } from '#endpoints'
 import { entryFromValue, normalizeEntry, storedEntry } from '#mesh'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { federation } from '../endpoints/datacenters-fixture.ts'
-import { copiesInto } from './replication/copies-fixture.ts'
+import { createReplicators } from './replication/copies-fixture.ts'
 
 const Token = '00000000-0000-0000-0000-00000000bbbb'
 const id = (n: number) => `${n}`.padStart(8, '0').concat('-1111-4111-8111-111111111111')
@@ -48,14 +48,14 @@ for (const { how, others, byRole } of [
       const Roles = byRole ? [link(ROLE)] : []
       tx.putAclToken(ACLToken.of({ AccessorID: LOCAL, SecretID: LOCAL, Local: true, Policies, Roles }))
     })
-    const copies = copiesInto(dc2.state, dependencies)
+    const copies = createReplicators(dc2.state, dependencies)
     copies.start(dc2.endpoints)
     try {
       await eventually('the primary is met', () => /"dc1" yet/.test(copies.status['acl-policies']?.lastError ?? ''))
       const seen = new Set<string>()
       const look = () => {
         const { watch } = dc2.state.read((tx) => [tx.aclPolicies.all(), tx.aclRoles.all()])
-        const { allows } = dc2.endpoints.rightsOf(LOCAL) as Rights
+        const { allows } = dc2.endpoints.permissionsOf(LOCAL) as AclPermissions
         seen.add(
           `${allows.keyWrite('a') ? 'writes' : 'lost its rights'}${allows.keyWrite('secret/x') ? ', also secrets' : ''}`,
         )
@@ -115,7 +115,7 @@ for (const { what, isRefused } of [
       put(KEPT, [shared.ID])
       put(LESS, [ALLOWING])
     })
-    const copies = copiesInto(dc2.state, dependencies)
+    const copies = createReplicators(dc2.state, dependencies)
     copies.start(dc2.endpoints)
     try {
       await eventually('the primary is met', () => /"dc1" yet/.test(copies.status['acl-policies']?.lastError ?? ''))
@@ -124,7 +124,7 @@ for (const { what, isRefused } of [
         const { watch } = dc2.state.read((tx) => [tx.aclPolicies.all(), tx.aclRoles.all(), tx.aclTokens.all()])
         for (const secret of [LOCAL, BY_ROLE, BY_SHARED, BY_OWN, KEPT]) {
           const isHere = dc2.state.read((tx) => tx.aclTokens.get(secret)).value !== undefined
-          if (isHere) seen.add((dc2.endpoints.rightsOf(secret) as Rights).allows.keyRead('secret/x'))
+          if (isHere) seen.add((dc2.endpoints.permissionsOf(secret) as AclPermissions).allows.keyRead('secret/x'))
         }
         watch.onFire(look)
       }
@@ -140,7 +140,7 @@ for (const { what, isRefused } of [
       ).value
       assert.deepEqual(here, isRefused ? [LESS] : [KEPT, LESS])
       assert.deepEqual([...seen], [false])
-      const { allows } = await dc2.endpoints.rightsOf(LESS)
+      const { allows } = await dc2.endpoints.permissionsOf(LESS)
       assert.deepEqual([allows.keyRead('a'), allows.keyWrite('a')], [true, false])
     } finally {
       copies.stop()
@@ -170,7 +170,7 @@ test('a token that would lose a denial with a role goes also after an attempt wi
     tx.putAclRole(role(ALLOWING, DENYING))
     tx.putAclToken(ACLToken.of({ AccessorID: LOCAL, SecretID: LOCAL, Local: true, Roles: [link(ROLE)] }))
   })
-  const copies = copiesInto(dc2.state, dependencies)
+  const copies = createReplicators(dc2.state, dependencies)
   copies.start(dc2.endpoints)
   try {
     await eventually('the primary is met', () => /"dc1" yet/.test(copies.status['acl-policies']?.lastError ?? ''))
@@ -196,7 +196,7 @@ test('what an intention allows to all is in the primary only after its exception
     tx.putConfigEntry(intention('*', '*', 'allow'))
     tx.putConfigEntry(intention('web', 'strangers', 'deny'))
   })
-  const copies = copiesInto(dc2.state, dependencies)
+  const copies = createReplicators(dc2.state, dependencies)
   copies.start(dc2.endpoints)
   try {
     await eventually('the primary is met', () => /"dc1" yet/.test(copies.status['config-entries']?.lastError ?? ''))
@@ -232,7 +232,7 @@ test('what is denied to all is taken along, though the primary has other excepti
     tx.putConfigEntry(intention('web', 'strangers', 'allow'))
     tx.putConfigEntry({ ...intention('api', 'strangers', 'deny'), Hash: 0 })
   })
-  const copies = copiesInto(dc2.state, dependencies)
+  const copies = createReplicators(dc2.state, dependencies)
   copies.start(dc2.endpoints)
   try {
     await eventually('the primary is met', () => /"dc1" yet/.test(copies.status['config-entries']?.lastError ?? ''))

@@ -38,7 +38,7 @@ const token = (id: string, policyId: string) => {
   return { ...made, Hash: tokenHash(made) }
 }
 const may = async ({ endpoints }: Datacenter, secret: string, right: (allows: Authorizer) => boolean) =>
-  right((await endpoints.rightsOf(secret)).allows)
+  right((await endpoints.permissionsOf(secret)).allows)
 
 before(async () => {
   both = await federation(['dc1', 'dc2'], { acl: rules })

@@ -7,20 +7,20 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
 import {
-  certificateFacts,
   certificatesFromPem,
   DCSpecificRequest,
   decode,
   ServiceDumpRequest,
   string,
   struct,
+  summarizeCertificate,
   uint,
 } from '#codec'
 import { connectCa, Endpoints, type ForwardRequest, internal, NO_ACLS, type Router } from '#endpoints'
 import { State } from '#state'
 import { openMemory } from '#store'
 import { eventually } from '../../test/support/eventually.ts'
-import { copiesInto, copyingTokens, dependencies } from './replication/copies-fixture.ts'
+import { createReplicators, dependencies, tokenReplicationAcl } from './replication/copies-fixture.ts'
 
 interface Recorded {
   readonly method: string
@@ -79,10 +79,10 @@ test('a secondary copies all that the smallest primary has, and its tokens are g
       leaderAddress: () => '',
       peers: () => [],
     },
-    acl: { ...NO_ACLS, ...copyingTokens(REPLICATION) },
+    acl: { ...NO_ACLS, ...tokenReplicationAcl(REPLICATION) },
   })
   const locator = { replicationSucceeded: () => void copied.worked++, replicationFailed: () => void copied.failed++ }
-  const copies = copiesInto(state, { ...base, locator }, 'dcp')
+  const copies = createReplicators(state, { ...base, locator }, 'dcp')
   copies.start(endpoints)
   context.after(async () => {
     copies.stop()
@@ -108,7 +108,7 @@ test('a secondary copies all that the smallest primary has, and its tokens are g
   assert.deepEqual([held.roles, held.states], [[], []])
   assert.ok(held.defaults?.Kind === 'service-defaults' && held.defaults.Protocol === 'http')
   assert.ok(held.global?.Kind === 'proxy-defaults' && held.global.MeshGateway.Mode === 'local')
-  const rights = await endpoints.rightsOf(MANAGEMENT)
+  const rights = await endpoints.permissionsOf(MANAGEMENT)
   assert.ok(rights.allows.keyWrite('any') && rights.allows.operatorWrite())
   // The token was replicated: nobody is asked about it.
   assert.ok(!asked.some(({ method }) => method === 'ACL.TokenRead'))
@@ -118,7 +118,7 @@ test('a secondary copies all that the smallest primary has, and its tokens are g
   assert.equal(roots.TrustDomain, TRUST_DOMAIN)
   const [root] = certificatesFromPem(roots.Roots?.[0]?.RootCert ?? '', 'recorded')
   assert.ok(root)
-  assert.deepEqual(certificateFacts(root).uris, [`spiffe://${TRUST_DOMAIN}`])
+  assert.deepEqual(summarizeCertificate(root).uris, [`spiffe://${TRUST_DOMAIN}`])
   const dump = await endpoints.call(internal.serviceDump, ServiceDumpRequest.of({ ...inPrimary, UseServiceKind: true }))
   assert.deepEqual([dump.Index, dump.Nodes], [5, []])
   assert.equal(decode(string, replies.get('Status.Leader') ?? Buffer.alloc(0)), '127.0.0.1:25843')

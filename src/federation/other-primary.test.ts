@@ -8,18 +8,18 @@ import { FollowedPrimary, FollowPrimaryRequest, IndexedCARoots, ServiceDefaults 
 import { followPrimary } from '#endpoints'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
-import { type CopyingPair, copyingPair, dependencies } from './replication/copies-fixture.ts'
+import { dependencies, type ReplicatingPair, replicatingPair } from './replication/copies-fixture.ts'
 import { PrimaryIdentity } from './replication/primary-identity.ts'
 
 const [FORMER, OTHER] = ['11111111-1111-1111-1111-111111111111', '22222222-2222-2222-2222-222222222222']
 
-let dc1: CopyingPair['dc1']
-let dc2: CopyingPair['dc2']
-let copies: CopyingPair['copies']
-let close: CopyingPair['close']
+let dc1: ReplicatingPair['dc1']
+let dc2: ReplicatingPair['dc2']
+let copies: ReplicatingPair['copies']
+let close: ReplicatingPair['close']
 
 beforeEach(async () => {
-  ;({ dc1, dc2, copies, close } = await copyingPair())
+  ;({ dc1, dc2, copies, close } = await replicatingPair())
   await dc2.state.write((tx) => {
     tx.putCaRoots(StoredRoots.of({ ClusterID: FORMER }))
     tx.putFollowedPrimary(FollowedPrimary.of({ Datacenter: 'dc0', ClusterID: FORMER, EndIsNoted: true }))
@@ -29,7 +29,7 @@ beforeEach(async () => {
 afterEach(() => close())
 
 const become = (ClusterID: string) => dc1.state.write((tx) => void tx.putCaRoots(StoredRoots.of({ ClusterID })))
-const entriesOf = ({ state }: CopyingPair['dc1']) => state.read((tx) => tx.configEntries.all().length).value
+const entriesOf = ({ state }: ReplicatingPair['dc1']) => state.read((tx) => tx.configEntries.all().length).value
 const isCopied = () =>
   eventually('it is copied', () => copies.status['config-entries']?.lastSuccessWallMs !== undefined)
 

@@ -8,9 +8,14 @@ import { policyHash, roleHash, tokenHash } from '#acl'
 import { ACLPolicy, ACLRole, ACLToken, ACLTokenSetRequest, DataSet, FollowPrimaryRequest } from '#codec'
 import { acl, followPrimary, seedAcls } from '#endpoints'
 import { StoredRoots, type WriteTx } from '#state'
-import type { Content } from '#store'
+import type { KeyValueRecord } from '#store'
 import { eventually } from '../../test/support/eventually.ts'
-import { type CopyingPair, copyingPair, copyingTokens, dependencies } from './replication/copies-fixture.ts'
+import {
+  dependencies,
+  type ReplicatingPair,
+  replicatingPair,
+  tokenReplicationAcl,
+} from './replication/copies-fixture.ts'
 
 const Token = '00000000-0000-0000-0000-00000000bbbb'
 const READ_ONLY = '00000000-0000-0000-0000-000000000002'
@@ -18,7 +23,7 @@ const id = (n: number) => `${n}`.repeat(8).concat('-1111-4111-8111-111111111111'
 const [CLUSTER, OTHER, DENYING, ROLE] = [id(1), id(2), id(3), id(4)]
 const link = (ID: string) => ({ ID, Name: '' })
 
-let pair: CopyingPair
+let pair: ReplicatingPair
 let secrets: string[]
 
 /** The primary has lost its policies and roles, and begins in another data set. */
@@ -29,7 +34,7 @@ const begin = (ClusterID: string, ID: string) =>
     tx.putDataSet(DataSet.of({ ID }))
     tx.putCaRoots(StoredRoots.of({ ClusterID }))
   })
-const putDenial = ({ state }: CopyingPair['dc1']) =>
+const putDenial = ({ state }: ReplicatingPair['dc1']) =>
   state.write((tx) => {
     const policy = ACLPolicy.of({ ID: DENYING, Name: 'no-secrets', Rules: 'key_prefix "secret/" { policy = "deny" }' })
     const role = ACLRole.of({ ID: ROLE, Name: 'careful', Policies: [link(DENYING)] })
@@ -38,7 +43,7 @@ const putDenial = ({ state }: CopyingPair['dc1']) =>
   })
 /** Saves the primary. @returns restores it */
 async function save(): Promise<() => Promise<unknown>> {
-  const records: Content[] = []
+  const records: KeyValueRecord[] = []
   const { index } = await pair.dc1.state.dump((some) => void records.push(...some))
   async function* saved() {
     yield records
@@ -81,7 +86,7 @@ async function copyAndCompare(ClusterID: string): Promise<void> {
   await eventually('the primary is copied', () => assert.deepEqual(ids(dc2), ids(dc1)))
   const may = await Promise.all(
     secrets.map(async (secret) => {
-      const { allows } = await dc2.endpoints.rightsOf(secret)
+      const { allows } = await dc2.endpoints.permissionsOf(secret)
       return ['a', 'secret/x'].filter((key) => allows.keyRead(key)).join()
     }),
   )
@@ -89,7 +94,7 @@ async function copyAndCompare(ClusterID: string): Promise<void> {
 }
 
 beforeEach(async () => {
-  pair = await copyingPair({ acl: copyingTokens(Token) })
+  pair = await replicatingPair({ acl: tokenReplicationAcl(Token) })
   secrets = []
   for (const { state } of [pair.dc1, pair.dc2]) {
     await seedAcls(state, dependencies, { primary: true, initialManagement: Token })
@@ -325,7 +330,7 @@ test('tokens are not linked to a weak copy that an attempt has got before it was
   await getWeakCopy()
   await follow()
   for (const secret of secrets)
-    assert.equal((await pair.dc2.endpoints.rightsOf(secret)).allows.keyRead('secret/x'), false)
+    assert.equal((await pair.dc2.endpoints.permissionsOf(secret)).allows.keyRead('secret/x'), false)
 })
 
 test('where another token links to that copy, so that it stays until the decision, they go, and new ones get the repaired one', async () => {
@@ -341,7 +346,7 @@ test('where another token links to that copy, so that it stays until the decisio
   secrets = []
   await makeTokens()
   for (const secret of secrets)
-    assert.equal((await pair.dc2.endpoints.rightsOf(secret)).allows.keyRead('secret/x'), false)
+    assert.equal((await pair.dc2.endpoints.permissionsOf(secret)).allows.keyRead('secret/x'), false)
 })
 
 test('a token goes whose role stays, and would name only a copy that the decision makes weaker', async () => {

@@ -143,7 +143,7 @@ test('nothing that was made here is deleted before somebody has decided, and it 
     }
   })
   assert.deepEqual(entriesOf(dc2), ['service-defaults/web', 'service-splitter/web'])
-  assert.equal(identity.stranger?.Offered, PRIMARY)
+  assert.equal(identity.unacceptedPrimary?.Offered, PRIMARY)
   assert.equal(wayFailures, 0, 'the way to the primary is not to blame')
 })
 
@@ -157,7 +157,7 @@ test('what the primary has otherwise is named, and nothing is followed', async (
   const message = /: service-defaults "web", policy "sessions"$/
   await assert.rejects(follow(true), { code: 'PRIMARY_HAS_OTHERS', message })
   await dc2.state.write((tx) => void rules.map(({ ID }) => tx.deleteAclBindingRule(ID)))
-  assert.equal(identity.stranger?.Offered, PRIMARY)
+  assert.equal(identity.unacceptedPrimary?.Offered, PRIMARY)
   const { AccessorID } = globalToken
   assert.ok(dc1.state.read((tx) => tx.aclTokens.get(AccessorID)).value, 'all else is there, for who gives up the rest')
   await write(dc1, ServiceDefaults.of({ Name: 'web', Protocol: 'http' }))
@@ -172,13 +172,13 @@ test('what is kept is in the primary, with the rights that it had: those of this
   })
   for (const each of [dc1, dc2]) {
     assert.deepEqual(entriesOf(each), ['service-defaults/web', 'service-splitter/web'])
-    const rights = await each.endpoints.rightsOf(globalToken.SecretID)
+    const rights = await each.endpoints.permissionsOf(globalToken.SecretID)
     assert.equal(rights.allows.keyWrite('any'), each === dc2, `keys in ${each.name}`)
     assert.equal(rights.allows.sessionWrite('any'), each === dc2, `sessions in ${each.name}`)
     assert.equal(rights.allows.nodeWrite('n'), each === dc2, `a node in ${each.name}`)
     assert.equal(rights.allows.operatorRead(), each === dc2, `what is built in, in ${each.name}`)
   }
-  const local = await dc2.endpoints.rightsOf(localToken.SecretID)
+  const local = await dc2.endpoints.permissionsOf(localToken.SecretID)
   const isAllowed = local.allows.keyWrite('any') && local.allows.sessionWrite('any')
   assert.ok(isAllowed, 'tokens of this datacenter alone link to the copies')
 })

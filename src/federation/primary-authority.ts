@@ -23,8 +23,8 @@ export function primaryAuthority(
 ): PrimaryAuthority {
   return {
     roots: async (minIndex, signal) => {
-      const asked = { Datacenter: primaryDatacenter, MinQueryIndex: minIndex, MaxQueryTime: ROOTS_WAIT_NS }
-      const roots = await endpoints().call(connectCa.roots, DCSpecificRequest.of(asked), { signal, internal: true })
+      const request = { Datacenter: primaryDatacenter, MinQueryIndex: minIndex, MaxQueryTime: ROOTS_WAIT_NS }
+      const roots = await endpoints().call(connectCa.roots, DCSpecificRequest.of(request), { signal, internal: true })
       await identity.check(roots)
       return roots
     },

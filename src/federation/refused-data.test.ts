@@ -12,7 +12,7 @@ import { entryFromValue, storedEntry } from '#mesh'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { type Datacenter, type Federation, federation } from '../endpoints/datacenters-fixture.ts'
-import { copiesInto } from './replication/copies-fixture.ts'
+import { createReplicators } from './replication/copies-fixture.ts'
 import type { Replicators } from './replication/replicators.ts'
 
 const Token = '00000000-0000-0000-0000-00000000bbbb'
@@ -42,7 +42,7 @@ const agents = (SecretID: string) => {
   const made = token(2, [], { SecretID, NodeIdentities: [{ NodeName: 'n', Datacenter: 'dc2' }] })
   return { ...made, Hash: tokenHash(made) }
 }
-const mayWriteKeys = async (n: number) => (await dc2.endpoints.rightsOf(id(n))).allows.keyWrite('a')
+const mayWriteKeys = async (n: number) => (await dc2.endpoints.permissionsOf(id(n))).allows.keyWrite('a')
 const follow = (Keep: boolean) =>
   dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: id(1), Keep, Token }))
 
@@ -73,7 +73,7 @@ before(async () => {
     // One of its policies was deleted.
     tx.putAclToken(token(9, [7, 1]))
   })
-  copies = copiesInto(dc2.state, dependencies)
+  copies = createReplicators(dc2.state, dependencies)
   copies.start(dc2.endpoints)
   await eventually('the primary is met', () => /"dc1" yet/.test(copies.status['acl-tokens']?.lastError ?? ''))
 })

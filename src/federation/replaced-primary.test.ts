@@ -8,17 +8,22 @@ import { followPrimary, seedAcls } from '#endpoints'
 import { type State, StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { primaryAuthority } from './primary-authority.ts'
-import { type CopyingPair, copyingPair, copyingTokens, dependencies } from './replication/copies-fixture.ts'
+import {
+  dependencies,
+  type ReplicatingPair,
+  replicatingPair,
+  tokenReplicationAcl,
+} from './replication/copies-fixture.ts'
 
 const REPLICATION = '00000000-0000-0000-0000-00000000bbbb'
 const [OLD, NEW] = ['11111111-1111-1111-1111-111111111111', '22222222-2222-2222-2222-222222222222']
 const management = { accessor: REPLICATION, secret: REPLICATION }
 
-let dc1: CopyingPair['dc1']
-let dc2: CopyingPair['dc2']
-let identity: CopyingPair['identity']
-let copies: CopyingPair['copies']
-let close: CopyingPair['close']
+let dc1: ReplicatingPair['dc1']
+let dc2: ReplicatingPair['dc2']
+let identity: ReplicatingPair['identity']
+let copies: ReplicatingPair['copies']
+let close: ReplicatingPair['close']
 
 const become = (cluster: string) => dc1.state.write((tx) => void tx.putCaRoots(StoredRoots.of({ ClusterID: cluster })))
 
@@ -59,7 +64,7 @@ const allOf = (name: string) => ({ entries: [name], policies: [name], roles: [na
 const errors = () => Object.values(copies.status).map(({ lastError }) => lastError)
 
 before(async () => {
-  ;({ dc1, dc2, copies, identity, close } = await copyingPair({ acl: copyingTokens(REPLICATION) }))
+  ;({ dc1, dc2, copies, identity, close } = await replicatingPair({ acl: tokenReplicationAcl(REPLICATION) }))
   await seedAcls(dc1.state, dependencies, { primary: true, initialManagement: management.secret })
   await become(OLD)
   await fill(dc1.state, 'old')
@@ -75,7 +80,7 @@ test('an emptied primary of another cluster takes nothing away, and says who it 
     for (const error of errors()) assert.match(error, new RegExp(`primary "dc1": it is cluster "${NEW}".*"${OLD}"`))
   })
   assert.deepEqual(held(), allOf('old'))
-  assert.equal(identity.stranger?.Offered, NEW)
+  assert.equal(identity.unacceptedPrimary?.Offered, NEW)
   const authority = primaryAuthority(
     () => dc2.endpoints,
     'dc1',
@@ -91,14 +96,14 @@ test('the old primary is copied again by itself when it is back', async () => {
   await dc1.state.write((tx) => void tx.putConfigEntry(ServiceDefaults.of({ Name: 'since', Protocol: 'http' })))
   copies.wake()
   await eventually('what is new is copied', () => assert.deepEqual(held().entries.sort(), ['old', 'since']))
-  assert.equal(identity.stranger, undefined)
+  assert.equal(identity.unacceptedPrimary, undefined)
 })
 
 test('a new primary is copied once it is decided for, by its own ID and with the right to operate', async () => {
   await become(NEW)
   await empty(dc1.state)
   await fill(dc1.state, 'new')
-  await eventually('it is seen', () => assert.equal(identity.stranger?.Offered, NEW))
+  await eventually('it is seen', () => assert.equal(identity.unacceptedPrimary?.Offered, NEW))
   const follow = (ClusterID: string, Token: string) =>
     dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID, Token }))
   await assert.rejects(follow(NEW, ''), /Permission denied/)

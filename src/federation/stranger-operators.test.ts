@@ -20,10 +20,15 @@ import {
 } from '#codec'
 import { type AclPort, acl, followPrimary, seedAcls } from '#endpoints'
 import { StoredRoots, type WriteTx } from '#state'
-import type { Content } from '#store'
+import type { KeyValueRecord } from '#store'
 import { eventually } from '../../test/support/eventually.ts'
 import { authorityOf } from './authority-fixture.ts'
-import { type CopyingPair, copyingPair, copyingTokens, dependencies } from './replication/copies-fixture.ts'
+import {
+  dependencies,
+  type ReplicatingPair,
+  replicatingPair,
+  tokenReplicationAcl,
+} from './replication/copies-fixture.ts'
 
 const id = (digit: number) => `aaaaaaaa-0000-4000-8000-00000000000${digit}`
 const CLUSTER = '11111111-1111-1111-1111-111111111111'
@@ -32,12 +37,12 @@ const [REPLICATION, OPERATOR, SERVICE, POLICY] = [id(1), id(2), id(3), id(4)]
 const STRANGER = id(9)
 const MANAGEMENT = [{ ID: GLOBAL_MANAGEMENT_ID, Name: '' }]
 
-let pair: CopyingPair
+let pair: ReplicatingPair
 afterEach(() => pair.close())
 
 const put = (tx: WriteTx, ID: string, Policies: ACLToken['Policies'], Local = false) =>
   tx.putAclToken(ACLToken.of({ AccessorID: ID, SecretID: ID, Policies, Local }))
-const rightsOf = async (token: string) => (await pair.dc2.endpoints.rightsOf(token)).allows
+const rightsOf = async (token: string) => (await pair.dc2.endpoints.permissionsOf(token)).allows
 const isNobody = (token: string, message?: RegExp) =>
   assert.rejects(async () => rightsOf(token), { code: 'ACL_NOT_FOUND', ...(message && { message }) })
 const follow = (Token: string, more: Partial<FollowPrimaryRequest> = {}) =>
@@ -53,7 +58,7 @@ const isTold = async () => {
 
 /** A primary with its data, which the secondary has copied. */
 async function begin(access: Partial<AclPort>): Promise<void> {
-  pair = await copyingPair({ acl: { ...access, tokenTtlMs: 0 } })
+  pair = await replicatingPair({ acl: { ...access, tokenTtlMs: 0 } })
   const { dc1, dc2, copies } = pair
   await seedAcls(dc1.state, dependencies, { primary: true, initialManagement: '' })
   await seedAcls(dc2.state, dependencies, { primary: false, initialManagement: '' })
@@ -90,7 +95,7 @@ async function loseData(): Promise<void> {
 }
 
 async function dump() {
-  const records: Content[] = []
+  const records: KeyValueRecord[] = []
   const { index } = await pair.dc1.state.dump((some) => void records.push(...some))
   return () =>
     pair.dc1.state.restore(
@@ -102,8 +107,8 @@ async function dump() {
 }
 
 for (const { kind, access } of [
-  { kind: 'copies tokens', access: copyingTokens(REPLICATION) },
-  { kind: 'asks about tokens', access: { ...copyingTokens(REPLICATION), replicatesTokens: false } },
+  { kind: 'copies tokens', access: tokenReplicationAcl(REPLICATION) },
+  { kind: 'asks about tokens', access: { ...tokenReplicationAcl(REPLICATION), replicatesTokens: false } },
 ]) {
   describe(`a secondary that ${kind}`, () => {
     beforeEach(() => begin(access))
@@ -159,7 +164,7 @@ for (const { who, saysWhose } of [
   { who: 'one that does not say whose it is', saysWhose: false },
 ]) {
   test(`an answer of ${who} does not count, though it gets its data back right after it`, async () => {
-    await begin({ ...copyingTokens(REPLICATION), replicatesTokens: false })
+    await begin({ ...tokenReplicationAcl(REPLICATION), replicatesTokens: false })
     pair.copies.stop()
     const { dc1 } = pair
     const restore = await dump()
@@ -181,7 +186,7 @@ for (const { who, saysWhose } of [
 }
 
 test('client agents are not told that a token has gone, or is good, by a primary that has lost its data', async () => {
-  await begin({ ...copyingTokens(REPLICATION), replicatesTokens: false })
+  await begin({ ...tokenReplicationAcl(REPLICATION), replicatesTokens: false })
   const { endpoints } = pair.dc2
   const read = (TokenID: string) =>
     endpoints.call(acl.tokenRead, ACLTokenGetRequest.of({ TokenID, TokenIDType: 'secret', Datacenter: 'dc2' }))
@@ -193,7 +198,7 @@ test('client agents are not told that a token has gone, or is good, by a primary
 })
 
 test('client agents learn the policies of a token that is not copied, from the primary that is', async () => {
-  await begin({ ...copyingTokens(REPLICATION), replicatesTokens: false })
+  await begin({ ...tokenReplicationAcl(REPLICATION), replicatesTokens: false })
   const resolve = (Token: string) =>
     pair.dc2.endpoints.call(
       acl.policyResolve,
@@ -207,7 +212,7 @@ test('client agents learn the policies of a token that is not copied, from the p
 })
 
 test('of questions about tokens, only those about known ones take the places of the server itself', async () => {
-  await begin({ ...copyingTokens(REPLICATION), replicatesTokens: false })
+  await begin({ ...tokenReplicationAcl(REPLICATION), replicatesTokens: false })
   const { endpoints, sent } = pair.dc2
   const isOwn = async (ask: () => unknown) => {
     const before = sent.length
@@ -221,7 +226,7 @@ test('of questions about tokens, only those about known ones take the places of 
 })
 
 test('who waits for a change of a token waits once, though a primary that does not say whose answer it is is asked twice', async () => {
-  await begin({ ...copyingTokens(REPLICATION), replicatesTokens: false })
+  await begin({ ...tokenReplicationAcl(REPLICATION), replicatesTokens: false })
   pair.copies.stop()
   const { dc1, dc2 } = pair
   const handle = dc1.endpoints.handle.bind(dc1.endpoints)

@@ -7,13 +7,13 @@ import { flushCompileCache } from 'node:module'
 import { join } from 'node:path'
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads'
 import {
-  collectAtRest,
+  collectWhenIdle,
   formatHostPort,
   HanseError,
   messageOf,
   networksOf,
-  outliveFailures,
   ownHeap,
+  surviveUncaughtErrors,
   systemClock,
   systemRandom,
 } from '#base'
@@ -26,7 +26,7 @@ import { Pool } from './pool/pool.ts'
 import { gossipTiming } from './pool/timing.ts'
 import { Transport } from './pool/transport.ts'
 import type { Coordinate } from './serf/coordinates.ts'
-import { AUTHORITIES_TAG } from './serf/merge-check.ts'
+import { TRUSTED_CAS_TAG } from './serf/merge-check.ts'
 import {
   type FromThread,
   ownBytes,
@@ -41,8 +41,8 @@ import { GatewayStream } from './wan/gateway-stream.ts'
 import { splitWanName } from './wan/wan-route.ts'
 
 /** How often counters and coordinates are sent to the main thread. They are batched, because each message wakes it. */
-const FIGURES_INTERVAL_MS = 5_000
-const NAMESAKE_INTERVAL_MS = 10_000
+const STATS_INTERVAL_MS = 5_000
+const DUPLICATE_CHECK_INTERVAL_MS = 10_000
 const DUPLICATE_REPORT_EVERY = 6
 const DEFAULT_PORTS: Readonly<Record<PoolName, number>> = { lan: 8301, wan: 8302 }
 
@@ -66,16 +66,16 @@ class GossipThread {
   }
 
   async start(): Promise<void> {
-    outliveFailures((what, thrown) => this.#log('lan', what, thrown), { holdsData: false })
+    surviveUncaughtErrors((what, thrown) => this.#log('lan', what, thrown), { holdsData: false })
     try {
       const { nodeName, datacenter, lan, wan } = this.#options
       const lanFacts = await this.#openPool('lan', nodeName, lan)
       const wanFacts = wan && (await this.#openPool('wan', `${nodeName}.${datacenter}`, wan))
       this.#post({ kind: 'ready', lan: lanFacts, wan: wanFacts })
-      systemClock.every(FIGURES_INTERVAL_MS, () => this.#postFigures())
-      if (wan) systemClock.every(NAMESAKE_INTERVAL_MS, () => this.#findNamesakes())
+      systemClock.every(STATS_INTERVAL_MS, () => this.#postStats())
+      if (wan) systemClock.every(DUPLICATE_CHECK_INTERVAL_MS, () => this.#reportDuplicateDatacenter())
       const heap = ownHeap()
-      if (heap) collectAtRest(heap, systemClock)
+      if (heap) collectWhenIdle(heap, systemClock)
     } catch (thrown) {
       await this.#stopPools()
       this.#post({ kind: 'startFailed', error: toErrorMessage(thrown) })
@@ -111,7 +111,7 @@ class GossipThread {
           port: options.advertisePort ?? transport.port,
           timing: gossipTiming(options.profile ?? name, options.timing),
           layers,
-          identity: { pool: name, localName, datacenter, nodeId, authorities: options.tags[AUTHORITIES_TAG] },
+          identity: { pool: name, localName, datacenter, nodeId, authorities: options.tags[TRUSTED_CAS_TAG] },
           tags: options.tags,
           allowed,
           streamPingAllowed: (member) => !throughGateways || splitWanName(member)?.datacenter === datacenter,
@@ -124,7 +124,7 @@ class GossipThread {
           knownMembers,
           ...(throughGateways ? { carrier: this.#carrier() } : {}),
           post: (message) => this.#post(message),
-          locate: (node, coordinate) => this.#coordinates[name].set(node, coordinate),
+          onCoordinate: (node, coordinate) => this.#coordinates[name].set(node, coordinate),
           count: (metric, by) => this.#counts.set(metric, (this.#counts.get(metric) ?? 0) + by),
           saveKeyring: (keys) => {
             if (keyringPath === undefined) return
@@ -241,7 +241,7 @@ class GossipThread {
    * Reports servers of another datacenter with this one's name: on the second check, since LAN gossip may lag, and then
    * once a minute.
    */
-  #findNamesakes(): void {
+  #reportDuplicateDatacenter(): void {
     const wan = this.#pools.get('wan')?.core.members() ?? []
     const lan = this.#pools.get('lan')?.core.members() ?? []
     const found = duplicateDatacenterServers(wan, lan, this.#options.datacenter)
@@ -255,7 +255,7 @@ class GossipThread {
     }
   }
 
-  #postFigures(): void {
+  #postStats(): void {
     for (const pool of ['lan', 'wan'] as const) {
       const coordinates = this.#coordinates[pool]
       if (coordinates.size > 0) this.#post({ kind: 'coordinates', pool, entries: [...coordinates] })
@@ -282,7 +282,7 @@ class GossipThread {
 
   async #shutdown(): Promise<void> {
     await this.#stopPools()
-    this.#postFigures()
+    this.#postStats()
     this.#post({ kind: 'stopped' })
     this.#port.close()
   }

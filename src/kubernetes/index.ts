@@ -4,12 +4,12 @@
  */
 
 export { inClusterApi, SERVICE_ACCOUNT_FOLDER } from './api/in-cluster.ts'
-export { corefileWith, forwardNames } from './commands/cluster-dns.ts'
+export { configureClusterDns, corefileWith } from './commands/cluster-dns.ts'
 export { clusterStatus } from './commands/cluster-status.ts'
 export { ClusterTools } from './commands/cluster-tools.ts'
 export { federate } from './commands/federate.ts'
 export type { Finding } from './commands/finding.ts'
-export { followPodCall } from './commands/pod-call.ts'
+export { troubleshootPodCall } from './commands/pod-call.ts'
 export { preflight } from './commands/preflight.ts'
 export { uninstall } from './commands/uninstall.ts'
 export { runController } from './controller/controller.ts'

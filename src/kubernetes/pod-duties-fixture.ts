@@ -8,9 +8,9 @@ import { KubeApi, type KubeApiOptions } from './api/kube-api.ts'
 import { Reconciler } from './controller/reconciler.ts'
 import { Webhook } from './controller/webhook.ts'
 import { InjectionSettings } from './injection/injection-settings.ts'
-import { CATALOG_READ_MS, PodAdmissions, PodsInCatalog } from './injection/injector.ts'
+import { CATALOG_RESYNC_MS, PodAdmissions, PodRegistrations } from './injection/injector.ts'
 
-export interface PodDutiesOptions {
+export interface PodTasksOptions {
   readonly kube: Omit<KubeApiOptions, 'token'>
   /** The HTTP API of the servers. */
   readonly server: string
@@ -18,7 +18,7 @@ export interface PodDutiesOptions {
 }
 
 /** Runs until the process exits. */
-export async function startPodDuties({ kube, server, webhookPort }: PodDutiesOptions): Promise<void> {
+export async function startPodTasks({ kube, server, webhookPort }: PodTasksOptions): Promise<void> {
   const api = new KubeApi({ ...kube, token: () => 'controller' })
   const client = new HttpClient({ address: server })
   const { signal } = new AbortController()
@@ -27,14 +27,17 @@ export async function startPodDuties({ kube, server, webhookPort }: PodDutiesOpt
     ...{ enabled: true, allowNamespaces: ['*'], transparentProxy: true, overwriteProbes: true, nativeSidecars: true },
     ...{ image: 'hanse', envoyImage: 'envoy', concurrency: 2 },
   })
-  const pods = new PodsInCatalog(settings, dependencies, () => duty.trigger())
-  const duty = new Reconciler({ name: 'pods', everyMs: CATALOG_READ_MS, run: () => pods.keep(client) }, dependencies)
+  const pods = new PodRegistrations(settings, dependencies, () => task.trigger())
+  const task = new Reconciler(
+    { name: 'pods', everyMs: CATALOG_RESYNC_MS, run: () => pods.reconcile(client) },
+    dependencies,
+  )
   const servers = () => ({ httpAddress: server, grpcAddress: server, caPem: '', authMethod: '' })
   const { admit } = new PodAdmissions(settings, servers, dependencies)
   const probes = { isReady: () => true, stuck: () => [] }
   const webhook = new Webhook({ port: webhookPort, datacenter: 'dc1', log: silentLogger, admitPod: admit, probes })
   const ca = createCertificateAuthority({}, { clock: systemClock })
-  await webhook.use(
+  await webhook.useCertificate(
     createCertificate({ ca, commonName: 'localhost', dnsNames: ['localhost'], days: 1 }, { clock: systemClock }),
   )
 }

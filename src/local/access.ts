@@ -59,7 +59,7 @@ function secretOf(plan: DatacenterPlan, owner: TokenOwner): string {
 /**
  * Creates an object unless it already exists. @throws UP_REFUSED, without the request body, which may contain a secret
  */
-async function make(client: HttpClient, path: string, body: object, there: RegExp): Promise<void> {
+async function createIfMissing(client: HttpClient, path: string, body: object, there: RegExp): Promise<void> {
   const answer = await client.request('PUT', path, { body })
   const text = answer.body.toString('utf8')
   if (answer.status !== 200 && !there.test(text)) {
@@ -75,12 +75,12 @@ async function make(client: HttpClient, path: string, body: object, there: RegEx
  */
 export async function bootstrap(client: HttpClient, primary: DatacenterPlan): Promise<string> {
   const secret = secretOf(primary, 'bootstrap')
-  await make(client, '/v1/acl/bootstrap', { BootstrapSecret: secret }, ALREADY_BOOTSTRAPPED)
+  await createIfMissing(client, '/v1/acl/bootstrap', { BootstrapSecret: secret }, ALREADY_BOOTSTRAPPED)
   return secret
 }
 
 /** Lists a datacenter's tokens, other than the bootstrap token. The server uses the `dns` token for DNS queries. */
-export function ownersIn({ primary }: DatacenterPlan): readonly MadeOwner[] {
+export function tokenOwnersIn({ primary }: DatacenterPlan): readonly MadeOwner[] {
   return [...(primary ? (['replication'] as const) : []), 'mesh-gateway', 'demo-service', 'dns']
 }
 
@@ -93,7 +93,7 @@ export async function makeToken(client: HttpClient, plan: DatacenterPlan, owner:
   const { name } = plan
   if (owner === 'replication' || owner === 'mesh-gateway') {
     const Rules = owner === 'replication' ? REPLICATION_RULES : GATEWAY_RULES
-    await make(client, '/v1/acl/policy', { Name: owner, Rules }, EXISTS)
+    await createIfMissing(client, '/v1/acl/policy', { Name: owner, Rules }, EXISTS)
   }
   const token = {
     replication: { Description: 'copies ACLs to secondaries', Policies: [{ Name: owner }] },
@@ -104,13 +104,13 @@ export async function makeToken(client: HttpClient, plan: DatacenterPlan, owner:
     },
     dns: { Description: `DNS of ${name}`, TemplatedPolicies: [{ TemplateName: 'builtin/dns' }] },
   }[owner]
-  await make(client, '/v1/acl/token', { SecretID: secretOf(plan, owner), ...token }, EXISTS)
+  await createIfMissing(client, '/v1/acl/token', { SecretID: secretOf(plan, owner), ...token }, EXISTS)
 }
 
 /**
  * Sets the server's DNS token, because DNS queries carry no token. @param client - a client with the bootstrap token
  */
-export async function answerDns(client: HttpClient, plan: DatacenterPlan): Promise<void> {
+export async function setDnsToken(client: HttpClient, plan: DatacenterPlan): Promise<void> {
   await client.expect('PUT', '/v1/agent/token/dns', { body: { Token: readToken(plan, 'dns') } })
 }
 
@@ -131,7 +131,7 @@ export async function revocationOf(client: HttpClient): Promise<string | undefin
 }
 
 /** Describes what fails without a token, and how to recover. */
-export function lossOf(owner: TokenOwner): { readonly effect: string; readonly remedy: string } {
+export function describeTokenLoss(owner: TokenOwner): { readonly effect: string; readonly remedy: string } {
   const effect = {
     bootstrap: 'the federation cannot be started without it',
     replication: 'secondaries cannot replicate from the primary unless you set another token',

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { systemClock, systemRandom } from '#base'
-import { certificateFacts, certificatesFromPem, createCertificate } from '#codec'
+import { certificatesFromPem, createCertificate, summarizeCertificate } from '#codec'
 import { filesOf, newPrimaryMaterial, renewCertificate, setUp } from './datacenter-files.ts'
 import { makePlan } from './plan.ts'
 
@@ -45,6 +45,6 @@ test('renewCertificate() replaces a certificate that ends soon, by the same auth
   const [renewed] = certificatesFromPem(readFileSync(files.cert, 'utf8'), files.cert)
   const [authority] = certificatesFromPem(material.ca.certPem, files.caCert)
   assert.ok(renewed && authority)
-  assert.ok(certificateFacts(renewed).notAfterMs > systemClock.wallMs() + 300 * DAY_MS)
+  assert.ok(summarizeCertificate(renewed).notAfterMs > systemClock.wallMs() + 300 * DAY_MS)
   assert.ok(renewed.verify(authority.publicKey))
 })

@@ -7,11 +7,11 @@ import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join, sep } from 'node:path'
 import { systemClock, systemRandom } from '#base'
 import {
-  certificateFacts,
   certificatesFromPem,
   createCertificate,
   createCertificateAuthority,
   type PemPair,
+  summarizeCertificate,
 } from '#codec'
 import { type FederationSecret, federationSettings } from '#federation'
 import { type DatacenterPlan, type Safeguards, type ServerPlan, serversOf } from './plan.ts'
@@ -133,7 +133,7 @@ function makeCertificate(plan: DatacenterPlan, ca: PemPair): void {
 export function renewCertificate(plan: DatacenterPlan): void {
   const { cert } = filesOf(plan)
   const [certificate] = certificatesFromPem(readFileSync(cert, 'utf8'), cert)
-  const endsMs = certificate === undefined ? 0 : certificateFacts(certificate).notAfterMs
+  const endsMs = certificate === undefined ? 0 : summarizeCertificate(certificate).notAfterMs
   if (endsMs - systemClock.wallMs() < RENEWAL_DAYS * DAY_MS) makeCertificate(plan, readCa(plan))
 }
 
@@ -172,7 +172,7 @@ function amendConfigs(plan: DatacenterPlan, amend: (key: string, value: string) 
  * Updates the paths in the server configurations after the directory was moved or copied. Paths outside it were chosen
  * by the user and are unchanged.
  */
-export function followDirectory(plan: DatacenterPlan, formerRoot: string, root: string): void {
+export function relocateConfigs(plan: DatacenterPlan, formerRoot: string, root: string): void {
   amendConfigs(plan, (_, value) => (value.startsWith(formerRoot + sep) ? root + value.slice(formerRoot.length) : value))
 }
 
@@ -182,7 +182,7 @@ export function replaceReplicationToken(plan: DatacenterPlan, former: string, to
 }
 
 /** A server and its position among the datacenter's servers. */
-export interface ServerPlace {
+export interface ServerPosition {
   readonly plan: DatacenterPlan
   readonly server: ServerPlan
   readonly position: number
@@ -192,7 +192,7 @@ export interface ServerPlace {
 
 /** Returns the configuration file of one server, using Consul's keys. */
 export function serverConfig(
-  { plan, server, position, etcd }: ServerPlace,
+  { plan, server, position, etcd }: ServerPosition,
   material: DatacenterMaterial,
 ): Readonly<Record<string, unknown>> {
   const files = filesOf(plan)
@@ -208,7 +208,7 @@ export function serverConfig(
     node_name: node,
     bootstrap_expect: all.length,
     data_dir: files.server(position).data,
-    ...(all.length === 1 ? {} : severalServers(server, all, etcd)),
+    ...(all.length === 1 ? {} : clusterSettings(server, all, etcd)),
     bind_addr: '127.0.0.1',
     client_addr: '127.0.0.1',
     telemetry: { prometheus_retention_time: '60s' },
@@ -225,7 +225,7 @@ export function serverConfig(
 }
 
 /** Returns the join and etcd settings for a datacenter with several servers. */
-function severalServers(own: ServerPlan, all: readonly ServerPlan[], binary: string) {
+function clusterSettings(own: ServerPlan, all: readonly ServerPlan[], binary: string) {
   return {
     retry_join: all.filter(({ node }) => node !== own.node).map(({ ports }) => `127.0.0.1:${ports.serfLan}`),
     retry_interval: '1s',

@@ -8,14 +8,14 @@ import { HttpClient, healthOf, INTENTIONS, MEMBERS, SERVICES } from '#client'
 import { string } from '#codec'
 import { exportFederationSecret, parseFederationSecret, renderFederationSecret } from '#federation'
 import {
-  answerDns,
   bootstrap,
-  lossOf,
+  describeTokenLoss,
   makeToken,
-  ownersIn,
   readToken,
   revocationOf,
+  setDnsToken,
   type TokenOwner,
+  tokenOwnersIn,
 } from './access.ts'
 import {
   type DatacenterMaterial,
@@ -31,12 +31,12 @@ import {
 } from './datacenter-files.ts'
 import { localError } from './errors.ts'
 import {
-  calledFrom,
   type DatacenterPlan,
   gatewayServersOf,
   type LocalPlan,
   type ServerPlan,
   serversOf,
+  upstreamDatacenterOf,
 } from './plan.ts'
 import { HANSE, type LocalProcess, startProcess, withToken } from './processes.ts'
 import { isEmptied, markSeeded, seededAmong } from './seeding.ts'
@@ -65,7 +65,7 @@ export class FederationRun {
   readonly #clients = new Map<string, HttpClient>()
   #managementToken: string | undefined
   /** Processes whose exit does not stop the federation. */
-  readonly #spared = new Set<LocalProcess>()
+  readonly #restartable = new Set<LocalProcess>()
   /** The datacenters that completed their first start in an earlier run. */
   readonly #seeded: ReadonlySet<DatacenterPlan>
   readonly #emptied: ReadonlySet<DatacenterPlan>
@@ -97,7 +97,11 @@ export class FederationRun {
     })
   }
 
-  async #as<T>(server: ServerPlan, token: string | undefined, task: (client: HttpClient) => Promise<T>): Promise<T> {
+  async #withClient<T>(
+    server: ServerPlan,
+    token: string | undefined,
+    task: (client: HttpClient) => Promise<T>,
+  ): Promise<T> {
     const client = this.#clientAs(server, token)
     try {
       return await task(client)
@@ -127,14 +131,14 @@ export class FederationRun {
     const secret = await this.#exportSecret(primary)
     await Promise.all(
       secondaries.map(async (plan) => {
-        if (isSetUp(plan)) this.#followReplicationToken(plan, primary, secret)
+        if (isSetUp(plan)) this.#updateReplicationToken(plan, primary, secret)
         else setUp(plan, this.#importSecret(plan, secret), etcd)
         this.#options.progress(`${plan.name}: starting, with the federation secret of ${primary.name}`)
         await this.#startDatacenter(plan)
       }),
     )
     this.#options.progress('waiting until every datacenter can query every other through the mesh gateways')
-    await Promise.all(this.#options.plan.datacenters.map((plan) => this.#readsAll(plan)))
+    await Promise.all(this.#options.plan.datacenters.map((plan) => this.#waitForFederation(plan)))
   }
 
   async stop(): Promise<void> {
@@ -145,21 +149,21 @@ export class FederationRun {
 
   /** Rejects when any process exits unexpectedly, except for one of several servers, which is restarted. */
   anyFailed(): Promise<never> {
-    return Promise.race(this.#processes.filter((each) => !this.#spared.has(each)).map((each) => each.failed))
+    return Promise.race(this.#processes.filter((each) => !this.#restartable.has(each)).map((each) => each.failed))
   }
 
   /** Starts one of several servers and restarts it whenever it exits. The other servers keep serving meanwhile. */
-  #startOneOf(plan: DatacenterPlan, position: number): void {
+  #startRestartableServer(plan: DatacenterPlan, position: number): void {
     const { name, config } = filesOf(plan).server(position)
     const process = this.#start(plan, name, ['agent', '-config-file', config])
-    this.#spared.add(process)
+    this.#restartable.add(process)
     process.failed.catch(async (error: unknown) => {
       if (this.#stopping) return
       this.#options.progress(`${messageOf(error).split('\n')[0]}; restarting it`)
       await sleep(systemClock, RESTART_MS)
       this.#processes.splice(this.#processes.indexOf(process), 1)
-      this.#spared.delete(process)
-      if (!this.#stopping) this.#startOneOf(plan, position)
+      this.#restartable.delete(process)
+      if (!this.#stopping) this.#startRestartableServer(plan, position)
     })
   }
 
@@ -167,17 +171,17 @@ export class FederationRun {
     for (const [position] of serversOf(plan).entries()) {
       const { name, config, data } = filesOf(plan).server(position)
       mkdirSync(data, { recursive: true, mode: 0o700 })
-      if (plan.others.length > 0) this.#startOneOf(plan, position)
+      if (plan.others.length > 0) this.#startRestartableServer(plan, position)
       else this.#start(plan, name, ['agent', '-config-file', config])
     }
-    await Promise.all(serversOf(plan).map((server) => this.#answers(plan, server)))
-    if (this.#options.plan.acls) await this.#giveTokens(plan)
+    await Promise.all(serversOf(plan).map((server) => this.#waitForLeader(plan, server)))
+    if (this.#options.plan.acls) await this.#createTokens(plan)
     if (!plan.primary) markSeeded(plan)
   }
 
   /** Waits until a server reports a leader. */
-  #answers(plan: DatacenterPlan, server: ServerPlan): Promise<void> {
-    return this.#as(server, undefined, (client) =>
+  #waitForLeader(plan: DatacenterPlan, server: ServerPlan): Promise<void> {
+    return this.#withClient(server, undefined, (client) =>
       this.#until(`${server.node} of ${plan.name}`, async () => {
         const leader = await client.get({ path: '/v1/status/leader', kind: string })
         if (leader === '') throw new Error('no leader yet')
@@ -186,12 +190,12 @@ export class FederationRun {
   }
 
   /** Creates the tokens: from scratch in the primary, and using only the federation secret in a secondary. */
-  async #giveTokens(plan: DatacenterPlan): Promise<void> {
+  async #createTokens(plan: DatacenterPlan): Promise<void> {
     const { name, primary } = plan
     const isDue = (owner: TokenOwner) => !this.#seeded.has(plan) || !readToken(plan, owner)
     if (primary) {
       if (this.#seeded.has(plan) && isDue('bootstrap')) {
-        const { effect, remedy } = lossOf('bootstrap')
+        const { effect, remedy } = describeTokenLoss('bootstrap')
         throw localError('UP_REVOKED', {
           path: filesOf(plan).token('bootstrap'),
           reason: `the file is missing or empty, and ${effect}`,
@@ -199,21 +203,21 @@ export class FederationRun {
         })
       }
       if (isDue('bootstrap')) {
-        await this.#as(plan, undefined, (client) =>
+        await this.#withClient(plan, undefined, (client) =>
           this.#until(`the ACL bootstrap in ${name}`, () => bootstrap(client, plan)),
         )
       }
       this.#managementToken = readToken(plan, 'bootstrap')
-      for (const seeded of this.#seeded) await this.#nameRevoked(plan, seeded)
+      for (const seeded of this.#seeded) await this.#reportRevokedTokens(plan, seeded)
     }
-    const due = ownersIn(plan).filter(isDue)
+    const due = tokenOwnersIn(plan).filter(isDue)
     // The federation secret's replication token may have been revoked since the first start.
     const token = primary || this.#seeded.has(plan) ? this.#managementToken : this.#replicationToken(plan)
-    await this.#as(plan, token, (client) =>
+    await this.#withClient(plan, token, (client) =>
       this.#until(`the tokens of ${name}`, () => Promise.all(due.map((owner) => makeToken(client, plan, owner)))),
     )
     if (due.includes('dns') || this.#emptied.has(plan))
-      await this.#until(`the DNS token in ${name}`, () => answerDns(this.client(plan), plan))
+      await this.#until(`the DNS token in ${name}`, () => setDnsToken(this.client(plan), plan))
     this.#options.progress(`${name}: ACLs deny by default, and each process has its own token`)
   }
 
@@ -222,15 +226,15 @@ export class FederationRun {
    *
    * @throws UP_REVOKED if startup needs the revoked token
    */
-  async #nameRevoked(primary: DatacenterPlan, plan: DatacenterPlan): Promise<void> {
-    for (const owner of ['bootstrap', ...ownersIn(plan)] as const) {
+  async #reportRevokedTokens(primary: DatacenterPlan, plan: DatacenterPlan): Promise<void> {
+    for (const owner of ['bootstrap', ...tokenOwnersIn(plan)] as const) {
       const token = readToken(plan, owner)
       if (!token) continue
-      const how = await this.#as(primary, token, (client) =>
+      const how = await this.#withClient(primary, token, (client) =>
         this.#until(`the ${owner} token of ${plan.name}`, () => revocationOf(client)),
       )
       if (how === undefined) continue
-      const { effect, remedy } = lossOf(owner)
+      const { effect, remedy } = describeTokenLoss(owner)
       const path = filesOf(plan).token(owner)
       const reason = `${how}, and ${effect}`
       // Servers persist these two tokens themselves, and the user may have replaced them.
@@ -240,7 +244,7 @@ export class FederationRun {
   }
 
   /** Re-imports the federation secret if the primary has a new replication token. */
-  #followReplicationToken(plan: DatacenterPlan, primary: DatacenterPlan, manifest: string): void {
+  #updateReplicationToken(plan: DatacenterPlan, primary: DatacenterPlan, manifest: string): void {
     if (!this.#options.plan.acls) return
     const [former, token] = [this.#replicationToken(plan), this.#replicationToken(primary)]
     if (former === undefined || token === undefined || former === token) return
@@ -263,7 +267,7 @@ export class FederationRun {
     const sidecar = [...this.#proxy(plan, 0, 0), '-proxy-id', sidecarOf(name), '-http-addr', http]
     // The built-in sidecar waits for its registration, but Envoy can start only after it.
     if (!plan.envoy) this.#start(plan, 'sidecar', sidecar, 'demo-service')
-    await this.#as(plan, readToken(plan, 'demo-service'), (client) =>
+    await this.#withClient(plan, readToken(plan, 'demo-service'), (client) =>
       this.#until(`the registration of hello-${name}`, () =>
         client.expect('PUT', '/v1/agent/service/register', { body: this.#demoService(plan) }),
       ),
@@ -301,7 +305,7 @@ export class FederationRun {
   /** Returns the demo service's registration, with a sidecar whose upstream is the next datacenter's demo service. */
   #demoService(plan: DatacenterPlan): object {
     const { name, ports } = plan
-    const { name: next } = calledFrom(this.#options.plan, plan)
+    const { name: next } = upstreamDatacenterOf(this.#options.plan, plan)
     const upstream = { DestinationName: `hello-${next}`, Datacenter: next, LocalBindPort: ports.upstream }
     return {
       ID: `hello-${name}`,
@@ -405,7 +409,7 @@ export class FederationRun {
     }
   }
 
-  async #readsAll(plan: DatacenterPlan): Promise<void> {
+  async #waitForFederation(plan: DatacenterPlan): Promise<void> {
     const client = this.client(plan)
     for (const other of this.#options.plan.datacenters) {
       if (other.name === plan.name) continue

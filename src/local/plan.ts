@@ -101,7 +101,7 @@ export function parseDatacenters(text: string): readonly string[] {
 }
 
 /** Returns the datacenter that the demo service of `plan` calls. Each calls the next, and the last calls the first. */
-export function calledFrom({ datacenters }: LocalPlan, plan: DatacenterPlan): DatacenterPlan {
+export function upstreamDatacenterOf({ datacenters }: LocalPlan, plan: DatacenterPlan): DatacenterPlan {
   const next = datacenters[(datacenters.indexOf(plan) + 1) % datacenters.length]
   return next ?? plan
 }

@@ -11,7 +11,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { aborted, systemClock } from '#base'
 import { inspectEtcd } from '#store'
-import { etcdBinary, filesOf, followDirectory, isSetUp } from './datacenter-files.ts'
+import { etcdBinary, filesOf, isSetUp, relocateConfigs } from './datacenter-files.ts'
 import { localError } from './errors.ts'
 import { FederationRun } from './federation-run.ts'
 import { type LocalPlan, makePlan, parseDatacenters, readPlan, requirePortsFree, savePlan, serversOf } from './plan.ts'
@@ -178,7 +178,7 @@ function showNext(plan: LocalPlan, root: string, options: UpOptions): void {
 function movedTo(root: string, held: LocalPlan): LocalPlan {
   const moved = held.datacenters.map((former) => ({ former, plan: { ...former, directory: join(root, former.name) } }))
   if (moved.every(({ former, plan }) => former.directory === plan.directory)) return held
-  for (const { former, plan } of moved) if (isSetUp(plan)) followDirectory(plan, dirname(former.directory), root)
+  for (const { former, plan } of moved) if (isSetUp(plan)) relocateConfigs(plan, dirname(former.directory), root)
   const plan = { ...held, datacenters: moved.map((each) => each.plan) }
   savePlan(root, plan)
   return plan

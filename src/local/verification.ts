@@ -6,11 +6,11 @@ import { existsSync, rmSync, writeFileSync } from 'node:fs'
 import { FirstBytes, messageOf, runProgram, sleep, systemClock } from '#base'
 import { HttpClient } from '#client'
 import { filesOf } from './datacenter-files.ts'
-import { calledFrom, type DatacenterPlan, type LocalPlan, serversOf } from './plan.ts'
+import { type DatacenterPlan, type LocalPlan, serversOf, upstreamDatacenterOf } from './plan.ts'
 import { HANSE, withToken } from './processes.ts'
 
 /** How long an intention change may take to be enforced in the other datacenter. */
-const IN_FORCE_MS = 15_000
+const INTENTION_PROPAGATION_MS = 15_000
 const CALL_TIMEOUT_MS = 3_000
 const COMMAND_TIMEOUT_MS = 60_000
 const MAX_OUTPUT_BYTES = 1024 * 1024
@@ -29,7 +29,7 @@ export interface VerifyOptions {
   readonly signal: AbortSignal
 }
 
-interface CommandEnd {
+interface CommandResult {
   readonly code: number
   readonly output: string
 }
@@ -37,7 +37,7 @@ interface CommandEnd {
 const wanNames = (plan: DatacenterPlan) => serversOf(plan).map(({ node }) => `${node}.${plan.name}`)
 
 /** Runs a `hanse` command and returns its output. A command that times out is killed and counts as failed. */
-async function command(plan: DatacenterPlan, args: readonly string[], options: VerifyOptions): Promise<CommandEnd> {
+async function command(plan: DatacenterPlan, args: readonly string[], options: VerifyOptions): Promise<CommandResult> {
   const printed = new FirstBytes(MAX_OUTPUT_BYTES)
   const timeout = AbortSignal.timeout(COMMAND_TIMEOUT_MS)
   const end = await runProgram({
@@ -106,7 +106,7 @@ async function call(at: DatacenterPlan, ended: AbortSignal): Promise<{ answered:
 
 /** Repeats the call until it succeeds or is refused, as expected, and prints the last attempt. */
 async function callUntil(at: DatacenterPlan, wanted: 'answered' | 'refused', options: VerifyOptions): Promise<boolean> {
-  const deadline = systemClock.nowMs() + IN_FORCE_MS
+  const deadline = systemClock.nowMs() + INTENTION_PROPAGATION_MS
   let last = await call(at, options.signal)
   while (last.answered !== (wanted === 'answered') && systemClock.nowMs() < deadline && !options.signal.aborted) {
     await sleep(systemClock, POLL_MS)
@@ -120,7 +120,11 @@ async function callUntil(at: DatacenterPlan, wanted: 'answered' | 'refused', opt
   return met
 }
 
-async function shown(at: DatacenterPlan, args: readonly string[], options: VerifyOptions): Promise<CommandEnd> {
+async function runAndPrint(
+  at: DatacenterPlan,
+  args: readonly string[],
+  options: VerifyOptions,
+): Promise<CommandResult> {
   const end = await command(at, args, options)
   options.print(`\n${at.name}$ hanse ${args.join(' ')}\n${end.output.trimEnd()}`)
   return end
@@ -131,7 +135,7 @@ async function shown(at: DatacenterPlan, args: readonly string[], options: Verif
  * that is removed.
  */
 export async function verifyCall(plan: LocalPlan, at: DatacenterPlan, options: VerifyOptions): Promise<boolean> {
-  const pair = [`hello-${at.name}`, `hello-${calledFrom(plan, at).name}`]
+  const pair = [`hello-${at.name}`, `hello-${upstreamDatacenterOf(plan, at).name}`]
   const { denial } = filesOf(at)
   const known = await command(at, ['intention', 'get', ...pair], options)
   if (known.code !== 0 && !NO_INTENTION.test(known.output)) {
@@ -141,7 +145,7 @@ export async function verifyCall(plan: LocalPlan, at: DatacenterPlan, options: V
   }
   // An earlier run was interrupted between creating and deleting the intention, and its servers stopped first.
   const leftOver = existsSync(denial) && /^Action: +deny$/m.test(known.output)
-  if (leftOver && (await shown(at, ['intention', 'delete', ...pair], options)).code !== 0) return false
+  if (leftOver && (await runAndPrint(at, ['intention', 'delete', ...pair], options)).code !== 0) return false
   // A stale marker would make a later run delete an intention that the user creates in the meantime.
   rmSync(denial, { force: true })
   if (known.code === 0 && !leftOver) {
@@ -156,7 +160,7 @@ export async function verifyCall(plan: LocalPlan, at: DatacenterPlan, options: V
   }
   if (!(await callUntil(at, 'answered', options))) return false
   writeFileSync(denial, '')
-  const created = await shown(at, ['intention', 'create', '-deny', ...pair], options)
+  const created = await runAndPrint(at, ['intention', 'create', '-deny', ...pair], options)
   if (created.code !== 0 && INTENTION_EXISTS.test(created.output)) {
     // The user has created an intention in the meantime.
     rmSync(denial)
@@ -170,7 +174,7 @@ export async function verifyCall(plan: LocalPlan, at: DatacenterPlan, options: V
     return true
   }
   const denied = created.code === 0 && (await callUntil(at, 'refused', options))
-  const deleted = await shown(at, ['intention', 'delete', ...pair], options)
+  const deleted = await runAndPrint(at, ['intention', 'delete', ...pair], options)
   if (deleted.code !== 0) return false
   rmSync(denial)
   return denied && (await callUntil(at, 'answered', options))

@@ -9,11 +9,11 @@ export { type NormalizedRequest, normalizeRequest, normalizesRequests, XFCC } fr
 export { MAX_DECODINGS, pathConditions } from './calls/request-path.ts'
 export { KNOWN_RETRY_CONDITIONS, type RequestRoute, routedNode, routeRequest } from './calls/route.ts'
 export type { TextCondition } from './calls/text-match.ts'
-export { type CallersSaid, losesCallers, OTHERS, ToldCallers } from './calls/told-callers.ts'
+export { CallerMatrix, type CallerPolicy, OTHER_CALLERS, revokesCallers } from './calls/told-callers.ts'
 export { compileChain } from './chains/compile.ts'
 export { serviceProtocol } from './chains/context.ts'
 export { resolveServiceConfig } from './chains/service-config.ts'
-export { BINDING_KINDS, bindApiGateway, covers } from './entries/bind-api-gateways.ts'
+export { BINDING_KINDS, bindApiGateway, hostnameCovers } from './entries/bind-api-gateways.ts'
 export { checkDelete, checkWrite } from './entries/check-write.ts'
 export { decodeEntryJson, entryFromValue } from './entries/decode.ts'
 export { type EntryChange, EntrySet, type EntrySource } from './entries/entry-source.ts'
@@ -28,12 +28,12 @@ export {
   regexProblem,
 } from './entries/field-checks.ts'
 export { formatStringProblem, withoutDisclosure } from './entries/format-string.ts'
-export type { EntryRight } from './entries/kind.ts'
+export type { EntryAclResource } from './entries/kind.ts'
 export { ENTRY_KINDS, entryKind } from './entries/kinds.ts'
 export { entryHash, normalizeEntry, storedEntry } from './entries/normalize.ts'
 export { validateEntry } from './entries/validate.ts'
 export { meshError } from './errors.ts'
-export { LAMBDA_ARN, type ReadExtension, readExtension } from './extensions/read-extension.ts'
+export { LAMBDA_ARN, type ParsedExtension, parseExtension } from './extensions/read-extension.ts'
 export {
   createLegacyIntention,
   removeIntention,
@@ -45,7 +45,7 @@ export {
   byPrecedence,
   callableBy,
   checkIntention,
-  decide,
+  evaluateIntentions,
   exactIntention,
   type IntentionSource,
   intentionById,
@@ -54,50 +54,60 @@ export {
 } from './intentions/view.ts'
 export { isPortName, MAX_PORTS, namedPorts } from './named-ports.ts'
 export {
-  calledName,
   datacenterSni,
   destinationSni,
-  PREPARED_QUERY,
+  isL7Protocol,
+  PREPARED_QUERY_PREFIX,
   parseUpstreamId,
   portSni,
   SIDECAR_RULES_CHECK,
-  seesRequests,
   serverSni,
+  servicePortName,
   serviceSni,
   serviceSpiffeId,
   upstreamId,
 } from './names.ts'
-export { spelledAlike } from './plain.ts'
+export { withNormalizedKeys } from './plain.ts'
 export { apiGatewayListeners, apiGatewayPlan } from './rulesets/api-gateway.ts'
-export { buildExitRuleset, buildExitService } from './rulesets/build-exit.ts'
-export { buildGatewayRuleset, buildGatewayService, type InstancesOf } from './rulesets/build-gateway.ts'
-export { buildQueryUpstream, queriedUpstreams } from './rulesets/build-query-upstream.ts'
-export { buildSidecarRuleset, type SidecarInputs, sidecarClusters, sidecarRules } from './rulesets/build-sidecar.ts'
+export { buildLinkedService, buildTerminatingGatewayConfig } from './rulesets/build-exit.ts'
+export { buildGatewayService, buildMeshGatewayConfig, type MeshGatewayServiceInputs } from './rulesets/build-gateway.ts'
+export { buildQueryUpstream, preparedQueryUpstreams } from './rulesets/build-query-upstream.ts'
+export {
+  buildSidecarConfig,
+  type SidecarInputs,
+  sidecarClusters,
+  sidecarConfigWithoutClusters,
+} from './rulesets/build-sidecar.ts'
 export {
   type BuiltUpstream,
+  buildChainClusters,
   buildUpstream,
-  chainQuestion,
-  type LedTo,
-  ledTo,
+  type ChainClusters,
+  chainQuery,
   upstreamOf,
 } from './rulesets/build-upstream.ts'
-export { collectorQuestion, collectorSocket } from './rulesets/collector.ts'
+export { collectorQuery, collectorSocket } from './rulesets/collector.ts'
 export type * from './rulesets/edge-ruleset.ts'
 export { type EndpointSources, gatewayOf, wholeService } from './rulesets/endpoints.ts'
-export { buildEntranceRuleset, type EntrancePlan } from './rulesets/entrance.ts'
+export { buildIngressConfig, type IngressPlan } from './rulesets/entrance.ts'
 export { allExposed, applicationId, exposesChecks } from './rulesets/exposed.ts'
 export { FREEBIND_WAN, isFreebind } from './rulesets/gateway-binds.ts'
 export { ingressPlan } from './rulesets/ingress.ts'
 export { intentionRules } from './rulesets/intention-rules.ts'
-export { type ProxyRuleset, rulesetJson } from './rulesets/proxy-ruleset.ts'
+export { type ProxyConfig, proxyConfigJson } from './rulesets/proxy-ruleset.ts'
 export type * from './rulesets/ruleset.ts'
-export { MeshGatewayRuleset, SidecarRuleset } from './rulesets/schema.ts'
+export { MeshGatewayProxyConfig, SidecarConfig } from './rulesets/schema.ts'
 export { withDistinctServerNames } from './rulesets/server-names.ts'
-export { isTransparent, type TransparentInputs, transparentPlaces, virtualQuestion } from './rulesets/transparent.ts'
+export {
+  implicitUpstreamQuery,
+  isTransparent,
+  type TransparentInputs,
+  transparentMemoKey,
+} from './rulesets/transparent.ts'
 export { isPlaceholderChain, placeholderChain, upstreamChain } from './rulesets/upstream-chain.ts'
 export {
   gatewayDatacenters,
   type UpstreamContext,
-  type UpstreamQuestion,
-  upstreamQuestions,
+  type UpstreamQuery,
+  upstreamQueries,
 } from './rulesets/upstreams.ts'

@@ -17,5 +17,5 @@ export function namedPorts(sidecar: Pick<NodeService, 'Kind' | 'Proxy'> | null):
 }
 
 /** Whether a sidecar serves a named port. Always true if `port` is empty. */
-export const leadsToPort = (sidecar: NodeService | null, port: string): boolean =>
+export const servesPort = (sidecar: NodeService | null, port: string): boolean =>
   port === '' || namedPorts(sidecar).some(({ Name }) => Name === port)

@@ -26,7 +26,7 @@ export function serviceSni(trustDomain: string, { service, subset, datacenter }:
 }
 
 /** The SNI for a named port of a service. */
-export function portSni(trustDomain: string, port: string, { service, datacenter }: CalledService): string {
+export function portSni(trustDomain: string, port: string, { service, datacenter }: DestinationService): string {
   return `${port}.port.${serviceSni(trustDomain, { service, datacenter, subset: '' })}`
 }
 
@@ -36,7 +36,7 @@ export function destinationSni(trustDomain: string, service: string, datacenter:
 }
 
 /** Prefix of the IDs of prepared query upstreams. */
-export const PREPARED_QUERY = 'prepared_query:'
+export const PREPARED_QUERY_PREFIX = 'prepared_query:'
 
 /** The SNI for a prepared query upstream. */
 export function querySni(trustDomain: string, query: string, datacenter: string): string {
@@ -65,7 +65,7 @@ export function serviceSpiffeId(trustDomain: string, datacenter: string, service
 }
 
 /** A destination service and its datacenter. */
-export interface CalledService {
+export interface DestinationService {
   readonly service: string
   readonly datacenter: string
 }
@@ -74,7 +74,7 @@ const PORT_MARK = '?port='
 const DATACENTER_MARK = '?dc='
 
 /** Joins a service name and an optional port name. */
-export const calledName = (service: string, port: string): string =>
+export const servicePortName = (service: string, port: string): string =>
   port === '' ? service : `${service}${PORT_MARK}${port}`
 
 /** Returns an upstream's ID: the destination, plus its datacenter if that differs from the local one. */
@@ -83,7 +83,7 @@ export function upstreamId(called: string, datacenter: string, here: string): st
 }
 
 /** Parses an upstream ID relative to the local datacenter `here`. `port` is empty if the ID names none. */
-export function parseUpstreamId(id: string, here: string): CalledService & { readonly port: string } {
+export function parseUpstreamId(id: string, here: string): DestinationService & { readonly port: string } {
   const [called, datacenter = here] = splitLast(id, DATACENTER_MARK)
   const [service, port = ''] = splitLast(called, PORT_MARK)
   return { service, port, datacenter }
@@ -110,7 +110,7 @@ export function parseServiceSpiffeId(
 }
 
 /** Whether a protocol is L7, so that proxies can route and split its requests. */
-export function seesRequests(protocol: string): boolean {
+export function isL7Protocol(protocol: string): boolean {
   return protocol === 'http' || protocol === 'http2' || protocol === 'grpc'
 }
 

@@ -21,7 +21,7 @@ const isList = (value: object): value is readonly MsgpackValue[] => Array.isArra
  * Normalizes an object's keys to lower case without underscores, so that `MaxConnections` and `max_connections` are the
  * same key.
  */
-export function spelledAlike(value: unknown): Readonly<Record<string, unknown>> {
+export function withNormalizedKeys(value: unknown): Readonly<Record<string, unknown>> {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return {}
   return Object.fromEntries(
     Object.entries(value).map(([key, each]) => [key.replaceAll('_', '').toLowerCase(), each as unknown]),

@@ -4,11 +4,11 @@ import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { test } from 'node:test'
 import { codeOf } from '#base'
-import { askByUdp } from './ask-by-udp.ts'
+import { udpRequest } from './ask-by-udp.ts'
 
 const bytes = Buffer.from('?')
 
-test('askByUdp() gives the datagram that is the answer, and undefined once nobody waits any more', async () => {
+test('udpRequest() gives the datagram that is the answer, and undefined once nobody waits any more', async () => {
   const server = createSocket('udp4')
   server.bind(0, '127.0.0.1')
   await once(server, 'listening')
@@ -17,18 +17,18 @@ test('askByUdp() gives the datagram that is the answer, and undefined once nobod
     for (const text of ['other', 'answer']) server.send(text, from.port, from.address)
   })
   const isAnswer = (received: Buffer) => received.toString() === 'answer'
-  const answer = await askByUdp(address, { bytes, isAnswer, signal: new AbortController().signal })
+  const answer = await udpRequest(address, { bytes, isResponse: isAnswer, signal: new AbortController().signal })
   assert.equal(answer?.toString(), 'answer')
   const limit = new AbortController()
   server.once('message', () => limit.abort())
-  assert.equal(await askByUdp(address, { bytes, signal: limit.signal }), undefined)
-  assert.equal(await askByUdp(address, { bytes, signal: limit.signal }), undefined)
+  assert.equal(await udpRequest(address, { bytes, signal: limit.signal }), undefined)
+  assert.equal(await udpRequest(address, { bytes, signal: limit.signal }), undefined)
   server.close()
 })
 
-test('askByUdp() rejects where this machine has no way to the address', async () => {
+test('udpRequest() rejects where this machine has no way to the address', async () => {
   const { signal } = new AbortController()
   // No name has so long a part: that is known without a question to anybody.
   const nowhere = { host: 'x'.repeat(64), port: 53 }
-  await assert.rejects(askByUdp(nowhere, { bytes, signal }), (error) => codeOf(error) === 'ENOTFOUND')
+  await assert.rejects(udpRequest(nowhere, { bytes, signal }), (error) => codeOf(error) === 'ENOTFOUND')
 })

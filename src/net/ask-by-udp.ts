@@ -9,10 +9,10 @@ import { isIPv6 } from 'node:net'
 import type { HostPort } from '#base'
 
 /** The datagram to send, and how to wait for its response. */
-export interface UdpQuestion {
+export interface UdpRequestOptions {
   readonly bytes: Uint8Array
   /** Whether a received datagram is the response. By default any datagram is. */
-  readonly isAnswer?: (received: Buffer) => boolean
+  readonly isResponse?: (received: Buffer) => boolean
   /** Cancels the wait. */
   readonly signal: AbortSignal
 }
@@ -23,8 +23,8 @@ export interface UdpQuestion {
  *
  * @throws the system error if the address is unreachable or the port is closed
  */
-export async function askByUdp({ host, port }: HostPort, question: UdpQuestion): Promise<Buffer | undefined> {
-  const { bytes, isAnswer = () => true, signal } = question
+export async function udpRequest({ host, port }: HostPort, options: UdpRequestOptions): Promise<Buffer | undefined> {
+  const { bytes, isResponse = () => true, signal } = options
   if (signal.aborted) return undefined
   const socket = createSocket(isIPv6(host) ? 'udp6' : 'udp4')
   socket.unref()
@@ -42,7 +42,7 @@ export async function askByUdp({ host, port }: HostPort, question: UdpQuestion):
   // Never removed, because an ICMP error can arrive after the response.
   socket.on('error', fail)
   socket.on('message', (received) => {
-    if (isAnswer(received)) resolve(received)
+    if (isResponse(received)) resolve(received)
   })
   try {
     socket.connect(port, host, send)

@@ -23,6 +23,6 @@ export function meshRootsIn(meshCaPem: string, serversCaPem: string): MeshRoots 
 }
 
 /** Whether a TLS-verified certificate with this issuer was signed by the mesh CA. */
-export function isOfMesh(issuer: string | undefined, roots: MeshRoots): boolean {
+export function isSignedByMeshCa(issuer: string | undefined, roots: MeshRoots): boolean {
   return !issuer || roots.has(issuer)
 }

@@ -46,7 +46,7 @@ export interface DialTlsOptions extends DialOptions {
   readonly tlsByte?: boolean
 }
 
-const ANOTHER_CA = new Set([
+const UNKNOWN_CA_CODES = new Set([
   'SELF_SIGNED_CERT_IN_CHAIN',
   'DEPTH_ZERO_SELF_SIGNED_CERT',
   'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
@@ -62,10 +62,10 @@ const DISAGREEMENTS = new Map([
   ['insufficient security', 'cipher suite ("tls_cipher_suites")'],
 ])
 /** Errors for exhausted file descriptors or socket memory on this host. */
-const EXHAUSTED = new Set(['EMFILE', 'ENFILE', 'ENOBUFS', 'ENOMEM'])
-const CLOSED = new Set(['ECONNRESET', 'EPIPE', 'ECONNABORTED'])
+const EXHAUSTION_CODES = new Set(['EMFILE', 'ENFILE', 'ENOBUFS', 'ENOMEM'])
+const CLOSED_CODES = new Set(['ECONNRESET', 'EPIPE', 'ECONNABORTED'])
 
-interface Where extends Record<string, string> {
+interface DialTarget extends Record<string, string> {
   readonly address: string
   readonly servername: string
 }
@@ -77,25 +77,32 @@ interface Where extends Record<string, string> {
  */
 export async function dialTcp(options: DialOptions): Promise<Socket> {
   const socket = openTcp(options)
-  return settled(socket, 'connect', 'connection request', whereOf(options), options, () => socket)
+  return awaitConnected(socket, 'connect', 'connection request', dialTargetOf(options), options, () => socket)
 }
 
-const whereOf = ({ host, port }: HostPort): Where => ({ address: formatHostPort(host, port), servername: '' })
+const dialTargetOf = ({ host, port }: HostPort): DialTarget => ({ address: formatHostPort(host, port), servername: '' })
 
 /** Converts a socket's connect error to the error that dialTcp() would throw. */
 export function tcpFailure(at: HostPort, error: Error): HanseError {
-  return requestFailure(error, whereOf(at))
+  return requestFailure(error, dialTargetOf(at))
 }
 
 /** Creates the error that dialTcp() throws on timeout. */
 export function tcpTimeout(at: HostPort, timeoutMs: number): HanseError {
-  return netError('DIAL_TIMEOUT', { ...whereOf(at), step: 'connection request', timeoutMs: Math.round(timeoutMs) })
+  return netError('DIAL_TIMEOUT', { ...dialTargetOf(at), step: 'connection request', timeoutMs: Math.round(timeoutMs) })
 }
 
 /** Connects to a Unix socket. @throws the same errors as dialTcp() */
 export async function dialSocket(path: string, options: Omit<DialOptions, 'host' | 'port'>): Promise<Socket> {
   const socket = connectTcp({ path, allowHalfOpen: options.allowHalfOpen ?? false })
-  return settled(socket, 'connect', 'connection request', { address: path, servername: '' }, options, () => socket)
+  return awaitConnected(
+    socket,
+    'connect',
+    'connection request',
+    { address: path, servername: '' },
+    options,
+    () => socket,
+  )
 }
 
 /**
@@ -110,12 +117,12 @@ export async function dialTls(options: DialTlsOptions): Promise<TLSSocket> {
   if (options.identity.caPem.trim() === '') throw netError('DIAL_IDENTITY', { reason: 'no CA is configured' })
   const started = (options.clock ?? systemClock).nowMs()
   const tcp = openTcp(options)
-  await settled(tcp, 'connect', 'connection request', where, options, () => tcp)
+  await awaitConnected(tcp, 'connect', 'connection request', where, options, () => tcp)
   if (options.tlsByte) tcp.write(Buffer.from([TLS_BYTE]))
   const spentMs = (options.clock ?? systemClock).nowMs() - started
   const timeoutMs = Math.max(1, (options.timeoutMs ?? DIAL_TIMEOUT_MS) - spentMs)
   const socket = startTls(tcp, options)
-  return await settled(socket, 'secureConnect', 'TLS handshake', where, { ...options, timeoutMs }, () => {
+  return await awaitConnected(socket, 'secureConnect', 'TLS handshake', where, { ...options, timeoutMs }, () => {
     if (options.alpn && socket.alpnProtocol !== options.alpn)
       throw netError('DIAL_ALPN', { ...where, alpn: options.alpn })
     return socket
@@ -152,11 +159,11 @@ function startTls(socket: Socket, { identity, servername, verifyName, alpn }: Di
 }
 
 /** Waits for `event`. On an error, close, timeout or abort, destroys the socket and throws a DIAL_ error. */
-function settled<S extends Socket, R>(
+function awaitConnected<S extends Socket, R>(
   socket: S,
   event: string,
   step: string,
-  where: Where,
+  where: DialTarget,
   { signal, timeoutMs = DIAL_TIMEOUT_MS, clock = systemClock }: Omit<DialOptions, 'host' | 'port'>,
   result: () => R,
 ): Promise<R> {
@@ -189,7 +196,7 @@ function settled<S extends Socket, R>(
     })
     // Never removed, so that an error cannot crash the process before the caller adds its own listener.
     socket.on('error', (error) => {
-      if (!isSettled) fail(explained(error, step, where, socket))
+      if (!isSettled) fail(toDialError(error, step, where, socket))
     })
     socket.once('close', () => {
       if (!isSettled) fail(netError('DIAL_CLOSED', where))
@@ -199,18 +206,18 @@ function settled<S extends Socket, R>(
   })
 }
 
-function requestFailure(error: Error, where: Where): HanseError {
+function requestFailure(error: Error, where: DialTarget): HanseError {
   const code = codeOf(error) ?? ''
   if (code === 'ECONNREFUSED') return netError('DIAL_REFUSED', where, error)
-  if (EXHAUSTED.has(code)) return netError('DIAL_EXHAUSTED', { ...where, reason: code }, error)
+  if (EXHAUSTION_CODES.has(code)) return netError('DIAL_EXHAUSTED', { ...where, reason: code }, error)
   return netError('DIAL_UNREACHABLE', { ...where, reason: reachability(error) }, error)
 }
 
 /** Maps a socket error to the matching DIAL_… error. */
-function explained(error: Error, step: string, where: Where, socket: Socket): HanseError {
+function toDialError(error: Error, step: string, where: DialTarget, socket: Socket): HanseError {
   const code = codeOf(error) ?? ''
-  if (step === 'connection request' || EXHAUSTED.has(code)) return requestFailure(error, where)
-  if (ANOTHER_CA.has(code))
+  if (step === 'connection request' || EXHAUSTION_CODES.has(code)) return requestFailure(error, where)
+  if (UNKNOWN_CA_CODES.has(code))
     return netError('DIAL_UNKNOWN_CA', { ...where, issuer: issuers.get(socket) ?? 'unknown' }, error)
   if (code === 'CERT_HAS_EXPIRED')
     return netError('DIAL_EXPIRED', { ...where, reason: 'its certificate has expired' }, error)
@@ -225,7 +232,7 @@ function explained(error: Error, step: string, where: Where, socket: Socket): Ha
   if (disagreement)
     return netError('DIAL_TLS', { ...where, reason: `no ${disagreement} is allowed on both sides` }, error)
   if (rejection !== undefined) return netError('DIAL_REJECTED', { ...where, reason: rejection }, error)
-  if (CLOSED.has(code)) return netError('DIAL_CLOSED', where, error)
+  if (CLOSED_CODES.has(code)) return netError('DIAL_CLOSED', where, error)
   return netError(
     'DIAL_TLS',
     { ...where, reason: messageOf(error).split(':').at(-2)?.trim() || messageOf(error) },
@@ -260,7 +267,7 @@ function rememberIssuer(socket: TLSSocket): void {
   issuers.set(socket, (Array.isArray(name) ? name[0] : name) ?? 'unknown')
 }
 
-function nameMismatch(error: Error, where: Where): HanseError {
+function nameMismatch(error: Error, where: DialTarget): HanseError {
   const host = 'host' in error && typeof error.host === 'string' ? error.host : where.servername
   const certificate = 'cert' in error ? (error.cert as Partial<PeerCertificate>) : {}
   const names = [...(certificate.subjectaltname ?? '').matchAll(/DNS:([^,]+)/g)].map((match) => `"${match[1]}"`)

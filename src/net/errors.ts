@@ -16,7 +16,7 @@ interface Dial extends Record<string, string | number> {
 
 const to = ({ address, servername }: Dial) => `"${address}"${servername === '' ? '' : ` for "${servername}"`}`
 
-interface Silence {
+interface UnreachableFacts {
   readonly datacenter: string
   readonly primary: boolean
   readonly gateways: readonly string[]
@@ -24,7 +24,7 @@ interface Silence {
   readonly reason: string
 }
 
-function silence({ datacenter, primary, gateways, silentMs, reason }: Silence): string {
+function describeUnreachable({ datacenter, primary, gateways, silentMs, reason }: UnreachableFacts): string {
   const known = gateways.length === 0 ? 'no mesh gateway known' : `mesh gateways tried: ${gateways.join(', ')}`
   const since = Number.isFinite(silentMs) ? `no response for ${(silentMs / 1000).toFixed(1)} s` : 'never reached'
   const why = reason === '' ? '' : ` (${reason})`
@@ -48,7 +48,7 @@ export const netError = errorTable({
       gateways: readonly string[]
       silentMs: number
       reason: string
-    }) => `Remote DC has no server currently reachable: ${silence(facts)}`,
+    }) => `Remote DC has no server currently reachable: ${describeUnreachable(facts)}`,
     hint: () => 'run `hanse federation status` to see the result for each gateway',
   },
   DIAL_REFUSED: {
@@ -264,7 +264,7 @@ export const netError = errorTable({
 })
 
 /** Whether a call failed because of a local limit, which says nothing about the peer's health. */
-export function isOwnLimit(error: unknown): boolean {
+export function isLocalLimitError(error: unknown): boolean {
   return netError.is(error, 'DIAL_EXHAUSTED', 'YAMUX_STREAMS', 'RPC_POOL_FULL', 'RPC_CALLS_FULL')
 }
 

@@ -7,16 +7,16 @@
  */
 import { createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls'
-import { type Clock, FairPlaces, formatHostPort, type Logger, type Metrics, messageOf, networkOf, sleep } from '#base'
+import { type Clock, FairSlots, formatHostPort, type Logger, type Metrics, messageOf, networkOf, sleep } from '#base'
 import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler, serveGrpc } from './grpc-server.ts'
 import { LimitedLog } from './limited-log.ts'
 import { listeningAddress, listenOn } from './listen.ts'
 import { PendingConnections } from './pending-connections.ts'
-import { askingContextOf, secureContextOf, type TlsIdentity } from './tls-identity.ts'
+import { clientAuthContextOf, secureContextOf, type TlsIdentity } from './tls-identity.ts'
 import { listenOnSocket, type SocketFile } from './unix-socket.ts'
 
 /** Timeout for a connection's first call. */
-const FIRST_CALL_MS = 15_000
+const FIRST_CALL_TIMEOUT_MS = 15_000
 /** Maximum concurrent calls across all clients. */
 const MAX_CALLS = 5_000
 /** Maximum concurrent calls per connection. */
@@ -24,12 +24,12 @@ const MAX_CALLS_PER_CONNECTION = 100
 /** Maximum bytes of partly received, and so unauthenticated, requests per connection. */
 const MAX_INCOMPLETE_BYTES = 128 * 1024
 /** How long clients have to read pending responses at shutdown. */
-const DRAIN_LIMIT_MS = 500
+const DRAIN_TIMEOUT_MS = 500
 /** How long in-flight writes may take at shutdown. It matches the store's commit timeout. */
-const ANSWER_LIMIT_MS = 10_000
-const DRAIN_LOOK_MS = 10
+const IN_FLIGHT_TIMEOUT_MS = 10_000
+const DRAIN_POLL_MS = 10
 /** A fatal TLS alert, "unrecognized name", which Consul's servers send while they have no certificate. */
-const NO_CERTIFICATE = Buffer.from([21, 3, 3, 0, 2, 2, 112])
+const NO_CERTIFICATE_ALERT = Buffer.from([21, 3, 3, 0, 2, 2, 112])
 
 /** The services that the listeners serve. */
 export interface GrpcServices {
@@ -82,16 +82,16 @@ export class GrpcPorts {
   readonly #pending: PendingConnections
   /** The number of connections that have made a call, by client. */
   readonly #connections = new Map<string, number>()
-  readonly #calls = new FairPlaces<RunningCall>(MAX_CALLS)
+  readonly #calls = new FairSlots<RunningCall>(MAX_CALLS)
   #services: GrpcServices | undefined
   #secure: (GrpcTls & { readonly server: TlsServer }) | undefined
-  #isEnding = false
+  #isDraining = false
 
   constructor(options: GrpcPortsOptions) {
     this.#options = options
     this.#log = new LimitedLog(options.log, options.clock)
     this.#pending = new PendingConnections({
-      timeoutMs: FIRST_CALL_MS,
+      timeoutMs: FIRST_CALL_TIMEOUT_MS,
       clock: options.clock,
       onRefused: (socket, reason) => this.#refused(socket, reason),
     })
@@ -113,22 +113,22 @@ export class GrpcPorts {
 
   /** Drains the listeners: stops accepting connections, ends streaming calls, and lets other calls finish. */
   async close(): Promise<void> {
-    this.#isEnding = true
+    this.#isDraining = true
     const stops = new GrpcError(GRPC_STATUS.unavailable, 'this server is shutting down, try another server')
     for (const connection of this.#served) connection.abort(stops)
     for (const server of this.#servers) server.close()
     this.#servers.clear()
     const { clock } = this.#options
     const startedMs = clock.nowMs()
-    const mayGoOn = (ms: number) => ms < DRAIN_LIMIT_MS || (this.#calls.taken > 0 && ms < ANSWER_LIMIT_MS)
-    while (this.#sockets.size > 0 && mayGoOn(clock.nowMs() - startedMs)) await sleep(clock, DRAIN_LOOK_MS)
+    const mayKeepWaiting = (ms: number) => ms < DRAIN_TIMEOUT_MS || (this.#calls.taken > 0 && ms < IN_FLIGHT_TIMEOUT_MS)
+    while (this.#sockets.size > 0 && mayKeepWaiting(clock.nowMs() - startedMs)) await sleep(clock, DRAIN_POLL_MS)
     for (const socket of this.#sockets) socket.destroy()
   }
 
   #accept(socket: Socket, secure: boolean): void {
     socket.on('error', () => {})
     const services = this.#services
-    if (!services || this.#isEnding) {
+    if (!services || this.#isDraining) {
       socket.destroy()
       return
     }
@@ -142,7 +142,7 @@ export class GrpcPorts {
         'no certificate',
         'gRPC TLS connection refused: there is no certificate yet, or no CA to verify clients',
       )
-      socket.once('data', () => socket.end(NO_CERTIFICATE))
+      socket.once('data', () => socket.end(NO_CERTIFICATE_ALERT))
     }
   }
 
@@ -154,7 +154,7 @@ export class GrpcPorts {
     if (this.#secure?.identity === identity && this.#secure.verifyIncoming === verifyIncoming)
       return this.#secure.server
     const server = createTlsServer({
-      ...(verifyIncoming ? askingContextOf(identity) : secureContextOf(identity)),
+      ...(verifyIncoming ? clientAuthContextOf(identity) : secureContextOf(identity)),
       requestCert: verifyIncoming,
       rejectUnauthorized: verifyIncoming,
       ALPNProtocols: ['h2'],
@@ -180,12 +180,12 @@ export class GrpcPorts {
     const client = networkOf(socket.remoteAddress ?? '')
     const { clock, log, metrics } = this.#options
     const serve: GrpcHandler = (call) => {
-      if (this.#pending.known(socket) && !this.#admit(socket, client)) {
+      if (this.#pending.markEstablished(socket) && !this.#admit(socket, client)) {
         const reason = new GrpcError(GRPC_STATUS.resourceExhausted, 'too many connections from this client')
         setImmediate(() => connection.abort(reason))
         throw reason
       }
-      return this.#answer(services.serve, call, client)
+      return this.#runCall(services.serve, call, client)
     }
     serveGrpc(socket, serve, {
       remote: { address: socket.remoteAddress ?? 'unix', port: socket.remotePort ?? 0 },
@@ -219,7 +219,7 @@ export class GrpcPorts {
    * Runs a call and counts it against the limit. @throws GrpcError at the limit, if no other client has more calls than
    * this one
    */
-  async *#answer(serve: GrpcServices['serve'], call: GrpcCall, client: string): AsyncGenerator<Buffer> {
+  async *#runCall(serve: GrpcServices['serve'], call: GrpcCall, client: string): AsyncGenerator<Buffer> {
     const ended = new AbortController()
     const running: RunningCall = { client, end: (reason) => ended.abort(reason) }
     const { next } = this.#calls
@@ -235,14 +235,14 @@ export class GrpcPorts {
     this.#calls.take(client, running)
     const signal = AbortSignal.any([call.signal, ended.signal])
     const fresh: Buffer[] = []
-    let answers: AsyncIterator<Buffer> | undefined
+    let responses: AsyncIterator<Buffer> | undefined
     try {
-      answers = (await serve({ ...call, signal }))[Symbol.asyncIterator]()
+      responses = (await serve({ ...call, signal }))[Symbol.asyncIterator]()
       // `yield*` would retain the last response until the next one arrives.
-      while (await hasNext(answers, fresh)) yield fresh.pop()!
+      while (await hasNext(responses, fresh)) yield fresh.pop()!
     } finally {
       this.#calls.leave(client, running)
-      await answers?.return?.()
+      await responses?.return?.()
     }
   }
 
@@ -254,8 +254,8 @@ export class GrpcPorts {
 }
 
 /** Pushes the next response onto a list. @returns false if there are no more */
-async function hasNext(answers: AsyncIterator<Buffer>, fresh: Buffer[]): Promise<boolean> {
-  const { value, done } = await answers.next()
+async function hasNext(responses: AsyncIterator<Buffer>, fresh: Buffer[]): Promise<boolean> {
+  const { value, done } = await responses.next()
   if (!done) fresh.push(value)
   return !done
 }

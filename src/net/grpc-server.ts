@@ -129,10 +129,10 @@ export interface GrpcServerOptions {
 
 /** Serves calls until the connection closes. Never throws. */
 export function serveGrpc(stream: Duplex, handler: GrpcHandler, options: GrpcServerOptions): void {
-  new GrpcServing(stream, handler, options)
+  new GrpcConnection(stream, handler, options)
 }
 
-class GrpcServing {
+class GrpcConnection {
   readonly #handler: GrpcHandler
   readonly #options: GrpcServerOptions
   readonly #limits: GrpcLimits
@@ -212,11 +212,11 @@ class GrpcServing {
       }
       // A streaming client may wait for the response headers before it sends anything.
       if (isStreamed) stream.respond(OK, { waitForTrailers: true })
-      const answers = this.#handler(call)[Symbol.asyncIterator]()
+      const responses = this.#handler(call)[Symbol.asyncIterator]()
       try {
-        while (await passNext(answers, stream, controller.signal)) {}
+        while (await sendNext(responses, stream, controller.signal)) {}
       } finally {
-        await answers.return?.()
+        await responses.return?.()
       }
     } catch (error) {
       if (stream.destroyed) return
@@ -284,7 +284,7 @@ async function* messagesOf(
   const chunks = stream.iterator({ destroyOnReturn: false })
   try {
     while (await receive(chunks, received)) {
-      while (hasMessage(received, maxBytes, onLength)) yield taken(received)
+      while (hasMessage(received, maxBytes, onLength)) yield takeMessage(received)
     }
   } finally {
     await chunks.return?.()
@@ -311,7 +311,7 @@ function hasMessage(received: CollectedBytes, maxBytes: number, onLength: (bytes
 }
 
 /** Removes and returns the first buffered message. */
-function taken(received: CollectedBytes): Buffer {
+function takeMessage(received: CollectedBytes): Buffer {
   const bytes = received.bytes()
   const end = PREFIX_BYTES + lengthOf(received)
   received.clear()
@@ -333,22 +333,22 @@ function onlyMessage(bytes: Buffer): Buffer {
  *
  * @returns false if the call has finished or the client has disconnected
  */
-async function passNext(
-  answers: AsyncIterator<Buffer>,
+async function sendNext(
+  responses: AsyncIterator<Buffer>,
   stream: ServerHttp2Stream,
   signal: AbortSignal,
 ): Promise<boolean> {
-  const { value, done } = await answers.next()
+  const { value, done } = await responses.next()
   if (done) {
     finish(stream, GRPC_STATUS.ok, '')
     return false
   }
   if (!stream.headersSent) stream.respond(OK, { waitForTrailers: true })
-  return sent(stream, value, signal)
+  return writeMessage(stream, value, signal)
 }
 
 /** Writes a message and waits for the stream to drain. @returns false if the client has disconnected */
-async function sent(stream: ServerHttp2Stream, message: Buffer, signal: AbortSignal): Promise<boolean> {
+async function writeMessage(stream: ServerHttp2Stream, message: Buffer, signal: AbortSignal): Promise<boolean> {
   if (stream.destroyed || !stream.writable) return false
   const prefix = Buffer.alloc(PREFIX_BYTES)
   prefix.writeUInt32BE(message.length, 1)
@@ -366,19 +366,19 @@ function finish(stream: ServerHttp2Stream, status: GrpcStatus, text: string): vo
   const trailers = { 'grpc-status': String(status), 'grpc-message': percentEncoded(text) }
   if (!stream.headersSent) {
     stream.respond({ ...OK, ...trailers }, { endStream: true })
-    takeNoMore(stream)
+    stopReading(stream)
     return
   }
   stream.once('wantTrailers', () => {
     stream.sendTrailers(trailers)
     // A stream that is closed in the same event-loop tick never sends its trailers.
-    setImmediate(() => takeNoMore(stream))
+    setImmediate(() => stopReading(stream))
   })
   stream.end()
 }
 
 /** Stops reading the request and tells the client to stop sending it. */
-function takeNoMore(stream: ServerHttp2Stream): void {
+function stopReading(stream: ServerHttp2Stream): void {
   if (!stream.readableEnded) stream.close(constants.NGHTTP2_NO_ERROR)
 }
 

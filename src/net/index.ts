@@ -2,7 +2,7 @@
  * The network layer: TLS with SNI and ALPN, yamux sessions, RPC and gRPC calls, WAN packets, and the port that
  * multiplexes these protocols.
  */
-export { askByUdp, type UdpQuestion } from './ask-by-udp.ts'
+export { type UdpRequestOptions, udpRequest } from './ask-by-udp.ts'
 export { CollectedBytes } from './chunks.ts'
 export { type ClientHello, parseClientHello } from './client-hello.ts'
 export {
@@ -15,7 +15,7 @@ export {
   tcpFailure,
   tcpTimeout,
 } from './dial.ts'
-export { isOwnLimit, netError, UnknownMethodError } from './errors.ts'
+export { isLocalLimitError, netError, UnknownMethodError } from './errors.ts'
 export { GrpcPorts, type GrpcServices, type GrpcTls } from './grpc-ports.ts'
 export { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler, type GrpcStatus, serveGrpc } from './grpc-server.ts'
 export { dropRest, readHeader, writeHeader, writeWithHeader } from './header-and-body.ts'
@@ -23,15 +23,15 @@ export { LimitedLog, limitedLogger } from './limited-log.ts'
 export { listenError, listeningAddress, listenOn } from './listen.ts'
 export { encodePacketFrame, PACKET_ALPN, receivePackets } from './packets.ts'
 export { PendingConnections } from './pending-connections.ts'
-export { MAX_PENDING_CONNECTIONS, PendingPlaces } from './pending-places.ts'
+export { MAX_PENDING_CONNECTIONS, PendingSlots } from './pending-places.ts'
 export { RequestMemory } from './request-memory.ts'
 export { RpcConnectionPool } from './rpc-pool.ts'
 export { serveRpcStream } from './rpc-server.ts'
 export { FIRST_BYTE, ServerPort } from './server-port.ts'
 export { type ClientAgents, type ConnectionInfo, SERVER_PORT_LIMITS } from './server-port-options.ts'
 export {
-  askingContextOf,
   CIPHER_SUITES,
+  clientAuthContextOf,
   sameIdentity,
   secureContextOf,
   sharedContextOf,

@@ -6,7 +6,7 @@ import { type Clock, type LogFields, type Logger, systemClock } from '#base'
 
 export const LOG_INTERVAL_MS = 10_000
 /** A subject that recurs within this time counts as ongoing. After that, it counts as new. */
-const GOES_ON_MS = 300_000
+const RECURRENCE_WINDOW_MS = 300_000
 /** Maximum tracked subjects. Any further subjects share one entry. */
 export const MAX_SUBJECTS = 256
 const OTHERS = 'others'
@@ -41,11 +41,11 @@ export class LimitedLog {
    * Warns only about a problem that lasts ten seconds. Transient problems, such as those at every startup, are logged
    * at debug level.
    */
-  warnOfLasting(subject: string, message: string, fields: LogFields = {}): void {
-    this.#write(subject, (goesOn) => (goesOn ? 'warn' : 'debug'), message, fields)
+  warnIfPersistent(subject: string, message: string, fields: LogFields = {}): void {
+    this.#write(subject, (isOngoing) => (isOngoing ? 'warn' : 'debug'), message, fields)
   }
 
-  #write(subject: string, level: (goesOn: boolean) => Level, message: string, fields: LogFields): void {
+  #write(subject: string, level: (isOngoing: boolean) => Level, message: string, fields: LogFields): void {
     const nowMs = this.#clock.nowMs()
     const full = this.#subjects.size >= this.#maxSubjects && !this.#subjects.has(subject)
     if (full) this.#forgetOld(nowMs)
@@ -56,9 +56,9 @@ export class LimitedLog {
       return
     }
     const suppressed = known?.suppressed
-    const goesOn = known !== undefined && nowMs < known.untilMs + GOES_ON_MS
+    const isOngoing = known !== undefined && nowMs < known.untilMs + RECURRENCE_WINDOW_MS
     this.#subjects.set(key, { untilMs: nowMs + LOG_INTERVAL_MS, suppressed: 0 })
-    this.#log[level(goesOn)](message, suppressed ? { ...fields, suppressed } : fields)
+    this.#log[level(isOngoing)](message, suppressed ? { ...fields, suppressed } : fields)
   }
 
   #forgetOld(nowMs: number): void {

@@ -33,7 +33,7 @@ test('a connection that is known stays, though its client has another one from t
     const first = await accepted()
     const second = await accepted()
     assert.equal(second.remotePort, first.remotePort)
-    assert.equal(pending.known(first), true)
+    assert.equal(pending.markEstablished(first), true)
     clock.advance(1_000)
     assert.deepEqual(refused, [second])
   } finally {

@@ -5,7 +5,7 @@
  */
 import type { Socket } from 'node:net'
 import { type Clock, networkOf, type Timer } from '#base'
-import { type Pending, PendingPlaces } from './pending-places.ts'
+import { type Pending, PendingSlots } from './pending-places.ts'
 
 /** The reason for closing a connection, as it appears in logs and metrics. */
 export type PendingConnectionRefusal = 'no handshake in time' | 'too many connections without a handshake'
@@ -13,7 +13,7 @@ export type PendingConnectionRefusal = 'no handshake in time' | 'too many connec
 /** The limit and timeout for pending connections, and a callback for those that are closed. */
 export interface PendingConnectionsOptions {
   readonly limit?: number
-  /** Time allowed until `known()` is called for a connection. */
+  /** Time allowed until `markEstablished()` is called for a connection. */
   readonly timeoutMs: number
   readonly clock: Clock
   /** Called for logging and metrics, just before the connection is closed. */
@@ -33,17 +33,17 @@ interface PendingConnection extends Pending {
 /** Counts connections until they are established, and closes those that are too slow or over the limit. */
 export class PendingConnections {
   readonly #options: PendingConnectionsOptions
-  readonly #places: PendingPlaces<PendingConnection>
+  readonly #slots: PendingSlots<PendingConnection>
   /** Keyed by local and remote address, which a TCP socket and its TLS socket share. */
-  readonly #byEnds = new Map<string, PendingConnection>()
+  readonly #byAddressPair = new Map<string, PendingConnection>()
 
   constructor(options: PendingConnectionsOptions) {
     this.#options = options
-    this.#places = new PendingPlaces(options.limit)
+    this.#slots = new PendingSlots(options.limit)
   }
 
   get count(): number {
-    return this.#places.taken
+    return this.#slots.taken
   }
 
   /** Starts tracking a newly accepted connection. */
@@ -52,14 +52,14 @@ export class PendingConnections {
     const connection: PendingConnection = {
       socket,
       network: networkOf(socket.remoteAddress ?? ''),
-      key: endsOf(socket),
+      key: addressPairOf(socket),
       timer: clock.after(timeoutMs, () => this.#refuse(connection, 'no handshake in time')),
       sinceMs: clock.nowMs(),
     }
-    this.#byEnds.set(connection.key, connection)
+    this.#byAddressPair.set(connection.key, connection)
     socket.once('close', () => this.#forget(connection))
-    const gone = this.#places.take(connection)
-    if (gone !== undefined) this.#refuse(gone, 'too many connections without a handshake')
+    const evicted = this.#slots.take(connection)
+    if (evicted !== undefined) this.#refuse(evicted, 'too many connections without a handshake')
   }
 
   /**
@@ -68,8 +68,8 @@ export class PendingConnections {
    * @param socket - the TCP socket or its TLS socket
    * @returns whether the connection was pending
    */
-  known(socket: Socket): boolean {
-    const connection = this.#byEnds.get(endsOf(socket))
+  markEstablished(socket: Socket): boolean {
+    const connection = this.#byAddressPair.get(addressPairOf(socket))
     if (connection !== undefined) this.#forget(connection)
     return connection !== undefined
   }
@@ -85,13 +85,13 @@ export class PendingConnections {
   #forget(connection: PendingConnection): void {
     connection.socket = undefined
     connection.timer.cancel()
-    this.#places.leave(connection)
-    if (this.#byEnds.get(connection.key) === connection) this.#byEnds.delete(connection.key)
+    this.#slots.leave(connection)
+    if (this.#byAddressPair.get(connection.key) === connection) this.#byAddressPair.delete(connection.key)
   }
 }
 
 /** Includes the local address, because a client can use one source port for connections to several of our ports. */
-function endsOf(socket: Socket): string {
+function addressPairOf(socket: Socket): string {
   const { remoteAddress, remotePort, localAddress, localPort } = socket
   return `${remoteAddress} ${remotePort} ${localAddress} ${localPort}`
 }

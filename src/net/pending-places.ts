@@ -6,13 +6,13 @@
  * address, as they do behind a gateway. A burst of thousands of connections, as after a restart, gets a short grace
  * period.
  */
-import { FairPlaces } from '#base'
+import { FairSlots } from '#base'
 
 /** Maximum pending connections per port, excluding those within the grace period. */
 export const MAX_PENDING_CONNECTIONS = 1024
 /** The hard limit, including connections within the grace period, as a multiple of the normal limit. */
 const BURST_FACTOR = 16
-const MOMENT_MS = 1_000
+const GRACE_PERIOD_MS = 1_000
 
 /** A pending connection's source network and arrival time. */
 export interface Pending {
@@ -21,32 +21,32 @@ export interface Pending {
 }
 
 /** Counts pending connections and selects one to evict when there are too many. */
-export class PendingPlaces<T extends Pending> {
+export class PendingSlots<T extends Pending> {
   readonly #limit: number
-  readonly #places: FairPlaces<T>
+  readonly #slots: FairSlots<T>
 
   constructor(limit = MAX_PENDING_CONNECTIONS) {
     this.#limit = limit
-    this.#places = new FairPlaces(BURST_FACTOR * limit)
+    this.#slots = new FairSlots(BURST_FACTOR * limit)
   }
 
   get taken(): number {
-    return this.#places.taken
+    return this.#slots.taken
   }
 
   /** @returns the connection evicted to make room for this one, which the caller must close */
   take(connection: T): T | undefined {
-    return this.#places.take(connection.network, connection) ?? this.#giveUpOverdue(connection.sinceMs)
+    return this.#slots.take(connection.network, connection) ?? this.#evictOverdue(connection.sinceMs)
   }
 
   leave(connection: T): void {
-    this.#places.leave(connection.network, connection)
+    this.#slots.leave(connection.network, connection)
   }
 
   /** Above the limit, evicts the next candidate unless it is within the grace period. */
-  #giveUpOverdue(nowMs: number): T | undefined {
-    const next = this.#places.taken > this.#limit ? this.#places.next : undefined
-    if (next === undefined || nowMs - next.sinceMs < MOMENT_MS) return undefined
+  #evictOverdue(nowMs: number): T | undefined {
+    const next = this.#slots.taken > this.#limit ? this.#slots.next : undefined
+    if (next === undefined || nowMs - next.sinceMs < GRACE_PERIOD_MS) return undefined
     this.leave(next)
     return next
   }

@@ -11,7 +11,7 @@ export const MAX_REQUEST_MEMORY_BYTES = 128 * 1024 * 1024
 /** A connection or stream whose request bytes are counted. */
 export interface RequestHolder {
   /** Closes the holder, because it held the most memory when the budget ran out. */
-  giveWay(error: HanseError): void
+  evict(error: HanseError): void
 }
 
 /** Counts the request bytes that a server holds. Above the limit, it evicts the largest holder. */
@@ -30,9 +30,9 @@ export class RequestMemory {
 
   /** Records how many bytes a holder currently uses. */
   hold(holder: RequestHolder, bytes: number): void {
-    const gone = this.#bytes.hold(holder, bytes)
-    if (gone === undefined) return
+    const evicted = this.#bytes.hold(holder, bytes)
+    if (evicted === undefined) return
     this.#metrics?.count('hanse.server_port.memory_full')
-    gone.giveWay(netError('REQUEST_MEMORY_FULL', { limitBytes: this.#bytes.limitBytes }))
+    evicted.evict(netError('REQUEST_MEMORY_FULL', { limitBytes: this.#bytes.limitBytes }))
   }
 }

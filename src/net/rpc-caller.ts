@@ -18,7 +18,7 @@ export interface CallerOptions {
   readonly onClosed?: () => void
 }
 
-interface CallUnderWay {
+interface PendingCall {
   readonly method: string
   readonly seq: number
   settle(error: unknown, reply?: Buffer): void
@@ -29,7 +29,7 @@ export class RpcCaller {
   readonly #stream: Duplex
   readonly #options: CallerOptions
   readonly #reader: RpcMessageReader
-  #waiting: CallUnderWay | undefined
+  #waiting: PendingCall | undefined
   #usable = true
 
   constructor(stream: Duplex, options: CallerOptions) {

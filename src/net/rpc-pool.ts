@@ -188,7 +188,7 @@ export class RpcConnectionPool {
     const dead = this.#connections.get(key)
     if (dead) this.#connections.delete(key)
     if (dead?.calls === 0) dead.close()
-    this.#makeRoom(label)
+    this.#evictIfFull(label)
     const made: Connection = new Connection(
       { key, label, datacenter: target.datacenter },
       this.#clock.nowMs(),
@@ -199,7 +199,7 @@ export class RpcConnectionPool {
   }
 
   /** At the connection limit, evicts the least recently used idle connection. @throws RPC_POOL_FULL */
-  #makeRoom(label: string): void {
+  #evictIfFull(label: string): void {
     const limit = this.#limits.connections
     if (this.#connections.size < limit) return
     let oldest: Connection | undefined

@@ -66,10 +66,10 @@ export interface RpcServerOptions {
 
 /** Serves calls until the stream closes. Never throws or rejects. */
 export function serveRpcStream(stream: Duplex, handler: RpcHandler, options: RpcServerOptions): void {
-  new RpcServing(stream, handler, options)
+  new RpcStreamServer(stream, handler, options)
 }
 
-class RpcServing implements RequestHolder {
+class RpcStreamServer implements RequestHolder {
   readonly #stream: Duplex
   readonly #handler: RpcHandler
   readonly #remote: RpcRemote
@@ -92,8 +92,8 @@ class RpcServing implements RequestHolder {
     this.#reader = new RpcMessageReader(options.maxBodyBytes ?? MAX_RPC_BODY_BYTES)
     stream.on('data', (chunk: Buffer) => this.#receive(chunk))
     stream.on('end', () => this.#onEnd())
-    stream.on('close', () => this.#onGone())
-    stream.on('error', () => this.#onGone())
+    stream.on('close', () => this.#onDisconnect())
+    stream.on('error', () => this.#onDisconnect())
   }
 
   #receive(chunk: Buffer): void {
@@ -111,11 +111,11 @@ class RpcServing implements RequestHolder {
     this.#memory?.hold(this, counted)
   }
 
-  giveWay(error: HanseError): void {
+  evict(error: HanseError): void {
     this.#heldBytes = 0
     this.#closing = true
     this.#abort()
-    void this.#refuse(error)
+    void this.#reject(error)
     this.#reader = new RpcMessageReader()
   }
 
@@ -125,7 +125,7 @@ class RpcServing implements RequestHolder {
     else this.#stream.end()
   }
 
-  #onGone(): void {
+  #onDisconnect(): void {
     this.#closing = true
     this.#hold(0)
     this.#abort()
@@ -140,7 +140,7 @@ class RpcServing implements RequestHolder {
     try {
       message = this.#reader.next()
     } catch (error) {
-      void this.#refuse(error)
+      void this.#reject(error)
       return
     }
     if (message) void this.#run(message)
@@ -149,7 +149,7 @@ class RpcServing implements RequestHolder {
   }
 
   /** Rejects an unreadable message, with an error response if its header is available, and closes the stream. */
-  async #refuse(error: unknown): Promise<void> {
+  async #reject(error: unknown): Promise<void> {
     this.#log.warn('message', 'rpc message rejected', { from: this.#remote.address, error: messageOf(error) })
     const header = this.#reader.pendingHeader
     if (header) {
@@ -181,7 +181,7 @@ class RpcServing implements RequestHolder {
       return
     }
     this.#bodyBytes = message.body.length
-    const last = await this.#answer(header, message.body, controller.signal)
+    const last = await this.#respond(header, message.body, controller.signal)
     this.#running = undefined
     this.#bodyBytes = 0
     this.#hold(this.#reader.bufferedBytes)
@@ -191,7 +191,7 @@ class RpcServing implements RequestHolder {
   }
 
   /** @returns whether the stream must be closed after this response */
-  async #answer(header: RequestHeader, body: Buffer, signal: AbortSignal): Promise<boolean> {
+  async #respond(header: RequestHeader, body: Buffer, signal: AbortSignal): Promise<boolean> {
     let error = ''
     let last = false
     let reply: Buffer = EMPTY_MAP

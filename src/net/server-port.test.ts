@@ -413,8 +413,8 @@ test('ServerPort.goAway() is told to those whose connection is still in the maki
   await once(connecting, 'connect')
   await eventually('both are connected', () => made.connectionCount >= 2)
   made.goAway()
-  assert.equal(made.unheardCount, 2, 'the one that is known, and the one that has not said what it wants')
-  await eventually('one has been heard', () => made.unheardCount <= 1)
+  assert.equal(made.unacknowledgedCount, 2, 'the one that is known, and the one that has not said what it wants')
+  await eventually('one has been heard', () => made.unacknowledgedCount <= 1)
   // What it sends before it hears of it is answered; then it dials anew, and nobody listens.
   const late = pool(async () => {
     if (!connecting.destroyed && connecting.bytesWritten === 0) connecting.write(Buffer.from([FIRST_BYTE.multiplex]))
@@ -422,7 +422,7 @@ test('ServerPort.goAway() is told to those whose connection is still in the maki
     return connecting
   })
   assert.equal((await late.call(call)).toString('hex'), '80')
-  await eventually('all have been heard', () => made.unheardCount === 0)
+  await eventually('all have been heard', () => made.unacknowledgedCount === 0)
   for (const each of [early, late]) await assert.rejects(each.call(call), { code: 'DIAL_REFUSED' })
 })
 

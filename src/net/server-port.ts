@@ -13,16 +13,16 @@ import { createServer as createTlsServer, type TLSSocket, type TlsOptions, type 
 import {
   type Clock,
   codeOf,
-  FairPlaces,
-  FairTurns,
+  FairSlots,
   formatHostPort,
   messageOf,
   networkOf,
   silentLogger,
   systemClock,
+  TickBudget,
 } from '#base'
-import { certificateFacts } from '#codec'
-import { isOfMesh, type MeshRoots, meshRootsIn } from './client-authority.ts'
+import { summarizeCertificate } from '#codec'
+import { isSignedByMeshCa, type MeshRoots, meshRootsIn } from './client-authority.ts'
 import { LimitedLog } from './limited-log.ts'
 import { listeningAddress, listenOn } from './listen.ts'
 import { PendingConnections } from './pending-connections.ts'
@@ -32,7 +32,7 @@ import {
   type ServerPortLimits,
   type ServerPortOptions,
 } from './server-port-options.ts'
-import { askingContextOf, sameIdentity, type TlsIdentity } from './tls-identity.ts'
+import { clientAuthContextOf, sameIdentity, type TlsIdentity } from './tls-identity.ts'
 import { YamuxSession } from './yamux-session.ts'
 
 /** A connection's first byte, which selects the protocol. Values from `firstNativeTls` up start a TLS record. */
@@ -66,11 +66,11 @@ const PROTOCOL_OF_ALPN = new Map<string, Protocol>([
 ])
 
 /** The limit and timeout for connections from client agents that are requesting a certificate. */
-const MAX_APPLICANTS = 128
-const APPLICANT_TIMEOUT_MS = 30_000
+const MAX_AUTO_ENCRYPT_CONNECTIONS = 128
+const AUTO_ENCRYPT_TIMEOUT_MS = 30_000
 
 /** Frame batches processed per event-loop tick, across all multiplexed connections. */
-const BATCHES_PER_TURN = 16
+const BATCHES_PER_TICK = 16
 
 interface TlsServers {
   readonly identity: TlsIdentity
@@ -95,12 +95,12 @@ export class ServerPort {
   readonly #sockets = new Set<Socket>()
   readonly #sessions = new Set<YamuxSession>()
   readonly #pending: PendingConnections
-  readonly #applicants: PendingConnections
-  readonly #turns = new FairTurns(BATCHES_PER_TURN)
+  readonly #autoEncrypt: PendingConnections
+  readonly #scheduler = new TickBudget(BATCHES_PER_TICK)
   /** Established connections, by client. */
-  readonly #known: FairPlaces<Socket>
+  readonly #established: FairSlots<Socket>
   /** Sessions whose peer has not yet acknowledged this server's GoAway. */
-  readonly #unheard = new Set<YamuxSession>()
+  readonly #unacknowledged = new Set<YamuxSession>()
   #leaving = false
   #tls: TlsServers | undefined
 
@@ -109,16 +109,16 @@ export class ServerPort {
     this.#limits = { ...SERVER_PORT_LIMITS, ...options.limits }
     this.#clock = options.clock ?? systemClock
     this.#log = new LimitedLog(options.log ?? silentLogger, this.#clock)
-    this.#known = new FairPlaces(this.#limits.connections)
+    this.#established = new FairSlots(this.#limits.connections)
     this.#pending = new PendingConnections({
       limit: this.#limits.pendingConnections,
       timeoutMs: this.#limits.handshakeTimeoutMs,
       clock: this.#clock,
       onRefused: (socket, reason) => this.#refuse(socket, reason),
     })
-    this.#applicants = new PendingConnections({
-      limit: MAX_APPLICANTS,
-      timeoutMs: APPLICANT_TIMEOUT_MS,
+    this.#autoEncrypt = new PendingConnections({
+      limit: MAX_AUTO_ENCRYPT_CONNECTIONS,
+      timeoutMs: AUTO_ENCRYPT_TIMEOUT_MS,
       clock: this.#clock,
       onRefused: (socket) => this.#refuse(socket, 'too slow to ask for a certificate, or too many who do'),
     })
@@ -154,13 +154,13 @@ export class ServerPort {
    * The number of connections on which calls may still arrive after `goAway()`, because the peer has not acknowledged
    * it.
    */
-  get unheardCount(): number {
-    return this.#pending.count + this.#unheard.size
+  get unacknowledgedCount(): number {
+    return this.#pending.count + this.#unacknowledged.size
   }
 
   #goAway(session: YamuxSession): void {
-    this.#unheard.add(session)
-    void session.confirmGoAway().then(() => this.#unheard.delete(session))
+    this.#unacknowledged.add(session)
+    void session.confirmGoAway().then(() => this.#unacknowledged.delete(session))
   }
 
   /** Stops listening, sends GoAway on multiplexed connections, and closes all connections. */
@@ -186,12 +186,12 @@ export class ServerPort {
 
   /** Counts an established connection until it closes. @returns false if its client has too many */
   #admit(stream: Socket, { client }: ConnectionInfo): boolean {
-    this.#pending.known(stream)
+    this.#pending.markEstablished(stream)
     const { connectionsPerClient } = this.#limits
-    if (connectionsPerClient > 0 && this.#known.heldBy(client) >= connectionsPerClient) return false
-    stream.on('close', () => this.#known.leave(client, stream))
-    const gone = this.#known.take(client, stream)
-    if (gone !== undefined) this.#refuse(gone, 'too many connections')
+    if (connectionsPerClient > 0 && this.#established.heldBy(client) >= connectionsPerClient) return false
+    stream.on('close', () => this.#established.leave(client, stream))
+    const evicted = this.#established.take(client, stream)
+    if (evicted !== undefined) this.#refuse(evicted, 'too many connections')
     return true
   }
 
@@ -220,18 +220,18 @@ export class ServerPort {
 
   #onFirstByte(socket: Socket, byte: number) {
     const native = byte >= FIRST_BYTE.firstNativeTls
-    const applies = byte === FIRST_BYTE.tlsWithoutCertificate
-    if (applies && !this.#options.clientAgents) {
+    const isAutoEncrypt = byte === FIRST_BYTE.tlsWithoutCertificate
+    if (isAutoEncrypt && !this.#options.clientAgents) {
       return this.#refuse(socket, `first byte ${byte} is not served`, 'auto_encrypt.allow_tls is off')
     }
-    if (native || applies || byte === FIRST_BYTE.tls) {
+    if (native || isAutoEncrypt || byte === FIRST_BYTE.tls) {
       const servers = this.#tlsServers()
       if (!servers) return this.#refuse(socket, 'TLS is not configured')
       // Without a configured CA, Node would trust all public CAs.
-      const verified = native || (!applies && this.#options.verifyIncoming())
+      const verified = native || (!isAutoEncrypt && this.#options.verifyIncoming())
       if (verified && servers.identity.caPem.trim() === '') return this.#refuse(socket, 'TLS needs a CA')
       if (native) socket.unshift(Buffer.from([byte]))
-      const server = native ? servers.native : applies ? servers.withoutCertificate : servers.inner
+      const server = native ? servers.native : isAutoEncrypt ? servers.withoutCertificate : servers.inner
       // A client that closes its side during the handshake has rejected us, so do not keep the socket half open.
       socket.allowHalfOpen = false
       return void server.emit('connection', socket)
@@ -263,7 +263,7 @@ export class ServerPort {
     const session: YamuxSession = new YamuxSession(stream, {
       role: 'server',
       clock: this.#clock,
-      turn: () => this.#turns.wait(info.client),
+      turn: () => this.#scheduler.wait(info.client),
       ...(this.#options.memory && { memory: this.#options.memory }),
       onStream: (each) => this.#options.handlers.rpc(each, info),
       accepting: () => this.#options.accepting?.() ?? true,
@@ -301,7 +301,7 @@ export class ServerPort {
         inner: this.#tlsServer(trustsAgents, { ...mutual, rejectUnauthorized: verifyIncoming }, (socket) =>
           this.#onInner(socket, meshRoots),
         ),
-        withoutCertificate: this.#tlsServer(identity, { requestCert: false }, (socket) => this.#onApplicant(socket)),
+        withoutCertificate: this.#tlsServer(identity, { requestCert: false }, (socket) => this.#onAutoEncrypt(socket)),
       }
     } catch (error) {
       // Keep serving with the last valid identity. If there is none, TLS is unavailable.
@@ -310,10 +310,10 @@ export class ServerPort {
     return this.#tls
   }
 
-  #tlsServer(identity: TlsIdentity, asks: TlsOptions, onSecure: (socket: TLSSocket) => void): TlsServer {
+  #tlsServer(identity: TlsIdentity, verifyOptions: TlsOptions, onSecure: (socket: TLSSocket) => void): TlsServer {
     const server = createTlsServer({
-      ...askingContextOf(identity),
-      ...asks,
+      ...clientAuthContextOf(identity),
+      ...verifyOptions,
       ALPNProtocols: [...PROTOCOL_OF_ALPN.keys()],
     })
     server.on('secureConnection', (socket) => {
@@ -348,7 +348,7 @@ export class ServerPort {
     const info = infoOf(socket, socket)
     const { clientAgents } = this.#options
     const issuer = socket.getPeerX509Certificate()?.issuer
-    const clientAgent = clientAgents !== undefined && socket.authorized && isOfMesh(issuer, meshRoots)
+    const clientAgent = clientAgents !== undefined && socket.authorized && isSignedByMeshCa(issuer, meshRoots)
     if (clientAgent && !clientAgents.admits(info.peerUris)) {
       this.#refuse(socket, 'client certificate is not for a client agent', info.peerUris.join(', '))
       return
@@ -356,10 +356,10 @@ export class ServerPort {
     this.#firstByte(socket, (byte) => this.#byByte(socket, byte, { ...info, clientAgent }))
   }
 
-  #onApplicant(socket: TLSSocket): void {
+  #onAutoEncrypt(socket: TLSSocket): void {
     socket.on('error', () => {})
-    this.#pending.known(socket)
-    this.#applicants.add(socket)
+    this.#pending.markEstablished(socket)
+    this.#autoEncrypt.add(socket)
     this.#options.metrics?.count('hanse.server_port.accepted', 1, { protocol: 'auto_encrypt' })
     this.#options.clientAgents?.serve(socket, infoOf(socket, socket))
   }
@@ -368,7 +368,7 @@ export class ServerPort {
 function infoOf(socket: Socket, tls?: TLSSocket): ConnectionInfo {
   const address = socket.remoteAddress ?? ''
   const certificate = tls?.authorized ? tls.getPeerX509Certificate() : undefined
-  const facts = certificate && certificateFacts(certificate)
+  const facts = certificate && summarizeCertificate(certificate)
   return {
     remote: { address, port: socket.remotePort ?? 0 },
     tls: tls !== undefined,

@@ -43,7 +43,7 @@ export const CIPHER_SUITES: Readonly<Record<string, string>> = {
 }
 
 /** Node disables TLS 1.3 entirely unless its suites are in the cipher list. */
-const OF_TLS13 = DEFAULT_CIPHERS.split(':').filter((name) => name.startsWith('TLS_'))
+const TLS13_CIPHERS = DEFAULT_CIPHERS.split(':').filter((name) => name.startsWith('TLS_'))
 
 /**
  * Converts an identity to Node's secure context options, for a client or server. Without a CA, `ca` is omitted, so a
@@ -57,7 +57,7 @@ export function secureContextOf(identity: TlsIdentity): SecureContextOptions {
     cert: certPem,
     key: keyPem,
     minVersion,
-    ...(chosen.length === 0 ? {} : { ciphers: [...OF_TLS13, ...chosen].join(':') }),
+    ...(chosen.length === 0 ? {} : { ciphers: [...TLS13_CIPHERS, ...chosen].join(':') }),
   }
 }
 
@@ -65,7 +65,7 @@ export function secureContextOf(identity: TlsIdentity): SecureContextOptions {
  * Secure context options for a server that requests client certificates. Session resumption is disabled: each session
  * yields a new ticket, so Node would accept the first handshake's certificate long after it has expired.
  */
-export function askingContextOf(identity: TlsIdentity): SecureContextOptions {
+export function clientAuthContextOf(identity: TlsIdentity): SecureContextOptions {
   return { ...secureContextOf(identity), secureOptions: constants.SSL_OP_NO_TICKET }
 }
 

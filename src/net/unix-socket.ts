@@ -29,7 +29,7 @@ function failure(path: string, reason: string, cause?: unknown): Error {
 /** Resolves when `server` is listening and the file has its owner and mode. @throws SOCKET_FAILED */
 export async function listenOnSocket(server: Server, file: SocketFile): Promise<void> {
   const { path } = file
-  await clear(path)
+  await removeStaleSocket(path)
   try {
     server.listen({ path, backlog: BACKLOG })
     await once(server, 'listening')
@@ -37,7 +37,7 @@ export async function listenOnSocket(server: Server, file: SocketFile): Promise<
     throw failure(path, messageOf(error), error)
   }
   try {
-    own(file)
+    setOwnership(file)
   } catch (error) {
     server.close()
     throw failure(path, messageOf(error), error)
@@ -45,20 +45,20 @@ export async function listenOnSocket(server: Server, file: SocketFile): Promise<
 }
 
 /** Removes a stale socket file. @throws SOCKET_FAILED */
-async function clear(path: string): Promise<void> {
+async function removeStaleSocket(path: string): Promise<void> {
   const found = lstatSync(path, { throwIfNoEntry: false })
   if (found === undefined) return
   if (!found.isSocket()) throw failure(path, 'the path exists and is not a socket')
-  if (await answers(path)) throw failure(path, 'it is in use')
+  if (await isInUse(path)) throw failure(path, 'it is in use')
   rmSync(path, { force: true })
 }
 
-function answers(path: string): Promise<boolean> {
+function isInUse(path: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(path)
-    const settle = (answer: boolean) => {
+    const settle = (inUse: boolean) => {
       socket.destroy()
-      resolve(answer)
+      resolve(inUse)
     }
     socket.once('connect', () => settle(true))
     // A socket that this user cannot open, or whose backlog is full, counts as in use.
@@ -69,7 +69,7 @@ function answers(path: string): Promise<boolean> {
 /**
  * Sets the socket file's owner and mode. The mode is set last, so that no one can connect before the owner is correct.
  */
-function own({ path, mode, userId = -1, groupId = -1 }: SocketFile): void {
+function setOwnership({ path, mode, userId = -1, groupId = -1 }: SocketFile): void {
   if (userId !== -1 || groupId !== -1) chownSync(path, userId, groupId)
   if (mode !== undefined) chmodSync(path, mode)
 }

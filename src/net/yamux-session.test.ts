@@ -8,7 +8,7 @@ import { Duplex } from 'node:stream'
 import { after, test } from 'node:test'
 import { codeOf, ManualClock, seededRandom } from '#base'
 import { eventually } from '../../test/support/eventually.ts'
-import { MAX_WAITING_ANSWER_BYTES, YamuxSession, type YamuxSessionOptions } from './yamux-session.ts'
+import { MAX_QUEUED_CONTROL_BYTES, YamuxSession, type YamuxSessionOptions } from './yamux-session.ts'
 import { ACCEPT_BACKLOG, MAX_STREAMS } from './yamux-state.ts'
 import { HALF_CLOSED_TIMEOUT_MS, type YamuxStream } from './yamux-stream.ts'
 
@@ -238,9 +238,9 @@ test('YamuxSession ends when the other side pings without end and reads no answe
   new YamuxSession(stuck, { role: 'server', onClose: closed.resolve })
   const pings = Buffer.alloc(12 * 5000)
   for (let at = 0; at < pings.length; at += 12) pings.set([0, 2, 0, 1], at)
-  for (let bytes = 0; bytes < MAX_WAITING_ANSWER_BYTES * 2; bytes += pings.length) stuck.push(pings)
+  for (let bytes = 0; bytes < MAX_QUEUED_CONTROL_BYTES * 2; bytes += pings.length) stuck.push(pings)
   assert.equal(codeOf(await closed.promise), 'YAMUX_FLOOD')
-  assert.ok(stuck.writableLength < MAX_WAITING_ANSWER_BYTES * 2)
+  assert.ok(stuck.writableLength < MAX_QUEUED_CONTROL_BYTES * 2)
 })
 
 test('YamuxSession reports a writer that waits for the window when its stream is reset', async () => {

@@ -26,9 +26,9 @@ import {
 import { YamuxStream } from './yamux-stream.ts'
 
 export const KEEPALIVE_INTERVAL_MS = 30_000
-const FRAMES_PER_TURN = 16
+const FRAMES_PER_BATCH = 16
 /** Maximum bytes of control frames queued on a connection that does not drain. */
-export const MAX_WAITING_ANSWER_BYTES = 1024 * 1024
+export const MAX_QUEUED_CONTROL_BYTES = 1024 * 1024
 /** Payloads up to this size are concatenated with their header, to make one write instead of two. */
 const COPY_BELOW_BYTES = 1024
 /**
@@ -77,12 +77,12 @@ export class YamuxSession implements RequestHolder {
   #waitingWrites: WaitingWrite[] = []
   readonly #openWaiters: (() => void)[] = []
   readonly #keepAlive: Timer
-  #answerBytes = 0
+  #queuedControlBytes = 0
   #unreadBytes = 0
   #corked = false
   #lastOpened: YamuxStream | HanseError | undefined
   #closed = false
-  #onHeard: (() => void) | undefined
+  #onGoAwayAcked: (() => void) | undefined
   /** The round-trip time of the last keepalive ping. */
   roundTripMs: number | undefined
 
@@ -166,7 +166,7 @@ export class YamuxSession implements RequestHolder {
   confirmGoAway(): Promise<void> {
     if (this.#closed) return Promise.resolve()
     return new Promise((resolve) => {
-      this.#onHeard = resolve
+      this.#onGoAwayAcked = resolve
       this.#step({ type: 'confirmGoAway' })
     })
   }
@@ -189,7 +189,7 @@ export class YamuxSession implements RequestHolder {
     for (const stream of this.#streams.values()) if (!stream.remoteEnded) stream.destroy(shutdown)
     this.#streams.clear()
     for (const wake of this.#openWaiters.splice(0)) wake()
-    this.#onHeard?.()
+    this.#onGoAwayAcked?.()
     this.#uncork()
     if (error) this.#connection.destroy()
     else {
@@ -201,18 +201,18 @@ export class YamuxSession implements RequestHolder {
 
   #receive(chunk: Buffer): void {
     const wait = this.#options.turn?.()
-    if (wait === undefined) this.#take(chunk)
+    if (wait === undefined) this.#process(chunk)
     else {
       this.#connection.pause()
-      void wait.then(() => this.#take(chunk))
+      void wait.then(() => this.#process(chunk))
     }
   }
 
-  #take(chunk: Buffer): void {
+  #process(chunk: Buffer): void {
     if (this.#closed) return
     let takenBytes = 0
     try {
-      takenBytes = this.#parser.push(chunk, this.#options.turn && FRAMES_PER_TURN)
+      takenBytes = this.#parser.push(chunk, this.#options.turn && FRAMES_PER_BATCH)
     } catch (error) {
       this.#fail(error instanceof Error ? error : new Error(String(error)))
       return
@@ -263,7 +263,7 @@ export class YamuxSession implements RequestHolder {
         this.roundTripMs = effect.roundTripMs
         return
       case 'goAwayHeard':
-        return this.#onHeard?.()
+        return this.#onGoAwayAcked?.()
       case 'remoteGoAway':
         for (const wake of this.#openWaiters.splice(0)) wake()
         return
@@ -304,7 +304,7 @@ export class YamuxSession implements RequestHolder {
   }
 
   #onDrain(): void {
-    this.#answerBytes = 0
+    this.#queuedControlBytes = 0
     for (const id of [...this.#writeDone.keys()]) {
       const blocked = this.#state.streams.get(id)?.pending !== undefined
       if (!blocked && !this.#waitingWrites.some((write) => write.id === id)) this.#settleWrite(id, null)
@@ -325,7 +325,7 @@ export class YamuxSession implements RequestHolder {
       queueMicrotask(() => this.#uncork())
     }
     const head = encodeFrameHeader(header)
-    if (!payload) this.#countAnswer(connection.write(head), head.length)
+    if (!payload) this.#countControlFrame(connection.write(head), head.length)
     else if (payload.length <= COPY_BELOW_BYTES) connection.write(Buffer.concat([head, payload]))
     else {
       connection.write(head)
@@ -333,10 +333,10 @@ export class YamuxSession implements RequestHolder {
     }
   }
 
-  #countAnswer(drained: boolean, bytes: number): void {
-    this.#answerBytes = drained ? 0 : this.#answerBytes + bytes
-    if (this.#answerBytes > MAX_WAITING_ANSWER_BYTES) {
-      this.destroy(netError('YAMUX_FLOOD', { limitBytes: MAX_WAITING_ANSWER_BYTES }))
+  #countControlFrame(drained: boolean, bytes: number): void {
+    this.#queuedControlBytes = drained ? 0 : this.#queuedControlBytes + bytes
+    if (this.#queuedControlBytes > MAX_QUEUED_CONTROL_BYTES) {
+      this.destroy(netError('YAMUX_FLOOD', { limitBytes: MAX_QUEUED_CONTROL_BYTES }))
     }
   }
 
@@ -372,7 +372,7 @@ export class YamuxSession implements RequestHolder {
     this.#options.memory?.hold(this, this.#unreadBytes)
   }
 
-  giveWay(error: HanseError): void {
+  evict(error: HanseError): void {
     this.destroy(error)
   }
 

@@ -6,13 +6,13 @@ import { clientError } from '#client'
 import { proxyError } from './errors.ts'
 
 /** The response body that servers send for an unknown path. */
-const UNKNOWN_QUESTION = /not a recognized HTTP API endpoint|^404 page not found/
+const UNKNOWN_ENDPOINT = /not a recognized HTTP API endpoint|^404 page not found/
 
 /** @throws SERVER_WITHOUT_PROXIES if `error` shows that the server does not have the proxy config endpoint */
-export function refuseForeign(error: unknown): void {
+export function throwIfUnsupportedServer(error: unknown): void {
   // An inner call has already detected it.
   if (proxyError.is(error, 'SERVER_WITHOUT_PROXIES')) throw error
   if (!clientError.is(error, 'API_STATUS')) return
   const { statusCode, body } = error.facts
-  if (statusCode === 404 && UNKNOWN_QUESTION.test(String(body))) throw proxyError('SERVER_WITHOUT_PROXIES', {}, error)
+  if (statusCode === 404 && UNKNOWN_ENDPOINT.test(String(body))) throw proxyError('SERVER_WITHOUT_PROXIES', {}, error)
 }

@@ -9,8 +9,8 @@ import type { Socket } from 'node:net'
 import { type Clock, sleep } from '#base'
 
 /** How long a connection must be silent after a response to count as idle. */
-export const QUIET_MS = 1_000
-const LOOK_AGAIN_MS = 50
+export const IDLE_AFTER_MS = 1_000
+const DRAIN_POLL_MS = 50
 /** From this chunk size on, it pays to free a chunk's memory immediately. */
 const LARGE_BYTES = 8 * 1024
 
@@ -23,11 +23,11 @@ export interface Drainable {
 }
 
 /** Awaits a connection setup step, and counts it as a request in progress until it settles. */
-export async function opening<T>(drainables: Set<Drainable>, way: Promise<T>): Promise<T> {
+export async function whileConnecting<T>(drainables: Set<Drainable>, connecting: Promise<T>): Promise<T> {
   const call: Drainable = { quiet: false, end: () => {} }
   drainables.add(call)
   try {
-    return await way
+    return await connecting
   } finally {
     drainables.delete(call)
   }
@@ -39,8 +39,8 @@ export class Relay implements Drainable {
   readonly #client: Socket
   readonly #upstream: Socket
   readonly #clock: Clock
-  #spokeMs: number
-  #asked: boolean
+  #lastDataMs: number
+  #awaitsResponse: boolean
 
   /**
    * Relays until both sides have closed or one fails. Supports half-close: after one side has finished sending, the
@@ -54,8 +54,8 @@ export class Relay implements Drainable {
     this.#client = client
     this.#upstream = upstream
     this.#clock = clock
-    this.#spokeMs = clock.nowMs()
-    this.#asked = first !== undefined
+    this.#lastDataMs = clock.nowMs()
+    this.#awaitsResponse = first !== undefined
     this.closed = new Promise((resolve) => {
       let open = 2
       const onClose = (other: Socket) => () => {
@@ -73,7 +73,7 @@ export class Relay implements Drainable {
   }
 
   get quiet(): boolean {
-    return !this.#asked && this.#clock.nowMs() - this.#spokeMs >= QUIET_MS
+    return !this.#awaitsResponse && this.#clock.nowMs() - this.#lastDataMs >= IDLE_AFTER_MS
   }
 
   end(): void {
@@ -96,10 +96,10 @@ export class Relay implements Drainable {
   /**
    * Forwards one side's data and then its FIN. Costs half as much as `pipe()`, which must handle any kind of stream.
    */
-  #copy(from: Socket, to: Socket, asked: boolean): void {
+  #copy(from: Socket, to: Socket, isFromClient: boolean): void {
     from.on('data', (chunk: Buffer) => {
-      this.#asked = asked
-      this.#spokeMs = this.#clock.nowMs()
+      this.#awaitsResponse = isFromClient
+      this.#lastDataMs = this.#clock.nowMs()
       if (!to.writable) return
       const own = memoryOf(chunk)
       // Left to the garbage collector, chunks pile up by tens of MB and trigger many full collections per second.
@@ -147,6 +147,6 @@ export async function drain(drainables: () => readonly Drainable[], timeoutMs: n
   const deadline = clock.nowMs() + timeoutMs
   for (let left = drainables(); left.length > 0 && clock.nowMs() < deadline; left = drainables()) {
     for (const each of left) if (each.quiet) each.end()
-    await sleep(clock, LOOK_AGAIN_MS)
+    await sleep(clock, DRAIN_POLL_MS)
   }
 }

@@ -25,24 +25,24 @@ import { entrySource } from '#endpoints'
 import {
   type BuiltUpstream,
   matchIntentions,
-  type RulesetLeaf,
+  type ProxyLeaf,
   resolveServiceConfig,
   type TransparentInputs,
-  transparentPlaces,
-  type UpstreamQuestion,
-  upstreamQuestions,
+  transparentMemoKey,
+  type UpstreamQuery,
+  upstreamQueries,
 } from '#mesh'
 import type { StoredRoots } from '#state'
-import { Building } from './building.ts'
-import type { PartUse } from './common-parts.ts'
-import { LeafParts } from './leaf-parts.ts'
-import type { PartFactory } from './part-factory.ts'
-import { DerivedPart, type Endable, type TablePart } from './parts.ts'
-import { TransparentParts } from './transparent-parts.ts'
-import { UpstreamParts } from './upstream-parts.ts'
+import { AsyncMemo } from './building.ts'
+import type { WatchRef } from './common-parts.ts'
+import { LeafWatch } from './leaf-parts.ts'
+import type { WatchFactory } from './part-factory.ts'
+import { Memo, type StateWatch, type WatchHandle } from './parts.ts'
+import { TransparentWatch } from './transparent-parts.ts'
+import { UpstreamWatch } from './upstream-parts.ts'
 
 /** Returns the distinct names of the JWT providers that the intentions reference. */
-export function providersOf(intentions: readonly Intention[]): readonly string[] {
+export function jwtProviderNames(intentions: readonly Intention[]): readonly string[] {
   const requirements = intentions.flatMap(({ JWT, Permissions }) => [
     JWT,
     ...(Permissions ?? []).map((each) => each?.JWT),
@@ -51,120 +51,120 @@ export function providersOf(intentions: readonly Intention[]): readonly string[]
 }
 
 /** The service-level inputs. Keeps its object identity while only upstream endpoints change. */
-interface Said {
-  readonly authority: StoredRoots | undefined
+interface ServiceInputs {
+  readonly caRoots: StoredRoots | undefined
   readonly trustDomain: string
   readonly defaults: ServiceConfigResponse
   readonly intentions: readonly Intention[]
   readonly jwtProviders: readonly JwtProvider[]
   readonly mesh: Mesh | undefined
-  readonly leaf: RulesetLeaf
+  readonly leaf: ProxyLeaf
   /**
    * Warnings about upstreams whose chain is invalid, or whose instances the proxy's token cannot read in another
    * datacenter.
    */
-  readonly unseen: readonly string[]
+  readonly warnings: readonly string[]
 }
 
 /** The current shared inputs. Keeps its object identity until something changes. */
-export interface Alike {
-  readonly said: Said
+export interface SharedInputs {
+  readonly serviceInputs: ServiceInputs
   readonly upstreams: readonly BuiltUpstream[]
   readonly transparent: TransparentInputs | undefined
 }
 
 /** Returns a reference to the inputs that a sidecar shares with equivalently registered sidecars. */
-export function alikeParts(
-  factory: PartFactory,
+export function acquireSharedInputs(
+  factory: WatchFactory,
   { Proxy: own }: NodeService,
-): Pick<PartUse<AlikeParts>, 'part' | 'end'> {
+): Pick<WatchRef<SharedSidecarInputs>, 'part' | 'end'> {
   // The registration fields that the shared inputs depend on.
   const { DestinationServiceName, Mode, MeshGateway, Upstreams } = own
-  const said = ConnectProxyConfig.of({ DestinationServiceName, Mode, MeshGateway, Upstreams })
-  const key = JSON.stringify(said, (_, value: unknown) => (typeof value === 'bigint' ? `${value}n` : value))
+  const serviceInputs = ConnectProxyConfig.of({ DestinationServiceName, Mode, MeshGateway, Upstreams })
+  const key = JSON.stringify(serviceInputs, (_, value: unknown) => (typeof value === 'bigint' ? `${value}n` : value))
   const make = (onChange: () => void) =>
-    new AlikeParts(factory, NodeService.of({ Kind: 'connect-proxy', Proxy: said }), onChange)
+    new SharedSidecarInputs(factory, NodeService.of({ Kind: 'connect-proxy', Proxy: serviceInputs }), onChange)
   return factory.common(`sidecars ${key}`, make)
 }
 
 /** Watches and memoizes the inputs of a group of equivalently registered sidecars. */
-export class AlikeParts implements Endable {
+export class SharedSidecarInputs implements WatchHandle {
   readonly #datacenter: string
   readonly #proxy: NodeService
-  readonly #building = new Building<Alike>()
-  readonly #authority: TablePart<StoredRoots | undefined>
-  readonly #defaults: TablePart<ServiceConfigResponse>
-  readonly #intentions: TablePart<readonly Intention[]>
-  readonly #jwtProviders: TablePart<readonly JwtProvider[]>
-  readonly #mesh: TablePart<Mesh | undefined>
-  readonly #questions = new DerivedPart<readonly UpstreamQuestion[]>()
-  readonly #said = new DerivedPart<Said>()
-  readonly #upstreams: UpstreamParts
-  readonly #transparent: TransparentParts
-  readonly #leafs: LeafParts
+  readonly #building = new AsyncMemo<SharedInputs>()
+  readonly #caRoots: StateWatch<StoredRoots | undefined>
+  readonly #defaults: StateWatch<ServiceConfigResponse>
+  readonly #intentions: StateWatch<readonly Intention[]>
+  readonly #jwtProviders: StateWatch<readonly JwtProvider[]>
+  readonly #mesh: StateWatch<Mesh | undefined>
+  readonly #queries = new Memo<readonly UpstreamQuery[]>()
+  readonly #serviceInputs = new Memo<ServiceInputs>()
+  readonly #upstreams: UpstreamWatch
+  readonly #transparent: TransparentWatch
+  readonly #leafs: LeafWatch
 
   /** @param proxy - the registration fields that the group shares: its service and upstreams */
-  constructor(asker: PartFactory, proxy: NodeService, onChange: () => void) {
-    this.#datacenter = asker.here.datacenter
+  constructor(client: WatchFactory, proxy: NodeService, onChange: () => void) {
+    this.#datacenter = client.here.datacenter
     this.#proxy = proxy
-    const factory = asker.telling(() => {
-      this.#building.change()
+    const factory = client.withOnChange(() => {
+      this.#building.invalidate()
       onChange()
     })
-    this.#authority = factory.table()
+    this.#caRoots = factory.table()
     this.#defaults = factory.table()
     this.#intentions = factory.table()
     this.#jwtProviders = factory.table()
     this.#mesh = factory.table()
-    this.#upstreams = new UpstreamParts(factory)
-    this.#transparent = new TransparentParts(factory)
-    this.#leafs = new LeafParts(factory)
+    this.#upstreams = new UpstreamWatch(factory)
+    this.#transparent = new TransparentWatch(factory)
+    this.#leafs = new LeafWatch(factory)
   }
 
   /** @throws CA_NOT_READY until the CA is initialized */
-  get(): Promise<Alike> {
+  get(): Promise<SharedInputs> {
     return this.#building.get(() => this.#build())
   }
 
-  async #build(): Promise<Alike> {
+  async #build(): Promise<SharedInputs> {
     const service = this.#proxy.Proxy.DestinationServiceName
-    const authority = this.#authority.get([], (tx) => tx.caRoots())
-    const trustDomain = trustDomainOf(authority?.ClusterID ?? '')
-    const defaults = this.#defaults.get([], (tx) => resolveServiceConfig(entrySource(tx), this.#defaultsQuestion()))
+    const caRoots = this.#caRoots.get([], (tx) => tx.caRoots())
+    const trustDomain = trustDomainOf(caRoots?.ClusterID ?? '')
+    const defaults = this.#defaults.get([], (tx) => resolveServiceConfig(entrySource(tx), this.#defaultsQuery()))
     const context = { datacenter: this.#datacenter, trustDomain, proxy: this.#proxy, defaults }
-    const questions = this.#questions.get([trustDomain, defaults], () => upstreamQuestions(context))
+    const questions = this.#queries.get([trustDomain, defaults], () => upstreamQueries(context))
     const intentions = this.#intentions.get([], (tx) =>
       matchIntentions(entrySource(tx), { by: 'destination', name: service }),
     )
     const jwtProviders = this.#jwtProviders.get([intentions], (tx) =>
-      providersOf(intentions).flatMap((name) => tx.configEntries.get('jwt-provider', name) ?? []),
+      jwtProviderNames(intentions).flatMap((name) => tx.configEntries.get('jwt-provider', name) ?? []),
     )
     const mesh = this.#mesh.get([], (tx) => tx.configEntries.get('mesh', 'mesh'))
     const unnamed = await this.#transparent.get(context)
     const [leaf, built] = await Promise.all([
       this.#leafs.get(service),
-      this.#upstreams.build([...questions, ...(unnamed?.questions ?? [])]),
+      this.#upstreams.build([...questions, ...(unnamed?.queries ?? [])]),
     ])
     const upstreams = built.slice(0, questions.length)
     const transparent = unnamed && { ...unnamed, upstreams: built.slice(questions.length) }
-    const { unseen } = this.#upstreams
-    const said = this.#said.get(
+    const { warnings } = this.#upstreams
+    const serviceInputs = this.#serviceInputs.get(
       [
-        ...[authority, defaults, intentions, jwtProviders, mesh, leaf, ...upstreams.map(({ upstream }) => upstream)],
-        ...[...(transparent ? transparentPlaces(transparent) : []), ...unseen],
+        ...[caRoots, defaults, intentions, jwtProviders, mesh, leaf, ...upstreams.map(({ upstream }) => upstream)],
+        ...[...(transparent ? transparentMemoKey(transparent) : []), ...warnings],
       ],
-      () => ({ authority, trustDomain, defaults, intentions, jwtProviders, mesh, leaf, unseen }),
+      () => ({ caRoots, trustDomain, defaults, intentions, jwtProviders, mesh, leaf, warnings }),
     )
-    return { said, upstreams, transparent }
+    return { serviceInputs, upstreams, transparent }
   }
 
   /** Stops all watches. */
   end(): void {
-    const tables = [this.#authority, this.#defaults, this.#intentions, this.#jwtProviders, this.#mesh]
+    const tables = [this.#caRoots, this.#defaults, this.#intentions, this.#jwtProviders, this.#mesh]
     for (const part of [...tables, this.#upstreams, this.#transparent, this.#leafs]) part.end()
   }
 
-  #defaultsQuestion() {
+  #defaultsQuery() {
     const { DestinationServiceName: service, Mode: mode, MeshGateway, Upstreams } = this.#proxy.Proxy
     const upstreams = (Upstreams ?? []).map(({ DestinationName, DestinationPeer }) =>
       PeeredServiceName.of({ ServiceName: ServiceName.of({ Name: DestinationName }), Peer: DestinationPeer }),

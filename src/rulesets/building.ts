@@ -3,7 +3,7 @@
  */
 
 /** A memoized asynchronous build. Builds run one at a time, because they share the same watches. */
-export class Building<T> {
+export class AsyncMemo<T> {
   #built: Promise<T> | undefined
   /** Settles when the most recent build has finished. */
   #last: Promise<unknown> = Promise.resolve()
@@ -20,7 +20,7 @@ export class Building<T> {
   }
 
   /** Invalidates the result after an input has changed. */
-  change(): void {
+  invalidate(): void {
     this.#built = undefined
   }
 }

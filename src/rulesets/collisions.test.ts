@@ -8,8 +8,8 @@ import { ConfigEntryRequest, ConnectProxyConfig, Node, NodeService, Upstream } f
 import { configEntry } from '#endpoints'
 import { entryFromValue, storedEntry } from '#mesh'
 import { StoredRoots } from '#state'
-import { assignVirtualAddresses, federation } from '../endpoints/datacenters-fixture.ts'
-import { asking, NODE, rulesetsOf } from './rulesets-fixture.ts'
+import { assignVirtualIps, federation } from '../endpoints/datacenters-fixture.ts'
+import { NODE, proxyWatcherFor, watchOptions } from './rulesets-fixture.ts'
 
 const sidecar = (name: string, proxy: Partial<ConnectProxyConfig> = {}, more: Partial<NodeService> = {}) =>
   NodeService.of({
@@ -29,7 +29,7 @@ const short = (sni: string) => sni.replace(/\.default\.dc1\..*/, '')
 async function datacenter(context: TestContext) {
   const all = await federation(['dc1'])
   const dc1 = all.of('dc1')
-  const { proxies } = rulesetsOf(dc1, undefined, true)
+  const { proxies } = proxyWatcherFor(dc1, undefined, true)
   context.after(() => {
     proxies.close()
     return all.close()
@@ -45,7 +45,7 @@ async function datacenter(context: TestContext) {
         await dc1.state.write((tx) =>
           'ID' in record ? tx.putService(NODE, record) : tx.putConfigEntry(storedEntry(entryFromValue(record))),
         )
-        while (await assignVirtualAddresses(dc1.state)) {}
+        while (await assignVirtualIps(dc1.state)) {}
       }
     },
     /** Writes an entry as a client does. */
@@ -54,7 +54,7 @@ async function datacenter(context: TestContext) {
       const args = { ...ConfigEntryRequest.zero(), Kind: Entry.Kind, Op: 'upsert', Datacenter: 'dc1', Entry }
       return dc1.endpoints.call(configEntry.apply, args, {})
     },
-    configOf: async (id: string) => (await proxies.get({ id }, asking())).ruleset,
+    configOf: async (id: string) => (await proxies.get({ id }, watchOptions())).proxyConfig,
   }
 }
 

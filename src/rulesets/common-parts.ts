@@ -1,15 +1,15 @@
 /**
  * Reference-counted watches that several proxy configs share, such as the instances of a service with many callers.
  */
-import type { Endable } from './parts.ts'
+import type { WatchHandle } from './parts.ts'
 
 /** One reference to a shared watch. References are numerous, so they retain none of the watch's inputs. */
-export class PartUse<P extends Endable> implements Endable {
+export class WatchRef<P extends WatchHandle> implements WatchHandle {
   readonly part: P
   readonly onChange: () => void
-  readonly #leave: (use: PartUse<P>) => void
+  readonly #leave: (use: WatchRef<P>) => void
 
-  constructor(part: P, onChange: () => void, leave: (use: PartUse<P>) => void) {
+  constructor(part: P, onChange: () => void, leave: (use: WatchRef<P>) => void) {
     this.part = part
     this.onChange = onChange
     this.#leave = leave
@@ -20,14 +20,14 @@ export class PartUse<P extends Endable> implements Endable {
   }
 }
 
-interface Common<P extends Endable> {
+interface Common<P extends WatchHandle> {
   readonly part: P
-  readonly uses: Set<PartUse<P>>
-  readonly leave: (use: PartUse<P>) => void
+  readonly uses: Set<WatchRef<P>>
+  readonly leave: (use: WatchRef<P>) => void
 }
 
 /** Keeps each shared watch alive for as long as a proxy config references it. */
-export class CommonParts<P extends Endable> {
+export class SharedWatches<P extends WatchHandle> {
   readonly #all = new Map<string, Common<P>>()
 
   /**
@@ -35,19 +35,19 @@ export class CommonParts<P extends Endable> {
    * @param onChange - called when the watched value changes
    * @param make - creates the watch if this is the first reference
    */
-  use(key: string, onChange: () => void, make: (onChange: () => void) => P): PartUse<P> {
+  use(key: string, onChange: () => void, make: (onChange: () => void) => P): WatchRef<P> {
     const { part, uses, leave } = this.#all.get(key) ?? this.#make(key, make)
-    const use = new PartUse(part, onChange, leave)
+    const use = new WatchRef(part, onChange, leave)
     uses.add(use)
     return use
   }
 
   #make(key: string, make: (onChange: () => void) => P): Common<P> {
-    const uses = new Set<PartUse<P>>()
+    const uses = new Set<WatchRef<P>>()
     const part = make(() => {
       for (const { onChange } of uses) onChange()
     })
-    const leave = (use: PartUse<P>) => {
+    const leave = (use: WatchRef<P>) => {
       if (!uses.delete(use) || uses.size > 0) return
       this.#all.delete(key)
       part.end()

@@ -8,7 +8,7 @@ import type { Endpoints } from '#endpoints'
 import type { State } from '#state'
 
 /** The server that builds proxy configs. */
-export interface RulesetServer {
+export interface ProxyWatchServer {
   readonly datacenter: string
   /** The DNS domain in the servers' names. */
   readonly domain: string
@@ -31,23 +31,23 @@ export interface LeafSource {
 }
 
 /** Tracks which sidecars on this server's node are watching their proxy config. */
-export interface Presence {
+export interface SidecarPresenceTracker {
   /**
    * Called when an authorized sidecar requests its proxy config.
    *
    * @returns a function to call when the request finishes
    */
-  asks(proxyId: string): () => void
+  trackRequest(proxyId: string): () => void
   /** Called when a sidecar reports that it is shutting down. Resolves when the catalog is updated. */
-  stops(proxyId: string): Promise<void>
+  markStopping(proxyId: string): Promise<void>
 }
 
 /** The sources that proxy config inputs are read from. */
-export interface RulesetDependencies {
+export interface ProxyWatchDependencies {
   readonly state: State
   readonly endpoints: Endpoints
   readonly leafs: LeafSource
-  readonly presence: Presence
+  readonly presence: SidecarPresenceTracker
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger

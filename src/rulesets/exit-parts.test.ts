@@ -7,7 +7,7 @@ import { ACLPolicy, ACLToken, Node, NodeService } from '#codec'
 import { entryFromValue, storedEntry } from '#mesh'
 import { StoredRoots } from '#state'
 import { federation } from '../endpoints/datacenters-fixture.ts'
-import { asking, NODE, rulesetsOf } from './rulesets-fixture.ts'
+import { NODE, proxyWatcherFor, watchOptions } from './rulesets-fixture.ts'
 
 const TOKEN = 'dddddddd-0000-4000-8000-00000000000d'
 const write = (...names: readonly string[]) => names.map((name) => `service "${name}" { policy = "write" }`).join('\n')
@@ -15,7 +15,7 @@ const write = (...names: readonly string[]) => names.map((name) => `service "${n
 test('a gateway gets its own key and those of the services that its token may write, and is told of the others', async (context) => {
   const datacenters = await federation(['dc1'], { acl: { enabled: true, defaultPolicy: 'deny' } })
   const dc1 = datacenters.of('dc1')
-  const { proxies, followed } = rulesetsOf(dc1)
+  const { proxies, followed } = proxyWatcherFor(dc1)
   context.after(() => {
     proxies.close()
     return datacenters.close()
@@ -37,14 +37,14 @@ test('a gateway gets its own key and those of the services that its token may wr
     )
   })
   const told = async () => {
-    const { ruleset } = await proxies.get({ id: 'terminating-gateway' }, asking(TOKEN))
-    assert.ok(ruleset.Kind === 'terminating-gateway')
-    return [ruleset.Services.map(({ Name }) => Name), ruleset.Unsupported]
+    const { proxyConfig } = await proxies.get({ id: 'terminating-gateway' }, watchOptions(TOKEN))
+    assert.ok(proxyConfig.Kind === 'terminating-gateway')
+    return [proxyConfig.Services.map(({ Name }) => Name), proxyConfig.Unsupported]
   }
 
   await may(write('db', 'web'))
   for (const id of ['terminating-gateway', 'ingress-gateway', 'api-gateway']) {
-    await assert.rejects(proxies.get({ id }, asking(TOKEN)), { code: 'PERMISSION_DENIED' }, id)
+    await assert.rejects(proxies.get({ id }, watchOptions(TOKEN)), { code: 'PERMISSION_DENIED' }, id)
   }
   assert.deepEqual([...followed], [])
 

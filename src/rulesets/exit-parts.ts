@@ -22,27 +22,27 @@ import {
   type ServiceResolver,
   ServiceSpecificRequest,
 } from '#codec'
-import { entrySource, health, linksOf } from '#endpoints'
+import { entrySource, gatewayLinks, health } from '#endpoints'
 import {
-  buildExitRuleset,
-  buildExitService,
-  type ExitRuleset,
-  type ExitService,
+  buildLinkedService,
+  buildTerminatingGatewayConfig,
+  type LinkedServiceConfig,
   matchIntentions,
   resolveServiceConfig,
   serviceProtocol,
+  type TerminatingGatewayConfig,
 } from '#mesh'
 import type { ReadTx, ServiceInstance, StoredRoots } from '#state'
-import { providersOf } from './alike-parts.ts'
-import { LeafParts } from './leaf-parts.ts'
-import type { PartFactory } from './part-factory.ts'
-import { DerivedPart, type FollowedPart, NamedParts, type TablePart } from './parts.ts'
+import { jwtProviderNames } from './alike-parts.ts'
+import { LeafWatch } from './leaf-parts.ts'
+import type { WatchFactory } from './part-factory.ts'
+import { Memo, type QueryWatch, type StateWatch, WatchMap } from './parts.ts'
 import { subsetInstances } from './subset-instances.ts'
 
 const KIND = 'terminating-gateway'
 
 /** The settings of one linked service from config entries. */
-interface Said {
+interface LinkedServiceSettings {
   readonly protocol: string
   readonly destination: ServiceDefaults['Destination']
   readonly resolver: ServiceResolver | undefined
@@ -51,47 +51,47 @@ interface Said {
 }
 
 /** The watches for one terminating gateway. */
-export class ExitParts {
-  readonly #factory: PartFactory
-  readonly #authority: TablePart<StoredRoots | undefined>
-  readonly #defaults: TablePart<ServiceConfigResponse>
-  readonly #links: TablePart<readonly GatewayService[]>
-  readonly #mesh: TablePart<Mesh | undefined>
-  readonly #leafs: LeafParts
+export class TerminatingGatewayWatch {
+  readonly #factory: WatchFactory
+  readonly #caRoots: StateWatch<StoredRoots | undefined>
+  readonly #defaults: StateWatch<ServiceConfigResponse>
+  readonly #links: StateWatch<readonly GatewayService[]>
+  readonly #mesh: StateWatch<Mesh | undefined>
+  readonly #leafs: LeafWatch
   /** These three are keyed by service name. */
-  readonly #said = new NamedParts<TablePart<Said>>()
-  readonly #instances = new NamedParts<FollowedPart<IndexedCheckServiceNodes>>()
-  readonly #services = new NamedParts<DerivedPart<ExitService>>()
+  readonly #settings = new WatchMap<StateWatch<LinkedServiceSettings>>()
+  readonly #instances = new WatchMap<QueryWatch<IndexedCheckServiceNodes>>()
+  readonly #services = new WatchMap<Memo<LinkedServiceConfig>>()
 
-  constructor(factory: PartFactory) {
+  constructor(factory: WatchFactory) {
     this.#factory = factory
-    this.#authority = factory.table()
+    this.#caRoots = factory.table()
     this.#defaults = factory.table()
     this.#links = factory.table()
     this.#mesh = factory.table()
-    this.#leafs = new LeafParts(factory)
+    this.#leafs = new LeafWatch(factory)
   }
 
   /** @throws CA_NOT_READY until the CA is initialized */
-  async build({ node, service: proxy }: ServiceInstance): Promise<ExitRuleset> {
-    const authority = this.#authority.get([], (tx) => tx.caRoots())
-    const trustDomain = trustDomainOf(authority?.ClusterID ?? '')
+  async build({ node, service: proxy }: ServiceInstance): Promise<TerminatingGatewayConfig> {
+    const caRoots = this.#caRoots.get([], (tx) => tx.caRoots())
+    const trustDomain = trustDomainOf(caRoots?.ClusterID ?? '')
     const defaults = this.#defaults.get([proxy.Service], (tx) =>
       resolveServiceConfig(entrySource(tx), { service: proxy.Service, mode: '', meshGatewayMode: '', upstreams: [] }),
     )
     const links = this.#links.get([proxy.Service], (tx) =>
-      linksOf(tx, proxy.Service).filter(({ GatewayKind }) => GatewayKind === KIND),
+      gatewayLinks(tx, proxy.Service).filter(({ GatewayKind }) => GatewayKind === KIND),
     )
     const { allows } = await this.#factory.rights()
     const own = links.filter(({ Service }) => allows.serviceWrite(Service.Name))
     const foreign = links.filter((link) => !own.includes(link))
     const names = own.map(({ Service }) => Service.Name)
-    for (const parts of [this.#said, this.#instances, this.#services, this.#leafs]) parts.keepOnly(names)
+    for (const parts of [this.#settings, this.#instances, this.#services, this.#leafs]) parts.keepOnly(names)
     const services = await Promise.all(own.map((link) => this.#serviceOf(link, trustDomain)))
-    return buildExitRuleset({
+    return buildTerminatingGatewayConfig({
       ...{ datacenter: this.#factory.here.datacenter, trustDomain, proxy, node, defaults, services },
       mesh: this.#mesh.get([], (tx) => tx.configEntries.get('mesh', 'mesh')),
-      roots: (authority?.Roots ?? []).map(({ RootCert }) => RootCert),
+      roots: (caRoots?.Roots ?? []).map(({ RootCert }) => RootCert),
       unsupported: foreign.map(
         ({ Service }) => `service "${Service.Name}": the gateway's token lacks service:write on it`,
       ),
@@ -100,36 +100,36 @@ export class ExitParts {
 
   /** Stops all watches. */
   end(): void {
-    const named = [this.#said, this.#instances, this.#services, this.#leafs]
-    for (const part of [this.#authority, this.#defaults, this.#links, this.#mesh, ...named]) part.end()
+    const named = [this.#settings, this.#instances, this.#services, this.#leafs]
+    for (const part of [this.#caRoots, this.#defaults, this.#links, this.#mesh, ...named]) part.end()
   }
 
-  async #serviceOf(link: GatewayService, trustDomain: string): Promise<ExitService> {
+  async #serviceOf(link: GatewayService, trustDomain: string): Promise<LinkedServiceConfig> {
     const { datacenter, defaultAllow } = this.#factory.here
     const { Name } = link.Service
-    const said = this.#said.of(Name, () => this.#factory.table()).get([Name], (tx) => saidOf(tx, Name))
+    const settings = this.#settings.of(Name, () => this.#factory.table()).get([Name], (tx) => readSettings(tx, Name))
     const args = ServiceSpecificRequest.of({ Datacenter: datacenter, ServiceName: Name })
     const [leaf, { Nodes }] = await Promise.all([
       this.#leafs.get(Name),
       this.#instances.of(Name, () => this.#factory.read(health.serviceNodes, args)).get(),
     ])
     return this.#services
-      .of(Name, () => new DerivedPart())
-      .get([link, trustDomain, said, leaf, Nodes], () => {
-        const subsets = said.resolver?.Subsets ?? {}
+      .of(Name, () => new Memo())
+      .get([link, trustDomain, settings, leaf, Nodes], () => {
+        const subsets = settings.resolver?.Subsets ?? {}
         // A request without a subset gets the resolver's default subset.
-        const wanted = [['', subsets[said.resolver?.DefaultSubset ?? '']] as const, ...Object.entries(subsets)]
+        const wanted = [['', subsets[settings.resolver?.DefaultSubset ?? '']] as const, ...Object.entries(subsets)]
         const instances = wanted.map(([subset, part]) => ({
           subset,
           onlyPassing: part?.OnlyPassing ?? false,
           nodes: part ? subsetInstances(Nodes ?? [], part.Filter) : (Nodes ?? []),
         }))
-        return buildExitService({ ...said, datacenter, trustDomain, link, leaf, defaultAllow, instances })
+        return buildLinkedService({ ...settings, datacenter, trustDomain, link, leaf, defaultAllow, instances })
       })
   }
 }
 
-function saidOf(tx: ReadTx, name: string): Said {
+function readSettings(tx: ReadTx, name: string): LinkedServiceSettings {
   const source = entrySource(tx)
   const intentions = matchIntentions(source, { by: 'destination', name })
   return {
@@ -137,6 +137,6 @@ function saidOf(tx: ReadTx, name: string): Said {
     destination: source.get('service-defaults', name)?.Destination ?? null,
     resolver: source.get('service-resolver', name),
     intentions,
-    jwtProviders: providersOf(intentions).flatMap((each) => source.get('jwt-provider', each) ?? []),
+    jwtProviders: jwtProviderNames(intentions).flatMap((each) => source.get('jwt-provider', each) ?? []),
   }
 }

@@ -3,41 +3,41 @@
  * of their current config.
  */
 import type { Clock, Timer } from '#base'
-import type { ProxyRuleset } from '#mesh'
+import type { ProxyConfig } from '#mesh'
 
 /**
  * How long a proxy stays listed after its last request. Longer than an authorized proxy's longest pause between
  * requests.
  */
-export const ABSENT_MS = 15_000
+export const SUBSCRIBER_TIMEOUT_MS = 15_000
 
 /** A proxy that is watching this server, and its current config. */
-export interface RulesetFollower {
+export interface ProxySubscriber {
   readonly id: string
   readonly node: string
   readonly sinceMs: number
-  readonly ruleset: ProxyRuleset
+  readonly proxyConfig: ProxyConfig
   /** An Envoy is connected only while its xDS stream is open, even if it is still listed here. */
   readonly isEnvoy: boolean
 }
 
-interface Follower extends RulesetFollower {
-  ruleset: ProxyRuleset
+interface SubscriberState extends ProxySubscriber {
+  proxyConfig: ProxyConfig
   isEnvoy: boolean
-  questions: number
+  openRequests: number
   timer: Timer | undefined
 }
 
-export class Following {
+export class ProxySubscribers {
   readonly #clock: Clock
-  readonly #followers = new Map<string, Follower>()
+  readonly #subscribers = new Map<string, SubscriberState>()
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
-  list(): readonly RulesetFollower[] {
-    return [...this.#followers.values()]
+  list(): readonly ProxySubscriber[] {
+    return [...this.#subscribers.values()]
   }
 
   /**
@@ -45,39 +45,39 @@ export class Following {
    *
    * @returns a function to call when the request finishes
    */
-  waits(id: string, node: string, ruleset: ProxyRuleset, isEnvoy = false): () => void {
+  track(id: string, node: string, proxyConfig: ProxyConfig, isEnvoy = false): () => void {
     const key = keyOf(id, node)
-    const known = this.#followers.get(key)
-    const follower = known ?? {
+    const known = this.#subscribers.get(key)
+    const subscriber = known ?? {
       id,
       node,
       sinceMs: this.#clock.wallMs(),
-      ruleset,
+      proxyConfig,
       isEnvoy,
-      questions: 0,
+      openRequests: 0,
       timer: undefined,
     }
-    follower.ruleset = ruleset
-    follower.isEnvoy = isEnvoy
-    follower.questions++
-    follower.timer?.cancel()
-    this.#followers.set(key, follower)
+    subscriber.proxyConfig = proxyConfig
+    subscriber.isEnvoy = isEnvoy
+    subscriber.openRequests++
+    subscriber.timer?.cancel()
+    this.#subscribers.set(key, subscriber)
     return () => {
-      if (--follower.questions > 0 || this.#followers.get(key) !== follower) return
-      follower.timer = this.#clock.after(ABSENT_MS, () => this.#followers.delete(key))
+      if (--subscriber.openRequests > 0 || this.#subscribers.get(key) !== subscriber) return
+      subscriber.timer = this.#clock.after(SUBSCRIBER_TIMEOUT_MS, () => this.#subscribers.delete(key))
     }
   }
 
   /** Removes a proxy that reports that it is shutting down. */
-  stops(id: string, node: string): void {
+  remove(id: string, node: string): void {
     const key = keyOf(id, node)
-    this.#followers.get(key)?.timer?.cancel()
-    this.#followers.delete(key)
+    this.#subscribers.get(key)?.timer?.cancel()
+    this.#subscribers.delete(key)
   }
 
   close(): void {
-    for (const { timer } of this.#followers.values()) timer?.cancel()
-    this.#followers.clear()
+    for (const { timer } of this.#subscribers.values()) timer?.cancel()
+    this.#subscribers.clear()
   }
 }
 

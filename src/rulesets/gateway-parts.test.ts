@@ -4,10 +4,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { AccessLogs, CheckServiceNode, FederationState, Node, NodeService, ServiceResolver } from '#codec'
-import { entryFromValue, type MeshGatewayRuleset, storedEntry } from '#mesh'
+import { entryFromValue, type MeshGatewayProxyConfig, storedEntry } from '#mesh'
 import { StoredRoots } from '#state'
 import { type Datacenter, federation } from '../endpoints/datacenters-fixture.ts'
-import { asking, check, NODE, registerSidecar, rulesetsOf } from './rulesets-fixture.ts'
+import { check, NODE, proxyWatcherFor, registerSidecar, watchOptions } from './rulesets-fixture.ts'
 
 const GATEWAY = NodeService.of({ Kind: 'mesh-gateway', ID: 'gw-1', Service: 'mesh-gateway', Port: 443 })
 
@@ -22,18 +22,18 @@ async function knowsGateways({ state }: Datacenter, datacenter: string): Promise
 test('a mesh gateway is told of servers, services, their subsets, and the gateways of other datacenters', async (context) => {
   const datacenters = await federation(['dc1', 'dc2'])
   const dc1 = datacenters.of('dc1')
-  const { proxies } = rulesetsOf(dc1)
+  const { proxies } = proxyWatcherFor(dc1)
   context.after(() => {
     proxies.close()
     return datacenters.close()
   })
   const gateway = async (name: Parameters<typeof proxies.get>[0], hash = '') => {
-    const answer = await proxies.get(name, asking('', hash))
-    assert.ok(answer.ruleset.Kind === 'mesh-gateway')
-    const told: MeshGatewayRuleset = answer.ruleset
+    const answer = await proxies.get(name, watchOptions('', hash))
+    assert.ok(answer.proxyConfig.Kind === 'mesh-gateway')
+    const told: MeshGatewayProxyConfig = answer.proxyConfig
     return { hash: answer.hash, told }
   }
-  const services = ({ Services }: MeshGatewayRuleset) =>
+  const services = ({ Services }: MeshGatewayProxyConfig) =>
     Services.map(({ SNI, Endpoints }) => `${SNI} ${Endpoints.map(({ Port, Healthy }) => `${Port} ${Healthy}`)}`)
 
   await registerSidecar(dc1, 'web', { port: 1, meta: { version: '1' } })

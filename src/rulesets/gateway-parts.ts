@@ -23,51 +23,54 @@ import {
   type ServiceResolver,
   ServiceSpecificRequest,
 } from '#codec'
-import { entrySource, federationState, health, internal, linksOf } from '#endpoints'
+import { entrySource, federationState, gatewayLinks, health, internal } from '#endpoints'
 import {
-  buildGatewayRuleset,
   buildGatewayService,
+  buildMeshGatewayConfig,
   type GatewayService,
-  type InstancesOf,
-  type MeshGatewayRuleset,
+  type MeshGatewayProxyConfig,
+  type MeshGatewayServiceInputs,
   namedPorts,
   resolveServiceConfig,
   withDistinctServerNames,
 } from '#mesh'
 import type { ServiceInstance, StoredRoots } from '#state'
-import type { PartFactory } from './part-factory.ts'
-import { DerivedPart, type FollowedPart, NamedParts, type TablePart } from './parts.ts'
+import type { WatchFactory } from './part-factory.ts'
+import { Memo, type QueryWatch, type StateWatch, WatchMap } from './parts.ts'
 import { subsetInstances } from './subset-instances.ts'
 
 /** The service that servers are registered as. */
-const SERVERS = 'consul'
-const EXIT = 'terminating-gateway'
+const SERVER_SERVICE = 'consul'
+const TERMINATING_GATEWAY = 'terminating-gateway'
 
 /** The watches for one mesh gateway. */
-export class GatewayParts {
-  readonly #factory: PartFactory
-  readonly #authority: TablePart<StoredRoots | undefined>
-  readonly #defaults: TablePart<ServiceConfigResponse>
-  readonly #resolvers: TablePart<readonly ServiceResolver[]>
-  readonly #servers: FollowedPart<IndexedCheckServiceNodes>
-  readonly #sidecars: FollowedPart<IndexedNodesWithGateways>
+export class MeshGatewayWatch {
+  readonly #factory: WatchFactory
+  readonly #caRoots: StateWatch<StoredRoots | undefined>
+  readonly #defaults: StateWatch<ServiceConfigResponse>
+  readonly #resolvers: StateWatch<readonly ServiceResolver[]>
+  readonly #servers: QueryWatch<IndexedCheckServiceNodes>
+  readonly #sidecars: QueryWatch<IndexedNodesWithGateways>
   /** Connect-native instances, which accept mesh connections without a sidecar. */
-  readonly #natives: FollowedPart<IndexedNodesWithGateways>
+  readonly #natives: QueryWatch<IndexedNodesWithGateways>
   /** The terminating gateways. `#links` has their linked services. */
-  readonly #exits: FollowedPart<IndexedNodesWithGateways>
-  readonly #links: TablePart<readonly GatewayLink[]>
-  readonly #gateways: FollowedPart<DatacenterIndexedCheckServiceNodes>
+  readonly #terminatingGateways: QueryWatch<IndexedNodesWithGateways>
+  readonly #links: StateWatch<readonly GatewayLink[]>
+  readonly #gateways: QueryWatch<DatacenterIndexedCheckServiceNodes>
   /** By service name. */
-  readonly #services = new NamedParts<DerivedPart<readonly GatewayService[]>>()
+  readonly #services = new WatchMap<Memo<readonly GatewayService[]>>()
 
-  constructor(factory: PartFactory) {
+  constructor(factory: WatchFactory) {
     const { datacenter: Datacenter } = factory.here
     this.#factory = factory
-    this.#authority = factory.table()
+    this.#caRoots = factory.table()
     this.#defaults = factory.table()
     this.#resolvers = factory.table()
     this.#links = factory.table()
-    this.#servers = factory.read(health.serviceNodes, ServiceSpecificRequest.of({ Datacenter, ServiceName: SERVERS }))
+    this.#servers = factory.read(
+      health.serviceNodes,
+      ServiceSpecificRequest.of({ Datacenter, ServiceName: SERVER_SERVICE }),
+    )
     const instances = (ServiceKind: string, Filter = '') =>
       factory.read(
         internal.serviceDump,
@@ -75,37 +78,39 @@ export class GatewayParts {
       )
     this.#sidecars = instances('connect-proxy')
     this.#natives = instances('', 'Service.Connect.Native == true')
-    this.#exits = instances(EXIT)
+    this.#terminatingGateways = instances(TERMINATING_GATEWAY)
     this.#gateways = factory.read(federationState.listMeshGateways, DCSpecificRequest.of({ Datacenter }))
   }
 
   /** @throws the error of a failed catalog query */
-  async build({ node, service: proxy }: ServiceInstance): Promise<MeshGatewayRuleset> {
+  async build({ node, service: proxy }: ServiceInstance): Promise<MeshGatewayProxyConfig> {
     const { datacenter, domain } = this.#factory.here
-    const authority = this.#authority.get([], (tx) => tx.caRoots())
+    const caRoots = this.#caRoots.get([], (tx) => tx.caRoots())
     const defaults = this.#defaults.get([proxy.Service], (tx) =>
       resolveServiceConfig(entrySource(tx), { service: proxy.Service, mode: '', meshGatewayMode: '', upstreams: [] }),
     )
     const resolvers = this.#resolvers.get([], (tx) => tx.configEntries.ofKind('service-resolver'))
     const links = this.#links.get([], (tx) =>
-      tx.configEntries.ofKind(EXIT).flatMap(({ Name }) => linksOf(tx, Name).filter(isExit)),
+      tx.configEntries
+        .ofKind(TERMINATING_GATEWAY)
+        .flatMap(({ Name }) => gatewayLinks(tx, Name).filter(isTerminatingLink)),
     )
-    const [servers, sidecars, natives, exits, gateways] = await Promise.all([
+    const [servers, sidecars, natives, terminatingGateways, gateways] = await Promise.all([
       this.#servers.get(),
       this.#sidecars.get(),
       this.#natives.get(),
-      this.#exits.get(),
+      this.#terminatingGateways.get(),
       this.#gateways.get(),
     ])
     const called = [
       ...[...(sidecars.Nodes ?? []), ...(natives.Nodes ?? [])].map((instance) => ({
-        service: calledBy(instance),
+        service: destinationOf(instance),
         instance,
       })),
-      ...throughExits(exits.Nodes ?? [], links),
+      ...linkedInstances(terminatingGateways.Nodes ?? [], links),
     ]
-    const trustDomain = authority ? trustDomainOf(authority.ClusterID) : ''
-    return buildGatewayRuleset({
+    const trustDomain = caRoots ? trustDomainOf(caRoots.ClusterID) : ''
+    return buildMeshGatewayConfig({
       datacenter,
       domain,
       trustDomain,
@@ -120,14 +125,14 @@ export class GatewayParts {
 
   /** Stops all watches. */
   end(): void {
-    const catalog = [this.#servers, this.#sidecars, this.#natives, this.#exits, this.#gateways]
-    const tables = [this.#authority, this.#defaults, this.#resolvers, this.#links]
+    const catalog = [this.#servers, this.#sidecars, this.#natives, this.#terminatingGateways, this.#gateways]
+    const tables = [this.#caRoots, this.#defaults, this.#resolvers, this.#links]
     for (const part of [...tables, ...catalog, this.#services]) part.end()
   }
 
   /** Returns every service that is reachable in the mesh, each followed by its subsets. */
   #servicesOf(
-    inMesh: readonly Called[],
+    inMesh: readonly MeshInstance[],
     resolvers: readonly ServiceResolver[],
     trustDomain: string,
   ): readonly GatewayService[] {
@@ -143,7 +148,7 @@ export class GatewayParts {
       const records = instances.flatMap(({ Node, Service, Checks }) => [Node, Service, ...(Checks ?? [])])
       const of = { datacenter: this.#factory.here.datacenter, trustDomain, service }
       return this.#services
-        .of(service, () => new DerivedPart())
+        .of(service, () => new Memo())
         .get([trustDomain, resolver, ...records], () => withSubsets(of, instances, resolver))
         .map((target) => ({ SNI: target.SNI, service, target }))
     })
@@ -152,18 +157,21 @@ export class GatewayParts {
 }
 
 /** An instance that accepts mesh connections for a service. */
-interface Called {
+interface MeshInstance {
   readonly service: string
   readonly instance: CheckServiceNode
 }
 
-const calledBy = ({ Service }: CheckServiceNode): string =>
+const destinationOf = ({ Service }: CheckServiceNode): string =>
   Service?.Connect.Native ? Service.Service : (Service?.Proxy.DestinationServiceName ?? '')
 
-const isExit = ({ GatewayKind }: GatewayLink): boolean => GatewayKind === EXIT
+const isTerminatingLink = ({ GatewayKind }: GatewayLink): boolean => GatewayKind === TERMINATING_GATEWAY
 
-function throughExits(exits: readonly CheckServiceNode[], links: readonly GatewayLink[]): readonly Called[] {
-  const byName = Map.groupBy(exits, ({ Service }) => Service?.Service ?? '')
+function linkedInstances(
+  terminatingGateways: readonly CheckServiceNode[],
+  links: readonly GatewayLink[],
+): readonly MeshInstance[] {
+  const byName = Map.groupBy(terminatingGateways, ({ Service }) => Service?.Service ?? '')
   return links.flatMap(({ Gateway, Service }) =>
     (byName.get(Gateway.Name) ?? []).map((instance) => ({ service: Service.Name, instance })),
   )
@@ -171,17 +179,17 @@ function throughExits(exits: readonly CheckServiceNode[], links: readonly Gatewa
 
 /** Returns the targets for a service as a whole, its subsets and its named ports. */
 function withSubsets(
-  of: Pick<InstancesOf, 'datacenter' | 'trustDomain' | 'service'>,
+  of: Pick<MeshGatewayServiceInputs, 'datacenter' | 'trustDomain' | 'service'>,
   instances: readonly CheckServiceNode[],
   resolver: ServiceResolver | undefined,
 ): readonly GatewayService[] {
   const all = resolver?.Subsets ?? {}
   // A request without a subset gets the resolver's default subset.
   const wanted = [['', all[resolver?.DefaultSubset ?? '']] as const, ...Object.entries(all)]
-  const whole = wanted.map(([subset, said]) =>
+  const whole = wanted.map(([subset, definition]) =>
     buildGatewayService({
-      ...{ ...of, subset, port: '', onlyPassing: said?.OnlyPassing ?? false },
-      instances: said ? subsetInstances(instances, said.Filter) : instances,
+      ...{ ...of, subset, port: '', onlyPassing: definition?.OnlyPassing ?? false },
+      instances: definition ? subsetInstances(instances, definition.Filter) : instances,
     }),
   )
   const ports = new Set(instances.flatMap(({ Service }) => namedPorts(Service).map(({ Name }) => Name)))

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { entryFromValue, storedEntry } from '#mesh'
 import { StoredRoots } from '#state'
 import { federation } from '../endpoints/datacenters-fixture.ts'
-import { asking, registerSidecar, rulesetsOf } from './rulesets-fixture.ts'
+import { proxyWatcherFor, registerSidecar, watchOptions } from './rulesets-fixture.ts'
 
 const WEB = 'web-sidecar-proxy'
 const DENY = { Kind: 'service-intentions', Name: 'web', Sources: [{ Name: 'guest', Action: 'deny' }] }
@@ -15,7 +15,7 @@ const redirect = (Name: string, Service: string) => ({ Kind: 'service-resolver',
 test('an upstream whose chain becomes invalid keeps the last one, and intentions still arrive', async (context) => {
   const datacenters = await federation(['dc1'])
   const dc1 = datacenters.of('dc1')
-  const { proxies } = rulesetsOf(dc1)
+  const { proxies } = proxyWatcherFor(dc1)
   context.after(() => {
     proxies.close()
     return datacenters.close()
@@ -26,9 +26,12 @@ test('an upstream whose chain becomes invalid keeps the last one, and intentions
     await dc1.state.write((tx) => {
       for (const entry of entries) tx.putConfigEntry(storedEntry(entryFromValue(entry)))
     })
-    const { ruleset } = await proxies.get({ id: WEB }, asking())
-    assert.ok(ruleset.Kind === 'connect-proxy')
-    return [ruleset.Clusters.map(({ Name }) => Name.split('.')[0]), ruleset.Public.Rules.map(({ Action }) => Action)]
+    const { proxyConfig } = await proxies.get({ id: WEB }, watchOptions())
+    assert.ok(proxyConfig.Kind === 'connect-proxy')
+    return [
+      proxyConfig.Clusters.map(({ Name }) => Name.split('.')[0]),
+      proxyConfig.Public.Rules.map(({ Action }) => Action),
+    ]
   }
   assert.deepEqual(await told(redirect('api', 'next')), [['next'], []])
   assert.deepEqual(await told(redirect('next', 'api'), DENY), [['next'], ['deny']])
@@ -38,7 +41,7 @@ test('an upstream whose chain becomes invalid keeps the last one, and intentions
 test('an upstream whose chain is invalid from the start has no endpoints, and intentions still arrive', async (context) => {
   const datacenters = await federation(['dc1'])
   const dc1 = datacenters.of('dc1')
-  const { proxies } = rulesetsOf(dc1)
+  const { proxies } = proxyWatcherFor(dc1)
   context.after(() => {
     proxies.close()
     return datacenters.close()
@@ -50,9 +53,9 @@ test('an upstream whose chain is invalid from the start has no endpoints, and in
     await dc1.state.write((tx) => {
       for (const entry of entries) tx.putConfigEntry(storedEntry(entryFromValue(entry)))
     })
-    const { ruleset } = await proxies.get({ id: WEB }, asking())
-    assert.ok(ruleset.Kind === 'connect-proxy')
-    const { Clusters, Public, Unsupported } = ruleset
+    const { proxyConfig } = await proxies.get({ id: WEB }, watchOptions())
+    assert.ok(proxyConfig.Kind === 'connect-proxy')
+    const { Clusters, Public, Unsupported } = proxyConfig
     const clusters = Clusters.map(({ Name, Targets }) => `${Name.split('.')[0]} ${Targets[0]?.Endpoints.length}`)
     return [...clusters, ...Public.Rules.map(({ Action }) => Action), ...Unsupported]
   }

@@ -3,29 +3,29 @@
  * changes.
  */
 import { createHash } from 'node:crypto'
-import { meshError, type ProxyRuleset, rulesetJson } from '#mesh'
+import { meshError, type ProxyConfig, proxyConfigJson } from '#mesh'
 import type { ServiceInstance } from '#state'
-import { Building } from './building.ts'
-import type { RulesetDependencies, RulesetServer } from './dependencies.ts'
-import { EntranceParts } from './entrance-parts.ts'
-import { ExitParts } from './exit-parts.ts'
-import { GatewayParts } from './gateway-parts.ts'
-import { PartFactory, type PartOwner, type RulesetCommons } from './part-factory.ts'
-import { SidecarParts } from './sidecar-parts.ts'
+import { AsyncMemo } from './building.ts'
+import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
+import { IngressWatch } from './entrance-parts.ts'
+import { TerminatingGatewayWatch } from './exit-parts.ts'
+import { MeshGatewayWatch } from './gateway-parts.ts'
+import { type SharedWatchPools, WatchFactory, type WatchOwner } from './part-factory.ts'
+import { SidecarWatch } from './sidecar-parts.ts'
 
 /** A proxy config and its content hash. Keeps its object identity until something changes. */
-export class RulesetAnswer {
-  readonly ruleset: ProxyRuleset
+export class ProxyConfigSnapshot {
+  readonly proxyConfig: ProxyConfig
   #json: unknown
   #hash: string | undefined
 
-  constructor(ruleset: ProxyRuleset) {
-    this.ruleset = ruleset
+  constructor(proxyConfig: ProxyConfig) {
+    this.proxyConfig = proxyConfig
   }
 
   /** The config as a JSON value. */
   get json(): unknown {
-    this.#json ??= rulesetJson(this.ruleset)
+    this.#json ??= proxyConfigJson(this.proxyConfig)
     return this.#json
   }
 
@@ -37,24 +37,24 @@ export class RulesetAnswer {
 }
 
 /** Builds one proxy's config for one token, and rebuilds it after each change. */
-export class KeptRuleset {
-  readonly #factory: PartFactory
-  #sidecar: SidecarParts | undefined
-  #gateway: GatewayParts | undefined
-  #entrance: EntranceParts | undefined
-  #exit: ExitParts | undefined
+export class CachedProxyConfig {
+  readonly #factory: WatchFactory
+  #sidecar: SidecarWatch | undefined
+  #meshGateway: MeshGatewayWatch | undefined
+  #ingress: IngressWatch | undefined
+  #terminatingGateway: TerminatingGatewayWatch | undefined
   #proxy: ServiceInstance | undefined
-  readonly #building = new Building<RulesetAnswer>()
+  readonly #building = new AsyncMemo<ProxyConfigSnapshot>()
   readonly #waiting = new Set<() => void>()
 
-  /** @param asker - the token whose permissions determine which instances the proxy sees */
+  /** @param owner - the token whose permissions determine which instances the proxy sees */
   constructor(
-    here: RulesetServer,
-    dependencies: RulesetDependencies,
-    commons: RulesetCommons,
-    asker: Omit<PartOwner, 'onChange'>,
+    here: ProxyWatchServer,
+    dependencies: ProxyWatchDependencies,
+    shared: SharedWatchPools,
+    owner: Omit<WatchOwner, 'onChange'>,
   ) {
-    this.#factory = new PartFactory(here, dependencies, commons, { ...asker, onChange: () => this.#change() })
+    this.#factory = new WatchFactory(here, dependencies, shared, { ...owner, onChange: () => this.#invalidate() })
   }
 
   /**
@@ -62,8 +62,8 @@ export class KeptRuleset {
    *
    * @throws RULESET_INCOMPLETE, CA_NOT_READY, or the error of a failed watch
    */
-  get(proxy: ServiceInstance): Promise<RulesetAnswer> {
-    if (proxy.service !== this.#proxy?.service || proxy.node !== this.#proxy.node) this.#building.change()
+  get(proxy: ServiceInstance): Promise<ProxyConfigSnapshot> {
+    if (proxy.service !== this.#proxy?.service || proxy.node !== this.#proxy.node) this.#building.invalidate()
     this.#proxy = proxy
     return this.#building.get(() => this.#build(proxy))
   }
@@ -81,35 +81,35 @@ export class KeptRuleset {
 
   /** Stops all watches. */
   end(): void {
-    for (const parts of [this.#sidecar, this.#gateway, this.#entrance, this.#exit]) parts?.end()
+    for (const parts of [this.#sidecar, this.#meshGateway, this.#ingress, this.#terminatingGateway]) parts?.end()
   }
 
-  #change(): void {
-    this.#building.change()
+  #invalidate(): void {
+    this.#building.invalidate()
     for (const callback of this.#waiting) callback()
   }
 
-  async #build(proxy: ServiceInstance): Promise<RulesetAnswer> {
-    return new RulesetAnswer(await this.#rulesetOf(proxy))
+  async #build(proxy: ServiceInstance): Promise<ProxyConfigSnapshot> {
+    return new ProxyConfigSnapshot(await this.#buildConfig(proxy))
   }
 
-  #rulesetOf(proxy: ServiceInstance): Promise<ProxyRuleset> {
+  #buildConfig(proxy: ServiceInstance): Promise<ProxyConfig> {
     const { Kind, ID } = proxy.service
     if (Kind === 'connect-proxy') {
-      this.#sidecar ??= new SidecarParts(this.#factory)
+      this.#sidecar ??= new SidecarWatch(this.#factory)
       return this.#sidecar.build(proxy)
     }
     if (Kind === 'mesh-gateway') {
-      this.#gateway ??= new GatewayParts(this.#factory)
-      return this.#gateway.build(proxy)
+      this.#meshGateway ??= new MeshGatewayWatch(this.#factory)
+      return this.#meshGateway.build(proxy)
     }
     if (Kind === 'ingress-gateway' || Kind === 'api-gateway') {
-      this.#entrance ??= new EntranceParts(this.#factory)
-      return this.#entrance.build(Kind, proxy)
+      this.#ingress ??= new IngressWatch(this.#factory)
+      return this.#ingress.build(Kind, proxy)
     }
     if (Kind === 'terminating-gateway') {
-      this.#exit ??= new ExitParts(this.#factory)
-      return this.#exit.build(proxy)
+      this.#terminatingGateway ??= new TerminatingGatewayWatch(this.#factory)
+      return this.#terminatingGateway.build(proxy)
     }
     const what = `it is registered with kind "${Kind}", which is not a proxy or gateway`
     throw meshError('RULESET_INCOMPLETE', { proxy: ID, what })

@@ -1,22 +1,22 @@
 /**
  * Watches the leaf certificates of the services that a proxy represents.
  */
-import type { RulesetLeaf } from '#mesh'
-import type { PartFactory } from './part-factory.ts'
-import { type FollowedPart, NamedParts } from './parts.ts'
+import type { ProxyLeaf } from '#mesh'
+import type { WatchFactory } from './part-factory.ts'
+import { type QueryWatch, WatchMap } from './parts.ts'
 
 /** How long to wait for the first leaf before the proxy is told to retry. */
-const FIRST_LEAF_MS = 10_000
+const FIRST_LEAF_WAIT_MS = 10_000
 /** Wait time of the blocking query for a renewed leaf. */
-const NEXT_LEAF_MS = 300_000
+const NEXT_LEAF_WAIT_MS = 300_000
 
 /** The leaf certificate watches of one proxy. */
-export class LeafParts {
-  readonly #factory: PartFactory
+export class LeafWatch {
+  readonly #factory: WatchFactory
   /** By service. */
-  readonly #leafs = new NamedParts<FollowedPart<RulesetLeaf>>()
+  readonly #leafs = new WatchMap<QueryWatch<ProxyLeaf>>()
 
-  constructor(factory: PartFactory) {
+  constructor(factory: WatchFactory) {
     this.#factory = factory
   }
 
@@ -30,11 +30,11 @@ export class LeafParts {
    *
    * @throws CA_NOT_READY until the CA is initialized
    */
-  get(service: string): Promise<RulesetLeaf> {
+  get(service: string): Promise<ProxyLeaf> {
     const { leafs } = this.#factory.dependencies
     const part = this.#leafs.of(service, () =>
       this.#factory.follow('leaf', async (minIndex, signal) => {
-        const waitMs = minIndex === 0 ? FIRST_LEAF_MS : NEXT_LEAF_MS
+        const waitMs = minIndex === 0 ? FIRST_LEAF_WAIT_MS : NEXT_LEAF_WAIT_MS
         const { certificate, index } = await leafs.get(service, { minIndex, waitMs, signal })
         const { CertPEM, PrivateKeyPEM, ValidBefore } = certificate
         return { value: { CertPEM, PrivateKeyPEM, ValidBefore }, index }

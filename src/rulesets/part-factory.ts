@@ -4,31 +4,31 @@
  */
 import { type Logger, messageOf } from '#base'
 import type { CompiledDiscoveryChain, QueryMeta } from '#codec'
-import type { CallOperation, ReadArgs, ReadOperation, Rights } from '#endpoints'
+import type { AclPermissions, CallOperation, ReadArgs, ReadOperation } from '#endpoints'
 import type { ReadTx } from '#state'
-import { CommonParts, type PartUse } from './common-parts.ts'
-import type { RulesetDependencies, RulesetServer } from './dependencies.ts'
-import { type Ask, type Endable, type FollowedPart, FollowedQuestion, TablePart } from './parts.ts'
+import { SharedWatches, type WatchRef } from './common-parts.ts'
+import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
+import { type BlockingQueryFn, BlockingWatch, type QueryWatch, StateWatch, type WatchHandle } from './parts.ts'
 
 /** Wait time of each blocking query. */
 const WAIT_MS = 300_000
 const NS_PER_MS = 1e6
 
 /** The watches that all proxy configs on a server share. */
-export interface RulesetCommons {
-  readonly answers: CommonParts<FollowedPart<unknown>>
-  readonly chains: CommonParts<CommonChain>
-  readonly parts: CommonParts<Endable>
+export interface SharedWatchPools {
+  readonly queries: SharedWatches<QueryWatch<unknown>>
+  readonly chains: SharedWatches<SharedChain>
+  readonly parts: SharedWatches<WatchHandle>
 }
 
-export const rulesetCommons = (): RulesetCommons => ({
-  answers: new CommonParts(),
-  chains: new CommonParts(),
-  parts: new CommonParts(),
+export const createWatchPools = (): SharedWatchPools => ({
+  queries: new SharedWatches(),
+  chains: new SharedWatches(),
+  parts: new SharedWatches(),
 })
 
 /** The token that watches run with, and the callback that they notify. */
-export interface PartOwner {
+export interface WatchOwner {
   readonly token: string
   /** Identifies the token's permissions. */
   readonly rightsKey: string
@@ -41,12 +41,12 @@ type Compile = (tx: ReadTx) => CompiledDiscoveryChain
  * A discovery chain that proxies share. Invalid entries for one upstream must not delay updates to a proxy's
  * intentions.
  */
-class CommonChain implements Endable {
-  readonly #part: TablePart<CompiledDiscoveryChain>
+class SharedChain implements WatchHandle {
+  readonly #part: StateWatch<CompiledDiscoveryChain>
   readonly #log: Logger
   #lastValid: CompiledDiscoveryChain | undefined
 
-  constructor(part: TablePart<CompiledDiscoveryChain>, log: Logger) {
+  constructor(part: StateWatch<CompiledDiscoveryChain>, log: Logger) {
     this.#part = part
     this.#log = log
   }
@@ -77,13 +77,13 @@ class CommonChain implements Endable {
 }
 
 /** A reference to an upstream's shared chain. */
-export type ChainPart = PartUse<CommonChain>
+export type ChainRef = WatchRef<SharedChain>
 
 /** A reference to a blocking query that may be shared with other proxies. */
-class CommonAnswer<R> implements FollowedPart<R> {
-  readonly #use: PartUse<FollowedPart<unknown>>
+class SharedQueryRef<R> implements QueryWatch<R> {
+  readonly #use: WatchRef<QueryWatch<unknown>>
 
-  constructor(use: PartUse<FollowedPart<unknown>>) {
+  constructor(use: WatchRef<QueryWatch<unknown>>) {
     this.#use = use
   }
 
@@ -102,22 +102,27 @@ class CommonAnswer<R> implements FollowedPart<R> {
 }
 
 /** Creates watches that all notify the same change callback. */
-export class PartFactory {
-  readonly here: RulesetServer
-  readonly dependencies: RulesetDependencies
-  readonly #commons: RulesetCommons
-  readonly #owner: PartOwner
+export class WatchFactory {
+  readonly here: ProxyWatchServer
+  readonly dependencies: ProxyWatchDependencies
+  readonly #pools: SharedWatchPools
+  readonly #owner: WatchOwner
 
-  constructor(here: RulesetServer, dependencies: RulesetDependencies, commons: RulesetCommons, owner: PartOwner) {
+  constructor(
+    here: ProxyWatchServer,
+    dependencies: ProxyWatchDependencies,
+    pools: SharedWatchPools,
+    owner: WatchOwner,
+  ) {
     this.here = here
     this.dependencies = dependencies
-    this.#commons = commons
+    this.#pools = pools
     this.#owner = owner
   }
 
   /** Creates a watch on this server's state. */
-  table<T>(): TablePart<T> {
-    return new TablePart(this.dependencies.state, this.#owner.onChange)
+  table<T>(): StateWatch<T> {
+    return new StateWatch(this.dependencies.state, this.#owner.onChange)
   }
 
   /**
@@ -125,16 +130,16 @@ export class PartFactory {
    *
    * @param key - must identify all inputs of the chain other than config entries
    */
-  chain(key: string): ChainPart {
+  chain(key: string): ChainRef {
     const { state, log } = this.dependencies
-    const make = (onChange: () => void) => new CommonChain(new TablePart(state, onChange), log)
-    return this.#commons.chains.use(key, this.#owner.onChange, make)
+    const make = (onChange: () => void) => new SharedChain(new StateWatch(state, onChange), log)
+    return this.#pools.chains.use(key, this.#owner.onChange, make)
   }
 
   /** Returns a factory with the same token and a different change callback. */
-  telling(onChange: () => void): PartFactory {
+  withOnChange(onChange: () => void): WatchFactory {
     const { token, rightsKey } = this.#owner
-    return new PartFactory(this.here, this.dependencies, this.#commons, { token, rightsKey, onChange })
+    return new WatchFactory(this.here, this.dependencies, this.#pools, { token, rightsKey, onChange })
   }
 
   /**
@@ -142,22 +147,22 @@ export class PartFactory {
    *
    * @param key - must identify the kind of watch and all of its inputs
    */
-  common<P extends Endable>(key: string, make: (onChange: () => void) => P): Pick<PartUse<P>, 'part' | 'end'> {
+  common<P extends WatchHandle>(key: string, make: (onChange: () => void) => P): Pick<WatchRef<P>, 'part' | 'end'> {
     const { token, rightsKey, onChange } = this.#owner
-    const use = this.#commons.parts.use(JSON.stringify([token, rightsKey, key]), onChange, make)
+    const use = this.#pools.parts.use(JSON.stringify([token, rightsKey, key]), onChange, make)
     // The cast is safe: each key is only used with one `make` function.
     return { part: use.part as P, end: () => use.end() }
   }
 
   /** Returns a shared blocking query on a read operation, in the datacenter that `args` specifies. */
-  read<A extends ReadArgs, R extends QueryMeta>(operation: ReadOperation<A, R>, args: A): FollowedPart<R> {
+  read<A extends ReadArgs, R extends QueryMeta>(operation: ReadOperation<A, R>, args: A): QueryWatch<R> {
     const { token, rightsKey, onChange } = this.#owner
     const key = JSON.stringify([token, rightsKey, operation.name, args])
-    const make = (tellAll: () => void) => this.#question(operation.name, this.#asking(operation, args), tellAll)
-    return new CommonAnswer(this.#commons.answers.use(key, onChange, make))
+    const make = (notifyAll: () => void) => this.#watch(operation.name, this.#blockingQuery(operation, args), notifyAll)
+    return new SharedQueryRef(this.#pools.queries.use(key, onChange, make))
   }
 
-  #asking<A extends ReadArgs, R extends QueryMeta>(operation: ReadOperation<A, R>, args: A): Ask<R> {
+  #blockingQuery<A extends ReadArgs, R extends QueryMeta>(operation: ReadOperation<A, R>, args: A): BlockingQueryFn<R> {
     const { token } = this.#owner
     const { endpoints } = this.dependencies
     return async (MinQueryIndex, signal) => {
@@ -178,8 +183,8 @@ export class PartFactory {
   }
 
   /** Returns the proxy's permissions. The config is rebuilt when they change. */
-  async rights(): Promise<Rights> {
-    return this.dependencies.endpoints.rightsOf(this.#owner.token)
+  async rights(): Promise<AclPermissions> {
+    return this.dependencies.endpoints.permissionsOf(this.#owner.token)
   }
 
   /**
@@ -187,14 +192,14 @@ export class PartFactory {
    *
    * @param what - the name of the watch in the log
    */
-  follow<T>(what: string, ask: Ask<T>): FollowedPart<T> {
-    return this.#question(what, ask, this.#owner.onChange)
+  follow<T>(what: string, query: BlockingQueryFn<T>): QueryWatch<T> {
+    return this.#watch(what, query, this.#owner.onChange)
   }
 
-  #question<T>(what: string, ask: Ask<T>, onChange: () => void): FollowedPart<T> {
+  #watch<T>(what: string, query: BlockingQueryFn<T>, onChange: () => void): QueryWatch<T> {
     const { clock, random, log } = this.dependencies
     const onFailure = (error: unknown) =>
       log.debug('failed to fetch an input of a proxy config', { what, error: messageOf(error) })
-    return new FollowedQuestion(ask, { clock, random, onChange, onFailure })
+    return new BlockingWatch(query, { clock, random, onChange, onFailure })
   }
 }

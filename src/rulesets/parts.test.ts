@@ -5,17 +5,17 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { ManualClock, seededRandom } from '#base'
 import { ServiceResolver, type Upstream } from '#codec'
-import type { SidecarRuleset } from '#mesh'
+import type { SidecarConfig } from '#mesh'
 import { eventually } from '../../test/support/eventually.ts'
 import { federation } from '../endpoints/datacenters-fixture.ts'
-import { FollowedQuestion } from './parts.ts'
-import { asking, check, NODE, registerSidecar, rulesetsOf } from './rulesets-fixture.ts'
+import { BlockingWatch } from './parts.ts'
+import { check, NODE, proxyWatcherFor, registerSidecar, watchOptions } from './rulesets-fixture.ts'
 
 /** web calls api and db of its own datacenter, and db of another. */
 async function meshOfThree(context: TestContext) {
   const datacenters = await federation(['dc1', 'dc2'])
   const [dc1, dc2] = [datacenters.of('dc1'), datacenters.of('dc2')]
-  const { proxies } = rulesetsOf(dc1)
+  const { proxies } = proxyWatcherFor(dc1)
   context.after(() => {
     proxies.close()
     return datacenters.close()
@@ -24,16 +24,16 @@ async function meshOfThree(context: TestContext) {
   await registerSidecar(dc1, 'db', { port: 2 })
   await registerSidecar(dc2, 'db', { port: 3 })
   await registerSidecar(dc1, 'web', { upstreams: ['api', 'db', 'db.dc2'] })
-  const next = async (hash = ''): Promise<{ readonly ruleset: SidecarRuleset; readonly hash: string }> => {
-    const answer = await proxies.get({ id: 'web-sidecar-proxy' }, asking('', hash))
-    assert.ok(answer.ruleset.Kind === 'connect-proxy')
-    return { ruleset: answer.ruleset, hash: answer.hash }
+  const next = async (hash = ''): Promise<{ readonly proxyConfig: SidecarConfig; readonly hash: string }> => {
+    const answer = await proxies.get({ id: 'web-sidecar-proxy' }, watchOptions('', hash))
+    assert.ok(answer.proxyConfig.Kind === 'connect-proxy')
+    return { proxyConfig: answer.proxyConfig, hash: answer.hash }
   }
   return { dc1, dc2, datacenters, next, proxies }
 }
 
 /** The ports of all healthy endpoints, by upstream. */
-const healthyPorts = ({ Clusters, Upstreams }: SidecarRuleset) =>
+const healthyPorts = ({ Clusters, Upstreams }: SidecarConfig) =>
   Upstreams.map(({ Splits }) =>
     Clusters.filter(({ Name }) => Splits.some(({ Cluster }) => Cluster === Name)).flatMap(({ Targets }) =>
       Targets.flatMap(({ Endpoints }) => Endpoints.filter(({ Healthy }) => Healthy).map(({ Port }) => Port)),
@@ -43,11 +43,11 @@ const healthyPorts = ({ Clusters, Upstreams }: SidecarRuleset) =>
 test("a change of one upstream's endpoints makes its cluster anew, and nothing else", async (context) => {
   const { dc1, next } = await meshOfThree(context)
   const before = await next()
-  assert.deepEqual(healthyPorts(before.ruleset), [[1], [2], [3]])
+  assert.deepEqual(healthyPorts(before.proxyConfig), [[1], [2], [3]])
   const [after] = await Promise.all([next(before.hash), check(dc1, 'api', 'critical')])
-  assert.deepEqual(healthyPorts(after.ruleset), [[], [2], [3]])
-  const { Clusters: old, ...rules } = before.ruleset
-  const { Clusters: now, ...same } = after.ruleset
+  assert.deepEqual(healthyPorts(after.proxyConfig), [[], [2], [3]])
+  const { Clusters: old, ...rules } = before.proxyConfig
+  const { Clusters: now, ...same } = after.proxyConfig
   for (const [name, value] of Object.entries(rules)) assert.equal(same[name as keyof typeof same], value, name)
   assert.deepEqual(
     now.map((cluster, index) => cluster === old[index]),
@@ -60,7 +60,7 @@ test('a config entry of one upstream makes its own chain anew, and no other one'
   const before = await next()
   const entry = ServiceResolver.of({ Name: 'api', ConnectTimeout: 9e9 })
   const [after] = await Promise.all([next(before.hash), dc1.state.write((tx) => tx.putConfigEntry(entry))])
-  const [old, now] = [before.ruleset.Upstreams, after.ruleset.Upstreams]
+  const [old, now] = [before.proxyConfig.Upstreams, after.proxyConfig.Upstreams]
   assert.notEqual(now[0]?.Chain, old[0]?.Chain)
   assert.equal(now[1], old[1])
   assert.equal(now[2], old[2])
@@ -70,26 +70,26 @@ test('instances of another datacenter are followed, and the last ones stay in us
   const { dc1, dc2, datacenters, next } = await meshOfThree(context)
   const first = await next()
   const [second] = await Promise.all([next(first.hash), check(dc2, 'db', 'critical')])
-  assert.deepEqual(healthyPorts(second.ruleset), [[1], [2], []])
+  assert.deepEqual(healthyPorts(second.proxyConfig), [[1], [2], []])
   const [third] = await Promise.all([next(second.hash), check(dc2, 'db', 'passing')])
   datacenters.silent.add('dc2')
   const [fourth] = await Promise.all([next(third.hash), check(dc1, 'api', 'critical')])
-  assert.deepEqual(healthyPorts(fourth.ruleset), [[], [2], [3]])
+  assert.deepEqual(healthyPorts(fourth.proxyConfig), [[], [2], [3]])
 })
 
 test('a ruleset that nobody asks for any more is kept up to date for half a minute', async (context) => {
   const { dc1 } = await meshOfThree(context)
   const clock = new ManualClock()
-  const { proxies, followed } = rulesetsOf(dc1, clock)
-  const ask = () => proxies.get({ id: 'api-sidecar-proxy' }, asking())
-  const { ruleset } = await ask()
+  const { proxies, followed } = proxyWatcherFor(dc1, clock)
+  const ask = () => proxies.get({ id: 'api-sidecar-proxy' }, watchOptions())
+  const { proxyConfig } = await ask()
   clock.advance(29_000)
-  assert.equal((await ask()).ruleset, ruleset)
+  assert.equal((await ask()).proxyConfig, proxyConfig)
   clock.advance(29_000)
   assert.deepEqual([...followed], ['api'])
   clock.advance(1_000)
   await eventually('nothing is followed', () => followed.size === 0)
-  assert.notEqual((await ask()).ruleset, ruleset)
+  assert.notEqual((await ask()).proxyConfig, proxyConfig)
   proxies.close()
   await eventually('nothing is followed', () => followed.size === 0)
 })
@@ -97,10 +97,10 @@ test('a ruleset that nobody asks for any more is kept up to date for half a minu
 test('sidecars that are registered alike share all that is not about themselves, until one is registered otherwise', async (context) => {
   const { dc1, next, proxies } = await meshOfThree(context)
   const other = async (hash = '') => {
-    const answer = await proxies.get({ id: 'web-2' }, asking('', hash))
-    const { ruleset } = answer
-    assert.ok(ruleset.Kind === 'connect-proxy')
-    return { ruleset, hash: answer.hash }
+    const answer = await proxies.get({ id: 'web-2' }, watchOptions('', hash))
+    const { proxyConfig } = answer
+    assert.ok(proxyConfig.Kind === 'connect-proxy')
+    return { proxyConfig, hash: answer.hash }
   }
   const register = (upstreams: (all: readonly Upstream[]) => readonly Upstream[]) =>
     dc1.state.write((tx) => {
@@ -110,20 +110,20 @@ test('sidecars that are registered alike share all that is not about themselves,
       tx.putService(NODE, { ...web, ID: 'web-2', Port: 4, Proxy: { ...web.Proxy, ...own } })
     })
   await register((all) => all)
-  const [{ ruleset: web }, second] = await Promise.all([next(), other()])
-  assert.equal(second.ruleset.Clusters, web.Clusters)
-  for (const [index, upstream] of web.Upstreams.entries()) assert.equal(second.ruleset.Upstreams[index], upstream)
-  assert.deepEqual([second.ruleset.Public.Port, second.ruleset.Public.LocalApp.Port], [4, 81])
+  const [{ proxyConfig: web }, second] = await Promise.all([next(), other()])
+  assert.equal(second.proxyConfig.Clusters, web.Clusters)
+  for (const [index, upstream] of web.Upstreams.entries()) assert.equal(second.proxyConfig.Upstreams[index], upstream)
+  assert.deepEqual([second.proxyConfig.Public.Port, second.proxyConfig.Public.LocalApp.Port], [4, 81])
 
-  const [{ ruleset: changed }] = await Promise.all([other(second.hash), register((all) => all.slice(1))])
+  const [{ proxyConfig: changed }] = await Promise.all([other(second.hash), register((all) => all.slice(1))])
   assert.deepEqual(
     changed.Upstreams.map(({ Name }) => Name),
     ['db', 'db'],
   )
-  assert.equal((await next()).ruleset.Clusters, web.Clusters)
+  assert.equal((await next()).proxyConfig.Clusters, web.Clusters)
   // What was shared goes on to be followed for the one that is left.
   const before = await next()
-  const [{ ruleset: after }] = await Promise.all([next(before.hash), check(dc1, 'api', 'critical')])
+  const [{ proxyConfig: after }] = await Promise.all([next(before.hash), check(dc1, 'api', 'critical')])
   assert.deepEqual(healthyPorts(after), [[], [2], [3]])
 })
 
@@ -133,7 +133,7 @@ test('a ruleset does for now without an answer that does not come, and hears of 
   let changes = 0
   const onChange = () => void changes++
   const dependencies = { clock, random: seededRandom(1), onChange, onFailure: () => undefined }
-  const question = new FollowedQuestion(() => late.promise, dependencies)
+  const question = new BlockingWatch(() => late.promise, dependencies)
   const asked = question.soon()
   clock.advance(5_000)
   assert.equal(await asked, undefined)

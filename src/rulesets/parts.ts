@@ -6,7 +6,7 @@
  * unchanged.
  */
 import { type BackoffLimits, type Clock, type Random, sleep } from '#base'
-import { follow } from '#client'
+import { watchWithRetry } from '#client'
 import type { ReadTx, State } from '#state'
 
 /** Backoff for retrying a failed query. */
@@ -14,12 +14,12 @@ const RETRY: BackoffLimits = { minMs: 500, maxMs: 10_000 }
 /** Pause after an unchanged result, in case the server did not block. */
 const UNCHANGED_PAUSE_MS = 1_000
 /** How long the first build waits for an input that it can do without. */
-const PATIENCE_MS = 5_000
+const INITIAL_WAIT_MS = 5_000
 /**
  * The same wait for an input from another datacenter. It is short because that datacenter may be unreachable, and
  * intention updates wait for the build.
  */
-export const REMOTE_PATIENCE_MS = 400
+export const REMOTE_INITIAL_WAIT_MS = 400
 
 type Inputs = readonly unknown[]
 
@@ -27,30 +27,30 @@ const areSame = (before: Inputs, now: Inputs) =>
   before.length === now.length && before.every((input, index) => Object.is(input, now[index]))
 
 /** A watch or memo that can be stopped. */
-export interface Endable {
+export interface WatchHandle {
   end(): void
 }
 
 /** Memoizes a value that is derived from other values. */
-export class DerivedPart<T> implements Endable {
-  #kept: { readonly inputs: Inputs; readonly value: T } | undefined
+export class Memo<T> implements WatchHandle {
+  #cached: { readonly inputs: Inputs; readonly value: T } | undefined
 
   /** @param make - called if the inputs differ from those of the cached value */
   get(inputs: Inputs, make: () => T): T {
-    if (!this.#kept || !areSame(this.#kept.inputs, inputs)) this.#kept = { inputs, value: make() }
-    return this.#kept.value
+    if (!this.#cached || !areSame(this.#cached.inputs, inputs)) this.#cached = { inputs, value: make() }
+    return this.#cached.value
   }
 
   end(): void {
-    this.#kept = undefined
+    this.#cached = undefined
   }
 }
 
 /** Memoizes a query on the local state, and invalidates it when the state changes. */
-export class TablePart<T> implements Endable {
+export class StateWatch<T> implements WatchHandle {
   readonly #state: State
   readonly #onChange: () => void
-  #kept: { readonly inputs: Inputs; readonly value: T; readonly unwatch: () => void } | undefined
+  #cached: { readonly inputs: Inputs; readonly value: T; readonly unwatch: () => void } | undefined
 
   /** @param onChange - called when state that the query read has changed */
   constructor(state: State, onChange: () => void) {
@@ -60,30 +60,33 @@ export class TablePart<T> implements Endable {
 
   /** @param query - called if the inputs have changed or the cached value was invalidated */
   get(inputs: Inputs, query: (tx: ReadTx) => T): T {
-    if (this.#kept && areSame(this.#kept.inputs, inputs)) return this.#kept.value
+    if (this.#cached && areSame(this.#cached.inputs, inputs)) return this.#cached.value
     this.end()
     const { value, watch } = this.#state.read(query)
     const unwatch = watch.onFire(() => {
-      this.#kept = undefined
+      this.#cached = undefined
       this.#onChange()
     })
-    this.#kept = { inputs, value, unwatch }
+    this.#cached = { inputs, value, unwatch }
     return value
   }
 
   end(): void {
-    this.#kept?.unwatch()
-    this.#kept = undefined
+    this.#cached?.unwatch()
+    this.#cached = undefined
   }
 }
 
 /**
  * A blocking query. If `minIndex` is above 0, it resolves with a newer result, or with the current result on timeout.
  */
-export type Ask<T> = (minIndex: number, signal: AbortSignal) => Promise<{ readonly value: T; readonly index: number }>
+export type BlockingQueryFn<T> = (
+  minIndex: number,
+  signal: AbortSignal,
+) => Promise<{ readonly value: T; readonly index: number }>
 
 /** Dependencies of a blocking watch. */
-export interface FollowDependencies {
+export interface BlockingWatchDependencies {
   readonly clock: Clock
   readonly random: Random
   /** Called for each new result, once the first result or failure has arrived. */
@@ -93,7 +96,7 @@ export interface FollowDependencies {
 }
 
 /** A watch on a value that is fetched with a query, possibly from another datacenter. */
-export interface FollowedPart<T> extends Endable {
+export interface QueryWatch<T> extends WatchHandle {
   /**
    * Returns the latest result, after waiting for the first response or failure.
    *
@@ -104,35 +107,35 @@ export interface FollowedPart<T> extends Endable {
    * Returns the latest result, or undefined if none arrives within a short wait. The first result is then reported as a
    * change.
    */
-  soon(patienceMs?: number): Promise<T | undefined>
+  soon(waitMs?: number): Promise<T | undefined>
 }
 
 /** Repeats a blocking query from construction until `end()`. */
-export class FollowedQuestion<T> implements FollowedPart<T> {
+export class BlockingWatch<T> implements QueryWatch<T> {
   readonly #done = new AbortController()
   readonly #first = Promise.withResolvers<void>()
   readonly #clock: Clock
-  #patience: Promise<void> | undefined
+  #initialWait: Promise<void> | undefined
   /** Whether readers have stopped waiting, so that the next result must be reported as a change. */
-  #isAnswered = false
-  #answer: { readonly value: T } | undefined
+  #isSettled = false
+  #result: { readonly value: T } | undefined
   #error: unknown
 
-  constructor(ask: Ask<T>, { onChange, onFailure, ...dependencies }: FollowDependencies) {
+  constructor(query: BlockingQueryFn<T>, { onChange, onFailure, ...dependencies }: BlockingWatchDependencies) {
     const { signal } = this.#done
     this.#clock = dependencies.clock
-    void follow(() => newAnswers(ask, dependencies.clock, signal), {
+    void watchWithRetry(() => changedResults(query, dependencies.clock, signal), {
       ...dependencies,
       signal,
       retry: RETRY,
-      onAnswer: (value) => {
-        this.#answer = { value }
-        if (this.#isAnswered) onChange()
-        this.#answered()
+      onValue: (value) => {
+        this.#result = { value }
+        if (this.#isSettled) onChange()
+        this.#settle()
       },
       onFailure: (error) => {
         this.#error = error
-        this.#answered()
+        this.#settle()
         onFailure(error)
       },
     })
@@ -140,35 +143,35 @@ export class FollowedQuestion<T> implements FollowedPart<T> {
 
   async get(): Promise<T> {
     await this.#first.promise
-    if (!this.#answer) throw this.#error
-    return this.#answer.value
+    if (!this.#result) throw this.#error
+    return this.#result.value
   }
 
-  async soon(patienceMs = PATIENCE_MS): Promise<T | undefined> {
-    if (!this.#isAnswered) {
-      this.#patience ??= sleep(this.#clock, patienceMs)
-      await Promise.race([this.#first.promise, this.#patience])
-      this.#isAnswered = true
+  async soon(waitMs = INITIAL_WAIT_MS): Promise<T | undefined> {
+    if (!this.#isSettled) {
+      this.#initialWait ??= sleep(this.#clock, waitMs)
+      await Promise.race([this.#first.promise, this.#initialWait])
+      this.#isSettled = true
     }
-    return this.#answer?.value
+    return this.#result?.value
   }
 
   end(): void {
     this.#error = new Error('the proxy config is no longer being watched')
-    this.#answered()
+    this.#settle()
     this.#done.abort(this.#error)
   }
 
   /** Releases the readers that wait for the first result or failure. */
-  #answered(): void {
-    this.#isAnswered = true
+  #settle(): void {
+    this.#isSettled = true
     this.#first.resolve()
   }
 }
 
-async function* newAnswers<T>(ask: Ask<T>, clock: Clock, signal: AbortSignal): AsyncGenerator<T> {
+async function* changedResults<T>(query: BlockingQueryFn<T>, clock: Clock, signal: AbortSignal): AsyncGenerator<T> {
   for (let known = 0; ; ) {
-    const { value, index } = await ask(known, signal)
+    const { value, index } = await query(known, signal)
     if (index === known) await sleep(clock, UNCHANGED_PAUSE_MS, signal)
     else yield value
     known = index
@@ -176,23 +179,23 @@ async function* newAnswers<T>(ask: Ask<T>, clock: Clock, signal: AbortSignal): A
 }
 
 /** A set of watches of one type, keyed by name. */
-export class NamedParts<P extends Endable> implements Endable {
-  readonly #parts = new Map<string, P>()
+export class WatchMap<P extends WatchHandle> implements WatchHandle {
+  readonly #watches = new Map<string, P>()
 
   /** Returns the watch with this name, creating it if necessary. */
   of(name: string, make: () => P): P {
-    const part = this.#parts.get(name) ?? make()
-    this.#parts.set(name, part)
+    const part = this.#watches.get(name) ?? make()
+    this.#watches.set(name, part)
     return part
   }
 
   /** Stops and removes all other watches. */
   keepOnly(names: Iterable<string>): void {
     const kept = new Set(names)
-    for (const [name, part] of this.#parts) {
+    for (const [name, part] of this.#watches) {
       if (kept.has(name)) continue
       part.end()
-      this.#parts.delete(name)
+      this.#watches.delete(name)
     }
   }
 

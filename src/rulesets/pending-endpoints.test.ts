@@ -6,14 +6,14 @@ import { test } from 'node:test'
 import { Upstream } from '#codec'
 import { StoredRoots } from '#state'
 import { federation } from '../endpoints/datacenters-fixture.ts'
-import { asking, NODE, registerSidecar, rulesetsOf } from './rulesets-fixture.ts'
+import { NODE, proxyWatcherFor, registerSidecar, watchOptions } from './rulesets-fixture.ts'
 
 const WEB = 'web-sidecar-proxy'
 
 test('targets and queries of an unreachable datacenter are pending; those without instances are not', async (context) => {
   const datacenters = await federation(['dc1'])
   const dc1 = datacenters.of('dc1')
-  const { proxies } = rulesetsOf(dc1)
+  const { proxies } = proxyWatcherFor(dc1)
   context.after(() => {
     proxies.close()
     return datacenters.close()
@@ -27,9 +27,9 @@ test('targets and queries of an unreachable datacenter are pending; those withou
       .map((each, index) => Upstream.of({ ...each, DestinationName: 'api', LocalBindPort: 9_000 + index }))
     tx.putService(NODE, { ...proxy, Proxy: { ...proxy.Proxy, Upstreams } })
   })
-  const { ruleset } = await proxies.get({ id: WEB }, asking())
-  assert.ok(ruleset.Kind === 'connect-proxy')
-  const targets = ruleset.Clusters.flatMap(({ Targets }) => Targets)
+  const { proxyConfig } = await proxies.get({ id: WEB }, watchOptions())
+  assert.ok(proxyConfig.Kind === 'connect-proxy')
+  const targets = proxyConfig.Clusters.flatMap(({ Targets }) => Targets)
   assert.deepEqual(targets.map(({ Datacenter, Pending }) => `${Datacenter} ${Pending}`).sort(), [
     'dc1 false',
     'dc1 false',

@@ -9,7 +9,7 @@ import { preparedQuery } from '#endpoints'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { federation } from '../endpoints/datacenters-fixture.ts'
-import { asking, check, NODE, registerSidecar, rulesetsOf } from './rulesets-fixture.ts'
+import { check, NODE, proxyWatcherFor, registerSidecar, watchOptions } from './rulesets-fixture.ts'
 
 const WEB = 'web-sidecar-proxy'
 
@@ -17,7 +17,7 @@ test('a sidecar is led to what a query finds, here or elsewhere, also when that 
   const datacenters = await federation(['dc1', 'dc2'])
   const [dc1, dc2] = [datacenters.of('dc1'), datacenters.of('dc2')]
   const clock = new ManualClock()
-  const { proxies } = rulesetsOf(dc1, clock)
+  const { proxies } = proxyWatcherFor(dc1, clock)
   context.after(() => {
     proxies.close()
     return datacenters.close()
@@ -43,9 +43,9 @@ test('a sidecar is led to what a query finds, here or elsewhere, also when that 
 
   /** Where both upstreams lead, and who has to answer there. */
   const found = async () => {
-    const { ruleset } = await proxies.get({ id: WEB }, asking())
-    assert.ok(ruleset.Kind === 'connect-proxy')
-    return ruleset.Clusters.map(({ Targets: [target] }) => [
+    const { proxyConfig } = await proxies.get({ id: WEB }, watchOptions())
+    assert.ok(proxyConfig.Kind === 'connect-proxy')
+    return proxyConfig.Clusters.map(({ Targets: [target] }) => [
       target?.Endpoints.filter(({ Healthy }) => Healthy).map(({ Port }) => Port),
       target?.SpiffeIDs,
     ])

@@ -5,7 +5,7 @@ import { type Clock, seededRandom, silentLogger, systemClock } from '#base'
 import { ConnectProxyConfig, HealthCheck, IssuedCert, Node, NodeService, Upstream } from '#codec'
 import type { Endpoints } from '#endpoints'
 import type { State } from '#state'
-import { Rulesets } from './rulesets.ts'
+import { ProxyConfigWatcher } from './rulesets.ts'
 
 export const NODE = 'a1'
 export const KEY = 'the key of the service'
@@ -18,12 +18,12 @@ interface Datacenter {
 }
 
 /** Creates a datacenter's proxy config watcher, and records its calls to dependencies. */
-export function rulesetsOf(
+export function proxyWatcherFor(
   { name, state, endpoints }: Datacenter,
   clock: Clock = systemClock,
   defaultAllow = false,
 ): {
-  readonly proxies: Rulesets
+  readonly proxies: ProxyConfigWatcher
   /** The sidecar presence events that were reported. */
   readonly presence: readonly string[]
   /** The services whose leaf certificates are being watched. */
@@ -31,7 +31,7 @@ export function rulesetsOf(
 } {
   const presence: string[] = []
   const followed = new Set<string>()
-  const proxies = new Rulesets(
+  const proxies = new ProxyConfigWatcher(
     { datacenter: name, domain: 'consul', nodeName: NODE, defaultAllow },
     {
       state,
@@ -46,11 +46,11 @@ export function rulesetsOf(
         },
       },
       presence: {
-        asks(id) {
+        trackRequest(id) {
           presence.push(`${id} asks`)
           return () => {}
         },
-        stops: async (id) => void presence.push(`${id} stops`),
+        markStopping: async (id) => void presence.push(`${id} stops`),
       },
       clock,
       random: seededRandom(1),
@@ -98,7 +98,7 @@ export async function check({ state }: Datacenter, service: string, Status: stri
 }
 
 /** Options that request the current config, or the next config after `hash`. */
-export const asking = (token = '', hash = '') => ({
+export const watchOptions = (token = '', hash = '') => ({
   isKnown: (answer: { readonly hash: string }) => hash !== '' && answer.hash === hash,
   waitMs: hash === '' ? 0 : 60_000,
   signal: new AbortController().signal,

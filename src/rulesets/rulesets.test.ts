@@ -6,7 +6,7 @@ import { type TestContext, test } from 'node:test'
 import { ACLPolicy, ACLToken, Node } from '#codec'
 import { StoredRoots } from '#state'
 import { type Datacenter, federation } from '../endpoints/datacenters-fixture.ts'
-import { asking, KEY, NODE, registerSidecar, rulesetsOf } from './rulesets-fixture.ts'
+import { KEY, NODE, proxyWatcherFor, registerSidecar, watchOptions } from './rulesets-fixture.ts'
 
 const PROXY = 'payroll-sidecar-proxy'
 const PROXY_NAME = { id: PROXY }
@@ -31,12 +31,12 @@ async function guarded(context: TestContext) {
     }
   })
   await registerSidecar(datacenter, 'payroll')
-  const rulesets = rulesetsOf(datacenter)
+  const proxyConfigs = proxyWatcherFor(datacenter)
   context.after(() => {
-    rulesets.proxies.close()
+    proxyConfigs.proxies.close()
     return datacenters.close()
   })
-  return { ...datacenter, ...rulesets }
+  return { ...datacenter, ...proxyConfigs }
 }
 
 /** Lets payroll's proxy stand for another service. */
@@ -50,14 +50,14 @@ const DENIED = { code: 'PERMISSION_DENIED', message: /'service:write' on "payrol
 
 test('a ruleset goes to those who may write the service that the proxy stands for, and to nobody else', async (context) => {
   const { proxies } = await guarded(context)
-  for (const token of ['', EVIL]) await assert.rejects(proxies.get(PROXY_NAME, asking(token)), DENIED)
+  for (const token of ['', EVIL]) await assert.rejects(proxies.get(PROXY_NAME, watchOptions(token)), DENIED)
   const unknown = 'ffffffff-0000-4000-8000-00000000000f'
-  await assert.rejects(proxies.get(PROXY_NAME, asking(unknown)), { code: 'ACL_NOT_FOUND' })
-  await assert.rejects(proxies.get({ id: 'unknown' }, asking(OWNER)), { code: 'UNKNOWN_PROXY' })
-  await assert.rejects(proxies.get({ id: PROXY, node: 'other' }, asking(OWNER)), { code: 'UNKNOWN_PROXY' })
-  const { json, ruleset } = await proxies.get(PROXY_NAME, asking(OWNER))
+  await assert.rejects(proxies.get(PROXY_NAME, watchOptions(unknown)), { code: 'ACL_NOT_FOUND' })
+  await assert.rejects(proxies.get({ id: 'unknown' }, watchOptions(OWNER)), { code: 'UNKNOWN_PROXY' })
+  await assert.rejects(proxies.get({ id: PROXY, node: 'other' }, watchOptions(OWNER)), { code: 'UNKNOWN_PROXY' })
+  const { json, proxyConfig } = await proxies.get(PROXY_NAME, watchOptions(OWNER))
   assert.match(JSON.stringify(json), new RegExp(KEY))
-  assert.equal(ruleset.Service, 'payroll')
+  assert.equal(proxyConfig.Service, 'payroll')
 })
 
 test('a proxy on any node of the catalog has a ruleset, and only one of the own node counts as present', async (context) => {
@@ -66,33 +66,33 @@ test('a proxy on any node of the catalog has a ruleset, and only one of the own 
     tx.putNode(Node.of({ Node: 'pod-1', Address: '10.0.0.2' }))
     tx.putService('pod-1', tx.services.get(NODE, PROXY)!)
   })
-  const { ruleset } = await datacenter.proxies.get({ id: PROXY, node: 'pod-1' }, asking(OWNER))
-  assert.ok(ruleset.Kind === 'connect-proxy' && ruleset.Node === 'pod-1')
+  const { proxyConfig } = await datacenter.proxies.get({ id: PROXY, node: 'pod-1' }, watchOptions(OWNER))
+  assert.ok(proxyConfig.Kind === 'connect-proxy' && proxyConfig.Node === 'pod-1')
   assert.deepEqual(datacenter.presence, [])
 })
 
 test('only who may have the ruleset counts as the sidecar that asks, or that stops', async (context) => {
   const { proxies, presence } = await guarded(context)
-  await assert.rejects(proxies.get(PROXY_NAME, asking(EVIL)), DENIED)
-  await assert.rejects(proxies.stops(PROXY, EVIL), DENIED)
+  await assert.rejects(proxies.get(PROXY_NAME, watchOptions(EVIL)), DENIED)
+  await assert.rejects(proxies.markStopping(PROXY, EVIL), DENIED)
   assert.deepEqual(presence, [])
-  await proxies.get(PROXY_NAME, asking(OWNER))
-  await proxies.stops(PROXY, OWNER)
+  await proxies.get(PROXY_NAME, watchOptions(OWNER))
+  await proxies.markStopping(PROXY, OWNER)
   assert.deepEqual(presence, [`${PROXY} asks`, `${PROXY} stops`])
 })
 
 test('who waits for a change is refused once the proxy stands for another service', async (context) => {
   const datacenter = await guarded(context)
   await standsFor(datacenter, 'evil')
-  const { hash } = await datacenter.proxies.get(PROXY_NAME, asking(EVIL))
-  const waiting = datacenter.proxies.get(PROXY_NAME, asking(EVIL, hash))
+  const { hash } = await datacenter.proxies.get(PROXY_NAME, watchOptions(EVIL))
+  const waiting = datacenter.proxies.get(PROXY_NAME, watchOptions(EVIL, hash))
   await Promise.all([assert.rejects(waiting, DENIED), standsFor(datacenter, 'payroll')])
 })
 
 test('who waits for a change is refused once the token is deleted', async (context) => {
   const { proxies, state } = await guarded(context)
-  const { hash } = await proxies.get(PROXY_NAME, asking(OWNER))
-  const waiting = proxies.get(PROXY_NAME, asking(OWNER, hash))
+  const { hash } = await proxies.get(PROXY_NAME, watchOptions(OWNER))
+  const waiting = proxies.get(PROXY_NAME, watchOptions(OWNER, hash))
   const deleted = state.write((tx) => tx.deleteAclToken(OWNER))
   await Promise.all([assert.rejects(waiting, { code: 'ACL_NOT_FOUND' }), deleted])
 })
@@ -102,11 +102,13 @@ test('a mesh gateway needs no right to write, and is told of the services alone 
   await datacenter.state.write((tx) => tx.putCaRoots(StoredRoots.of({ ClusterID: 'one' })))
   await registerSidecar(datacenter, 'secret')
   const name = { meshGateway: 'mesh-gateway' }
-  await assert.rejects(datacenter.proxies.get(name, asking(OWNER)), { message: /'service:read' on "mesh-gateway"/ })
-  const { ruleset } = await datacenter.proxies.get(name, asking(GATEWAY))
-  assert.ok(ruleset.Kind === 'mesh-gateway')
+  await assert.rejects(datacenter.proxies.get(name, watchOptions(OWNER)), {
+    message: /'service:read' on "mesh-gateway"/,
+  })
+  const { proxyConfig } = await datacenter.proxies.get(name, watchOptions(GATEWAY))
+  assert.ok(proxyConfig.Kind === 'mesh-gateway')
   assert.deepEqual(
-    ruleset.Services.map(({ SNI }) => SNI),
+    proxyConfig.Services.map(({ SNI }) => SNI),
     ['payroll.default.dc1.internal.one.consul'],
   )
 })
@@ -114,7 +116,7 @@ test('a mesh gateway needs no right to write, and is told of the services alone 
 test('a sidecar whose token is local is told which upstreams another datacenter does not show it', async (context) => {
   const datacenters = await federation(['dc1', 'dc2'], { acl: { enabled: true, defaultPolicy: 'deny' } })
   const dc1 = datacenters.of('dc1')
-  const { proxies } = rulesetsOf(dc1)
+  const { proxies } = proxyWatcherFor(dc1)
   context.after(() => {
     proxies.close()
     return datacenters.close()
@@ -128,8 +130,8 @@ test('a sidecar whose token is local is told which upstreams another datacenter 
   })
   await registerSidecar(dc1, 'payroll', { upstreams: ['db.dc2', 'api'] })
   const unsupported = async (token: string) => {
-    const { ruleset } = await proxies.get(PROXY_NAME, asking(token))
-    return ruleset.Kind === 'connect-proxy' ? ruleset.Unsupported : undefined
+    const { proxyConfig } = await proxies.get(PROXY_NAME, watchOptions(token))
+    return proxyConfig.Kind === 'connect-proxy' ? proxyConfig.Unsupported : undefined
   }
   assert.deepEqual(await unsupported(LOCAL), [
     'upstream "db" in "dc2" without a mesh gateway: this token is local to "dc1": "dc2" does not know it, and answers as without a token',

@@ -7,22 +7,22 @@
  */
 import { aborted, sleep, type Timer } from '#base'
 import { Node, NodeService } from '#codec'
-import { type Rights, requireServiceWrite } from '#endpoints'
-import { meshError, type ProxyRuleset } from '#mesh'
-import type { Reading, ServiceInstance } from '#state'
-import type { RulesetDependencies, RulesetServer } from './dependencies.ts'
-import { Following, type RulesetFollower } from './following.ts'
-import { KeptRuleset, type RulesetAnswer } from './kept-ruleset.ts'
-import { rulesetCommons } from './part-factory.ts'
+import { type AclPermissions, requireServiceWrite } from '#endpoints'
+import { meshError, type ProxyConfig } from '#mesh'
+import type { ServiceInstance, StateReadResult } from '#state'
+import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
+import { type ProxySubscriber, ProxySubscribers } from './following.ts'
+import { CachedProxyConfig, type ProxyConfigSnapshot } from './kept-ruleset.ts'
+import { createWatchPools } from './part-factory.ts'
 
 /** Debounce interval: changes that arrive together cause one rebuild. */
-const SETTLE_MS = 10
+const DEBOUNCE_MS = 10
 /** How long a config without clients is kept up to date. */
-const IDLE_MS = 30_000
+const IDLE_TTL_MS = 30_000
 /** How long a built-in proxy's first config waits for pending endpoints. */
-const PENDING_MS = 3_000
+const PENDING_WAIT_MS = 3_000
 /** Maximum number of cached configs without clients. */
-const MAX_IDLE = 1_000
+const MAX_IDLE_CONFIGS = 1_000
 
 /** A registered proxy. `node` defaults to this server's node. */
 export type NamedProxy = { readonly id: string; readonly node?: string | undefined }
@@ -30,7 +30,7 @@ export type NamedProxy = { readonly id: string; readonly node?: string | undefin
 export type ProxyName = NamedProxy | { readonly meshGateway: string }
 
 /** The client that requests a proxy config: its token and abort signal. */
-export interface RulesetAsker {
+export interface ProxyConfigClient {
   readonly signal: AbortSignal
   readonly token: string
   /** Whether the config is for an xDS stream. */
@@ -38,9 +38,9 @@ export interface RulesetAsker {
 }
 
 /** Options of a blocking query for a proxy config. */
-export interface RulesetOptions extends RulesetAsker {
+export interface ProxyConfigOptions extends ProxyConfigClient {
   /** Whether the proxy already has this config, in which case the request blocks until it changes. */
-  readonly isKnown: (answer: RulesetAnswer) => boolean
+  readonly isKnown: (snapshot: ProxyConfigSnapshot) => boolean
   readonly waitMs: number
   /**
    * Whether the proxy may have no earlier endpoints to keep, so that the request should wait briefly for pending ones.
@@ -48,35 +48,35 @@ export interface RulesetOptions extends RulesetAsker {
   readonly isFirst?: boolean
 }
 
-interface AskedRuleset {
+interface CacheEntry {
   readonly key: string
-  readonly ruleset: KeptRuleset
-  askers: number
+  readonly proxyConfig: CachedProxyConfig
+  refCount: number
 }
 
-const hasPending = (ruleset: ProxyRuleset): boolean =>
-  'Clusters' in ruleset && ruleset.Clusters.some(({ Targets }) => Targets.some(({ Pending }) => Pending))
+const hasPending = (proxyConfig: ProxyConfig): boolean =>
+  'Clusters' in proxyConfig && proxyConfig.Clusters.some(({ Targets }) => Targets.some(({ Pending }) => Pending))
 
 /** Builds, caches and serves the configs of the proxies in the catalog. */
-export class Rulesets {
-  readonly #here: RulesetServer
-  readonly #dependencies: RulesetDependencies
+export class ProxyConfigWatcher {
+  readonly #here: ProxyWatchServer
+  readonly #dependencies: ProxyWatchDependencies
   /** Keyed by proxy, token and the token's permissions. */
-  readonly #held = new Map<string, AskedRuleset>()
+  readonly #cache = new Map<string, CacheEntry>()
   /** The cached configs without clients in LRU order, with their eviction timers. */
-  readonly #idle = new Map<AskedRuleset, Timer>()
-  readonly #following: Following
-  readonly #commons = rulesetCommons()
+  readonly #idle = new Map<CacheEntry, Timer>()
+  readonly #subscribers: ProxySubscribers
+  readonly #pools = createWatchPools()
 
-  constructor(here: RulesetServer, dependencies: RulesetDependencies) {
+  constructor(here: ProxyWatchServer, dependencies: ProxyWatchDependencies) {
     this.#here = here
     this.#dependencies = dependencies
-    this.#following = new Following(dependencies.clock)
+    this.#subscribers = new ProxySubscribers(dependencies.clock)
   }
 
   /** Lists the proxies that are watching their config on this server. */
-  followers(): readonly RulesetFollower[] {
-    return this.#following.list()
+  subscribers(): readonly ProxySubscriber[] {
+    return this.#subscribers.list()
   }
 
   /**
@@ -86,15 +86,18 @@ export class Rulesets {
    * @throws UNKNOWN_PROXY; PERMISSION_DENIED or ACL_NOT_FOUND if the token may not write a sidecar's service or read a
    *   gateway's; CA_NOT_READY until the CA is initialized; RULESET_INCOMPLETE if the service is not a proxy
    */
-  async get(name: ProxyName, { isKnown, waitMs, isFirst = false, ...asker }: RulesetOptions): Promise<RulesetAnswer> {
+  async get(
+    name: ProxyName,
+    { isKnown, waitMs, isFirst = false, ...client }: ProxyConfigOptions,
+  ): Promise<ProxyConfigSnapshot> {
     const { clock } = this.#dependencies
-    const deadline = clock.nowMs() + (isFirst ? PENDING_MS : waitMs)
+    const deadline = clock.nowMs() + (isFirst ? PENDING_WAIT_MS : waitMs)
     const leftMs = () => deadline - clock.nowMs()
-    for await (const answer of this.follow(name, asker, leftMs)) {
-      const waits = isFirst ? hasPending(answer.ruleset) : isKnown(answer)
-      if (!waits || leftMs() <= 0 || asker.signal.aborted) return answer
+    for await (const snapshot of this.follow(name, client, leftMs)) {
+      const waits = isFirst ? hasPending(snapshot.proxyConfig) : isKnown(snapshot)
+      if (!waits || leftMs() <= 0 || client.signal.aborted) return snapshot
     }
-    throw asker.signal.reason
+    throw client.signal.reason
   }
 
   /**
@@ -106,25 +109,25 @@ export class Rulesets {
    */
   async *follow(
     name: ProxyName,
-    { signal, token, isEnvoy }: RulesetAsker,
+    { signal, token, isEnvoy }: ProxyConfigClient,
     waitMs: () => number,
-  ): AsyncGenerator<RulesetAnswer, void> {
+  ): AsyncGenerator<ProxyConfigSnapshot, void> {
     const { clock, endpoints } = this.#dependencies
     for (;;) {
       const changed = Promise.withResolvers<void>()
       const onChange = () => changed.resolve()
       const { value: proxy, watch } = this.#find(name)
-      const rights = await this.#refuseStrangers(proxy.service, token)
-      const held = this.#hold(name, token, rights.key)
-      const ends = [watch.onFire(onChange), held.ruleset.onChange(onChange), () => this.#release(held)]
+      const rights = await this.#authorize(proxy.service, token)
+      const entry = this.#acquire(name, token, rights.key)
+      const ends = [watch.onFire(onChange), entry.proxyConfig.onChange(onChange), () => this.#release(entry)]
       try {
-        const answer = await held.ruleset.get(proxy)
+        const snapshot = await entry.proxyConfig.get(proxy)
         // Check again: the build may have waited for the certificate and the upstreams.
-        await this.#refuseStrangers(proxy.service, token)
-        ends.push(endpoints.onRightsChange(token, onChange), this.#follows(proxy))
-        yield answer
+        await this.#authorize(proxy.service, token)
+        ends.push(endpoints.onPermissionsChange(token, onChange), this.#reportPresence(proxy))
+        yield snapshot
         if (signal.aborted) return
-        ends.push(this.#following.waits(proxy.service.ID, proxy.node.Node, answer.ruleset, isEnvoy))
+        ends.push(this.#subscribers.track(proxy.service.ID, proxy.node.Node, snapshot.proxyConfig, isEnvoy))
         const timer = clock.after(waitMs(), onChange)
         signal.addEventListener('abort', onChange, { once: true })
         ends.push(
@@ -135,7 +138,7 @@ export class Rulesets {
       } finally {
         for (const end of ends) end()
       }
-      await sleep(clock, SETTLE_MS)
+      await sleep(clock, DEBOUNCE_MS)
     }
   }
 
@@ -146,7 +149,7 @@ export class Rulesets {
    */
   async writerOf(token: string): Promise<string | undefined> {
     try {
-      const { allows, authenticated, accessor } = await this.#dependencies.endpoints.rightsOf(token)
+      const { allows, authenticated, accessor } = await this.#dependencies.endpoints.permissionsOf(token)
       if (!allows.serviceWriteAny()) return undefined
       return authenticated ? accessor : ''
     } catch {
@@ -172,20 +175,20 @@ export class Rulesets {
    *
    * @throws UNKNOWN_PROXY; PERMISSION_DENIED or ACL_NOT_FOUND if the token may not write its service
    */
-  async stops(id: string, token: string): Promise<void> {
-    await this.#refuseStrangers(this.#find({ id }).value.service, token)
-    this.#following.stops(id, this.#here.nodeName)
-    await this.#dependencies.presence.stops(id)
+  async markStopping(id: string, token: string): Promise<void> {
+    await this.#authorize(this.#find({ id }).value.service, token)
+    this.#subscribers.remove(id, this.#here.nodeName)
+    await this.#dependencies.presence.markStopping(id)
   }
 
   /** Stops all watches. */
   close(): void {
-    this.#following.close()
-    for (const held of this.#held.values()) this.#drop(held)
+    this.#subscribers.close()
+    for (const entry of this.#cache.values()) this.#evict(entry)
   }
 
   /** @throws UNKNOWN_PROXY */
-  #find(name: ProxyName): Reading<ServiceInstance> {
+  #find(name: ProxyName): StateReadResult<ServiceInstance> {
     return this.#dependencies.state.read((tx) => {
       if ('meshGateway' in name) {
         const service = NodeService.of({ Kind: 'mesh-gateway', Service: name.meshGateway })
@@ -205,8 +208,8 @@ export class Rulesets {
    *
    * @throws PERMISSION_DENIED, ACL_NOT_FOUND
    */
-  async #refuseStrangers({ Kind, Service, Proxy: sidecar }: NodeService, token: string): Promise<Rights> {
-    const rights = await this.#dependencies.endpoints.rightsOf(token)
+  async #authorize({ Kind, Service, Proxy: sidecar }: NodeService, token: string): Promise<AclPermissions> {
+    const rights = await this.#dependencies.endpoints.permissionsOf(token)
     if (Kind === 'mesh-gateway') rights.need(rights.allows.serviceRead(Service), 'service:read', Service)
     else requireServiceWrite(rights, Kind === 'connect-proxy' ? sidecar.DestinationServiceName : Service)
     return rights
@@ -217,39 +220,39 @@ export class Rulesets {
    *
    * @returns a function to call when the request finishes
    */
-  #follows({ node, service }: ServiceInstance): () => void {
+  #reportPresence({ node, service }: ServiceInstance): () => void {
     const isOurs = service.Kind === 'connect-proxy' && node.Node === this.#here.nodeName
-    return isOurs ? this.#dependencies.presence.asks(service.ID) : () => {}
+    return isOurs ? this.#dependencies.presence.trackRequest(service.ID) : () => {}
   }
 
-  #hold(name: ProxyName, token: string, rightsKey: string): AskedRuleset {
+  #acquire(name: ProxyName, token: string, rightsKey: string): CacheEntry {
     const key = `${JSON.stringify(name)} ${token} ${rightsKey}`
-    const held = this.#held.get(key) ?? { key, ruleset: this.#keep({ token, rightsKey }), askers: 0 }
-    this.#held.set(key, held)
-    this.#idle.get(held)?.cancel()
-    this.#idle.delete(held)
-    held.askers++
-    return held
+    const entry = this.#cache.get(key) ?? { key, proxyConfig: this.#create({ token, rightsKey }), refCount: 0 }
+    this.#cache.set(key, entry)
+    this.#idle.get(entry)?.cancel()
+    this.#idle.delete(entry)
+    entry.refCount++
+    return entry
   }
 
-  #keep(asker: { readonly token: string; readonly rightsKey: string }): KeptRuleset {
-    return new KeptRuleset(this.#here, this.#dependencies, this.#commons, asker)
+  #create(client: { readonly token: string; readonly rightsKey: string }): CachedProxyConfig {
+    return new CachedProxyConfig(this.#here, this.#dependencies, this.#pools, client)
   }
 
-  #release(held: AskedRuleset): void {
-    if (--held.askers > 0 || !this.#held.has(held.key)) return
+  #release(entry: CacheEntry): void {
+    if (--entry.refCount > 0 || !this.#cache.has(entry.key)) return
     this.#idle.set(
-      held,
-      this.#dependencies.clock.after(IDLE_MS, () => this.#drop(held)),
+      entry,
+      this.#dependencies.clock.after(IDLE_TTL_MS, () => this.#evict(entry)),
     )
     const [longest] = this.#idle.keys()
-    if (longest && this.#idle.size > MAX_IDLE) this.#drop(longest)
+    if (longest && this.#idle.size > MAX_IDLE_CONFIGS) this.#evict(longest)
   }
 
-  #drop(held: AskedRuleset): void {
-    this.#idle.get(held)?.cancel()
-    this.#idle.delete(held)
-    this.#held.delete(held.key)
-    held.ruleset.end()
+  #evict(entry: CacheEntry): void {
+    this.#idle.get(entry)?.cancel()
+    this.#idle.delete(entry)
+    this.#cache.delete(entry.key)
+    entry.proxyConfig.end()
   }
 }

@@ -8,72 +8,72 @@
  * - the application's health checks: the catalog, if the sidecar exposes them
  * - the config without clusters: all of the above except endpoints
  */
-import { MadeOnce } from '#base'
+import { IdentityMemo } from '#base'
 import type { HealthCheck, NodeService } from '#codec'
 import {
   applicationId,
   type BuiltUpstream,
-  collectorQuestion,
+  collectorQuery,
   exposesChecks,
-  type RulesetCluster,
-  type SidecarRuleset,
+  type ResolvedCluster,
+  type SidecarConfig,
   sidecarClusters,
-  sidecarRules,
+  sidecarConfigWithoutClusters,
   type UpstreamContext,
-  type UpstreamQuestion,
+  type UpstreamQuery,
 } from '#mesh'
 import type { ServiceInstance } from '#state'
-import { type AlikeParts, alikeParts } from './alike-parts.ts'
-import type { PartFactory } from './part-factory.ts'
-import { DerivedPart, type TablePart } from './parts.ts'
-import { QueryParts } from './query-parts.ts'
-import { UpstreamParts } from './upstream-parts.ts'
+import { acquireSharedInputs, type SharedSidecarInputs } from './alike-parts.ts'
+import type { WatchFactory } from './part-factory.ts'
+import { Memo, type StateWatch } from './parts.ts'
+import { PreparedQueryWatch } from './query-parts.ts'
+import { UpstreamWatch } from './upstream-parts.ts'
 
 const NO_CHECKS: readonly HealthCheck[] = []
 /** Memoized by all upstreams, which many sidecars share. */
-const clusters = new MadeOnce<readonly RulesetCluster[]>()
+const clusters = new IdentityMemo<readonly ResolvedCluster[]>()
 
 /** The watches for one sidecar. */
-export class SidecarParts {
-  readonly #factory: PartFactory
-  #alike: { readonly proxy: NodeService; readonly use: ReturnType<typeof alikeParts> } | undefined
-  readonly #rules = new DerivedPart<Omit<SidecarRuleset, 'Clusters'>>()
-  readonly #queries: QueryParts
-  readonly #collects = new DerivedPart<UpstreamQuestion | undefined>()
+export class SidecarWatch {
+  readonly #factory: WatchFactory
+  #shared: { readonly proxy: NodeService; readonly use: ReturnType<typeof acquireSharedInputs> } | undefined
+  readonly #rules = new Memo<Omit<SidecarConfig, 'Clusters'>>()
+  readonly #queries: PreparedQueryWatch
+  readonly #collectorQuery = new Memo<UpstreamQuery | undefined>()
   /** Created lazily, because few sidecars need them. */
-  #checks: TablePart<readonly HealthCheck[]> | undefined
-  #collector: UpstreamParts | undefined
+  #checks: StateWatch<readonly HealthCheck[]> | undefined
+  #collector: UpstreamWatch | undefined
 
-  constructor(factory: PartFactory) {
+  constructor(factory: WatchFactory) {
     this.#factory = factory
-    this.#queries = new QueryParts(factory)
+    this.#queries = new PreparedQueryWatch(factory)
   }
 
   /**
    * @throws CA_NOT_READY until the CA is initialized; RULESET_INCOMPLETE if the registration has no destination service
    */
-  async build({ node, service: proxy }: ServiceInstance): Promise<SidecarRuleset> {
+  async build({ node, service: proxy }: ServiceInstance): Promise<SidecarConfig> {
     const { datacenter, defaultAllow } = this.#factory.here
-    const alike = await this.#alikeOf(proxy).get()
-    const { said, transparent } = alike
+    const shared = await this.#sharedInputs(proxy).get()
+    const { serviceInputs: said, transparent } = shared
     const context = { datacenter, trustDomain: said.trustDomain, proxy, defaults: said.defaults }
     const checks = this.#checksOf(context, node.Node)
     const [collector, queries] = await Promise.all([
       this.#collectorOf(context),
       this.#queries.build(context, node.Node),
     ])
-    const upstreams = [...alike.upstreams, ...queries]
+    const upstreams = [...shared.upstreams, ...queries]
     const rules = this.#rules.get(
       [said, proxy, node, checks, collector?.upstream, ...queries.map(({ upstream }) => upstream)],
       () => {
-        const roots = (said.authority?.Roots ?? []).map(({ RootCert }) => RootCert)
-        const made = sidecarRules({
+        const roots = (said.caRoots?.Roots ?? []).map(({ RootCert }) => RootCert)
+        const made = sidecarConfigWithoutClusters({
           ...{ ...said, ...context, node, upstreams, collector, transparent, checks, defaultAllow, roots },
         })
-        return { ...made, Unsupported: [...made.Unsupported, ...said.unseen, ...(this.#collector?.unseen ?? [])] }
+        return { ...made, Unsupported: [...made.Unsupported, ...said.warnings, ...(this.#collector?.warnings ?? [])] }
       },
     )
-    const Clusters = clusters.get([alike, ...queries, ...(collector ? [collector] : [])], () =>
+    const Clusters = clusters.get([shared, ...queries, ...(collector ? [collector] : [])], () =>
       sidecarClusters({ transparent, upstreams, collector }),
     )
     return { ...rules, Clusters }
@@ -81,14 +81,14 @@ export class SidecarParts {
 
   /** Stops all watches. */
   end(): void {
-    for (const part of [this.#alike?.use, this.#queries, this.#checks, this.#collector]) part?.end()
+    for (const part of [this.#shared?.use, this.#queries, this.#checks, this.#collector]) part?.end()
   }
 
-  #alikeOf(proxy: NodeService): AlikeParts {
-    const before = this.#alike
+  #sharedInputs(proxy: NodeService): SharedSidecarInputs {
+    const before = this.#shared
     if (before?.proxy === proxy) return before.use.part
-    const use = alikeParts(this.#factory, proxy)
-    this.#alike = { proxy, use }
+    const use = acquireSharedInputs(this.#factory, proxy)
+    this.#shared = { proxy, use }
     before?.use.end()
     return use.part
   }
@@ -105,8 +105,8 @@ export class SidecarParts {
 
   async #collectorOf(context: UpstreamContext): Promise<BuiltUpstream | undefined> {
     const { trustDomain, proxy, defaults } = context
-    const question = this.#collects.get([trustDomain, proxy, defaults], () => collectorQuestion(context))
-    if (question) this.#collector ??= new UpstreamParts(this.#factory)
+    const question = this.#collectorQuery.get([trustDomain, proxy, defaults], () => collectorQuery(context))
+    if (question) this.#collector ??= new UpstreamWatch(this.#factory)
     const [collector] = (await this.#collector?.build(question ? [question] : [])) ?? []
     return collector
   }

@@ -13,41 +13,41 @@ import {
   ServiceDefaults,
   ServicePort,
 } from '#codec'
-import { entryFromValue, type SidecarRuleset } from '#mesh'
+import { entryFromValue, type SidecarConfig } from '#mesh'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import {
-  assignVirtualAddresses,
+  assignVirtualIps,
   type Datacenter,
   type FederationOptions,
   federation,
 } from '../endpoints/datacenters-fixture.ts'
-import type { Rulesets } from './rulesets.ts'
-import { asking, NODE, rulesetsOf } from './rulesets-fixture.ts'
+import type { ProxyConfigWatcher } from './rulesets.ts'
+import { NODE, proxyWatcherFor, watchOptions } from './rulesets-fixture.ts'
 
 const DENIED = { acl: { intentionPolicy: 'deny' } } as const
 
 interface World {
   readonly dc1: Datacenter
-  readonly proxies: Rulesets
+  readonly proxies: ProxyConfigWatcher
   /** Changes dc1, and what follows from that. */
   write(change: Parameters<Datacenter['state']['write']>[0]): Promise<void>
   /** The ruleset of web's sidecar, or the one after `hash`. */
-  told(hash?: string): Promise<{ readonly ruleset: SidecarRuleset; readonly hash: string }>
+  told(hash?: string): Promise<{ readonly proxyConfig: SidecarConfig; readonly hash: string }>
 }
 
 async function world(options: FederationOptions, run: (world: World) => Promise<void>): Promise<void> {
   const all = await federation(['dc1', 'dc2'], options)
   const dc1 = all.of('dc1')
-  const { proxies } = rulesetsOf(dc1, undefined, options.acl === undefined)
+  const { proxies } = proxyWatcherFor(dc1, undefined, options.acl === undefined)
   const write: World['write'] = async (change) => {
     await dc1.state.write(change)
-    while (await assignVirtualAddresses(dc1.state)) {}
+    while (await assignVirtualIps(dc1.state)) {}
   }
   const told: World['told'] = async (hash = '') => {
-    const answer = await proxies.get({ id: 'web-proxy' }, asking('', hash))
-    assert.ok(answer.ruleset.Kind === 'connect-proxy')
-    return { ruleset: answer.ruleset, hash: answer.hash }
+    const answer = await proxies.get({ id: 'web-proxy' }, watchOptions('', hash))
+    assert.ok(answer.proxyConfig.Kind === 'connect-proxy')
+    return { proxyConfig: answer.proxyConfig, hash: answer.hash }
   }
   try {
     await write((tx) => {
@@ -71,7 +71,7 @@ const sidecar = (service: string, proxy: Partial<ConnectProxyConfig> = {}, more:
 const intention = (Name: string, Action: string) =>
   entryFromValue({ Kind: 'service-intentions', Name, Sources: [{ Name: 'web', Action, Precedence: 9 }] })
 
-const called = ({ Transparent }: SidecarRuleset) =>
+const called = ({ Transparent }: SidecarConfig) =>
   Object.fromEntries(Transparent.Upstreams.map(({ Upstream, Addresses }) => [Upstream.ID, Addresses.join()]))
 
 test('where calls are denied, a service is told when an intention allows it, and no longer when none does', async () => {
@@ -80,17 +80,17 @@ test('where calls are denied, a service is told when an intention allows it, and
       for (const service of ['api', 'hidden']) tx.putService(NODE, sidecar(service))
     })
     const first = await told()
-    assert.deepEqual(called(first.ruleset), {})
-    assert.deepEqual(first.ruleset.Clusters, [])
-    assert.equal(first.ruleset.Transparent.Port, 15_001)
+    assert.deepEqual(called(first.proxyConfig), {})
+    assert.deepEqual(first.proxyConfig.Clusters, [])
+    assert.equal(first.proxyConfig.Transparent.Port, 15_001)
 
     await write((tx) => tx.putConfigEntry(intention('api', 'allow')))
     const second = await told(first.hash)
-    assert.deepEqual(called(second.ruleset), { api: '240.0.0.2' })
-    assert.doesNotMatch(JSON.stringify(second.ruleset), /hidden/)
+    assert.deepEqual(called(second.proxyConfig), { api: '240.0.0.2' })
+    assert.doesNotMatch(JSON.stringify(second.proxyConfig), /hidden/)
 
     await write((tx) => tx.putConfigEntry(intention('api', 'deny')))
-    assert.deepEqual(called((await told(second.hash)).ruleset), {})
+    assert.deepEqual(called((await told(second.hash)).proxyConfig), {})
   })
 })
 
@@ -103,9 +103,9 @@ test('a service of another datacenter is reached through gateways at an address 
       tx.putFederationState(FederationState.of({ Datacenter: 'dc2', Services: ['api', 'hidden'] }))
       tx.putConfigEntry(intention('api', 'allow'))
     })
-    const { ruleset } = await told()
-    assert.deepEqual(Object.keys(called(ruleset)), ['api', 'api?dc=dc2'])
-    const cluster = ruleset.Clusters.find(({ Name }) => Name.includes('dc2'))
+    const { proxyConfig } = await told()
+    assert.deepEqual(Object.keys(called(proxyConfig)), ['api', 'api?dc=dc2'])
+    const cluster = proxyConfig.Clusters.find(({ Name }) => Name.includes('dc2'))
     const [target] = cluster?.Targets ?? []
     assert.deepEqual([target?.Gateway, target?.SNI], ['local', 'api.default.dc2.internal.c.consul'])
     assert.deepEqual(target?.Endpoints, [{ Address: '10.0.0.9', Port: 8443, Healthy: true, Weight: 1 }])
@@ -124,18 +124,18 @@ test('a named port has an address of its own, and leads to the instances that ha
       tx.putConfigEntry(ServiceDefaults.of({ Name: 'api', Protocol: 'http' }))
       tx.putConfigEntry(entryFromValue({ Kind: 'service-resolver', Name: 'api', Redirect: { Datacenter: 'dc2' } }))
     })
-    const { ruleset } = await told()
-    const addresses = called(ruleset)
+    const { proxyConfig } = await told()
+    const addresses = called(proxyConfig)
     assert.deepEqual(Object.keys(addresses), ['api', 'api?port=admin', 'api?port=admin?dc=dc2'])
     assert.equal(new Set(Object.values(addresses)).size, 3)
     const SNI = 'admin.port.api.default.dc1.internal.c.consul'
-    const [target] = ruleset.Clusters.find(({ Name }) => Name === SNI)?.Targets ?? []
+    const [target] = proxyConfig.Clusters.find(({ Name }) => Name === SNI)?.Targets ?? []
     assert.equal(target?.SNI, SNI)
     assert.deepEqual(
       target.Endpoints.map(({ Address }) => Address),
       ['10.0.0.2'],
     )
-    const upstream = ruleset.Transparent.Upstreams.find(({ Upstream }) => Upstream.ID === 'api?port=admin')
+    const upstream = proxyConfig.Transparent.Upstreams.find(({ Upstream }) => Upstream.ID === 'api?port=admin')
     assert.equal(upstream?.Upstream.Protocol, 'tcp')
   })
 })
@@ -149,7 +149,7 @@ test('nobody takes the calls of another service by registering its address', asy
       tx.putService(NODE, sidecar('other', {}, virtual('10.96.0.1')))
       tx.putService(NODE, sidecar('second', {}, virtual('10.96.0.1')))
     })
-    assert.deepEqual(called((await told()).ruleset), {
+    assert.deepEqual(called((await told()).proxyConfig), {
       evil: '240.0.0.3',
       other: '10.96.0.1,240.0.0.4',
       payroll: '240.0.0.2',
@@ -169,9 +169,9 @@ test('a service keeps its cluster IP when a redirect or an empty subset routes i
     ] as const) {
       await write((tx) => tx.putConfigEntry(entryFromValue({ Kind: 'service-resolver', Name: 'api', ...resolver })))
       await eventually(`requests go to ${cluster}`, async () =>
-        (await told()).ruleset.Clusters.some(({ Name }) => Name.startsWith(cluster)),
+        (await told()).proxyConfig.Clusters.some(({ Name }) => Name.startsWith(cluster)),
       )
-      assert.equal(called((await told()).ruleset)['api'], '10.96.0.1,240.0.0.2')
+      assert.equal(called((await told()).proxyConfig)['api'], '10.96.0.1,240.0.0.2')
     }
   })
 })
@@ -187,9 +187,9 @@ test('an address that is given to another service leads there', async () => {
           tx.putVirtualAddress({ ...each, Manual: each.Service === service ? ['10.96.0.7'] : [] })
         }
       })
-      const isTold = async () => called((await told()).ruleset)[service]?.startsWith('10.96.0.7')
+      const isTold = async () => called((await told()).proxyConfig)[service]?.startsWith('10.96.0.7')
       await eventually(`the address leads to ${service}`, isTold, { timeoutMs: 2_000 })
-      return called((await told()).ruleset)
+      return called((await told()).proxyConfig)
     }
     assert.deepEqual(await give('api'), { api: '10.96.0.7,240.0.0.2', db: '240.0.0.3' })
     assert.deepEqual(await give('db'), { api: '240.0.0.2', db: '10.96.0.7,240.0.0.3' })
@@ -205,7 +205,7 @@ test('entries that make no chain for one service hold up no other', async () => 
       const Splits = [{ Weight: 100, Service: 'api' }]
       tx.putConfigEntry(entryFromValue({ Kind: 'service-splitter', Name: 'broken', Splits }))
     })
-    assert.deepEqual(Object.keys(called((await told()).ruleset)), ['api'])
+    assert.deepEqual(Object.keys(called((await told()).proxyConfig)), ['api'])
   })
 })
 
@@ -215,12 +215,12 @@ test('a change of one of 500 services makes only its own part anew', async () =>
       for (let n = 0; n < 500; n++) tx.putService(NODE, sidecar(`s${n}`))
     })
     const before = await told()
-    assert.equal(before.ruleset.Transparent.Upstreams.length, 500)
+    assert.equal(before.proxyConfig.Transparent.Upstreams.length, 500)
     await write((tx) => tx.putService(NODE, sidecar('s7', {}, { Port: 20_007 })))
     const after = await told(before.hash)
-    assert.equal(after.ruleset.Transparent, before.ruleset.Transparent)
-    const old = new Set(before.ruleset.Clusters)
-    const made = after.ruleset.Clusters.filter((cluster) => !old.has(cluster))
+    assert.equal(after.proxyConfig.Transparent, before.proxyConfig.Transparent)
+    const old = new Set(before.proxyConfig.Clusters)
+    const made = after.proxyConfig.Clusters.filter((cluster) => !old.has(cluster))
     assert.deepEqual(
       made.map(({ Name }) => Name.split('.')[0]),
       ['s7'],

@@ -8,36 +8,36 @@
 import { type IndexedVirtualUpstreams, ServiceSpecificRequest, type VirtualUpstream } from '#codec'
 import { catalog } from '#endpoints'
 import {
-  calledName,
+  implicitUpstreamQuery,
   isTransparent,
+  servicePortName,
   type UpstreamContext,
-  type UpstreamQuestion,
+  type UpstreamQuery,
   upstreamId,
-  virtualQuestion,
 } from '#mesh'
-import type { PartFactory } from './part-factory.ts'
-import { DerivedPart, type FollowedPart, NamedParts } from './parts.ts'
+import type { WatchFactory } from './part-factory.ts'
+import { Memo, type QueryWatch, WatchMap } from './parts.ts'
 
 /** A sidecar's implicit upstreams and their queries, in the same order. */
-export interface TransparentQuestions {
+export interface ImplicitUpstreams {
   readonly called: readonly VirtualUpstream[]
-  readonly questions: readonly UpstreamQuestion[]
+  readonly queries: readonly UpstreamQuery[]
 }
 
 /** The watches for one sidecar's implicit upstreams. */
-export class TransparentParts {
-  readonly #factory: PartFactory
+export class TransparentWatch {
+  readonly #factory: WatchFactory
   /** Keyed by service. Has one entry, or none if the sidecar is not in transparent proxy mode. */
-  readonly #called = new NamedParts<FollowedPart<IndexedVirtualUpstreams>>()
+  readonly #called = new WatchMap<QueryWatch<IndexedVirtualUpstreams>>()
   /** By upstream. */
-  readonly #questions = new NamedParts<DerivedPart<UpstreamQuestion>>()
+  readonly #queries = new WatchMap<Memo<UpstreamQuery>>()
 
-  constructor(factory: PartFactory) {
+  constructor(factory: WatchFactory) {
     this.#factory = factory
   }
 
   /** @returns undefined if the sidecar is not in transparent proxy mode */
-  async get(context: UpstreamContext): Promise<TransparentQuestions | undefined> {
+  async get(context: UpstreamContext): Promise<ImplicitUpstreams | undefined> {
     if (!isTransparent(context)) {
       this.end()
       return undefined
@@ -49,19 +49,19 @@ export class TransparentParts {
     const { Upstreams } = await this.#called.of(ServiceName, follow).get()
     const called = Upstreams ?? []
     const ids = called.map(({ Service, Port, Datacenter }) =>
-      upstreamId(calledName(Service, Port), Datacenter, datacenter),
+      upstreamId(servicePortName(Service, Port), Datacenter, datacenter),
     )
-    this.#questions.keepOnly(ids)
-    const questions = called.map((each, index) =>
-      this.#questions
-        .of(ids[index]!, () => new DerivedPart())
-        .get([trustDomain, proxy, defaults, each.MeshGateway], () => virtualQuestion(context, each)),
+    this.#queries.keepOnly(ids)
+    const queries = called.map((each, index) =>
+      this.#queries
+        .of(ids[index]!, () => new Memo())
+        .get([trustDomain, proxy, defaults, each.MeshGateway], () => implicitUpstreamQuery(context, each)),
     )
-    return { called, questions }
+    return { called, queries }
   }
 
   /** Stops all watches. */
   end(): void {
-    for (const part of [this.#called, this.#questions]) part.end()
+    for (const part of [this.#called, this.#queries]) part.end()
   }
 }

@@ -8,7 +8,7 @@
  * - a chain's clusters: the chain, its instances and gateways; shared by all proxies
  * - an upstream: its query and its chain
  */
-import { MadeOnce } from '#base'
+import { IdentityMemo } from '#base'
 import {
   type CheckServiceNode,
   CompiledDiscoveryChain,
@@ -19,22 +19,22 @@ import {
 import { entrySource, health } from '#endpoints'
 import {
   type BuiltUpstream,
-  chainQuestion,
+  buildChainClusters,
+  type ChainClusters,
+  chainQuery,
   type EntrySource,
   gatewayDatacenters,
   gatewayOf,
   isPlaceholderChain,
-  type LedTo,
-  ledTo,
   placeholderChain,
-  type RulesetUpstream,
-  type UpstreamQuestion,
+  type ResolvedUpstream,
+  type UpstreamQuery,
   upstreamChain,
   upstreamOf,
   wholeService,
 } from '#mesh'
-import type { ChainPart, PartFactory } from './part-factory.ts'
-import { DerivedPart, type FollowedPart, NamedParts, REMOTE_PATIENCE_MS, type TablePart } from './parts.ts'
+import type { ChainRef, WatchFactory } from './part-factory.ts'
+import { Memo, type QueryWatch, REMOTE_INITIAL_WAIT_MS, type StateWatch, WatchMap } from './parts.ts'
 
 /** A shared empty list, whose stable identity keeps memoized values valid. */
 const NONE: readonly CheckServiceNode[] = []
@@ -45,19 +45,18 @@ const PENDING: readonly CheckServiceNode[] = []
 const nameOf = (target: DiscoveryTarget): string => `${target.Datacenter}/${target.Service}/${target.Subset.Filter}`
 
 /** Memoized keys that identify a chain's inputs other than config entries. */
-const chainKeys = new MadeOnce<string>()
-const chainKey = (question: UpstreamQuestion): string =>
-  chainKeys.get([question], () => JSON.stringify(chainQuestion(question)))
+const chainKeys = new IdentityMemo<string>()
+const chainKey = (query: UpstreamQuery): string => chainKeys.get([query], () => JSON.stringify(chainQuery(query)))
 
 /** Memoized by the chain, its instances and its gateways. */
-const led = new MadeOnce<LedTo>()
+const chainClusters = new IdentityMemo<ChainClusters>()
 
 /** Memoized by the chain, which belongs to a single query. */
-const watched = new MadeOnce<readonly DiscoveryTarget[]>()
+const watched = new IdentityMemo<readonly DiscoveryTarget[]>()
 
 /** The targets of a chain. A transparent upstream also needs the service's own instances, whose addresses the application dials. */
 const watchedTargets = (
-  { name, port, datacenter, isOptional }: UpstreamQuestion,
+  { name, port, datacenter, isOptional }: UpstreamQuery,
   chain: CompiledDiscoveryChain,
   here: string,
 ): readonly DiscoveryTarget[] =>
@@ -67,21 +66,21 @@ const watchedTargets = (
   ])
 
 /** The watches for all upstreams of one proxy. */
-export class UpstreamParts {
-  readonly #factory: PartFactory
+export class UpstreamWatch {
+  readonly #factory: WatchFactory
   /** By chainKey(). */
-  readonly #chains = new NamedParts<ChainPart>()
+  readonly #chains = new WatchMap<ChainRef>()
   /** By listener name. */
-  readonly #upstreams = new NamedParts<DerivedPart<RulesetUpstream>>()
+  readonly #upstreams = new WatchMap<Memo<ResolvedUpstream>>()
   /** By nameOf() each target. */
-  readonly #instances = new NamedParts<FollowedPart<IndexedCheckServiceNodes>>()
+  readonly #instances = new WatchMap<QueryWatch<IndexedCheckServiceNodes>>()
   /** By datacenter. */
-  readonly #gateways = new NamedParts<TablePart<readonly CheckServiceNode[]>>()
-  #unseen: readonly string[] = []
+  readonly #gateways = new WatchMap<StateWatch<readonly CheckServiceNode[]>>()
+  #tokenWarnings: readonly string[] = []
   /** The services whose chain is a placeholder. */
   #invalid: readonly string[] = []
 
-  constructor(factory: PartFactory) {
+  constructor(factory: WatchFactory) {
     this.#factory = factory
   }
 
@@ -89,40 +88,43 @@ export class UpstreamParts {
    * Warnings about upstreams whose chain is invalid, or whose instances the proxy's token cannot read in another
    * datacenter.
    */
-  get unseen(): readonly string[] {
-    return [...this.#unseen, ...this.#invalid.map((name) => `upstream "${name}": its discovery chain is invalid`)]
+  get warnings(): readonly string[] {
+    return [
+      ...this.#tokenWarnings,
+      ...this.#invalid.map((name) => `upstream "${name}": its discovery chain is invalid`),
+    ]
   }
 
   /** Builds the upstreams, in the order of the queries. */
-  async build(questions: readonly UpstreamQuestion[]): Promise<readonly BuiltUpstream[]> {
+  async build(queries: readonly UpstreamQuery[]): Promise<readonly BuiltUpstream[]> {
     const { datacenter } = this.#factory.here
-    this.#chains.keepOnly(questions.map(chainKey))
-    this.#upstreams.keepOnly(questions.map(({ listener }) => listener.Name))
-    const chains = questions.map((question) => {
-      const key = chainKey(question)
+    this.#chains.keepOnly(queries.map(chainKey))
+    this.#upstreams.keepOnly(queries.map(({ listener }) => listener.Name))
+    const chains = queries.map((query) => {
+      const key = chainKey(query)
       const { part } = this.#chains.of(key, () => this.#factory.chain(key))
       return part.get(
-        (tx) => chainOf(entrySource(tx), question),
-        (tx) => placeholderChain(entrySource(tx), question),
+        (tx) => chainOf(entrySource(tx), query),
+        (tx) => placeholderChain(entrySource(tx), query),
       )
     })
-    const targets = questions.map((question, index) => watchedTargets(question, chains[index]!, datacenter))
+    const targets = queries.map((query, index) => watchedTargets(query, chains[index]!, datacenter))
     const instances = await this.#instancesOf(targets.flat())
     this.#invalid = [...new Set(chains.filter(isPlaceholderChain).map(({ ServiceName }) => ServiceName))]
     const gateways = this.#gatewaysOf(chains)
-    return questions.map((question, index) => {
+    return queries.map((query, index) => {
       const chain = chains[index]!
       const isValid = !isPlaceholderChain(chain)
       const ofTarget = (target: DiscoveryTarget) => (isValid && instances.get(nameOf(target))) || NONE
       const ofDatacenter = (name: string) => (isValid && gateways.get(name)) || NONE
       const inputs = [...targets[index]!.map(ofTarget), ...gatewayDatacenters(chain, datacenter).map(ofDatacenter)]
       const upstream = this.#upstreams
-        .of(question.listener.Name, () => new DerivedPart())
-        .get([question, chain], () => upstreamOf(question, chain))
+        .of(query.listener.Name, () => new Memo())
+        .get([query, chain], () => upstreamOf(query, chain))
       const isPending = (target: DiscoveryTarget) =>
         gatewayOf(target, datacenter) === 'none' && ofTarget(target) === PENDING
       const sources = { datacenter, instances: ofTarget, gateways: ofDatacenter, isPending }
-      return { upstream, ...led.get([chain, ...inputs], () => ledTo(question, chain, sources)) }
+      return { upstream, ...chainClusters.get([chain, ...inputs], () => buildChainClusters(query, chain, sources)) }
     })
   }
 
@@ -141,7 +143,7 @@ export class UpstreamParts {
       targets.flatMap((target) => (gatewayOf(target, datacenter) === 'none' ? [[nameOf(target), target]] : [])),
     )
     this.#instances.keepOnly(direct.keys())
-    this.#unseen = [...direct.values()].flatMap(({ Service, Datacenter }) => {
+    this.#tokenWarnings = [...direct.values()].flatMap(({ Service, Datacenter }) => {
       const note = this.#factory.localTokenNote(Datacenter)
       return note === undefined ? [] : [`upstream "${Service}" in "${Datacenter}" without a mesh gateway: ${note}`]
     })
@@ -151,7 +153,7 @@ export class UpstreamParts {
         const args = ServiceSpecificRequest.of({ Datacenter, ServiceName, Connect: true, Filter: Subset.Filter })
         return this.#factory.read(health.serviceNodes, args)
       })
-      const found = await part.soon(target.Datacenter === datacenter ? undefined : REMOTE_PATIENCE_MS)
+      const found = await part.soon(target.Datacenter === datacenter ? undefined : REMOTE_INITIAL_WAIT_MS)
       return [name, found ? (found.Nodes ?? NONE) : PENDING] as const
     })
     return new Map(await Promise.all(asked))
@@ -170,10 +172,10 @@ export class UpstreamParts {
 }
 
 /** @throws CHAIN_INVALID or CHAIN_TOO_LARGE, unless the upstream is optional, in which case the chain is empty */
-function chainOf(source: EntrySource, question: UpstreamQuestion): CompiledDiscoveryChain {
-  const { chain, isOptional } = question
+function chainOf(source: EntrySource, query: UpstreamQuery): CompiledDiscoveryChain {
+  const { chain, isOptional } = query
   try {
-    return upstreamChain(source, question)
+    return upstreamChain(source, query)
   } catch (error) {
     if (!isOptional) throw error
     return CompiledDiscoveryChain.of({ ServiceName: chain.service, Datacenter: chain.datacenter, Protocol: 'tcp' })

@@ -10,7 +10,7 @@ import { META_FILE, STATE_FILE, SUMS_FILE, sumsText } from './archive-writer.ts'
 import { ByteQueue } from './byte-queue.ts'
 import { snapshotError } from './errors.ts'
 import { MAX_META_BYTES, MAX_STATE_BYTES, MAX_SUMS_BYTES } from './limits.ts'
-import { type ArchiveMeta, decodeMeta, isOwn, type SnapshotMeta } from './meta.ts'
+import { type ArchiveMeta, decodeMeta, isHanseSnapshot, type SnapshotMeta } from './meta.ts'
 import { RecordReader, type SnapshotRecord } from './records.ts'
 import { BLOCK_BYTES, paddingOf, readTarHeader } from './tar.ts'
 
@@ -35,7 +35,7 @@ export interface ArchiveSink {
  */
 export async function readArchive(source: AsyncIterable<Uint8Array>, sink: ArchiveSink = {}): Promise<SnapshotMeta> {
   const own = (meta: ArchiveMeta): SnapshotMeta => {
-    if (isOwn(meta)) return meta
+    if (isHanseSnapshot(meta)) return meta
     throw snapshotError('SNAPSHOT_FOREIGN', { reason: 'its records have a different format' })
   }
   return own(await read(source, { onMeta: (meta) => sink.onMeta?.(own(meta)), onState: sink.onState }))
@@ -62,7 +62,7 @@ interface AnySink {
 async function read(source: AsyncIterable<Uint8Array>, sink: AnySink): Promise<ArchiveMeta> {
   const input = { bytes: 0, first: Buffer.alloc(0) }
   const gunzip = createGunzip()
-  pipeline(Readable.from(watching(source, input), { objectMode: false }), gunzip, () => {})
+  pipeline(Readable.from(trackInput(source, input), { objectMode: false }), gunzip, () => {})
   const bytes = new ByteQueue(gunzip)
   try {
     const meta = await readFiles(bytes, sink)
@@ -71,7 +71,7 @@ async function read(source: AsyncIterable<Uint8Array>, sink: AnySink): Promise<A
     return meta
   } catch (error) {
     gunzip.destroy()
-    throw named(error, input)
+    throw toSnapshotError(error, input)
   }
 }
 
@@ -81,7 +81,7 @@ interface Input {
   first: Buffer
 }
 
-async function* watching(source: AsyncIterable<Uint8Array>, input: Input): AsyncGenerator<Uint8Array> {
+async function* trackInput(source: AsyncIterable<Uint8Array>, input: Input): AsyncGenerator<Uint8Array> {
   for await (const chunk of source) {
     if (input.bytes < GZIP_MAGIC.length)
       input.first = Buffer.concat([input.first, chunk]).subarray(0, GZIP_MAGIC.length)
@@ -92,7 +92,7 @@ async function* watching(source: AsyncIterable<Uint8Array>, input: Input): Async
 
 const damaged = (reason: string) => snapshotError('SNAPSHOT_DAMAGED', { reason })
 
-function named(error: unknown, { first }: Input): unknown {
+function toSnapshotError(error: unknown, { first }: Input): unknown {
   if (error instanceof HanseError) return error
   const code = codeOf(error) ?? ''
   if (!code.startsWith('Z_')) return error
@@ -103,11 +103,11 @@ function named(error: unknown, { first }: Input): unknown {
 }
 
 async function readFiles(bytes: ByteQueue, sink: AnySink): Promise<ArchiveMeta> {
-  const metaBytes = await small(bytes, META_FILE, MAX_META_BYTES)
+  const metaBytes = await readSmallFile(bytes, META_FILE, MAX_META_BYTES)
   const meta = decodeMeta(metaBytes)
   sink.onMeta?.(meta)
   const stateSum = await readState(bytes, meta, sink)
-  const sums = await small(bytes, SUMS_FILE, MAX_SUMS_BYTES)
+  const sums = await readSmallFile(bytes, SUMS_FILE, MAX_SUMS_BYTES)
   const metaSum = createHash('sha256').update(metaBytes).digest('hex')
   if (sums.toString('latin1') !== sumsText(metaSum, stateSum))
     throw damaged('its contents do not match their checksums')
@@ -115,7 +115,7 @@ async function readFiles(bytes: ByteQueue, sink: AnySink): Promise<ArchiveMeta> 
   return meta
 }
 
-async function small(bytes: ByteQueue, name: string, limitBytes: number): Promise<Buffer> {
+async function readSmallFile(bytes: ByteQueue, name: string, limitBytes: number): Promise<Buffer> {
   const size = readTarHeader(await bytes.take(BLOCK_BYTES), name)
   if (size > limitBytes) throw snapshotError('SNAPSHOT_TOO_LARGE', { what: name, limitBytes })
   const content = await bytes.take(size)
@@ -129,7 +129,7 @@ async function readState(bytes: ByteQueue, meta: ArchiveMeta, sink: AnySink): Pr
   if (size > MAX_STATE_BYTES)
     throw snapshotError('SNAPSHOT_TOO_LARGE', { what: STATE_FILE, limitBytes: MAX_STATE_BYTES })
   const sum = createHash('sha256')
-  if (isOwn(meta)) {
+  if (isHanseSnapshot(meta)) {
     if (size !== meta.Size) throw damaged(`${STATE_FILE} has ${size} bytes, but ${META_FILE} specifies ${meta.Size}`)
     const records = new RecordReader()
     for await (const chunk of bytes.chunks(size)) {

@@ -224,7 +224,7 @@ test('a spool has no name, and names its directory when that cannot be written',
   try {
     const spool = await Spool.open(directory)
     assert.deepEqual(readdirSync(directory), [])
-    spool.writeNow(Buffer.from('one '))
+    spool.appendSync(Buffer.from('one '))
     await spool.write(Buffer.from('two'))
     assert.equal(spool.bytes, 7)
     assert.equal(String(await buffer(spool.read())), 'one two')

@@ -75,7 +75,7 @@ export function decodeMeta(bytes: Buffer): ArchiveMeta {
 }
 
 /** Whether an archive contains Hanse records. */
-export const isOwn = (meta: ArchiveMeta): meta is SnapshotMeta => 'Records' in meta
+export const isHanseSnapshot = (meta: ArchiveMeta): meta is SnapshotMeta => 'Records' in meta
 
 function fieldsOf(bytes: Buffer): Readonly<Record<string, unknown>> {
   try {

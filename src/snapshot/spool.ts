@@ -40,7 +40,7 @@ export class Spool {
   }
 
   /** Appends synchronously, for a record source that does not support backpressure. @throws SNAPSHOT_NO_SPACE */
-  writeNow(bytes: Uint8Array): void {
+  appendSync(bytes: Uint8Array): void {
     try {
       for (let at = 0; at < bytes.byteLength; ) at += writeSync(this.#file.fd, bytes, at, bytes.byteLength - at)
     } catch (error) {

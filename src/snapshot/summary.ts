@@ -45,27 +45,27 @@ export function typeOf(key: string): string {
 }
 
 /** The count and total size of the records in one group. */
-export interface Share {
+export interface RecordGroup {
   readonly name: string
   readonly count: number
   readonly bytes: number
 }
 
 /** Accumulates counts and sizes by name, and lists them largest first. */
-export class Shares {
-  readonly #shares = new Map<string, { count: number; bytes: number }>()
+export class RecordGroups {
+  readonly #groups = new Map<string, { count: number; bytes: number }>()
 
   add(name: string, bytes: number): void {
-    const share = this.#shares.get(name)
-    if (share === undefined) this.#shares.set(name, { count: 1, bytes })
+    const share = this.#groups.get(name)
+    if (share === undefined) this.#groups.set(name, { count: 1, bytes })
     else {
       share.count++
       share.bytes += bytes
     }
   }
 
-  list(): readonly Share[] {
-    const shares = [...this.#shares].map(([name, share]) => ({ name, ...share }))
+  list(): readonly RecordGroup[] {
+    const shares = [...this.#groups].map(([name, share]) => ({ name, ...share }))
     return shares.sort((a, b) => b.bytes - a.bytes || (a.name < b.name ? -1 : 1))
   }
 
@@ -84,8 +84,8 @@ export interface KvDetails {
 
 /** Counts the records of a snapshot by type, and the keys of the KV store by directory. */
 export class Summary {
-  readonly types = new Shares()
-  readonly keys = new Shares()
+  readonly types = new RecordGroups()
+  readonly keys = new RecordGroups()
   readonly #kv: KvDetails
 
   constructor(kv: KvDetails) {

@@ -16,7 +16,7 @@ import {
   tokenKey,
 } from './acl-declarations.ts'
 import { followedPrimaryKey } from './operator-declarations.ts'
-import type { Plan } from './plan.ts'
+import type { WritePlan } from './plan.ts'
 import type { Table } from './table.ts'
 import type { Tables } from './tables.ts'
 import type { Topic } from './watches.ts'
@@ -173,7 +173,7 @@ const rulesGuard = (method: string): string => `binding-rules:${method}`
 /** Switching to a new primary depends on the list of all local tokens, and a list cannot be a commit condition. */
 const LOCAL_TOKENS_GUARD = 'local-tokens'
 
-export function aclWrites(plan: Plan): AclWrites {
+export function aclWrites(plan: WritePlan): AclWrites {
   /** Prevents two servers from concurrently giving the same name to two objects. */
   const putNamed = <T extends { readonly Name: string }>(table: Table<T>, key: string, record: T): boolean => {
     const old = table.get(key)?.value.Name

@@ -21,53 +21,53 @@ type Links = ACLToken['Policies']
 const linked = (links: Links): readonly string[] => [...new Set(links?.map(({ ID }) => foldCase(ID)))]
 
 /** Copies the hash, because the decoded view would keep the whole source message in memory. */
-function ownHash<T extends { readonly Hash: ACLToken['Hash'] }>(record: T): T {
+function copyHash<T extends { readonly Hash: ACLToken['Hash'] }>(record: T): T {
   return { ...record, Hash: record.Hash === null ? null : Buffer.from(record.Hash) }
 }
 
 export const aclTokensTable: TableDeclaration<ACLToken> = {
   name: 'acl-tokens',
-  shape: ACLToken,
-  fits: ({ AccessorID }, key) => foldCase(AccessorID) === key,
+  schema: ACLToken,
+  matchesKey: ({ AccessorID }, key) => foldCase(AccessorID) === key,
   indexes: {
     secret: { of: ({ SecretID }) => [SecretID], slot: () => 'acl-tokens' },
     policy: { of: ({ Policies }) => linked(Policies) },
     role: { of: ({ Roles }) => linked(Roles) },
     method: { of: ({ AuthMethod }) => (AuthMethod === '' ? [] : [AuthMethod]) },
   },
-  compact: ownHash,
+  compact: copyHash,
 }
 
 export const aclPoliciesTable: TableDeclaration<ACLPolicy> = {
   name: 'acl-policies',
-  shape: ACLPolicy,
-  fits: ({ ID }, key) => foldCase(ID) === key,
+  schema: ACLPolicy,
+  matchesKey: ({ ID }, key) => foldCase(ID) === key,
   indexes: { name: { of: ({ Name }) => [foldCase(Name)] } },
-  compact: ownHash,
+  compact: copyHash,
 }
 
 export const aclRolesTable: TableDeclaration<ACLRole> = {
   name: 'acl-roles',
-  shape: ACLRole,
-  fits: ({ ID }, key) => foldCase(ID) === key,
+  schema: ACLRole,
+  matchesKey: ({ ID }, key) => foldCase(ID) === key,
   indexes: {
     name: { of: ({ Name }) => [foldCase(Name)] },
     policy: { of: ({ Policies }) => linked(Policies) },
   },
-  compact: ownHash,
+  compact: copyHash,
 }
 
 export const aclAuthMethodsTable: TableDeclaration<ACLAuthMethod> = {
   name: 'acl-auth-methods',
-  shape: ACLAuthMethod,
-  fits: ({ Name }, key) => Name === key,
+  schema: ACLAuthMethod,
+  matchesKey: ({ Name }, key) => Name === key,
   indexes: { name: { of: ({ Name }) => [foldCase(Name)] } },
 }
 
 export const aclBindingRulesTable: TableDeclaration<ACLBindingRule> = {
   name: 'acl-binding-rules',
-  shape: ACLBindingRule,
-  fits: ({ ID }, key) => foldCase(ID) === key,
+  schema: ACLBindingRule,
+  matchesKey: ({ ID }, key) => foldCase(ID) === key,
   indexes: { method: { of: ({ AuthMethod }) => [AuthMethod] } },
 }
 
@@ -79,7 +79,7 @@ export const BOOTSTRAP_KEY = 'bootstrap'
 
 export const aclMetaTable: TableDeclaration<ACLBootstrap> = {
   name: 'acl-meta',
-  shape: ACLBootstrap,
-  fits: ({ Key }, key) => Key === key,
+  schema: ACLBootstrap,
+  matchesKey: ({ Key }, key) => Key === key,
   indexes: {},
 }

@@ -2,7 +2,7 @@
  * Read and write accessors for the mesh CA records.
  */
 import { authorityKey, rootsKey, type StoredAuthority, type StoredRoots } from './ca-declarations.ts'
-import type { Plan } from './plan.ts'
+import type { WritePlan } from './plan.ts'
 import type { Tables } from './tables.ts'
 import type { Topic } from './watches.ts'
 
@@ -33,7 +33,7 @@ export function caReads(source: { tables(): Tables; see(topic: Topic): void }): 
   }
 }
 
-export function caWrites(plan: Plan): CAWrites {
+export function caWrites(plan: WritePlan): CAWrites {
   return {
     putCaRoots: (roots) => plan.put(plan.tables().caRoots, rootsKey, roots),
     putCaAuthority: (authority) => plan.put(plan.tables().caAuthority, authorityKey, authority),

@@ -39,14 +39,14 @@ export const authorityKey: string = joinKey('connect-ca-authority', ONLY)
 
 export const caRootsTable: TableDeclaration<StoredRoots> = {
   name: 'connect-ca-roots',
-  shape: StoredRoots,
-  fits: (_, key) => key === ONLY,
+  schema: StoredRoots,
+  matchesKey: (_, key) => key === ONLY,
   indexes: {},
 }
 
 export const caAuthorityTable: TableDeclaration<StoredAuthority> = {
   name: 'connect-ca-authority',
-  shape: StoredAuthority,
-  fits: (_, key) => key === ONLY,
+  schema: StoredAuthority,
+  matchesKey: (_, key) => key === ONLY,
   indexes: {},
 }

@@ -11,8 +11,12 @@ import type { CheckServiceNode, HealthCheck, Node, NodeCoordinate, NodeService, 
 import { checkKey, coordinateKey, instanceKey, nodeKey, serviceKey, virtualAddressKey } from './catalog-declarations.ts'
 import { stateError } from './errors.ts'
 import { firstPart } from './keys.ts'
-import { oneAtATime, type Plan } from './plan.ts'
-import { endSessionsOfCheck, endSessionsOfInstance, endSessionsOfNode } from './session-accessors.ts'
+import { serializeTableWrites, type WritePlan } from './plan.ts'
+import {
+  invalidateSessionsOfCheck,
+  invalidateSessionsOfInstance,
+  invalidateSessionsOfNode,
+} from './session-accessors.ts'
 import type { SortedRows } from './sorted-rows.ts'
 import { type Row, type Table, values } from './table.ts'
 import type { ReadSource, Tables } from './tables.ts'
@@ -210,7 +214,7 @@ function servicesReads(source: ReadSource): ServicesReader {
     names() {
       const { names } = source.tables()
       source.see(names.topic())
-      return source.trying ? names.tryList() : names.list()
+      return source.trying ? names.tentativeList() : names.list()
     },
   }
 }
@@ -275,7 +279,7 @@ function virtualAddressesReads(source: ReadSource): VirtualAddressesReader {
   }
 }
 
-export function catalogWrites(plan: Plan): CatalogWrites {
+export function catalogWrites(plan: WritePlan): CatalogWrites {
   return {
     ...nodeWrites(plan),
     ...serviceWrites(plan),
@@ -289,7 +293,7 @@ export function catalogWrites(plan: Plan): CatalogWrites {
     },
     putVirtualAddress(address) {
       const key = virtualAddressKey(address.Service)
-      return oneAtATime(plan, 'virtual-addresses', plan.put(plan.tables().virtualAddresses, key, address))
+      return serializeTableWrites(plan, 'virtual-addresses', plan.put(plan.tables().virtualAddresses, key, address))
     },
     deleteVirtualAddress: (service) => plan.delete(plan.tables().virtualAddresses, virtualAddressKey(service)),
   }
@@ -302,12 +306,12 @@ const nodeIdGuard = (id: string): string => `node-id:${id}`
  * A node created by this write needs no guard: any transaction that relies on the guard has also read the node or one
  * of its records, and conflicts on that.
  */
-function addToNode(plan: Plan, key: string): void {
+function addToNode(plan: WritePlan, key: string): void {
   if (!plan.creates(plan.tables().nodes, key)) plan.touchGuard(nodeGuard(key))
 }
 
 /** @throws STATE_MISSING_NODE */
-function requireNode(plan: Plan, name: string): Row<Node> {
+function requireNode(plan: WritePlan, name: string): Row<Node> {
   const { nodes } = plan.tables()
   const key = nodeKey(name)
   plan.see(nodes.recordTopic(key))
@@ -316,11 +320,17 @@ function requireNode(plan: Plan, name: string): Row<Node> {
   return row
 }
 
-function deleteAll<T extends object>(plan: Plan, table: Table<T>, index: string, value: string, bulk = true): void {
+function deleteAll<T extends object>(
+  plan: WritePlan,
+  table: Table<T>,
+  index: string,
+  value: string,
+  bulk = true,
+): void {
   for (const { key } of [...(table.bucket(index, value) ?? [])]) plan.delete(table, key, bulk)
 }
 
-function nodeWrites(plan: Plan): Pick<CatalogWrites, 'putNode' | 'deleteNode'> {
+function nodeWrites(plan: WritePlan): Pick<CatalogWrites, 'putNode' | 'deleteNode'> {
   /** With `bulk`, the node's children may be deleted across several transactions. */
   const deleteNode = (name: string, bulk: boolean): boolean => {
     const { nodes, services, checks, coordinates } = plan.tables()
@@ -328,7 +338,7 @@ function nodeWrites(plan: Plan): Pick<CatalogWrites, 'putNode' | 'deleteNode'> {
     plan.see(nodes.recordTopic(key))
     if (nodes.get(key) === undefined) return false
     plan.relyOnGuard(nodeGuard(key))
-    endSessionsOfNode(plan, key)
+    invalidateSessionsOfNode(plan, key)
     deleteAll(plan, checks, 'node', key, bulk)
     deleteAll(plan, services, 'node', key, bulk)
     deleteAll(plan, coordinates, 'node', key, bulk)
@@ -353,7 +363,7 @@ function nodeWrites(plan: Plan): Pick<CatalogWrites, 'putNode' | 'deleteNode'> {
 }
 
 /** Updates the records that copy a node's name, after the name's case has changed. */
-function respell(plan: Plan, key: string, name: string): void {
+function respell(plan: WritePlan, key: string, name: string): void {
   const { checks, coordinates } = plan.tables()
   plan.relyOnGuard(nodeGuard(key))
   for (const row of [...(checks.bucket('node', key) ?? [])]) plan.put(checks, row.key, { ...row.value, Node: name })
@@ -362,7 +372,7 @@ function respell(plan: Plan, key: string, name: string): void {
   }
 }
 
-function serviceWrites(plan: Plan): Pick<CatalogWrites, 'putService' | 'deleteService'> {
+function serviceWrites(plan: WritePlan): Pick<CatalogWrites, 'putService' | 'deleteService'> {
   return {
     putService(node, service) {
       const { services } = plan.tables()
@@ -371,7 +381,7 @@ function serviceWrites(plan: Plan): Pick<CatalogWrites, 'putService' | 'deleteSe
       const old = services.get(key)
       const changed = plan.put(services, key, service)
       if (old === undefined) addToNode(plan, nodeKey(node))
-      else if (changed) passOnToChecks(plan, node, old.value, service)
+      else if (changed) propagateToChecks(plan, node, old.value, service)
       return changed
     },
     deleteService(node, id) {
@@ -381,7 +391,7 @@ function serviceWrites(plan: Plan): Pick<CatalogWrites, 'putService' | 'deleteSe
       if (services.get(key) === undefined) return false
       plan.relyOnGuard(nodeGuard(nodeKey(node)))
       if (id !== '') {
-        endSessionsOfInstance(plan, node, id)
+        invalidateSessionsOfInstance(plan, node, id)
         deleteAll(plan, checks, 'instance', instanceKey(node, id))
       }
       return plan.delete(services, key)
@@ -390,7 +400,7 @@ function serviceWrites(plan: Plan): Pick<CatalogWrites, 'putService' | 'deleteSe
 }
 
 /** Copies a service's changed name and tags to its checks. */
-function passOnToChecks(plan: Plan, node: string, old: NodeService, service: NodeService): void {
+function propagateToChecks(plan: WritePlan, node: string, old: NodeService, service: NodeService): void {
   const tags = (from: NodeService) => from.Tags?.join('\0') ?? null
   if (service.ID === '' || (old.Service === service.Service && tags(old) === tags(service))) return
   const { checks } = plan.tables()
@@ -400,7 +410,7 @@ function passOnToChecks(plan: Plan, node: string, old: NodeService, service: Nod
   }
 }
 
-function checkWrites(plan: Plan): Pick<CatalogWrites, 'putCheck' | 'deleteCheck'> {
+function checkWrites(plan: WritePlan): Pick<CatalogWrites, 'putCheck' | 'deleteCheck'> {
   /** Fills in the fields that a check copies from its node and service. @throws STATE_MISSING_SERVICE */
   const complete = (check: HealthCheck, node: Row<Node>): HealthCheck => {
     const named = { ...check, Node: node.value.Node }
@@ -421,7 +431,7 @@ function checkWrites(plan: Plan): Pick<CatalogWrites, 'putCheck' | 'deleteCheck'
       if (old?.value.ServiceID !== check.ServiceID) addToNode(plan, node.key)
       // No session can depend on a check that is new or already critical.
       if (check.Status === 'critical' && old !== undefined && old.value.Status !== 'critical') {
-        endSessionsOfCheck(plan, node.key, key)
+        invalidateSessionsOfCheck(plan, node.key, key)
       }
       const changed = plan.put(checks, key, complete(check, node))
       // The check may only appear unchanged. Track the read, so that the commit conflicts if another server has changed
@@ -432,7 +442,7 @@ function checkWrites(plan: Plan): Pick<CatalogWrites, 'putCheck' | 'deleteCheck'
     deleteCheck(node, checkId) {
       const { checks } = plan.tables()
       const key = checkKey(node, checkId)
-      if (checks.get(key) !== undefined) endSessionsOfCheck(plan, nodeKey(node), key)
+      if (checks.get(key) !== undefined) invalidateSessionsOfCheck(plan, nodeKey(node), key)
       return plan.delete(checks, key)
     },
   }

@@ -24,8 +24,8 @@ export const coordinateKey = (node: string, segment: string): string => joinKey(
 
 export const nodesTable: TableDeclaration<Node> = {
   name: 'nodes',
-  shape: Node,
-  fits: (node, key) => foldCase(node.Node) === key,
+  schema: Node,
+  matchesKey: (node, key) => foldCase(node.Node) === key,
   indexes: {
     id: { of: ({ ID }) => (ID === '' ? [] : [foldCase(ID)]) },
   },
@@ -50,8 +50,8 @@ function connectTarget(service: NodeService): readonly string[] {
 
 export const servicesTable: TableDeclaration<NodeService> = {
   name: 'services',
-  shape: NodeService,
-  fits: (service, key) => rawKey(firstPart(key), service.ID) === key,
+  schema: NodeService,
+  matchesKey: (service, key) => rawKey(firstPart(key), service.ID) === key,
   indexes: {
     node: { of: (_, key) => [firstPart(key)] },
     // Covers instances and their nodes. The wider topics also cover their checks.
@@ -76,8 +76,8 @@ export const instanceKey = (node: string, serviceId: string): string => joinKey(
 
 export const checksTable: TableDeclaration<HealthCheck> = {
   name: 'checks',
-  shape: HealthCheck,
-  fits: (check, key) => rawKey(foldCase(check.Node), check.CheckID) === key,
+  schema: HealthCheck,
+  matchesKey: (check, key) => rawKey(foldCase(check.Node), check.CheckID) === key,
   indexes: {
     node: { of: (_, key) => [firstPart(key)] },
     instance: {
@@ -96,8 +96,8 @@ export const checksTable: TableDeclaration<HealthCheck> = {
 
 export const coordinatesTable: TableDeclaration<NodeCoordinate> = {
   name: 'coordinates',
-  shape: NodeCoordinate,
-  fits: (coordinate, key) => rawKey(foldCase(coordinate.Node), coordinate.Segment) === key,
+  schema: NodeCoordinate,
+  matchesKey: (coordinate, key) => rawKey(foldCase(coordinate.Node), coordinate.Segment) === key,
   indexes: {
     node: { of: (_, key) => [firstPart(key)] },
   },
@@ -107,7 +107,7 @@ export const virtualAddressKey = (service: string): string => joinKey('virtual-a
 
 export const virtualAddressesTable: TableDeclaration<VirtualAddress> = {
   name: 'virtual-addresses',
-  shape: VirtualAddress,
-  fits: ({ Service }, key) => foldCase(Service) === key,
+  schema: VirtualAddress,
+  matchesKey: ({ Service }, key) => foldCase(Service) === key,
   indexes: {},
 }

@@ -31,7 +31,7 @@ const CASES: readonly Case[] = [
   {
     what: 'the end of a session that was just made',
     there: (tx) => tx.putSession(session),
-    here: (tx) => tx.endSession('s1'),
+    here: (tx) => tx.invalidateSession('s1'),
     value: true,
   },
   {
@@ -53,7 +53,7 @@ for (const { what, there, here, value } of CASES) {
     const inner = await openMemory()
     const other = await stateOver(inner)
     await other.write((tx) => [tx.putNode(node('n1')), tx.putCheck(check('n1', 'c1'))])
-    const { engine, letGo } = lagging(inner)
+    const { engine, resume: letGo } = lagging(inner)
     const late: State = await stateOver(engine)
     await other.write(there)
     let answered = false
@@ -73,7 +73,7 @@ test('a node that another server has made anew is deleted with what is on it now
   const inner = await openMemory()
   const other = await stateOver(inner)
   await other.write((tx) => tx.putNode(node('n1')))
-  const { engine, committing, letGo } = lagging(inner)
+  const { engine, committing, resume: letGo } = lagging(inner)
   const late = await stateOver(engine)
   await other.write((tx) => tx.deleteNode('n1'))
   await other.write((tx) => [
@@ -108,7 +108,7 @@ test('what is refused with all the news there is refused once: the work runs no 
 test('news that comes while a refusal is on its way counts: the write is done', async () => {
   const inner = await openMemory()
   const other = await stateOver(inner)
-  const { engine, letGo } = lagging(inner)
+  const { engine, resume: letGo } = lagging(inner)
   const late = await stateOver(engine)
   await other.write((tx) => tx.putNode(node('n2')))
   const writing = late.write((tx) => tx.putCheck(check('n2', 'c')))

@@ -3,7 +3,7 @@
  */
 import { type ConfigEntry, type ConfigEntryKind, configEntryName, type EntryOf } from '#codec'
 import { configEntryKey } from './config-entry-declarations.ts'
-import { oneAtATime, type Plan } from './plan.ts'
+import { serializeTableWrites, type WritePlan } from './plan.ts'
 import { values } from './table.ts'
 import type { ReadSource } from './tables.ts'
 
@@ -53,15 +53,19 @@ function isOfKind<K extends ConfigEntryKind>(entry: ConfigEntry, kind: K): entry
   return entry.Kind === kind
 }
 
-export function configEntryWrites(plan: Plan): ConfigEntryWrites {
+export function configEntryWrites(plan: WritePlan): ConfigEntryWrites {
   return {
     putConfigEntry: (entry) =>
-      oneAtATime(
+      serializeTableWrites(
         plan,
         'config-entries',
         plan.put(plan.tables().configEntries, configEntryKey(entry.Kind, configEntryName(entry)), entry),
       ),
     deleteConfigEntry: (kind, name) =>
-      oneAtATime(plan, 'config-entries', plan.delete(plan.tables().configEntries, configEntryKey(kind, name))),
+      serializeTableWrites(
+        plan,
+        'config-entries',
+        plan.delete(plan.tables().configEntries, configEntryKey(kind, name)),
+      ),
   }
 }

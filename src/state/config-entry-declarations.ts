@@ -12,8 +12,8 @@ export const configEntryKey = (kind: string, name: string): string => joinKey('c
 
 export const configEntriesTable: TableDeclaration<ConfigEntry> = {
   name: 'config-entries',
-  shape: configEntryShape,
-  fits: (entry, key) => rawKey(entry.Kind, foldCase(configEntryName(entry))) === key,
+  schema: configEntryShape,
+  matchesKey: (entry, key) => rawKey(entry.Kind, foldCase(configEntryName(entry))) === key,
   indexes: {
     kind: { of: ({ Kind }) => [Kind] },
   },

@@ -12,9 +12,9 @@ import {
   isConfigEntryKind,
   ServiceDefaults,
 } from '#codec'
-import type { RecordShape } from './records.ts'
+import type { RecordSchema } from './records.ts'
 
-export const configEntryShape: RecordShape<ConfigEntry> = {
+export const configEntryShape: RecordSchema<ConfigEntry> = {
   kindName: 'ConfigEntry',
   // The fields common to all entries. The state sets the two indexes.
   fields: { Kind: true, Meta: true, Hash: true, CreateIndex: true, ModifyIndex: true },

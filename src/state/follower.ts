@@ -6,10 +6,10 @@
  */
 
 import { type Clock, codeOf, type ErrorCode, type Logger, type Metrics, messageOf, type Timer } from '#base'
-import { type Change, type ChangeBatch, type Engine, type Lease, type Loaded, storeError } from '#store'
+import { type Change, type ChangeBatch, type Engine, type Lease, type LoadResult, storeError } from '#store'
 import { stateError } from './errors.ts'
 import { decodeHeader, encodeHeader, HEADER_KEY, type Header, SCHEMA } from './index-base.ts'
-import type { Rewritten } from './migration.ts'
+import type { MigrationPlan } from './migration.ts'
 import { inTransactions, isOld, OldRecords } from './migrations.ts'
 import { Tables } from './tables.ts'
 import { type StateWatch, Watches } from './watches.ts'
@@ -20,7 +20,7 @@ const RETRY_MS = 1000
  * Stream errors that call for a reload but are not store failures: a restore, compacted history, or a changed index
  * base.
  */
-const LOADS_AGAIN: ReadonlySet<string> = new Set<ErrorCode<typeof storeError | typeof stateError>>([
+const RELOAD_CODES: ReadonlySet<string> = new Set<ErrorCode<typeof storeError | typeof stateError>>([
   'STORE_REPLACED',
   'STORE_HISTORY_GONE',
   'STATE_STREAM_LOST',
@@ -35,7 +35,7 @@ const MIGRATION_LEASE = 'migration'
 const MIGRATION_TTL_MS = 15_000
 
 /** Options of the follower. No returned index is below `indexFloor`. */
-export interface FollowerOptions {
+export interface StoreFollowerOptions {
   readonly engine: Engine
   readonly clock: Clock
   readonly log: Logger
@@ -49,7 +49,7 @@ interface StoredHeader extends Header {
 }
 
 /** The tables as of one revision. */
-interface LoadedTables extends Loaded {
+interface LoadedTables extends LoadResult {
   readonly tables: Tables
   readonly header: StoredHeader
 }
@@ -62,9 +62,9 @@ interface Waiter {
   readonly reject: (error: unknown) => void
 }
 
-export class Follower {
+export class StoreFollower {
   readonly watches = new Watches()
-  readonly #options: FollowerOptions
+  readonly #options: StoreFollowerOptions
   #tables = new Tables(0)
   #header: StoredHeader = NO_HEADER
   #revision = 0
@@ -78,7 +78,7 @@ export class Follower {
   readonly #onReplaced = new Set<() => void>()
   readonly #closing = new AbortController()
 
-  constructor(options: FollowerOptions) {
+  constructor(options: StoreFollowerOptions) {
     this.#options = options
   }
 
@@ -146,19 +146,19 @@ export class Follower {
 
   /** Reloads until no old-schema records remain and the index base used for loading matches the stored one. */
   async #load(): Promise<LoadedTables> {
-    let turn: Lease | undefined
+    let lease: Lease | undefined
     try {
       return await this.#loadUntilCurrent(async () => {
-        turn ??= this.#options.engine.lease(MIGRATION_LEASE, { ttlMs: MIGRATION_TTL_MS, holder: MIGRATION_LEASE })
-        await turn.acquire(this.#closing.signal)
+        lease ??= this.#options.engine.lease(MIGRATION_LEASE, { ttlMs: MIGRATION_TTL_MS, holder: MIGRATION_LEASE })
+        await lease.acquire(this.#closing.signal)
       })
     } finally {
-      await turn?.release()
+      await lease?.release()
     }
   }
 
-  /** @param takeTurn - waits until no other server is migrating records */
-  async #loadUntilCurrent(takeTurn: () => Promise<void>): Promise<LoadedTables> {
+  /** @param acquireMigrationLease - waits until no other server is migrating records */
+  async #loadUntilCurrent(acquireMigrationLease: () => Promise<void>): Promise<LoadedTables> {
     let base = this.#tables.base
     for (let loads = 1; loads <= MAX_LOADS; loads++) {
       const found = await this.#loadOnce(base).catch((error: unknown) => {
@@ -172,7 +172,7 @@ export class Follower {
       const least = Math.max(this.#options.indexFloor, this.#index) - revision
       const rewritten = old.rewritten()
       if (rewritten) {
-        await takeTurn()
+        await acquireMigrationLease()
         await this.#migrate(rewritten, header)
       } else if (header.revision === 0 || least > header.indexBase) {
         await this.#writeHeader({ ...header, indexBase: Math.max(least, header.indexBase, 0) })
@@ -199,7 +199,7 @@ export class Follower {
   }
 
   /** Rewrites old records. If another server wins the race, the next load finds whatever remains. */
-  async #migrate({ steps, renamed }: Rewritten, header: StoredHeader): Promise<void> {
+  async #migrate({ steps, renamed }: MigrationPlan, header: StoredHeader): Promise<void> {
     const { engine, log } = this.#options
     log.info('migrating records written by an earlier release', { records: steps.length, schema: SCHEMA })
     await engine.raiseVersion()
@@ -236,7 +236,7 @@ export class Follower {
     }
     // All changes are decoded before any is applied.
     const prepared = batch.changes.map((change) => {
-      if (change.key === HEADER_KEY) this.#takeHeader(change)
+      if (change.key === HEADER_KEY) this.#applyHeader(change)
       if (change.value !== null && isOld(change.key)) {
         throw stateError('STATE_STREAM_LOST', {
           reason: 'a server of an earlier release wrote a record in the old format',
@@ -252,7 +252,7 @@ export class Follower {
     this.#fire(this.watches.take(touched))
   }
 
-  #takeHeader({ value, modRevision }: Change): void {
+  #applyHeader({ value, modRevision }: Change): void {
     const header = value === null ? NO_HEADER : { ...decodeHeader(value), revision: modRevision }
     if (header.indexBase !== this.#tables.base) {
       throw stateError('STATE_STREAM_LOST', { reason: 'another server changed the index base' })
@@ -289,7 +289,7 @@ export class Follower {
     this.#unsubscribe()
     const code = codeOf(cause)
     // For these errors, waiters are resolved after the reload: the store is healthy and revisions continue.
-    if (!LOADS_AGAIN.has(code ?? '')) this.#lose(cause)
+    if (!RELOAD_CODES.has(code ?? '')) this.#lose(cause)
     void this.#restart()
   }
 

@@ -35,7 +35,7 @@ export function firstPart(key: string): string {
  * Returns a suffix of a string as a flat copy. slice() returns a view, which retains the whole string and takes three
  * times as long to compare.
  */
-export function restOf(text: string, start: number): string {
+export function copySuffix(text: string, start: number): string {
   return [text.charAt(start), text.slice(start + 1)].join('')
 }
 
@@ -43,7 +43,7 @@ const BEYOND = /[\ud800-\uffff]/
 const SURROGATES_END = 0xe000
 
 /** Returns a sort key whose UTF-16 order equals the UTF-8 byte order of `key`. Prefixes remain prefixes. */
-export function orderOf(key: string): string {
+export function sortKeyOf(key: string): string {
   if (!BEYOND.test(key)) return key
   return key.replace(/[\ud800-\uffff]/g, (unit) => {
     const code = unit.charCodeAt(0)

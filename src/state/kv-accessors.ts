@@ -2,8 +2,8 @@
  * Read (ReadTx) and write (WriteTx) accessors for the KV store. Locks are in session-accessors.ts.
  */
 import type { DirEntry } from '#codec'
-import { orderOf } from './keys.ts'
-import type { Plan } from './plan.ts'
+import { sortKeyOf } from './keys.ts'
+import type { WritePlan } from './plan.ts'
 import type { ReadSource } from './tables.ts'
 
 /** A missing key or empty prefix still has an index: the index of the last deletion there. */
@@ -38,7 +38,7 @@ function kvReader(source: ReadSource): KvReader {
     const tables = source.tables()
     source.see(tables.kvPrefixTopic(prefix))
     const out: T[] = []
-    tables.kv.rows.visit(orderOf(prefix), (row) => {
+    tables.kv.rows.visit(sortKeyOf(prefix), (row) => {
       out.push(make(row.value))
       return true
     })
@@ -61,14 +61,14 @@ function kvReader(source: ReadSource): KvReader {
   }
 }
 
-export function kvWrites(plan: Plan): KvWrites {
+export function kvWrites(plan: WritePlan): KvWrites {
   return {
     putKv: (entry) => plan.put(plan.tables().kv, entry.Key, entry),
     deleteKv: (key) => plan.delete(plan.tables().kv, key),
     deleteKvTree(prefix) {
       const { kv } = plan.tables()
       const keys: string[] = []
-      kv.rows.visit(orderOf(prefix), ({ key }) => {
+      kv.rows.visit(sortKeyOf(prefix), ({ key }) => {
         keys.push(key)
         return keys.length < plan.bulkLimit
       })

@@ -39,8 +39,8 @@ function kvSlots(key: string): readonly string[] {
 
 export const kvTable: TableDeclaration<DirEntry> = {
   name: 'kv',
-  shape: DirEntry,
-  fits: (entry, key) => entry.Key === key,
+  schema: DirEntry,
+  matchesKey: (entry, key) => entry.Key === key,
   // A key that is unlocked or deleted records its index in the table's slot, which needs no extra key.
   indexes: { session: { of: ({ Session }) => (Session === '' ? [] : [foldCase(Session)]), slot: () => 'kv' } },
   slots: kvSlots,

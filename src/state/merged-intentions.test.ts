@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
 import { HttpPermission, IntentionPermission, ServiceIntentions, SourceIntention } from '#codec'
-import { withoutMoreThan } from './merged-intentions.ts'
+import { intersectIntentions } from './merged-intentions.ts'
 
 const CALLERS = ['web', 'νίκος', 'api']
 /** 'get' and 'post' allow some requests. */
@@ -26,7 +26,7 @@ function allowed({ Sources }: ServiceIntentions, caller: string, byDefault: bool
   return rule?.Action === 'allow' || (rule === undefined && byDefault) ? all : []
 }
 
-test('withoutMoreThan() allows no request that one of both does not, and is done once', () => {
+test('intersectIntentions() allows no request that one of both does not, and is done once', () => {
   const random = seededRandom(1)
   const pick = <T>(from: readonly T[]): T => from[random.int(from.length)] as T
   const entry = () => {
@@ -39,9 +39,9 @@ test('withoutMoreThan() allows no request that one of both does not, and is done
   }
   for (let round = 0; round < 5_000; round++) {
     const [one, other] = [entry(), entry()]
-    const both = withoutMoreThan(one, other)
-    assert.deepEqual(withoutMoreThan(both, other), both)
-    assert.deepEqual(withoutMoreThan(one, one), one)
+    const both = intersectIntentions(one, other)
+    assert.deepEqual(intersectIntentions(both, other), both)
+    assert.deepEqual(intersectIntentions(one, one), one)
     for (const caller of CALLERS) {
       for (const byDefault of [true, false]) {
         const each = [one, other].map((before) => allowed(before, caller, byDefault))
@@ -56,17 +56,17 @@ test('withoutMoreThan() allows no request that one of both does not, and is done
   }
 })
 
-test('withoutMoreThan() denies callers that one of both names with a datacenter', () => {
+test('intersectIntentions() denies callers that one of both names with a datacenter', () => {
   const ofDc2 = { ...sourceOf('web', 'allow'), Datacenter: 'dc2' }
   const one = ServiceIntentions.of({ Sources: [ofDc2, sourceOf('web', 'deny'), sourceOf('api', 'allow')] })
   const other = ServiceIntentions.of({ Sources: [sourceOf('web', 'allow'), sourceOf('api', 'allow')] })
   const both = ServiceIntentions.of({ Sources: [sourceOf('web', 'deny'), sourceOf('api', 'allow')] })
-  assert.deepEqual(withoutMoreThan(one, other), both)
-  assert.deepEqual(withoutMoreThan(other, one), both)
+  assert.deepEqual(intersectIntentions(one, other), both)
+  assert.deepEqual(intersectIntentions(other, one), both)
 })
 
-test('withoutMoreThan() keeps what both allow', () => {
+test('intersectIntentions() keeps what both allow', () => {
   const one = ServiceIntentions.of({ Sources: [sourceOf('web', 'allow'), sourceOf('api', 'get')] })
   const other = ServiceIntentions.of({ Sources: [sourceOf('api', 'get'), sourceOf('*', 'allow')] })
-  assert.deepEqual(withoutMoreThan(one, other), one)
+  assert.deepEqual(intersectIntentions(one, other), one)
 })

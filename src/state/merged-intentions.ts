@@ -17,12 +17,12 @@ const textOf = (value: unknown): string => JSON.stringify(value ?? null)
 const isDeny = ({ Action }: SourceIntention): boolean => Action === 'deny'
 
 /** Returns the intentions of `entry`, restricted to what `other` also allows. Idempotent. */
-export function withoutMoreThan(entry: ServiceIntentions, other: ServiceIntentions): ServiceIntentions {
+export function intersectIntentions(entry: ServiceIntentions, other: ServiceIntentions): ServiceIntentions {
   const both = [sourcesOf(entry), sourcesOf(other)]
   const named = new Map<string, SourceIntention>()
   for (const source of both.flat()) if (!named.has(nameOf(source))) named.set(nameOf(source), source)
   const decided = [...named.values()].map((source) => ({ source, left: strictest(source, both) }))
-  const isClosed = (peer: string) => decided.some(({ left }) => left && isOfAll(left, peer) && isDeny(left))
+  const isClosed = (peer: string) => decided.some(({ left }) => left && isWildcard(left, peer) && isDeny(left))
   const Sources = decided.flatMap(({ source, left }) => left ?? (isClosed(source.Peer) ? denied(source) : []))
   if (entry.JWT === null || other.JWT === null) return { ...entry, Sources, JWT: entry.JWT ?? other.JWT }
   return { ...entry, Sources: textOf(entry.JWT) === textOf(other.JWT) ? Sources : Sources.map(denied) }
@@ -33,17 +33,17 @@ function strictest(
   source: SourceIntention,
   both: readonly (readonly SourceIntention[])[],
 ): SourceIntention | undefined {
-  const said = both.map((sources) => {
+  const matching = both.map((sources) => {
     const own = sources.filter((each) => nameOf(each) === nameOf(source))
-    return own.length > 0 ? own : sources.filter((each) => isOfAll(each, source.Peer))
+    return own.length > 0 ? own : sources.filter((each) => isWildcard(each, source.Peer))
   })
-  if (said.flat().some(isDeny)) return denied(source)
-  const isDecided = said.every(({ length }) => length > 0)
-  const [one, ...more] = said.flat().flatMap(({ Permissions }) => (Permissions?.length ? [Permissions] : []))
+  if (matching.flat().some(isDeny)) return denied(source)
+  const isDecided = matching.every(({ length }) => length > 0)
+  const [one, ...more] = matching.flat().flatMap(({ Permissions }) => (Permissions?.length ? [Permissions] : []))
   if (one === undefined) return isDecided ? source : undefined
   const areSame = more.every((permissions) => textOf(permissions) === textOf(one))
   return isDecided && areSame ? { ...source, Action: '', Permissions: one } : denied(source)
 }
 
-const isOfAll = ({ Name, Peer }: SourceIntention, peer: string): boolean => Name === ANY && Peer === peer
+const isWildcard = ({ Name, Peer }: SourceIntention, peer: string): boolean => Name === ANY && Peer === peer
 const denied = (source: SourceIntention): SourceIntention => ({ ...source, Action: 'deny', Permissions: null })

@@ -15,14 +15,14 @@ import type { StoredRecord, Write } from '#store'
 import { checksTable, coordinatesTable, nodesTable } from './catalog-declarations.ts'
 import { configEntriesTable } from './config-entry-declarations.ts'
 import { firstPart, rawKey } from './keys.ts'
-import { withoutMoreThan } from './merged-intentions.ts'
-import type { Migration, Renamed, Rewritten } from './migration.ts'
+import { intersectIntentions } from './merged-intentions.ts'
+import type { Migration, MigrationPlan, RenamedRecord } from './migration.ts'
 import { createIndexOf, decodeRecord, encodeRecord } from './records.ts'
 import { sessionsTable } from './session-declarations.ts'
 import type { TableDeclaration } from './table.ts'
 
 /** The tables whose keys begin with the name of a node. */
-const OF_NODES: ReadonlySet<string> = new Set(['nodes', 'services', 'checks', 'coordinates'])
+const NODE_TABLES: ReadonlySet<string> = new Set(['nodes', 'services', 'checks', 'coordinates'])
 
 /** A parsed store key. `owner` is the named object: a node name, or a config entry's kind and name. */
 interface KeyParts {
@@ -32,21 +32,21 @@ interface KeyParts {
   readonly rest: string
 }
 
-function placeOf(key: string): KeyParts | undefined {
+function parseKey(key: string): KeyParts | undefined {
   const slash = key.indexOf('/')
   const [table, name] = [key.slice(0, slash), key.slice(slash + 1)]
   if (table === configEntriesTable.name) return { table, owner: name, rest: '' }
-  if (!OF_NODES.has(table)) return undefined
+  if (!NODE_TABLES.has(table)) return undefined
   const owner = firstPart(name)
   return { table, owner, rest: name.slice(owner.length) }
 }
 
 const isNode = ({ table }: KeyParts) => table === nodesTable.name
 /** A unique ID for an owner, because a node and a config entry can have the same name. */
-const idOf = ({ table }: KeyParts, owner: string) => foldCase(OF_NODES.has(table) ? rawKey('', owner) : owner)
+const idOf = ({ table }: KeyParts, owner: string) => foldCase(NODE_TABLES.has(table) ? rawKey('', owner) : owner)
 
 /** A record with its parsed key, and whether it uses the old schema. */
-interface Placed {
+interface ParsedRecord {
   readonly place: KeyParts
   readonly record: StoredRecord
   readonly isOld: boolean
@@ -56,32 +56,32 @@ const isSession = (key: string): boolean => key.startsWith(`${sessionsTable.name
 
 export const finalSigma: Migration = {
   schema: 2,
-  concerns: (key) => (/[ςσ]/.test(key) && placeOf(key) !== undefined) || isSession(key),
-  isOld: (key) => placeOf(key)?.owner.includes('ς') ?? false,
+  concerns: (key) => (/[ςσ]/.test(key) && parseKey(key) !== undefined) || isSession(key),
+  isOld: (key) => parseKey(key)?.owner.includes('ς') ?? false,
   rewrite(records) {
-    const all = records.flatMap((record): Placed[] => {
-      const place = placeOf(record.key)
+    const all = records.flatMap((record): ParsedRecord[] => {
+      const place = parseKey(record.key)
       return place ? [{ place, record, isOld: place.owner.includes('ς') }] : []
     })
     // Services and checks do not prove that a node name is taken, because an interrupted migration may have left them.
-    const named = all.filter(({ place }) => isNode(place) || !OF_NODES.has(place.table))
+    const named = all.filter(({ place }) => isNode(place) || !NODE_TABLES.has(place.table))
     /** Names in use, with their original spelling. */
     const taken = new Map<string, string>()
     for (const { place, record, isOld } of named) {
       if (!isOld) taken.set(idOf(place, place.owner), spellingOf(place, record))
     }
     /** The suffix for each old owner. */
-    const endings = new Map<string, string>()
-    const endingOf = ({ table, owner }: KeyParts) => endings.get(rawKey(String(OF_NODES.has(table)), owner)) ?? ''
-    const renamed: Renamed[] = []
+    const suffixes = new Map<string, string>()
+    const suffixOf = ({ table, owner }: KeyParts) => suffixes.get(rawKey(String(NODE_TABLES.has(table)), owner)) ?? ''
+    const renamed: RenamedRecord[] = []
     for (const { place, record } of named.filter(({ isOld }) => isOld)) {
       const spelling = spellingOf(place, record)
-      const ending = freeEnding(place, spelling, taken)
-      taken.set(idOf(place, place.owner + ending), spelling + ending)
-      endings.set(rawKey(String(OF_NODES.has(place.table)), place.owner), ending)
-      if (ending !== '') renamed.push(renamedTo(place, spelling, ending))
+      const suffix = freeSuffix(place, spelling, taken)
+      taken.set(idOf(place, place.owner + suffix), spelling + suffix)
+      suffixes.set(rawKey(String(NODE_TABLES.has(place.table)), place.owner), suffix)
+      if (suffix !== '') renamed.push(renamedTo(place, spelling, suffix))
     }
-    const limited = limitIntentions(named, endingOf, taken)
+    const limited = limitIntentions(named, suffixOf, taken)
     // The store is reloaded after these steps.
     if (limited.steps.length > 0) return limited
     const revisions = new Map(records.map(({ key, modRevision }) => [key, modRevision]))
@@ -89,22 +89,22 @@ export const finalSigma: Migration = {
       .filter(({ isOld }) => isOld)
       .sort((one, other) => Number(isNode(one.place)) - Number(isNode(other.place)))
       .map(({ place, record }): Write[] => {
-        const ending = endingOf(place)
-        const key = keyWith(place, ending)
-        const value = ending === '' ? record.value : withEnding(place, record, ending)
+        const suffix = suffixOf(place)
+        const key = keyWith(place, suffix)
+        const value = suffix === '' ? record.value : withSuffix(place, record, suffix)
         return [
           { key: record.key, value: null, expect: record.modRevision },
           { key, value, expect: revisions.get(key) ?? 0 },
         ]
       })
-    return { steps: [...sessionsOfRenamed(records, endingOf), ...steps], renamed }
+    return { steps: [...sessionsOfRenamed(records, suffixOf), ...steps], renamed }
   },
 }
 
-const keyWith = ({ table, owner, rest }: KeyParts, ending: string) => `${table}/${foldCase(owner + ending)}${rest}`
+const keyWith = ({ table, owner, rest }: KeyParts, suffix: string) => `${table}/${foldCase(owner + suffix)}${rest}`
 
-function renamedTo(place: KeyParts, from: string, ending: string): Renamed {
-  return { what: isNode(place) ? 'node' : firstPart(place.owner), from, to: from + ending }
+function renamedTo(place: KeyParts, from: string, suffix: string): RenamedRecord {
+  return { what: isNode(place) ? 'node' : firstPart(place.owner), from, to: from + suffix }
 }
 
 /**
@@ -112,49 +112,49 @@ function renamedTo(place: KeyParts, from: string, ending: string): Renamed {
  * suffixed name.
  */
 function limitIntentions(
-  named: readonly Placed[],
-  endingOf: (place: KeyParts) => string,
+  named: readonly ParsedRecord[],
+  suffixOf: (place: KeyParts) => string,
   taken: Map<string, string>,
-): Rewritten {
+): MigrationPlan {
   const steps: Write[][] = []
-  const renamed: Renamed[] = []
+  const renamed: RenamedRecord[] = []
   const intentions = named.filter(({ place }) => firstPart(place.owner) === 'service-intentions')
-  const losers = intentions.filter(({ place }) => endingOf(place) !== '')
-  const winners = intentions.filter(({ place }) => endingOf(place) === '')
+  const losers = intentions.filter(({ place }) => suffixOf(place) !== '')
+  const winners = intentions.filter(({ place }) => suffixOf(place) === '')
   for (const { place, record } of winners) {
     const others = losers.filter((other) => keyWith(other.place, '') === keyWith(place, ''))
     // Clear the hash, or secondaries would consider their replica up to date.
     const before: ServiceIntentions = { ...intentionsIn(record), Hash: 0 }
-    const now = others.reduce((entry, other) => withoutMoreThan(entry, intentionsIn(other.record)), before)
-    const bytesOf = (entry: ServiceIntentions) => encodeRecord(configEntriesTable.shape, entry, createIndexOf(before))
+    const now = others.reduce((entry, other) => intersectIntentions(entry, intentionsIn(other.record)), before)
+    const bytesOf = (entry: ServiceIntentions) => encodeRecord(configEntriesTable.schema, entry, createIndexOf(before))
     const value = bytesOf(now)
     if (value.equals(bytesOf(before))) continue
     const spelling = spellingOf(place, record)
-    const ending = freeEnding(place, spelling, taken, 2)
-    taken.set(idOf(place, place.owner + ending), spelling + ending)
-    renamed.push(renamedTo(place, spelling, ending))
+    const suffix = freeSuffix(place, spelling, taken, 2)
+    taken.set(idOf(place, place.owner + suffix), spelling + suffix)
+    renamed.push(renamedTo(place, spelling, suffix))
     steps.push([
       { key: record.key, value, expect: record.modRevision },
-      { key: keyWith(place, ending), value: withEnding(place, record, ending), expect: 0 },
+      { key: keyWith(place, suffix), value: withSuffix(place, record, suffix), expect: 0 },
     ])
   }
   return { steps, renamed }
 }
 
 function intentionsIn({ key, value }: StoredRecord): ServiceIntentions {
-  const entry = decodeRecord(configEntriesTable.shape, configEntriesTable.name, key, value)
+  const entry = decodeRecord(configEntriesTable.schema, configEntriesTable.name, key, value)
   return entry.Kind === 'service-intentions' ? entry : ServiceIntentions.of()
 }
 
 /** Updates the sessions of renamed nodes. A session refers to its node by name and is invalidated with it. */
-function sessionsOfRenamed(records: readonly StoredRecord[], endingOf: (place: KeyParts) => string): Write[][] {
+function sessionsOfRenamed(records: readonly StoredRecord[], suffixOf: (place: KeyParts) => string): Write[][] {
   return records.flatMap(({ key, value, modRevision }) => {
     if (!isSession(key)) return []
-    const session = decodeRecord(sessionsTable.shape, sessionsTable.name, key, value)
-    const ending = endingOf({ table: nodesTable.name, owner: session.Node.toLowerCase(), rest: '' })
-    if (ending === '') return []
-    const moved = { ...session, Node: session.Node + ending }
-    const bytes = encodeRecord(sessionsTable.shape, moved, createIndexOf(session))
+    const session = decodeRecord(sessionsTable.schema, sessionsTable.name, key, value)
+    const suffix = suffixOf({ table: nodesTable.name, owner: session.Node.toLowerCase(), rest: '' })
+    if (suffix === '') return []
+    const moved = { ...session, Node: session.Node + suffix }
+    const bytes = encodeRecord(sessionsTable.schema, moved, createIndexOf(session))
     return [[{ key, value: bytes, expect: modRevision }]]
   })
 }
@@ -165,31 +165,31 @@ function sessionsOfRenamed(records: readonly StoredRecord[], endingOf: (place: K
  *
  * @param first - 2 for a copy, which always needs a suffix
  */
-function freeEnding(place: KeyParts, spelling: string, taken: ReadonlyMap<string, string>, first = 1): string {
+function freeSuffix(place: KeyParts, spelling: string, taken: ReadonlyMap<string, string>, first = 1): string {
   for (let number = first; ; number++) {
-    const ending = number === 1 ? '' : `-${number}`
-    const holder = taken.get(idOf(place, place.owner + ending))
-    const isSame = first === 1 && holder?.toLowerCase() === (spelling + ending).toLowerCase()
-    if (holder === undefined || isSame) return ending
+    const suffix = number === 1 ? '' : `-${number}`
+    const holder = taken.get(idOf(place, place.owner + suffix))
+    const isSame = first === 1 && holder?.toLowerCase() === (spelling + suffix).toLowerCase()
+    if (holder === undefined || isSame) return suffix
   }
 }
 
 function spellingOf({ table, owner }: KeyParts, { value }: StoredRecord): string {
   return table === nodesTable.name
-    ? decodeRecord(nodesTable.shape, table, owner, value).Node
-    : configEntryName(decodeRecord(configEntriesTable.shape, table, owner, value))
+    ? decodeRecord(nodesTable.schema, table, owner, value).Node
+    : configEntryName(decodeRecord(configEntriesTable.schema, table, owner, value))
 }
 
 /** Re-encodes a record with its owner's new name, if the record contains that name. */
-function withEnding({ table }: KeyParts, { key, value }: StoredRecord, ending: string): Uint8Array {
-  const changed = <T extends object>({ name, shape }: TableDeclaration<T>, change: (found: T) => object) => {
+function withSuffix({ table }: KeyParts, { key, value }: StoredRecord, suffix: string): Uint8Array {
+  const changed = <T extends object>({ name, schema: shape }: TableDeclaration<T>, change: (found: T) => object) => {
     const found = decodeRecord(shape, name, key, value)
     return encodeRecord(shape, Object.assign({}, found, change(found)), createIndexOf(found))
   }
-  const ofNode = (found: { readonly Node: string }) => ({ Node: found.Node + ending })
+  const ofNode = (found: { readonly Node: string }) => ({ Node: found.Node + suffix })
   if (table === nodesTable.name) return changed(nodesTable, ofNode)
   if (table === checksTable.name) return changed(checksTable, ofNode)
   if (table === coordinatesTable.name) return changed(coordinatesTable, ofNode)
   if (table !== configEntriesTable.name) return value
-  return changed(configEntriesTable, (found) => ({ Name: configEntryName(found) + ending }))
+  return changed(configEntriesTable, (found) => ({ Name: configEntryName(found) + suffix }))
 }

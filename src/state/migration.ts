@@ -13,18 +13,18 @@ export interface Migration {
   /** Whether the record under this key has an earlier schema and must not be loaded into a table. */
   isOld(key: string): boolean
   /** Computes the ordered writes from all records that the migration is concerned with. */
-  rewrite(records: readonly StoredRecord[]): Rewritten
+  rewrite(records: readonly StoredRecord[]): MigrationPlan
 }
 
 /** A migration's writes, and the records that had to be renamed. */
-export interface Rewritten {
+export interface MigrationPlan {
   /** The steps, in order. Each step deletes a record and writes its replacement in one transaction. */
   readonly steps: readonly (readonly Write[])[]
-  readonly renamed: readonly Renamed[]
+  readonly renamed: readonly RenamedRecord[]
 }
 
 /** A record that was renamed because its name collides under this release's rules. */
-export interface Renamed {
+export interface RenamedRecord {
   readonly what: string
   readonly from: string
   readonly to: string

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type LogFields, type Logger, silentLogger } from '#base'
 import { ServiceDefaults, ServiceIntentions, Session, SourceIntention } from '#codec'
-import { type Content, type Engine, openMemory } from '#store'
+import { type Engine, type KeyValueRecord, openMemory } from '#store'
 import { configEntriesTable } from './config-entry-declarations.ts'
 import { earlierNode } from './earlier-fixture.ts'
 import { encodeHeader, HEADER_KEY, SCHEMA } from './index-base.ts'
@@ -12,13 +12,13 @@ import { RecordCheck } from './restore.ts'
 import type { State } from './state.ts'
 import { entry, stateOver, withState } from './test-state.ts'
 
-const defaults = (name: string, Meta: Record<string, string> | null = null): Content => ({
+const defaults = (name: string, Meta: Record<string, string> | null = null): KeyValueRecord => ({
   key: `config-entries/service-defaults\0${name.toLowerCase()}`,
-  value: encodeRecord(configEntriesTable.shape, ServiceDefaults.of({ Name: name, Protocol: 'http', Meta }), 0),
+  value: encodeRecord(configEntriesTable.schema, ServiceDefaults.of({ Name: name, Protocol: 'http', Meta }), 0),
 })
 
 /** An engine with what a server of schema 1 left in it. */
-async function withEarlier(records: readonly Content[], use: (engine: Engine) => Promise<void>): Promise<void> {
+async function withEarlier(records: readonly KeyValueRecord[], use: (engine: Engine) => Promise<void>): Promise<void> {
   const engine = await openMemory()
   try {
     const header = { key: HEADER_KEY, value: encodeHeader({ schema: 1, indexBase: 3 }) }
@@ -90,9 +90,9 @@ test('two names that have become one both stay, and the log names the one that h
 
 test('whom one of two names that became one denied is still denied, and sessions stay with their node', async () => {
   const allow = (Name: string, Action = 'allow') => SourceIntention.of({ Name, Action, Type: 'consul' })
-  const intentions = (Name: string, Sources: readonly SourceIntention[]): Content => ({
+  const intentions = (Name: string, Sources: readonly SourceIntention[]): KeyValueRecord => ({
     key: `config-entries/service-intentions\0${Name.toLowerCase()}`,
-    value: encodeRecord(configEntriesTable.shape, ServiceIntentions.of({ Name, Sources }), 0),
+    value: encodeRecord(configEntriesTable.schema, ServiceIntentions.of({ Name, Sources }), 0),
   })
   const ID = '0d4f1c9e-1111-4111-8111-111111111111'
   const session = { key: `sessions/${ID}`, value: encodeRecord(Session, Session.of({ ID, Node: 'Νίκος' }), 0) }
@@ -177,11 +177,11 @@ test('data without old records keeps its schema until it is raised, so that the 
   withEarlier([...earlierNode('n1', ['web'])], async (engine) => {
     const state = await stateOver(engine)
     await state.write((tx) => tx.putKv(entry('a')))
-    assert.deepEqual([state.isOfEarlierSchema, await schemaOf(engine)], [true, 1])
+    assert.deepEqual([state.hasEarlierSchema, await schemaOf(engine)], [true, 1])
     await state.raiseSchema()
     assert.equal(await schemaOf(engine), SCHEMA)
     await state.consistent()
-    assert.equal(state.isOfEarlierSchema, false)
+    assert.equal(state.hasEarlierSchema, false)
     await state.close()
   }))
 

@@ -9,12 +9,12 @@
  * To add a migration, create a file in this directory, add it to MIGRATIONS, and increment STORE_VERSION.
  */
 import { MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS, type StoredRecord, type Write } from '#store'
-import type { Migration, Rewritten } from './migration.ts'
+import type { Migration, MigrationPlan } from './migration.ts'
 import { finalSigma } from './migration-final-sigma.ts'
 
 const MIGRATIONS: readonly Migration[] = [finalSigma]
 /** Space reserved in each transaction for the header, which the first transaction also writes. */
-const ROOM_BYTES = 1_024
+const HEADER_RESERVE_BYTES = 1_024
 
 /** Whether the record under this key has an earlier schema. */
 export const isOld = (key: string): boolean => MIGRATIONS.some((migration) => migration.isOld(key))
@@ -43,14 +43,14 @@ export class OldRecords {
    * Returns the writes of the first pending migration, or undefined if there is none. Reload the store after committing
    * them.
    */
-  rewritten(): Rewritten | undefined {
+  rewritten(): MigrationPlan | undefined {
     const first = MIGRATIONS.find((migration) => this.#needed.has(migration))
     return first?.rewrite(this.#found.get(first) ?? [])
   }
 }
 
 /** Packs steps into as few transactions as possible, leaving room in each for one more small record. */
-export function inTransactions(steps: Rewritten['steps']): Write[][] {
+export function inTransactions(steps: MigrationPlan['steps']): Write[][] {
   const transactions: Write[][] = []
   let bytes = 0
   for (const step of steps) {
@@ -59,7 +59,7 @@ export function inTransactions(steps: Rewritten['steps']): Write[][] {
     if (
       last &&
       last.length + step.length < MAX_TRANSACTION_KEYS &&
-      bytes + size <= MAX_TRANSACTION_BYTES - ROOM_BYTES
+      bytes + size <= MAX_TRANSACTION_BYTES - HEADER_RESERVE_BYTES
     ) {
       last.push(...step)
       bytes += size

@@ -1,9 +1,9 @@
 /**
  * Read and write accessors for datacenter-level records: federation states, autopilot settings and replication state.
  */
-import { type AutopilotConfig, CopyingTerm, type DataSet, type FederationState, type FollowedPrimary } from '#codec'
-import { autopilotKey, copyingTermKey, dataSetKey, followedPrimaryKey } from './operator-declarations.ts'
-import type { Plan } from './plan.ts'
+import { type AutopilotConfig, type DataSet, type FederationState, type FollowedPrimary, ReplicationTerm } from '#codec'
+import { autopilotKey, dataSetKey, followedPrimaryKey, replicationTermKey } from './operator-declarations.ts'
+import type { WritePlan } from './plan.ts'
 import { values } from './table.ts'
 import type { ReadSource } from './tables.ts'
 
@@ -20,7 +20,7 @@ export interface OperatorReads {
   /** Returns the primary that this secondary replicates from, or undefined before the first contact. */
   followedPrimary(): FollowedPrimary | undefined
   /** Returns the index at which a server last started replicating from the primary, or 0 if none has. */
-  copyingSince(): number
+  replicationTermIndex(): number
   /** Returns undefined until the first server has initialized the data set. */
   dataSet(): DataSet | undefined
 }
@@ -32,8 +32,8 @@ export interface OperatorWrites {
   putAutopilotConfig(config: AutopilotConfig): boolean
   putFollowedPrimary(followed: FollowedPrimary): boolean
   putDataSet(dataSet: DataSet): boolean
-  /** Starts a new replication term. copyingSince() then returns the index of this transaction. */
-  beginCopying(): void
+  /** Starts a new replication term. replicationTermIndex() then returns the index of this transaction. */
+  beginReplicationTerm(): void
 }
 
 export function operatorReads(source: ReadSource): OperatorReads {
@@ -49,10 +49,10 @@ export function operatorReads(source: ReadSource): OperatorReads {
       source.see(followedPrimary.recordTopic(followedPrimaryKey))
       return followedPrimary.get(followedPrimaryKey)?.value
     },
-    copyingSince: () => {
-      const { copyingTerm } = source.tables()
-      source.see(copyingTerm.recordTopic(copyingTermKey))
-      return copyingTerm.get(copyingTermKey)?.value.ModifyIndex ?? 0
+    replicationTermIndex: () => {
+      const { replicationTerm: copyingTerm } = source.tables()
+      source.see(copyingTerm.recordTopic(replicationTermKey))
+      return copyingTerm.get(replicationTermKey)?.value.ModifyIndex ?? 0
     },
     dataSet: () => {
       const { dataSet } = source.tables()
@@ -77,17 +77,17 @@ function federationStatesReader(source: ReadSource): FederationStatesReader {
   }
 }
 
-export function operatorWrites(plan: Plan): OperatorWrites {
+export function operatorWrites(plan: WritePlan): OperatorWrites {
   return {
     putFederationState: (state) => plan.put(plan.tables().federationStates, state.Datacenter, state),
     deleteFederationState: (datacenter) => plan.delete(plan.tables().federationStates, datacenter),
     putAutopilotConfig: (config) => plan.put(plan.tables().autopilot, autopilotKey, config),
     putFollowedPrimary: (followed) => plan.put(plan.tables().followedPrimary, followedPrimaryKey, followed),
     putDataSet: (dataSet) => plan.put(plan.tables().dataSet, dataSetKey, dataSet),
-    beginCopying() {
-      const { copyingTerm } = plan.tables()
-      const before = copyingTerm.get(copyingTermKey)?.value.Number ?? 0
-      plan.put(copyingTerm, copyingTermKey, CopyingTerm.of({ Number: before + 1 }))
+    beginReplicationTerm() {
+      const { replicationTerm: copyingTerm } = plan.tables()
+      const before = copyingTerm.get(replicationTermKey)?.value.Number ?? 0
+      plan.put(copyingTerm, replicationTermKey, ReplicationTerm.of({ Number: before + 1 }))
     },
   }
 }

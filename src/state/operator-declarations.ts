@@ -2,14 +2,14 @@
  * Declares the datacenter-level tables: federation states, and single-record tables for the autopilot configuration,
  * the replicated primary, the replication term and the data set ID.
  */
-import { AutopilotConfig, CopyingTerm, DataSet, FederationState, FollowedPrimary } from '#codec'
+import { AutopilotConfig, DataSet, FederationState, FollowedPrimary, ReplicationTerm } from '#codec'
 import { joinKey } from './keys.ts'
 import type { TableDeclaration } from './table.ts'
 
 export const federationStatesTable: TableDeclaration<FederationState> = {
   name: 'federation-states',
-  shape: FederationState,
-  fits: (state, key) => state.Datacenter === key,
+  schema: FederationState,
+  matchesKey: (state, key) => state.Datacenter === key,
   indexes: {},
 }
 
@@ -18,8 +18,8 @@ export const autopilotKey: string = joinKey('autopilot-config', ONLY)
 
 export const autopilotTable: TableDeclaration<AutopilotConfig> = {
   name: 'autopilot-config',
-  shape: AutopilotConfig,
-  fits: (_, key) => key === ONLY,
+  schema: AutopilotConfig,
+  matchesKey: (_, key) => key === ONLY,
   indexes: {},
 }
 
@@ -27,17 +27,17 @@ export const followedPrimaryKey: string = joinKey('followed-primary', ONLY)
 
 export const followedPrimaryTable: TableDeclaration<FollowedPrimary> = {
   name: 'followed-primary',
-  shape: FollowedPrimary,
-  fits: (_, key) => key === ONLY,
+  schema: FollowedPrimary,
+  matchesKey: (_, key) => key === ONLY,
   indexes: {},
 }
 
-export const copyingTermKey: string = joinKey('copying-term', ONLY)
+export const replicationTermKey: string = joinKey('copying-term', ONLY)
 
-export const copyingTermTable: TableDeclaration<CopyingTerm> = {
+export const replicationTermTable: TableDeclaration<ReplicationTerm> = {
   name: 'copying-term',
-  shape: CopyingTerm,
-  fits: (_, key) => key === ONLY,
+  schema: ReplicationTerm,
+  matchesKey: (_, key) => key === ONLY,
   indexes: {},
 }
 
@@ -45,7 +45,7 @@ export const dataSetKey: string = joinKey('data-set', ONLY)
 
 export const dataSetTable: TableDeclaration<DataSet> = {
   name: 'data-set',
-  shape: DataSet,
-  fits: (_, key) => key === ONLY,
+  schema: DataSet,
+  matchesKey: (_, key) => key === ONLY,
   indexes: {},
 }

@@ -19,7 +19,7 @@ const MAX_ROUND_KEYS = 96
 const MAX_ROUND_BYTES = MAX_TRANSACTION_BYTES - 4 * MAX_KEY_BYTES
 
 /** The placeholder value of tombstone slots and guards. Only their revision matters. */
-const MARK = { value: Buffer.from([1]) }
+const PLACEHOLDER = { value: Buffer.from([1]) }
 const DELETED = { value: null }
 
 /** Thrown to abort the callback when a round of a bulk deletion is full. */
@@ -46,7 +46,7 @@ export interface PlannedTransaction {
 interface PlanOptions {
   readonly resumed?: boolean
   readonly whole?: boolean
-  readonly grounds?: readonly RecordVersion[] | undefined
+  readonly preconditions?: readonly RecordVersion[] | undefined
 }
 
 interface PutOptions {
@@ -57,7 +57,7 @@ interface PutOptions {
 }
 
 /** Collects one write's changes. The instance is reused across writes, because its WriteTx is expensive to create. */
-export class Plan {
+export class WritePlan {
   #resumed = false
   #whole = false
   #tables: Tables
@@ -66,7 +66,7 @@ export class Plan {
   #bulk = new Map<string, Planned>()
   #conditions = new Map<string, number>()
   /** ACL preconditions of the whole write. Many writes share them, so these keys are not locked in the WriteGate. */
-  #grounds: readonly RecordVersion[] = []
+  #preconditions: readonly RecordVersion[] = []
   /** For each changed existing record, the tombstone slots of the lists that it has left. */
   #tombstones = new Map<string, () => Iterable<string>>()
   #undo: (() => void)[] = []
@@ -75,7 +75,7 @@ export class Plan {
   #roundFull = false
   /** Whether the current changes must be committed in the same round. */
   #together = false
-  #over = true
+  #closed = true
 
   constructor(tables: Tables) {
     this.#tables = tables
@@ -87,10 +87,14 @@ export class Plan {
    * @param revision - the provisional revision of uncommitted records
    * @param resumed - whether an earlier round of the same write was committed
    * @param whole - commit everything in one transaction, never in rounds
-   * @param grounds - records that must be unchanged at the commit
+   * @param preconditions - records that must be unchanged at the commit
    */
-  begin(tables: Tables, revision: number, { resumed = false, whole = false, grounds = [] }: PlanOptions = {}): void {
-    this.#grounds = grounds
+  begin(
+    tables: Tables,
+    revision: number,
+    { resumed = false, whole = false, preconditions = [] }: PlanOptions = {},
+  ): void {
+    this.#preconditions = preconditions
     this.#tables = tables
     this.#revision = revision
     this.#resumed = resumed
@@ -104,7 +108,7 @@ export class Plan {
     this.#roundBytes = 0
     this.#roundFull = false
     this.#together = false
-    this.#over = false
+    this.#closed = false
   }
 
   get resumed(): boolean {
@@ -123,7 +127,7 @@ export class Plan {
 
   /** @throws STATE_TRANSACTION_OVER */
   tables(): Tables {
-    if (this.#over) throw stateError('STATE_TRANSACTION_OVER', {})
+    if (this.#closed) throw stateError('STATE_TRANSACTION_OVER', {})
     return this.#tables
   }
 
@@ -160,7 +164,7 @@ export class Plan {
   /** Makes concurrent writes that rely on this guard fail. Any number of writes may touch a guard concurrently. */
   touchGuard(name: string): void {
     const key = this.#tables.guards.keyOf(name)
-    this.#write(this.#writes, key, MARK, this.#conditions.get(key) ?? this.#writes.get(key)?.expect)
+    this.#write(this.#writes, key, PLACEHOLDER, this.#conditions.get(key) ?? this.#writes.get(key)?.expect)
   }
 
   /** Touches a guard exclusively: only one of several concurrent transactions succeeds. */
@@ -189,7 +193,7 @@ export class Plan {
     const created =
       old && 'CreateIndex' in old.value ? Number(old.value.CreateIndex) - this.#tables.base : this.#revision
     const next = table.stamp(record, key, created, this.#revision)
-    this.#plan(this.#placeFor(bulk, table.storedKey(key), bytes), table, key, old, next, { value: bytes, record })
+    this.#plan(this.#targetFor(bulk, table.storedKey(key), bytes), table, key, old, next, { value: bytes, record })
     this.#endFullRound()
     return true
   }
@@ -198,7 +202,7 @@ export class Plan {
   delete<T extends object>(table: Table<T>, key: string, bulk = false): boolean {
     const old = table.get(key)
     if (old === undefined) return false
-    this.#plan(this.#placeFor(bulk, table.storedKey(key), null), table, key, old, undefined, DELETED)
+    this.#plan(this.#targetFor(bulk, table.storedKey(key), null), table, key, old, undefined, DELETED)
     this.#endFullRound()
     return true
   }
@@ -212,7 +216,7 @@ export class Plan {
   }
 
   /** Selects the map for a change, first ending the round if a bulk change does not fit. */
-  #placeFor(bulk: boolean | undefined, stored: string, bytes: Buffer | null): Map<string, Planned> {
+  #targetFor(bulk: boolean | undefined, stored: string, bytes: Buffer | null): Map<string, Planned> {
     if (!bulk || this.#whole) return this.#writes
     const own = Buffer.byteLength(stored) + (bytes?.byteLength ?? 0)
     if (this.#bulk.size > 0 && !this.#together && this.#roundBytes + own > MAX_ROUND_BYTES) this.#endRound()
@@ -223,7 +227,7 @@ export class Plan {
   #endFullRound(): void {
     // Conditions are committed with the round and count against the same limit.
     if (this.#bulk.size === 0 || this.#together) return
-    if (this.#bulk.size + this.#conditions.size + this.#grounds.length >= MAX_ROUND_KEYS) this.#endRound()
+    if (this.#bulk.size + this.#conditions.size + this.#preconditions.length >= MAX_ROUND_KEYS) this.#endRound()
   }
 
   #endRound(): never {
@@ -239,7 +243,7 @@ export class Plan {
     next: Row<T> | undefined,
     stored: Stored,
   ): void {
-    table.tryOut(key, next, this.#undo)
+    table.setTentative(key, next, this.#undo)
     const storedKey = table.storedKey(key)
     const before = this.#writes.get(storedKey) ?? this.#bulk.get(storedKey)
     this.#write(into, storedKey, stored, before ? before.expect : (old?.revision ?? 0))
@@ -250,7 +254,7 @@ export class Plan {
   }
 
   #addTombstones(into: Map<string, Planned>, slots: Iterable<string>): void {
-    for (const slot of slots) into.set(this.#tables.left.keyOf(slot), MARK)
+    for (const slot of slots) into.set(this.#tables.tombstones.keyOf(slot), PLACEHOLDER)
   }
 
   /** Whether `thrown` is the signal that a round is full. */
@@ -265,14 +269,14 @@ export class Plan {
     }
     for (const undo of this.#undo.reverse()) undo()
     this.#undo = []
-    this.#over = true
+    this.#closed = true
   }
 
   /** Returns the transaction to commit, or undefined if there is nothing to write. */
   transaction(): PlannedTransaction | undefined {
     const whole = this.#fitted(this.#bulk.size === 0 ? this.#writes : new Map([...this.#bulk, ...this.#writes]))
     if (whole.size === 0) return undefined
-    const partial = this.#roundFull || (this.#bulk.size > 0 && this.#isTooMuch(whole))
+    const partial = this.#roundFull || (this.#bulk.size > 0 && this.#exceedsLimits(whole))
     const writes: Write[] = []
     const conditions: { readonly key: string; readonly expect: number }[] = []
     const exclusive: string[] = []
@@ -287,7 +291,7 @@ export class Plan {
       conditions.push({ key, expect })
       keys.push(key)
     }
-    for (const { key, revision } of this.#grounds) {
+    for (const { key, revision } of this.#preconditions) {
       if (!this.#conditions.has(key) && !committed.has(key)) conditions.push({ key, expect: revision })
     }
     return { transaction: { writes, conditions }, partial, exclusive, keys }
@@ -299,12 +303,12 @@ export class Plan {
    */
   #fitted(writes: Map<string, Planned>): Map<string, Planned> {
     if (this.#bulk.size > 0 || writes.size <= MAX_TRANSACTION_KEYS) return writes
-    const { left } = this.#tables
-    return new Map([...writes].filter(([key]) => !left.has(key))).set(left.keyOfEvery, MARK)
+    const { tombstones: left } = this.#tables
+    return new Map([...writes].filter(([key]) => !left.has(key))).set(left.catchAllKey, PLACEHOLDER)
   }
 
-  #isTooMuch(writes: ReadonlyMap<string, Planned>): boolean {
-    if (writes.size + this.#conditions.size + this.#grounds.length > MAX_TRANSACTION_KEYS) return true
+  #exceedsLimits(writes: ReadonlyMap<string, Planned>): boolean {
+    if (writes.size + this.#conditions.size + this.#preconditions.length > MAX_TRANSACTION_KEYS) return true
     let bytes = 0
     for (const [key, { value }] of writes) bytes += Buffer.byteLength(key) + (value?.byteLength ?? 0)
     for (const key of this.#conditions.keys()) bytes += Buffer.byteLength(key)
@@ -313,7 +317,11 @@ export class Plan {
 }
 
 /** Serializes writes to a table whose records are validated against each other. */
-export function oneAtATime(plan: Plan, table: 'config-entries' | 'virtual-addresses', changed: boolean): boolean {
+export function serializeTableWrites(
+  plan: WritePlan,
+  table: 'config-entries' | 'virtual-addresses',
+  changed: boolean,
+): boolean {
   if (changed) plan.takeGuard(table)
   return changed
 }

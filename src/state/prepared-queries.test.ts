@@ -40,7 +40,7 @@ test('a prepared query ends with its session, also when another server ends that
     })
     await other.consistent()
     const put = other.write((tx) => tx.putPreparedQuery(query(`q${round}`, { Session: ID })))
-    const [ended, made] = await Promise.allSettled([one.write((tx) => tx.endSession(ID)), put])
+    const [ended, made] = await Promise.allSettled([one.write((tx) => tx.invalidateSession(ID)), put])
     assert.equal(ended.status, 'fulfilled')
     if (made.status === 'rejected') assert.equal(made.reason.code, 'STATE_SESSION_INVALID')
     await one.consistent()

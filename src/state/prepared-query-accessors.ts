@@ -5,7 +5,7 @@
 import { foldCase } from '#base'
 import type { PreparedQuery } from '#codec'
 import { stateError } from './errors.ts'
-import type { Plan } from './plan.ts'
+import type { WritePlan } from './plan.ts'
 import { hasName, preparedQueryKey } from './prepared-query-declarations.ts'
 import { sessionKey } from './session-declarations.ts'
 import type { Tables } from './tables.ts'
@@ -54,7 +54,7 @@ export function preparedQueryReads(source: { tables(): Tables; see(topic: Topic)
 
 const queriesGuard = (session: string): string => `queries:${session}`
 
-export function preparedQueryWrites(plan: Plan): PreparedQueryWrites {
+export function preparedQueryWrites(plan: WritePlan): PreparedQueryWrites {
   return {
     putPreparedQuery(query) {
       const { preparedQueries, sessions } = plan.tables()
@@ -79,7 +79,7 @@ export function preparedQueryWrites(plan: Plan): PreparedQueryWrites {
 }
 
 /** Deletes the prepared queries bound to a session. Call it before deleting the session. */
-export function deleteQueriesOfSession(plan: Plan, session: string): void {
+export function deleteQueriesOfSession(plan: WritePlan, session: string): void {
   const { preparedQueries } = plan.tables()
   plan.relyOnGuard(queriesGuard(session))
   for (const { key } of [...(preparedQueries.bucket('session', session) ?? [])]) plan.delete(preparedQueries, key, true)

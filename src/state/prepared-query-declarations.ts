@@ -10,8 +10,8 @@ export const preparedQueryKey = (id: string): string => joinKey('prepared-querie
 
 export const preparedQueriesTable: TableDeclaration<PreparedQuery> = {
   name: 'prepared-queries',
-  shape: PreparedQuery,
-  fits: ({ ID }, key) => foldCase(ID) === key,
+  schema: PreparedQuery,
+  matchesKey: ({ ID }, key) => foldCase(ID) === key,
   indexes: {
     name: { of: (query) => (hasName(query) ? [foldCase(query.Name)] : []) },
     session: { of: ({ Session }) => (Session === '' ? [] : [foldCase(Session)]), slot: () => 'prepared-queries' },

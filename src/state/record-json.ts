@@ -5,7 +5,7 @@
  * Token secrets, private keys and auth method credentials are redacted at any depth, so that the output grants no
  * permissions. KV values are shown.
  */
-import type { Content } from '#store'
+import type { KeyValueRecord } from '#store'
 import { decodeHeader, HEADER_KEY } from './index-base.ts'
 import { firstPart } from './keys.ts'
 import { Tables } from './tables.ts'
@@ -34,7 +34,7 @@ export class RecordJson {
    *
    * @throws STATE_RECORD_CORRUPT, STATE_SCHEMA_NEWER
    */
-  textOf({ key, value }: Content): string {
+  textOf({ key, value }: KeyValueRecord): string {
     return JSON.stringify(this.#shown(key, value), (name, part: unknown) =>
       part !== '' && isSecret(name) ? HIDDEN : part,
     )

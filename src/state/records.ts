@@ -10,7 +10,7 @@ import { decode, encode, type Json, type Kind } from '#codec'
 import { stateError } from './errors.ts'
 
 /** The codec of a table's records, and the fields that they all have. */
-export interface RecordShape<T> extends Kind<T> {
+export interface RecordSchema<T> extends Kind<T> {
   readonly fields: Readonly<Record<string, unknown>>
 }
 
@@ -21,12 +21,12 @@ interface Indexes {
 }
 
 /** Encodes a record for storage. `createIndex` is 0 unless it was inherited. */
-export function encodeRecord<T extends object>(shape: RecordShape<T>, record: T, createIndex: number): Buffer {
+export function encodeRecord<T extends object>(shape: RecordSchema<T>, record: T, createIndex: number): Buffer {
   return encode(shape, withIndexes(shape, record, { CreateIndex: createIndex, ModifyIndex: 0 }))
 }
 
 /** Returns a copy with these indexes, or the record itself if its schema has no indexes. */
-export function withIndexes<T extends object>(shape: RecordShape<T>, record: T, indexes: Indexes): T {
+export function withIndexes<T extends object>(shape: RecordSchema<T>, record: T, indexes: Indexes): T {
   // Not a spread, which is slow at a call site that sees records of every type.
   return 'ModifyIndex' in shape.fields ? Object.assign({}, record, indexes) : record
 }
@@ -44,7 +44,7 @@ export function createIndexOf(record: object): number {
 
 /** Decodes a stored record of a table. @throws STATE_RECORD_CORRUPT */
 export function decodeRecord<T extends object>(
-  shape: RecordShape<T>,
+  shape: RecordSchema<T>,
   table: string,
   key: string,
   bytes: Uint8Array,
@@ -67,7 +67,7 @@ export function isSameRecord<T extends object>(one: T, other: T): boolean {
 /** Deep equality of record fields. Key order is ignored, because keys are stored sorted. */
 function isSame(one: unknown, other: unknown): boolean {
   if (Object.is(one, other)) return true
-  if (!hasParts(one) || !hasParts(other) || Array.isArray(one) !== Array.isArray(other)) return false
+  if (!isObject(one) || !isObject(other) || Array.isArray(one) !== Array.isArray(other)) return false
   if (Buffer.isBuffer(one)) return Buffer.isBuffer(other) && one.equals(other)
   let parts = 0
   for (const name in one) {
@@ -77,20 +77,20 @@ function isSame(one: unknown, other: unknown): boolean {
   return parts === Object.keys(other).length
 }
 
-function hasParts(value: unknown): value is Readonly<Record<string, unknown>> {
+function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null
 }
 
 /** Deep-freezes a record, except for byte arrays, which JavaScript cannot freeze. */
 export function deepFreeze<T>(value: T): T {
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value) || Object.isFrozen(value)) return value
-  if (!Array.isArray(value)) return Object.freeze(freezeParts(value))
+  if (!Array.isArray(value)) return Object.freeze(freezeFields(value))
   for (const part of value) deepFreeze(part)
   return Object.freeze(value)
 }
 
 /** Deep-freezes a record's fields but not the record itself, because a frozen object is slow to copy. */
-export function freezeParts<T extends object>(record: T): T {
+export function freezeFields<T extends object>(record: T): T {
   for (const name in record) {
     const part = record[name]
     if (typeof part === 'object') deepFreeze(part)

@@ -4,20 +4,20 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { type ChangeBatch, type Content, type Engine, openMemory, openSqlite, storeError } from '#store'
+import { type ChangeBatch, type Engine, type KeyValueRecord, openMemory, openSqlite, storeError } from '#store'
 import { StoredAuthority } from './ca-declarations.ts'
 import { RecordCheck } from './restore.ts'
 import type { State } from './state.ts'
 import { check, entry, node, service, stateOver, withState } from './test-state.ts'
 import type { ReadTx } from './transactions.ts'
 
-async function dumped(state: State): Promise<{ records: Content[]; index: number }> {
-  const records: Content[] = []
+async function dumped(state: State): Promise<{ records: KeyValueRecord[]; index: number }> {
+  const records: KeyValueRecord[] = []
   const { index } = await state.dump((batch) => records.push(...batch))
   return { records, index }
 }
 
-async function* batches(records: readonly Content[], size = 3): AsyncGenerator<readonly Content[]> {
+async function* batches(records: readonly KeyValueRecord[], size = 3): AsyncGenerator<readonly KeyValueRecord[]> {
   for (let at = 0; at < records.length; at += size) yield records.slice(at, at + size)
 }
 

@@ -8,7 +8,7 @@
  */
 import { sign, verify, X509Certificate } from 'node:crypto'
 import { DataSet, UNKNOWN_ORIGIN } from '#codec'
-import type { Content, Engine } from '#store'
+import type { Engine, KeyValueRecord } from '#store'
 import {
   authorityKey,
   caAuthorityTable,
@@ -28,13 +28,13 @@ import { Tables } from './tables.ts'
 const SKIPPED_SERIALS = 1_000_000_000
 
 /** The index and schema version of a dump. */
-export interface Dumped {
+export interface DumpInfo {
   readonly index: number
   readonly schema: number
 }
 
 /** Streams all records of the store to `onRecords`, in key order. */
-export async function dump(engine: Engine, onRecords: (records: readonly Content[]) => void): Promise<Dumped> {
+export async function dump(engine: Engine, onRecords: (records: readonly KeyValueRecord[]) => void): Promise<DumpInfo> {
   let header = { schema: SCHEMA, indexBase: 0 }
   const { revision } = await engine.load((records) => {
     for (const { key, value } of records) if (key === HEADER_KEY) header = decodeHeader(value)
@@ -51,7 +51,7 @@ export class RecordCheck {
    * A record with an earlier schema is accepted, because it is migrated on load. @throws STATE_RECORD_CORRUPT,
    * STATE_SCHEMA_NEWER
    */
-  check({ key, value }: Content): void {
+  check({ key, value }: KeyValueRecord): void {
     if (key === HEADER_KEY) decodeHeader(value)
     else if (isOld(key)) this.#tables.json(key, value)
     else this.#tables.check(key, value)
@@ -59,7 +59,7 @@ export class RecordCheck {
 }
 
 const DATA_SET_KEY = `${dataSetTable.name}/${dataSetKey}`
-const ALL_LEFT_KEY = new Slots('left').keyOfEvery
+const CATCH_ALL_TOMBSTONE_KEY = new Slots('left').catchAllKey
 
 /**
  * Yields the dumped records ready for storage, with the dump's store metadata replaced by this store's.
@@ -67,21 +67,21 @@ const ALL_LEFT_KEY = new Slots('left').keyOfEvery
  * @param header - this store's schema version and index base
  * @param dataSet - the current data set; if undefined, the dump's data set is adopted
  */
-export async function* restored(
-  records: AsyncIterable<readonly Content[]>,
+export async function* prepareRestoredRecords(
+  records: AsyncIterable<readonly KeyValueRecord[]>,
   header: Header,
   dataSet: DataSet | undefined,
-): AsyncGenerator<readonly Content[]> {
-  const own: Content[] = [
+): AsyncGenerator<readonly KeyValueRecord[]> {
+  const own: KeyValueRecord[] = [
     ...(dataSet ? [dataSetRecord(dataSet, UNKNOWN_ORIGIN)] : []),
-    { key: ALL_LEFT_KEY, value: Buffer.from([1]) },
+    { key: CATCH_ALL_TOMBSTONE_KEY, value: Buffer.from([1]) },
     { key: HEADER_KEY, value: encodeHeader(header) },
   ]
   const replaced = new Set(own.map(({ key }) => key))
   let authority: StoredAuthority | undefined
   let lacksRootKey = false
   for await (const batch of records) {
-    const next: Content[] = []
+    const next: KeyValueRecord[] = []
     for (const record of batch) {
       // Both records sort before the data set record.
       if (record.key === AUTHORITY_KEY) authority = authorityIn(record)
@@ -101,11 +101,11 @@ export async function* restored(
   if (own.length > 0) yield own
 }
 
-const dataSetRecord = (dataSet: DataSet, Origin: string): Content => {
+const dataSetRecord = (dataSet: DataSet, Origin: string): KeyValueRecord => {
   return { key: DATA_SET_KEY, value: encodeRecord(DataSet, { ...dataSet, Origin }, 0) }
 }
 
-function originIn({ value }: Content): string {
+function originIn({ value }: KeyValueRecord): string {
   const { ID, Origin } = decodeRecord(DataSet, dataSetTable.name, dataSetKey, value)
   return Origin || ID
 }
@@ -113,9 +113,10 @@ function originIn({ value }: Content): string {
 const AUTHORITY_KEY = `${caAuthorityTable.name}/${authorityKey}`
 const ROOTS_KEY = `${caRootsTable.name}/${rootsKey}`
 
-const authorityIn = ({ value }: Content): StoredAuthority =>
+const authorityIn = ({ value }: KeyValueRecord): StoredAuthority =>
   decodeRecord(StoredAuthority, caAuthorityTable.name, authorityKey, value)
-const rootsIn = ({ value }: Content): StoredRoots => decodeRecord(StoredRoots, caRootsTable.name, rootsKey, value)
+const rootsIn = ({ value }: KeyValueRecord): StoredRoots =>
+  decodeRecord(StoredRoots, caRootsTable.name, rootsKey, value)
 
 /**
  * Whether a dump contains the active root's private key, as a primary's dump does. Roots are public, so without this
@@ -135,7 +136,7 @@ export function hasRootKey({ Roots }: StoredRoots, authority: StoredAuthority | 
   }
 }
 
-function adapted(record: Content): Content {
+function adapted(record: KeyValueRecord): KeyValueRecord {
   if (record.key !== AUTHORITY_KEY) return record
   const authority = authorityIn(record)
   const NextSerial = authority.NextSerial + SKIPPED_SERIALS

@@ -30,7 +30,7 @@ async function lockLargeKeys(state: State): Promise<void> {
 }
 
 const ENDINGS: Readonly<Record<string, (tx: WriteTx) => boolean>> = {
-  'endSession()': (tx) => tx.endSession('s1'),
+  'endSession()': (tx) => tx.invalidateSession('s1'),
   'a check that turns critical': (tx) => tx.putCheck(check('n1', 'alive', { Status: 'critical' })),
   'deleteCheck()': (tx) => tx.deleteCheck('n1', 'alive'),
   'deleteService()': (tx) => tx.deleteService('n1', 'web'),
@@ -80,7 +80,7 @@ test('no round parts a session from its renewals, however many locks it has', ()
         tx.putSession(Session.of({ ID, Node: 'n1', Behavior: 'delete', TTL: '10s' }))
         for (let at = 0; at < locks; at++) tx.lockKv(DirEntry.of({ Key: `${ID}/${at}`, Session: ID }))
       })
-      await state.write((tx) => tx.endSession(ID))
+      await state.write((tx) => tx.invalidateSession(ID))
     }
     const deleted = batches.map(({ changes }) =>
       changes.filter(({ key, value }) => value === null && key.startsWith('session')).map(({ key }) => key),
@@ -90,8 +90,8 @@ test('no round parts a session from its renewals, however many locks it has', ()
 
 test('a round holds no more than etcd compares one by one, with all that the right to it is made of', () =>
   withState(async (state, engine) => {
-    const grounds = Array.from({ length: 60 }, (_, at) => `right/${at}`)
-    await state.write((tx) => grounds.map((key) => tx.putKv(entry(key))))
+    const preconditions = Array.from({ length: 60 }, (_, at) => `right/${at}`)
+    await state.write((tx) => preconditions.map((key) => tx.putKv(entry(key))))
     await state.write((tx) => Array.from({ length: 200 }, (_, at) => tx.putKv(entry(`t/${at}`))))
     const rounds: ChangeBatch[] = []
     const { revision } = await engine.load(() => {})
@@ -100,10 +100,10 @@ test('a round holds no more than etcd compares one by one, with all that the rig
       (batch) => rounds.push(batch),
       (error) => assert.fail(String(error)),
     )
-    const { watch } = state.read((tx) => grounds.map((key) => tx.kv.get(key)))
-    await state.write((tx) => tx.deleteKvTree('t/'), { grounds: watch })
+    const { watch } = state.read((tx) => preconditions.map((key) => tx.kv.get(key)))
+    await state.write((tx) => tx.deleteKvTree('t/'), { preconditions: watch })
     assert.ok(rounds.length > 2)
-    assert.ok((rounds[0]?.changes.length ?? 0) + grounds.length < 128)
+    assert.ok((rounds[0]?.changes.length ?? 0) + preconditions.length < 128)
   }))
 
 test('a renamed node takes 200 services with their checks along in one transaction; what is too much stays as it is', () =>

@@ -22,7 +22,7 @@ export class ServiceNames {
   readonly #tags = new Map<string, Names>()
   /** For each case-folded name, the number of instances with each spelling and with each tag. */
   readonly #counts = new Map<string, Map<string, number>>()
-  readonly #suspects = new Set<string>()
+  readonly #dirty = new Set<string>()
   #list: Names | undefined
   #index = 0
 
@@ -31,7 +31,7 @@ export class ServiceNames {
   }
 
   /** Marks a changed instance's service as dirty for update(). */
-  suspect(old: Row<NodeService> | undefined, next: Row<NodeService> | undefined): void {
+  markDirty(old: Row<NodeService> | undefined, next: Row<NodeService> | undefined): void {
     const sameList =
       old && next && old.value.Service === next.value.Service && sameTags(old.value.Tags ?? [], next.value.Tags ?? [])
     if (sameList) return
@@ -41,7 +41,7 @@ export class ServiceNames {
 
   #count({ Service, Tags }: NodeService, by: number): void {
     const name = foldCase(Service)
-    this.#suspects.add(name)
+    this.#dirty.add(name)
     const counts = this.#counts.get(name) ?? new Map<string, number>()
     this.#counts.set(name, counts)
     for (const one of [Service, ...(Tags ?? []).map((tag) => `${Service}\0${tag}`)]) {
@@ -54,16 +54,16 @@ export class ServiceNames {
 
   /** Call it after all changes are in the table. @returns whether the list changed */
   update(index: number): boolean {
-    if (this.#suspects.size === 0) return false
+    if (this.#dirty.size === 0) return false
     let changed = false
-    for (const name of this.#suspects) {
+    for (const name of this.#dirty) {
       const tags = this.#tagsOf(name, this.#counts.get(name)?.size)
       if (sameNames(this.#tags.get(name), tags)) continue
       changed = true
       if (tags === undefined) this.#tags.delete(name)
       else this.#tags.set(name, tags)
     }
-    this.#suspects.clear()
+    this.#dirty.clear()
     if (changed) {
       this.#list = undefined
       this.#index = Math.max(this.#index, index)
@@ -101,7 +101,7 @@ export class ServiceNames {
   }
 
   /** Computes the list from the table, including a write's tentative changes. */
-  tryList(): Names {
+  tentativeList(): Names {
     const names = new Set([...this.#services.rows].map(({ value }) => foldCase(value.Service)))
     return sortedList([...names].map((name) => this.#tagsOf(name) ?? new Map()))
   }

@@ -9,7 +9,7 @@
 import type { DirEntry, Session } from '#codec'
 import { checkKey, instanceKey, nodeKey } from './catalog-declarations.ts'
 import { stateError } from './errors.ts'
-import type { Plan } from './plan.ts'
+import type { WritePlan } from './plan.ts'
 import { deleteQueriesOfSession } from './prepared-query-accessors.ts'
 import { checksOfSession, LockDelay, SessionRenewal, sessionKey } from './session-declarations.ts'
 import type { Row } from './table.ts'
@@ -54,7 +54,7 @@ export interface SessionWrites {
    * Invalidates a session: releases its locks or deletes their keys, starts their lock-delays, and deletes the prepared
    * queries bound to it. Uses several transactions if the locks do not fit in one.
    */
-  endSession(id: string): boolean
+  invalidateSession(id: string): boolean
   /** Releases the locks of a nonexistent session. Only a server without session support leaves such locks behind. */
   releaseLocksOf(id: string): boolean
   /**
@@ -119,7 +119,7 @@ export function sessionReads(source: Source): SessionReads {
 const sessionsGuard = (node: string): string => `sessions:${node}`
 const locksGuard = (session: string): string => `locks:${session}`
 
-export function sessionWrites(plan: Plan): SessionWrites {
+export function sessionWrites(plan: WritePlan): SessionWrites {
   return {
     putSession: (session) => putSession(plan, session),
     renewSession(id) {
@@ -132,12 +132,12 @@ export function sessionWrites(plan: Plan): SessionWrites {
       plan.put(sessionRenewals, key, SessionRenewal.of({ ID: session.ID, TTL: session.TTL, Count }))
       return session
     },
-    endSession(id) {
+    invalidateSession(id) {
       const { sessions } = plan.tables()
       const key = sessionKey(id)
       plan.see(sessions.recordTopic(key))
       const row = sessions.get(key)
-      if (row) endSession(plan, row)
+      if (row) invalidateSession(plan, row)
       return row !== undefined
     },
     releaseLocksOf(id) {
@@ -156,7 +156,7 @@ export function sessionWrites(plan: Plan): SessionWrites {
 /** The default lock-delay of a session. */
 export const DEFAULT_LOCK_DELAY_NS = 15_000_000_000
 
-function putSession(plan: Plan, session: Session): boolean {
+function putSession(plan: WritePlan, session: Session): boolean {
   const { nodes, checks, sessions, sessionRenewals } = plan.tables()
   const node = nodeKey(session.Node)
   plan.see(nodes.recordTopic(node))
@@ -175,7 +175,7 @@ function putSession(plan: Plan, session: Session): boolean {
   return plan.put(sessions, key, { ...session, Node: on.value.Node })
 }
 
-function endSession(plan: Plan, { key, value }: Row<Session>): void {
+function invalidateSession(plan: WritePlan, { key, value }: Row<Session>): void {
   const { sessions, sessionRenewals } = plan.tables()
   releaseLocks(plan, key, value)
   deleteQueriesOfSession(plan, key)
@@ -186,7 +186,7 @@ function endSession(plan: Plan, { key, value }: Row<Session>): void {
   })
 }
 
-function releaseLocks(plan: Plan, session: string, how: Pick<Session, 'Behavior' | 'LockDelay'>): boolean {
+function releaseLocks(plan: WritePlan, session: string, how: Pick<Session, 'Behavior' | 'LockDelay'>): boolean {
   const { kv, lockDelays } = plan.tables()
   plan.relyOnGuard(locksGuard(session))
   const held = [...(kv.bucket('session', session) ?? [])]
@@ -203,24 +203,24 @@ function releaseLocks(plan: Plan, session: string, how: Pick<Session, 'Behavior'
  * Invalidates the sessions that depend on a check that is being deleted or turning critical. Call it before writing the
  * check.
  */
-export function endSessionsOfCheck(plan: Plan, node: string, check: string): void {
+export function invalidateSessionsOfCheck(plan: WritePlan, node: string, check: string): void {
   plan.relyOnGuard(sessionsGuard(node))
-  for (const row of [...(plan.tables().sessions.bucket('check', check) ?? [])]) endSession(plan, row)
+  for (const row of [...(plan.tables().sessions.bucket('check', check) ?? [])]) invalidateSession(plan, row)
 }
 
 /** Invalidates the sessions that depend on any check of a service instance. */
-export function endSessionsOfInstance(plan: Plan, node: string, serviceId: string): void {
+export function invalidateSessionsOfInstance(plan: WritePlan, node: string, serviceId: string): void {
   const checks = plan.tables().checks.bucket('instance', instanceKey(node, serviceId)) ?? []
-  for (const { key } of [...checks]) endSessionsOfCheck(plan, nodeKey(node), key)
+  for (const { key } of [...checks]) invalidateSessionsOfCheck(plan, nodeKey(node), key)
 }
 
 /** Invalidates the sessions of a node that is being deleted. */
-export function endSessionsOfNode(plan: Plan, node: string): void {
+export function invalidateSessionsOfNode(plan: WritePlan, node: string): void {
   plan.relyOnGuard(sessionsGuard(node))
-  for (const row of [...(plan.tables().sessions.bucket('node', node) ?? [])]) endSession(plan, row)
+  for (const row of [...(plan.tables().sessions.bucket('node', node) ?? [])]) invalidateSession(plan, row)
 }
 
-function lockKv(plan: Plan, entry: DirEntry): boolean {
+function lockKv(plan: WritePlan, entry: DirEntry): boolean {
   const { kv, lockDelays, sessions } = plan.tables()
   const session = holderOf(plan, entry)
   if (sessions.get(session) === undefined) throw stateError('STATE_SESSION_INVALID', { session: entry.Session })
@@ -238,7 +238,7 @@ function lockKv(plan: Plan, entry: DirEntry): boolean {
   return true
 }
 
-function unlockKv(plan: Plan, entry: DirEntry): boolean {
+function unlockKv(plan: WritePlan, entry: DirEntry): boolean {
   const { kv } = plan.tables()
   const session = holderOf(plan, entry)
   plan.see(kv.recordTopic(entry.Key))
@@ -249,7 +249,7 @@ function unlockKv(plan: Plan, entry: DirEntry): boolean {
 }
 
 /** Returns the record key of an entry's session. @throws STATE_SESSION_MISSING */
-function holderOf(plan: Plan, { Session: id }: DirEntry): string {
+function holderOf(plan: WritePlan, { Session: id }: DirEntry): string {
   if (id === '') throw stateError('STATE_SESSION_MISSING', {})
   const key = sessionKey(id)
   plan.see(plan.tables().sessions.recordTopic(key))

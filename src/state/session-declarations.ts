@@ -19,8 +19,8 @@ export function checksOfSession({ NodeChecks, ServiceChecks, Checks }: Session):
 
 export const sessionsTable: TableDeclaration<Session> = {
   name: 'sessions',
-  shape: Session,
-  fits: ({ ID }, key) => foldCase(ID) === key,
+  schema: Session,
+  matchesKey: ({ ID }, key) => foldCase(ID) === key,
   indexes: {
     node: { of: ({ Node }) => [foldCase(Node)], slot: () => 'sessions' },
     check: {
@@ -45,8 +45,8 @@ export type SessionRenewal = ReturnType<typeof SessionRenewal.of>
 
 export const sessionRenewalsTable: TableDeclaration<SessionRenewal> = {
   name: 'session-renewals',
-  shape: SessionRenewal,
-  fits: ({ ID }, key) => foldCase(ID) === key,
+  schema: SessionRenewal,
+  matchesKey: ({ ID }, key) => foldCase(ID) === key,
   indexes: {},
   slots: () => ['session-renewals'],
 }
@@ -62,8 +62,8 @@ export type LockDelay = ReturnType<typeof LockDelay.of>
 
 export const lockDelaysTable: TableDeclaration<LockDelay> = {
   name: 'lock-delays',
-  shape: LockDelay,
-  fits: ({ Key }, key) => Key === key,
+  schema: LockDelay,
+  matchesKey: ({ Key }, key) => Key === key,
   indexes: {},
   slots: () => ['lock-delays'],
 }

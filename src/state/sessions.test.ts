@@ -138,7 +138,7 @@ function randomStep(random: Random, model: Model): Step {
       },
     },
     { name: `session ${who}`, real: (tx) => tx.putSession(made), model: (m) => m.putSession(made) },
-    { name: `end ${who}`, real: (tx) => tx.endSession(who), model: (m) => m.end([who]) },
+    { name: `end ${who}`, real: (tx) => tx.invalidateSession(who), model: (m) => m.end([who]) },
     { name: `renew ${who}`, real: (tx) => tx.renewSession(who), model: () => undefined },
     { name: `lock ${key} ${who}`, real: (tx) => tx.lockKv(locking(key, who)), model: (m) => m.lock(key, who) },
     { name: `unlock ${key} ${who}`, real: (tx) => tx.unlockKv(locking(key, who)), model: (m) => m.unlock(key, who) },
@@ -228,7 +228,7 @@ test('two servers race for a lock: there is never a second holder, and every acq
       // Given back, or lost with the session.
       if (random.int(3) > 0) await state.write((tx) => tx.unlockKv(locking('k', id)))
       else {
-        await state.write((tx) => tx.endSession(id))
+        await state.write((tx) => tx.invalidateSession(id))
         await state.write((tx) => tx.putSession(session(id, { NodeChecks: ['c1'] })))
       }
     }
@@ -297,7 +297,7 @@ const LOCKS = 150
 const ENDINGS: readonly (readonly [string, (tx: WriteTx) => unknown])[] = [
   ['its check turns critical', (tx) => tx.putCheck(check('n1', 'c1', { Status: 'critical' }))],
   ['its node goes', (tx) => tx.deleteNode('n1')],
-  ['it is destroyed', (tx) => tx.endSession('s1')],
+  ['it is destroyed', (tx) => tx.invalidateSession('s1')],
 ]
 for (const [what, end] of ENDINGS) {
   test(`a server that dies while ${what}, with more locks than a transaction holds, leaves nothing half-done behind`, async () => {

@@ -17,7 +17,7 @@ import { META_PREFIX } from '#store'
  * The catch-all key, which raises every slot. Used by a transaction with no room for all its tombstones, and by a
  * restore, after which any missing record may just have been deleted.
  */
-const EVERY_SLOT = 'all'
+const CATCH_ALL_SLOT = 'all'
 
 /** The number of slots of each type. It bounds both memory use and the number of store keys. */
 export const SLOT_COUNT = 4096
@@ -46,8 +46,8 @@ export class Slots {
   }
 
   /** The stored key that raises every slot. */
-  get keyOfEvery(): string {
-    return `${this.#prefix}${EVERY_SLOT}`
+  get catchAllKey(): string {
+    return `${this.#prefix}${CATCH_ALL_SLOT}`
   }
 
   has(key: string): boolean {
@@ -71,7 +71,7 @@ export class Slots {
   take(key: string, revision: number): boolean {
     if (!this.has(key)) return false
     const text = key.slice(this.#prefix.length)
-    if (text === EVERY_SLOT) {
+    if (text === CATCH_ALL_SLOT) {
       this.#every = Math.max(this.#every, revision)
       return true
     }

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
-import { orderOf, restOf } from './keys.ts'
+import { copySuffix, sortKeyOf } from './keys.ts'
 import { MAX_CHUNK_ROWS, SortedRows } from './sorted-rows.ts'
 
 test('SortedRows keeps order over random puts and deletes of several chunks', () => {
@@ -67,20 +67,20 @@ test('SortedRows finds its rows while whole chunks come and go, from one row on'
   }
 })
 
-test('restOf() is what slice() says, also within a surrogate pair and behind the end', () => {
+test('copySuffix() is what slice() says, also within a surrogate pair and behind the end', () => {
   const text = 'kv/\u{1f600}a/long/enough/for/a/view'
-  for (let start = 0; start <= text.length + 1; start++) assert.equal(restOf(text, start), text.slice(start))
+  for (let start = 0; start <= text.length + 1; start++) assert.equal(copySuffix(text, start), text.slice(start))
 })
 
-test('orderOf() orders as UTF-8 bytes do, and keeps prefixes', () => {
+test('sortKeyOf() orders as UTF-8 bytes do, and keeps prefixes', () => {
   const random = seededRandom(2)
   const alphabet = ['a', '/', 'é', '\ud7ff', '\ue000', '\uffee', '\u{1f600}', '\u{10ffff}']
   const word = () => Array.from({ length: random.int(5) }, () => alphabet[random.int(alphabet.length)]).join('')
   for (let round = 0; round < 2000; round++) {
     const [a, b] = [word(), word()]
     const bytes = Math.sign(Buffer.compare(Buffer.from(a), Buffer.from(b)))
-    const orders = orderOf(a) < orderOf(b) ? -1 : orderOf(a) > orderOf(b) ? 1 : 0
+    const orders = sortKeyOf(a) < sortKeyOf(b) ? -1 : sortKeyOf(a) > sortKeyOf(b) ? 1 : 0
     assert.equal(orders, bytes)
-    assert.ok(orderOf(a + b).startsWith(orderOf(a)))
+    assert.ok(sortKeyOf(a + b).startsWith(sortKeyOf(a)))
   }
 })

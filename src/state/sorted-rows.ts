@@ -9,7 +9,7 @@
 export const MAX_CHUNK_ROWS = 128
 
 export interface Ordered {
-  /** See orderOf(). */
+  /** See sortKeyOf(). */
   readonly order: string
 }
 

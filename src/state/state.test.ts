@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { openMemory } from '#store'
-import { MAX_WRITES } from './state.ts'
+import { MAX_PENDING_WRITES } from './state.ts'
 import { check, entry, node, service, stateOver, withState } from './test-state.ts'
 
 const ID = 'eeeeeeee-0000-4000-8000-000000000001'
@@ -304,7 +304,7 @@ test('a write that collides with another server 32 times gives up, and says so',
 
 test('the write above the limit is refused as busy', () =>
   withState(async (state) => {
-    const queued = Array.from({ length: MAX_WRITES }, (_, i) =>
+    const queued = Array.from({ length: MAX_PENDING_WRITES }, (_, i) =>
       state.write((tx) => tx.putKv(entry(`k${i % 4}`, `${i}`))),
     )
     await assert.rejects(

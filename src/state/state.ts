@@ -6,21 +6,21 @@
  */
 
 import type { Clock, Logger, Metrics } from '#base'
-import { type CommitResult, type Content, type Engine, storeError } from '#store'
+import { type CommitResult, type Engine, type KeyValueRecord, storeError } from '#store'
 import { stateError } from './errors.ts'
-import { Follower } from './follower.ts'
+import { StoreFollower } from './follower.ts'
 import { SCHEMA } from './index-base.ts'
-import { Plan, type PlannedTransaction } from './plan.ts'
+import { type PlannedTransaction, WritePlan } from './plan.ts'
 import { createReads } from './reads.ts'
-import { type Dumped, dump, restored } from './restore.ts'
-import type { Reading, ReadTx, WriteTx } from './transactions.ts'
+import { type DumpInfo, dump, prepareRestoredRecords } from './restore.ts'
+import type { ReadTx, StateReadResult, WriteTx } from './transactions.ts'
 import { highestIndex, StateWatch, type Topic, type Watch } from './watches.ts'
 import { WriteGate } from './write-gate.ts'
 import { WriteOutages } from './write-outages.ts'
 import { createWrites } from './write-tx.ts'
 
 /** Maximum pending writes, whether waiting for a key or for the store. Further writes are rejected with STATE_BUSY. */
-export const MAX_WRITES = 4096
+export const MAX_PENDING_WRITES = 4096
 /** Maximum attempts of a write that conflicts with other servers. */
 export const MAX_WRITE_ATTEMPTS = 32
 
@@ -35,7 +35,7 @@ export interface StateOptions {
 }
 
 /** The return value of a write's callback, and the index at which its changes are visible. */
-export interface Written<T> {
+export interface StateWriteResult<T> {
   readonly value: T
   /** The index of the write, or the current index if nothing was written. */
   readonly index: number
@@ -50,12 +50,12 @@ export interface WriteOptions {
    * The watch of the read that authorized this write. The individual records that it read must be unchanged at the
    * commit.
    */
-  readonly grounds?: Watch | undefined
+  readonly preconditions?: Watch | undefined
 }
 
 interface RunOptions {
   readonly whole: boolean
-  readonly grounds: Watch | undefined
+  readonly preconditions: Watch | undefined
   readonly resumed: boolean
 }
 
@@ -65,7 +65,7 @@ interface Run<T> {
 }
 
 /** The result of one attempt: either ready to commit, with its keys locked until `release`, or blocked on a key. */
-interface Turn<T> extends Run<T> {
+interface Attempt<T> extends Run<T> {
   readonly release: (() => void) | undefined
   readonly blockedBy: string | undefined
 }
@@ -76,11 +76,11 @@ export class State {
   readonly #engine: Engine
   readonly #clock: Clock
   readonly #metrics: Metrics
-  readonly #follower: Follower
+  readonly #follower: StoreFollower
   readonly #gate = new WriteGate()
   readonly #outages: WriteOutages
   readonly #reads: ReadTx
-  readonly #plan: Plan
+  readonly #plan: WritePlan
   /** The transaction passed to every write callback. Its changes go into the plan. */
   readonly #writing: WriteTx
   /** The topics of the current read, or undefined between reads. */
@@ -88,7 +88,7 @@ export class State {
   #restores = 0
   #writes = 0
   /** True while a write callback is running and the tables hold its tentative changes. */
-  #trying = false
+  #inWrite = false
   #closing: Promise<void> | undefined
   #onIdle = () => {}
 
@@ -105,11 +105,11 @@ export class State {
     this.#clock = clock
     this.#metrics = metrics
     this.#outages = new WriteOutages(log)
-    this.#follower = new Follower({ engine, clock, log, metrics, indexFloor })
+    this.#follower = new StoreFollower({ engine, clock, log, metrics, indexFloor })
     this.#follower.onReplaced(() => {
       this.#restores++
     })
-    this.#plan = new Plan(this.#follower.tables)
+    this.#plan = new WritePlan(this.#follower.tables)
     this.#writing = createWrites(this.#plan)
     this.#reads = createReads({
       trying: false,
@@ -132,7 +132,7 @@ export class State {
   }
 
   /** Streams all raw stored records as of one index. See Engine.load(). */
-  dump(onRecords: (records: readonly Content[]) => void): Promise<Dumped> {
+  dump(onRecords: (records: readonly KeyValueRecord[]) => void): Promise<DumpInfo> {
     if (this.#closing) throw stateError('STATE_CLOSED', {})
     return dump(this.#engine, onRecords)
   }
@@ -143,16 +143,18 @@ export class State {
    *
    * @throws STATE_RECORD_CORRUPT, STATE_SCHEMA_NEWER, and errors from `records` or Engine.replaceAll()
    */
-  async restore(records: AsyncIterable<readonly Content[]>, index: number): Promise<void> {
+  async restore(records: AsyncIterable<readonly KeyValueRecord[]>, index: number): Promise<void> {
     if (this.#closing) throw stateError('STATE_CLOSED', {})
     const indexBase = Math.max(this.#follower.tables.base, index - this.#follower.revision, 0)
     const header = { schema: this.#follower.schema, indexBase }
-    const { revision } = await this.#engine.replaceAll(restored(records, header, this.read((tx) => tx.dataSet()).value))
+    const { revision } = await this.#engine.replaceAll(
+      prepareRestoredRecords(records, header, this.read((tx) => tx.dataSet()).value),
+    )
     await this.#follower.applied(revision)
   }
 
   /** Whether the store still has an earlier schema version, which the earlier release can read. */
-  get isOfEarlierSchema(): boolean {
+  get hasEarlierSchema(): boolean {
     return this.#follower.schema < SCHEMA
   }
 
@@ -169,8 +171,8 @@ export class State {
   }
 
   /** Runs a query and tracks the topics that it reads. Reads may be nested, and each tracks its own topics. */
-  read<T>(query: (tx: ReadTx) => T): Reading<T> {
-    if (this.#trying) throw stateError('STATE_NESTED', {})
+  read<T>(query: (tx: ReadTx) => T): StateReadResult<T> {
+    if (this.#inWrite) throw stateError('STATE_NESTED', {})
     const outer = this.#seen
     const seen = new Map<string, Topic>()
     this.#seen = seen
@@ -192,12 +194,12 @@ export class State {
    * @throws any error from `work` (nothing is written); STATE_BUSY, STATE_WRITE_CONFLICT, STATE_GROUNDS_CHANGED, and
    *   engine errors
    */
-  async write<T>(work: (tx: WriteTx) => T, options: WriteOptions = {}): Promise<Written<T>> {
+  async write<T>(work: (tx: WriteTx) => T, options: WriteOptions = {}): Promise<StateWriteResult<T>> {
     if (this.#closing) throw stateError('STATE_CLOSED', {})
-    if (this.#trying) throw stateError('STATE_NESTED', {})
-    if (this.#writes >= MAX_WRITES) {
+    if (this.#inWrite) throw stateError('STATE_NESTED', {})
+    if (this.#writes >= MAX_PENDING_WRITES) {
       this.#metrics.count('hanse.state.busy')
-      throw stateError('STATE_BUSY', { limit: MAX_WRITES })
+      throw stateError('STATE_BUSY', { limit: MAX_PENDING_WRITES })
     }
     this.#writes++
     try {
@@ -208,7 +210,10 @@ export class State {
     }
   }
 
-  async #tryUntilDone<T>(work: (tx: WriteTx) => T, { whole = false, grounds }: WriteOptions): Promise<Written<T>> {
+  async #tryUntilDone<T>(
+    work: (tx: WriteTx) => T,
+    { whole = false, preconditions }: WriteOptions,
+  ): Promise<StateWriteResult<T>> {
     let resumed = false
     let caughtUp = false
     // The callback has not seen changes that arrived after it started, whether or not the barrier had to wait for them.
@@ -220,20 +225,20 @@ export class State {
     }
     for (let conflicts = 0; conflicts < MAX_WRITE_ATTEMPTS; ) {
       const begunAt = this.#follower.revision
-      let turn: Turn<T>
+      let attempt: Attempt<T>
       try {
         // The first round was authorized, so later rounds run without the ACL preconditions.
-        const how = { whole, resumed, grounds: resumed ? undefined : grounds }
-        turn = this.#runOnce(work, how, conflicts > 0)
-        while (turn.blockedBy !== undefined) {
-          await this.#gate.turn(turn.blockedBy)
-          turn = this.#runOnce(work, how, conflicts > 0, turn.blockedBy)
+        const how = { whole, resumed, preconditions: resumed ? undefined : preconditions }
+        attempt = this.#runOnce(work, how, conflicts > 0)
+        while (attempt.blockedBy !== undefined) {
+          await this.#gate.waitFor(attempt.blockedBy)
+          attempt = this.#runOnce(work, how, conflicts > 0, attempt.blockedBy)
         }
       } catch (error) {
         if (await mustRunAgain(begunAt)) continue
         throw error
       }
-      const { outcome, planned, release } = turn
+      const { outcome, planned, release } = attempt
       if (planned === undefined || release === undefined) {
         if (await mustRunAgain(begunAt)) continue
         return this.#nothingToWrite(outcome)
@@ -254,7 +259,7 @@ export class State {
     throw stateError('STATE_WRITE_CONFLICT', { attempts: MAX_WRITE_ATTEMPTS })
   }
 
-  #nothingToWrite<T>(outcome: { readonly value: T } | undefined): Written<T> {
+  #nothingToWrite<T>(outcome: { readonly value: T } | undefined): StateWriteResult<T> {
     if (outcome === undefined) throw stateError('STATE_WRITE_CONFLICT', { attempts: 1 })
     return { value: outcome.value, index: this.index }
   }
@@ -262,35 +267,39 @@ export class State {
   /**
    * Runs the callback and locks its keys, unless another write holds one of them.
    *
-   * @param turnOf - the key that this write has just waited for
+   * @param waitedKey - the key that this write has just waited for
    */
-  #runOnce<T>(work: (tx: WriteTx) => T, how: RunOptions, holdAll: boolean, turnOf?: string): Turn<T> {
+  #runOnce<T>(work: (tx: WriteTx) => T, how: RunOptions, holdAll: boolean, waitedKey?: string): Attempt<T> {
     try {
       const { outcome, planned } = this.#run(work, how)
-      const blockedBy = planned && this.#gate.blockedBy(planned.keys, turnOf)
+      const blockedBy = planned && this.#gate.blockedBy(planned.keys, waitedKey)
       if (planned === undefined || blockedBy !== undefined) return { outcome, planned, release: undefined, blockedBy }
       // After a conflict, also lock keys that are only compared. Otherwise other writers could starve this write.
       const held = holdAll ? planned.keys : planned.exclusive
       this.#gate.hold(held)
       return { outcome, planned, release: () => this.#gate.release(held), blockedBy }
     } finally {
-      if (turnOf !== undefined) this.#gate.passOn(turnOf)
+      if (waitedKey !== undefined) this.#gate.wakeNext(waitedKey)
     }
   }
 
-  #run<T>(work: (tx: WriteTx) => T, { whole, resumed, grounds }: RunOptions): Run<T> {
+  #run<T>(work: (tx: WriteTx) => T, { whole, resumed, preconditions }: RunOptions): Run<T> {
     const plan = this.#plan
-    if (grounds?.fired) throw stateError('STATE_GROUNDS_CHANGED', {})
-    plan.begin(this.#follower.tables, this.#follower.revision + 1, { whole, resumed, grounds: grounds?.records })
+    if (preconditions?.fired) throw stateError('STATE_GROUNDS_CHANGED', {})
+    plan.begin(this.#follower.tables, this.#follower.revision + 1, {
+      whole,
+      resumed,
+      preconditions: preconditions?.records,
+    })
     let outcome: { readonly value: T } | undefined
-    this.#trying = true
+    this.#inWrite = true
     try {
       outcome = { value: work(this.#writing) }
     } catch (error) {
       if (!plan.endedByRound(error)) throw error
     } finally {
       plan.rollback()
-      this.#trying = false
+      this.#inWrite = false
     }
     return { outcome, planned: plan.transaction() }
   }
@@ -301,7 +310,7 @@ export class State {
     let result: CommitResult | undefined
     try {
       result = await this.#engine.commit(transaction)
-      this.#outages.worked()
+      this.#outages.succeeded()
       // Named as in Consul, for its dashboards.
       this.#metrics.sample('consul.raft.commitTime', this.#clock.nowMs() - startedMs)
     } catch (error) {

@@ -8,8 +8,8 @@
  */
 import type { CheckServiceNode } from '#codec'
 import { stateError } from './errors.ts'
-import { orderOf } from './keys.ts'
-import { createIndexOf, decodeRecord, encodeRecord, freezeParts, type RecordShape, withIndexes } from './records.ts'
+import { sortKeyOf } from './keys.ts'
+import { createIndexOf, decodeRecord, encodeRecord, freezeFields, type RecordSchema, withIndexes } from './records.ts'
 import type { Slots } from './slots.ts'
 import { SortedRows } from './sorted-rows.ts'
 import type { Topic } from './watches.ts'
@@ -40,9 +40,9 @@ export interface IndexDeclaration<T> {
 export interface TableDeclaration<T extends object> {
   /** The table's name, as used in store keys. */
   readonly name: string
-  readonly shape: RecordShape<T>
+  readonly schema: RecordSchema<T>
   /** Whether the record matches its key. A stored record that does not is corrupt. */
-  fits(record: T, key: string): boolean
+  matchesKey(record: T, key: string): boolean
   readonly indexes: Readonly<Record<string, IndexDeclaration<T>>>
   /**
    * The tombstone slots that a deleted record raises. The first is the record's own; by default it is a dedicated slot.
@@ -92,7 +92,7 @@ interface TableOptions<T> {
 }
 
 /** Collects the topics that a batch changed, along with the batch's index. */
-export interface Touch {
+export interface ChangeTracker {
   readonly index: number
   readonly revision: number
   /** Undefined during a load, when there are no watches yet. */
@@ -111,7 +111,7 @@ export class Table<T extends object> {
   readonly #rows = new Map<string, Row<T>>()
   readonly #sorted = new SortedRows<Row<T>>()
   /** Tentative changes that have not been applied to the lists yet, if any. A key without a row is a deletion. */
-  #tried: Map<string, Row<T> | undefined> | undefined
+  #tentative: Map<string, Row<T> | undefined> | undefined
   readonly #indexes: readonly Index<T>[]
   readonly #lists = new Map<string, List<T>>()
   #index = 0
@@ -137,22 +137,22 @@ export class Table<T extends object> {
   }
 
   get(key: string): Row<T> | undefined {
-    return this.#tried?.has(key) ? this.#tried.get(key) : this.#rows.get(key)
+    return this.#tentative?.has(key) ? this.#tentative.get(key) : this.#rows.get(key)
   }
 
   get rows(): SortedRows<Row<T>> {
-    this.listTried()
+    this.flushTentative()
     return this.#sorted
   }
 
   bucket(list: string, value: string): SortedRows<Row<T>> | undefined {
-    this.listTried()
+    this.flushTentative()
     return this.#lists.get(list)?.of.buckets.get(value)
   }
 
   /** Returns the values of an index that have at least one row. */
   valuesOf(index: string): readonly string[] {
-    this.listTried()
+    this.flushTentative()
     const buckets = this.#lists.get(index)?.of.buckets ?? new Map<string, Bucket<T>>()
     return [...buckets].filter(([, { size }]) => size > 0).map(([value]) => value)
   }
@@ -163,17 +163,17 @@ export class Table<T extends object> {
 
   /** Decodes a stored record. @throws STATE_RECORD_CORRUPT */
   decode(key: string, bytes: Uint8Array): T {
-    const { shape, compact } = this.declaration
-    const decoded = decodeRecord(shape, this.name, key, bytes)
-    if (!this.declaration.fits(decoded, key)) {
+    const { schema, compact } = this.declaration
+    const decoded = decodeRecord(schema, this.name, key, bytes)
+    if (!this.declaration.matchesKey(decoded, key)) {
       throw stateError('STATE_RECORD_CORRUPT', { table: this.name, key, reason: 'it is stored under the wrong key' })
     }
-    return freezeParts(compact ? compact(decoded) : decoded)
+    return freezeFields(compact ? compact(decoded) : decoded)
   }
 
   /** Returns the encoded bytes, and the record as decoding those bytes yields it. For `inherited`, see Row. */
   encode(record: T, key: string, inherited: number): { bytes: Buffer; record: T } {
-    const bytes = encodeRecord(this.declaration.shape, record, inherited)
+    const bytes = encodeRecord(this.declaration.schema, record, inherited)
     return { bytes, record: this.decode(key, bytes) }
   }
 
@@ -184,8 +184,8 @@ export class Table<T extends object> {
       CreateIndex: inherited > 0 ? inherited : createRevision + this.#base,
       ModifyIndex: revision + this.#base,
     }
-    const value = Object.freeze(withIndexes(this.declaration.shape, record, indexes))
-    return { key, order: orderOf(key), value, revision, inherited, instance: undefined }
+    const value = Object.freeze(withIndexes(this.declaration.schema, record, indexes))
+    return { key, order: sortKeyOf(key), value, revision, inherited, instance: undefined }
   }
 
   /**
@@ -193,22 +193,22 @@ export class Table<T extends object> {
    *
    * @param undo - collects the rollback functions, which must all be called together in reverse order
    */
-  tryOut(key: string, row: Row<T> | undefined, undo: (() => void)[]): void {
-    if (this.#tried === undefined) {
-      this.#tried = new Map()
+  setTentative(key: string, row: Row<T> | undefined, undo: (() => void)[]): void {
+    if (this.#tentative === undefined) {
+      this.#tentative = new Map()
       this.#undo = undo
       undo.push(() => {
-        this.#tried = undefined
+        this.#tentative = undefined
       })
     }
-    this.#tried.set(key, row)
+    this.#tentative.set(key, row)
   }
 
   /** Applies the tentative changes to the sorted list and the buckets. */
-  listTried(): void {
-    const tried = this.#tried
+  flushTentative(): void {
+    const tried = this.#tentative
     if (tried === undefined) return
-    this.#tried = undefined
+    this.#tentative = undefined
     for (const [key, row] of tried) {
       const old = this.set(key, row)
       this.#undo.push(() => this.set(key, old))
@@ -269,19 +269,19 @@ export class Table<T extends object> {
   }
 
   /** Marks every topic that includes the row as changed at `touch.index`. */
-  touch(row: Row<T>, touch: Touch): void {
+  touch(row: Row<T>, touch: ChangeTracker): void {
     touch.touched?.add(recordTopicId(this.name, row.key))
     this.touchAll(touch)
     this.touchLists(row, touch, this.#lists.keys())
   }
 
-  touchAll(touch: Touch): void {
+  touchAll(touch: ChangeTracker): void {
     touch.touched?.add(this.name)
     this.#index = Math.max(this.#index, touch.index)
   }
 
   /** Marks the buckets that contain the row as changed, in the given lists. */
-  touchLists(row: Row<T>, touch: Touch, lists: Iterable<string>): void {
+  touchLists(row: Row<T>, touch: ChangeTracker, lists: Iterable<string>): void {
     for (const name of lists) {
       const list = this.#lists.get(name)
       if (list === undefined) continue

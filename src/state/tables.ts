@@ -13,7 +13,6 @@ import type {
   AutopilotConfig,
   CheckServiceNode,
   ConfigEntry,
-  CopyingTerm,
   DataSet,
   DirEntry,
   FederationState,
@@ -24,6 +23,7 @@ import type {
   NodeCoordinate,
   NodeService,
   PreparedQuery,
+  ReplicationTerm,
   Session,
   VirtualAddress,
 } from '#codec'
@@ -48,14 +48,14 @@ import {
   virtualAddressesTable,
 } from './catalog-declarations.ts'
 import { configEntriesTable } from './config-entry-declarations.ts'
-import { firstPart, orderOf, restOf } from './keys.ts'
+import { copySuffix, firstPart, sortKeyOf } from './keys.ts'
 import { kvPrefixSlot, kvTable } from './kv-declarations.ts'
 import {
   autopilotTable,
-  copyingTermTable,
   dataSetTable,
   federationStatesTable,
   followedPrimaryTable,
+  replicationTermTable,
 } from './operator-declarations.ts'
 import { preparedQueriesTable } from './prepared-query-declarations.ts'
 import { decodeRecord, withoutIndexes } from './records.ts'
@@ -68,7 +68,7 @@ import {
   sessionsTable,
 } from './session-declarations.ts'
 import { Slots } from './slots.ts'
-import { type Row, Table, type TableDeclaration, type Touch, values } from './table.ts'
+import { type ChangeTracker, type Row, Table, type TableDeclaration, values } from './table.ts'
 import { prefixTopicId, type Topic } from './watches.ts'
 
 /** The service lists that include an instance's node, and the lists that also include its checks. */
@@ -78,7 +78,7 @@ const WITH_CHECKS = ['health', 'connectHealth']
 /** Applies changes to a table, independently of its record type. */
 interface Applier {
   load(key: string, record: StoredRecord): void
-  prepare(key: string, change: Change, touch: Touch): () => void
+  prepare(key: string, change: Change, touch: ChangeTracker): () => void
   /** Returns a record in its API form. */
   json(key: string, value: Uint8Array): Json
 }
@@ -96,7 +96,7 @@ interface Join<T> {
 export class Tables {
   /** Added to a revision to form an index. */
   readonly base: number
-  readonly left = new Slots('left')
+  readonly tombstones = new Slots('left')
   readonly guards = new Slots('guard')
   readonly nodes: Table<Node>
   readonly services: Table<NodeService>
@@ -115,7 +115,7 @@ export class Tables {
   readonly caAuthority: Table<StoredAuthority>
   readonly autopilot: Table<AutopilotConfig>
   readonly followedPrimary: Table<FollowedPrimary>
-  readonly copyingTerm: Table<CopyingTerm>
+  readonly replicationTerm: Table<ReplicationTerm>
   readonly dataSet: Table<DataSet>
   readonly sessions: Table<Session>
   readonly sessionRenewals: Table<SessionRenewal>
@@ -130,7 +130,7 @@ export class Tables {
     this.services = this.#add(servicesTable, {
       affected: (row) => [row],
       lists: [],
-      changed: (old, next) => this.names.suspect(old, next),
+      changed: (old, next) => this.names.markDirty(old, next),
       lastChange: (row, list) => this.#lastChange(row, list),
     })
     this.nodes = this.#add(nodesTable, { affected: ({ key }) => this.#onNode(key), lists: WITH_NODE })
@@ -149,7 +149,7 @@ export class Tables {
     this.caAuthority = this.#add(caAuthorityTable)
     this.autopilot = this.#add(autopilotTable)
     this.followedPrimary = this.#add(followedPrimaryTable)
-    this.copyingTerm = this.#add(copyingTermTable)
+    this.replicationTerm = this.#add(replicationTermTable)
     this.dataSet = this.#add(dataSetTable)
     this.sessions = this.#add(sessionsTable)
     this.sessionRenewals = this.#add(sessionRenewalsTable)
@@ -160,22 +160,22 @@ export class Tables {
   }
 
   #add<T extends object>(declaration: TableDeclaration<T>, join?: Join<T>): Table<T> {
-    const forget = (row: Row<T>) => {
+    const invalidate = (row: Row<T>) => {
       for (const shown of join?.affected(row) ?? []) shown.instance = undefined
     }
     const table = new Table(declaration, {
-      slots: this.left,
+      slots: this.tombstones,
       base: this.base,
-      onSet: join && forget,
+      onSet: join && invalidate,
       lastChange: join?.lastChange,
     })
-    const touchJoined = (row: Row<T>, touch: Touch) => {
+    const touchJoined = (row: Row<T>, touch: ChangeTracker) => {
       if (join === undefined || join.lists.length === 0) return
       const affected = join.affected(row)
       for (const instance of affected) this.services.touchLists(instance, touch, join.lists)
       if (join.lists === WITH_NODE && affected.length > 0) this.services.touchAll(touch)
     }
-    const changed = (old: Row<T> | undefined, next: Row<T> | undefined, touch: Touch) => {
+    const changed = (old: Row<T> | undefined, next: Row<T> | undefined, touch: ChangeTracker) => {
       for (const row of [old, next]) {
         if (row === undefined) continue
         table.touch(row, touch)
@@ -199,7 +199,7 @@ export class Tables {
         }
       },
       json: (key, value) => {
-        const { shape, name } = declaration
+        const { schema: shape, name } = declaration
         return withoutIndexes(shape.toJson(decodeRecord(shape, name, key, value)))
       },
     })
@@ -231,7 +231,7 @@ export class Tables {
 
   /** Adds one record during a load. Call settle() after the last. @throws STATE_RECORD_CORRUPT */
   load(record: StoredRecord): void {
-    if (this.left.take(record.key, record.modRevision) || this.guards.take(record.key, record.modRevision)) return
+    if (this.tombstones.take(record.key, record.modRevision) || this.guards.take(record.key, record.modRevision)) return
     const { applier, key } = this.#find(record.key)
     applier?.load(key, record)
   }
@@ -250,7 +250,7 @@ export class Tables {
 
   #find(storedKey: string): { applier: Applier | undefined; key: string } {
     const slash = storedKey.indexOf('/')
-    return { applier: this.#appliers.get(storedKey.slice(0, slash)), key: restOf(storedKey, slash + 1) }
+    return { applier: this.#appliers.get(storedKey.slice(0, slash)), key: copySuffix(storedKey, slash + 1) }
   }
 
   /** Computes the derived service data after the last record of a load. */
@@ -258,24 +258,24 @@ export class Tables {
     for (const { key, revision } of this.nodes.rows) {
       if (this.services.bucket('node', key)) this.services.touchAll({ index: revision + this.base, revision })
     }
-    for (const row of this.services.rows) this.names.suspect(undefined, row)
+    for (const row of this.services.rows) this.names.markDirty(undefined, row)
     // The index of the list's last change is not stored, so use the last change to any instance as an upper bound.
     this.names.update(this.services.allTopic().index())
     this.names.raise(this.services.allTopic().index())
   }
 
   /** Decodes one change and returns a function that applies it. @throws STATE_RECORD_CORRUPT */
-  prepare(change: Change, touch: Touch): (() => void) | undefined {
+  prepare(change: Change, touch: ChangeTracker): (() => void) | undefined {
     const { key: stored, modRevision } = change
     if (stored.startsWith(META_PREFIX)) {
-      return () => void (this.left.take(stored, modRevision) || this.guards.take(stored, modRevision))
+      return () => void (this.tombstones.take(stored, modRevision) || this.guards.take(stored, modRevision))
     }
     const { applier, key } = this.#find(stored)
     return applier?.prepare(key, change, touch)
   }
 
   /** Updates the list of services after the last change of a batch. */
-  finish(touch: Touch): void {
+  finish(touch: ChangeTracker): void {
     if (this.names.update(touch.index)) touch.touched?.add(NAMES_TOPIC)
   }
 
@@ -285,8 +285,8 @@ export class Tables {
     return {
       id: prefixTopicId(this.kv.name, prefix),
       index: () => {
-        let revision = this.left.revisionOf(slot)
-        this.kv.rows.visit(orderOf(prefix), (row) => {
+        let revision = this.tombstones.revisionOf(slot)
+        this.kv.rows.visit(sortKeyOf(prefix), (row) => {
           revision = Math.max(revision, row.revision)
           return true
         })
@@ -306,8 +306,8 @@ export class Tables {
   /** Returns an instance with its node and checks, memoized until one of them changes. */
   instance(row: Row<NodeService>): CheckServiceNode | undefined {
     // Flush first, so that a write's tentative changes invalidate the memoized instances.
-    this.nodes.listTried()
-    this.checks.listTried()
+    this.nodes.flushTentative()
+    this.checks.flushTentative()
     if (row.instance) return row.instance
     const nodeKey = firstPart(row.key)
     const node = this.nodes.get(nodeKey)?.value

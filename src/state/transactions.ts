@@ -16,7 +16,7 @@ import type { SessionReads, SessionWrites } from './session-accessors.ts'
 import type { Watch } from './watches.ts'
 
 /** The result of a read, with the index and the watch that a blocking query needs. */
-export interface Reading<T> {
+export interface StateReadResult<T> {
   readonly value: T
   /** The highest index at which any of the data read changed. At least 1. */
   readonly index: number

@@ -11,9 +11,9 @@ export class WriteGate {
   readonly #queues = new Map<string, (() => void)[]>()
 
   /** Returns the first key that another writer holds or is waiting for. */
-  blockedBy(keys: Iterable<string>, turnOf?: string): string | undefined {
+  blockedBy(keys: Iterable<string>, waitedKey?: string): string | undefined {
     for (const key of keys) {
-      if (this.#held.has(key) || (key !== turnOf && this.#queues.has(key))) return key
+      if (this.#held.has(key) || (key !== waitedKey && this.#queues.has(key))) return key
     }
     return undefined
   }
@@ -25,12 +25,12 @@ export class WriteGate {
   release(keys: Iterable<string>): void {
     for (const key of keys) {
       this.#held.delete(key)
-      this.passOn(key)
+      this.wakeNext(key)
     }
   }
 
-  /** Waits for a key. After its attempt, the caller must call passOn() with the key, whether or not it locked it. */
-  turn(key: string): Promise<void> {
+  /** Waits for a key. After its attempt, the caller must call wakeNext() with the key, whether or not it locked it. */
+  waitFor(key: string): Promise<void> {
     return new Promise((resolve) => {
       const queue = this.#queues.get(key)
       if (queue) queue.push(resolve)
@@ -39,7 +39,7 @@ export class WriteGate {
   }
 
   /** Wakes the next waiter, unless the key is held, in which case its release does. */
-  passOn(key: string): void {
+  wakeNext(key: string): void {
     if (this.#held.has(key)) return
     const queue = this.#queues.get(key)
     const next = queue?.shift()

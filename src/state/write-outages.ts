@@ -37,7 +37,7 @@ export class WriteOutages {
     this.#log.error(`writes are failing, reads continue: ${outage}`, { error: messageOf(error) })
   }
 
-  worked(): void {
+  succeeded(): void {
     if (this.#current === undefined) return
     this.#log.info('writes are accepted again', { after: this.#current })
     this.#current = undefined

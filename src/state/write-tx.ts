@@ -7,13 +7,13 @@ import { catalogWrites } from './catalog-accessors.ts'
 import { configEntryWrites } from './config-entry-accessors.ts'
 import { kvWrites } from './kv-accessors.ts'
 import { operatorWrites } from './operator-accessors.ts'
-import type { Plan } from './plan.ts'
+import type { WritePlan } from './plan.ts'
 import { preparedQueryWrites } from './prepared-query-accessors.ts'
 import { createReads } from './reads.ts'
 import { sessionWrites } from './session-accessors.ts'
 import type { WriteTx } from './transactions.ts'
 
-export function createWrites(plan: Plan): WriteTx {
+export function createWrites(plan: WritePlan): WriteTx {
   return {
     ...createReads(plan),
     ...catalogWrites(plan),

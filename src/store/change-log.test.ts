@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { codeOf } from '#base'
-import { ChangeLog, MAX_KEPT_BATCHES, MAX_KEPT_BYTES } from './change-log.ts'
+import { ChangeLog, MAX_RETAINED_BATCHES, MAX_RETAINED_BYTES } from './change-log.ts'
 
 const batch = (revision: number, valueBytes = 1) => ({
   revision,
@@ -33,15 +33,15 @@ test('subscribe() begins with the batches that are kept after its revision', asy
 
 test('append() keeps as many batches and bytes as their limits say', async () => {
   const many = new ChangeLog(0)
-  for (let revision = 1; revision <= MAX_KEPT_BATCHES + 5; revision++) many.append(batch(revision))
+  for (let revision = 1; revision <= MAX_RETAINED_BATCHES + 5; revision++) many.append(batch(revision))
   assert.equal(await revisionsAfter(many, 4), 'STORE_HISTORY_GONE')
-  assert.equal((await revisionsAfter(many, 5))?.length, MAX_KEPT_BATCHES)
+  assert.equal((await revisionsAfter(many, 5))?.length, MAX_RETAINED_BATCHES)
   const few = new ChangeLog(0, 2)
   for (let revision = 1; revision <= 5; revision++) few.append(batch(revision))
   assert.equal(await revisionsAfter(few, 2), 'STORE_HISTORY_GONE')
   assert.deepEqual(await revisionsAfter(few, 3), [4, 5])
   const large = new ChangeLog(0)
-  for (let revision = 1; revision <= 5; revision++) large.append(batch(revision, MAX_KEPT_BYTES / 4))
+  for (let revision = 1; revision <= 5; revision++) large.append(batch(revision, MAX_RETAINED_BYTES / 4))
   assert.equal(await revisionsAfter(large, 1), 'STORE_HISTORY_GONE')
   assert.deepEqual(await revisionsAfter(large, 2), [3, 4, 5])
 })
@@ -68,9 +68,9 @@ test('fail() tells every subscriber once, close() tells none', async () => {
 test('hold() keeps what comes during a load, and no longer', async () => {
   const log = new ChangeLog(0)
   const release = log.hold()
-  for (let revision = 1; revision <= MAX_KEPT_BATCHES + 5; revision++) log.append(batch(revision))
-  assert.equal((await revisionsAfter(log, 0))?.length, MAX_KEPT_BATCHES + 5)
+  for (let revision = 1; revision <= MAX_RETAINED_BATCHES + 5; revision++) log.append(batch(revision))
+  assert.equal((await revisionsAfter(log, 0))?.length, MAX_RETAINED_BATCHES + 5)
   release()
   assert.equal(await revisionsAfter(log, 4), 'STORE_HISTORY_GONE')
-  assert.equal((await revisionsAfter(log, 5))?.length, MAX_KEPT_BATCHES)
+  assert.equal((await revisionsAfter(log, 5))?.length, MAX_RETAINED_BATCHES)
 })

@@ -8,18 +8,18 @@ import type { ChangeBatch } from './engine.ts'
 import { storeError } from './errors.ts'
 
 /** Default maximum number of batches retained for late subscribers. */
-export const MAX_KEPT_BATCHES = 1024
+export const MAX_RETAINED_BATCHES = 1024
 /** Maximum bytes of keys and values in the retained batches. */
-export const MAX_KEPT_BYTES = 16_777_216
+export const MAX_RETAINED_BYTES = 16_777_216
 /** Higher limits that apply while a subscriber is loading and needs every batch that arrives meanwhile. */
 const MAX_HELD_BATCHES = 131_072
 const MAX_HELD_BYTES = 268_435_456
 
 /** A node in the linked list of retained batches. */
-interface Kept {
+interface RetainedBatch {
   readonly batch: ChangeBatch
   readonly bytes: number
-  next: Kept | undefined
+  next: RetainedBatch | undefined
 }
 
 interface Subscriber {
@@ -36,11 +36,11 @@ function bytesOf({ changes }: ChangeBatch): number {
 export class ChangeLog {
   readonly #subscribers = new Set<Subscriber>()
   /** A linked list, because most writes append one batch and evict another from the front. */
-  #oldest: Kept | undefined
-  #newest: Kept | undefined
-  readonly #mostBatches: number
-  #keptBatches = 0
-  #keptBytes = 0
+  #oldest: RetainedBatch | undefined
+  #newest: RetainedBatch | undefined
+  readonly #maxBatches: number
+  #retainedBatches = 0
+  #retainedBytes = 0
   #holds = 0
   /** The revision before the oldest retained batch. A subscriber that has seen it misses nothing. */
   #floor: number
@@ -49,10 +49,10 @@ export class ChangeLog {
 
   /**
    * @param revision - the store's initial revision; subscriptions cannot start earlier
-   * @param mostBatches - the number of batches to retain while there is no hold
+   * @param maxBatches - the number of batches to retain while there is no hold
    */
-  constructor(revision: number, mostBatches = MAX_KEPT_BATCHES) {
-    this.#mostBatches = mostBatches
+  constructor(revision: number, maxBatches = MAX_RETAINED_BATCHES) {
+    this.#maxBatches = maxBatches
     this.#floor = revision
     this.#revision = revision
     this.#lastBatch = revision
@@ -75,7 +75,7 @@ export class ChangeLog {
 
   /** Whether a retained batch has this revision. */
   has(revision: number): boolean {
-    return this.#kept().some((batch) => batch.revision === revision)
+    return this.#retained().some((batch) => batch.revision === revision)
   }
 
   /**
@@ -85,35 +85,35 @@ export class ChangeLog {
   append(batch: ChangeBatch): void {
     this.#revision = batch.revision
     this.#lastBatch = batch.revision
-    const kept: Kept = { batch, bytes: bytesOf(batch), next: undefined }
+    const kept: RetainedBatch = { batch, bytes: bytesOf(batch), next: undefined }
     if (this.#newest) this.#newest.next = kept
     this.#newest = kept
     this.#oldest ??= kept
-    this.#keptBatches++
-    this.#keptBytes += kept.bytes
-    this.#drop()
-    for (const subscriber of [...this.#subscribers]) this.#hand(subscriber, batch)
+    this.#retainedBatches++
+    this.#retainedBytes += kept.bytes
+    this.#evict()
+    for (const subscriber of [...this.#subscribers]) this.#deliver(subscriber, batch)
   }
 
-  #kept(): readonly ChangeBatch[] {
+  #retained(): readonly ChangeBatch[] {
     const batches: ChangeBatch[] = []
     for (let kept = this.#oldest; kept; kept = kept.next) batches.push(kept.batch)
     return batches
   }
 
   /** Evicts the oldest batches until the limits are met. */
-  #drop(): void {
+  #evict(): void {
     const isHeld = this.#holds > 0
-    const mostBatches = isHeld ? MAX_HELD_BATCHES : this.#mostBatches
-    const mostBytes = isHeld ? MAX_HELD_BYTES : MAX_KEPT_BYTES
-    while (this.#oldest && (this.#keptBatches > mostBatches || this.#keptBytes > mostBytes)) {
+    const maxBatches = isHeld ? MAX_HELD_BATCHES : this.#maxBatches
+    const maxBytes = isHeld ? MAX_HELD_BYTES : MAX_RETAINED_BYTES
+    while (this.#oldest && (this.#retainedBatches > maxBatches || this.#retainedBytes > maxBytes)) {
       const { batch, bytes, next } = this.#oldest
       // Unlink the evicted node: it may be in the old generation, which is rarely collected, and would keep later nodes
       // alive.
       this.#oldest.next = undefined
       this.#oldest = next
-      this.#keptBatches--
-      this.#keptBytes -= bytes
+      this.#retainedBatches--
+      this.#retainedBytes -= bytes
       this.#floor = batch.revision
     }
     if (this.#oldest === undefined) this.#newest = undefined
@@ -124,7 +124,7 @@ export class ChangeLog {
     this.#holds++
     return () => {
       this.#holds--
-      this.#drop()
+      this.#evict()
     }
   }
 
@@ -140,13 +140,13 @@ export class ChangeLog {
       this.#lose(subscriber, gone)
       return unsubscribe
     }
-    for (const batch of this.#kept()) {
-      if (batch.revision > after) this.#hand(subscriber, batch)
+    for (const batch of this.#retained()) {
+      if (batch.revision > after) this.#deliver(subscriber, batch)
     }
     return unsubscribe
   }
 
-  #hand(subscriber: Subscriber, batch: ChangeBatch): void {
+  #deliver(subscriber: Subscriber, batch: ChangeBatch): void {
     if (!this.#subscribers.has(subscriber)) return
     try {
       subscriber.onBatch(batch)
@@ -183,8 +183,8 @@ export class ChangeLog {
   #forget(revision: number): void {
     this.#oldest = undefined
     this.#newest = undefined
-    this.#keptBatches = 0
-    this.#keptBytes = 0
+    this.#retainedBatches = 0
+    this.#retainedBytes = 0
     this.#floor = revision
     this.#revision = revision
   }

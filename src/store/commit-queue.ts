@@ -12,8 +12,8 @@ export const MAX_QUEUED_TRANSACTIONS = 4096
 /** Maximum queued bytes of keys and values. */
 export const MAX_QUEUED_BYTES = 67_108_864
 /** Maximum transactions and bytes per batch, which bounds how long the first transaction waits for the last. */
-const MAX_FOLDED_TRANSACTIONS = 512
-const MAX_FOLDED_BYTES = 8_388_608
+const MAX_BATCH_TRANSACTIONS = 512
+const MAX_BATCH_BYTES = 8_388_608
 
 export interface QueuedTransaction {
   readonly transaction: Transaction
@@ -48,7 +48,7 @@ export class CommitQueue {
     let count = 0
     let bytes = 0
     for (const queued of this.#queue) {
-      if (count >= MAX_FOLDED_TRANSACTIONS || (count > 0 && bytes + queued.bytes > MAX_FOLDED_BYTES)) break
+      if (count >= MAX_BATCH_TRANSACTIONS || (count > 0 && bytes + queued.bytes > MAX_BATCH_BYTES)) break
       count++
       bytes += queued.bytes
     }
@@ -63,7 +63,7 @@ export class CommitQueue {
     const taken: QueuedTransaction[] = []
     const left: QueuedTransaction[] = []
     for (const [position, queued] of this.#queue.entries()) {
-      const asked = position < MAX_FOLDED_TRANSACTIONS && accepts(queued)
+      const asked = position < MAX_BATCH_TRANSACTIONS && accepts(queued)
       if (asked || position === 0) taken.push(queued)
       else left.push(queued)
     }
@@ -73,13 +73,13 @@ export class CommitQueue {
   }
 
   /** Requeues uncommitted transactions at the front, ignoring the limits. */
-  putBack(queued: readonly QueuedTransaction[]): void {
+  requeueFront(queued: readonly QueuedTransaction[]): void {
     this.#queue = [...queued, ...this.#queue]
     for (const { bytes } of queued) this.#bytes += bytes
   }
 
   /** Requeues one transaction at the back, ignoring the limits. */
-  putLast(queued: QueuedTransaction): void {
+  requeueBack(queued: QueuedTransaction): void {
     this.#queue.push(queued)
     this.#bytes += queued.bytes
   }

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { codeOf } from '#base'
-import type { ChangeBatch, Content, Engine, Loaded, StoredRecord, Transaction } from './engine.ts'
+import type { ChangeBatch, Engine, KeyValueRecord, LoadResult, StoredRecord, Transaction } from './engine.ts'
 
 /**
  * An engine with an empty store. `reopen` closes it and reopens the same data; it is undefined if the engine is not
@@ -21,7 +21,7 @@ export type Check = (criterion: string, body: (engine: Engine, under: EngineUnde
 export const bytes = (text: string): Uint8Array => Buffer.from(text)
 export const textOf = (value: Uint8Array | null): string | null => value && Buffer.from(value).toString()
 export const put = (key: string, value: string, expect?: number) => ({ key, value: bytes(value), expect })
-export const content = (key: string, value: string): Content => ({ key, value: bytes(value) })
+export const content = (key: string, value: string): KeyValueRecord => ({ key, value: bytes(value) })
 export const drop = (key: string, expect?: number) => ({ key, value: null, expect })
 
 export async function committed(engine: Engine, transaction: Transaction): Promise<number> {
@@ -31,11 +31,13 @@ export async function committed(engine: Engine, transaction: Transaction): Promi
 }
 
 /** Wraps records as the input of replaceAll(). */
-export async function* inBatches(...batches: readonly (readonly Content[])[]): AsyncGenerator<readonly Content[]> {
+export async function* inBatches(
+  ...batches: readonly (readonly KeyValueRecord[])[]
+): AsyncGenerator<readonly KeyValueRecord[]> {
   yield* batches
 }
 
-export async function loaded(engine: Engine): Promise<Loaded & { records: StoredRecord[] }> {
+export async function loaded(engine: Engine): Promise<LoadResult & { records: StoredRecord[] }> {
   const records: StoredRecord[] = []
   return { ...(await engine.load((batch) => records.push(...batch))), records }
 }
@@ -43,12 +45,12 @@ export async function loaded(engine: Engine): Promise<Loaded & { records: Stored
 export const plain = (records: readonly StoredRecord[]) =>
   records.map(({ key, value, createRevision, modRevision }) => [key, textOf(value), createRevision, modRevision])
 
-export function refusal(code: string) {
+export function hasErrorCode(code: string) {
   return (error: unknown) => codeOf(error) === code
 }
 
 /** A minimal subscriber that applies the change stream to a map, as the state does. */
-export class Follower {
+export class StreamMirror {
   readonly batches: ChangeBatch[] = []
   readonly records = new Map<string, StoredRecord>()
   lost: unknown
@@ -72,8 +74,8 @@ export class Follower {
   }
 }
 
-export function follow(engine: Engine, after: number): { follower: Follower; stop: () => void } {
-  const follower = new Follower()
+export function follow(engine: Engine, after: number): { follower: StreamMirror; stop: () => void } {
+  const follower = new StreamMirror()
   const stop = engine.subscribe(after, follower.onBatch, follower.onLost)
   return { follower, stop }
 }

@@ -3,11 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import { codeOf } from '#base'
-import { type Check, committed, drop, follow, loaded, put, refusal } from './contract-fixture.ts'
+import { type Check, committed, drop, follow, hasErrorCode, loaded, put } from './contract-fixture.ts'
 import type { Transaction } from './engine.ts'
 import { MAX_KEY_BYTES, MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS } from './transaction.ts'
 
-export function checkRefusals(check: Check): void {
+export function checkRejections(check: Check): void {
   check('commit() rejects oversized and invalid transactions and writes nothing', async (engine) => {
     const keys = (count: number) => Array.from({ length: count }, (_, index) => `k${index}`)
     const tooLarge: Transaction[] = [
@@ -26,10 +26,10 @@ export function checkRefusals(check: Check): void {
     ]
     const before = await loaded(engine)
     for (const transaction of tooLarge) {
-      await assert.rejects(engine.commit(transaction), refusal('STORE_TRANSACTION_TOO_LARGE'))
+      await assert.rejects(engine.commit(transaction), hasErrorCode('STORE_TRANSACTION_TOO_LARGE'))
     }
     for (const transaction of invalid) {
-      await assert.rejects(engine.commit(transaction), refusal('STORE_TRANSACTION_INVALID'))
+      await assert.rejects(engine.commit(transaction), hasErrorCode('STORE_TRANSACTION_INVALID'))
     }
     assert.deepEqual(await loaded(engine), before)
   })
@@ -142,11 +142,11 @@ export function checkLeases(check: Check): void {
   })
 }
 
-export function checkEnds(check: Check): void {
+export function checkClosing(check: Check): void {
   check('close() commits queued transactions, rejects later ones, and releases every lease', async (engine) => {
     const duty = await engine.lease('leader', { ttlMs: 1_000, holder: 'one' }).acquire()
     const waiting = engine.lease('leader', { ttlMs: 1_000, holder: 'two' }).acquire()
-    const ended = assert.rejects(waiting, refusal('STORE_CLOSED'))
+    const ended = assert.rejects(waiting, hasErrorCode('STORE_CLOSED'))
     const queued = engine.commit({ writes: [put('a', '1')] })
     const closed = engine.close()
     assert.ok((await queued).ok)
@@ -154,8 +154,8 @@ export function checkEnds(check: Check): void {
     await engine.close()
     assert.ok(duty.aborted)
     await ended
-    await assert.rejects(engine.commit({ writes: [] }), refusal('STORE_CLOSED'))
-    await assert.rejects(engine.barrier(), refusal('STORE_CLOSED'))
+    await assert.rejects(engine.commit({ writes: [] }), hasErrorCode('STORE_CLOSED'))
+    await assert.rejects(engine.barrier(), hasErrorCode('STORE_CLOSED'))
   })
 
   check('acknowledged writes survive close() and reopening, and revisions keep increasing', async (engine, under) => {

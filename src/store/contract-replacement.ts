@@ -3,8 +3,18 @@
  */
 import assert from 'node:assert/strict'
 import { codeOf } from '#base'
-import { type Check, committed, content, follow, inBatches, loaded, plain, put, refusal } from './contract-fixture.ts'
-import type { CommitResult, Content, Engine } from './engine.ts'
+import {
+  type Check,
+  committed,
+  content,
+  follow,
+  hasErrorCode,
+  inBatches,
+  loaded,
+  plain,
+  put,
+} from './contract-fixture.ts'
+import type { CommitResult, Engine, KeyValueRecord } from './engine.ts'
 import { MAX_KEY_BYTES, MAX_TRANSACTION_BYTES } from './transaction.ts'
 
 export function checkReplacements(check: Check): void {
@@ -67,7 +77,7 @@ export function checkReplacements(check: Check): void {
     }
     await assert.rejects(engine.replaceAll(cut()), /the source was cut/)
     const huge = { key: 'h', value: new Uint8Array(MAX_TRANSACTION_BYTES) }
-    const refused: [string, ...(readonly Content[])[]][] = [
+    const refused: [string, ...(readonly KeyValueRecord[])[]][] = [
       ['STORE_TRANSACTION_INVALID', [content('a', 'new'), content('a', 'twice')]],
       ['STORE_TRANSACTION_INVALID', [content('b', 'new')], [content('a', 'out of order')]],
       ['STORE_TRANSACTION_INVALID', [content('\u{10ffff}', 'new')], [content('\uffff', 'out of byte order')]],
@@ -77,7 +87,7 @@ export function checkReplacements(check: Check): void {
       ['STORE_TRANSACTION_TOO_LARGE', [content('k'.repeat(MAX_KEY_BYTES + 1), '')]],
     ]
     for (const [code, ...batches] of refused) {
-      await assert.rejects(engine.replaceAll(inBatches(...batches)), refusal(code))
+      await assert.rejects(engine.replaceAll(inBatches(...batches)), hasErrorCode(code))
     }
     assert.deepEqual((await loaded(engine)).records, before.records)
     assert.equal(follower.lost, undefined)
@@ -177,6 +187,6 @@ export function checkReplacements(check: Check): void {
 
   check('replaceAll() is rejected after the engine is closed', async (engine) => {
     await engine.close()
-    await assert.rejects(engine.replaceAll(inBatches()), refusal('STORE_CLOSED'))
+    await assert.rejects(engine.replaceAll(inBatches()), hasErrorCode('STORE_CLOSED'))
   })
 }

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { codeOf, seededRandom } from '#base'
-import { type Check, committed, drop, Follower, follow, loaded, plain, put, textOf } from './contract-fixture.ts'
+import { type Check, committed, drop, follow, loaded, plain, put, StreamMirror, textOf } from './contract-fixture.ts'
 import type { CommitResult } from './engine.ts'
 
 export function checkStream(check: Check): void {
@@ -35,7 +35,7 @@ export function checkStream(check: Check): void {
         await Promise.all(pending)
       }
       const writing = storm()
-      const follower = new Follower()
+      const follower = new StreamMirror()
       const { revision } = await engine.load((batch) => {
         for (const record of batch) follower.records.set(record.key, record)
       })

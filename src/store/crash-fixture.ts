@@ -13,14 +13,14 @@ import type { Engine } from './engine.ts'
 export const REPLACER = fileURLToPath(new URL('./crash-replacer.ts', import.meta.url))
 export const WRITER = fileURLToPath(new URL('./crash-writer.ts', import.meta.url))
 
-export interface Answered {
+export interface AcknowledgedWrites {
   readonly lines: number
   /** The last acknowledged round of each writer. */
   readonly rounds: ReadonlyMap<string, number>
   readonly revision: number
 }
 
-export function readAnswers(output: string): Answered {
+export function parseAcknowledged(output: string): AcknowledgedWrites {
   const rounds = new Map<string, number>()
   let revision = 0
   const lines = output.split('\n').slice(0, -1)
@@ -37,7 +37,7 @@ export function readAnswers(output: string): Answered {
  *
  * @param beside - an additional fault to inject just before the kill
  */
-export async function storm(
+export async function runAndKill(
   program: string,
   args: readonly string[],
   stormMs: number,
@@ -63,7 +63,7 @@ export async function storm(
  * Verifies that every acknowledged write is stored, that transactions are atomic, and that the revision has not
  * decreased.
  */
-export async function verifyWrites(engine: Engine, answered: Answered): Promise<void> {
+export async function verifyWrites(engine: Engine, answered: AcknowledgedWrites): Promise<void> {
   const stored = new Map<string, string>()
   const { revision } = await engine.load((batch) => {
     for (const { key, value } of batch) stored.set(key, Buffer.from(value).toString().trim())

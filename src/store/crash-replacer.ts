@@ -7,15 +7,15 @@
  */
 import { writeSync } from 'node:fs'
 import { argv } from 'node:process'
-import { openVictim } from './crash-store.ts'
-import type { Content } from './engine.ts'
+import { openCrashTestStore } from './crash-store.ts'
+import type { KeyValueRecord } from './engine.ts'
 
 export const RECORDS = 400
 const BATCH_RECORDS = 50
 const PADDING = ' '.repeat(2_000)
 
 /** Yields the records of one generation in batches, which the test compares with what it finds after a kill. */
-export function* generation(number: number): Generator<Content[]> {
+export function* generation(number: number): Generator<KeyValueRecord[]> {
   const count = RECORDS + number
   for (let at = 0; at < count; at += BATCH_RECORDS) {
     yield Array.from({ length: Math.min(BATCH_RECORDS, count - at) }, (_, index) => ({
@@ -25,12 +25,12 @@ export function* generation(number: number): Generator<Content[]> {
   }
 }
 
-async function* batches(number: number): AsyncGenerator<Content[]> {
+async function* batches(number: number): AsyncGenerator<KeyValueRecord[]> {
   yield* generation(number)
 }
 
 if (import.meta.main) {
-  const engine = await openVictim(argv.slice(2))
+  const engine = await openCrashTestStore(argv.slice(2))
   let last = 0
   await engine.load((records) => {
     last = Number.parseInt(Buffer.from(records[0]?.value ?? []).toString(), 10)

@@ -10,7 +10,7 @@ import { openSqlite } from './sqlite-engine.ts'
 
 const KEEP_ALIVE_MS = 60_000
 
-export function openVictim(args: readonly string[]): Promise<Engine> {
+export function openCrashTestStore(args: readonly string[]): Promise<Engine> {
   const [place = '', writer, ...endpoints] = args
   if (writer === undefined) return openSqlite({ directory: place })
   // The engine's timers are unref'd and no socket is open between retries, so the process would otherwise exit.

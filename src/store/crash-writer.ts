@@ -7,11 +7,11 @@
  */
 import { writeSync } from 'node:fs'
 import { argv } from 'node:process'
-import { openVictim } from './crash-store.ts'
+import { openCrashTestStore } from './crash-store.ts'
 
 const WRITERS = 16
 
-const engine = await openVictim(argv.slice(2))
+const engine = await openCrashTestStore(argv.slice(2))
 /** Distinguishes the servers that share one store. */
 const server = argv[3] ?? ''
 const rounds = new Map<string, { round: number; modRevision: number }>()

@@ -10,10 +10,10 @@ import { test } from 'node:test'
 import { seededRandom } from '#base'
 import { rounds } from '../../test/support/long.ts'
 import {
-  type Answered,
+  type AcknowledgedWrites,
+  parseAcknowledged,
   REPLACER,
-  readAnswers,
-  storm,
+  runAndKill,
   verifyReplacement,
   verifyWrites,
   WRITER,
@@ -23,7 +23,7 @@ import { openSqlite } from './sqlite-engine.ts'
 const ROUNDS = rounds(10, 100)
 const MAX_STORM_MS = 200
 
-async function verify(directory: string, answered: Answered): Promise<void> {
+async function verify(directory: string, answered: AcknowledgedWrites): Promise<void> {
   const engine = await openSqlite({ directory })
   try {
     await verifyWrites(engine, answered)
@@ -46,7 +46,7 @@ test('commit() names a disk that fails, and loses nothing that was answered befo
     ])
     assert.equal(code, 1)
     assert.match(complaint, /STORE_FAILED/)
-    const answered = readAnswers(output)
+    const answered = parseAcknowledged(output)
     assert.ok(answered.lines > 0)
     await verify(directory, answered)
   } finally {
@@ -62,7 +62,7 @@ test(`commit() loses nothing that was answered in ${ROUNDS} kills -9 of a write 
   let lines = 0
   try {
     for (let round = 0; round < ROUNDS; round++) {
-      const answered = readAnswers(await storm(WRITER, [directory], random.int(MAX_STORM_MS)))
+      const answered = parseAcknowledged(await runAndKill(WRITER, [directory], random.int(MAX_STORM_MS)))
       assert.ok(answered.revision > last, `revisions began again after ${last}`)
       await verify(directory, answered)
       last = answered.revision
@@ -81,7 +81,7 @@ test(`replaceAll() leaves the old or the new whole, and what was answered, in ${
   let cut = 0
   try {
     for (let round = 0; round < ROUNDS; round++) {
-      const output = await storm(REPLACER, [directory], random.int(MAX_STORM_MS))
+      const output = await runAndKill(REPLACER, [directory], random.int(MAX_STORM_MS))
       const engine = await openSqlite({ directory })
       try {
         if (await verifyReplacement(engine, output)) cut++

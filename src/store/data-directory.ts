@@ -22,7 +22,7 @@ export interface DataDirectory {
   /** The path of the database file, which may not exist yet. */
   readonly path: string
   /** Writes the PID file. Call it once the lock is held. */
-  nameOwner(): void
+  writePidFile(): void
   /** Describes the lock holder for an error message: "process 4711". */
   owner(): string
   /**
@@ -73,7 +73,7 @@ export function claimDirectory(directory: string): DataDirectory {
   claimed.add(place)
   return {
     path,
-    nameOwner: () => writeOwner(ownerFile),
+    writePidFile: () => writeOwner(ownerFile),
     owner: () => readOwner(ownerFile),
     release: (held) => {
       if (held) rmSync(ownerFile, { force: true })

@@ -6,7 +6,7 @@
  */
 import { test } from 'node:test'
 import type { Check, EngineUnderTest } from './contract-fixture.ts'
-import { checkEnds, checkLeases, checkRefusals } from './contract-limits.ts'
+import { checkClosing, checkLeases, checkRejections } from './contract-limits.ts'
 import { checkReplacements } from './contract-replacement.ts'
 import { checkStream } from './contract-stream.ts'
 import { checkExpectations, checkTransactions } from './contract-transactions.ts'
@@ -25,7 +25,7 @@ export function engineContract(name: string, open: () => Promise<EngineUnderTest
   checkExpectations(check)
   checkStream(check)
   checkReplacements(check)
-  checkRefusals(check)
+  checkRejections(check)
   checkLeases(check)
-  checkEnds(check)
+  checkClosing(check)
 }

@@ -65,14 +65,14 @@ export interface StoredRecord {
 }
 
 /** The result of `load()`: a consistent snapshot at one revision. */
-export interface Loaded {
+export interface LoadResult {
   readonly revision: number
   /** Changes whenever the whole store is replaced, by any server, even if this process was not notified. */
   readonly generation: number
 }
 
 /** A key and its value, without revisions. */
-export interface Content {
+export interface KeyValueRecord {
   readonly key: string
   readonly value: Uint8Array
 }
@@ -133,7 +133,7 @@ export interface Engine {
    *
    * @throws STORE_CORRUPT, STORE_CLOSED, STORE_FAILED
    */
-  load(onRecords: (batch: readonly StoredRecord[]) => void): Promise<Loaded>
+  load(onRecords: (batch: readonly StoredRecord[]) => void): Promise<LoadResult>
 
   /**
    * Delivers every batch after `afterRevision`, in order and without gaps, starting with existing batches. `onLost` is
@@ -165,7 +165,7 @@ export interface Engine {
    *   STORE_CLOSED. The store is unchanged, except after STORE_FAILED, where it may hold either the old or the new
    *   data.
    */
-  replaceAll(records: AsyncIterable<readonly Content[]>): Promise<{ readonly revision: number }>
+  replaceAll(records: AsyncIterable<readonly KeyValueRecord[]>): Promise<{ readonly revision: number }>
 
   /**
    * Marks the store with this release's format version (version.ts), after which earlier releases cannot open it.

@@ -7,9 +7,9 @@
 import { type ErrorCode, errorTable, type HanseError } from '#base'
 
 /** The facts of an error about a storage location, as the engine's thread reports them. */
-type PlaceFacts = { path: string; reason: string }
+type PathErrorFacts = { path: string; reason: string }
 
-const RESTORE = 'Move the directory aside and start with an empty one, then restore the last snapshot'
+const RESTORE_HINT = 'Move the directory aside and start with an empty one, then restore the last snapshot'
 
 export const storeError = errorTable({
   STORE_BUSY: {
@@ -52,56 +52,56 @@ export const storeError = errorTable({
   },
   STORE_LOCKED: {
     status: 500,
-    message: (facts: PlaceFacts) => `Cannot open store "${facts.path}": it is in use by ${facts.reason}`,
+    message: (facts: PathErrorFacts) => `Cannot open store "${facts.path}": it is in use by ${facts.reason}`,
     hint: () => 'Stop that process, or choose another data directory',
   },
   STORE_UNWRITABLE: {
     status: 500,
-    message: (facts: PlaceFacts) => `Cannot write data directory "${facts.path}": ${facts.reason}`,
+    message: (facts: PathErrorFacts) => `Cannot write data directory "${facts.path}": ${facts.reason}`,
     hint: () => 'Give this user write access to the directory, or choose another one',
   },
   STORE_FOREIGN: {
     status: 500,
-    message: (facts: PlaceFacts) => `Cannot open store "${facts.path}": ${facts.reason}; nothing was changed`,
-    hint: ({ path }: PlaceFacts) =>
+    message: (facts: PathErrorFacts) => `Cannot open store "${facts.path}": ${facts.reason}; nothing was changed`,
+    hint: ({ path }: PathErrorFacts) =>
       /^https?:/.test(path)
         ? "Set store.etcd.prefix or store.etcd.endpoints to this datacenter's values"
         : 'Choose another data directory, or move this file away',
   },
   STORE_CORRUPT: {
     status: 500,
-    message: (facts: PlaceFacts) => `Cannot read store "${facts.path}": it is damaged, ${facts.reason}`,
-    hint: () => RESTORE,
+    message: (facts: PathErrorFacts) => `Cannot read store "${facts.path}": it is damaged, ${facts.reason}`,
+    hint: () => RESTORE_HINT,
   },
   STORE_VERSION: {
     status: 500,
-    message: (facts: PlaceFacts) => `Cannot open store "${facts.path}": ${facts.reason}; nothing was changed`,
+    message: (facts: PathErrorFacts) => `Cannot open store "${facts.path}": ${facts.reason}; nothing was changed`,
     hint: () => 'Start the version of Hanse that wrote it, or a newer one',
   },
   STORE_FULL: {
     status: 500,
-    message: (facts: PlaceFacts) => `Cannot write store "${facts.path}": no space is left, ${facts.reason}`,
+    message: (facts: PathErrorFacts) => `Cannot write store "${facts.path}": no space is left, ${facts.reason}`,
     hint: () => 'Free disk space or raise the size limit; reads continue, and writes resume once there is space',
   },
   STORE_FAILED: {
     status: 500,
-    message: (facts: PlaceFacts) => `Cannot write store "${facts.path}": ${facts.reason}`,
+    message: (facts: PathErrorFacts) => `Cannot write store "${facts.path}": ${facts.reason}`,
     hint: () => 'Check the disk, then restart; reads continue until then, and no acknowledged write is lost',
   },
   STORE_UNREACHABLE: {
     status: 500,
-    message: (facts: PlaceFacts) => `No cluster leader: etcd "${facts.path}" is not responding: ${facts.reason}`,
+    message: (facts: PathErrorFacts) => `No cluster leader: etcd "${facts.path}" is not responding: ${facts.reason}`,
     hint: () =>
       'Check that a majority of etcd members are running and can reach each other; reads continue from memory, and writes resume once etcd responds',
   },
   STORE_REFUSED: {
     status: 500,
-    message: (facts: PlaceFacts) => `Cannot use etcd "${facts.path}": it rejected the request: ${facts.reason}`,
+    message: (facts: PathErrorFacts) => `Cannot use etcd "${facts.path}": it rejected the request: ${facts.reason}`,
     hint: () => 'Grant this server read and write permissions on its prefix, and use a certificate that etcd trusts',
   },
   STORE_OTHER_ETCD: {
     status: 500,
-    message: (facts: PlaceFacts) =>
+    message: (facts: PathErrorFacts) =>
       `Cannot use etcd "${facts.path}": it is not the cluster that this server loaded its data from: ${facts.reason}`,
     hint: () =>
       'Point the server at its original etcd; if etcd was emptied or rolled back on purpose, restart the servers. Reads continue from memory',
@@ -137,7 +137,7 @@ export const storeError = errorTable({
 })
 
 /** Error codes about a storage location. All have the facts `path` and `reason`. */
-export const PLACE_CODES = [
+export const PATH_ERROR_CODES = [
   'STORE_LOCKED',
   'STORE_UNWRITABLE',
   'STORE_FOREIGN',
@@ -146,8 +146,8 @@ export const PLACE_CODES = [
   'STORE_FULL',
   'STORE_FAILED',
 ] as const satisfies readonly ErrorCode<typeof storeError>[]
-export type PlaceCode = (typeof PLACE_CODES)[number]
+export type PathErrorCode = (typeof PATH_ERROR_CODES)[number]
 
-export function isOfPlace(error: unknown): error is HanseError {
-  return storeError.is(error, ...PLACE_CODES)
+export function isPathError(error: unknown): error is HanseError {
+  return storeError.is(error, ...PATH_ERROR_CODES)
 }

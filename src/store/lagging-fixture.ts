@@ -8,7 +8,7 @@ export interface Lagging {
   readonly engine: Engine
   /** Resolves when a transaction is submitted. */
   readonly committing: Promise<void>
-  letGo(): void
+  resume(): void
 }
 
 export function lagging(engine: Engine): Lagging {
@@ -31,7 +31,7 @@ export function lagging(engine: Engine): Lagging {
       },
     }),
     committing: committing.promise,
-    letGo() {
+    resume() {
       isHeld = false
       for (const batch of held.splice(0)) deliver?.(batch)
     },

@@ -8,7 +8,7 @@ import { storeError } from './errors.ts'
 
 interface Claim {
   readonly holder: string
-  readonly duty: AbortController
+  readonly controller: AbortController
   readonly granted: () => void
 }
 
@@ -28,14 +28,14 @@ export class LocalLeases {
     const acquire = async (signal?: AbortSignal): Promise<AbortSignal> => {
       signal?.throwIfAborted()
       if (this.#closed) throw storeError('STORE_CLOSED', { path: this.#path })
-      if (!own || own.claim.duty.signal.aborted) own = this.#claim(name, holder)
+      if (!own || own.claim.controller.signal.aborted) own = this.#claim(name, holder)
       const { claim, wait } = own
       const cancel = () => this.#remove(name, claim, signal?.reason)
       signal?.addEventListener('abort', cancel, { once: true })
       await wait
       signal?.removeEventListener('abort', cancel)
-      claim.duty.signal.throwIfAborted()
-      return claim.duty.signal
+      claim.controller.signal.throwIfAborted()
+      return claim.controller.signal
     }
     return {
       name,
@@ -49,7 +49,7 @@ export class LocalLeases {
 
   #claim(name: string, holder: string): { claim: Claim; wait: Promise<void> } {
     const { promise: wait, resolve: granted } = Promise.withResolvers<void>()
-    const claim: Claim = { holder, duty: new AbortController(), granted }
+    const claim: Claim = { holder, controller: new AbortController(), granted }
     const queue = this.#claims.get(name)
     if (queue) {
       queue.push(claim)
@@ -66,7 +66,7 @@ export class LocalLeases {
     const position = queue?.indexOf(claim) ?? -1
     if (!queue || position < 0) return
     queue.splice(position, 1)
-    claim.duty.abort(reason)
+    claim.controller.abort(reason)
     claim.granted()
     if (queue.length === 0) this.#claims.delete(name)
     else if (position === 0) queue[0]?.granted()

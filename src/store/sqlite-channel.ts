@@ -6,16 +6,16 @@
 import { Worker } from 'node:worker_threads'
 import { messageOf } from '#base'
 import { storeError } from './errors.ts'
-import type { Failure, Reply, Request, ThreadOptions } from './sqlite-wire.ts'
+import type { SqliteFailure, SqliteReply, SqliteRequest, ThreadOptions } from './sqlite-wire.ts'
 
-type ReplyOf<Kind extends Reply['kind']> = Extract<Reply, { kind: Kind }>
+type ReplyOf<Kind extends SqliteReply['kind']> = Extract<SqliteReply, { kind: Kind }>
 
 interface PendingReply {
-  readonly resolve: (reply: Reply) => void
+  readonly resolve: (reply: SqliteReply) => void
   readonly reject: (error: unknown) => void
 }
 
-function errorOf({ code, path, reason }: Failure): Error {
+function errorOf({ code, path, reason }: SqliteFailure): Error {
   return storeError(code, { path, reason })
 }
 
@@ -26,15 +26,15 @@ const YOUNG_GENERATION_MB = 3
 
 export class SqliteChannel {
   readonly #worker: Worker
-  readonly #place: string
+  readonly #path: string
   readonly #exited: Promise<void>
   /** The tail of the request queue. Requests run sequentially. */
-  #line: Promise<unknown> = Promise.resolve()
+  #queueTail: Promise<unknown> = Promise.resolve()
   #waiting: PendingReply | undefined
-  #death: Error | undefined
+  #fatalError: Error | undefined
 
   private constructor(options: ThreadOptions) {
-    this.#place = options.path ?? ':memory:'
+    this.#path = options.path ?? ':memory:'
     this.#worker = new Worker(new URL('./sqlite-thread.ts', import.meta.url), {
       workerData: options,
       name: 'store',
@@ -42,7 +42,7 @@ export class SqliteChannel {
       // Do not inherit the process's arguments (--eval, --inspect), which are not meant for the thread.
       execArgv: ['--disable-warning=ExperimentalWarning'],
     })
-    this.#worker.on('message', (reply: Reply) => this.#settle((waiting) => waiting.resolve(reply)))
+    this.#worker.on('message', (reply: SqliteReply) => this.#settle((waiting) => waiting.resolve(reply)))
     this.#worker.on('error', (error) => this.#die(messageOf(error)))
     this.#exited = new Promise((resolve) => {
       this.#worker.once('exit', (code) => {
@@ -69,9 +69,9 @@ export class SqliteChannel {
   }
 
   /** Runs `task` after all earlier requests, with exclusive use of the channel. */
-  exclusively<T>(task: (ask: SqliteChannel['ask']) => Promise<T>): Promise<T> {
-    const turn = this.#line.then(() => task((kind, request, transfer) => this.#send(kind, request, transfer)))
-    this.#line = turn.catch(() => {})
+  exclusively<T>(task: (call: SqliteChannel['call']) => Promise<T>): Promise<T> {
+    const turn = this.#queueTail.then(() => task((kind, request, transfer) => this.#send(kind, request, transfer)))
+    this.#queueTail = turn.catch(() => {})
     return turn
   }
 
@@ -81,24 +81,28 @@ export class SqliteChannel {
    * @param transfer - buffers whose ownership moves to the thread
    * @throws the error that the thread reports; STORE_FAILED if the thread has exited
    */
-  ask<Kind extends Reply['kind']>(kind: Kind, request: Request, transfer?: ArrayBuffer[]): Promise<ReplyOf<Kind>> {
-    return this.exclusively((ask) => ask(kind, request, transfer))
+  call<Kind extends SqliteReply['kind']>(
+    kind: Kind,
+    request: SqliteRequest,
+    transfer?: ArrayBuffer[],
+  ): Promise<ReplyOf<Kind>> {
+    return this.exclusively((call) => call(kind, request, transfer))
   }
 
-  #send<Kind extends Reply['kind']>(kind: Kind, request: Request, transfer: ArrayBuffer[] = []) {
-    if (!this.#death) this.#worker.postMessage(request, transfer)
+  #send<Kind extends SqliteReply['kind']>(kind: Kind, request: SqliteRequest, transfer: ArrayBuffer[] = []) {
+    if (!this.#fatalError) this.#worker.postMessage(request, transfer)
     return this.#reply(kind)
   }
 
-  async #reply<Kind extends Reply['kind']>(kind: Kind): Promise<ReplyOf<Kind>> {
-    if (this.#death) throw this.#death
-    const reply = await new Promise<Reply>((resolve, reject) => {
+  async #reply<Kind extends SqliteReply['kind']>(kind: Kind): Promise<ReplyOf<Kind>> {
+    if (this.#fatalError) throw this.#fatalError
+    const reply = await new Promise<SqliteReply>((resolve, reject) => {
       this.#waiting = { resolve, reject }
     })
     if (reply.kind === 'failed') throw errorOf(reply.failure)
     if (!isKind(reply, kind)) {
       throw storeError('STORE_FAILED', {
-        path: this.#place,
+        path: this.#path,
         reason: `its worker thread sent the unexpected reply "${reply.kind}"`,
       })
     }
@@ -112,21 +116,21 @@ export class SqliteChannel {
   }
 
   #die(reason: string): void {
-    this.#death ??= storeError('STORE_FAILED', { path: this.#place, reason })
-    const death = this.#death
+    this.#fatalError ??= storeError('STORE_FAILED', { path: this.#path, reason })
+    const death = this.#fatalError
     this.#settle((waiting) => waiting.reject(death))
   }
 
   /** Closes the database and waits for the thread to exit. */
   async close(): Promise<void> {
     try {
-      if (!this.#death) await this.ask('closed', { kind: 'close' })
+      if (!this.#fatalError) await this.call('closed', { kind: 'close' })
     } finally {
       await this.#exited
     }
   }
 }
 
-function isKind<Kind extends Reply['kind']>(reply: Reply, kind: Kind): reply is ReplyOf<Kind> {
+function isKind<Kind extends SqliteReply['kind']>(reply: SqliteReply, kind: Kind): reply is ReplyOf<Kind> {
   return reply.kind === kind
 }

@@ -9,27 +9,27 @@
 import { DatabaseSync, type SQLOutputValue, type StatementSync } from 'node:sqlite'
 import { crc32 } from 'node:zlib'
 import { storeError } from './errors.ts'
-import { nameFailure } from './sqlite-failure.ts'
+import { toStoreError } from './sqlite-failure.ts'
 import { checkIdentity, createTables, prepareFile, raiseVersion } from './sqlite-file.ts'
 import {
-  ANY,
+  ANY_REVISION,
+  CONFLICTED,
   DELETED,
   NOT_WRITTEN,
-  type Outcomes,
+  type PackedOutcomes,
   type PackedRecords,
   type PackedTransactions,
-  REFUSED,
 } from './sqlite-wire.ts'
 
 /** Maximum records and bytes per page of a load. The last value may exceed the byte limit. */
 const PAGE_RECORDS = 1000
 const PAGE_BYTES = 1_048_576
 /** The WAL is truncated to this size after a checkpoint. */
-const LOG_BYTES = 16_777_216
+const WAL_SIZE_LIMIT_BYTES = 16_777_216
 
 const NO_BYTES = new Uint8Array(0)
 
-interface WriteToMake {
+interface UnpackedWrite {
   readonly key: Uint8Array
   readonly value: Uint8Array
   readonly length: number
@@ -37,7 +37,7 @@ interface WriteToMake {
 }
 
 /** The row ID and revisions of an existing record. */
-interface Found {
+interface ExistingRow {
   readonly row: number
   readonly createRevision: number
   readonly modRevision: number
@@ -87,7 +87,7 @@ export class SqliteDatabase {
       return new SqliteDatabase(place, database, maxBytes)
     } catch (error) {
       if (database?.isOpen) database.close()
-      throw nameFailure(place, error)
+      throw toStoreError(place, error)
     }
   }
 
@@ -98,7 +98,7 @@ export class SqliteDatabase {
     if (path === ':memory:') createTables(database)
     else this.#checkFile()
     const pageBytes = numberOf(database.prepare('PRAGMA page_size').get()?.['page_size'])
-    database.exec(`PRAGMA synchronous = FULL; PRAGMA journal_size_limit = ${LOG_BYTES};
+    database.exec(`PRAGMA synchronous = FULL; PRAGMA journal_size_limit = ${WAL_SIZE_LIMIT_BYTES};
       PRAGMA max_page_count = ${Math.ceil(maxBytes / pageBytes)}`)
     this.#find = database.prepare('SELECT rowid, create_revision, mod_revision FROM records WHERE key = ?')
     this.#insert = database.prepare('INSERT INTO records VALUES (?1, ?2, ?3, ?3, ?4)')
@@ -133,7 +133,7 @@ export class SqliteDatabase {
    *
    * @throws STORE_FULL, STORE_CORRUPT, STORE_FAILED
    */
-  commit(packed: PackedTransactions): Outcomes {
+  commit(packed: PackedTransactions): PackedOutcomes {
     const before = this.#revision
     try {
       this.#database.exec('BEGIN IMMEDIATE')
@@ -144,30 +144,30 @@ export class SqliteDatabase {
     } catch (error) {
       this.#revision = before
       if (this.#database.isTransaction) this.#database.exec('ROLLBACK')
-      throw nameFailure(this.#path, error)
+      throw toStoreError(this.#path, error)
     }
   }
 
   /** @returns the outcome of one transaction; see Outcomes */
-  #run(entries: readonly WriteToMake[]): number[] {
+  #run(entries: readonly UnpackedWrite[]): number[] {
     const found = entries.map(({ key }) => this.#findRecord(key))
     const failed = entries.map(({ expect }, position) =>
-      expect === ANY || expect === (found[position]?.modRevision ?? 0) ? 0 : 1,
+      expect === ANY_REVISION || expect === (found[position]?.modRevision ?? 0) ? 0 : 1,
     )
-    if (failed.includes(1)) return [REFUSED, ...failed]
+    if (failed.includes(1)) return [CONFLICTED, ...failed]
     const revision = this.#revision + 1
     const made = entries.map((entry, position) => this.#write(entry, found[position], revision))
     if (made.some((result) => result !== 0)) this.#revision = revision
     return [this.#revision, ...made]
   }
 
-  #findRecord(key: Uint8Array): Found | undefined {
+  #findRecord(key: Uint8Array): ExistingRow | undefined {
     const row = rowOf(this.#find.get(key))
     return row && { row: numberOf(row[0]), createRevision: numberOf(row[1]), modRevision: numberOf(row[2]) }
   }
 
   /** @returns the create revision, DELETED, or 0 if nothing changed */
-  #write({ key, value, length }: WriteToMake, found: Found | undefined, revision: number): number {
+  #write({ key, value, length }: UnpackedWrite, found: ExistingRow | undefined, revision: number): number {
     if (length === NOT_WRITTEN) return 0
     if (length === DELETED) {
       if (found === undefined) return 0
@@ -187,7 +187,7 @@ export class SqliteDatabase {
     try {
       raiseVersion(this.#database)
     } catch (error) {
-      throw nameFailure(this.#path, error)
+      throw toStoreError(this.#path, error)
     }
   }
 
@@ -232,7 +232,7 @@ export class SqliteDatabase {
     try {
       return step()
     } catch (error) {
-      throw nameFailure(this.#path, error)
+      throw toStoreError(this.#path, error)
     }
   }
 
@@ -245,7 +245,7 @@ export class SqliteDatabase {
     try {
       return this.#readPage(after ?? NO_BYTES)
     } catch (error) {
-      throw nameFailure(this.#path, error)
+      throw toStoreError(this.#path, error)
     }
   }
 
@@ -278,16 +278,16 @@ export class SqliteDatabase {
     try {
       this.#database.close()
     } catch (error) {
-      throw nameFailure(this.#path, error)
+      throw toStoreError(this.#path, error)
     }
   }
 }
 
-function entriesOf({ numbers, bytes }: PackedTransactions): WriteToMake[][] {
-  const transactions: WriteToMake[][] = []
+function entriesOf({ numbers, bytes }: PackedTransactions): UnpackedWrite[][] {
+  const transactions: UnpackedWrite[][] = []
   let at = 0
   for (let position = 0; position < numbers.length; ) {
-    const entries: WriteToMake[] = []
+    const entries: UnpackedWrite[] = []
     for (let left = numbers[position++] ?? 0; left > 0; left--, position += 3) {
       const keyBytes = numbers[position] ?? 0
       const length = numbers[position + 1] ?? NOT_WRITTEN
@@ -295,7 +295,7 @@ function entriesOf({ numbers, bytes }: PackedTransactions): WriteToMake[][] {
       at += keyBytes
       const value = length > 0 ? bytes.subarray(at, at + length) : NO_BYTES
       at += value.byteLength
-      entries.push({ key, value, length, expect: numbers[position + 2] ?? ANY })
+      entries.push({ key, value, length, expect: numbers[position + 2] ?? ANY_REVISION })
     }
     transactions.push(entries)
   }

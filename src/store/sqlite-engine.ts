@@ -13,19 +13,19 @@ import type {
   Change,
   ChangeBatch,
   CommitResult,
-  Content,
   Engine,
+  KeyValueRecord,
   Lease,
   LeaseOptions,
-  Loaded,
+  LoadResult,
   StoredRecord,
   Transaction,
 } from './engine.ts'
-import { isOfPlace, storeError } from './errors.ts'
+import { isPathError, storeError } from './errors.ts'
 import { LocalLeases } from './local-leases.ts'
 import { SqliteChannel } from './sqlite-channel.ts'
 import { replaceAll } from './sqlite-replacement.ts'
-import { DELETED, type Outcomes, packTransactions, REFUSED, unpackRecords } from './sqlite-wire.ts'
+import { CONFLICTED, DELETED, type PackedOutcomes, packTransactions, unpackRecords } from './sqlite-wire.ts'
 import { checkTransaction } from './transaction.ts'
 
 /** Default maximum database size, beyond which writes fail with STORE_FULL: 8 GiB. */
@@ -40,7 +40,7 @@ const SLOW_COMMIT_MS = 5
  * Few are needed: writes wait during a load, so a subscriber starts at the latest batch. Batches retained for longer
  * survive the young generation, and collecting them adds a fifth to the CPU cost of a small write.
  */
-const KEPT_BATCHES = 64
+const RETAINED_BATCHES = 64
 
 export interface MemoryOptions {
   /** Maximum database size in bytes. */
@@ -66,7 +66,7 @@ export async function openSqlite({ directory, ...options }: SqliteOptions): Prom
       path: place.path,
       maxBytes: options.maxBytes ?? DEFAULT_MAX_BYTES,
     })
-    place.nameOwner()
+    place.writePidFile()
     return new SqliteEngine('sqlite', place, channel, revision, options.metrics)
   } catch (error) {
     place.release(false)
@@ -110,16 +110,16 @@ class SqliteEngine implements Engine {
     this.#path = directory?.path ?? ':memory:'
     this.#directory = directory
     this.#channel = channel
-    this.#log = new ChangeLog(revision, KEPT_BATCHES)
+    this.#log = new ChangeLog(revision, RETAINED_BATCHES)
     this.#leases = new LocalLeases(this.#path)
     this.#metrics = metrics
   }
 
-  load(onRecords: (batch: readonly StoredRecord[]) => void): Promise<Loaded> {
+  load(onRecords: (batch: readonly StoredRecord[]) => void): Promise<LoadResult> {
     this.#assertOpen()
-    return this.#channel.exclusively(async (ask) => {
+    return this.#channel.exclusively(async (call) => {
       const { revision } = this.#log
-      const pageAfter = (after: Uint8Array | null) => ask('records', { kind: 'page', after })
+      const pageAfter = (after: Uint8Array | null) => call('records', { kind: 'page', after })
       let page = pageAfter(null)
       for (;;) {
         const batch = unpackRecords((await page).records)
@@ -166,7 +166,7 @@ class SqliteEngine implements Engine {
     for (await turn(); this.#queue.length > 0; await turn()) {
       const { batch, bytes } = this.#queue.take()
       try {
-        const tookMs = await this.#commitFold(batch, bytes)
+        const tookMs = await this.#commitBatch(batch, bytes)
         if (tookMs >= SLOW_COMMIT_MS) await this.#delay.next(batch.length, this.#queue.length, tookMs)
       } catch (error) {
         for (const { reject } of batch) reject(error)
@@ -177,14 +177,14 @@ class SqliteEngine implements Engine {
   }
 
   /** @returns the duration of the disk commit, in milliseconds */
-  async #commitFold(batch: readonly QueuedTransaction[], bytes: number): Promise<number> {
+  async #commitBatch(batch: readonly QueuedTransaction[], bytes: number): Promise<number> {
     const transactions = batch.map((queued) => queued.transaction)
     const replacements = this.#replacements
     // Pack the batch only once the channel is free, not while a load is running.
-    const { outcomes, tookMs } = await this.#channel.exclusively((ask) => {
+    const { outcomes, tookMs } = await this.#channel.exclusively((call) => {
       if (replacements !== this.#replacements) throw storeError('STORE_REPLACED', { revision: this.#log.revision })
       const packed = packTransactions(transactions, bytes)
-      return ask('committed', { kind: 'commit', transactions: packed }, [packed.bytes.buffer])
+      return call('committed', { kind: 'commit', transactions: packed }, [packed.bytes.buffer])
     })
     this.#metrics?.sample('hanse.store.batch', batch.length)
     let at = 0
@@ -201,9 +201,9 @@ class SqliteEngine implements Engine {
    *
    * @param at - the offset of the transaction's outcome
    */
-  #settle({ writes, conditions = [] }: Transaction, outcomes: Outcomes, at: number): CommitResult {
-    const revision = outcomes[at] ?? REFUSED
-    if (revision === REFUSED) {
+  #settle({ writes, conditions = [] }: Transaction, outcomes: PackedOutcomes, at: number): CommitResult {
+    const revision = outcomes[at] ?? CONFLICTED
+    if (revision === CONFLICTED) {
       const conflicts = [...writes, ...conditions].filter((_, position) => outcomes[at + 1 + position] === 1)
       return { ok: false, conflicts: conflicts.map(({ key }) => key) }
     }
@@ -218,19 +218,19 @@ class SqliteEngine implements Engine {
     return { ok: true, revision }
   }
 
-  async replaceAll(records: AsyncIterable<readonly Content[]>): Promise<{ revision: number }> {
+  async replaceAll(records: AsyncIterable<readonly KeyValueRecord[]>): Promise<{ revision: number }> {
     this.#assertOpen()
     if (this.#failure) throw this.#failure
-    return this.#channel.exclusively(async (ask) => {
+    return this.#channel.exclusively(async (call) => {
       try {
-        const revision = await replaceAll(ask, records)
+        const revision = await replaceAll(call, records)
         this.#replacements++
         this.#metrics?.count('hanse.store.replaced')
         this.#log.replace(revision)
         this.#queue.fail(storeError('STORE_REPLACED', { revision }))
         return { revision }
       } catch (error) {
-        if (isOfPlace(error)) this.#noteFailure(error)
+        if (isPathError(error)) this.#noteFailure(error)
         throw error
       }
     })
@@ -238,7 +238,7 @@ class SqliteEngine implements Engine {
 
   async raiseVersion(): Promise<void> {
     this.#assertOpen()
-    await this.#channel.ask('raised', { kind: 'raise-version' })
+    await this.#channel.call('raised', { kind: 'raise-version' })
   }
 
   /** A full disk is recoverable. After any other failure the on-disk state is unknown until a restart. */

@@ -4,7 +4,7 @@
  * Source: SQLite's "Result and Error Codes"; the primary code is the low byte.
  */
 import { codeOf, type HanseError, messageOf } from '#base'
-import { isOfPlace, storeError } from './errors.ts'
+import { isPathError, storeError } from './errors.ts'
 
 /** SQLite's primary result code, for a thrown error that has one. */
 function resultCode(error: unknown): number | undefined {
@@ -12,8 +12,8 @@ function resultCode(error: unknown): number | undefined {
   return typeof error.errcode === 'number' ? error.errcode & 0xff : undefined
 }
 
-export function nameFailure(path: string, error: unknown): HanseError {
-  if (isOfPlace(error)) return error
+export function toStoreError(path: string, error: unknown): HanseError {
+  if (isPathError(error)) return error
   const reason = messageOf(error)
   switch (resultCode(error) ?? codeOf(error)) {
     case 5: // SQLITE_BUSY

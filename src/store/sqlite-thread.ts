@@ -5,78 +5,78 @@
 import { flushCompileCache } from 'node:module'
 import { parentPort, workerData } from 'node:worker_threads'
 import { systemClock } from '#base'
-import { PLACE_CODES } from './errors.ts'
+import { PATH_ERROR_CODES } from './errors.ts'
 import { SqliteDatabase } from './sqlite-database.ts'
-import { nameFailure } from './sqlite-failure.ts'
-import type { Failure, Reply, Request, ThreadOptions } from './sqlite-wire.ts'
+import { toStoreError } from './sqlite-failure.ts'
+import type { SqliteFailure, SqliteReply, SqliteRequest, ThreadOptions } from './sqlite-wire.ts'
 
 const port = parentPort
 if (!port) throw new Error('sqlite-thread must be started as a worker thread by the SQLite engine')
 const options: ThreadOptions = workerData
 const place = options.path ?? ':memory:'
 
-function failureOf(error: unknown): Failure {
-  const { code, facts } = nameFailure(place, error)
+function failureOf(error: unknown): SqliteFailure {
+  const { code, facts } = toStoreError(place, error)
   return {
-    code: PLACE_CODES.find((known) => known === code) ?? 'STORE_FAILED',
+    code: PATH_ERROR_CODES.find((known) => known === code) ?? 'STORE_FAILED',
     path: String(facts['path']),
     reason: String(facts['reason']),
   }
 }
 
-function answer(reply: () => Reply, transferOf?: (reply: Reply) => ArrayBuffer[]): void {
+function respond(reply: () => SqliteReply, transferOf?: (reply: SqliteReply) => ArrayBuffer[]): void {
   try {
     const message = reply()
     port?.postMessage(message, transferOf?.(message) ?? [])
   } catch (error) {
-    port?.postMessage({ kind: 'failed', failure: failureOf(error) } satisfies Reply)
+    port?.postMessage({ kind: 'failed', failure: failureOf(error) } satisfies SqliteReply)
   }
 }
 
-function serve(database: SqliteDatabase, request: Request): void {
+function serve(database: SqliteDatabase, request: SqliteRequest): void {
   switch (request.kind) {
     case 'commit':
-      answer(() => {
+      respond(() => {
         const startedMs = systemClock.nowMs()
         const outcomes = database.commit(request.transactions)
         return { kind: 'committed', outcomes, tookMs: systemClock.nowMs() - startedMs }
       })
       break
     case 'page':
-      answer(
+      respond(
         () => ({ kind: 'records', records: database.page(request.after) }),
         (reply) => (reply.kind === 'records' ? [reply.records.bytes.buffer] : []),
       )
       break
     case 'begin-replacing':
-      answer(() => {
+      respond(() => {
         database.beginReplacing()
         return { kind: 'replacing' }
       })
       break
     case 'replace':
-      answer(() => {
+      respond(() => {
         database.replace(request.records)
         return { kind: 'replacing' }
       })
       break
     case 'end-replacing':
-      answer(() => ({ kind: 'replaced', revision: database.endReplacing() }))
+      respond(() => ({ kind: 'replaced', revision: database.endReplacing() }))
       break
     case 'stop-replacing':
-      answer(() => {
+      respond(() => {
         database.stopReplacing()
         return { kind: 'replacing' }
       })
       break
     case 'raise-version':
-      answer(() => {
+      respond(() => {
         database.raiseVersion()
         return { kind: 'raised' }
       })
       break
     case 'close':
-      answer(() => {
+      respond(() => {
         database.close()
         return { kind: 'closed' }
       })
@@ -85,9 +85,9 @@ function serve(database: SqliteDatabase, request: Request): void {
   }
 }
 
-answer(() => {
+respond(() => {
   const database = SqliteDatabase.open(options.path, options.maxBytes)
-  port.on('message', (request: Request) => serve(database, request))
+  port.on('message', (request: SqliteRequest) => serve(database, request))
   return { kind: 'opened', revision: database.revision }
 })
 // Flush now, so that another server that starts while this one runs can reuse the thread's compiled code.

@@ -5,17 +5,17 @@
  * Both ends are the same process, so messages are trusted. Only the database file's content is not.
  */
 import type { StoredRecord, Transaction } from './engine.ts'
-import type { PlaceCode } from './errors.ts'
+import type { PathErrorCode } from './errors.ts'
 
 /** Sentinel value length for a key that is compared but not written. */
 export const NOT_WRITTEN = -2
 /** Sentinel value length for a deletion. */
 export const DELETED = -1
 /** Sentinel mod revision for a write without a condition. */
-export const ANY = -1
+export const ANY_REVISION = -1
 
 /** Sentinel revision for a transaction whose conditions failed. */
-export const REFUSED = -1
+export const CONFLICTED = -1
 
 /** Transactions, one entry per key; `bytes` has key, value, key, value, … */
 export interface PackedTransactions {
@@ -31,7 +31,7 @@ export interface PackedTransactions {
  * Packed transaction results. On success: the revision, then for each entry the key's create revision, DELETED, or 0 if
  * unchanged. On conflict: REFUSED, then for each entry 1 if its condition failed and 0 otherwise.
  */
-export type Outcomes = Float64Array
+export type PackedOutcomes = Float64Array
 
 /** Records in columnar form. `bytes` is laid out as in PackedTransactions. */
 export interface PackedRecords {
@@ -42,7 +42,7 @@ export interface PackedRecords {
   readonly bytes: Uint8Array<ArrayBuffer>
 }
 
-export type Request =
+export type SqliteRequest =
   | { readonly kind: 'commit'; readonly transactions: PackedTransactions }
   /** Requests the records after this key, or from the start if it is null. */
   | { readonly kind: 'page'; readonly after: Uint8Array | null }
@@ -55,22 +55,22 @@ export type Request =
   | { readonly kind: 'close' }
 
 /** A worker thread error as plain data, from which the engine recreates the error. */
-export interface Failure {
-  readonly code: PlaceCode
+export interface SqliteFailure {
+  readonly code: PathErrorCode
   readonly path: string
   readonly reason: string
 }
 
 /** A reply from the worker thread. `opened` is sent first, without a request. */
-export type Reply =
+export type SqliteReply =
   | { readonly kind: 'opened'; readonly revision: number }
-  | { readonly kind: 'committed'; readonly outcomes: Outcomes; readonly tookMs: number }
+  | { readonly kind: 'committed'; readonly outcomes: PackedOutcomes; readonly tookMs: number }
   | { readonly kind: 'records'; readonly records: PackedRecords }
   | { readonly kind: 'replacing' }
   | { readonly kind: 'replaced'; readonly revision: number }
   | { readonly kind: 'raised' }
   | { readonly kind: 'closed' }
-  | { readonly kind: 'failed'; readonly failure: Failure }
+  | { readonly kind: 'failed'; readonly failure: SqliteFailure }
 
 export interface ThreadOptions {
   /** The path of the database file, or null for an in-memory store. */
@@ -89,7 +89,7 @@ export function packTransactions(transactions: readonly Transaction[], totalByte
   let at = 0
   for (const { writes, conditions = [] } of transactions) {
     numbers.push(writes.length + conditions.length)
-    for (const { key, value, expect = ANY } of writes) {
+    for (const { key, value, expect = ANY_REVISION } of writes) {
       const keyBytes = bytes.write(key, at)
       at += keyBytes
       numbers.push(keyBytes, value ? value.byteLength : DELETED, expect)

@@ -4,7 +4,7 @@
  * Source: etcd's `--max-request-bytes` (1.5 MiB, part of which is reserved for framing). The number of keys is limited
  * so that one transaction cannot block the others for long.
  */
-import type { Content, Transaction } from './engine.ts'
+import type { KeyValueRecord, Transaction } from './engine.ts'
 import { storeError } from './errors.ts'
 
 /** Maximum keys written by one transaction, and separately the maximum keys compared. */
@@ -30,11 +30,11 @@ function checkExpect(expect: number): void {
 }
 
 /** Tracks the last key of a replacement, to check that keys are in ascending order. */
-export interface Ascent {
+export interface KeyOrderCursor {
   last: Uint8Array
 }
 
-export const startOfAscent = (): Ascent => ({ last: new Uint8Array(0) })
+export const newKeyOrderCursor = (): KeyOrderCursor => ({ last: new Uint8Array(0) })
 
 /**
  * Validates a batch of replacement records and returns its size. Each record must fit in a transaction, and keys must
@@ -42,16 +42,16 @@ export const startOfAscent = (): Ascent => ({ last: new Uint8Array(0) })
  *
  * @throws STORE_TRANSACTION_TOO_LARGE, STORE_TRANSACTION_INVALID
  */
-export function checkReplacement(records: readonly Content[], ascent: Ascent): number {
+export function checkReplacement(records: readonly KeyValueRecord[], cursor: KeyOrderCursor): number {
   let bytes = 0
   for (const { key, value } of records) {
     const size = checkKey(key, new Set()) + value.byteLength
     checkLimit('bytes', size, MAX_TRANSACTION_BYTES)
     const encoded = Buffer.from(key)
-    if (Buffer.compare(encoded, ascent.last) <= 0) {
+    if (Buffer.compare(encoded, cursor.last) <= 0) {
       throw storeError('STORE_TRANSACTION_INVALID', { reason: 'the keys of a replacement are not in ascending order' })
     }
-    ascent.last = encoded
+    cursor.last = encoded
     bytes += size
   }
   return bytes

@@ -13,10 +13,10 @@ import {
   type ReadOperation,
 } from '#endpoints'
 import { netError } from '#net'
-import type { Asked } from './facts.ts'
+import type { Fetched } from './facts.ts'
 
 /** Data sources other than the RPC endpoints. */
-export interface OtherSources {
+export interface TroubleshootSources {
   /** The proxies that are connected to a datacenter's servers. */
   proxies(args: ProxiesRequest, caller: CallOptions): Promise<ProxiesReply>
   /** The errors of gateways that servers could not reach, by "host:port". */
@@ -24,51 +24,55 @@ export interface OtherSources {
 }
 
 /** Runs queries on behalf of one user. */
-export class Asker {
+export class TroubleshootClient {
   readonly datacenter: string
   readonly allowsWithoutIntention: boolean
   readonly #endpoints: Endpoints
   readonly #caller: CallOptions
-  readonly #others: OtherSources
+  readonly #others: TroubleshootSources
   /** Whether servers filter results without flagging them, as they do for anonymous clients. */
-  readonly #isNobody: boolean
+  readonly #isAnonymous: boolean
 
-  private constructor(endpoints: Endpoints, caller: CallOptions, others: OtherSources, isNobody: boolean) {
+  private constructor(endpoints: Endpoints, caller: CallOptions, others: TroubleshootSources, isNobody: boolean) {
     this.datacenter = endpoints.datacenter
     this.allowsWithoutIntention = allowsWithoutIntention(endpoints.acl)
     this.#endpoints = endpoints
     this.#caller = caller
     this.#others = others
-    this.#isNobody = isNobody
+    this.#isAnonymous = isNobody
   }
 
   /** @throws ACL_NOT_FOUND for an unknown token */
-  static async for(endpoints: Endpoints, caller: CallOptions, others: OtherSources): Promise<Asker> {
+  static async for(
+    endpoints: Endpoints,
+    caller: CallOptions,
+    others: TroubleshootSources,
+  ): Promise<TroubleshootClient> {
     const { enabled, defaultPolicy } = endpoints.acl
-    const { authenticated } = await endpoints.rightsOf(caller.token ?? '', caller.remoteAddress)
-    return new Asker(endpoints, caller, others, enabled && defaultPolicy === 'deny' && !authenticated)
+    const { authenticated } = await endpoints.permissionsOf(caller.token ?? '', caller.remoteAddress)
+    return new TroubleshootClient(endpoints, caller, others, enabled && defaultPolicy === 'deny' && !authenticated)
   }
 
   read<A extends ReadArgs, R extends QueryMeta, T>(
     operation: ReadOperation<A, R>,
     args: A,
     read: (reply: R) => T,
-  ): Promise<Asked<T>> {
-    return answered(async () => {
+  ): Promise<Fetched<T>> {
+    return settle(async () => {
       const reply = await this.#endpoints.call(operation, args, this.#caller)
       return { value: read(reply), isPartial: reply.ResultsFilteredByACLs || this.#hidesFrom(args.Datacenter) }
     })
   }
 
-  call<A extends object, R, T>(operation: CallOperation<A, R>, args: A, read: (reply: R) => T): Promise<Asked<T>> {
-    return answered(async () => {
+  call<A extends object, R, T>(operation: CallOperation<A, R>, args: A, read: (reply: R) => T): Promise<Fetched<T>> {
+    return settle(async () => {
       const reply = await this.#endpoints.call(operation, args, this.#caller)
       return { value: read(reply), isPartial: false }
     })
   }
 
-  proxies(args: ProxiesRequest): Promise<Asked<ProxiesReply>> {
-    return answered(async () => {
+  proxies(args: ProxiesRequest): Promise<Fetched<ProxiesReply>> {
+    return settle(async () => {
       return { value: await this.#others.proxies(args, this.#caller), isPartial: this.#hidesFrom(args.Datacenter) }
     })
   }
@@ -79,16 +83,16 @@ export class Asker {
   }
 
   #hidesFrom(datacenter: string): boolean {
-    return this.#isNobody || this.#endpoints.localTokenNote(this.#caller.token ?? '', datacenter) !== undefined
+    return this.#isAnonymous || this.#endpoints.localTokenNote(this.#caller.token ?? '', datacenter) !== undefined
   }
 }
 
-async function answered<T>(ask: () => Promise<Asked<T>>): Promise<Asked<T>> {
+async function settle<T>(query: () => Promise<Fetched<T>>): Promise<Fetched<T>> {
   try {
-    return await ask()
+    return await query()
   } catch (error) {
     // An error that is not a HanseError is a bug, not a server's response.
     if (!(error instanceof HanseError)) throw error
-    return { error, isNowhere: netError.is(error, 'NO_PATH_TO_DATACENTER') }
+    return { error, isUnknownDatacenter: netError.is(error, 'NO_PATH_TO_DATACENTER') }
   }
 }

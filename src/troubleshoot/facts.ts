@@ -12,7 +12,7 @@ import type {
 import type { CallRequest } from '#mesh'
 
 /** A query's result, or its error. */
-export type Asked<T> =
+export type Fetched<T> =
   | {
       readonly value: T
       /** Whether ACLs may have filtered the result, so that missing items may still exist. */
@@ -22,19 +22,19 @@ export type Asked<T> =
       /** The query's error. */
       readonly error: Error
       /** Whether the datacenter is unknown. */
-      readonly isNowhere: boolean
+      readonly isUnknownDatacenter: boolean
     }
 
 /** A failed query. */
-export type Refused = Extract<Asked<unknown>, { readonly error: Error }>
+export type FetchFailure = Extract<Fetched<unknown>, { readonly error: Error }>
 
 /** Returns a query's value, or the fallback if it failed. */
-export function answerOr<T>(asked: Asked<T>, otherwise: T): T {
-  return 'value' in asked ? asked.value : otherwise
+export function valueOr<T>(result: Fetched<T>, otherwise: T): T {
+  return 'value' in result ? result.value : otherwise
 }
 
 /** The call between two services that is being diagnosed. */
-export interface CallQuestion {
+export interface CallQuery {
   readonly source: string
   readonly destination: string
   /** The caller's datacenter. */
@@ -49,10 +49,10 @@ export interface CallQuestion {
 export interface ServiceFacts {
   readonly name: string
   readonly datacenter: string
-  readonly instances: Asked<readonly CheckServiceNode[]>
+  readonly instances: Fetched<readonly CheckServiceNode[]>
   /** The service's mesh endpoints: sidecars, connect-native instances or terminating gateways. */
-  readonly speakers: Asked<readonly CheckServiceNode[]>
-  readonly proxies: Asked<ProxiesReply>
+  readonly meshEndpoints: Fetched<readonly CheckServiceNode[]>
+  readonly proxies: Fetched<ProxiesReply>
 }
 
 /** Mesh gateways by datacenter. */
@@ -63,36 +63,36 @@ export interface TargetFacts {
   readonly target: DiscoveryTarget
   readonly service: ServiceFacts
   /** The instances that match the target's subset. */
-  readonly chosen: Asked<readonly CheckServiceNode[]>
-  readonly authority: Asked<IndexedCARoots>
+  readonly chosen: Fetched<readonly CheckServiceNode[]>
+  readonly authority: Fetched<IndexedCARoots>
   /** The mesh gateways as seen from the target's datacenter. */
-  readonly gateways: Asked<GatewaysByDatacenter>
+  readonly gateways: Fetched<GatewaysByDatacenter>
   /** The destination's intentions, as its datacenter enforces them. */
-  readonly intentions: Asked<readonly Intention[]>
+  readonly intentions: Fetched<readonly Intention[]>
   /** The result of that datacenter's intention check for the caller. */
-  readonly isAllowed: Asked<boolean>
+  readonly isAllowed: Fetched<boolean>
 }
 
 /** One cluster that the call may be routed to, with its targets in failover order. */
-export interface WayFacts {
+export interface ClusterFacts {
   readonly cluster: string
   readonly targets: readonly TargetFacts[]
 }
 
 /** All facts about a call. */
 export interface CallFacts {
-  readonly question: CallQuestion
+  readonly question: CallQuery
   readonly nowMs: number
   /** Whether a call is allowed if no intention matches. */
   readonly allowsWithoutIntention: boolean
   readonly caller: ServiceFacts
   /** The ID of the caller's upstream, such as `api?dc=dc2`. */
   readonly upstreamId: string
-  readonly authority: Asked<IndexedCARoots>
-  readonly chain: Asked<CompiledDiscoveryChain>
-  readonly ways: readonly WayFacts[]
+  readonly authority: Fetched<IndexedCARoots>
+  readonly chain: Fetched<CompiledDiscoveryChain>
+  readonly clusters: readonly ClusterFacts[]
   /** The mesh gateways as seen from the caller's datacenter. */
-  readonly gateways: Asked<GatewaysByDatacenter>
+  readonly gateways: Fetched<GatewaysByDatacenter>
   /** The errors that servers in the caller's datacenter got when dialing gateways, by "host:port". */
   readonly deadGateways: Readonly<Record<string, string>>
 }

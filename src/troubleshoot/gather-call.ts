@@ -11,63 +11,59 @@ import {
   ServiceSpecificRequest,
 } from '#codec'
 import { connectCa, federationState, health, intention } from '#endpoints'
-import { routedNode, seesRequests } from '#mesh'
-import type { Asker } from './asker.ts'
+import { isL7Protocol, routedNode } from '#mesh'
+import type { TroubleshootClient } from './asker.ts'
 import { gatherChain } from './chain/gather-chain.ts'
-import {
-  type Asked,
-  answerOr,
-  type CallFacts,
-  type CallQuestion,
-  type ServiceFacts,
-  type TargetFacts,
-} from './facts.ts'
-import { upstreamOf } from './upstream.ts'
+import { type CallFacts, type CallQuery, type Fetched, type ServiceFacts, type TargetFacts, valueOr } from './facts.ts'
+import { findUpstream } from './upstream.ts'
 
 /** If a splitter has more destinations than this, only those with the largest weights are checked. */
-const MAX_WAYS = 8
+const MAX_CLUSTERS = 8
 
 /** Gathers the facts about a call. A fact that the token cannot read holds the error instead. */
-export async function gatherCall(question: CallQuestion, asker: Asker, clock: Clock): Promise<CallFacts> {
+export async function gatherCall(question: CallQuery, client: TroubleshootClient, clock: Clock): Promise<CallFacts> {
   const { source, datacenter } = question
   const [caller, authority, gateways, deadGateways] = await Promise.all([
-    serviceFacts(asker, source, datacenter),
-    authorityOf(asker, datacenter),
-    gatewaysOf(asker, datacenter),
-    asker.deadGateways(datacenter),
+    serviceFacts(client, source, datacenter),
+    caRootsOf(client, datacenter),
+    gatewaysOf(client, datacenter),
+    client.deadGateways(datacenter),
   ])
-  const sidecars = answerOr(caller.speakers, []).flatMap(({ Service }) =>
+  const sidecars = valueOr(caller.meshEndpoints, []).flatMap(({ Service }) =>
     Service?.Kind === 'connect-proxy' ? [Service] : [],
   )
-  const sidecar = sidecars.find((each) => upstreamOf(each, question)) ?? sidecars[0]
-  const { id: upstreamId, chain } = await gatherChain(asker, question, {
+  const sidecar = sidecars.find((each) => findUpstream(each, question)) ?? sidecars[0]
+  const { id: upstreamId, chain } = await gatherChain(client, question, {
     sidecar,
-    trustDomain: answerOr(authority, undefined)?.TrustDomain ?? '',
+    trustDomain: valueOr(authority, undefined)?.TrustDomain ?? '',
   })
-  const found = 'value' in chain ? waysOf(chain.value, question) : []
+  const found = 'value' in chain ? routedClusters(chain.value, question) : []
   const ways = await Promise.all(
     found.map(async ({ cluster, targets }) => ({
       cluster,
-      targets: await Promise.all(targets.map((target) => targetFacts(asker, question, target))),
+      targets: await Promise.all(targets.map((target) => targetFacts(client, question, target))),
     })),
   )
-  const { allowsWithoutIntention } = asker
+  const { allowsWithoutIntention } = client
   const known = { question, nowMs: clock.wallMs(), allowsWithoutIntention, caller, upstreamId, authority, chain }
-  return { ...known, ways, gateways, deadGateways }
+  return { ...known, clusters: ways, gateways, deadGateways }
 }
 
-interface Way {
+interface RoutedCluster {
   readonly cluster: string
   readonly targets: readonly DiscoveryTarget[]
 }
 
 /** Returns the clusters that a chain routes the request to: one, or each cluster of a traffic split. */
-export function waysOf(chain: CompiledDiscoveryChain, { request }: Pick<CallQuestion, 'request'>): readonly Way[] {
+export function routedClusters(
+  chain: CompiledDiscoveryChain,
+  { request }: Pick<CallQuery, 'request'>,
+): readonly RoutedCluster[] {
   const nodes = chain.Nodes ?? {}
-  const start = seesRequests(chain.Protocol) ? routedNode(chain, request).node : chain.StartNode
+  const start = isL7Protocol(chain.Protocol) ? routedNode(chain, request).node : chain.StartNode
   const splits = nodes[start]?.Splits?.flatMap((split) => (split && split.Weight > 0 ? [split] : []))
   const ends = splits?.toSorted((one, other) => other.Weight - one.Weight).map(({ NextNode }) => NextNode) ?? [start]
-  return [...new Set(ends)].slice(0, MAX_WAYS).flatMap((end) => {
+  return [...new Set(ends)].slice(0, MAX_CLUSTERS).flatMap((end) => {
     const resolver = nodes[end]?.Resolver
     const ids = resolver ? [resolver.Target, ...(resolver.Failover?.Targets ?? [])] : []
     const targets = ids.flatMap((id) => chain.Targets?.[id] ?? [])
@@ -78,41 +74,45 @@ export function waysOf(chain: CompiledDiscoveryChain, { request }: Pick<CallQues
   })
 }
 
-async function serviceFacts(asker: Asker, name: string, datacenter: string): Promise<ServiceFacts> {
+async function serviceFacts(client: TroubleshootClient, name: string, datacenter: string): Promise<ServiceFacts> {
   const [instances, speakers, proxies] = await Promise.all([
-    instancesOf(asker, name, { Datacenter: datacenter }),
-    instancesOf(asker, name, { Datacenter: datacenter, Connect: true }),
-    asker.proxies(ProxiesRequest.of({ Datacenter: datacenter, Service: name })),
+    instancesOf(client, name, { Datacenter: datacenter }),
+    instancesOf(client, name, { Datacenter: datacenter, Connect: true }),
+    client.proxies(ProxiesRequest.of({ Datacenter: datacenter, Service: name })),
   ])
-  return { name, datacenter, instances, speakers, proxies }
+  return { name, datacenter, instances, meshEndpoints: speakers, proxies }
 }
 
-function instancesOf(asker: Asker, ServiceName: string, more: Partial<ServiceSpecificRequest>) {
+function instancesOf(client: TroubleshootClient, ServiceName: string, more: Partial<ServiceSpecificRequest>) {
   const args = ServiceSpecificRequest.of({ ServiceName, ...more })
-  return asker.read(health.serviceNodes, args, ({ Nodes }) => Nodes ?? [])
+  return client.read(health.serviceNodes, args, ({ Nodes }) => Nodes ?? [])
 }
 
-const authorityOf = (asker: Asker, Datacenter: string) =>
-  asker.read(connectCa.roots, DCSpecificRequest.of({ Datacenter }), (roots) => roots)
+const caRootsOf = (client: TroubleshootClient, Datacenter: string) =>
+  client.read(connectCa.roots, DCSpecificRequest.of({ Datacenter }), (roots) => roots)
 
-const gatewaysOf = (asker: Asker, Datacenter: string) =>
-  asker.read(
+const gatewaysOf = (client: TroubleshootClient, Datacenter: string) =>
+  client.read(
     federationState.listMeshGateways,
     DCSpecificRequest.of({ Datacenter }),
     ({ DatacenterNodes }) => DatacenterNodes ?? {},
   )
 
-async function targetFacts(asker: Asker, question: CallQuestion, target: DiscoveryTarget): Promise<TargetFacts> {
+async function targetFacts(
+  client: TroubleshootClient,
+  question: CallQuery,
+  target: DiscoveryTarget,
+): Promise<TargetFacts> {
   const { Service, Datacenter, Subset } = target
-  const service = serviceFacts(asker, Service, Datacenter)
+  const service = serviceFacts(client, Service, Datacenter)
   const [known, chosen, authority, gateways, intentions, isAllowed] = await Promise.all([
     service,
     Subset.Filter === ''
-      ? service.then(({ speakers }) => speakers)
-      : instancesOf(asker, Service, { Datacenter, Connect: true, Filter: Subset.Filter }),
-    authorityOf(asker, Datacenter),
-    gatewaysOf(asker, Datacenter),
-    asker.read(
+      ? service.then(({ meshEndpoints: speakers }) => speakers)
+      : instancesOf(client, Service, { Datacenter, Connect: true, Filter: Subset.Filter }),
+    caRootsOf(client, Datacenter),
+    gatewaysOf(client, Datacenter),
+    client.read(
       intention.match,
       IntentionQueryRequest.of({
         Datacenter,
@@ -124,16 +124,16 @@ async function targetFacts(asker: Asker, question: CallQuestion, target: Discove
       }),
       ({ Matches }) => (Matches?.[0] ?? []).flatMap((each) => each ?? []),
     ),
-    allows(asker, question, target),
+    allows(client, question, target),
   ])
   return { target, service: known, chosen, authority, gateways, intentions, isAllowed }
 }
 
 function allows(
-  asker: Asker,
-  { source, datacenter }: CallQuestion,
+  client: TroubleshootClient,
+  { source, datacenter }: CallQuery,
   { Service, Datacenter }: DiscoveryTarget,
-): Promise<Asked<boolean>> {
+): Promise<Fetched<boolean>> {
   const Check = {
     SourceNS: 'default',
     SourceName: source,
@@ -145,5 +145,5 @@ function allows(
     SourceDatacenter: datacenter,
   }
   const args = IntentionQueryRequest.of({ Datacenter, Check })
-  return asker.call(intention.check, args, ({ Allowed }) => Allowed)
+  return client.call(intention.check, args, ({ Allowed }) => Allowed)
 }

@@ -48,6 +48,6 @@ export function shellWord(text: string): string {
 }
 
 /** Formats a count: "1 instance", "2 instances". */
-export function amount(count: number, what: string): string {
+export function pluralize(count: number, what: string): string {
   return `${count} ${what}${count === 1 ? '' : 's'}`
 }

@@ -4,12 +4,12 @@
  */
 import { formatHostPort } from '#base'
 import type { IndexedCARoots, NodeService } from '#codec'
-import { type Asked, answerOr, type CallFacts, type TargetFacts, type WayFacts } from './facts.ts'
+import { type CallFacts, type ClusterFacts, type Fetched, type TargetFacts, valueOr } from './facts.ts'
 import { broken, type Hop, shellWord, unknown, warning, works } from './hop.ts'
 import { intentionHop } from './judge-intention.ts'
-import { livingSpeakers, proxyHops, registrationHops, registrationOf, unseen } from './judge-service.ts'
+import { failedQueryHop, onHealthyNodes, proxyHops, registrationHops, registrationOf } from './judge-service.ts'
 import { gatewayHops, healthHop, healthyOf } from './judge-target.ts'
-import { upstreamOf } from './upstream.ts'
+import { findUpstream } from './upstream.ts'
 
 /** Whether a call works, and why. */
 export interface CallDiagnosis {
@@ -25,12 +25,12 @@ export interface CallDiagnosis {
 }
 
 /** Diagnoses a call from its facts. */
-export function judgeCall(facts: CallFacts): CallDiagnosis {
+export function diagnoseCall(facts: CallFacts): CallDiagnosis {
   const { source: Source, destination: Destination, datacenter: Datacenter } = facts.question
-  const found = [...callerHops(facts), ...authorityHops(facts), ...chainHops(facts)]
-  const Hops = distinct([...found, ...facts.ways.flatMap((way) => wayHops(facts, way))])
+  const found = [...callerHops(facts), ...caHops(facts), ...chainHops(facts)]
+  const Hops = distinct([...found, ...facts.clusters.flatMap((way) => clusterHops(facts, way))])
   // The proxy's config is a consequence of all earlier hops, so it is checked only if none of them is broken.
-  const all = Hops.some(({ State }) => State === 'broken') ? Hops : [...Hops, ...toldHops(facts)]
+  const all = Hops.some(({ State }) => State === 'broken') ? Hops : [...Hops, ...proxyConfigHops(facts)]
   const first = all.find(({ State }) => State === 'broken') ?? all.find(({ State }) => State === 'unknown')
   const base = { Source, Destination, Datacenter, Hops: all }
   if (!first) return { ...base, Verdict: 'works', Text: `${Source} can call ${Destination}` }
@@ -49,10 +49,10 @@ function distinct(hops: readonly Hop[]): readonly Hop[] {
 const isSound = (hops: readonly Hop[]) => hops.every(({ State }) => State === 'works' || State === 'warning')
 
 function callerHops(facts: CallFacts): readonly Hop[] {
-  const { caller, nowMs, upstreamId, ways } = facts
+  const { caller, nowMs, upstreamId, clusters: ways } = facts
   const registered = registrationHops(caller)
   if (!isSound(registered)) return registered
-  const speakers = livingSpeakers(answerOr(caller.speakers, []))
+  const speakers = onHealthyNodes(valueOr(caller.meshEndpoints, []))
   const clusters = ways.map(({ cluster }) => cluster)
   const concerns = (resource: string) =>
     resource === upstreamId || resource.startsWith(`${upstreamId}:`) || clusters.some((name) => resource.endsWith(name))
@@ -63,12 +63,12 @@ function callerHops(facts: CallFacts): readonly Hop[] {
 
 function upstreamHop({ question }: CallFacts, sidecars: readonly NodeService[]): Hop {
   const { source, destination } = question
-  const without = sidecars.find((sidecar) => !upstreamOf(sidecar, question) && sidecar.Proxy.Mode !== 'transparent')
+  const without = sidecars.find((sidecar) => !findUpstream(sidecar, question) && sidecar.Proxy.Mode !== 'transparent')
   if (without) {
     const which = sidecars.length === 1 ? `the sidecar of ${source}` : `sidecar "${without.ID}" of ${source}`
     return broken('upstream', `${which} has no upstream ${destination}`, upstreamRemedy(question))
   }
-  const found = sidecars.flatMap((sidecar) => upstreamOf(sidecar, question) ?? [])[0]
+  const found = sidecars.flatMap((sidecar) => findUpstream(sidecar, question) ?? [])[0]
   if (!found) return works('upstream', `${source} calls ${destination} by name, through its transparent proxy`)
   const { LocalBindSocketPath, LocalBindAddress, LocalBindPort } = found
   const at = LocalBindSocketPath || formatHostPort(LocalBindAddress || '127.0.0.1', LocalBindPort)
@@ -86,20 +86,20 @@ function upstreamRemedy({ source, destination, datacenter, target }: CallFacts['
   }
 }
 
-function authorityHops({ question: { datacenter }, authority, ways, nowMs }: CallFacts): readonly Hop[] {
-  const own = authorityHop(datacenter, authority, nowMs)
+function caHops({ question: { datacenter }, authority, clusters: ways, nowMs }: CallFacts): readonly Hop[] {
+  const own = caHop(datacenter, authority, nowMs)
   if (own.State !== 'works') return [own]
   const others = new Map(
     ways.flatMap(({ targets }) => targets.map((each) => [each.target.Datacenter, each.authority] as const)),
   )
   others.delete(datacenter)
-  const hops = [...others].map(([name, theirs]) => trustHop(datacenter, answerOr(authority, undefined), name, theirs))
+  const hops = [...others].map(([name, theirs]) => trustHop(datacenter, valueOr(authority, undefined), name, theirs))
   return [own, ...hops]
 }
 
-function authorityHop(datacenter: string, asked: Asked<IndexedCARoots>, nowMs: number): Hop {
-  if (!('value' in asked)) return unseen('certificate', `the certificate authority of ${datacenter}`, asked)
-  const { TrustDomain, Roots, ActiveRootID } = asked.value
+function caHop(datacenter: string, result: Fetched<IndexedCARoots>, nowMs: number): Hop {
+  if (!('value' in result)) return failedQueryHop('certificate', `the certificate authority of ${datacenter}`, result)
+  const { TrustDomain, Roots, ActiveRootID } = result.value
   const active = (Roots ?? []).find(({ ID }) => ID === ActiveRootID)
   if (!active) {
     const Hint = 'its servers need connect { enabled = true }; a secondary gets its CA from the primary'
@@ -117,12 +117,12 @@ function trustHop(
   datacenter: string,
   own: IndexedCARoots | undefined,
   name: string,
-  asked: Asked<IndexedCARoots>,
+  result: Fetched<IndexedCARoots>,
 ): Hop {
-  if (!('value' in asked)) return unseen('certificate', `the certificate authority of ${name}`, asked)
+  if (!('value' in result)) return failedQueryHop('certificate', `the certificate authority of ${name}`, result)
   const trusts = (one: IndexedCARoots | undefined, other: IndexedCARoots | undefined) =>
     (one?.Roots ?? []).some(({ ID }) => ID === other?.ActiveRootID)
-  const theirs = asked.value
+  const theirs = result.value
   if (own?.TrustDomain === theirs.TrustDomain && trusts(own, theirs) && trusts(theirs, own)) {
     return works('certificate', `${datacenter} and ${name} trust each other's certificates`)
   }
@@ -130,10 +130,10 @@ function trustHop(
   return broken('certificate', text, { Command: 'hanse federation status' })
 }
 
-function chainHops({ question, chain, ways }: CallFacts): readonly Hop[] {
+function chainHops({ question, chain, clusters: ways }: CallFacts): readonly Hop[] {
   const { source, destination, target } = question
   const Command = `hanse config explain ${shellWord(destination)} -from ${shellWord(source)}`
-  if (!('value' in chain)) return [unseen('chain', `the discovery chain of ${destination}`, chain)]
+  if (!('value' in chain)) return [failedQueryHop('chain', `the discovery chain of ${destination}`, chain)]
   const targets = ways.flatMap((way) => way.targets)
   if (targets.length === 0)
     return [broken('chain', `the config entries of ${destination} resolve to no target`, { Command })]
@@ -142,23 +142,23 @@ function chainHops({ question, chain, ways }: CallFacts): readonly Hop[] {
     const text = `the upstream ${destination} of ${source} resolves to ${places}, not to ${target}`
     return [broken('upstream', text, upstreamRemedy(question))]
   }
-  const ends = [...new Set(ways.flatMap((way) => way.targets[0] ?? []).map(placeOf))].join(', ')
+  const ends = [...new Set(ways.flatMap((way) => way.targets[0] ?? []).map(describeTarget))].join(', ')
   const by = `${destination} uses protocol ${chain.value.Protocol}`
   if (chain.value.Default) return [works('chain', `${by} in ${targets[0]?.target.Datacenter}`)]
   return [works('chain', `${by}; config entries route to ${ends}`, { Command })]
 }
 
-function placeOf({ target: { Service, ServiceSubset, Datacenter } }: TargetFacts): string {
+function describeTarget({ target: { Service, ServiceSubset, Datacenter } }: TargetFacts): string {
   return `${Service}${ServiceSubset && ` (${ServiceSubset})`} in ${Datacenter}`
 }
 
 /** Returns the hops for one cluster. Its traffic goes to the first target that has a healthy instance. */
-function wayHops(facts: CallFacts, { targets }: WayFacts): readonly Hop[] {
+function clusterHops(facts: CallFacts, { targets }: ClusterFacts): readonly Hop[] {
   const [first] = targets
   if (!first) return []
   const end = targets.find((each) => healthyOf(each).length > 0) ?? first
   if (end === first) return targetHops(facts, end)
-  const text = `${placeOf(first)} has no healthy instance: calls fail over to ${placeOf(end)}`
+  const text = `${describeTarget(first)} has no healthy instance: calls fail over to ${describeTarget(end)}`
   return [warning('endpoints', text, { Hint: healthHop(first).Text }), ...targetHops(facts, end)]
 }
 
@@ -175,16 +175,18 @@ function targetHops(facts: CallFacts, end: TargetFacts): readonly Hop[] {
 }
 
 /** Checks that the caller's proxy has received the endpoints. It sees only what its own token may read. */
-function toldHops({ question, caller, upstreamId, ways }: CallFacts): readonly Hop[] {
+function proxyConfigHops({ question, caller, upstreamId, clusters: ways }: CallFacts): readonly Hop[] {
   const { source, destination } = question
-  const proxies = answerOr(caller.proxies, undefined)?.Proxies ?? []
-  const told = proxies.flatMap((proxy) => {
+  const proxies = valueOr(caller.proxies, undefined)?.Proxies ?? []
+  const received = proxies.flatMap((proxy) => {
     const upstream = (proxy.Upstreams ?? []).find(({ ID }) => ID === upstreamId)
     return upstream ? [{ proxy, clusters: upstream.Clusters ?? [] }] : []
   })
-  if (told.length === 0) return []
+  if (received.length === 0) return []
   const names = new Set(ways.map(({ cluster }) => cluster))
-  const lacking = told.find(({ clusters }) => clusters.some(({ Name, Healthy }) => names.has(Name) && Healthy === 0))
+  const lacking = received.find(({ clusters }) =>
+    clusters.some(({ Name, Healthy }) => names.has(Name) && Healthy === 0),
+  )
   if (lacking) {
     const text = `the sidecar "${lacking.proxy.ID}" has received no healthy endpoint of ${destination}, although some exist`
     const Hint = `its token may lack permissions: it needs the service identity of ${source}, or service:read and node:read on the destination`
@@ -192,10 +194,12 @@ function toldHops({ question, caller, upstreamId, ways }: CallFacts): readonly H
       broken('endpoints', text, { Hint, Command: `hanse acl token create -service-identity ${shellWord(source)}` }),
     ]
   }
-  const unready = proxies.length > told.length
+  const unready = proxies.length > received.length
   if (unready)
     return [unknown('endpoints', `not every sidecar of ${source} has received the upstream ${destination} yet`)]
-  const healthy = told[0]?.clusters.filter(({ Name }) => names.has(Name)).reduce((sum, { Healthy }) => sum + Healthy, 0)
+  const healthy = received[0]?.clusters
+    .filter(({ Name }) => names.has(Name))
+    .reduce((sum, { Healthy }) => sum + Healthy, 0)
   return [
     works(
       'endpoints',

@@ -2,21 +2,21 @@
  * Diagnoses the intention hop: whether the caller is allowed, which intention decides, and how to allow the call.
  */
 import type { Intention } from '#codec'
-import { authorizeRequest, decide, intentionRules, seesRequests, serviceSpiffeId } from '#mesh'
-import { answerOr, type CallFacts, type TargetFacts } from './facts.ts'
+import { authorizeRequest, evaluateIntentions, intentionRules, isL7Protocol, serviceSpiffeId } from '#mesh'
+import { type CallFacts, type TargetFacts, valueOr } from './facts.ts'
 import { broken, type Hop, shellWord, unknown, works } from './hop.ts'
-import { unseen } from './judge-service.ts'
+import { failedQueryHop } from './judge-service.ts'
 
 /** Returns the decision that the destination's sidecar makes for this call. */
 export function intentionHop(facts: CallFacts, { target, intentions, isAllowed }: TargetFacts): Hop {
   const { source, datacenter, request } = facts.question
   const name = target.Service
   const pair = `${shellWord(source)} ${shellWord(name)}`
-  if (!('value' in isAllowed)) return unseen('intention', `whether ${source} may call ${name}`, isAllowed)
+  if (!('value' in isAllowed)) return failedQueryHop('intention', `whether ${source} may call ${name}`, isAllowed)
   if (!('value' in intentions)) {
     const Hint = `seeing which intention applies requires intentions:read on "${name}"`
     if (isAllowed.value) return works('intention', `${source} may call ${name}`, { Hint })
-    if (seesRequests(protocolOf(facts)))
+    if (isL7Protocol(protocolOf(facts)))
       return unknown(
         'intention',
         `${source} is not allowed to call ${name} at L4; L7 permissions may allow some requests`,
@@ -27,13 +27,13 @@ export function intentionHop(facts: CallFacts, { target, intentions, isAllowed }
       Command: `hanse intention create -replace -allow ${pair}`,
     })
   }
-  const { intention } = decide(intentions.value, { source, datacenter, defaultAllow: false })
+  const { intention } = evaluateIntentions(intentions.value, { source, datacenter, defaultAllow: false })
   if (!intention) {
     if (isAllowed.value) return works('intention', `no intention matches this call, and the default policy allows it`)
     const text = `no intention allows ${source} to call ${name}`
     return broken('intention', text, { Command: `hanse intention create -allow ${pair}` })
   }
-  const trustDomain = answerOr(facts.authority, undefined)?.TrustDomain ?? ''
+  const trustDomain = valueOr(facts.authority, undefined)?.TrustDomain ?? ''
   const rules = {
     TrustDomain: trustDomain,
     Public: {
@@ -48,7 +48,7 @@ export function intentionHop(facts: CallFacts, { target, intentions, isAllowed }
     if (passes) return works('intention', `${which} allows it`)
     return broken('intention', `${which} denies it`, remedyOf(intention, source, name))
   }
-  if (!seesRequests(protocolOf(facts))) {
+  if (!isL7Protocol(protocolOf(facts))) {
     const text = `${which} has L7 permissions, but ${name} uses protocol ${protocolOf(facts)}`
     const Hint = `set Protocol = "http" in the config entry service-defaults/${name}, or use an L4 allow intention`
     return broken('intention', text, { Hint, Command: readCommand(intention) })
@@ -61,7 +61,7 @@ export function intentionHop(facts: CallFacts, { target, intentions, isAllowed }
   return broken('intention', `${which} does not allow ${what}`, { Hint, Command: readCommand(intention) })
 }
 
-const protocolOf = ({ chain }: CallFacts): string => answerOr(chain, undefined)?.Protocol ?? 'tcp'
+const protocolOf = ({ chain }: CallFacts): string => valueOr(chain, undefined)?.Protocol ?? 'tcp'
 
 const decidesByRequest = ({ Permissions, JWT }: Intention): boolean => (Permissions ?? []).length > 0 || JWT !== null
 

@@ -3,8 +3,8 @@
  * configuration.
  */
 import type { CheckServiceNode, NodeService, ProxiesReply, ProxyStatus } from '#codec'
-import { type Asked, answerOr, type Refused, type ServiceFacts } from './facts.ts'
-import { amount, broken, type Hop, shellWord, unknown, warning, works } from './hop.ts'
+import { type Fetched, type FetchFailure, type ServiceFacts, valueOr } from './facts.ts'
+import { broken, type Hop, pluralize, shellWord, unknown, warning, works } from './hop.ts'
 
 /** The check that every node with an agent has. */
 const NODE_CHECK = 'serfHealth'
@@ -23,25 +23,31 @@ function registerRemedy(name: string, datacenter: string) {
 
 /** Checks that a service has instances and sidecars. Further checks are pointless without them. */
 export function registrationHops(service: ServiceFacts): readonly Hop[] {
-  const { name, datacenter, instances, speakers } = service
+  const { name, datacenter, instances, meshEndpoints } = service
   if (!('value' in instances))
-    return [unseen('registration', `whether ${name} is registered in ${datacenter}`, instances)]
-  const speaking = answerOr(speakers, [])
+    return [failedQueryHop('registration', `whether ${name} is registered in ${datacenter}`, instances)]
+  const speaking = valueOr(meshEndpoints, [])
   const count = Math.max(instances.value.length, speaking.length)
   if (count === 0) {
-    if (instances.isPartial) return [hidden('registration', `instance of ${name} in ${datacenter}`, name)]
+    if (instances.isPartial) return [filteredHop('registration', `instance of ${name} in ${datacenter}`, name)]
     return [broken('registration', `${name} is not registered in ${datacenter}`, registerRemedy(name, datacenter))]
   }
-  const registered = works('registration', `${name} is registered in ${datacenter}: ${amount(count, 'instance')}`)
-  if (!('value' in speakers)) return [registered, unseen('sidecar', `whether ${name} has a sidecar`, speakers)]
+  const registered = works('registration', `${name} is registered in ${datacenter}: ${pluralize(count, 'instance')}`)
+  if (!('value' in meshEndpoints))
+    return [registered, failedQueryHop('sidecar', `whether ${name} has a sidecar`, meshEndpoints)]
   if (speaking.length > 0) return [registered]
-  if (speakers.isPartial) return [registered, hidden('sidecar', `sidecar of ${name}`, `${name}-sidecar-proxy`)]
+  if (meshEndpoints.isPartial)
+    return [registered, filteredHop('sidecar', `sidecar of ${name}`, `${name}-sidecar-proxy`)]
   const text = `${name} has no sidecar in ${datacenter}: it is not in the mesh`
   return [registered, broken('sidecar', text, registerRemedy(name, datacenter))]
 }
 
 /** Returns the hop for a query that failed. */
-export function unseen(name: Hop['Name'], what: string, { error, isNowhere }: Refused): Hop {
+export function failedQueryHop(
+  name: Hop['Name'],
+  what: string,
+  { error, isUnknownDatacenter: isNowhere }: FetchFailure,
+): Hop {
   if (isNowhere)
     return broken(name, `cannot check ${what}: the datacenter is unknown to the servers`, {
       Command: 'hanse catalog datacenters',
@@ -49,23 +55,23 @@ export function unseen(name: Hop['Name'], what: string, { error, isNowhere }: Re
   return unknown(name, `cannot check ${what}: ${error.message}`)
 }
 
-function hidden(name: Hop['Name'], what: string, service: string): Hop {
+function filteredHop(name: Hop['Name'], what: string, service: string): Hop {
   const Hint = `the token needs service:read on "${service}" and node:read on its node`
   return unknown(name, `no ${what} is visible with this token, although some may exist`, { Hint })
 }
 
 /** Whether a proxy is connected to a server, as far as that is known. */
-type Following =
+type ProxyConnection =
   | { readonly kind: 'follows'; readonly proxy: ProxyStatus }
   | { readonly kind: 'absent' }
   /** Its agent does not report connections, but a health check shows that the proxy is listening. */
   | { readonly kind: 'listens' }
   | { readonly kind: 'unknown'; readonly why: string }
 
-function followingOf({ Node, Service, Checks }: CheckServiceNode, proxies: Asked<ProxiesReply>): Following {
+function connectionOf({ Node, Service, Checks }: CheckServiceNode, proxies: Fetched<ProxiesReply>): ProxyConnection {
   const node = Node?.Node ?? ''
   const id = Service?.ID ?? ''
-  const { Proxies, Servers, Silent }: ProxiesReply = answerOr(proxies, { Proxies: [], Servers: [], Silent: [] })
+  const { Proxies, Servers, Silent }: ProxiesReply = valueOr(proxies, { Proxies: [], Servers: [], Silent: [] })
   const proxy = (Proxies ?? []).find((each) => each.ID === id && each.Node === node)
   if (proxy) return { kind: 'follows', proxy }
   const silent = (Silent ?? []).map((server) => server.Node)
@@ -96,26 +102,26 @@ const isSidecar = ({ Service }: CheckServiceNode) => Service?.Kind === 'connect-
  */
 export function proxyHops(
   { name, proxies }: ServiceFacts,
-  speakers: readonly CheckServiceNode[],
+  meshEndpoints: readonly CheckServiceNode[],
   { nowMs, concerns }: { readonly nowMs: number; readonly concerns: (resource: string) => boolean },
 ): readonly Hop[] {
-  const sidecars = speakers.filter(isSidecar)
+  const sidecars = meshEndpoints.filter(isSidecar)
   if (sidecars.length === 0) {
-    const isNative = speakers.some(({ Service }) => Service?.Connect.Native)
+    const isNative = meshEndpoints.some(({ Service }) => Service?.Connect.Native)
     return isNative ? [works('sidecar', `${name} is connect-native and needs no sidecar`)] : []
   }
-  const found = sidecars.map((sidecar) => ({ sidecar, following: followingOf(sidecar, proxies) }))
-  const absent = found.find(({ following }) => following.kind === 'absent')
+  const found = sidecars.map((sidecar) => ({ sidecar, following: connectionOf(sidecar, proxies) }))
+  const absent = found.find(({ following: connection }) => connection.kind === 'absent')
   if (absent) return [absentHop(name, absent.sidecar)]
-  const refusals = found.flatMap(({ following }) =>
-    following.kind === 'follows' ? refusalHops(following.proxy, concerns) : [],
+  const nacks = found.flatMap(({ following: connection }) =>
+    connection.kind === 'follows' ? nackHops(connection.proxy, concerns) : [],
   )
-  if (refusals.some(({ State }) => State === 'broken')) return refusals
-  const ended = found.flatMap(({ following }) =>
-    following.kind === 'follows' && hasEnded(following.proxy.CertificateEnds, nowMs) ? [following.proxy] : [],
+  if (nacks.some(({ State }) => State === 'broken')) return nacks
+  const expired = found.flatMap(({ following: connection }) =>
+    connection.kind === 'follows' && hasExpired(connection.proxy.CertificateEnds, nowMs) ? [connection.proxy] : [],
   )[0]
-  if (ended) {
-    const text = `the certificate of sidecar "${ended.ID}" expired at ${ended.CertificateEnds}`
+  if (expired) {
+    const text = `the certificate of sidecar "${expired.ID}" expired at ${expired.CertificateEnds}`
     return [
       broken('certificate', text, {
         Hint: 'check the log of its server for why the certificate was not renewed',
@@ -123,22 +129,22 @@ export function proxyHops(
       }),
     ]
   }
-  const why = found.flatMap(({ following }) => (following.kind === 'unknown' ? [following.why] : []))[0]
+  const why = found.flatMap(({ following: connection }) => (connection.kind === 'unknown' ? [connection.why] : []))[0]
   if (why !== undefined)
-    return [...refusals, unknown('sidecar', `cannot determine whether the sidecar of ${name} is running: ${why}`)]
+    return [...nacks, unknown('sidecar', `cannot determine whether the sidecar of ${name} is running: ${why}`)]
   return [
-    ...refusals,
+    ...nacks,
     works(
       'sidecar',
-      followingText(
+      connectionText(
         name,
-        found.map(({ following }) => following),
+        found.map(({ following: connection }) => connection),
       ),
     ),
   ]
 }
 
-function followingText(name: string, all: readonly Following[]): string {
+function connectionText(name: string, all: readonly ProxyConnection[]): string {
   const [first] = all
   const who = all.length === 1 ? `the sidecar of ${name}` : `all ${all.length} sidecars of ${name}`
   if (first?.kind !== 'follows')
@@ -166,7 +172,7 @@ export function startCommand(id: string): string {
   return `hanse connect proxy -sidecar-for ${shellWord(id)}`
 }
 
-function refusalHops({ ID, Node, Refusals }: ProxyStatus, concerns: (resource: string) => boolean): readonly Hop[] {
+function nackHops({ ID, Node, Refusals }: ProxyStatus, concerns: (resource: string) => boolean): readonly Hop[] {
   return (Refusals ?? []).map(({ Kind, Names, Reason }) => {
     const names = Names ?? []
     const what = [Kind, names.map((each) => `"${each}"`).join(', ')].join(' ').trim()
@@ -177,16 +183,16 @@ function refusalHops({ ID, Node, Refusals }: ProxyStatus, concerns: (resource: s
   })
 }
 
-function hasEnded(time: string, nowMs: number): boolean {
+function hasExpired(time: string, nowMs: number): boolean {
   return time !== '' && Date.parse(time) < nowMs
 }
 
 /** Returns the caller's sidecars to check: those on healthy nodes, or all of them if no node is healthy. */
-export function livingSpeakers(speakers: readonly CheckServiceNode[]): readonly CheckServiceNode[] {
-  const living = speakers.filter(
+export function onHealthyNodes(meshEndpoints: readonly CheckServiceNode[]): readonly CheckServiceNode[] {
+  const living = meshEndpoints.filter(
     ({ Checks }) => !(Checks ?? []).some(({ ServiceID, Status }) => ServiceID === '' && Status === 'critical'),
   )
-  return living.length > 0 ? living : speakers
+  return living.length > 0 ? living : meshEndpoints
 }
 
 /** Returns the registration if the instance is a sidecar. */

@@ -5,10 +5,10 @@ import { formatHostPort } from '#base'
 import type { CheckServiceNode, HealthCheck } from '#codec'
 import { VIRTUAL_GATEWAY_MODE } from '#endpoints'
 import { gatewayOf } from '#mesh'
-import { answerOr, type CallFacts, type GatewaysByDatacenter, type TargetFacts } from './facts.ts'
-import { amount, broken, type Hop, shellWord, unknown, warning, works } from './hop.ts'
-import { startCommand, unseen } from './judge-service.ts'
-import { upstreamOf } from './upstream.ts'
+import { type CallFacts, type GatewaysByDatacenter, type TargetFacts, valueOr } from './facts.ts'
+import { broken, type Hop, pluralize, shellWord, unknown, warning, works } from './hop.ts'
+import { failedQueryHop, startCommand } from './judge-service.ts'
+import { findUpstream } from './upstream.ts'
 
 const MAX_OUTPUT_CHARACTERS = 200
 
@@ -19,7 +19,7 @@ function isHealthy({ Checks }: CheckServiceNode, onlyPassing: boolean): boolean 
 
 /** Returns the instances of a target that receive traffic. */
 export function healthyOf({ target, chosen }: TargetFacts): readonly CheckServiceNode[] {
-  return answerOr(chosen, []).filter((instance) => isHealthy(instance, target.Subset.OnlyPassing))
+  return valueOr(chosen, []).filter((instance) => isHealthy(instance, target.Subset.OnlyPassing))
 }
 
 /** Checks that a target has a healthy instance. */
@@ -27,7 +27,7 @@ export function healthHop(facts: TargetFacts): Hop {
   const { target, chosen, service } = facts
   const { Service: name, Datacenter, ServiceSubset, Subset } = target
   const where = `${name} in ${Datacenter}`
-  if (!('value' in chosen)) return unseen('endpoints', `the health of ${where}`, chosen)
+  if (!('value' in chosen)) return failedQueryHop('endpoints', `the health of ${where}`, chosen)
   if (chosen.value.length === 0) {
     if (chosen.isPartial) return unknown('endpoints', `the instances of ${where} are not visible with this token`)
     const text = `no instance of ${where} matches subset "${ServiceSubset}" (${Subset.Filter})`
@@ -40,10 +40,11 @@ export function healthHop(facts: TargetFacts): Hop {
   const healthy = healthyOf(facts)
   if (healthy.length > 0) {
     const all = chosen.value.length
-    const count = healthy.length === all ? amount(all, 'instance') : `${healthy.length} of ${amount(all, 'instance')}`
+    const count =
+      healthy.length === all ? pluralize(all, 'instance') : `${healthy.length} of ${pluralize(all, 'instance')}`
     return works('endpoints', `${count} of ${where} ${healthy.length === 1 ? 'is' : 'are'} healthy`)
   }
-  const { text, ...remedy } = failureOf(chosen.value, answerOr(service.instances, []))
+  const { text, ...remedy } = failureOf(chosen.value, valueOr(service.instances, []))
   const none =
     chosen.value.length === 1 ? `the only instance of ${where} is not healthy` : `no instance of ${where} is healthy`
   return broken('endpoints', `${none}: ${text}`, remedy)
@@ -59,14 +60,14 @@ interface Failure {
  * Explains why the first instance is unhealthy. Alias checks, which only mirror the service's checks, are considered
  * last.
  */
-function failureOf(speakers: readonly CheckServiceNode[], applications: readonly CheckServiceNode[]): Failure {
-  const [speaker] = speakers
-  const id = speaker?.Service?.Proxy.DestinationServiceID
-  const own = applications.find(({ Node, Service }) => Node?.Node === speaker?.Node?.Node && Service?.ID === id)
-  const failing = [...(own?.Checks ?? []), ...(speaker?.Checks ?? [])].filter(({ Status }) => Status !== 'passing')
+function failureOf(meshEndpoints: readonly CheckServiceNode[], applications: readonly CheckServiceNode[]): Failure {
+  const [endpoint] = meshEndpoints
+  const id = endpoint?.Service?.Proxy.DestinationServiceID
+  const own = applications.find(({ Node, Service }) => Node?.Node === endpoint?.Node?.Node && Service?.ID === id)
+  const failing = [...(own?.Checks ?? []), ...(endpoint?.Checks ?? [])].filter(({ Status }) => Status !== 'passing')
   const check = failing.find(({ Type }) => Type !== 'alias') ?? failing[0]
   if (!check) return { text: 'no failing check was found' }
-  return failureOfCheck(check, id || speaker?.Service?.ID || '')
+  return failureOfCheck(check, id || endpoint?.Service?.ID || '')
 }
 
 function failureOfCheck({ CheckID, Name, Node, Output, ServiceID, Type }: HealthCheck, id: string): Failure {
@@ -80,8 +81,8 @@ function failureOfCheck({ CheckID, Name, Node, Output, ServiceID, Type }: Health
       Command: `hanse maint -disable -service ${shellWord(ServiceID)}`,
     }
   }
-  const said = Output.trim().split('\n')[0]?.slice(0, MAX_OUTPUT_CHARACTERS) || 'nothing'
-  const text = `check "${Name}"${ServiceID === '' ? ` of node ${Node}` : ` of "${ServiceID}"`} reports: ${said}`
+  const output = Output.trim().split('\n')[0]?.slice(0, MAX_OUTPUT_CHARACTERS) || 'nothing'
+  const text = `check "${Name}"${ServiceID === '' ? ` of node ${Node}` : ` of "${ServiceID}"`} reports: ${output}`
   const isOfSidecar = ServiceID !== '' && ServiceID !== id
   if (isOfSidecar && (Type === 'tcp' || Type === 'sidecar')) return { text, Hint, Command: startCommand(id) }
   return { text, Hint: `fix the problem that the check reports on node ${Node}` }
@@ -102,8 +103,8 @@ export function gatewayHops(facts: CallFacts, { target, gateways: theirs }: Targ
   const { datacenter } = facts.question
   const { Datacenter } = target
   if (Datacenter === datacenter || target.Peer !== '') return []
-  const isByName = answerOr(facts.caller.speakers, []).some(
-    ({ Service }) => Service?.Proxy.Mode === 'transparent' && !upstreamOf(Service, facts.question),
+  const isByName = valueOr(facts.caller.meshEndpoints, []).some(
+    ({ Service }) => Service?.Proxy.Mode === 'transparent' && !findUpstream(Service, facts.question),
   )
   const mode = target.MeshGateway.Mode === '' && isByName ? VIRTUAL_GATEWAY_MODE : gatewayOf(target, datacenter)
   if (mode === 'none') {
@@ -112,12 +113,12 @@ export function gatewayHops(facts: CallFacts, { target, gateways: theirs }: Targ
     return [warning('gateway', text, { Hint })]
   }
   const needed = mode === 'local' ? [datacenter, Datacenter] : [Datacenter]
-  return needed.map((name) => gatewayHop(facts, name, answerOr(theirs, {})))
+  return needed.map((name) => gatewayHop(facts, name, valueOr(theirs, {})))
 }
 
 function gatewayHop({ question, gateways, deadGateways }: CallFacts, of: string, theirs: GatewaysByDatacenter): Hop {
   const { datacenter } = question
-  if (!('value' in gateways)) return unseen('gateway', `the mesh gateways of ${of}`, gateways)
+  if (!('value' in gateways)) return failedQueryHop('gateway', `the mesh gateways of ${of}`, gateways)
   const known = gateways.value[of] ?? []
   const side = of === datacenter ? 'lan' : 'wan'
   if (known.length === 0) {
@@ -134,11 +135,11 @@ function gatewayHop({ question, gateways, deadGateways }: CallFacts, of: string,
     const text = `no mesh gateway of ${of} is healthy: ${names(known)}`
     return broken('gateway', text, { Hint: `start it in ${of}`, Command: START_GATEWAY })
   }
-  const answering = healthy.filter((gateway) => deadGateways[addressOf(gateway, side)] === undefined)
+  const reachable = healthy.filter((gateway) => deadGateways[addressOf(gateway, side)] === undefined)
   const [first] = healthy
-  if (answering.length === 0 && first) {
+  if (reachable.length === 0 && first) {
     const text = `no mesh gateway of ${of} is reachable from ${datacenter}: ${deadGateways[addressOf(first, side)]}`
     return broken('gateway', text, { Command: 'hanse federation status' })
   }
-  return works('gateway', `traffic goes through the mesh gateways of ${of}: ${names(answering)}`)
+  return works('gateway', `traffic goes through the mesh gateways of ${of}: ${names(reachable)}`)
 }

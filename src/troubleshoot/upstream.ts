@@ -3,42 +3,42 @@
  */
 import { foldCase } from '#base'
 import { ConnectProxyConfig, NodeService, type ServiceConfigResponse, Upstream } from '#codec'
-import { type UpstreamQuestion, upstreamQuestions } from '#mesh'
-import type { CallQuestion } from './facts.ts'
+import { type UpstreamQuery, upstreamQueries } from '#mesh'
+import type { CallQuery } from './facts.ts'
 
-type Asked = Pick<CallQuestion, 'destination' | 'datacenter' | 'target'>
+type UpstreamSelector = Pick<CallQuery, 'destination' | 'datacenter' | 'target'>
 
 /** Returns the upstream for the service in the expected datacenter, or else one whose chain may resolve there. */
-export function upstreamOf({ Proxy: { Upstreams } }: NodeService, asked: Asked): Upstream | undefined {
+export function findUpstream({ Proxy: { Upstreams } }: NodeService, call: UpstreamSelector): Upstream | undefined {
   const named = (Upstreams ?? []).filter(
     ({ DestinationName, DestinationPort, DestinationType, DestinationPeer }) =>
-      foldCase(DestinationName) === foldCase(asked.destination) &&
+      foldCase(DestinationName) === foldCase(call.destination) &&
       DestinationPort === '' &&
       DestinationType !== 'prepared_query' &&
       DestinationPeer === '',
   )
-  const isIn = (datacenter: string) => (upstream: Upstream) => (upstream.Datacenter || asked.datacenter) === datacenter
-  const own = named.find(isIn(asked.datacenter))
-  return asked.target === '' ? (own ?? named[0]) : (named.find(isIn(asked.target)) ?? own)
+  const isIn = (datacenter: string) => (upstream: Upstream) => (upstream.Datacenter || call.datacenter) === datacenter
+  const own = named.find(isIn(call.datacenter))
+  return call.target === '' ? (own ?? named[0]) : (named.find(isIn(call.target)) ?? own)
 }
 
 /**
  * Returns the sidecar's upstream query. A sidecar without such an upstream is assumed to call the service by name
  * (transparent proxy).
  */
-export function chainQuestionOf(
+export function upstreamQueryOf(
   sidecar: NodeService | undefined,
-  asked: Asked & Pick<CallQuestion, 'source'>,
+  call: UpstreamSelector & Pick<CallQuery, 'source'>,
   { trustDomain, defaults }: { readonly trustDomain: string; readonly defaults: ServiceConfigResponse },
-): UpstreamQuestion {
-  const { source, destination, datacenter, target } = asked
+): UpstreamQuery {
+  const { source, destination, datacenter, target } = call
   const registered =
     sidecar ??
     NodeService.of({ Kind: 'connect-proxy', Proxy: ConnectProxyConfig.of({ DestinationServiceName: source }) })
   const implied = Upstream.of({ DestinationName: destination, Datacenter: target === datacenter ? '' : target })
-  const upstream = (sidecar && upstreamOf(sidecar, asked)) ?? implied
+  const upstream = (sidecar && findUpstream(sidecar, call)) ?? implied
   const proxy = { ...registered, Proxy: { ...registered.Proxy, Upstreams: [upstream] } }
-  const [question] = upstreamQuestions({ datacenter, trustDomain, proxy, defaults })
+  const [question] = upstreamQueries({ datacenter, trustDomain, proxy, defaults })
   if (!question) throw new TypeError('a service upstream must have a discovery chain')
   return question
 }

@@ -11,7 +11,7 @@ import { withBodyLength } from '#client'
 
 export const DEFAULT_HANDLER_TIMEOUT_MS = 10_000
 /** Maximum response bytes to read and discard before the connection is closed. */
-const MAX_ANSWER_BYTES = 65_536
+const MAX_RESPONSE_BYTES = 65_536
 
 /** An HTTP handler's URL and request settings. The headers are added to the standard ones. */
 export interface HttpHandler {
@@ -50,7 +50,7 @@ export function callHandler(
       let bytes = 0
       response.on('data', (chunk: Buffer) => {
         bytes += chunk.length
-        if (bytes > MAX_ANSWER_BYTES) response.destroy()
+        if (bytes > MAX_RESPONSE_BYTES) response.destroy()
       })
       response.on('error', () => done(verdict))
       response.on('close', () => done(verdict))

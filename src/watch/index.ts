@@ -4,6 +4,6 @@
  */
 export { watchError } from './errors.ts'
 export { callHandler, DEFAULT_HANDLER_TIMEOUT_MS, type HttpHandler } from './http-handler.ts'
-export { questionOf, WATCH_TYPES, type WatchParameters } from './question.ts'
+export { WATCH_TYPES, type WatchParameters, watchQueryOf } from './question.ts'
 export { runHandler, type ScriptHandler } from './script-handler.ts'
-export { runWatch, watched } from './watch.ts'
+export { queryOnce, runWatch } from './watch.ts'

@@ -20,7 +20,7 @@ export interface WatchParameters {
 }
 
 /** The blocking query of a watch, with the function that extracts the handler's input from its response. */
-export interface WatchedQuestion extends BlockingQuery {
+export interface WatchQuery extends BlockingQuery {
   readonly query: Query
   /** Extracts the handler's input. `body` is undefined if the resource does not exist. */
   pick(body: string | undefined): JsonValue
@@ -40,24 +40,24 @@ function first(body: string | undefined): JsonValue {
 }
 
 /** @throws WATCH_PARAMETER_MISSING */
-function needed(type: string, parameter: string, value: string | undefined): string {
+function required(type: string, parameter: string, value: string | undefined): string {
   if (value === undefined || value === '') throw watchError('WATCH_PARAMETER_MISSING', { type, parameter })
   return value
 }
 
-type Make = (parameters: WatchParameters, type: string) => WatchedQuestion
+type Make = (parameters: WatchParameters, type: string) => WatchQuery
 
 const TYPES: Readonly<Record<string, Make>> = {
-  key: ({ key }, type) => ({ path: `/v1/kv/${keyPath(needed(type, 'key', key))}`, query: {}, pick: first }),
+  key: ({ key }, type) => ({ path: `/v1/kv/${keyPath(required(type, 'key', key))}`, query: {}, pick: first }),
   keyprefix: ({ prefix }, type) => ({
-    path: `/v1/kv/${keyPath(needed(type, 'prefix', prefix))}`,
+    path: `/v1/kv/${keyPath(required(type, 'prefix', prefix))}`,
     query: { recurse: true },
     pick: whole,
   }),
   services: ({ filter }) => ({ path: '/v1/catalog/services', query: { filter }, pick: whole }),
   nodes: ({ filter }) => ({ path: '/v1/catalog/nodes', query: { filter }, pick: whole }),
   service: ({ service, filter, tag, passingOnly }, type) => ({
-    path: `/v1/health/service/${segment(needed(type, 'service', service))}`,
+    path: `/v1/health/service/${segment(required(type, 'service', service))}`,
     query: { filter, tag, passing: passingOnly },
     pick: whole,
   }),
@@ -68,12 +68,12 @@ const TYPES: Readonly<Record<string, Make>> = {
   event: ({ name }) => ({ path: '/v1/event/list', query: { name }, pick: whole, newsBy: 'ID' }),
   connect_roots: () => ({ path: '/v1/agent/connect/ca/roots', query: {}, pick: whole }),
   connect_leaf: ({ service }, type) => ({
-    path: `/v1/agent/connect/ca/leaf/${segment(needed(type, 'service', service))}`,
+    path: `/v1/agent/connect/ca/leaf/${segment(required(type, 'service', service))}`,
     query: {},
     pick: whole,
   }),
   agent_service: ({ serviceId, service }, type) => ({
-    path: `/v1/agent/service/${segment(needed(type, 'service', serviceId || service))}`,
+    path: `/v1/agent/service/${segment(required(type, 'service', serviceId || service))}`,
     query: {},
     by: 'hash',
     pick: whole,
@@ -86,7 +86,7 @@ export const WATCH_TYPES: readonly string[] = Object.keys(TYPES)
 const keyPath = (key: string): string => key.split('/').map(segment).join('/')
 
 /** Returns the blocking query for a watch. @throws WATCH_NO_TYPE, WATCH_TYPE_UNKNOWN, WATCH_PARAMETER_MISSING */
-export function questionOf(parameters: WatchParameters): WatchedQuestion {
+export function watchQueryOf(parameters: WatchParameters): WatchQuery {
   const { type = '' } = parameters
   if (type === '') throw watchError('WATCH_NO_TYPE', {})
   const make = Object.hasOwn(TYPES, type) ? TYPES[type] : undefined

@@ -6,27 +6,27 @@
  * already have been handled.
  */
 import { type BackoffLimits, type Clock, messageOf, type Random } from '#base'
-import { type ApiAnswer, type Ask, blockingAnswers, follow } from '#client'
+import { blockingResponses, type ClientResponse, type SendQuery, watchWithRetry } from '#client'
 import { goJson, type JsonValue } from '#codec'
-import type { WatchedQuestion } from './question.ts'
+import type { WatchQuery } from './question.ts'
 
 /** A long backoff, as in Consul's watches, since handlers are not latency-sensitive. */
 const RETRY: BackoffLimits = { minMs: 5_000, maxMs: 180_000 }
 
-const picked = ({ pick }: WatchedQuestion, { status, body }: ApiAnswer): JsonValue =>
+const picked = ({ pick }: WatchQuery, { status, body }: ClientResponse): JsonValue =>
   pick(status === 404 ? undefined : body.toString('utf8'))
 
 /**
  * Queries once and returns the handler's input. @param ask - returns a response with status 200, or 404 if the resource
  * does not exist
  */
-export async function watched(ask: Ask, question: WatchedQuestion): Promise<JsonValue> {
-  return picked(question, await ask(question.path, question.query))
+export async function queryOnce(ask: SendQuery, query: WatchQuery): Promise<JsonValue> {
+  return picked(query, await ask(query.path, query.query))
 }
 
 /** The request function and callbacks of a watch. */
 export interface WatchOptions {
-  readonly ask: Ask
+  readonly ask: SendQuery
   readonly clock: Clock
   readonly random: Random
   readonly signal: AbortSignal
@@ -38,15 +38,15 @@ export interface WatchOptions {
 }
 
 /** Calls the handler for each change. Resolves once the signal is aborted and the handler has finished. */
-export async function runWatch(question: WatchedQuestion, options: WatchOptions): Promise<void> {
+export async function runWatch(query: WatchQuery, options: WatchOptions): Promise<void> {
   const { handle, warn } = options
   let shown: string | undefined
-  const newsOf = newsFilter(question.newsBy)
-  await follow(() => blockingAnswers(question, options), {
+  const newEventsOf = newEventsFilter(query.newsBy)
+  await watchWithRetry(() => blockingResponses(query, options), {
     ...options,
     retry: RETRY,
-    onAnswer: async ({ answer, version }) => {
-      const value = newsOf(picked(question, answer))
+    onValue: async ({ response, version }) => {
+      const value = newEventsOf(picked(query, response))
       if (value === undefined) return
       const text = goJson(value)
       if (text === shown) return
@@ -58,15 +58,15 @@ export async function runWatch(question: WatchedQuestion, options: WatchOptions)
 }
 
 /** Returns a filter that removes the entries of the previous result. The filter returns undefined if none remain. */
-function newsFilter(key: string | undefined): (answer: JsonValue) => JsonValue | undefined {
-  if (key === undefined) return (answer) => answer
+function newEventsFilter(key: string | undefined): (response: JsonValue) => JsonValue | undefined {
+  if (key === undefined) return (response) => response
   let known: ReadonlySet<JsonValue | undefined> | undefined
   const nameOf = (entry: JsonValue) =>
     typeof entry === 'object' && entry !== null && !Array.isArray(entry) && key in entry
       ? (entry as Readonly<Record<string, JsonValue>>)[key]
       : undefined
-  return (answer) => {
-    const entries = Array.isArray(answer) ? answer : []
+  return (response) => {
+    const entries = Array.isArray(response) ? response : []
     const before = known
     // A restarted agent lists no events. Keep remembering the events that were already handled.
     if (before === undefined || entries.length > 0) known = new Set(entries.map(nameOf))

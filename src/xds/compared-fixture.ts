@@ -11,21 +11,24 @@ import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt'
 import { DESCRIPTORS } from './definitions/descriptors.ts'
 import { RESOURCE_KINDS, type ResourceKind } from './resources/kinds.ts'
 import { withoutReadings } from './resources/readings-fixture.ts'
-import { RETRIED } from './resources/routes.ts'
+import { DEFAULT_RETRIES } from './resources/routes.ts'
 import { RETRY_BUDGET } from './resources/upstream-limits.ts'
-import { ELSEWHERE } from './resources/values.ts'
+import { PASSTHROUGH_CLUSTER } from './resources/values.ts'
 
 type Json = Readonly<Record<string, unknown>>
 
 const registry = createFileRegistry(fromBinary(FileDescriptorSetSchema, Buffer.from(DESCRIPTORS, 'base64')))
 
 /** Returns canonical resources of one kind by name, as the protobuf library serializes them. */
-export function compared(kind: ResourceKind, resources: readonly object[]): Readonly<Record<string, unknown>> {
+export function canonicalResources(
+  kind: ResourceKind,
+  resources: readonly object[],
+): Readonly<Record<string, unknown>> {
   const { message, key } = RESOURCE_KINDS[kind]
   const schema = registry.getMessage(message)!
   const options = { registry, useProtoFieldName: true }
   const entries = resources.map((resource) => {
-    const value = fromJson(schema, today(withoutReadings(withoutNames(resource))) as JsonValue, options)
+    const value = fromJson(schema, canonicalize(withoutReadings(withoutNames(resource))) as JsonValue, options)
     return [String((resource as Json)[key]), inOrder(toJson(schema, value, options))] as const
   })
   return Object.fromEntries(entries.sort(([a], [b]) => (a < b ? -1 : 1)))
@@ -77,27 +80,33 @@ const HEADER_MATCHES: Readonly<Record<string, string>> = {
  * match only plaintext requests, with any port in the `host` header, and leave other traffic on their port alone. Only
  * their ports are inspected, because inspection would stall server-first protocols.
  */
-const BETTER = new Set([
+const HANSE_ONLY_FIELDS = new Set([
   'normalize_path',
   'application_protocols',
   'transport_protocol',
   'ignore_port_in_host_matching',
   'filter_disabled',
 ])
-const isBetter = (value: unknown) =>
-  typeof value === 'object' && value !== null && 'domains' in value && 'name' in value && value.name === ELSEWHERE
+const isHanseOnly = (value: unknown) =>
+  typeof value === 'object' &&
+  value !== null &&
+  'domains' in value &&
+  'name' in value &&
+  value.name === PASSTHROUGH_CLUSTER
 /** Consul parses the caller's identity for every request, even if nothing uses the result. */
-const isForReaders = (value: unknown) =>
+const isIdentityParser = (value: unknown) =>
   typeof value === 'object' &&
   value !== null &&
   'name' in value &&
   value.name === 'envoy.filters.http.header_to_metadata'
 
-function today(value: unknown): unknown {
+function canonicalize(value: unknown): unknown {
   if (Array.isArray(value))
-    return value.filter((each) => !isForStrangers(each) && !isBetter(each) && !isForReaders(each)).map(today)
+    return value
+      .filter((each) => !isFallbackChain(each) && !isHanseOnly(each) && !isIdentityParser(each))
+      .map(canonicalize)
   if (typeof value !== 'object' || value === null) return value
-  const said: Record<string, unknown> = {}
+  const result: Record<string, unknown> = {}
   for (const [key, each] of Object.entries(value)) {
     const matcher = HEADER_MATCHES[key]
     // Consul's ingress gateways set this to 0 by default, and so never eject an instance.
@@ -106,49 +115,50 @@ function today(value: unknown): unknown {
     if (key === 'max_ejection_percent' && each === 100) continue
     // By default Consul does not retry a request that failed to connect, and relies on the gateways of other
     // datacenters.
-    if (key === 'retry_policy' && isDeepStrictEqual(each, RETRIED.retry_policy)) continue
+    if (key === 'retry_policy' && isDeepStrictEqual(each, DEFAULT_RETRIES.retry_policy)) continue
     // Consul sets no condition for NumRetries alone, so Envoy retries nothing. Hanse retries connection failures.
-    if (key === 'retry_policy' && isDeepStrictEqual(each, { num_retries: RETRIED.retry_policy?.num_retries })) continue
+    if (key === 'retry_policy' && isDeepStrictEqual(each, { num_retries: DEFAULT_RETRIES.retry_policy?.num_retries }))
+      continue
     // Consul sets neither: its Envoys eject nothing from a small cluster, and fail over while a target still has healthy instances.
     if (key === 'always_eject_one_host' || (key === 'policy' && 'cluster_name' in value)) continue
     if (key === 'retry_host_predicate' || key === 'host_selection_retry_max_attempts') continue
     if (key === 'outlier_detection' && isOfGateways(each)) {
-      said[key] = {}
+      result[key] = {}
       continue
     }
     if (key === 'circuit_breakers' && hasNoLimits(each)) continue
     if (key === 'retry_budget') continue
     // Has no effect on an aggregate cluster.
     if (key === 'outlier_detection' && 'cluster_type' in value) continue
-    if (key === 'google_re2' || BETTER.has(key)) continue
+    if (key === 'google_re2' || HANSE_ONLY_FIELDS.has(key)) continue
     // Hanse uses Envoy's default DNS refresh rate, and falls back to IPv6 if there is no IPv4 address.
     if (key === 'dns_refresh_rate') continue
     // Consul gives up on a connection after one address fails.
     if (key === 'max_connect_attempts') continue
     if (key === 'dns_lookup_family') {
-      said[key] = 'V4_PREFERRED'
+      result[key] = 'V4_PREFERRED'
       continue
     }
     // Consul does not pass these to Envoy even if they are configured.
     if (key === 'clock_skew_seconds' || key === 'jwt_cache_config') continue
-    if (matcher !== undefined) said['string_match'] = { [matcher]: today(each) }
+    if (matcher !== undefined) result['string_match'] = { [matcher]: canonicalize(each) }
     else if (key === 'append' && 'header' in value)
-      said['append_action'] = each ? 'APPEND_IF_EXISTS_OR_ADD' : 'OVERWRITE_IF_EXISTS_OR_ADD'
+      result['append_action'] = each ? 'APPEND_IF_EXISTS_OR_ADD' : 'OVERWRITE_IF_EXISTS_OR_ADD'
     else if (key === 'match_subject_alt_names') {
-      const matchers = today(each) as readonly unknown[]
-      said['match_typed_subject_alt_names'] = matchers.map((matcher) => ({
+      const matchers = canonicalize(each) as readonly unknown[]
+      result['match_typed_subject_alt_names'] = matchers.map((matcher) => ({
         san_type: JSON.stringify(matcher).includes('spiffe:') ? 'URI' : 'DNS',
         matcher,
       }))
-    } else if (key === 'regex') said[key] = String(each).replace(/\(\?i:(.*?)\)/, '$1')
-    else if (key === 'inline_code') said['default_source_code'] = { inline_string: each }
-    else if (key === 'http_uri') said[key] = { ...(today(each) as Json), timeout: wholeSeconds(each as Json) }
-    else if (key === 'and_rules' || key === 'and_ids') said[key] = together(key, today(each))
+    } else if (key === 'regex') result[key] = String(each).replace(/\(\?i:(.*?)\)/, '$1')
+    else if (key === 'inline_code') result['default_source_code'] = { inline_string: each }
+    else if (key === 'http_uri') result[key] = { ...(canonicalize(each) as Json), timeout: wholeSeconds(each as Json) }
+    else if (key === 'and_rules' || key === 'and_ids') result[key] = flattenAnd(key, canonicalize(each))
     // Consul's TLS accepts any client certificate that a trusted CA signed.
-    else if (key === 'common_tls_context' && 'require_client_certificate' in value) said[key] = withoutCallers(each)
-    else said[key] = today(each)
+    else if (key === 'common_tls_context' && 'require_client_certificate' in value) result[key] = withoutCallers(each)
+    else result[key] = canonicalize(each)
   }
-  return withCertificates(said)
+  return withCertificates(result)
 }
 
 const hasNoLimits = (breakers: unknown): boolean =>
@@ -158,14 +168,14 @@ const isOfGateways = (value: unknown): boolean =>
   typeof value === 'object' && value !== null && 'split_external_local_origin_errors' in value
 
 const withoutCallers = (context: unknown): unknown =>
-  JSON.parse(JSON.stringify(today(context)), (key, value: unknown) =>
+  JSON.parse(JSON.stringify(canonicalize(context)), (key, value: unknown) =>
     key === 'match_typed_subject_alt_names' ? undefined : value,
   )
 
 const wholeSeconds = ({ timeout }: Json) => `${Math.floor(Number.parseFloat(String(timeout)))}s`
 
 /** Flattens nested AND conditions into one list and drops those that always match. */
-function together(key: 'and_rules' | 'and_ids', value: unknown): unknown {
+function flattenAnd(key: 'and_rules' | 'and_ids', value: unknown): unknown {
   const [name, all] = Object.entries(value as Record<string, readonly Json[]>)[0]!
   const inner = (each: Json): readonly Json[] => {
     const nested = each[key] as Record<string, readonly Json[]> | undefined
@@ -181,17 +191,17 @@ const CERTIFICATES = [{ certificate_chain: PEM, private_key: { inline_string: '[
  * Detects a terminating gateway's filter chain for connections that match no linked service. Consul forwards them to
  * the cluster named in the SNI, whoever the client is; Hanse closes them.
  */
-const isForStrangers = (chain: unknown): boolean =>
+const isFallbackChain = (chain: unknown): boolean =>
   /^{"filters":\[.*("terminating_gateway.default"|filters.network.direct_response)/.test(JSON.stringify(chain) ?? '')
 
 /** Replaces SDS references with inline certificates. */
-function withCertificates(said: Record<string, unknown>): Record<string, unknown> {
+function withCertificates(result: Record<string, unknown>): Record<string, unknown> {
   const {
     tls_certificate_sds_secret_configs: leafs,
     validation_context_sds_secret_config: roots,
     combined_validation_context: combined,
     ...rest
-  } = said
+  } = result
   // Consul has file paths here, which Envoy never reloads.
   if (rest['tls_certificates']) rest['tls_certificates'] = CERTIFICATES
   const own = rest['validation_context'] as Json | undefined

@@ -3,7 +3,7 @@
  * change has no effect.
  */
 import type { Clock, Metrics } from '#base'
-import type { Refusal } from './delta/exchange.ts'
+import type { Nack } from './delta/exchange.ts'
 
 /** An Envoy with an open xDS stream. */
 export interface ConnectedProxy {
@@ -13,15 +13,15 @@ export interface ConnectedProxy {
   readonly version: string
   readonly sinceMs: number
   /** The resources that Envoy rejected (NACK) or that could not be generated. */
-  readonly refusals: readonly Refusal[]
+  readonly refusals: readonly Nack[]
 }
 
 type Identity = Pick<ConnectedProxy, 'id' | 'node' | 'version'>
 
 /** A stream's handle on its registry entry. */
-export interface ProxyPresence {
+export interface StreamRegistration {
   /** Counts a NACK, or a resource that could not be generated. */
-  refused(): void
+  countNack(): void
   end(): void
 }
 
@@ -34,18 +34,18 @@ class Stream implements ConnectedProxy {
   readonly node: string
   readonly version: string
   readonly sinceMs: number
-  readonly #refusals: () => readonly Refusal[]
+  readonly #nacks: () => readonly Nack[]
 
-  constructor({ id, node, version }: Identity, sinceMs: number, refusals: () => readonly Refusal[]) {
+  constructor({ id, node, version }: Identity, sinceMs: number, refusals: () => readonly Nack[]) {
     this.id = id
     this.node = node
     this.version = version
     this.sinceMs = sinceMs
-    this.#refusals = refusals
+    this.#nacks = refusals
   }
 
-  get refusals(): readonly Refusal[] {
-    return this.#refusals()
+  get refusals(): readonly Nack[] {
+    return this.#nacks()
   }
 }
 
@@ -74,20 +74,20 @@ export class ConnectedProxies {
    *
    * @param refusals - called lazily, when the stream's NACKs are read
    */
-  add(proxy: Identity, refusals: () => readonly Refusal[]): ProxyPresence {
+  add(proxy: Identity, refusals: () => readonly Nack[]): StreamRegistration {
     const connected = new Stream(proxy, this.#clock.wallMs(), refusals)
     this.#all.add(connected)
-    this.#tell()
+    this.#updateGauge()
     return {
-      refused: () => this.#metrics.count('hanse.xds.refused'),
+      countNack: () => this.#metrics.count('hanse.xds.refused'),
       end: () => {
         this.#all.delete(connected)
-        this.#tell()
+        this.#updateGauge()
       },
     }
   }
 
-  #tell(): void {
+  #updateGauge(): void {
     this.#metrics.gauge('hanse.xds.streams', this.#all.size)
   }
 }

@@ -12,14 +12,14 @@ const urlOf = (kind: ResourceKind) => typeUrlOf(RESOURCE_KINDS[kind].message)
 const KIND_OF_URL = new Map(KINDS.map((kind) => [urlOf(kind), kind]))
 
 /** The fields of a response that the fixture reads. */
-interface Told {
+interface ParsedResponse {
   readonly kind: ResourceKind
   readonly nonce: string
   /** The encoded resources. */
   readonly resources: readonly Uint8Array[]
 }
 
-function readAnswer(bytes: Uint8Array): Told {
+function readResponse(bytes: Uint8Array): ParsedResponse {
   const reader = new BinaryReader(bytes)
   const resources: Uint8Array[] = []
   let [url, nonce] = ['', '']
@@ -55,16 +55,16 @@ export class EnvoyStream {
   readonly #id: Uint8Array
   readonly #extensions: Uint8Array
   readonly #requests: Buffer[] = []
-  #asked = Promise.withResolvers<void>()
+  #queued = Promise.withResolvers<void>()
   readonly #gone = new AbortController()
-  readonly #told = new Map<ResourceKind, number>()
+  readonly #received = new Map<ResourceKind, number>()
   readonly #waiting: { readonly kind: ResourceKind; readonly resolve: () => void }[] = []
 
   /** @param extensions - the node description sent in each request besides the ID; see extensionsOf() */
   constructor(id: string, extensions: Uint8Array = new Uint8Array()) {
     this.#id = writer.tag(1, WireType.LengthDelimited).string(id).finish()
     this.#extensions = extensions
-    this.#ask('clusters', [])
+    this.#request('clusters', [])
   }
 
   /** Opens the stream and consumes responses until end(). */
@@ -74,17 +74,17 @@ export class EnvoyStream {
       messages: this.#messages(),
       signal: this.#gone.signal,
     }
-    void this.#take(serve(call))
+    void this.#consume(serve(call))
   }
 
   end(): void {
     this.#gone.abort()
-    this.#asked.resolve()
+    this.#queued.resolve()
   }
 
   /** Resolves once any response of this type has arrived. */
   settled(kind: ResourceKind): Promise<void> {
-    return this.#told.has(kind) ? Promise.resolve() : this.next(kind)
+    return this.#received.has(kind) ? Promise.resolve() : this.next(kind)
   }
 
   /** Resolves when the next response of this type arrives. */
@@ -92,24 +92,24 @@ export class EnvoyStream {
     return new Promise((resolve) => this.#waiting.push({ kind, resolve }))
   }
 
-  async #take(answers: AsyncIterable<Buffer>): Promise<void> {
-    const next = answers[Symbol.asyncIterator]()
-    while (await this.#hear(next)) {}
+  async #consume(responses: AsyncIterable<Buffer>): Promise<void> {
+    const next = responses[Symbol.asyncIterator]()
+    while (await this.#receive(next)) {}
   }
 
-  async #hear(answers: AsyncIterator<Buffer>): Promise<boolean> {
-    const { value, done } = await answers.next()
+  async #receive(responses: AsyncIterator<Buffer>): Promise<boolean> {
+    const { value, done } = await responses.next()
     if (done) return false
-    const { kind, nonce, resources } = readAnswer(value)
-    const isFirst = !this.#told.has(kind)
-    this.#told.set(kind, (this.#told.get(kind) ?? 0) + 1)
-    this.#ask(kind, [], nonce)
+    const { kind, nonce, resources } = readResponse(value)
+    const isFirst = !this.#received.has(kind)
+    this.#received.set(kind, (this.#received.get(kind) ?? 0) + 1)
+    this.#request(kind, [], nonce)
     if (kind === 'clusters' && isFirst) {
-      this.#ask(
+      this.#request(
         'endpoints',
         resources.map(nameOf).filter((name) => name !== 'local_app'),
       )
-      this.#ask('listeners', [])
+      this.#request('listeners', [])
     }
     for (const waiting of this.#waiting.filter((each) => each.kind === kind)) {
       this.#waiting.splice(this.#waiting.indexOf(waiting), 1)
@@ -118,21 +118,21 @@ export class EnvoyStream {
     return true
   }
 
-  #ask(kind: ResourceKind, subscribe: readonly string[], nonce = ''): void {
+  #request(kind: ResourceKind, subscribe: readonly string[], nonce = ''): void {
     const nodeBytes = this.#id.length + this.#extensions.length
     writer.tag(1, WireType.LengthDelimited).uint32(nodeBytes).raw(this.#id).raw(this.#extensions)
     writer.tag(2, WireType.LengthDelimited).string(urlOf(kind))
     for (const name of subscribe) writer.tag(3, WireType.LengthDelimited).string(name)
     writer.tag(6, WireType.LengthDelimited).string(nonce)
     this.#requests.push(Buffer.from(writer.finish()))
-    this.#asked.resolve()
+    this.#queued.resolve()
   }
 
   async *#messages(): AsyncGenerator<Buffer> {
     while (!this.#gone.signal.aborted) {
       while (this.#requests.length > 0) yield this.#requests.shift()!
-      await this.#asked.promise
-      this.#asked = Promise.withResolvers()
+      await this.#queued.promise
+      this.#queued = Promise.withResolvers()
     }
   }
 }

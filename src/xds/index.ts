@@ -2,8 +2,8 @@
  * xds/: the xDS control plane for Envoy: generates each proxy's resources and serves them.
  */
 
-export { type Bootstrap, type BootstrapOptions, bootstrapOf, type XdsServer } from './bootstrap/bootstrap.ts'
+export { type Bootstrap, type BootstrapOptions, buildBootstrap, type XdsServer } from './bootstrap/bootstrap.ts'
 export { ConnectedProxies, type ConnectedProxy } from './connected-proxies.ts'
 export type { DeltaDependencies } from './delta/serve-delta.ts'
-export { DELTA_PATH, loadAnswers } from './on-demand.ts'
+export { DELTA_PATH, loadXdsHandlers } from './on-demand.ts'
 export { ENVOY_VERSIONS } from './versions.ts'

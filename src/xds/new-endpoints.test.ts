@@ -4,17 +4,17 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { NodeService } from '#codec'
-import type { ProxyRuleset } from '#mesh'
+import type { ProxyConfig } from '#mesh'
 import { federation } from '../endpoints/datacenters-fixture.ts'
-import { asking, check, NODE, registerSidecar, rulesetsOf } from '../rulesets/rulesets-fixture.ts'
+import { check, NODE, proxyWatcherFor, registerSidecar, watchOptions } from '../rulesets/rulesets-fixture.ts'
 import { MessageWriter } from './messages.ts'
-import { newEndpoints } from './new-endpoints.ts'
+import { endpointsOnlyUpdate } from './new-endpoints.ts'
 import { resourcesFor } from './resources-for.ts'
 
 test('instances that come and go change endpoints alone, unless somebody else has a say in them', async (context) => {
   const datacenters = await federation(['dc1'])
   const datacenter = datacenters.of('dc1')
-  const { proxies } = rulesetsOf(datacenter)
+  const { proxies } = proxyWatcherFor(datacenter)
   context.after(() => {
     proxies.close()
     return datacenters.close()
@@ -24,21 +24,21 @@ test('instances that come and go change endpoints alone, unless somebody else ha
   await registerSidecar(datacenter, 'web', { upstreams: ['api', 'db'] })
   const messages = await MessageWriter.load()
   const onProblem = () => assert.fail('there is nothing wrong')
-  const whole = (ruleset: ProxyRuleset) =>
-    resourcesFor(ruleset, { envoy: { version: '1.40.0', tls: 'BoringSSL' }, messages, onProblem })
-  const next = (hash = '') => proxies.get({ id: 'web-sidecar-proxy' }, asking('', hash))
+  const whole = (proxyConfig: ProxyConfig) =>
+    resourcesFor(proxyConfig, { envoy: { version: '1.40.0', tls: 'BoringSSL' }, messages, onProblem })
+  const next = (hash = '') => proxies.get({ id: 'web-sidecar-proxy' }, watchOptions('', hash))
 
   const first = await next()
-  const { endpoints, ...others } = whole(first.ruleset)
-  const before = { ruleset: first.ruleset, endpoints }
+  const { endpoints, ...others } = whole(first.proxyConfig)
+  const before = { proxyConfig: first.proxyConfig, endpoints }
   const [second] = await Promise.all([next(first.hash), check(datacenter, 'api', 'critical')])
-  const now = newEndpoints(second.ruleset, before)
+  const now = endpointsOnlyUpdate(second.proxyConfig, before)
   assert.notDeepEqual(now, endpoints)
-  assert.deepEqual({ ...others, endpoints: now }, whole(second.ruleset))
+  assert.deepEqual({ ...others, endpoints: now }, whole(second.proxyConfig))
 
   // An extension has changed them.
-  const changed = { ruleset: first.ruleset, endpoints: endpoints.map((each) => ({ ...each })) }
-  assert.equal(newEndpoints(second.ruleset, changed), undefined)
+  const changed = { proxyConfig: first.proxyConfig, endpoints: endpoints.map((each) => ({ ...each })) }
+  assert.equal(endpointsOnlyUpdate(second.proxyConfig, changed), undefined)
 
   // A name is looked up by the cluster.
   const named = datacenter.state.write((tx) => {
@@ -46,6 +46,6 @@ test('instances that come and go change endpoints alone, unless somebody else ha
     tx.putService(NODE, NodeService.of({ ...api, Address: 'api.example.com' }))
   })
   const [third] = await Promise.all([next(second.hash), named])
-  const known = { ruleset: second.ruleset, endpoints: whole(second.ruleset).endpoints }
-  assert.equal(newEndpoints(third.ruleset, known), undefined)
+  const known = { proxyConfig: second.proxyConfig, endpoints: whole(second.proxyConfig).endpoints }
+  assert.equal(endpointsOnlyUpdate(third.proxyConfig, known), undefined)
 })

@@ -3,16 +3,16 @@
  * other resources are not regenerated.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { MadeOnce } from '#base'
-import type { ProxyRuleset, RulesetCluster, SidecarRuleset } from '#mesh'
+import { IdentityMemo } from '#base'
+import type { ProxyConfig, ResolvedCluster, SidecarConfig } from '#mesh'
 import { clusterEndpoints, upstreamOfCluster } from './resources/clusters.ts'
 import type { LoadAssignment, ProxyResources } from './resources/kinds.ts'
 import { allUpstreams } from './resources/outbound.ts'
 import { outlierInputs, targetOutliers } from './resources/outlier-detection.ts'
 
 /** The EDS resources that were generated from a proxy config. */
-export interface ToldEndpoints extends Pick<ProxyResources, 'endpoints'> {
-  readonly ruleset: ProxyRuleset
+export interface RenderedEndpoints extends Pick<ProxyResources, 'endpoints'> {
+  readonly proxyConfig: ProxyConfig
 }
 
 /**
@@ -21,19 +21,22 @@ export interface ToldEndpoints extends Pick<ProxyResources, 'endpoints'> {
  * @returns undefined if anything else differs, or if the user's configuration had modified endpoints that have now
  *   changed
  */
-export function newEndpoints(ruleset: ProxyRuleset, before: ToldEndpoints): ProxyResources['endpoints'] | undefined {
-  if (ruleset === before.ruleset) return before.endpoints
-  if (ruleset.Kind !== 'connect-proxy' || before.ruleset.Kind !== 'connect-proxy') return undefined
-  const [earlier, { Clusters }] = [before.ruleset, ruleset]
+export function endpointsOnlyUpdate(
+  proxyConfig: ProxyConfig,
+  before: RenderedEndpoints,
+): ProxyResources['endpoints'] | undefined {
+  if (proxyConfig === before.proxyConfig) return before.endpoints
+  if (proxyConfig.Kind !== 'connect-proxy' || before.proxyConfig.Kind !== 'connect-proxy') return undefined
+  const [earlier, { Clusters }] = [before.proxyConfig, proxyConfig]
   const { Clusters: old } = earlier
   const isSame = (name: string) =>
-    name === 'Clusters' || ruleset[name as keyof SidecarRuleset] === earlier[name as keyof SidecarRuleset]
-  if (Clusters.length !== old.length || !Object.keys(ruleset).every(isSame)) return undefined
+    name === 'Clusters' || proxyConfig[name as keyof SidecarConfig] === earlier[name as keyof SidecarConfig]
+  if (Clusters.length !== old.length || !Object.keys(proxyConfig).every(isSame)) return undefined
   const replaced = new Map<LoadAssignment, LoadAssignment>()
   for (const [index, cluster] of Clusters.entries()) {
     if (cluster === old[index]) continue
     const pairs = replacements.get([old[index]!, cluster], () => replacementsOf(old[index]!, cluster))
-    if (!pairs || !hasSameOutlierDetection(ruleset, old[index]!, cluster)) return undefined
+    if (!pairs || !hasSameOutlierDetection(proxyConfig, old[index]!, cluster)) return undefined
     for (const [from, to] of pairs) replaced.set(from, to)
   }
   let found = 0
@@ -46,29 +49,29 @@ export function newEndpoints(ruleset: ProxyRuleset, before: ToldEndpoints): Prox
 }
 
 /** By the old and the new version of a cluster. */
-const sameOutlierInputs = new MadeOnce<boolean>()
+const sameOutlierInputs = new IdentityMemo<boolean>()
 
 /** Outlier detection is part of the cluster, and depends on how many endpoints are healthy. */
-function hasSameOutlierDetection(ruleset: SidecarRuleset, old: RulesetCluster, now: RulesetCluster): boolean {
+function hasSameOutlierDetection(proxyConfig: SidecarConfig, old: ResolvedCluster, now: ResolvedCluster): boolean {
   if (sameOutlierInputs.get([old, now], () => isDeepStrictEqual(outlierInputs(old), outlierInputs(now)))) return true
-  const upstream = upstreamOfCluster(allUpstreams(ruleset), now.Name)
-  const outliers = (cluster: RulesetCluster) => upstream && targetOutliers(ruleset.Datacenter, cluster, upstream)
+  const upstream = upstreamOfCluster(allUpstreams(proxyConfig), now.Name)
+  const outliers = (cluster: ResolvedCluster) => upstream && targetOutliers(proxyConfig.Datacenter, cluster, upstream)
   return isDeepStrictEqual(outliers(old), outliers(now))
 }
 
 type Replacements = readonly (readonly [from: LoadAssignment, to: LoadAssignment])[]
 
 /** Memoized by the old and the new version of a cluster, which many proxies share. */
-const replacements = new MadeOnce<Replacements | undefined>()
+const replacements = new IdentityMemo<Replacements | undefined>()
 
-function replacementsOf(old: RulesetCluster, now: RulesetCluster): Replacements | undefined {
-  const besides = ({ Targets, ...cluster }: RulesetCluster) => [
+function replacementsOf(old: ResolvedCluster, now: ResolvedCluster): Replacements | undefined {
+  const withoutEndpoints = ({ Targets, ...cluster }: ResolvedCluster) => [
     cluster,
     Targets.map(({ Endpoints: _, ...target }) => target),
   ]
   const [from, to] = [clusterEndpoints(old), clusterEndpoints(now)]
   // Endpoints that Envoy resolves by DNS are inlined in the cluster.
-  const isAsked = from.length === old.Targets.length && to.length === from.length
-  if (!isAsked || !isDeepStrictEqual(besides(old), besides(now))) return undefined
+  const usesEds = from.length === old.Targets.length && to.length === from.length
+  if (!usesEds || !isDeepStrictEqual(withoutEndpoints(old), withoutEndpoints(now))) return undefined
   return from.map((each, index) => [each, to[index]!] as const)
 }

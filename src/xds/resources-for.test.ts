@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Refusal } from './delta/exchange.ts'
-import { isForVersion } from './extensions/apply.ts'
+import type { Nack } from './delta/exchange.ts'
+import { satisfiesVersion } from './extensions/apply.ts'
 import { typed } from './messages.ts'
 import type { Listener, ProxyResources } from './resources/kinds.ts'
 import { managerOf } from './resources/listener-settings.ts'
@@ -52,7 +52,7 @@ async function told({ config = {}, extensions = [], protocol = 'http', envoy = N
       },
     ],
   }
-  const problems: Refusal[] = []
+  const problems: Nack[] = []
   const resources = await replay(scenario, { envoy, onProblem: (problem) => void problems.push(problem) })
   return { resources, problems }
 }
@@ -61,7 +61,7 @@ async function told({ config = {}, extensions = [], protocol = 'http', envoy = N
 async function ofGateway(name: string, defaults: object) {
   const scenario = readScenario(name)
   const body = { Kind: 'proxy-defaults', Name: 'global', ...defaults }
-  const problems: Refusal[] = []
+  const problems: Nack[] = []
   const resources = await replay(
     { ...scenario, inputs: [...scenario.inputs, { api: 'PUT /v1/config', body }] },
     { envoy: NEW, onProblem: (problem) => void problems.push(problem) },
@@ -250,7 +250,7 @@ test('an override that leads nowhere is told with the resource that it was for',
 })
 
 test('an extension is for the versions of Envoy that it names', () => {
-  const fits = (constraints: string, version: string) => isForVersion(constraints, version)
+  const fits = (constraints: string, version: string) => satisfiesVersion(constraints, version)
   assert.ok(
     ['', '1.36.2', '= 1.36.2', '>= 1.36, < 1.37', '~> 1.36.1', '~> 1.30', '!= 1.40'].every((each) =>
       fits(each, '1.36.2'),

@@ -5,57 +5,60 @@
  * An invalid setting disables only the resources that it affects, and is reported as a problem.
  */
 import { messageOf } from '#base'
-import type { ProxyRuleset } from '#mesh'
+import type { ProxyConfig } from '#mesh'
 import { extendedGateway, extendedSidecar, withExtensions } from './extensions/apply.ts'
 import { jsonObject } from './resources/access-logs.ts'
 import { withHybridKeys } from './resources/key-exchange.ts'
 import type { ProxyResources } from './resources/kinds.ts'
 import { type ListenerSettings, withListenerSettings } from './resources/listener-settings.ts'
-import { withOwnResources } from './resources/own-resources.ts'
-import { resourcesOf } from './resources/render.ts'
+import { withEscapeHatches } from './resources/own-resources.ts'
+import { renderResources } from './resources/render.ts'
 import type { RenderContext } from './resources/render-context.ts'
 
 /** Returns the desired resources for an Envoy. */
-export function resourcesFor(ruleset: ProxyRuleset, context: RenderContext): ProxyResources {
-  for (const what of 'Unsupported' in ruleset ? ruleset.Unsupported : []) {
+export function resourcesFor(proxyConfig: ProxyConfig, context: RenderContext): ProxyResources {
+  for (const what of 'Unsupported' in proxyConfig ? proxyConfig.Unsupported : []) {
     context.onProblem({ kind: 'listeners', names: [], reason: `not supported: ${what}` })
   }
-  return withHybridKeys(customized(ruleset, settingsOf(ruleset, context), context), context.envoy)
+  return withHybridKeys(customized(proxyConfig, settingsOf(proxyConfig, context), context), context.envoy)
 }
 
 /**
  * Returns the resources without access logs, tracing and optional extensions, which security does not depend on. Used
  * as the fallback after a NACK that one of them may have caused.
  */
-export function plainResourcesFor(ruleset: ProxyRuleset, context: RenderContext): ProxyResources {
-  const settings = { accessLogs: { ...ruleset.AccessLogs, Enabled: false }, maxHeadersKb: maxHeadersKb(ruleset) }
-  if (!('Extensions' in ruleset)) return customized(ruleset, settings, context)
-  const Extensions = ruleset.Extensions.filter(({ Required }) => Required)
-  return customized({ ...ruleset, Extensions }, settings, context)
+export function plainResourcesFor(proxyConfig: ProxyConfig, context: RenderContext): ProxyResources {
+  const settings = {
+    accessLogs: { ...proxyConfig.AccessLogs, Enabled: false },
+    maxHeadersKb: maxHeadersKb(proxyConfig),
+  }
+  if (!('Extensions' in proxyConfig)) return customized(proxyConfig, settings, context)
+  const Extensions = proxyConfig.Extensions.filter(({ Required }) => Required)
+  return customized({ ...proxyConfig, Extensions }, settings, context)
 }
 
-function customized(ruleset: ProxyRuleset, settings: ListenerSettings, context: RenderContext): ProxyResources {
-  const resources = resourcesOf(ruleset)
+function customized(proxyConfig: ProxyConfig, settings: ListenerSettings, context: RenderContext): ProxyResources {
+  const resources = renderResources(proxyConfig)
   const listeners = resources.listeners.map((listener) => withListenerSettings(listener, settings))
-  if (!('Extensions' in ruleset)) return { ...resources, listeners }
-  if (ruleset.Kind !== 'connect-proxy') {
-    return withExtensions(extendedGateway(ruleset), { ...resources, listeners }, context)
+  if (!('Extensions' in proxyConfig)) return { ...resources, listeners }
+  if (proxyConfig.Kind !== 'connect-proxy') {
+    return withExtensions(extendedGateway(proxyConfig), { ...resources, listeners }, context)
   }
-  const { publicListener, ...told } = withOwnResources(ruleset, { ...resources, listeners }, context)
-  return withExtensions(extendedSidecar(ruleset, publicListener), told, context)
+  const { publicListener, ...overridden } = withEscapeHatches(proxyConfig, { ...resources, listeners }, context)
+  return withExtensions(extendedSidecar(proxyConfig, publicListener), overridden, context)
 }
 
 const TRACING = 'envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager.Tracing'
 /** Envoy's own limit. */
 const MAX_HEADERS_KB = 8_192
 
-const maxHeadersKb = ({ Config }: ProxyRuleset) =>
+const maxHeadersKb = ({ Config }: ProxyConfig) =>
   Math.min(Math.trunc(Number(Config['max_request_headers_kb'])) || 0, MAX_HEADERS_KB)
 
-function settingsOf(ruleset: ProxyRuleset, { messages, onProblem }: RenderContext): ListenerSettings {
-  const { AccessLogs, Config } = ruleset
+function settingsOf(proxyConfig: ProxyConfig, { messages, onProblem }: RenderContext): ListenerSettings {
+  const { AccessLogs, Config } = proxyConfig
   const tracing = Config['envoy_listener_tracing_json']
-  const settings = { accessLogs: AccessLogs, maxHeadersKb: maxHeadersKb(ruleset) }
+  const settings = { accessLogs: AccessLogs, maxHeadersKb: maxHeadersKb(proxyConfig) }
   if (AccessLogs.JSONFormat !== '' && !jsonObject(AccessLogs.JSONFormat)) {
     onProblem({
       kind: 'listeners',

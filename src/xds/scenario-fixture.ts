@@ -20,13 +20,8 @@ import {
 import { catalog, configEntry, preparedQuery } from '#endpoints'
 import { decodeEntryJson } from '#mesh'
 import { StoredRoots } from '#state'
-import {
-  assignVirtualAddresses,
-  type Datacenter,
-  type Federation,
-  federation,
-} from '../endpoints/datacenters-fixture.ts'
-import { asking, NODE, rulesetsOf } from '../rulesets/rulesets-fixture.ts'
+import { assignVirtualIps, type Datacenter, type Federation, federation } from '../endpoints/datacenters-fixture.ts'
+import { NODE, proxyWatcherFor, watchOptions } from '../rulesets/rulesets-fixture.ts'
 import { MessageWriter } from './messages.ts'
 import type { ProxyResources, ResourceKind } from './resources/kinds.ts'
 import type { RenderContext } from './resources/render-context.ts'
@@ -70,17 +65,17 @@ export async function replay(scenario: Scenario, change: Partial<RenderContext> 
   const acl = { intentionPolicy: defaultAllow ? 'allow' : 'deny' } as const
   const datacenters = await federation(names, { clock: systemClock, acl })
   const [dc1] = names.map((name) => datacenters.of(name)) as [Datacenter]
-  const { proxies } = rulesetsOf(dc1, systemClock, defaultAllow)
+  const { proxies } = proxyWatcherFor(dc1, systemClock, defaultAllow)
   try {
     const roots = StoredRoots.of({ ClusterID: '<trust-domain>' })
     for (const name of names) await datacenters.of(name).state.write((tx) => tx.putCaRoots(roots))
     for (const { api, at = 'dc1', body } of scenario.inputs) {
       await write(datacenters.of(at), api, body)
-      while (await assignVirtualAddresses(datacenters.of(at).state)) {}
+      while (await assignVirtualIps(datacenters.of(at).state)) {}
     }
-    await tellGateways(datacenters, names)
+    await replicateGateways(datacenters, names)
     const id = /-proxy-id (\S+)/.exec(scenario.proxy)?.[1] ?? ''
-    return resourcesFor((await proxies.get({ id }, asking())).ruleset, context)
+    return resourcesFor((await proxies.get({ id }, watchOptions())).proxyConfig, context)
   } finally {
     proxies.close()
     await datacenters.close()
@@ -136,7 +131,7 @@ function nodeServiceOf({ Checks: _, Check: __, Connect, ...definition }: AgentSe
 }
 
 /** Writes the federation states (mesh gateways) that datacenter leaders would replicate to each other. */
-async function tellGateways(datacenters: Federation, names: readonly string[]): Promise<void> {
+async function replicateGateways(datacenters: Federation, names: readonly string[]): Promise<void> {
   for (const Datacenter of names) {
     const MeshGateways = datacenters.of(Datacenter).state.read((tx) =>
       tx.services.ofNode(NODE).flatMap((service) => {

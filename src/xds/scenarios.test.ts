@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
 import { test } from 'node:test'
-import { compared } from './compared-fixture.ts'
+import { canonicalResources } from './compared-fixture.ts'
 import type { ResourceKind } from './resources/kinds.ts'
-import { MOVING } from './resources/mesh-gateway.ts'
+import { REMOTE_GATEWAY_SETTINGS } from './resources/mesh-gateway.ts'
 import { ADS, HEALTHY_ONLY, NO_TIMEOUTS } from './resources/values.ts'
 import { readScenario, replay, SCENARIOS, type Scenario } from './scenario-fixture.ts'
 
@@ -33,7 +33,9 @@ function expected(scenario: Scenario, kind: ResourceKind): readonly object[] {
     return resources.map((cluster) => (cluster['type'] === 'EDS' ? { ...cluster, ...asOfServices(cluster) } : cluster))
   }
   if (scenario.name === 'mesh-gateway-two-datacenters' && kind === 'clusters') {
-    return resources.map((cluster) => (isAway(cluster) ? { ...cluster, connect_timeout: '1s', ...MOVING } : cluster))
+    return resources.map((cluster) =>
+      isAway(cluster) ? { ...cluster, connect_timeout: '1s', ...REMOTE_GATEWAY_SETTINGS } : cluster,
+    )
   }
   if (scenario.name === 'inbound-l7-permissions') return withoutEarlierAllow(resources)
   if (scenario.name === 'inbound-expose-checks') return withGrpcCheck(resources, kind)
@@ -98,7 +100,7 @@ for (const name of names.filter((each) => only?.includes(each) ?? true)) {
   test(`${name}: ${scenario.what}`, async () => {
     const told = await replay(scenario)
     for (const kind of Object.keys(resources) as ResourceKind[]) {
-      assert.deepEqual(compared(kind, told[kind]), compared(kind, expected(scenario, kind)), kind)
+      assert.deepEqual(canonicalResources(kind, told[kind]), canonicalResources(kind, expected(scenario, kind)), kind)
     }
   })
 }

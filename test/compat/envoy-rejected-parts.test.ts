@@ -105,7 +105,7 @@ for (const [name, binary] of [
     assert.deepEqual([await status('/', { host: 'one.test' }), await status('/', { host: 'two.test' })], [201, 503])
     assert.equal(await status('/', {}, '127.0.0.2'), 201)
     await assert.rejects(status('/', {}, '127.0.0.3'), 'it does not fall through to the default chain')
-    assert.equal(fed.stream.refusals.length, 6)
+    assert.equal(fed.stream.nacks.length, 6)
 
     tell(hosts(202), [
       chain('127.0.0.2', 'squatter', route('/', 203)),
@@ -133,7 +133,7 @@ for (const [name, binary] of [
     }
     enforcing(SETS_HOST)
     await eventually('outdated intentions are gone', async () => assert.equal(await status('/shop'), 503))
-    assert.match(fed.stream.refusals[0]?.reason ?? '', /the route table/)
+    assert.match(fed.stream.nacks[0]?.reason ?? '', /the route table/)
     enforcing({})
     await eventually('the table is fixed', async () => assert.equal(await status('/shop'), 200))
     await envoy.program.stop()

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { after, before, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { committed, Follower, loaded, put, textOf } from '../../src/store/contract-fixture.ts'
+import { committed, loaded, put, StreamMirror, textOf } from '../../src/store/contract-fixture.ts'
 import { EtcdCluster } from '../support/etcd.ts'
 import { eventually } from '../support/eventually.ts'
 import { openEngine } from './storm.ts'
@@ -27,7 +27,7 @@ after(() => cluster.stop())
 test('what is written during a load is there for who follows from it', async () => {
   const engine = await openEngine(cluster.endpoints, PREFIX, 's1')
   for (let at = 0; at < RECORDS; at++) await committed(engine, { writes: [put(`k/${at}`, LARGE)] })
-  const follower = new Follower()
+  const follower = new StreamMirror()
   let isFirst = true
   const { revision } = await engine.load(() => {
     if (isFirst) execFileSync(process.execPath, [COUNTER, PREFIX, String(COUNT), ...cluster.endpoints])

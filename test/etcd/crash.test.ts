@@ -2,7 +2,14 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { seededRandom } from '#base'
-import { REPLACER, readAnswers, storm, verifyReplacement, verifyWrites, WRITER } from '../../src/store/crash-fixture.ts'
+import {
+  parseAcknowledged,
+  REPLACER,
+  runAndKill,
+  verifyReplacement,
+  verifyWrites,
+  WRITER,
+} from '../../src/store/crash-fixture.ts'
 import { EtcdCluster } from '../support/etcd.ts'
 import { eventually } from '../support/eventually.ts'
 import { rounds } from '../support/long.ts'
@@ -47,11 +54,11 @@ test(`servers on etcd lose nothing that was answered in ${STORMS} storms with tw
     }
     const outputs = await Promise.all(
       SERVERS.map((server) =>
-        storm(WRITER, [prefix, server, ...cluster.endpoints], random.int(MAX_STORM_MS), together),
+        runAndKill(WRITER, [prefix, server, ...cluster.endpoints], random.int(MAX_STORM_MS), together),
       ),
     )
     if (harm) for (const member of cluster.members) member.start()
-    const answered = readAnswers(outputs.join(''))
+    const answered = parseAcknowledged(outputs.join(''))
     assert.ok(answered.revision > last, `revisions began again after ${last}`)
     await eventually('etcd answers again', () => judge.barrier())
     await verifyWrites(judge, answered)
@@ -69,9 +76,14 @@ test(`replaceAll() on etcd leaves the old or the new whole in ${REPLACEMENTS} ki
   let cut = 0
   for (let round = 0; round < REPLACEMENTS; round++) {
     const harm = round % 2 === 1
-    const output = await storm(REPLACER, [prefix, 's1', ...cluster.endpoints], random.int(MAX_STORM_MS), async () => {
-      if (harm) await killEtcd()
-    })
+    const output = await runAndKill(
+      REPLACER,
+      [prefix, 's1', ...cluster.endpoints],
+      random.int(MAX_STORM_MS),
+      async () => {
+        if (harm) await killEtcd()
+      },
+    )
     if (harm) for (const member of cluster.members) member.start()
     await leaderOf(cluster)
     const judge = await openEngine(cluster.endpoints, prefix, 'judge')

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { createServer, type Server, type Socket } from 'node:net'
 import { after, before, test } from 'node:test'
 import { freePorts } from '#local'
-import { committed, follow, loaded, put, refusal } from '../../src/store/contract-fixture.ts'
+import { committed, follow, hasErrorCode, loaded, put } from '../../src/store/contract-fixture.ts'
 import { EtcdCluster } from '../support/etcd.ts'
 import { eventually } from '../support/eventually.ts'
 import { leaderOf } from './admin.ts'
@@ -53,8 +53,8 @@ test('an engine whose member answers without a leader refuses writes by name, gr
   const { follower } = follow(engine, (await loaded(engine)).revision)
   await committed(engine, { writes: [put('a', '1')] })
   for (const member of others) await member.signal('SIGKILL')
-  await assert.rejects(engine.commit({ writes: [put('a', '2')] }), refusal('STORE_UNREACHABLE'))
-  await assert.rejects(engine.barrier(), refusal('STORE_UNREACHABLE'))
+  await assert.rejects(engine.commit({ writes: [put('a', '2')] }), hasErrorCode('STORE_UNREACHABLE'))
+  await assert.rejects(engine.barrier(), hasErrorCode('STORE_UNREACHABLE'))
   assert.ok(engine.staleMs() > 5_000, `it says that it is ${engine.staleMs()} ms old`)
   assert.equal(follower.lost, undefined)
   for (const member of others) member.start()

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { connect, createServer, type Socket } from 'node:net'
 import { after, before, test } from 'node:test'
-import type { Content, EtcdEngine } from '#store'
+import type { EtcdEngine, KeyValueRecord } from '#store'
 import { committed, loaded, put } from '../../src/store/contract-fixture.ts'
 import { EtcdCluster } from '../support/etcd.ts'
 import { eventually } from '../support/eventually.ts'
@@ -67,7 +67,7 @@ test('a restore whose last batch arrives late undoes no write that was answered 
     await committed(restorer, { writes: [put('k', 'before')] })
     assert.ok(way.received() > before)
   })
-  async function* snapshot(): AsyncGenerator<readonly Content[]> {
+  async function* snapshot(): AsyncGenerator<readonly KeyValueRecord[]> {
     yield [{ key: 'k', value: Buffer.from('of the snapshot') }]
     way.hold(true)
   }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { codeOf } from '#base'
-import { committed, content, follow, inBatches, loaded, refusal } from '../../src/store/contract-fixture.ts'
+import { committed, content, follow, hasErrorCode, inBatches, loaded } from '../../src/store/contract-fixture.ts'
 import { EtcdCluster } from '../support/etcd.ts'
 import { eventually } from '../support/eventually.ts'
 import { leaderOf, makeRoom } from './admin.ts'
@@ -63,7 +63,7 @@ test('an engine refuses writes with STORE_FULL at the quota of etcd, reads on, a
     assert.equal(codeOf(await fill()), 'STORE_FULL')
     const before = await loaded(two)
     assert.equal(before.records.length, KEYS)
-    await assert.rejects(two.commit({ writes: [{ key: 'k/0', value: Buffer.alloc(1) }] }), refusal('STORE_FULL'))
+    await assert.rejects(two.commit({ writes: [{ key: 'k/0', value: Buffer.alloc(1) }] }), hasErrorCode('STORE_FULL'))
     assert.equal(await one.barrier(), await two.barrier())
     await eventually('reads are fresh', () => assert.ok(two.staleMs() < 2_000))
     assert.deepEqual((await loaded(two)).records, before.records)

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { Metrics, silentLogger, systemClock } from '#base'
 import { State } from '#state'
-import { type Content, STORE_VERSION } from '#store'
+import { type KeyValueRecord, STORE_VERSION } from '#store'
 import { earlierNode } from '../../src/state/earlier-fixture.ts'
 import { EtcdCluster } from '../support/etcd.ts'
 import { leaderOf } from './admin.ts'
@@ -31,7 +31,7 @@ async function ask(call: string, body: object): Promise<{ kvs?: { value: string 
 }
 
 /** What a snapshot of the earlier release has. */
-async function* snapshotOf(records: readonly Content[]): AsyncGenerator<readonly Content[]> {
+async function* snapshotOf(records: readonly KeyValueRecord[]): AsyncGenerator<readonly KeyValueRecord[]> {
   yield records.toSorted((one, other) => Buffer.compare(Buffer.from(one.key), Buffer.from(other.key)))
 }
 

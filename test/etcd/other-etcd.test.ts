@@ -5,7 +5,7 @@ import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { codeOf } from '#base'
 import type { EtcdEngine } from '#store'
-import { committed, follow, loaded, put, refusal, textOf } from '../../src/store/contract-fixture.ts'
+import { committed, follow, hasErrorCode, loaded, put, textOf } from '../../src/store/contract-fixture.ts'
 import { EtcdCluster, type EtcdProcess } from '../support/etcd.ts'
 import { eventually } from '../support/eventually.ts'
 import { ask, leaderOf } from './admin.ts'
@@ -66,14 +66,14 @@ for (const [what, replace] of Object.entries(OTHERS)) {
       rmSync(member.dataDir, { recursive: true })
       await replace(member, copy, revision)
       await leaderOf(cluster)
-      await assert.rejects(engine.commit({ writes: [put('a', 'astray')] }), refusal('STORE_OTHER_ETCD'))
-      await assert.rejects(engine.barrier(), refusal('STORE_OTHER_ETCD'))
+      await assert.rejects(engine.commit({ writes: [put('a', 'astray')] }), hasErrorCode('STORE_OTHER_ETCD'))
+      await assert.rejects(engine.barrier(), hasErrorCode('STORE_OTHER_ETCD'))
       await assert.rejects(
         engine.load(() => {}),
-        refusal('STORE_OTHER_ETCD'),
+        hasErrorCode('STORE_OTHER_ETCD'),
       )
       await delay(2_500)
-      await assert.rejects(engine.barrier(), refusal('STORE_OTHER_ETCD'))
+      await assert.rejects(engine.barrier(), hasErrorCode('STORE_OTHER_ETCD'))
       assert.ok(engine.staleMs() > 2_000, `it says that it is ${engine.staleMs()} ms old`)
       assert.equal(codeOf(follower.lost), undefined, 'its followers were told to load what is not there')
       assert.equal(follower.batches.length, 1, 'its followers were handed what is not theirs')

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { codeOf } from '#base'
-import type { Content, EtcdEngine } from '#store'
+import type { EtcdEngine, KeyValueRecord } from '#store'
 import { EtcdCluster } from '../support/etcd.ts'
 import { rounds } from '../support/long.ts'
 import { leaderOf } from './admin.ts'
@@ -21,7 +21,7 @@ before(async () => {
 })
 after(() => cluster.stop())
 
-async function* restored(number: number): AsyncGenerator<readonly Content[]> {
+async function* restored(number: number): AsyncGenerator<readonly KeyValueRecord[]> {
   for (let at = 0; at < RECORDS; at += 100) {
     yield Array.from({ length: 100 }, (_, index) => ({
       key: `k/${String(at + index).padStart(4, '0')}`,

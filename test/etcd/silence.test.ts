@@ -1,7 +1,7 @@
 /** An etcd that answers a write and dies before it tells of it: who wrote is not kept waiting until it comes back. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { loaded, refusal } from '../../src/store/contract-fixture.ts'
+import { hasErrorCode, loaded } from '../../src/store/contract-fixture.ts'
 import { EtcdCluster } from '../support/etcd.ts'
 import { eventually } from '../support/eventually.ts'
 import { leaderOf } from './admin.ts'
@@ -22,7 +22,7 @@ test('a write that was answered, and of which no news comes, fails by name after
   try {
     const write = (key: string, text: string) => engine.commit({ writes: [{ key, value: Buffer.from(text) }] })
     await write('kv/a', 'one')
-    await assert.rejects(write('kv/a', 'the last words'), refusal('STORE_UNREACHABLE'))
+    await assert.rejects(write('kv/a', 'the last words'), hasErrorCode('STORE_UNREACHABLE'))
     assert.ok(way.broken, 'etcd has answered it')
     await way.open()
     await eventually('writes go on', () => write('kv/b', 'two'), { timeoutMs: 30_000 })

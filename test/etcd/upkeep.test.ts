@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { type Clock, type Logger, silentLogger, systemClock, systemRandom } from '#base'
-import { type Content, type Engine, EtcdUpkeep } from '#store'
+import { type Engine, EtcdMaintenance, type KeyValueRecord } from '#store'
 import { committed, loaded, put } from '../../src/store/contract-fixture.ts'
 import { EtcdCluster, oldEtcd } from '../support/etcd.ts'
 import { eventually } from '../support/eventually.ts'
@@ -40,9 +40,9 @@ async function lookAfter(t: TestContext, cluster: EtcdCluster, heard: Heard = {}
     info: (_, facts) => heard.onDefragment?.(String(facts?.['member'])),
   }
   const started = cluster.members.map(({ endpoint }, at) => {
-    const upkeep = new EtcdUpkeep({
+    const upkeep = new EtcdMaintenance({
       endpoints: () => [endpoint, ...cluster.endpoints.filter((other) => other !== endpoint)],
-      isOurs: () => {
+      isResponsible: () => {
         if (at === 0) heard.onLook?.()
         return at === 0
       },
@@ -51,7 +51,7 @@ async function lookAfter(t: TestContext, cluster: EtcdCluster, heard: Heard = {}
       random: systemRandom,
       log,
       quotaBytes: QUOTA_BYTES,
-      lookMs: LOOK_MS,
+      checkIntervalMs: LOOK_MS,
     })
     t.after(() => upkeep.stop())
     return upkeep.start()
@@ -140,7 +140,7 @@ test('one restore after the other succeeds, though their history is larger than 
   const warnings = await lookAfter(t, cluster)
   const engine = await openEngine(cluster.endpoints, 'upkeep/', 's1')
   t.after(() => engine.close())
-  async function* snapshot(number: number, records = 20): AsyncGenerator<readonly Content[]> {
+  async function* snapshot(number: number, records = 20): AsyncGenerator<readonly KeyValueRecord[]> {
     for (let at = 0; at < records; at++) {
       yield [{ key: `k/${String(at).padStart(2, '0')}`, value: Buffer.alloc(VALUE_BYTES, number) }]
     }
@@ -176,7 +176,7 @@ test('reads go on in a full etcd, though an attempt to follow it was left over f
   }
   const engine = await openEngine(cluster.endpoints, 'upkeep/', 's1', { log, clock: { ...systemClock, after } })
   t.after(() => engine.close())
-  async function* snapshot(instead?: () => Promise<unknown>): AsyncGenerator<readonly Content[]> {
+  async function* snapshot(instead?: () => Promise<unknown>): AsyncGenerator<readonly KeyValueRecord[]> {
     if (instead) await instead()
     else yield [{ key: 'restored', value: Buffer.from('yes') }]
   }

@@ -5,7 +5,7 @@
 import { test } from 'node:test'
 import { DEFAULT_MAX_CONNECTIONS_PER_CLIENT, DEFAULT_TXN_MAX_BYTES } from '#api'
 import { MAX_LEAFS } from '#ca'
-import { DEFAULT_WAITS } from '#endpoints'
+import { DEFAULT_QUERY_TIMEOUTS } from '#endpoints'
 import { MAX_PENDING_CONNECTIONS } from '#net'
 import { GRACE_MS } from '#proxy'
 import { MAX_TRANSACTION_KEYS } from '#store'
@@ -18,7 +18,7 @@ test('the page of limits has those of connections, waits, transactions and certi
   assertSays('docs/operating/limits.md', [
     ['| HTTP connections per client', count(DEFAULT_MAX_CONNECTIONS_PER_CLIENT)],
     ['| Connections that have not sent a request', count(MAX_PENDING_CONNECTIONS)],
-    ['| Wait time of a blocking query', `${DEFAULT_WAITS.maxMs / MINUTE_MS} minutes`],
+    ['| Wait time of a blocking query', `${DEFAULT_QUERY_TIMEOUTS.maxMs / MINUTE_MS} minutes`],
     ['| Transaction', `${DEFAULT_TXN_MAX_BYTES / 1024} KiB`, count(MAX_TRANSACTION_KEYS)],
     ['| Cached leaf certificates', count(MAX_LEAFS)],
   ])

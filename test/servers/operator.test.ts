@@ -220,7 +220,7 @@ test('who may: operator:read to look, operator:write to change', async (context)
 test('while nobody leads, reads say so and are answered, and what needs a leader waits for one', async (context) => {
   const { servers } = await three(context)
   const [s1, s2, s3] = servers
-  for (const server of [s3, s2, s1]) await server.agent.core.leadership.standDown(2_000)
+  for (const server of [s3, s2, s1]) await server.agent.core.leadership.stepDown(2_000)
   const nodes = await ask(s1, 'GET', '/v1/catalog/nodes')
   assert.equal(nodes.status, 200)
   assert.equal(nodes.headers['x-consul-knownleader'], 'false')

@@ -9,7 +9,7 @@ import { CheckServiceNode, FederationState, Node, NodeService } from '#codec'
 import {
   compareFederationStates,
   GatewayLocator,
-  type Listed,
+  type PrimaryList,
   Reachability,
   Replicator,
   serverTags,
@@ -171,7 +171,7 @@ export class FederationNetwork {
       join: async ([target = '']: readonly string[]) => {
         const { promise, resolve } = Promise.withResolvers<{ joined: number; errors: readonly string[] }>()
         const to = { name: target.split('/')[0] ?? '', address: '192.0.2.2', port: 8302 }
-        if (node.core === core && node.alive) this.pool.act(node.name, (asker) => asker.join([to], true, resolve))
+        if (node.core === core && node.alive) this.pool.act(node.name, (client) => client.join([to], true, resolve))
         else resolve({ joined: 0, errors: ['stopped'] })
         return promise
       },
@@ -223,7 +223,7 @@ export class FederationNetwork {
     for (const node of servers) {
       const running = this.#running.get(node)
       running?.locator.setStates([...states.values()])
-      running?.rejoin.follow(others.map(({ Datacenter }) => Datacenter))
+      running?.rejoin.setDatacenters(others.map(({ Datacenter }) => Datacenter))
     }
   }
 
@@ -243,10 +243,10 @@ export class FederationNetwork {
     for (const { host, port } of locator.candidates(there, this.random, outcomeOf).slice(0, MAX_GATEWAYS_TRIED)) {
       const address = `${host}:${port}`
       if (this.#leadsTo(there, host, here, locator)) {
-        reachability.gatewayAnswered(there, address)
+        reachability.gatewaySucceeded(there, address)
         return target
       }
-      reachability.gatewayRefused(there, address, new Error('no way'))
+      reachability.gatewayFailed(there, address, new Error('no way'))
     }
     return undefined
   }
@@ -332,7 +332,7 @@ export class FederationNetwork {
   }
 
   /** A blocking query, which ends with an error once the way to the primary is lost. */
-  async #list(datacenter: SimDatacenter, minIndex: number, signal: AbortSignal): Promise<Listed<FederationState>> {
+  async #list(datacenter: SimDatacenter, minIndex: number, signal: AbortSignal): Promise<PrimaryList<FederationState>> {
     for (;;) {
       const primary = this.datacenters.get(PRIMARY)
       if (!primary || !this.#leader(datacenter)?.reaches) throw new Error('the primary cannot be reached')

@@ -263,11 +263,11 @@ export class GossipNetwork {
 
   /** A stream: the request is read by the other core, its answer by ours. Both are lost with the process. */
   #exchange(node: SimNode, { exchange, to, bytes }: PoolEffect & { kind: 'exchange' }): void {
-    const asker = node.core
+    const client = node.core
     const target = this.#reach(node, to)
     this.streamBytes += bytes.length
     const end = (input: PoolInput) => {
-      if (node.core === asker) this.#step(node, (core, now) => core.step(input, now))
+      if (node.core === client) this.#step(node, (core, now) => core.step(input, now))
     }
     const fail = () => end({ kind: 'failed', exchange, error: 'connect: no route to host' })
     this.#later(

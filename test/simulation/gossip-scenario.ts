@@ -80,8 +80,8 @@ export class GossipScenario {
     if (!node.alive || this.#leaving.has(core)) return
     if (!target) return void this.#inPool.add(core)
     const to = [{ name: '', address: target.address, port: 8301 }]
-    this.#network.act(node.name, (asker) =>
-      asker.join(to, true, ({ joined }) => {
+    this.#network.act(node.name, (client) =>
+      client.join(to, true, ({ joined }) => {
         if (joined > 0) this.#inPool.add(core)
         this.#network.clock.after(joined > 0 ? JOIN_LASTS_MS : JOIN_RETRY_MS, () => {
           if (node.core === core && (joined === 0 || isAlone(node))) this.#join(node)
@@ -177,7 +177,7 @@ export class GossipScenario {
 
   /** As an operator does it: each step until all have answered. */
   #rotate(): void {
-    const [asker] = this.#network.living()
+    const [client] = this.#network.living()
     const key = Buffer.alloc(32, 2)
     const steps = [
       ['install-key', key],
@@ -187,7 +187,7 @@ export class GossipScenario {
     for (const [operation, bytes] of steps) {
       let isDone = false
       const ask = () =>
-        this.#network.act(asker?.name ?? '', (core) =>
+        this.#network.act(client?.name ?? '', (core) =>
           core.keys(operation, bytes, RELAY_FACTOR, ({ numResponses, numNodes }) => {
             if (numResponses === numNodes) isDone = true
             else ask()

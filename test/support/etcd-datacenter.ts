@@ -9,7 +9,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { systemClock, systemRandom } from '#base'
-import { type ApiAnswer, HttpClient } from '#client'
+import { type ClientResponse, HttpClient } from '#client'
 import { createCertificate, createCertificateAuthority, type PemPair } from '#codec'
 import { freePorts } from '#local'
 import { type EtcdIdentity, EtcdMembership, type KnownMember } from '#store'
@@ -120,7 +120,7 @@ export class EtcdServer {
     return program.output
   }
 
-  ask(method: string, path: string, body?: string): Promise<ApiAnswer> {
+  ask(method: string, path: string, body?: string): Promise<ClientResponse> {
     return this.http.request(method, path, body === undefined ? {} : { body })
   }
 

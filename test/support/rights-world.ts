@@ -23,7 +23,7 @@ import {
   ServiceQuery,
   Session,
 } from '#codec'
-import { withoutVirtualAddresses } from '#endpoints'
+import { withoutVirtualIpTags } from '#endpoints'
 import { entryFromValue, storedEntry } from '#mesh'
 import type { ReadTx, State } from '#state'
 import { type TestServer, testServers } from './servers.ts'
@@ -133,7 +133,7 @@ function recordsOf(tx: ReadTx): readonly object[] {
   return [
     ...nodes,
     // The server itself gives virtual addresses to instances, a moment after a change.
-    ...nodes.flatMap(({ Node: name }) => tx.services.ofNode(name).map(withoutVirtualAddresses)),
+    ...nodes.flatMap(({ Node: name }) => tx.services.ofNode(name).map(withoutVirtualIpTags)),
     ...nodes.flatMap(({ Node: name }) => tx.checks.ofNode(name)),
     ...tx.coordinates.all(),
     ...tx.kv.list(''),

@@ -5,10 +5,10 @@ import { useState } from 'preact/hooks'
 import { goTo, pathTo } from '../parts/address.ts'
 import { Dialog } from '../parts/dialog.tsx'
 import { useEdit } from '../parts/edit.ts'
-import { EditorButtons, Overtaken, SAVING } from '../parts/editor.tsx'
-import { Missing, useMay } from '../parts/rights.tsx'
+import { ConflictBanner, EditorButtons, SAVING } from '../parts/editor.tsx'
+import { MissingPermission, usePermission } from '../parts/rights.tsx'
 import { facts } from '../server/facts.ts'
-import { apiPath, ask, useToken } from '../server/request.ts'
+import { apiPath, apiRequest, useToken } from '../server/request.ts'
 import { ACCESS_KINDS, type AccessKind, type AccessName, type AccessRecord, idOf, isBuiltin } from './access.ts'
 import { AccessFacts, UsedBy } from './access-facts.tsx'
 import { AccessFields } from './access-fields.tsx'
@@ -29,39 +29,39 @@ export function AccessEditor({ datacenter, kind, record, isNew }: EditorProps) {
   const { one, record: path }: AccessKind = ACCESS_KINDS[kind]
   const id = idOf(record)
   const isHere = kind === 'tokens' && record.Local === true
-  const keeper = isHere ? datacenter : facts.primaryDatacenter
-  const edit = useEdit({ record, draftOf: isNew ? likenessOf : contentOf, path: apiPath(keeper, path, id) })
+  const owningDatacenter = isHere ? datacenter : facts.primaryDatacenter
+  const edit = useEdit({ record, draftOf: isNew ? duplicateOf : contentOf, path: apiPath(owningDatacenter, path, id) })
   const { draft } = edit
-  const [said, setSaid] = useState('')
+  const [statusText, setStatusText] = useState('')
   const [isDeleting, setDeleting] = useState(false)
   const [question, setQuestion] = useState({ Resource: 'service', Access: 'read', Segment: '' })
   const preview = usePreview(datacenter, draft, question)
-  const mayWrite = useMay({ datacenter, right: 'acl:write' })
+  const mayWrite = usePermission({ datacenter, right: 'acl:write' })
 
   const save = async (event: SubmitEvent) => {
     event.preventDefault()
-    setSaid(SAVING)
+    setStatusText(SAVING)
     try {
       if (isNew) {
-        const made = await ask(apiPath(datacenter, path), { method: 'PUT', body: JSON.stringify(draft) })
+        const made = await apiRequest(apiPath(datacenter, path), { method: 'PUT', body: JSON.stringify(draft) })
         goTo(pathTo(datacenter, 'acls', kind, idOf(await made.json())))
         return
       }
       await edit.save((changed) => changed)
-      setSaid('Saved.')
+      setStatusText('Saved.')
     } catch (thrown) {
-      setSaid(`Not saved: ${(thrown as Error).message}`)
+      setStatusText(`Not saved: ${(thrown as Error).message}`)
     }
   }
   const remove = async () => {
-    await ask(apiPath(datacenter, path, id), { method: 'DELETE' })
+    await apiRequest(apiPath(datacenter, path, id), { method: 'DELETE' })
     goTo(pathTo(datacenter, 'acls', kind))
   }
   return (
     <>
-      {!mayWrite && <Missing right="acl:write" />}
+      {!mayWrite && <MissingPermission right="acl:write" />}
       {!isNew && <AccessFacts record={record} />}
-      {!isNew && said !== SAVING && edit.isOvertaken && <Overtaken onTake={edit.take} />}
+      {!isNew && statusText !== SAVING && edit.hasConflict && <ConflictBanner onMerge={edit.mergeTheirs} />}
       <div class="with-preview">
         <form onSubmit={save}>
           <AccessFields
@@ -73,13 +73,13 @@ export function AccessEditor({ datacenter, kind, record, isNew }: EditorProps) {
             problem={preview?.problem}
             onChange={(fields) => {
               edit.change(fields)
-              setSaid('')
+              setStatusText('')
             }}
           />
           {mayWrite && (
             <EditorButtons
               isNew={isNew}
-              said={said}
+              statusText={statusText}
               onDelete={isNew || isBuiltin(record) ? undefined : () => setDeleting(true)}
             >
               {!isNew && (
@@ -100,13 +100,13 @@ export function AccessEditor({ datacenter, kind, record, isNew }: EditorProps) {
             </EditorButtons>
           )}
         </form>
-        <AccessPreview preview={preview} question={question} onAsk={setQuestion} />
+        <AccessPreview preview={preview} question={question} onCheckChange={setQuestion} />
       </div>
       {!isNew && kind !== 'tokens' && <UsedBy datacenter={datacenter} kind={kind} id={id} />}
       {isDeleting && (
         <Dialog
           title={`Delete this ${one}?`}
-          does="Delete"
+          confirmLabel="Delete"
           isDangerous
           onDone={remove}
           onClose={() => setDeleting(false)}
@@ -125,7 +125,7 @@ function contentOf(record: AccessRecord): AccessRecord {
 }
 
 /** Copies a record for duplication, without its identifying fields. */
-function likenessOf(record: AccessRecord): AccessRecord {
+function duplicateOf(record: AccessRecord): AccessRecord {
   const { Description, Rules, Datacenters, Policies, Roles, Local } = record
   const { ServiceIdentities, NodeIdentities, TemplatedPolicies } = record
   const links = { Policies, Roles, ServiceIdentities, NodeIdentities, TemplatedPolicies }

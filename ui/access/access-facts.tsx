@@ -3,7 +3,7 @@
  */
 import { useState } from 'preact/hooks'
 import { pathTo } from '../parts/address.ts'
-import { Copyable, Facts, When } from '../parts/parts.tsx'
+import { Copyable, DefinitionList, RelativeTime } from '../parts/parts.tsx'
 import { useLive } from '../server/live.ts'
 import { apiPath, withQuery } from '../server/request.ts'
 import { ACCESS_KINDS, type AccessName, type AccessRecord, idOf, labelOf } from './access.ts'
@@ -15,14 +15,14 @@ const MAX_NAMED = 12
 export function AccessFacts({ record }: { readonly record: AccessRecord }) {
   const { SecretID, CreateTime, ExpirationTime, Local, AuthMethod = '' } = record
   return (
-    <Facts
+    <DefinitionList
       rows={[
         [record.AccessorID === undefined ? 'ID' : 'AccessorID', <Copyable key="id" text={idOf(record)} />],
         ['SecretID', SecretID === undefined ? '' : <Secret key="secret" text={SecretID} />],
         ['Valid in', SecretID === undefined ? '' : Local ? 'this datacenter' : 'all datacenters'],
         ['Auth method', AuthMethod],
-        ['Created', CreateTime === undefined ? '' : <When key="made" at={CreateTime} />],
-        ['Expires', ExpirationTime === undefined ? '' : <When key="ends" at={ExpirationTime} />],
+        ['Created', CreateTime === undefined ? '' : <RelativeTime key="made" at={CreateTime} />],
+        ['Expires', ExpirationTime === undefined ? '' : <RelativeTime key="ends" at={ExpirationTime} />],
       ]}
     />
   )

@@ -3,7 +3,7 @@
  */
 
 import { useDatacenters } from '../federation/federation.ts'
-import { Chosen } from '../parts/chosen.tsx'
+import { MultiSelect } from '../parts/chosen.tsx'
 import { CodeField } from '../parts/code-field.tsx'
 import type { Problem } from '../parts/languages.ts'
 import { useLive } from '../server/live.ts'
@@ -62,9 +62,9 @@ export function AccessFields({ datacenter, kind, record, isNew, isReadOnly, prob
         />
       )}
       {fields.includes('Datacenters') && !isFixed && (
-        <Chosen
+        <MultiSelect
           label="Valid in"
-          adds="Restrict to"
+          addLabel="Restrict to"
           none="all datacenters"
           values={record.Datacenters ?? []}
           options={new Map(datacenters.map((name) => [name, name]))}
@@ -136,9 +136,9 @@ function Links({ datacenter, kind, chosen, onChange }: LinksProps) {
   const { value = [] } = useLive<readonly Link[]>(apiPath(datacenter, ACCESS_KINDS[kind].list))
   const names = new Map([...chosen, ...value].map(({ ID, Name }) => [ID, Name]))
   return (
-    <Chosen
+    <MultiSelect
       label={ACCESS_KINDS[kind].title}
-      adds={`Add a ${ACCESS_KINDS[kind].one}`}
+      addLabel={`Add a ${ACCESS_KINDS[kind].one}`}
       values={chosen.map(({ ID }) => ID)}
       options={names}
       onChange={(ids) => onChange(ids.map((ID) => ({ ID, Name: names.get(ID) ?? '' })))}

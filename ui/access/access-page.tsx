@@ -4,9 +4,9 @@
 
 import { goTo, pathTo } from '../parts/address.ts'
 import { OWN_TOKEN } from '../parts/login.tsx'
-import { Answer, Notice, Page, When } from '../parts/parts.tsx'
-import { useMay } from '../parts/rights.tsx'
-import { FoundRows, Search, searched } from '../parts/search.tsx'
+import { Notice, Page, QueryResult, RelativeTime } from '../parts/parts.tsx'
+import { usePermission } from '../parts/rights.tsx'
+import { FilteredRows, Search, searchText } from '../parts/search.tsx'
 import { useLive } from '../server/live.ts'
 import { apiPath, token } from '../server/request.ts'
 import { ACCESS_KINDS, type AccessName, type AccessRecord, grantsOf, idOf, labelOf } from './access.ts'
@@ -29,7 +29,7 @@ export function accessKind(name: string): AccessName {
 export function AccessPage({ datacenter, kind }: AccessProps) {
   const { title, list, one } = ACCESS_KINDS[kind]
   const live = useLive<readonly AccessRecord[]>(apiPath(datacenter, list))
-  const mayWrite = useMay({ datacenter, right: 'acl:write' })
+  const mayWrite = usePermission({ datacenter, right: 'acl:write' })
   const { value: own } = useLive<AccessRecord>(token.value === '' ? undefined : OWN_TOKEN)
   const create = mayWrite && (
     <button type="button" class="main" onClick={() => goTo(pathTo(datacenter, 'acls', kind, 'create'))}>
@@ -40,7 +40,7 @@ export function AccessPage({ datacenter, kind }: AccessProps) {
     <Page title={title} datacenter={datacenter} actions={create}>
       <AccessTabs datacenter={datacenter} current={kind} />
       <Search label={`Search ${title.toLowerCase()}`} choices={[]} />
-      <Answer
+      <QueryResult
         live={live}
         needs="acl:read"
         isEmpty={(records) => records.length === 0}
@@ -51,7 +51,7 @@ export function AccessPage({ datacenter, kind }: AccessProps) {
             .filter((record) => [labelOf(record), idOf(record), ...grantsOf(record)].some((text) => isFound(text)))
             .toSorted((left, right) => labelOf(left).localeCompare(labelOf(right)))
           return (
-            <FoundRows
+            <FilteredRows
               all={records.length}
               one={one}
               many={title.toLowerCase()}
@@ -66,16 +66,16 @@ export function AccessPage({ datacenter, kind }: AccessProps) {
                   href={pathTo(datacenter, 'acls', kind, idOf(record))}
                 />
               )}
-            </FoundRows>
+            </FilteredRows>
           )
         }}
-      </Answer>
+      </QueryResult>
     </Page>
   )
 }
 
 function isFound(text: string): boolean {
-  return text.toLowerCase().includes(searched())
+  return text.toLowerCase().includes(searchText())
 }
 
 interface RowProps {
@@ -95,7 +95,7 @@ function Row({ record, isOwn, href }: RowProps) {
       <span class="notes soft">{notes.filter((note) => note !== '').join(' · ')}</span>
       {record.ExpirationTime !== undefined && (
         <span class="count">
-          expires <When at={record.ExpirationTime} />
+          expires <RelativeTime at={record.ExpirationTime} />
         </span>
       )}
     </a>
@@ -106,14 +106,14 @@ function Row({ record, isOwn, href }: RowProps) {
 export function AccessRecordPage({ datacenter, kind, id, like }: AccessProps & { id: string; like: string }) {
   const { title, one, record } = ACCESS_KINDS[kind]
   const isNew = id === 'create'
-  const asked = isNew ? like : id
-  const live = useLive<AccessRecord>(asked === '' ? undefined : apiPath(datacenter, record, asked))
+  const sourceId = isNew ? like : id
+  const live = useLive<AccessRecord>(sourceId === '' ? undefined : apiPath(datacenter, record, sourceId))
   const name = isNew ? `Create a ${one}` : live.value === undefined ? title : labelOf(live.value)
   return (
     <Page title={name} datacenter={datacenter} above={<a href={pathTo(datacenter, 'acls', kind)}>{title}</a>}>
-      <Answer live={asked === '' ? { value: {} } : live} needs="acl:read">
+      <QueryResult live={sourceId === '' ? { value: {} } : live} needs="acl:read">
         {(value) => <AccessEditor datacenter={datacenter} kind={kind} record={value} isNew={isNew} />}
-      </Answer>
+      </QueryResult>
     </Page>
   )
 }

@@ -1,11 +1,11 @@
 /**
  * Preview of the permissions that a policy, role or token would grant, with a form to test one request.
  */
-import { Mark } from '../parts/health.tsx'
-import type { Preview, Question, Rule } from './preview.ts'
+import { HealthMark } from '../parts/health.tsx'
+import type { AccessCheck, Preview, Rule } from './preview.ts'
 
 /** Singular and plural labels by ACL resource. Resources without named instances have a single label. */
-const THINGS: Readonly<Record<string, readonly [string, string?]>> = {
+const RESOURCE_LABELS: Readonly<Record<string, readonly [string, string?]>> = {
   service: ['service', 'services'],
   node: ['node', 'nodes'],
   key: ['key', 'keys'],
@@ -24,12 +24,12 @@ const LEVELS = ['write', 'list', 'read', 'deny']
 
 export function AccessPreview(props: {
   readonly preview: Preview | undefined
-  readonly question: Question
-  readonly onAsk: (question: Question) => void
+  readonly question: AccessCheck
+  readonly onCheckChange: (question: AccessCheck) => void
 }) {
-  const { preview, question, onAsk } = props
+  const { preview, question, onCheckChange } = props
   const takesName = hasNames(question)
-  const change = (changed: Partial<Question>) => onAsk({ ...question, ...changed })
+  const change = (changed: Partial<AccessCheck>) => onCheckChange({ ...question, ...changed })
   return (
     <section aria-labelledby="preview-heading">
       <h2 id="preview-heading">Effective permissions</h2>
@@ -58,7 +58,7 @@ export function AccessPreview(props: {
               change({ Resource: currentTarget.value, Access })
             }}
           >
-            {Object.entries(THINGS).map(([name, [one]]) => (
+            {Object.entries(RESOURCE_LABELS).map(([name, [one]]) => (
               <option key={name} value={name}>
                 {one}
               </option>
@@ -75,7 +75,10 @@ export function AccessPreview(props: {
           )}
           <span role="status">
             {preview !== undefined && preview.problem === undefined && (!takesName || question.Segment !== '') && (
-              <Mark health={preview.isAllowed ? 'passing' : 'critical'} words={preview.isAllowed ? 'Yes' : 'No'} />
+              <HealthMark
+                health={preview.isAllowed ? 'passing' : 'critical'}
+                words={preview.isAllowed ? 'Yes' : 'No'}
+              />
             )}
           </span>
         </div>
@@ -114,7 +117,7 @@ function Allowed({ rules, byDefault }: { readonly rules: readonly Rule[]; readon
 }
 
 const isWhole = ({ IsPrefix, Segment }: Rule) => IsPrefix && Segment === ''
-const hasNames = ({ Resource }: { readonly Resource: string }) => THINGS[Resource]?.[1] !== undefined
+const hasNames = ({ Resource }: { readonly Resource: string }) => RESOURCE_LABELS[Resource]?.[1] !== undefined
 
 /** Any access to a service implies reading its intentions, so only other intention levels are shown. */
 function intentionsOf({ Access, Intentions }: Rule): string {
@@ -124,13 +127,17 @@ function intentionsOf({ Access, Intentions }: Rule): string {
 function Names({ rules }: { readonly rules: readonly Rule[] }) {
   const [first] = rules
   if (first === undefined) return null
-  const things = rules.map(({ Resource }) => THINGS[Resource]?.[1] ?? THINGS[Resource]?.[0] ?? Resource)
+  const things = rules.map(
+    ({ Resource }) => RESOURCE_LABELS[Resource]?.[1] ?? RESOURCE_LABELS[Resource]?.[0] ?? Resource,
+  )
   const intentions = intentionsOf(first)
   if (isWhole(first)) return <>{`${hasNames(first) ? 'all ' : ''}${things.join(', ')}${intentions}`}</>
   const [many] = things
   return (
     <>
-      {first.IsPrefix ? `${many} with the prefix ` : `${rules.length === 1 ? THINGS[first.Resource]?.[0] : many} `}
+      {first.IsPrefix
+        ? `${many} with the prefix `
+        : `${rules.length === 1 ? RESOURCE_LABELS[first.Resource]?.[0] : many} `}
       {rules.map(({ Segment }, index) => (
         <span key={Segment}>
           {index > 0 && ', '}

@@ -5,10 +5,10 @@ import { useState } from 'preact/hooks'
 import { goTo, pathTo } from '../parts/address.ts'
 import { Dialog } from '../parts/dialog.tsx'
 import { useEdit } from '../parts/edit.ts'
-import { EditorButtons, Overtaken, SAVING } from '../parts/editor.tsx'
-import { Copyable, Facts } from '../parts/parts.tsx'
-import { Missing, useMay } from '../parts/rights.tsx'
-import { apiPath, ask, isThere, withQuery } from '../server/request.ts'
+import { ConflictBanner, EditorButtons, SAVING } from '../parts/editor.tsx'
+import { Copyable, DefinitionList } from '../parts/parts.tsx'
+import { MissingPermission, usePermission } from '../parts/rights.tsx'
+import { apiPath, apiRequest, existsAt, withQuery } from '../server/request.ts'
 import { type AuthMethod, shortDuration } from './auth-method.ts'
 import { AuthMethodFields, exampleOf, type MethodDraft } from './auth-method-fields.tsx'
 import { BindingRules } from './binding-rules.tsx'
@@ -34,44 +34,44 @@ export function AuthMethodEditor({ datacenter, method, isNew }: EditorProps) {
     path: apiPath(datacenter, METHOD, method.Name),
   })
   const { draft } = edit
-  const [said, setSaid] = useState('')
-  const [refusal, setRefusal] = useState('')
+  const [statusText, setStatusText] = useState('')
+  const [rejection, setRejection] = useState('')
   const [isDeleting, setDeleting] = useState(false)
-  const mayWrite = useMay({ datacenter, right: 'acl:write' })
+  const mayWrite = usePermission({ datacenter, right: 'acl:write' })
   const all = pathTo(datacenter, 'acls', 'auth-methods')
 
   const save = async (event: SubmitEvent) => {
     event.preventDefault()
-    setSaid(SAVING)
-    setRefusal('')
+    setStatusText(SAVING)
+    setRejection('')
     try {
       if (isNew) {
         await createMethod(datacenter, draft)
         return goTo(pathTo(datacenter, 'acls', 'auth-methods', draft.Name))
       }
       await edit.save(bodyOf)
-      setSaid('Saved.')
+      setStatusText('Saved.')
     } catch (thrown) {
-      setRefusal((thrown as Error).message)
-      setSaid(isNew ? 'Not created.' : 'Not saved.')
+      setRejection((thrown as Error).message)
+      setStatusText(isNew ? 'Not created.' : 'Not saved.')
     }
   }
   const remove = async () => {
-    await ask(apiPath(datacenter, METHOD, method.Name), { method: 'DELETE' })
+    await apiRequest(apiPath(datacenter, METHOD, method.Name), { method: 'DELETE' })
     goTo(all)
   }
   return (
     <>
-      {!mayWrite && <Missing right="acl:write" />}
+      {!mayWrite && <MissingPermission right="acl:write" />}
       {!isNew && (
-        <Facts
+        <DefinitionList
           rows={[
             ['Name', <Copyable key="name" text={method.Name} />],
             ['Type', method.Type],
           ]}
         />
       )}
-      {!isNew && said !== SAVING && edit.isOvertaken && <Overtaken onTake={edit.take} />}
+      {!isNew && statusText !== SAVING && edit.hasConflict && <ConflictBanner onMerge={edit.mergeTheirs} />}
       <div class={isNew ? undefined : 'with-preview'}>
         <form onSubmit={save}>
           <AuthMethodFields
@@ -79,15 +79,15 @@ export function AuthMethodEditor({ datacenter, method, isNew }: EditorProps) {
             draft={draft}
             isNew={isNew}
             isReadOnly={!mayWrite}
-            refusal={refusal}
+            rejection={rejection}
             onChange={(changed) => {
               edit.change(changed)
-              setSaid('')
-              setRefusal('')
+              setStatusText('')
+              setRejection('')
             }}
           />
           {mayWrite && (
-            <EditorButtons isNew={isNew} said={said} onDelete={isNew ? undefined : () => setDeleting(true)}>
+            <EditorButtons isNew={isNew} statusText={statusText} onDelete={isNew ? undefined : () => setDeleting(true)}>
               {!isNew && (
                 <button type="button" onClick={() => goTo(`${all}/create?like=${method.Name}`)}>
                   Duplicate
@@ -101,7 +101,7 @@ export function AuthMethodEditor({ datacenter, method, isNew }: EditorProps) {
       {isDeleting && (
         <Dialog
           title="Delete this auth method?"
-          does="Delete"
+          confirmLabel="Delete"
           isDangerous
           onDone={remove}
           onClose={() => setDeleting(false)}
@@ -125,8 +125,8 @@ function bodyOf({ config, ...fields }: MethodDraft): object {
  */
 async function createMethod(datacenter: string, draft: MethodDraft): Promise<void> {
   const body = JSON.stringify(bodyOf(draft))
-  if (await isThere(apiPath(datacenter, METHOD, draft.Name))) {
+  if (await existsAt(apiPath(datacenter, METHOD, draft.Name))) {
     throw new Error('An auth method with this name already exists')
   }
-  await ask(withQuery(apiPath(datacenter, METHOD), { cas: 0 }), { method: 'PUT', body })
+  await apiRequest(withQuery(apiPath(datacenter, METHOD), { cas: 0 }), { method: 'PUT', body })
 }

@@ -17,7 +17,7 @@ interface FieldsProps {
   readonly isNew: boolean
   readonly isReadOnly: boolean
   /** The server's error message from the last save. */
-  readonly refusal: string
+  readonly rejection: string
   readonly onChange: (changed: Partial<MethodDraft>) => void
 }
 
@@ -27,7 +27,7 @@ export function exampleOf(type: string): string {
 }
 
 /** The form. Name and type can only be set at creation. */
-export function AuthMethodFields({ datacenter, draft, isNew, isReadOnly, refusal, onChange }: FieldsProps) {
+export function AuthMethodFields({ datacenter, draft, isNew, isReadOnly, rejection, onChange }: FieldsProps) {
   const { Name, DisplayName = '', Description = '', TokenLocality, MaxTokenTTL = '', config } = draft
   return (
     <fieldset class="fields" disabled={isReadOnly}>
@@ -88,7 +88,7 @@ export function AuthMethodFields({ datacenter, draft, isNew, isReadOnly, refusal
         label="Configuration"
         text={config}
         language="json"
-        refusal={refusal.replaceAll('Config.', '')}
+        rejection={rejection.replaceAll('Config.', '')}
         isReadOnly={isReadOnly}
         onInput={(text) => onChange({ config: text })}
       />

@@ -3,9 +3,9 @@
  */
 
 import { goTo, pathTo } from '../parts/address.ts'
-import { Answer, Notice, Page } from '../parts/parts.tsx'
-import { useMay } from '../parts/rights.tsx'
-import { FoundRows, Search, searched } from '../parts/search.tsx'
+import { Notice, Page, QueryResult } from '../parts/parts.tsx'
+import { usePermission } from '../parts/rights.tsx'
+import { FilteredRows, Search, searchText } from '../parts/search.tsx'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import { AccessTabs } from './access-tabs.tsx'
@@ -16,7 +16,7 @@ const TITLE = 'Auth methods'
 
 export function AuthMethodsPage({ datacenter }: { readonly datacenter: string }) {
   const live = useLive<readonly AuthMethod[]>(apiPath(datacenter, '/v1/acl/auth-methods'))
-  const mayWrite = useMay({ datacenter, right: 'acl:write' })
+  const mayWrite = usePermission({ datacenter, right: 'acl:write' })
   const create = mayWrite && (
     <button type="button" class="main" onClick={() => goTo(pathTo(datacenter, 'acls', 'auth-methods', 'create'))}>
       Create
@@ -26,7 +26,7 @@ export function AuthMethodsPage({ datacenter }: { readonly datacenter: string })
     <Page title={TITLE} datacenter={datacenter} actions={create}>
       <AccessTabs datacenter={datacenter} current="auth-methods" />
       <Search label="Search auth methods" choices={[]} />
-      <Answer
+      <QueryResult
         live={live}
         needs="acl:read"
         isEmpty={(methods) => methods.length === 0}
@@ -40,17 +40,17 @@ export function AuthMethodsPage({ datacenter }: { readonly datacenter: string })
         }
       >
         {(methods) => <List datacenter={datacenter} methods={methods} />}
-      </Answer>
+      </QueryResult>
     </Page>
   )
 }
 
 function List({ datacenter, methods }: { readonly datacenter: string; readonly methods: readonly AuthMethod[] }) {
   const shown = methods.filter(({ Name, Type, DisplayName }) =>
-    `${Name} ${Type} ${DisplayName}`.toLowerCase().includes(searched()),
+    `${Name} ${Type} ${DisplayName}`.toLowerCase().includes(searchText()),
   )
   return (
-    <FoundRows all={methods.length} one="auth method" label={TITLE} items={shown} keyOf={({ Name }) => Name}>
+    <FilteredRows all={methods.length} one="auth method" label={TITLE} items={shown} keyOf={({ Name }) => Name}>
       {({ Name, DisplayName, Description, Type }) => (
         <a href={pathTo(datacenter, 'acls', 'auth-methods', Name)}>
           <bdi class="name">{DisplayName || Name}</bdi>
@@ -58,7 +58,7 @@ function List({ datacenter, methods }: { readonly datacenter: string; readonly m
           <span class="badge">{Type}</span>
         </a>
       )}
-    </FoundRows>
+    </FilteredRows>
   )
 }
 
@@ -73,15 +73,17 @@ interface AuthMethodProps {
 /** One auth method with its binding rules. */
 export function AuthMethodPage({ datacenter, name, like }: AuthMethodProps) {
   const isNew = name === 'create'
-  const asked = isNew ? like : name
-  const live = useLive<AuthMethod>(asked === '' ? undefined : apiPath(datacenter, '/v1/acl/auth-method', asked))
+  const sourceName = isNew ? like : name
+  const live = useLive<AuthMethod>(
+    sourceName === '' ? undefined : apiPath(datacenter, '/v1/acl/auth-method', sourceName),
+  )
   const title = isNew ? 'Create an auth method' : live.value?.DisplayName || name
   const above = <a href={pathTo(datacenter, 'acls', 'auth-methods')}>{TITLE}</a>
   return (
     <Page title={title} datacenter={datacenter} above={above}>
-      <Answer live={asked === '' ? { value: { Name: '', Type: 'jwt' } } : live} needs="acl:read">
+      <QueryResult live={sourceName === '' ? { value: { Name: '', Type: 'jwt' } } : live} needs="acl:read">
         {(method) => <AuthMethodEditor datacenter={datacenter} method={method} isNew={isNew} />}
-      </Answer>
+      </QueryResult>
     </Page>
   )
 }

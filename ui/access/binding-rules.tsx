@@ -3,10 +3,10 @@
  */
 import { useState } from 'preact/hooks'
 import { Dialog } from '../parts/dialog.tsx'
-import { Answer } from '../parts/parts.tsx'
+import { QueryResult } from '../parts/parts.tsx'
 import { useLive } from '../server/live.ts'
 import { overwrite } from '../server/overwrite.ts'
-import { apiPath, ask, withQuery } from '../server/request.ts'
+import { apiPath, apiRequest, withQuery } from '../server/request.ts'
 import { type AuthMethod, variablesOf } from './auth-method.ts'
 
 const RULE = '/v1/acl/binding-rule'
@@ -51,12 +51,12 @@ export function BindingRules({ datacenter, method, mayWrite }: BindingRulesProps
   const [edited, setEdited] = useState<BindingRule>()
   const [deleted, setDeleted] = useState<BindingRule>()
   const remove = async () => {
-    await ask(apiPath(datacenter, RULE, deleted?.ID ?? ''), { method: 'DELETE' })
+    await apiRequest(apiPath(datacenter, RULE, deleted?.ID ?? ''), { method: 'DELETE' })
   }
   return (
     <section aria-labelledby="rules-heading">
       <h2 id="rules-heading">Binding rules</h2>
-      <Answer
+      <QueryResult
         live={live}
         needs="acl:read"
         isEmpty={(rules) => rules.length === 0}
@@ -91,19 +91,19 @@ export function BindingRules({ datacenter, method, mayWrite }: BindingRulesProps
             ))}
           </ul>
         )}
-      </Answer>
+      </QueryResult>
       {mayWrite && (
         <button type="button" onClick={() => setEdited(NEW_RULE)}>
           Add a rule
         </button>
       )}
       {edited !== undefined && (
-        <RuleWindow datacenter={datacenter} method={method} rule={edited} onClose={() => setEdited(undefined)} />
+        <RuleDialog datacenter={datacenter} method={method} rule={edited} onClose={() => setEdited(undefined)} />
       )}
       {deleted !== undefined && (
         <Dialog
           title="Delete this rule?"
-          does="Delete"
+          confirmLabel="Delete"
           isDangerous
           onDone={remove}
           onClose={() => setDeleted(undefined)}
@@ -136,14 +136,14 @@ function Rule({ rule }: { readonly rule: BindingRule }) {
   )
 }
 
-interface RuleWindowProps {
+interface RuleDialogProps {
   readonly datacenter: string
   readonly method: AuthMethod
   readonly rule: BindingRule
   readonly onClose: () => void
 }
 
-function RuleWindow({ datacenter, method, rule, onClose }: RuleWindowProps) {
+function RuleDialog({ datacenter, method, rule, onClose }: RuleDialogProps) {
   const [type, setType] = useState(rule.BindType)
   const isNew = rule.ID === ''
   const variables = variablesOf(method)
@@ -158,13 +158,13 @@ function RuleWindow({ datacenter, method, rule, onClose }: RuleWindowProps) {
       BindVars: text('for') === '' ? null : { Name: text('for') },
       Description: text('description'),
     }
-    if (isNew) await ask(apiPath(datacenter, RULE), { method: 'PUT', body: JSON.stringify(body) })
+    if (isNew) await apiRequest(apiPath(datacenter, RULE), { method: 'PUT', body: JSON.stringify(body) })
     else await overwrite({ path: apiPath(datacenter, RULE, rule.ID), draftOf: contentOf, shown: contentOf(rule), body })
   }
   return (
     <Dialog
       title={isNew ? 'Add a binding rule' : 'Edit this binding rule'}
-      does={isNew ? 'Add' : 'Save'}
+      confirmLabel={isNew ? 'Add' : 'Save'}
       onDone={save}
       onClose={onClose}
     >

@@ -4,7 +4,7 @@
 
 import { useDatacenters } from '../federation/federation.ts'
 import { AddMenu } from '../parts/add-menu.tsx'
-import { Chosen } from '../parts/chosen.tsx'
+import { MultiSelect } from '../parts/chosen.tsx'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import type { Identities } from './access.ts'
@@ -122,9 +122,9 @@ function Row({ identity: { kind, name, datacenters }, takesName, onChange, onRem
           ))}
         </select>
       ) : (
-        <Chosen
+        <MultiSelect
           label="Valid in"
-          adds="Restrict to"
+          addLabel="Restrict to"
           none="all datacenters"
           values={datacenters}
           options={new Map(all.map((each) => [each, each]))}

@@ -4,11 +4,11 @@
  */
 import { useEffect, useState } from 'preact/hooks'
 import type { Problem } from '../parts/languages.ts'
-import { apiPath, ask } from '../server/request.ts'
+import { apiPath, apiRequest } from '../server/request.ts'
 import type { AccessRecord } from './access.ts'
 
 /** Debounce for preview requests while the user types. */
-const PAUSE_MS = 300
+const DEBOUNCE_MS = 300
 
 export interface Rule {
   readonly Resource: string
@@ -20,7 +20,7 @@ export interface Rule {
 }
 
 /** One access check to evaluate. */
-export interface Question {
+export interface AccessCheck {
   readonly Resource: string
   readonly Access: string
   readonly Segment: string
@@ -35,19 +35,19 @@ export interface Preview {
   readonly problem?: Problem
 }
 
-export function usePreview(datacenter: string, record: AccessRecord, question: Question): Preview | undefined {
+export function usePreview(datacenter: string, record: AccessRecord, question: AccessCheck): Preview | undefined {
   const [preview, setPreview] = useState<Preview>()
   const { Rules = '', Policies, Roles, ServiceIdentities, NodeIdentities, TemplatedPolicies } = record
   const Holder = { Policies, Roles, ServiceIdentities, NodeIdentities, TemplatedPolicies }
   const body = JSON.stringify({ Rules, Holder, Requests: [question] })
   useEffect(() => {
     const stop = new AbortController()
-    const look = async () => {
+    const load = async () => {
       try {
         const path = apiPath(datacenter, '/v1/internal/acl/preview')
-        const answer = await (await ask(path, { method: 'POST', body, signal: stop.signal })).json()
+        const result = await (await apiRequest(path, { method: 'POST', body, signal: stop.signal })).json()
         if (stop.signal.aborted) return
-        const { Rules: rules, DefaultPolicy: byDefault, Requests } = answer
+        const { Rules: rules, DefaultPolicy: byDefault, Requests } = result
         setPreview({ rules: rules ?? [], byDefault, isAllowed: Requests[0].Allow })
       } catch (thrown) {
         if (stop.signal.aborted) return
@@ -56,7 +56,7 @@ export function usePreview(datacenter: string, record: AccessRecord, question: Q
         setPreview({ rules: [], byDefault: '', isAllowed: false, problem: { line: Number(line), text } })
       }
     }
-    const timer = setTimeout(look, preview === undefined ? 0 : PAUSE_MS)
+    const timer = setTimeout(load, preview === undefined ? 0 : DEBOUNCE_MS)
     return () => {
       clearTimeout(timer)
       stop.abort()

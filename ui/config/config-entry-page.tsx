@@ -3,27 +3,27 @@
  * read-only.
  */
 import { useState } from 'preact/hooks'
-import { address, goTo, pathTo } from '../parts/address.ts'
+import { currentRoute, goTo, pathTo } from '../parts/address.ts'
 import { Code, CodeField } from '../parts/code-field.tsx'
-import { isOfKubernetes, ManagedByKubernetes } from '../parts/kubernetes.tsx'
-import { Answer, Page } from '../parts/parts.tsx'
-import { Missing, useMay } from '../parts/rights.tsx'
+import { isManagedByKubernetes, ManagedByKubernetes } from '../parts/kubernetes.tsx'
+import { Page, QueryResult } from '../parts/parts.tsx'
+import { MissingPermission, usePermission } from '../parts/rights.tsx'
 import { TextEditor } from '../parts/text-editor.tsx'
 import type { ConfigEntry } from '../server/answers.ts'
 import { useLive } from '../server/live.ts'
-import { apiPath, ask, withQuery } from '../server/request.ts'
+import { apiPath, apiRequest, withQuery } from '../server/request.ts'
 import {
   aboutKind,
-  CONFIG_NEEDS,
+  CONFIG_READ_PERMISSIONS,
+  CREATABLE_KINDS,
   ENTRIES,
   exampleOf,
   indexInPrimary,
   nameOfEntry,
   parseEntry,
   textOfEntry,
-  WRITTEN_KINDS,
   writeEntry,
-  writeRight,
+  writePermission,
 } from './config-entry.ts'
 
 const LABEL = 'Config entry (JSON)'
@@ -38,23 +38,23 @@ interface EntryProps {
 export function ConfigEntryPage({ datacenter, kind, name }: EntryProps) {
   const path = apiPath(datacenter, ENTRIES, kind, name)
   const live = useLive<ConfigEntry>(path)
-  const needed = writeRight(kind, name)
-  const mayWrite = useMay({ datacenter, ...needed })
+  const needed = writePermission(kind, name)
+  const mayWrite = usePermission({ datacenter, ...needed })
   return (
     <Page title={name} datacenter={datacenter} above={<a href={pathTo(datacenter, 'config')}>Config entries</a>}>
       <p class="soft">
         <bdi class="badge">{kind}</bdi> {aboutKind(kind)}
       </p>
-      <Answer live={live} needs={CONFIG_NEEDS}>
+      <QueryResult live={live} needs={CONFIG_READ_PERMISSIONS}>
         {(entry) =>
-          isOfKubernetes(entry.Meta) ? (
+          isManagedByKubernetes(entry.Meta) ? (
             <>
               <ManagedByKubernetes kind={kind} name={name} meta={entry.Meta} />
               <Code text={textOfEntry(entry)} language="json" />
             </>
           ) : (
             <>
-              {!mayWrite && <Missing {...needed} />}
+              {!mayWrite && <MissingPermission {...needed} />}
               <TextEditor
                 label={LABEL}
                 what={`${kind} ${name}`}
@@ -71,35 +71,35 @@ export function ConfigEntryPage({ datacenter, kind, name }: EntryProps) {
                 remove={async () => {
                   const cas = await indexInPrimary(entry)
                   if (cas === undefined) return false
-                  return (await (await ask(withQuery(path, { cas }), { method: 'DELETE' })).json()) === true
+                  return (await (await apiRequest(withQuery(path, { cas }), { method: 'DELETE' })).json()) === true
                 }}
                 onDeleted={() => goTo(pathTo(datacenter, 'config'))}
               />
             </>
           )
         }
-      </Answer>
+      </QueryResult>
     </Page>
   )
 }
 
 /** The permission needed to write the entered text, or the example's kind while the text does not parse. */
-function rightFor(text: string, kind: string) {
+function permissionFor(text: string, kind: string) {
   try {
     const entry = parseEntry(text)
-    return writeRight(entry.Kind, nameOfEntry(entry))
+    return writePermission(entry.Kind, nameOfEntry(entry))
   } catch {
-    return writeRight(kind, '')
+    return writePermission(kind, '')
   }
 }
 
 export function CreateConfigEntry({ datacenter }: { readonly datacenter: string }) {
-  const [kind, setKind] = useState(address.value.query.get('kind') ?? 'service-defaults')
+  const [kind, setKind] = useState(currentRoute.value.query.get('kind') ?? 'service-defaults')
   const [text, setText] = useState(exampleOf(kind))
-  const [refusal, setRefusal] = useState('')
+  const [rejection, setRejection] = useState('')
   const isExample = text === exampleOf(kind)
-  const needed = rightFor(text, kind)
-  const mayWrite = useMay({ datacenter, ...needed })
+  const needed = permissionFor(text, kind)
+  const mayWrite = usePermission({ datacenter, ...needed })
   const submit = async (event: SubmitEvent) => {
     event.preventDefault()
     try {
@@ -108,7 +108,7 @@ export function CreateConfigEntry({ datacenter }: { readonly datacenter: string 
         throw new Error('This config entry already exists: edit it instead')
       goTo(pathTo(datacenter, 'config', entry.Kind, nameOfEntry(entry)))
     } catch (thrown) {
-      setRefusal((thrown as Error).message)
+      setRejection((thrown as Error).message)
     }
   }
   return (
@@ -128,10 +128,10 @@ export function CreateConfigEntry({ datacenter }: { readonly datacenter: string 
               setKind(value)
               // Preserve text that the user has edited.
               if (isExample) setText(exampleOf(value))
-              setRefusal('')
+              setRejection('')
             }}
           >
-            {WRITTEN_KINDS.map((name) => (
+            {CREATABLE_KINDS.map((name) => (
               <option key={name}>{name}</option>
             ))}
           </select>
@@ -143,7 +143,7 @@ export function CreateConfigEntry({ datacenter }: { readonly datacenter: string 
           label={LABEL}
           text={text}
           language="json"
-          refusal={refusal}
+          rejection={rejection}
           aside={
             !isExample && (
               <button type="button" class="small" onClick={() => setText(exampleOf(kind))}>
@@ -153,15 +153,15 @@ export function CreateConfigEntry({ datacenter }: { readonly datacenter: string 
           }
           onInput={(typed) => {
             setText(typed)
-            setRefusal('')
+            setRejection('')
           }}
         />
-        {!mayWrite && <Missing {...needed} />}
+        {!mayWrite && <MissingPermission {...needed} />}
         <footer>
           <button type="submit" class="main" disabled={!mayWrite}>
             Create
           </button>
-          <span role="status">{refusal !== '' && 'Not created.'}</span>
+          <span role="status">{rejection !== '' && 'Not created.'}</span>
         </footer>
       </form>
     </Page>

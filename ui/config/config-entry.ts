@@ -4,14 +4,14 @@
 import type { ConfigEntry } from '../server/answers.ts'
 import { facts } from '../server/facts.ts'
 import { isSame } from '../server/overwrite.ts'
-import { apiPath, ask, isThere, withQuery } from '../server/request.ts'
+import { apiPath, apiRequest, existsAt, withQuery } from '../server/request.ts'
 
 export const ENTRIES = '/v1/config'
 /** The permissions needed to read config entries. */
-export const CONFIG_NEEDS = 'service:read (mesh:read for gateways and the mesh)'
+export const CONFIG_READ_PERMISSIONS = 'service:read (mesh:read for gateways and the mesh)'
 
 /** The permission needed to write an entry, and the resource name that it applies to. */
-export function writeRight(kind: string, name: string): { readonly right: string; readonly on: string } {
+export function writePermission(kind: string, name: string): { readonly right: string; readonly on: string } {
   const write = facts.entryKinds[kind]?.write ?? 'mesh'
   return { right: `${write}:write`, on: write === 'mesh' ? '' : name }
 }
@@ -19,7 +19,7 @@ export function writeRight(kind: string, name: string): { readonly right: string
 export const aboutKind = (kind: string): string | undefined => facts.entryKinds[kind]?.about
 
 /** The kinds that users can create. */
-export const WRITTEN_KINDS: readonly string[] = Object.keys(facts.entryKinds).filter(
+export const CREATABLE_KINDS: readonly string[] = Object.keys(facts.entryKinds).filter(
   (kind) => facts.entryKinds[kind]?.example !== undefined,
 )
 
@@ -57,13 +57,13 @@ export function parseEntry(text: string): Pick<ConfigEntry, 'Kind' | 'Name'> {
  */
 export async function indexInPrimary(shown: ConfigEntry): Promise<number | undefined> {
   const path = apiPath(facts.primaryDatacenter, ENTRIES, shown.Kind, nameOfEntry(shown))
-  if (!(await isThere(path))) return undefined
-  const now: ConfigEntry = await (await ask(path)).json()
+  if (!(await existsAt(path))) return undefined
+  const now: ConfigEntry = await (await apiRequest(path)).json()
   return isSame(parseEntry(textOfEntry(now)), parseEntry(textOfEntry(shown))) ? now.ModifyIndex : undefined
 }
 
 /** Writes an entry with check-and-set (0 creates it), and returns whether the write succeeded. */
 export async function writeEntry(datacenter: string, entry: unknown, cas: number): Promise<boolean> {
   const path = withQuery(ENTRIES, { dc: datacenter, cas })
-  return (await (await ask(path, { method: 'PUT', body: JSON.stringify(entry) })).json()) === true
+  return (await (await apiRequest(path, { method: 'PUT', body: JSON.stringify(entry) })).json()) === true
 }

@@ -2,13 +2,13 @@
  * The list page for config entries, which are the same in all datacenters.
  */
 import { goTo, pathTo } from '../parts/address.ts'
-import { isOfKubernetes } from '../parts/kubernetes.tsx'
-import { Answer, Notice, Page } from '../parts/parts.tsx'
-import { chosen, FoundRows, Search, searched } from '../parts/search.tsx'
+import { isManagedByKubernetes } from '../parts/kubernetes.tsx'
+import { Notice, Page, QueryResult } from '../parts/parts.tsx'
+import { FilteredRows, Search, searchText, selectedValue } from '../parts/search.tsx'
 import type { ConfigEntry } from '../server/answers.ts'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
-import { CONFIG_NEEDS, ENTRIES, nameOfEntry } from './config-entry.ts'
+import { CONFIG_READ_PERMISSIONS, ENTRIES, nameOfEntry } from './config-entry.ts'
 
 export function ConfigPage({ datacenter }: { readonly datacenter: string }) {
   const live = useLive<readonly ConfigEntry[]>(apiPath(datacenter, `${ENTRIES}/`))
@@ -26,9 +26,9 @@ export function ConfigPage({ datacenter }: { readonly datacenter: string }) {
   return (
     <Page title="Config entries" datacenter={datacenter} actions={create}>
       <Search label="Search by kind or name" choices={[choice]} />
-      <Answer
+      <QueryResult
         live={live}
-        needs={CONFIG_NEEDS}
+        needs={CONFIG_READ_PERMISSIONS}
         isEmpty={(entries) => entries.length === 0}
         empty={
           <Notice title="No config entries yet">
@@ -37,12 +37,12 @@ export function ConfigPage({ datacenter }: { readonly datacenter: string }) {
         }
       >
         {(entries) => {
-          const kind = chosen(choice)
+          const kind = selectedValue(choice)
           const shown = entries
             .filter(({ Kind }) => kind === '' || kind === Kind)
-            .filter((entry) => `${entry.Kind} ${nameOfEntry(entry)}`.toLowerCase().includes(searched()))
+            .filter((entry) => `${entry.Kind} ${nameOfEntry(entry)}`.toLowerCase().includes(searchText()))
           return (
-            <FoundRows
+            <FilteredRows
               all={entries.length}
               one="config entry"
               many="config entries"
@@ -51,10 +51,10 @@ export function ConfigPage({ datacenter }: { readonly datacenter: string }) {
               keyOf={(entry) => `${entry.Kind}/${nameOfEntry(entry)}`}
             >
               {(entry) => <Row entry={entry} href={pathTo(datacenter, 'config', entry.Kind, nameOfEntry(entry))} />}
-            </FoundRows>
+            </FilteredRows>
           )
         }}
-      </Answer>
+      </QueryResult>
     </Page>
   )
 }
@@ -64,7 +64,7 @@ function Row({ entry, href }: { readonly entry: ConfigEntry; readonly href: stri
     <a href={href}>
       <bdi class="name">{nameOfEntry(entry)}</bdi>
       <span class="notes soft">{entry.Kind}</span>
-      {isOfKubernetes(entry.Meta) && <span class="badge">Managed by Kubernetes</span>}
+      {isManagedByKubernetes(entry.Meta) && <span class="badge">Managed by Kubernetes</span>}
     </a>
   )
 }

@@ -3,10 +3,10 @@
  */
 import { useState } from 'preact/hooks'
 import type { CertificateStatus } from '#client'
-import { type Health, Mark } from '../parts/health.tsx'
-import { When } from '../parts/parts.tsx'
+import { type Health, HealthMark } from '../parts/health.tsx'
+import { RelativeTime } from '../parts/parts.tsx'
 import { certificateName } from './certificate-names.ts'
-import type { View } from './federation.ts'
+import type { DatacenterView } from './federation.ts'
 
 const DAY_MS = 86_400_000
 /** The columns and their upper bounds in days. */
@@ -30,7 +30,7 @@ interface Listed extends CertificateStatus {
 }
 
 /** Shows the certificates that are in use. */
-export function Calendar({ views }: { readonly views: readonly View[] }) {
+export function Calendar({ views }: { readonly views: readonly DatacenterView[] }) {
   const all = views
     .flatMap(({ from, live: { value } }) =>
       (value?.Certificates ?? []).map((certificate): Listed => ({ ...certificate, datacenter: from })),
@@ -58,7 +58,7 @@ export function Calendar({ views }: { readonly views: readonly View[] }) {
 }
 
 /** All datacenters share the primary's roots, so they are shown only once. */
-function firstWithRoot(views: readonly View[]): string | undefined {
+function firstWithRoot(views: readonly DatacenterView[]): string | undefined {
   return views.find(({ live }) => live.value?.Certificates.some(({ Kind }) => Kind === 'root'))?.from
 }
 
@@ -88,11 +88,11 @@ function Group({ group }: { readonly group: readonly Listed[] }) {
   return (
     <details onToggle={({ currentTarget }) => setOpen(currentTarget.open)}>
       <summary>
-        <Mark health={HEALTH[first.State] ?? 'unknown'} words={first.Kind} />
+        <HealthMark health={HEALTH[first.State] ?? 'unknown'} words={first.Kind} />
         {group.length > 1 && <span class="badge">{group.length}</span>}
         <p class="soft">
           {group.length > 1 && 'earliest '}
-          <When at={first.NotAfter} />
+          <RelativeTime at={first.NotAfter} />
         </p>
       </summary>
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: a long list must be scrollable by keyboard */}
@@ -101,7 +101,7 @@ function Group({ group }: { readonly group: readonly Listed[] }) {
           <li key={`${certificate.datacenter} ${certificate.KeyID} ${certificate.Name}`}>
             <bdi>{certificateName(certificate) || certificate.Kind}</bdi>{' '}
             <span class="soft">
-              <bdi>{certificate.datacenter}</bdi>, <When at={certificate.NotAfter} />
+              <bdi>{certificate.datacenter}</bdi>, <RelativeTime at={certificate.NotAfter} />
             </span>
           </li>
         ))}

@@ -2,8 +2,8 @@
  * The datacenter selector. Switching datacenters stays on the same page.
  */
 import { useRef } from 'preact/hooks'
-import { address, sameIn } from '../parts/address.ts'
-import { Mark } from '../parts/health.tsx'
+import { currentRoute, samePageIn } from '../parts/address.ts'
+import { HealthMark } from '../parts/health.tsx'
 import { facts } from '../server/facts.ts'
 import { healthOfDatacenter, useDatacenters, useOwnStatus } from './federation.ts'
 
@@ -20,12 +20,12 @@ export function DatacenterMenu() {
   const list = useRef<HTMLDivElement>(null)
   const names = useDatacenters()
   const { value: status } = useOwnStatus()
-  const { datacenter: chosen } = address.value
+  const { datacenter: chosen } = currentRoute.value
   const healthIn = (name: string) => healthOfDatacenter(status?.Datacenters.find(({ Name }) => Name === name))
   return (
     <div class="datacenter">
       <button type="button" popovertarget="datacenters" aria-label={`Datacenter ${chosen}, choose another`}>
-        <Mark health={healthIn(chosen)} />
+        <HealthMark health={healthIn(chosen)} />
         <bdi class="name">{chosen}</bdi>
         <svg class="arrow" viewBox="0 0 16 16" aria-hidden="true">
           <path d="M4 6l4 4 4-4" />
@@ -37,11 +37,11 @@ export function DatacenterMenu() {
           {names.map((name) => (
             <li key={name}>
               <a
-                href={sameIn(name)}
+                href={samePageIn(name)}
                 aria-current={name === chosen ? 'true' : undefined}
                 onClick={() => list.current?.hidePopover()}
               >
-                <Mark health={healthIn(name)} />
+                <HealthMark health={healthIn(name)} />
                 <bdi class="name">{name}</bdi>
                 <Badges datacenter={name} />
               </a>

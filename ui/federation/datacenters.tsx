@@ -2,14 +2,14 @@
  * The table of the federation's datacenters.
  */
 
-import { Mark } from '../parts/health.tsx'
+import { HealthMark } from '../parts/health.tsx'
 import { facts } from '../server/facts.ts'
 import { Badges } from './datacenter-menu.tsx'
-import { healthOfDatacenter, statusOf, type View } from './federation.ts'
-import { Copies, Gateways, serversOf } from './status-parts.tsx'
+import { type DatacenterView, healthOfDatacenter, statusOf } from './federation.ts'
+import { Gateways, ReplicationState, serversOf } from './status-parts.tsx'
 
 /** Lists the datacenters, using each one's own view of itself if it is reachable. */
-export function Datacenters({ views }: { readonly views: readonly View[] }) {
+export function Datacenters({ views }: { readonly views: readonly DatacenterView[] }) {
   const hasOthers = views.length > 1
   return (
     <section aria-labelledby="datacenters-heading">
@@ -34,8 +34,8 @@ export function Datacenters({ views }: { readonly views: readonly View[] }) {
 }
 
 interface RowProps {
-  readonly view: View
-  readonly views: readonly View[]
+  readonly view: DatacenterView
+  readonly views: readonly DatacenterView[]
   readonly hasOthers: boolean
 }
 
@@ -47,7 +47,7 @@ function Row({ view: { from: name, live }, views, hasOthers }: RowProps) {
     <tr>
       <th scope="row">
         <span class="named">
-          <Mark health={healthOfDatacenter(status)} />
+          <HealthMark health={healthOfDatacenter(status)} />
           <span>
             <bdi>{name}</bdi> <Badges datacenter={name} />
           </span>
@@ -57,7 +57,7 @@ function Row({ view: { from: name, live }, views, hasOthers }: RowProps) {
       <td data-label="Mesh gateways">{status === undefined ? 'unknown' : <Gateways status={status} />}</td>
       {hasOthers && (
         <td data-label={`Replication from ${facts.primaryDatacenter}`}>
-          {copied !== undefined && <Copies status={copied} />}
+          {copied !== undefined && <ReplicationState status={copied} />}
         </td>
       )}
     </tr>

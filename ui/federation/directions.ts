@@ -3,7 +3,7 @@
  */
 import type { DatacenterStatus, FederationStatus } from '#client'
 import { type Health, worstFirst } from '../parts/health.tsx'
-import { healthOfDatacenter, type View } from './federation.ts'
+import { type DatacenterView, healthOfDatacenter } from './federation.ts'
 import { type DatacenterCoordinates, roundTripMs } from './round-trip.ts'
 
 /** One direction of a link. */
@@ -27,38 +27,41 @@ export interface Link {
   /** The health of the worse direction. */
   readonly health: Health
   /** Round-trip time between their servers; undefined if unknown. */
-  readonly tookMs: number | undefined
+  readonly rttMs: number | undefined
 }
 
 /** The link's total throughput in bytes per second, in both directions; undefined if no gateway reports traffic. */
 export function rateOf({ directions }: Link): number | undefined {
-  const told = directions.flatMap(({ traffic }) => (traffic === undefined ? [] : [traffic]))
-  if (told.length === 0) return undefined
-  return told.reduce((sum, { SentPerSecond, ReceivedPerSecond }) => sum + SentPerSecond + ReceivedPerSecond, 0)
+  const reported = directions.flatMap(({ traffic }) => (traffic === undefined ? [] : [traffic]))
+  if (reported.length === 0) return undefined
+  return reported.reduce((sum, { SentPerSecond, ReceivedPerSecond }) => sum + SentPerSecond + ReceivedPerSecond, 0)
 }
 
 /** Why a datacenter's view is unavailable, by HTTP status. */
-const UNKNOWN: Readonly<Record<number, string>> = { 403: 'permission denied', 501: 'not reported by Consul' }
+const UNKNOWN_REASONS: Readonly<Record<number, string>> = { 403: 'permission denied', 501: 'not reported by Consul' }
 
 /** One link for each pair of datacenters, the worst first. */
-export function linksOf(views: readonly View[], coordinates: readonly DatacenterCoordinates[]): readonly Link[] {
+export function linksOf(
+  views: readonly DatacenterView[],
+  coordinates: readonly DatacenterCoordinates[],
+): readonly Link[] {
   const links = views.flatMap((one, index) =>
     views.slice(index + 1).map((other): Link => {
       const directions = [directionOf(one, other.from), directionOf(other, one.from)] as const
       const [health = 'unknown'] = directions.map((direction) => direction.health).sort(worstFirst)
-      const tookMs = roundTripMs(coordinates, one.from, other.from)
-      return { key: `${one.from}~${other.from}`, directions, health, tookMs }
+      const rttMs = roundTripMs(coordinates, one.from, other.from)
+      return { key: `${one.from}~${other.from}`, directions, health, rttMs }
     }),
   )
   return links.sort((left, right) => worstFirst(left.health, right.health))
 }
 
-function directionOf({ from, live }: View, to: string): Direction {
+function directionOf({ from, live }: DatacenterView, to: string): Direction {
   const status = live.error === undefined ? live.value?.Datacenters.find(({ Name }) => Name === to) : undefined
   const traffic = live.error === undefined ? live.value?.Traffic[to] : undefined
   const known = (health: Health, words: string): Direction => ({ from, to, health, words, status, traffic })
   if (live.error !== undefined) {
-    return known('unknown', UNKNOWN[live.error.status] ?? `unknown: ${from} is not responding`)
+    return known('unknown', UNKNOWN_REASONS[live.error.status] ?? `unknown: ${from} is not responding`)
   }
   if (status === undefined) return known('unknown', live.value === undefined ? 'loading' : 'never connected')
   if (!status.RPC.OK) return known('critical', 'broken')

@@ -2,8 +2,8 @@
  * Summary of the services and nodes with failing health checks in any datacenter.
  */
 import { pathTo } from '../parts/address.ts'
-import { Mark } from '../parts/health.tsx'
-import { amount } from '../parts/parts.tsx'
+import { HealthMark } from '../parts/health.tsx'
+import { pluralize } from '../parts/parts.tsx'
 import { useLives } from '../server/live.ts'
 import { apiPath, withQuery } from '../server/request.ts'
 
@@ -33,7 +33,7 @@ export function Failures({ datacenters }: { readonly datacenters: readonly strin
   const all = withQuery(pathTo(first.datacenter, 'services'), { in: 'all', health: 'critical' })
   const words = (
     <>
-      {amount(count, 'failing check')}:{' '}
+      {pluralize(count, 'failing check')}:{' '}
       {found.slice(0, MAX_NAMED).map(({ Service, Node, datacenter }, index) => (
         <span key={`${datacenter} ${Service} ${Node}`}>
           {index > 0 && ', '}
@@ -54,7 +54,7 @@ export function Failures({ datacenters }: { readonly datacenters: readonly strin
   )
   return (
     <p class="failures">
-      <Mark health="critical" words={words} />
+      <HealthMark health="critical" words={words} />
     </p>
   )
 }

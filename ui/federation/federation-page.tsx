@@ -2,13 +2,13 @@
  * The front page: overall federation health, broken links with suggested fixes, and certificate expiry.
  */
 
-import { Mark } from '../parts/health.tsx'
-import { Answer, Page } from '../parts/parts.tsx'
+import { HealthMark } from '../parts/health.tsx'
+import { Page, QueryResult } from '../parts/parts.tsx'
 import { facts } from '../server/facts.ts'
 import { Calendar } from './calendar.tsx'
 import { Datacenters } from './datacenters.tsx'
 import { Failures } from './failures.tsx'
-import { useViews, type View } from './federation.ts'
+import { type DatacenterView, useViews } from './federation.ts'
 import { Problems, problemsIn } from './federation-problems.tsx'
 import { Links } from './links.tsx'
 import { Timeline } from './timeline.tsx'
@@ -20,7 +20,7 @@ export function FederationPage({ datacenter }: { readonly datacenter: string }) 
   const own = views.find(({ from }) => from === facts.datacenter)?.live ?? {}
   return (
     <Page title="Federation" datacenter={datacenter}>
-      <Answer live={own} needs="agent:read">
+      <QueryResult live={own} needs="agent:read">
         {() => (
           <>
             <Summary views={views} />
@@ -31,17 +31,17 @@ export function FederationPage({ datacenter }: { readonly datacenter: string }) 
             <Calendar views={views} />
           </>
         )}
-      </Answer>
+      </QueryResult>
     </Page>
   )
 }
 
 /** Whether a datacenter is reachable but denied the request or does not support it. */
-const isRefusal = (status: number): boolean => status === 403 || status === 501
+const isRejected = (status: number): boolean => status === 403 || status === 501
 
-function Summary({ views }: { readonly views: readonly View[] }) {
+function Summary({ views }: { readonly views: readonly DatacenterView[] }) {
   const problems = problemsIn(views)
-  const silent = views.filter(({ live }) => live.error !== undefined && !isRefusal(live.error.status))
+  const silent = views.filter(({ live }) => live.error !== undefined && !isRejected(live.error.status))
   const broken =
     brokenText(views) ??
     (silent.length > 0 ? `No response from ${silent.map(({ from }) => from).join(', ')}` : undefined)
@@ -50,7 +50,7 @@ function Summary({ views }: { readonly views: readonly View[] }) {
     return (
       <section aria-labelledby="problems-heading">
         <h2 id="problems-heading" class="verdict">
-          <Mark health="critical" words={broken ?? attention} />
+          <HealthMark health="critical" words={broken ?? attention} />
         </h2>
         {problems.length === 0 && <p>The links below show the cause and when it began.</p>}
         <Problems problems={problems} />
@@ -63,7 +63,7 @@ function Summary({ views }: { readonly views: readonly View[] }) {
       : `The federation is healthy: all ${views.length} datacenters are connected`
   return (
     <p class="verdict">
-      <Mark health="passing" words={words} />
+      <HealthMark health="passing" words={words} />
     </p>
   )
 }

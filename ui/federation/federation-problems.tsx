@@ -2,11 +2,11 @@
  * The list of federation problems with their suggested fixes, and the banner shown while the primary is unreachable.
  */
 
-import { Mark } from '../parts/health.tsx'
-import { When } from '../parts/parts.tsx'
+import { HealthMark } from '../parts/health.tsx'
+import { RelativeTime } from '../parts/parts.tsx'
 import { facts } from '../server/facts.ts'
-import { lacking } from '../server/request.ts'
-import type { View } from './federation.ts'
+import { degradedReason } from '../server/request.ts'
+import type { DatacenterView } from './federation.ts'
 
 const SINCE = /unreachable since (\S+)$/
 
@@ -15,7 +15,7 @@ const SINCE = /unreachable since (\S+)$/
  * meanwhile.
  */
 export function PrimaryBanner() {
-  const since = SINCE.exec(lacking.value)?.[1]
+  const since = SINCE.exec(degradedReason.value)?.[1]
   if (since === undefined) return null
   return (
     <div class="banner critical">
@@ -31,7 +31,7 @@ export function PrimaryBanner() {
       </p>
       {/* Outside the alert, or a screen reader would announce every update of the time. */}
       <p class="soft">
-        The connection was lost <When at={since} />.
+        The connection was lost <RelativeTime at={since} />.
       </p>
     </div>
   )
@@ -45,7 +45,7 @@ interface FederationProblem {
 }
 
 /** Collects the problems from all datacenters, merging identical ones. */
-export function problemsIn(views: readonly View[]): readonly FederationProblem[] {
+export function problemsIn(views: readonly DatacenterView[]): readonly FederationProblem[] {
   const found = views.flatMap(({ from, live: { value } }) =>
     [...(value?.Problems ?? []), ...(value?.Datacenters.flatMap(({ Problems }) => Problems) ?? [])].map((problem) => ({
       from,
@@ -66,7 +66,7 @@ export function Problems({ problems }: { readonly problems: readonly FederationP
       {problems.map(({ code, message, hint, seenFrom }) => (
         <li key={message} class="card problem">
           <h3>
-            <Mark health="critical" words={message} />
+            <HealthMark health="critical" words={message} />
           </h3>
           <p>
             <strong>Suggested fix:</strong> {hint}

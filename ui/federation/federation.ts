@@ -25,13 +25,13 @@ export function useOwnStatus(): Live<FederationStatus> {
 }
 
 /** One datacenter's view of the federation. */
-export interface View {
+export interface DatacenterView {
   readonly from: string
   readonly live: Live<FederationStatus>
 }
 
 /** Watches every datacenter's view of the federation. */
-export function useViews(): readonly View[] {
+export function useViews(): readonly DatacenterView[] {
   const names = useDatacenters()
   const paths = names.map((name) => (name === facts.datacenter ? STATUS : withQuery(STATUS, { dc: name })))
   const lives = useLives<FederationStatus>(paths)
@@ -39,7 +39,7 @@ export function useViews(): readonly View[] {
 }
 
 /** A datacenter's own status or, if it is unreachable, its status as seen by any other. */
-export function statusOf(name: string, views: readonly View[]): DatacenterStatus | undefined {
+export function statusOf(name: string, views: readonly DatacenterView[]): DatacenterStatus | undefined {
   const itselfFirst = views.toSorted((left, right) => Number(right.from === name) - Number(left.from === name))
   return itselfFirst.flatMap(({ live: { value, error } }) =>
     error === undefined ? (value?.Datacenters.filter(({ Name }) => Name === name) ?? []) : [],

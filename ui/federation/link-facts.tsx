@@ -3,28 +3,28 @@
  */
 import type { ComponentChildren } from 'preact'
 import type { DatacenterStatus } from '#client'
-import { Mark } from '../parts/health.tsx'
-import { amount, When } from '../parts/parts.tsx'
-import { Lasting, msText, rateText } from '../parts/units.tsx'
+import { HealthMark } from '../parts/health.tsx'
+import { pluralize, RelativeTime } from '../parts/parts.tsx'
+import { Elapsed, msText, rateText } from '../parts/units.tsx'
 import { certificateName } from './certificate-names.ts'
 import type { Direction, Link } from './directions.ts'
-import type { View } from './federation.ts'
-import { Copies, Gateways, serversOf } from './status-parts.tsx'
+import type { DatacenterView } from './federation.ts'
+import { Gateways, ReplicationState, serversOf } from './status-parts.tsx'
 
 /** Number of certificates shown per datacenter, earliest expiry first. */
 const MAX_CERTIFICATES = 2
 
-export function LinkFacts({ link, views }: { readonly link: Link; readonly views: readonly View[] }) {
-  const { directions, tookMs } = link
-  const told = (tell: (status: DatacenterStatus) => ComponentChildren) => (direction: Direction) =>
-    direction.status === undefined ? <span class="soft">unknown</span> : tell(direction.status)
+export function LinkFacts({ link, views }: { readonly link: Link; readonly views: readonly DatacenterView[] }) {
+  const { directions, rttMs: tookMs } = link
+  const withStatus = (render: (status: DatacenterStatus) => ComponentChildren) => (direction: Direction) =>
+    direction.status === undefined ? <span class="soft">unknown</span> : render(direction.status)
   const rows: readonly (readonly [string, (direction: Direction) => ComponentChildren])[] = [
     ['State', (direction) => <State direction={direction} />],
     ['Round trip', () => (tookMs === undefined ? <span class="soft">unknown</span> : msText(tookMs))],
     ['Gateway traffic', (direction) => <Traffic direction={direction} />],
-    ['Servers (gossip)', told(serversOf)],
-    ['Remote mesh gateways', told((status) => <Gateways status={status} />)],
-    ['Replication', told((status) => <Copies status={status} isDetailed />)],
+    ['Servers (gossip)', withStatus(serversOf)],
+    ['Remote mesh gateways', withStatus((status) => <Gateways status={status} />)],
+    ['Replication', withStatus((status) => <ReplicationState status={status} isDetailed />)],
     ['Next certificates to expire', ({ from }) => <Certificates view={views.find((view) => view.from === from)} />],
   ]
   return (
@@ -40,11 +40,11 @@ export function LinkFacts({ link, views }: { readonly link: Link; readonly views
         </tr>
       </thead>
       <tbody>
-        {rows.map(([name, tell]) => (
+        {rows.map(([name, render]) => (
           <tr key={name}>
             <th scope="row">{name}</th>
             {directions.map((direction) => (
-              <td key={direction.from}>{tell(direction)}</td>
+              <td key={direction.from}>{render(direction)}</td>
             ))}
           </tr>
         ))}
@@ -54,15 +54,15 @@ export function LinkFacts({ link, views }: { readonly link: Link; readonly views
 }
 
 function State({ direction: { health, words, status } }: { readonly direction: Direction }) {
-  if (status === undefined) return <Mark health={health} words={words} />
+  if (status === undefined) return <HealthMark health={health} words={words} />
   const { OK, Since, LastSuccessSeconds, LastError } = status.RPC
   return (
     <>
-      <Mark health={health} words={words} />
+      <HealthMark health={health} words={words} />
       <p class="soft said">
         {Since !== '' && (
           <>
-            for <Lasting since={Since} />,{' '}
+            for <Elapsed since={Since} />,{' '}
           </>
         )}
         {OK ? `last response ${ageOf(LastSuccessSeconds)}` : LastError}
@@ -77,7 +77,7 @@ function Traffic({ direction: { traffic } }: { readonly direction: Direction }) 
   return (
     <>
       {rateText(SentPerSecond)} sent, {rateText(ReceivedPerSecond)} received
-      <div class="soft">{amount(Connections, 'open connection')}</div>
+      <div class="soft">{pluralize(Connections, 'open connection')}</div>
     </>
   )
 }
@@ -87,7 +87,7 @@ function ageOf(seconds: number | null): string {
   return seconds < 1 ? 'just now' : `${Math.round(seconds)} s ago`
 }
 
-function Certificates({ view }: { readonly view: View | undefined }) {
+function Certificates({ view }: { readonly view: DatacenterView | undefined }) {
   const all = view?.live.value?.Certificates.filter(({ Active }) => Active) ?? []
   if (all.length === 0) return <span class="soft">unknown</span>
   return (
@@ -96,7 +96,7 @@ function Certificates({ view }: { readonly view: View | undefined }) {
         <li key={`${certificate.Kind} ${certificate.KeyID}`}>
           {certificate.Kind} <bdi>{certificateName(certificate)}</bdi>{' '}
           <span class="soft">
-            <When at={certificate.NotAfter} />
+            <RelativeTime at={certificate.NotAfter} />
           </span>
         </li>
       ))}

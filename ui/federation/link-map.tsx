@@ -5,11 +5,11 @@
 import type { RefObject } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { DatacenterStatus } from '#client'
-import { amount } from '../parts/parts.tsx'
+import { pluralize } from '../parts/parts.tsx'
 import { msText, rateText } from '../parts/units.tsx'
 import { type Link, rateOf } from './directions.ts'
 import { healthOfDatacenter } from './federation.ts'
-import { type Halves, halvesBetween, type Point, placesFor, type Sizes, sizesFor } from './map-places.ts'
+import { type Halves, halvesBetween, type MapSizes, type Point, positionsFor, sizesFor } from './map-places.ts'
 
 /** With more datacenters the lines cross, so only the selected link is labeled. */
 const MAX_LABELLED = 3
@@ -28,7 +28,7 @@ export interface LinkMapProps {
 export function LinkMap({ datacenters, links, chosen, onLink, onDatacenter }: LinkMapProps) {
   const drawing = useRef<SVGSVGElement>(null)
   const sizes = sizesFor(datacenters.length, useWidth(drawing))
-  const places = placesFor(datacenters.length, sizes)
+  const places = positionsFor(datacenters.length, sizes)
   const placeOf = (name: string) => places[datacenters.findIndex((each) => each.name === name)] ?? [0, 0]
   const halvesOf = ({ directions: [{ from, to }] }: Link) =>
     halvesBetween(placeOf(from), placeOf(to), sizes, datacenters.length)
@@ -44,7 +44,7 @@ export function LinkMap({ datacenters, links, chosen, onLink, onDatacenter }: Li
       {links.toReversed().map((link) => (
         // biome-ignore lint/a11y: the list beside the map has a button for each link
         <g key={link.key} class={link === chosen ? 'link chosen' : 'link'} onClick={() => onLink(link)}>
-          <title>{wordsOf(link)}</title>
+          <title>{tooltipOf(link)}</title>
           <Line link={link} halves={halvesOf(link)} />
         </g>
       ))}
@@ -55,7 +55,7 @@ export function LinkMap({ datacenters, links, chosen, onLink, onDatacenter }: Li
         // biome-ignore lint/a11y: the selector above the list offers each datacenter
         <g key={name} onClick={() => onDatacenter?.(name)}>
           <title>{name}</title>
-          <Place name={name} status={status} at={placeOf(name)} sizes={sizes} />
+          <DatacenterBox name={name} status={status} at={placeOf(name)} sizes={sizes} />
         </g>
       ))}
     </svg>
@@ -74,7 +74,7 @@ function useWidth(element: RefObject<Element>): number {
 }
 
 /** The link's tooltip, since there is no room for labels where lines cross. */
-function wordsOf({ directions, tookMs }: Link): string {
+function tooltipOf({ directions, rttMs: tookMs }: Link): string {
   const lines = directions.map(({ from, to, words }) => `${from} → ${to}: ${words}`)
   return [...lines, ...(tookMs === undefined ? [] : [`round trip ${msText(tookMs)}`])].join('\n')
 }
@@ -106,9 +106,9 @@ function Label({ link, at: [x, y] }: { readonly link: Link; readonly at: Point }
   if (link.health === 'critical') return null
   return (
     <>
-      {link.tookMs !== undefined && (
+      {link.rttMs !== undefined && (
         <text class="label" x={x} y={y + 4}>
-          {msText(link.tookMs)}
+          {msText(link.rttMs)}
         </text>
       )}
       {rate !== undefined && (
@@ -120,18 +120,21 @@ function Label({ link, at: [x, y] }: { readonly link: Link; readonly at: Point }
   )
 }
 
-interface PlaceProps {
+interface DatacenterBoxProps {
   readonly name: string
   readonly status: DatacenterStatus | undefined
   readonly at: Point
-  readonly sizes: Sizes
+  readonly sizes: MapSizes
 }
 
-function Place({ name, status, at: [x, y], sizes: { box, letters } }: PlaceProps) {
+function DatacenterBox({ name, status, at: [x, y], sizes: { box, letters } }: DatacenterBoxProps) {
   const [width, height] = box
   const gateways = status?.Gateways ?? []
-  const well = gateways.filter(({ Healthy }) => Healthy).length
-  const words = well === gateways.length ? amount(well, 'gateway') : `${well} of ${amount(gateways.length, 'gateway')}`
+  const healthy = gateways.filter(({ Healthy }) => Healthy).length
+  const words =
+    healthy === gateways.length
+      ? pluralize(healthy, 'gateway')
+      : `${healthy} of ${pluralize(gateways.length, 'gateway')}`
   return (
     <g class={`place ${healthOfDatacenter(status)}`} transform={`translate(${x - width / 2} ${y - height / 2})`}>
       <rect width={width} height={height} rx="8" />
@@ -139,7 +142,7 @@ function Place({ name, status, at: [x, y], sizes: { box, letters } }: PlaceProps
       <text class="name" x="26" y={height / 2 - 2}>
         {name.length > letters ? `${name.slice(0, letters - 1)}…` : name}
       </text>
-      <text class={well === gateways.length ? '' : well === 0 ? 'cut-off' : 'lacking'} x="26" y={height / 2 + 14}>
+      <text class={healthy === gateways.length ? '' : healthy === 0 ? 'cut-off' : 'lacking'} x="26" y={height / 2 + 14}>
         {words}
       </text>
     </g>

@@ -2,12 +2,12 @@
  * The links between datacenters: a map, a list sorted worst first, and the details of the selected link.
  */
 import { useRef } from 'preact/hooks'
-import { address, setParameter } from '../parts/address.ts'
-import { Mark } from '../parts/health.tsx'
-import { Lasting, msText } from '../parts/units.tsx'
+import { currentRoute, setParameter } from '../parts/address.ts'
+import { HealthMark } from '../parts/health.tsx'
+import { Elapsed, msText } from '../parts/units.tsx'
 import { useLive } from '../server/live.ts'
 import { type Link, linksOf } from './directions.ts'
-import { statusOf, type View } from './federation.ts'
+import { type DatacenterView, statusOf } from './federation.ts'
 import { LinkFacts } from './link-facts.tsx'
 import { LinkMap } from './link-map.tsx'
 import type { DatacenterCoordinates } from './round-trip.ts'
@@ -15,15 +15,15 @@ import type { DatacenterCoordinates } from './round-trip.ts'
 /** The map would be unreadable with more datacenters. */
 const MAX_DRAWN = 16
 /** With at least this many datacenters, the list can be filtered by datacenter. */
-const MANY = 4
+const MIN_FOR_FILTER = 4
 
 /** Shows connectivity between datacenters. The selection is stored in the URL. */
-export function Links({ views }: { readonly views: readonly View[] }) {
+export function Links({ views }: { readonly views: readonly DatacenterView[] }) {
   const { value: coordinates = [] } = useLive<readonly DatacenterCoordinates[]>('/v1/coordinate/datacenters')
   const links = linksOf(views, coordinates)
-  const { query } = address.value
+  const { query } = currentRoute.value
   const names = views.map(({ from }) => from)
-  const end = names.length < MANY ? undefined : names.find((name) => name === query.get('of'))
+  const end = names.length < MIN_FOR_FILTER ? undefined : names.find((name) => name === query.get('of'))
   const listed = links.filter(({ directions }) => end === undefined || directions.some(({ from }) => from === end))
   const chosen = listed.find(({ key }) => key === query.get('link')) ?? listed[0]
   const choose = ({ key }: Link) => setParameter('link', key)
@@ -45,12 +45,14 @@ export function Links({ views }: { readonly views: readonly View[] }) {
             links={listed}
             chosen={links.length > 1 ? chosen : undefined}
             onLink={chooseOnMap}
-            onDatacenter={names.length < MANY ? undefined : (name) => chooseEnd(name === end ? '' : name)}
+            onDatacenter={names.length < MIN_FOR_FILTER ? undefined : (name) => chooseEnd(name === end ? '' : name)}
           />
         )}
         {links.length > 1 && (
           <div class="list">
-            {names.length >= MANY && <Ends names={names} value={end ?? ''} onChoose={chooseEnd} />}
+            {names.length >= MIN_FOR_FILTER && (
+              <DatacenterFilter names={names} value={end ?? ''} onChoose={chooseEnd} />
+            )}
             <ul aria-labelledby="links-heading" ref={list}>
               {listed.map((link) => (
                 <li key={link.key}>
@@ -68,13 +70,13 @@ export function Links({ views }: { readonly views: readonly View[] }) {
   )
 }
 
-interface EndsProps {
+interface DatacenterFilterProps {
   readonly names: readonly string[]
   readonly value: string
   readonly onChoose: (name: string) => void
 }
 
-function Ends({ names, value, onChoose }: EndsProps) {
+function DatacenterFilter({ names, value, onChoose }: DatacenterFilterProps) {
   return (
     <label>
       Links of
@@ -92,12 +94,12 @@ function Ends({ names, value, onChoose }: EndsProps) {
 
 /** @param props.end - the datacenter that the list is filtered by, if any */
 function Row({ link, end }: { readonly link: Link; readonly end: string | undefined }) {
-  const { directions, health, tookMs } = link
+  const { directions, health, rttMs: tookMs } = link
   const names = directions.map(({ from }) => from).filter((name) => name !== end)
   const since = directions.find((direction) => direction.health === 'critical')?.status?.RPC.Since
   return (
     <>
-      <Mark health={health} />
+      <HealthMark health={health} />
       <span class="ends">
         {names.map((name, index) => (
           <span key={name}>
@@ -106,7 +108,7 @@ function Row({ link, end }: { readonly link: Link; readonly end: string | undefi
           </span>
         ))}
       </span>
-      <span class="soft">{since ? <Lasting since={since} /> : tookMs !== undefined && msText(tookMs)}</span>
+      <span class="soft">{since ? <Elapsed since={since} /> : tookMs !== undefined && msText(tookMs)}</span>
     </>
   )
 }

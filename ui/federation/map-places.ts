@@ -3,7 +3,7 @@
  */
 
 /** Sizes in SVG units, which equal pixels unless the map is scaled down. */
-export interface Sizes {
+export interface MapSizes {
   readonly width: number
   readonly height: number
   /** Width and height of a datacenter's box. */
@@ -13,19 +13,19 @@ export interface Sizes {
 }
 
 /** With at least this many datacenters, a straight line could pass behind another box. */
-const BENT = 7
+const MIN_COUNT_FOR_BEND = 7
 /** How far a bent line's midpoint is pulled toward the map's center, from 0 to 1. */
 const BEND = 0.18
 
 /** Minimum width of the map with two datacenters side by side. */
-const LEAST_WIDTH = 460
+const MIN_WIDTH = 460
 
 /**
  * Chooses sizes by the number of datacenters.
  * @param room - the available width in pixels
  */
-export function sizesFor(count: number, room: number): Sizes {
-  if (count === 2) return { width: Math.max(LEAST_WIDTH, room), height: 64, box: [190, 60], letters: 19 }
+export function sizesFor(count: number, room: number): MapSizes {
+  if (count === 2) return { width: Math.max(MIN_WIDTH, room), height: 64, box: [190, 60], letters: 19 }
   if (count <= 6) return { width: 600, height: 300, box: [160, 56], letters: 15 }
   return { width: 780, height: 560, box: [142, 48], letters: 13 }
 }
@@ -34,7 +34,7 @@ export function sizesFor(count: number, room: number): Sizes {
 export type Point = readonly [number, number]
 
 /** Places datacenters on an ellipse that touches all sides of the map. */
-export function placesFor(count: number, { width, height, box }: Sizes): readonly Point[] {
+export function positionsFor(count: number, { width, height, box }: MapSizes): readonly Point[] {
   const start = count === 2 ? Math.PI : -Math.PI / 2
   const points = Array.from({ length: count }, (_, index): Point => {
     const angle = start + (2 * Math.PI * index) / count
@@ -60,8 +60,8 @@ export interface Halves {
 }
 
 /** Builds the line between two points. With many datacenters it is bent to pass between the others. */
-export function halvesBetween(from: Point, to: Point, { width, height }: Sizes, count: number): Halves {
-  const bend = count < BENT ? 0 : BEND
+export function halvesBetween(from: Point, to: Point, { width, height }: MapSizes, count: number): Halves {
+  const bend = count < MIN_COUNT_FOR_BEND ? 0 : BEND
   const between = ([x1, y1]: Point, [x2, y2]: Point, share: number): Point => [
     x1 + (x2 - x1) * share,
     y1 + (y2 - y1) * share,

@@ -2,8 +2,8 @@
  * Components for a datacenter's status: servers, mesh gateways and replication.
  */
 import type { DatacenterStatus } from '#client'
-import { Mark } from '../parts/health.tsx'
-import { When } from '../parts/parts.tsx'
+import { HealthMark } from '../parts/health.tsx'
+import { RelativeTime } from '../parts/parts.tsx'
 
 /** The number of alive and failed servers in gossip. */
 export function serversOf({ Gossip: { Alive, Failed } }: DatacenterStatus): string {
@@ -17,7 +17,7 @@ export function Gateways({ status: { Gateways: gateways } }: { readonly status: 
     <ul>
       {gateways.map(({ Address, Healthy, LastError }) => (
         <li key={Address}>
-          <Mark health={Healthy ? 'passing' : 'critical'} words={Address} />
+          <HealthMark health={Healthy ? 'passing' : 'critical'} words={Address} />
           {LastError !== '' && <p class="soft said">{LastError}</p>}
         </li>
       ))}
@@ -28,14 +28,14 @@ export function Gateways({ status: { Gateways: gateways } }: { readonly status: 
 /** The label of a replicated type: "acl-policies" becomes "policies". */
 const wordsOf = (type: string) => type.replace(/^acl-/, '').replaceAll('-', ' ')
 
-interface CopiesProps {
+interface ReplicationStateProps {
   readonly status: DatacenterStatus
   /** Show each replicated type separately instead of a summary. */
   readonly isDetailed?: boolean
 }
 
 /** Shows the status of replication from a datacenter. */
-export function Copies({ status: { Replication }, isDetailed = false }: CopiesProps) {
+export function ReplicationState({ status: { Replication }, isDetailed = false }: ReplicationStateProps) {
   const types = Object.entries(Replication ?? {}).sort(([, left], [, right]) => right.LagSeconds - left.LagSeconds)
   const [worst] = types
   if (worst === undefined) return <span class="soft">none</span>
@@ -43,7 +43,7 @@ export function Copies({ status: { Replication }, isDetailed = false }: CopiesPr
   if (late.length === 0) {
     return (
       <>
-        <Mark health="passing" words="up to date" />
+        <HealthMark health="passing" words="up to date" />
         {isDetailed && <p class="soft">{types.map(([type]) => wordsOf(type)).join(', ')}</p>}
       </>
     )
@@ -52,10 +52,10 @@ export function Copies({ status: { Replication }, isDetailed = false }: CopiesPr
     <ul>
       {(isDetailed ? types : [worst]).map(([type, { LagSeconds, LastSuccess }]) => (
         <li key={type}>
-          <Mark health={LagSeconds > 0 ? 'warning' : 'passing'} words={isDetailed ? wordsOf(type) : 'behind'} />
+          <HealthMark health={LagSeconds > 0 ? 'warning' : 'passing'} words={isDetailed ? wordsOf(type) : 'behind'} />
           {LagSeconds > 0 && (
             <p class="soft">
-              {LastSuccess === '' ? 'not replicated yet' : ['as of ', <When key="at" at={LastSuccess} />]}
+              {LastSuccess === '' ? 'not replicated yet' : ['as of ', <RelativeTime key="at" at={LastSuccess} />]}
             </p>
           )}
         </li>

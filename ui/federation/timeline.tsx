@@ -2,9 +2,9 @@
  * Timeline of the changes recorded by the federation's datacenters, newest first.
  */
 import { useState } from 'preact/hooks'
-import { type Health, Mark } from '../parts/health.tsx'
-import { When } from '../parts/parts.tsx'
-import type { View } from './federation.ts'
+import { type Health, HealthMark } from '../parts/health.tsx'
+import { RelativeTime } from '../parts/parts.tsx'
+import type { DatacenterView } from './federation.ts'
 
 const SHOWN_FIRST = 6
 const HEALTH: Readonly<Record<string, Health>> = {
@@ -16,14 +16,14 @@ const HEALTH: Readonly<Record<string, Health>> = {
 }
 
 /** Lists the changes, each with the datacenter that reported it. */
-export function Timeline({ views }: { readonly views: readonly View[] }) {
+export function Timeline({ views }: { readonly views: readonly DatacenterView[] }) {
   const [isAll, setAll] = useState(false)
-  const told = views.flatMap(({ from, live: { value } }) => (value === undefined ? [] : [{ from, value }]))
-  const changes = told
+  const reported = views.flatMap(({ from, live: { value } }) => (value === undefined ? [] : [{ from, value }]))
+  const changes = reported
     .flatMap(({ from, value }) => value.Changes.map((change) => ({ from, ...change })))
     .sort((left, right) => (left.At < right.At ? 1 : -1))
   // Servers of earlier releases do not report this.
-  const since = told
+  const since = reported
     .map(({ value }) => value.ChangesSince)
     .sort()
     .at(-1)
@@ -36,7 +36,7 @@ export function Timeline({ views }: { readonly views: readonly View[] }) {
           {(isAll ? changes : changes.slice(0, SHOWN_FIRST)).map(({ from, At, Code, Message }) => (
             <li key={`${from} ${At} ${Message}`}>
               <span class="soft">
-                <When at={At} />
+                <RelativeTime at={At} />
               </span>
               <bdi>{from}</bdi>
               <Change health={HEALTH[Code]} words={Message} />
@@ -45,7 +45,8 @@ export function Timeline({ views }: { readonly views: readonly View[] }) {
         </ol>
       )}
       <p class="soft">
-        {changes.length === 0 && 'No changes. '}Servers hold this history in memory; it starts <When at={since} />.
+        {changes.length === 0 && 'No changes. '}Servers hold this history in memory; it starts{' '}
+        <RelativeTime at={since} />.
       </p>
       {changes.length > SHOWN_FIRST && (
         <button type="button" onClick={() => setAll(!isAll)}>
@@ -58,5 +59,5 @@ export function Timeline({ views }: { readonly views: readonly View[] }) {
 
 /** Only positive and negative changes get a health mark. */
 function Change({ health, words }: { readonly health: Health | undefined; readonly words: string }) {
-  return health === undefined ? <span class="plain">{words}</span> : <Mark health={health} words={words} />
+  return health === undefined ? <span class="plain">{words}</span> : <HealthMark health={health} words={words} />
 }

@@ -1,15 +1,15 @@
 /**
  * Summarizes the broken links between datacenters in one sentence.
  */
-import type { View } from './federation.ts'
+import type { DatacenterView } from './federation.ts'
 
 /** A broken direction of a link: source and destination. */
 type Broken = readonly [string, string]
 
 /** Describes the broken links; undefined if all responding datacenters can reach each other. */
-export function brokenText(views: readonly View[]): string | undefined {
-  const told = views.filter(({ live: { error } }) => error === undefined)
-  const broken = told.flatMap(({ from, live: { value } }) =>
+export function brokenText(views: readonly DatacenterView[]): string | undefined {
+  const responding = views.filter(({ live: { error } }) => error === undefined)
+  const broken = responding.flatMap(({ from, live: { value } }) =>
     (value?.Datacenters ?? []).filter(({ RPC }) => !RPC.OK).map(({ Name }): Broken => [from, Name]),
   )
   const [first] = broken
@@ -19,7 +19,7 @@ export function brokenText(views: readonly View[]): string | undefined {
   const links = new Set(broken.map((ends) => ends.toSorted().join()))
   if (links.size === 1) return `${from} and ${to} cannot reach each other`
   if (broken.every(([, other]) => other === to)) {
-    const isAlone = told.every((view) => view.from === to || broken.some(([one]) => one === view.from))
+    const isAlone = responding.every((view) => view.from === to || broken.some(([one]) => one === view.from))
     return isAlone ? `No datacenter can reach ${to}` : `${broken.length} datacenters cannot reach ${to}`
   }
   const common = first.find((name) => broken.every((ends) => ends.includes(name)))

@@ -3,32 +3,32 @@
  */
 import { useEffect, useState } from 'preact/hooks'
 import { useDatacenters } from '../federation/federation.ts'
-import { address, setParameter } from '../parts/address.ts'
-import { Mark } from '../parts/health.tsx'
-import { type Decision, type Pair, useDecisions } from './decisions.ts'
-import { callersOf, intentionAddress, nameOf } from './intention.ts'
+import { currentRoute, setParameter } from '../parts/address.ts'
+import { HealthMark } from '../parts/health.tsx'
+import { type Decision, type ServicePair, useDecisions } from './decisions.ts'
+import { callersOf, intentionUrl, nameOf } from './intention.ts'
 import { ServiceNames } from './intention-fields.tsx'
 
 /** Debounce for requests while the user types. */
-const PAUSE_MS = 300
+const DEBOUNCE_MS = 300
 
 /**
  * Takes a source service, its datacenter and a destination, and shows whether the call is allowed and by which
  * intention. The inputs are stored in the URL.
  */
-export function CallQuestion({ datacenter }: { readonly datacenter: string }) {
-  const { query } = address.value
+export function IntentionCheck({ datacenter }: { readonly datacenter: string }) {
+  const { query } = currentRoute.value
   const [source, destination] = [query.get('from') ?? '', query.get('to') ?? '']
   const sourceDatacenter = query.get('of') || datacenter
   const datacenters = [...new Set([...useDatacenters(), sourceDatacenter])]
   const [settled, setSettled] = useState({ source, destination })
   const [isUsed, setUsed] = useState(false)
   useEffect(() => {
-    const timer = setTimeout(() => setSettled({ source, destination }), PAUSE_MS)
+    const timer = setTimeout(() => setSettled({ source, destination }), DEBOUNCE_MS)
     return () => clearTimeout(timer)
   }, [source, destination])
   const isWhole = settled.source !== '' && settled.destination !== ''
-  const pair: Pair = { ...settled, sourceDatacenter }
+  const pair: ServicePair = { ...settled, sourceDatacenter }
   const decide = useDecisions(datacenter, isWhole ? [pair] : [])
   const isSettled = settled.source === source && settled.destination === destination
   const field = (word: string, name: string, label: string, value: string) => (
@@ -76,19 +76,19 @@ export function CallQuestion({ datacenter }: { readonly datacenter: string }) {
 function Verdict({ datacenter, decision }: { readonly datacenter: string; readonly decision: Decision }) {
   const { verdict, intention } = decision
   if (verdict === 'asking') return null
-  if (verdict === 'unknown') return <Mark health="unknown" words="Unknown: requires intentions:read" />
+  if (verdict === 'unknown') return <HealthMark health="unknown" words="Unknown: requires intentions:read" />
   const by =
     intention === undefined ? (
       'by the default policy'
     ) : (
-      <a href={intentionAddress(datacenter, intention)}>
+      <a href={intentionUrl(datacenter, intention)}>
         <bdi>{callersOf(intention)}</bdi> → <bdi>{nameOf(intention.DestinationName)}</bdi>
       </a>
     )
-  if (verdict === 'by request') return <Mark health="unknown" words={<>Depends on the request (L7): {by}</>} />
+  if (verdict === 'by request') return <HealthMark health="unknown" words={<>Depends on the request (L7): {by}</>} />
   const isAllowed = verdict === 'allowed'
   return (
-    <Mark
+    <HealthMark
       health={isAllowed ? 'passing' : 'critical'}
       words={
         <>

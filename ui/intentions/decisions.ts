@@ -2,14 +2,14 @@
  * Evaluates intentions for many service pairs with a single match query.
  */
 
-import { isOfKubernetes } from '../parts/kubernetes.tsx'
+import { isManagedByKubernetes } from '../parts/kubernetes.tsx'
 import type { Intention } from '../server/answers.ts'
 import { useLive } from '../server/live.ts'
 import { withQuery } from '../server/request.ts'
-import { holdsFrom, isSameName } from './intention.ts'
+import { appliesToDatacenter, isSameName } from './intention.ts'
 
 /** A call from a service in one datacenter to another service in any datacenter. */
-export interface Pair {
+export interface ServicePair {
   readonly source: string
   /** The caller's datacenter, which may differ from the page's. */
   readonly sourceDatacenter: string
@@ -31,13 +31,13 @@ export interface Decision {
 }
 
 /** Watches the intention decisions for these pairs in a datacenter. */
-export function useDecisions(datacenter: string, pairs: readonly Pair[]): (pair: Pair) => Decision {
+export function useDecisions(datacenter: string, pairs: readonly ServicePair[]): (pair: ServicePair) => Decision {
   const names = [...new Set(pairs.map(({ destination }) => destination))].sort()
   const query = new URLSearchParams([['by', 'destination'], ...names.map((name) => ['name', name]), ['dc', datacenter]])
   const { value, error } = useLive<Readonly<Record<string, readonly Intention[]>>>(
     names.length === 0 ? undefined : `/v1/connect/intentions/match?${query}`,
   )
-  const find = (pair: Pair) => decisive(value?.[pair.destination] ?? [], pair)
+  const find = (pair: ServicePair) => decisive(value?.[pair.destination] ?? [], pair)
   const undecided = value && pairs.find((pair) => find(pair) === undefined)
   const { value: byDefault } = useLive<{ readonly Allowed: boolean }>(
     undecided &&
@@ -51,7 +51,7 @@ export function useDecisions(datacenter: string, pairs: readonly Pair[]): (pair:
   return (pair) => {
     const intention = find(pair)
     const managed = value?.[pair.destination]?.find(
-      ({ DestinationName, Meta }) => isSameName(DestinationName, pair.destination) && isOfKubernetes(Meta),
+      ({ DestinationName, Meta }) => isSameName(DestinationName, pair.destination) && isManagedByKubernetes(Meta),
     )
     if (intention !== undefined) return { verdict: verdictOf(intention), intention, managed }
     if (value === undefined || byDefault === undefined) return { verdict: error === undefined ? 'asking' : 'unknown' }
@@ -60,10 +60,10 @@ export function useDecisions(datacenter: string, pairs: readonly Pair[]): (pair:
 }
 
 /** Picks the deciding intention from the destination's intentions, with the same precedence as the server. */
-function decisive(intentions: readonly Intention[], { source, sourceDatacenter }: Pair): Intention | undefined {
+function decisive(intentions: readonly Intention[], { source, sourceDatacenter }: ServicePair): Intention | undefined {
   const fitting = intentions
     .filter(({ SourceName, SourcePeer }) => !SourcePeer && (SourceName === '*' || isSameName(SourceName, source)))
-    .filter((each) => holdsFrom(each, sourceDatacenter))
+    .filter((each) => appliesToDatacenter(each, sourceDatacenter))
   // The list is sorted by precedence. An older entry may list a source in two letter cases; the stricter one wins.
   const [first] = fitting
   const equals = fitting.filter(

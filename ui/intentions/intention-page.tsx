@@ -2,17 +2,17 @@
  * The page to create, edit or delete an intention. Intentions managed by a Kubernetes custom resource are read-only.
  */
 import { useState } from 'preact/hooks'
-import { address, goTo, pathTo } from '../parts/address.ts'
+import { currentRoute, goTo, pathTo } from '../parts/address.ts'
 import { Dialog } from '../parts/dialog.tsx'
 import { useEdit } from '../parts/edit.ts'
-import { EditorButtons, Overtaken, SAVING } from '../parts/editor.tsx'
-import { isOfKubernetes, ManagedByKubernetes } from '../parts/kubernetes.tsx'
-import { Answer, Page } from '../parts/parts.tsx'
-import { Missing, useMay } from '../parts/rights.tsx'
+import { ConflictBanner, EditorButtons, SAVING } from '../parts/editor.tsx'
+import { isManagedByKubernetes, ManagedByKubernetes } from '../parts/kubernetes.tsx'
+import { Page, QueryResult } from '../parts/parts.tsx'
+import { MissingPermission, usePermission } from '../parts/rights.tsx'
 import type { Intention } from '../server/answers.ts'
 import { facts } from '../server/facts.ts'
 import { useLive } from '../server/live.ts'
-import { ask } from '../server/request.ts'
+import { apiRequest } from '../server/request.ts'
 import { addressedPath, bodyOf, callersOf, createIntention, draftOf, intentionPath, nameOf } from './intention.ts'
 import { IntentionFields } from './intention-fields.tsx'
 
@@ -25,7 +25,7 @@ interface IntentionProps {
 export function IntentionPage({ datacenter, names }: IntentionProps) {
   const isNew = names.length === 1 && names[0] === 'create'
   const live = useLive<Intention>(isNew ? undefined : addressedPath(datacenter, names))
-  const { query } = address.value
+  const { query } = currentRoute.value
   const begun = { SourceName: query.get('source') ?? '', DestinationName: query.get('destination') ?? '' }
   const { value } = live
   const title = value ? `${callersOf(value)} → ${nameOf(value.DestinationName)}` : 'Intention'
@@ -38,9 +38,9 @@ export function IntentionPage({ datacenter, names }: IntentionProps) {
       {isNew ? (
         <Editor datacenter={datacenter} intention={begun} isNew />
       ) : (
-        <Answer live={live} needs={`intentions:read on ${names.at(-1)}`}>
+        <QueryResult live={live} needs={`intentions:read on ${names.at(-1)}`}>
           {(intention) => <Editor datacenter={datacenter} intention={intention} isNew={false} />}
-        </Answer>
+        </QueryResult>
       )}
     </Page>
   )
@@ -56,36 +56,36 @@ function Editor({ datacenter, intention, isNew }: EditorProps) {
   const path = intentionPath(facts.primaryDatacenter, draftOf(intention))
   const edit = useEdit({ record: intention, draftOf, path })
   const { draft } = edit
-  const [said, setSaid] = useState('')
+  const [statusText, setStatusText] = useState('')
   const [isDeleting, setDeleting] = useState(false)
   const { source, sourceDatacenter, destination } = draft
-  const mayWrite = useMay({ datacenter, right: 'intention:write', on: destination })
-  const isManaged = isOfKubernetes(intention.Meta)
+  const mayWrite = usePermission({ datacenter, right: 'intention:write', on: destination })
+  const isManaged = isManagedByKubernetes(intention.Meta)
   const all = pathTo(datacenter, 'intentions')
 
   const save = async (event: SubmitEvent) => {
     event.preventDefault()
-    setSaid(SAVING)
+    setStatusText(SAVING)
     try {
       if (isNew) {
         await createIntention(datacenter, draft)
         return goTo(all)
       }
       await edit.save(bodyOf)
-      setSaid('Saved.')
+      setStatusText('Saved.')
     } catch (thrown) {
-      setSaid(`Not saved: ${(thrown as Error).message}`)
+      setStatusText(`Not saved: ${(thrown as Error).message}`)
     }
   }
   const remove = async () => {
-    await ask(intentionPath(datacenter, draft), { method: 'DELETE' })
+    await apiRequest(intentionPath(datacenter, draft), { method: 'DELETE' })
     goTo(all)
   }
   return (
     <>
       {isManaged && <ManagedByKubernetes kind="service-intentions" name={destination} meta={intention.Meta} />}
-      {!mayWrite && !isManaged && <Missing right="intention:write" on={destination} />}
-      {!isNew && said !== SAVING && edit.isOvertaken && <Overtaken onTake={edit.take} />}
+      {!mayWrite && !isManaged && <MissingPermission right="intention:write" on={destination} />}
+      {!isNew && statusText !== SAVING && edit.hasConflict && <ConflictBanner onMerge={edit.mergeTheirs} />}
       <form onSubmit={save}>
         <fieldset class="fields" disabled={isManaged || (!mayWrite && !isNew)}>
           <IntentionFields
@@ -93,7 +93,7 @@ function Editor({ datacenter, intention, isNew }: EditorProps) {
             isNamed={!isNew}
             onChange={(changed) => {
               edit.change(changed)
-              setSaid('')
+              setStatusText('')
             }}
           />
         </fieldset>
@@ -101,7 +101,7 @@ function Editor({ datacenter, intention, isNew }: EditorProps) {
           <EditorButtons
             isNew={isNew}
             isDisabled={!mayWrite}
-            said={said}
+            statusText={statusText}
             onDelete={isNew || !mayWrite ? undefined : () => setDeleting(true)}
           />
         )}
@@ -109,7 +109,7 @@ function Editor({ datacenter, intention, isNew }: EditorProps) {
       {isDeleting && (
         <Dialog
           title="Delete this intention?"
-          does="Delete"
+          confirmLabel="Delete"
           isDangerous
           onDone={remove}
           onClose={() => setDeleting(false)}

@@ -3,7 +3,7 @@
  */
 import { pathTo } from '../parts/address.ts'
 import type { Intention, Permission } from '../server/answers.ts'
-import { apiPath, ask, isThere, withQuery } from '../server/request.ts'
+import { apiPath, apiRequest, existsAt, withQuery } from '../server/request.ts'
 
 const ALL = '/v1/connect/intentions'
 
@@ -55,7 +55,7 @@ export function addressedPath(datacenter: string, [first = '', second, third = '
 }
 
 /** The UI URL of one intention. */
-export function intentionAddress(datacenter: string, intention: Intention): string {
+export function intentionUrl(datacenter: string, intention: Intention): string {
   const { SourceName, SourceDatacenter, DestinationName } = intention
   return pathTo(datacenter, 'intentions', SourceName, DestinationName, ...(SourceDatacenter ? [SourceDatacenter] : []))
 }
@@ -67,8 +67,8 @@ export function intentionAddress(datacenter: string, intention: Intention): stri
 export async function createIntention(datacenter: string, draft: IntentionDraft): Promise<void> {
   const path = intentionPath(datacenter, draft)
   const body = JSON.stringify(bodyOf(draft))
-  if (await isThere(path)) throw new Error('This intention already exists: edit it instead')
-  await ask(withQuery(path, { cas: 0 }), { method: 'PUT', body })
+  if (await existsAt(path)) throw new Error('This intention already exists: edit it instead')
+  await apiRequest(withQuery(path, { cas: 0 }), { method: 'PUT', body })
 }
 
 /**
@@ -89,7 +89,7 @@ export function isSameName(one: string, other: string): boolean {
 }
 
 /** Whether an intention applies to callers in a datacenter: it names that datacenter or none. */
-export function holdsFrom({ SourceDatacenter }: Intention, datacenter: string): boolean {
+export function appliesToDatacenter({ SourceDatacenter }: Intention, datacenter: string): boolean {
   return !SourceDatacenter || isSameName(SourceDatacenter, datacenter)
 }
 

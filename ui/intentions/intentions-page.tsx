@@ -3,14 +3,14 @@
  */
 import { useMemo } from 'preact/hooks'
 import { goTo, pathTo } from '../parts/address.ts'
-import { isOfKubernetes } from '../parts/kubernetes.tsx'
-import { Answer, amount, Notice, Page } from '../parts/parts.tsx'
-import { chosen, FoundRows, Search, searched } from '../parts/search.tsx'
+import { isManagedByKubernetes } from '../parts/kubernetes.tsx'
+import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
+import { FilteredRows, Search, searchText, selectedValue } from '../parts/search.tsx'
 import type { Intention } from '../server/answers.ts'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
-import { CallQuestion } from './call-question.tsx'
-import { callersOf, intentionAddress, nameOf } from './intention.ts'
+import { IntentionCheck } from './call-question.tsx'
+import { callersOf, intentionUrl, nameOf } from './intention.ts'
 
 const CALLS = {
   name: 'calls',
@@ -31,9 +31,9 @@ export function IntentionsPage({ datacenter }: { readonly datacenter: string }) 
         Intentions control which services can call each other, in all datacenters. The most specific one applies; if
         none matches, the default policy decides.
       </p>
-      <CallQuestion datacenter={datacenter} />
+      <IntentionCheck datacenter={datacenter} />
       <Search label="Search by service" choices={[CALLS]} />
-      <Answer
+      <QueryResult
         live={live}
         needs="intentions:read"
         isEmpty={(intentions) => intentions.length === 0}
@@ -44,7 +44,7 @@ export function IntentionsPage({ datacenter }: { readonly datacenter: string }) 
         }
       >
         {(intentions) => <List datacenter={datacenter} intentions={intentions} />}
-      </Answer>
+      </QueryResult>
     </Page>
   )
 }
@@ -55,7 +55,7 @@ function actionOf({ Action }: Intention): string {
 }
 
 function List({ datacenter, intentions }: { readonly datacenter: string; readonly intentions: readonly Intention[] }) {
-  const [text, action] = [searched(), chosen(CALLS)]
+  const [text, action] = [searchText(), selectedValue(CALLS)]
   const shown = useMemo(
     () =>
       intentions
@@ -67,7 +67,7 @@ function List({ datacenter, intentions }: { readonly datacenter: string; readonl
     [intentions, text, action],
   )
   return (
-    <FoundRows
+    <FilteredRows
       all={intentions.length}
       one="intention"
       label="Intentions"
@@ -75,7 +75,7 @@ function List({ datacenter, intentions }: { readonly datacenter: string; readonl
       keyOf={(each) => `${each.SourceName} ${each.DestinationName} ${each.SourceDatacenter ?? ''}`}
     >
       {(intention) => <IntentionRow datacenter={datacenter} intention={intention} />}
-    </FoundRows>
+    </FilteredRows>
   )
 }
 
@@ -87,9 +87,9 @@ interface IntentionRowProps {
 export function IntentionRow({ datacenter, intention }: IntentionRowProps) {
   const { DestinationName, Permissions, Description = '', Meta } = intention
   const action = actionOf(intention)
-  const notes = [action === 'requests' ? amount(Permissions?.length ?? 0, 'permission') : '', Description]
+  const notes = [action === 'requests' ? pluralize(Permissions?.length ?? 0, 'permission') : '', Description]
   return (
-    <a href={intentionAddress(datacenter, intention)}>
+    <a href={intentionUrl(datacenter, intention)}>
       <span class={`badge action ${action}`}>{action === 'requests' ? 'per request' : action}</span>
       <span class="name pair">
         <bdi>{callersOf(intention)}</bdi>
@@ -98,7 +98,7 @@ export function IntentionRow({ datacenter, intention }: IntentionRowProps) {
         <bdi>{nameOf(DestinationName)}</bdi>
       </span>
       <span class="notes soft">{notes.filter((note) => note !== '').join(' · ')}</span>
-      {isOfKubernetes(Meta) && <span class="badge">Managed by Kubernetes</span>}
+      {isManagedByKubernetes(Meta) && <span class="badge">Managed by Kubernetes</span>}
     </a>
   )
 }

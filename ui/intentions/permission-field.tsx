@@ -2,7 +2,7 @@
  * Form field for an intention's L7 permissions, which allow or deny requests and are evaluated in order.
  */
 
-import { Chosen } from '../parts/chosen.tsx'
+import { MultiSelect } from '../parts/chosen.tsx'
 import type { HeaderCondition, Permission, RequestConditions } from '../server/answers.ts'
 import { HeaderRow } from './header-field.tsx'
 
@@ -124,9 +124,9 @@ function PermissionCard({ number, permission, onChange }: CardProps) {
           />
         )}
       </div>
-      <Chosen
+      <MultiSelect
         label="the method"
-        adds="Only"
+        addLabel="Only"
         none="is any"
         values={http.Methods ?? []}
         options={METHOD_NAMES}

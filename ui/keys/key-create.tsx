@@ -4,8 +4,8 @@
 import { useState } from 'preact/hooks'
 import { goTo } from '../parts/address.ts'
 import { CodeField } from '../parts/code-field.tsx'
-import { Missing, useMay } from '../parts/rights.tsx'
-import { keyAddress, keyPath, languageOf, writeKey } from './keys.ts'
+import { MissingPermission, usePermission } from '../parts/rights.tsx'
+import { keyPath, keyUrl, languageOf, writeKey } from './keys.ts'
 
 interface CreateProps {
   readonly datacenter: string
@@ -19,13 +19,13 @@ export function CreateKey({ datacenter, folder }: CreateProps) {
   const [value, setValue] = useState('')
   const [problem, setProblem] = useState('')
   const key = folder + name
-  const mayWrite = useMay({ datacenter, right: 'key:write', on: key })
+  const mayWrite = usePermission({ datacenter, right: 'key:write', on: key })
   const isFolder = name.endsWith('/')
   const submit = async (event: SubmitEvent) => {
     event.preventDefault()
     try {
       const made = await writeKey(keyPath(datacenter, key), 0, { method: 'PUT', body: isFolder ? '' : value })
-      if (made) goTo(keyAddress(datacenter, key))
+      if (made) goTo(keyUrl(datacenter, key))
       else
         setProblem(`This ${isFolder ? 'folder' : 'key'} already exists: choose another name, or open the existing one.`)
     } catch (thrown) {
@@ -53,12 +53,12 @@ export function CreateKey({ datacenter, folder }: CreateProps) {
         slash to create an empty folder.
       </p>
       {!isFolder && <CodeField label="Value" text={value} language={languageOf(name, value)} onInput={setValue} />}
-      {!mayWrite && <Missing right="key:write" on={key} />}
+      {!mayWrite && <MissingPermission right="key:write" on={key} />}
       <footer>
         <button type="submit" class="main" disabled={!mayWrite}>
           {isFolder ? 'Create the folder' : 'Create'}
         </button>
-        <button type="button" onClick={() => goTo(keyAddress(datacenter, folder))}>
+        <button type="button" onClick={() => goTo(keyUrl(datacenter, folder))}>
           Cancel
         </button>
         <span class="wrong" role="alert">

@@ -4,13 +4,13 @@
 import { useState } from 'preact/hooks'
 import { goTo, pathTo } from '../parts/address.ts'
 import type { Language } from '../parts/languages.ts'
-import { Answer, amount, Copyable, Facts } from '../parts/parts.tsx'
-import { Missing, useMay } from '../parts/rights.tsx'
+import { Copyable, DefinitionList, pluralize, QueryResult } from '../parts/parts.tsx'
+import { MissingPermission, usePermission } from '../parts/rights.tsx'
 import { TextEditor } from '../parts/text-editor.tsx'
 import type { KeyEntry, Session } from '../server/answers.ts'
 import { useLive } from '../server/live.ts'
 import { apiPath, withQuery } from '../server/request.ts'
-import { bytesOf, folderOf, keyAddress, keyPath, languageOf, textOf, writeKey } from './keys.ts'
+import { bytesOf, folderOf, keyPath, keyUrl, languageOf, textOf, writeKey } from './keys.ts'
 
 /** Number of bytes shown for a binary value. */
 const MAX_BYTES_SHOWN = 256
@@ -23,14 +23,14 @@ interface KeyProps {
 export function KeyEditor({ datacenter, name }: KeyProps) {
   const live = useLive<readonly KeyEntry[]>(keyPath(datacenter, name))
   return (
-    <Answer live={live} needs={`key:read on ${name}`}>
+    <QueryResult live={live} needs={`key:read on ${name}`}>
       {([entry]) => entry && <Editor datacenter={datacenter} name={name} entry={entry} />}
-    </Answer>
+    </QueryResult>
   )
 }
 
 function Editor({ datacenter, name, entry }: KeyProps & { readonly entry: KeyEntry }) {
-  const mayWrite = useMay({ datacenter, right: 'key:write', on: name })
+  const mayWrite = usePermission({ datacenter, right: 'key:write', on: name })
   const [chosen, setChosen] = useState<Language | 'text'>()
   const path = keyPath(datacenter, name)
   const bytes = bytesOf(entry.Value)
@@ -39,8 +39,8 @@ function Editor({ datacenter, name, entry }: KeyProps & { readonly entry: KeyEnt
   const language = chosen ?? languageOf(name, text ?? '') ?? 'text'
   return (
     <>
-      {!mayWrite && <Missing right="key:write" on={name} />}
-      <Facts
+      {!mayWrite && <MissingPermission right="key:write" on={name} />}
+      <DefinitionList
         rows={[
           ['Key', <Copyable key="key" text={name} />],
           ['Locked by', entry.Session ? <Lock key="lock" datacenter={datacenter} session={entry.Session} /> : ''],
@@ -58,7 +58,7 @@ function Editor({ datacenter, name, entry }: KeyProps & { readonly entry: KeyEnt
         isReadOnly={!mayWrite}
         save={(body, over) => writeKey(withQuery(path, { flags: entry.Flags }), over, { method: 'PUT', body })}
         remove={(over) => writeKey(path, over, { method: 'DELETE' })}
-        onDeleted={() => goTo(keyAddress(datacenter, folderOf(name)))}
+        onDeleted={() => goTo(keyUrl(datacenter, folderOf(name)))}
       />
     </>
   )
@@ -109,7 +109,8 @@ function Bytes({ bytes }: { readonly bytes: Uint8Array }) {
   return (
     <section aria-label="Value">
       <p>
-        This value is binary: {amount(bytes.length, 'byte')}. Editing it here would corrupt it; use the CLI or the API.
+        This value is binary: {pluralize(bytes.length, 'byte')}. Editing it here would corrupt it; use the CLI or the
+        API.
       </p>
       <pre>
         {shown.join(' ')}

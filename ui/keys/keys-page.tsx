@@ -5,14 +5,14 @@ import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { goTo } from '../parts/address.ts'
 import { Dialog } from '../parts/dialog.tsx'
-import { Answer, amount, Notice, Page } from '../parts/parts.tsx'
-import { useMay } from '../parts/rights.tsx'
-import { FoundRows, Search, searched } from '../parts/search.tsx'
+import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
+import { usePermission } from '../parts/rights.tsx'
+import { FilteredRows, Search, searchText } from '../parts/search.tsx'
 import { useLive } from '../server/live.ts'
-import { ask, RequestError } from '../server/request.ts'
+import { apiRequest, RequestError } from '../server/request.ts'
 import { CreateKey } from './key-create.tsx'
 import { KeyEditor } from './key-editor.tsx'
-import { folderOf, keyAddress, keyPath } from './keys.ts'
+import { folderOf, keyPath, keyUrl } from './keys.ts'
 
 interface KeysProps {
   readonly datacenter: string
@@ -29,7 +29,11 @@ export function KeysPage({ datacenter, names }: KeysProps) {
   if (last === 'create') {
     const folder = before === '' ? '' : `${before}/`
     return (
-      <Page title="Create a key" datacenter={datacenter} above={<Above datacenter={datacenter} folder={folder} />}>
+      <Page
+        title="Create a key"
+        datacenter={datacenter}
+        above={<Breadcrumbs datacenter={datacenter} folder={folder} />}
+      >
         <CreateKey datacenter={datacenter} folder={folder} />
       </Page>
     )
@@ -40,7 +44,7 @@ export function KeysPage({ datacenter, names }: KeysProps) {
       <Page
         title={before.slice(folder.length)}
         datacenter={datacenter}
-        above={<Above datacenter={datacenter} folder={folder} />}
+        above={<Breadcrumbs datacenter={datacenter} folder={folder} />}
       >
         <KeyEditor datacenter={datacenter} name={before} />
       </Page>
@@ -49,18 +53,18 @@ export function KeysPage({ datacenter, names }: KeysProps) {
   return <Folder datacenter={datacenter} folder={key.slice(0, key.length - last.length)} />
 }
 
-function Above({ datacenter, folder }: { readonly datacenter: string; readonly folder: string }) {
+function Breadcrumbs({ datacenter, folder }: { readonly datacenter: string; readonly folder: string }) {
   const parts = folder.split('/').slice(0, -1)
   return (
     <>
-      <a href={keyAddress(datacenter, '')}>Key/Value</a>
+      <a href={keyUrl(datacenter, '')}>Key/Value</a>
       {parts.map((part, index) => {
         const path = `${parts.slice(0, index + 1).join('/')}/`
         return (
           <span key={path}>
             {' '}
             <span aria-hidden="true">›</span>{' '}
-            <a href={keyAddress(datacenter, path)}>
+            <a href={keyUrl(datacenter, path)}>
               <bdi>{part || '/'}</bdi>
             </a>
           </span>
@@ -78,7 +82,7 @@ interface FolderProps {
 
 function Folder({ datacenter, folder }: FolderProps) {
   const live = useLive<readonly string[]>(keyPath(datacenter, folder, { keys: '', separator: '/' }))
-  const mayWrite = useMay({ datacenter, right: 'key:write', on: folder })
+  const mayWrite = usePermission({ datacenter, right: 'key:write', on: folder })
   const [isDeleting, setDeleting] = useState(false)
   const isRoot = folder === ''
   const actions: ComponentChildren = (
@@ -88,7 +92,7 @@ function Folder({ datacenter, folder }: FolderProps) {
           Delete the folder
         </button>
       )}
-      <button type="button" class="main" onClick={() => goTo(`${keyAddress(datacenter, folder)}create`)}>
+      <button type="button" class="main" onClick={() => goTo(`${keyUrl(datacenter, folder)}create`)}>
         Create
       </button>
     </div>
@@ -97,11 +101,11 @@ function Folder({ datacenter, folder }: FolderProps) {
     <Page
       title={isRoot ? 'Key/Value' : (folder.split('/').at(-2) ?? folder)}
       datacenter={datacenter}
-      above={isRoot ? undefined : <Above datacenter={datacenter} folder={folderOf(folder)} />}
+      above={isRoot ? undefined : <Breadcrumbs datacenter={datacenter} folder={folderOf(folder)} />}
       actions={actions}
     >
       <Search label="Search in this folder" choices={[]} />
-      <Answer
+      <QueryResult
         live={live}
         needs={isRoot ? 'key:read' : `key:read on ${folder}`}
         isEmpty={(keys) => keys.every((key) => key === folder)}
@@ -112,25 +116,25 @@ function Folder({ datacenter, folder }: FolderProps) {
         }
       >
         {(keys) => <List datacenter={datacenter} folder={folder} keys={keys.filter((key) => key !== folder)} />}
-      </Answer>
+      </QueryResult>
       {isDeleting && <DeleteFolder datacenter={datacenter} folder={folder} onClose={() => setDeleting(false)} />}
     </Page>
   )
 }
 
 function List({ datacenter, folder, keys }: FolderProps & { readonly keys: readonly string[] }) {
-  const shown = keys.filter((key) => key.slice(folder.length).toLowerCase().includes(searched()))
+  const shown = keys.filter((key) => key.slice(folder.length).toLowerCase().includes(searchText()))
   // List folders first.
   const sorted = [...shown.filter((key) => key.endsWith('/')), ...shown.filter((key) => !key.endsWith('/'))]
   return (
-    <FoundRows all={keys.length} one="entry" many="entries" label="Keys" items={sorted} keyOf={(key) => key}>
+    <FilteredRows all={keys.length} one="entry" many="entries" label="Keys" items={sorted} keyOf={(key) => key}>
       {(key) => (
-        <a href={keyAddress(datacenter, key)}>
+        <a href={keyUrl(datacenter, key)}>
           <span class="kind soft">{key.endsWith('/') ? 'Folder' : 'Key'}</span>
           <bdi class="name">{key.slice(folder.length)}</bdi>
         </a>
       )}
-    </FoundRows>
+    </FilteredRows>
   )
 }
 
@@ -139,7 +143,8 @@ function DeleteFolder({ datacenter, folder, onClose }: FolderProps & { readonly 
   const [count, setCount] = useState<number>()
   const [problem, setProblem] = useState('')
   useEffect(() => {
-    const counted = async () => setCount((await (await ask(keyPath(datacenter, folder, { keys: '' }))).json()).length)
+    const counted = async () =>
+      setCount((await (await apiRequest(keyPath(datacenter, folder, { keys: '' }))).json()).length)
     counted().catch((thrown: Error) => {
       const isEmpty = thrown instanceof RequestError && thrown.status === 404
       if (isEmpty) setCount(0)
@@ -147,8 +152,8 @@ function DeleteFolder({ datacenter, folder, onClose }: FolderProps & { readonly 
     })
   }, [])
   const done = async () => {
-    await ask(keyPath(datacenter, folder, { recurse: '' }), { method: 'DELETE' })
-    goTo(keyAddress(datacenter, folderOf(folder)))
+    await apiRequest(keyPath(datacenter, folder, { recurse: '' }), { method: 'DELETE' })
+    goTo(keyUrl(datacenter, folderOf(folder)))
   }
   if (problem !== '') {
     return (
@@ -159,7 +164,13 @@ function DeleteFolder({ datacenter, folder, onClose }: FolderProps & { readonly 
   }
   if (count === undefined) return null
   return (
-    <Dialog title={`Delete ${amount(count, 'key')}?`} does="Delete" isDangerous onDone={done} onClose={onClose}>
+    <Dialog
+      title={`Delete ${pluralize(count, 'key')}?`}
+      confirmLabel="Delete"
+      isDangerous
+      onDone={done}
+      onClose={onClose}
+    >
       <p>
         Everything in <bdi>{folder}</bdi> and its subfolders will be deleted.
       </p>

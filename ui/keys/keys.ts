@@ -3,7 +3,7 @@
  */
 import { pathTo } from '../parts/address.ts'
 import type { Language } from '../parts/languages.ts'
-import { ask, withQuery } from '../server/request.ts'
+import { apiRequest, withQuery } from '../server/request.ts'
 
 /**
  * Splits a key into URL segments. A key with a "." or ".." segment stays in one piece with encoded slashes, because the
@@ -21,7 +21,7 @@ export function keyPath(
 }
 
 /** The UI URL of a folder, which ends in a slash, or of a key, which ends in "/edit". */
-export function keyAddress(datacenter: string, key: string): string {
+export function keyUrl(datacenter: string, key: string): string {
   return pathTo(datacenter, 'kv', ...partsOf(key), ...(key === '' || key.endsWith('/') ? [] : ['edit']))
 }
 
@@ -32,7 +32,7 @@ export function folderOf(key: string): string {
 
 /** Writes or deletes with check-and-set (0 creates the key), and returns whether that succeeded. */
 export async function writeKey(path: string, cas: number, how: { method: 'PUT' | 'DELETE'; body?: string }) {
-  return (await (await ask(withQuery(path, { cas }), how)).json()) === true
+  return (await (await apiRequest(withQuery(path, { cas }), how)).json()) === true
 }
 
 /** Guesses a value's language from the key's extension, or else from the start of the value. */

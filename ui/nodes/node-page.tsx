@@ -2,8 +2,8 @@
  * The node detail page, with tabs for health checks, service instances, round-trip times, lock sessions and metadata.
  */
 import { pathTo } from '../parts/address.ts'
-import { Checks, HEALTH_WORDS, healthOfChecks, Mark } from '../parts/health.tsx'
-import { Answer, Copyable, Facts, Notice, Page } from '../parts/parts.tsx'
+import { Checks, HEALTH_LABELS, HealthMark, healthOfChecks } from '../parts/health.tsx'
+import { Copyable, DefinitionList, Notice, Page, QueryResult } from '../parts/parts.tsx'
 import { Rows } from '../parts/rows.tsx'
 import { Tabs } from '../parts/tabs.tsx'
 import type { Check, NodeServices } from '../server/answers.ts'
@@ -47,7 +47,7 @@ export function NodePage({ datacenter, node, tab }: NodeProps & { readonly tab: 
   }
   return (
     <Page title={node} datacenter={datacenter} isName above={<a href={pathTo(datacenter, 'nodes')}>Nodes</a>}>
-      <Answer
+      <QueryResult
         live={services}
         needs={`node:read on ${node}`}
         needsForAll={shown === 'service-instances' ? 'service:read' : ''}
@@ -63,9 +63,9 @@ export function NodePage({ datacenter, node, tab }: NodeProps & { readonly tab: 
               at={hrefOf(shown)}
             />
             {shown === 'health-checks' && (
-              <Answer live={checks} needs={`node:read on ${node}`} needsForAll="service:read">
+              <QueryResult live={checks} needs={`node:read on ${node}`} needsForAll="service:read">
                 {(all) => <Checks checks={all} hrefOf={(service) => pathTo(datacenter, 'services', service)} />}
-              </Answer>
+              </QueryResult>
             )}
             {shown === 'service-instances' && (
               <Running datacenter={datacenter} node={node} services={running} checks={checks.value ?? []} />
@@ -75,14 +75,14 @@ export function NodePage({ datacenter, node, tab }: NodeProps & { readonly tab: 
             {shown === 'metadata' && <Metadata meta={value?.Node?.Meta ?? {}} />}
           </>
         )}
-      </Answer>
+      </QueryResult>
     </Page>
   )
 }
 
 function Metadata({ meta }: { readonly meta: Readonly<Record<string, string>> }) {
   const rows = Object.entries(meta).filter(([, value]) => value !== '')
-  return rows.length === 0 ? <Notice title="No metadata" /> : <Facts rows={rows} />
+  return rows.length === 0 ? <Notice title="No metadata" /> : <DefinitionList rows={rows} />
 }
 
 interface SummaryProps {
@@ -97,7 +97,7 @@ function Summary({ datacenter, value, checks }: SummaryProps) {
   const server = value?.Services?.find(({ Service }) => Service === 'consul')
   return (
     <p class="summary">
-      <Mark health={health} words={HEALTH_WORDS[health]} />
+      <HealthMark health={health} words={HEALTH_LABELS[health]} />
       {server !== undefined && <ServerBadge datacenter={datacenter} address={hostPort(Address, server.Port)} />}
       <Copyable text={Address} />
       {ID !== '' && <Copyable text={ID} />}
@@ -126,7 +126,7 @@ function Running({ datacenter, node, services, checks }: RunningProps) {
     <Rows label="Services on this node" items={services} keyOf={({ ID }) => ID}>
       {({ ID, Service, Address, Port }) => (
         <a href={pathTo(datacenter, 'services', Service, 'instances', node, ID)}>
-          <Mark health={healthOfChecks(byInstance.get(ID) ?? [])} />
+          <HealthMark health={healthOfChecks(byInstance.get(ID) ?? [])} />
           <bdi class="name">{ID}</bdi>
           <span class="notes soft">{ID !== Service && <bdi>{Service}</bdi>}</span>
           <span class="count">{Address === '' ? Port > 0 && `port ${Port}` : hostPort(Address, Port)}</span>

@@ -3,14 +3,14 @@
  */
 import { useMemo } from 'preact/hooks'
 import { pathTo } from '../parts/address.ts'
-import { FailingChecks, HEALTH_WORDS, healthOf, Mark, worstFirst } from '../parts/health.tsx'
-import { Answer, amount, Notice, Page } from '../parts/parts.tsx'
-import { type Choice, chosen, FoundRows, Search, searched } from '../parts/search.tsx'
+import { FailingChecks, HEALTH_LABELS, HealthMark, healthOf, worstFirst } from '../parts/health.tsx'
+import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
+import { type Choice, FilteredRows, Search, searchText, selectedValue } from '../parts/search.tsx'
 import type { NodeSummary } from '../server/answers.ts'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 
-const HEALTH: Choice = { name: 'health', label: 'Health', options: { any: 'any', ...HEALTH_WORDS } }
+const HEALTH: Choice = { name: 'health', label: 'Health', options: { any: 'any', ...HEALTH_LABELS } }
 
 export function NodesPage({ datacenter }: { readonly datacenter: string }) {
   const nodes = useLive<readonly NodeSummary[]>(apiPath(datacenter, '/v1/internal/summary/nodes'))
@@ -18,14 +18,14 @@ export function NodesPage({ datacenter }: { readonly datacenter: string }) {
   return (
     <Page title="Nodes" datacenter={datacenter}>
       <Search label="Search by name or address" choices={[HEALTH]} />
-      <Answer
+      <QueryResult
         live={nodes}
         needs="node:read"
         isEmpty={(value) => value.length === 0}
         empty={<Notice title="No nodes yet" />}
       >
         {(value) => <List datacenter={datacenter} nodes={value} leader={leader.value ?? ''} />}
-      </Answer>
+      </QueryResult>
     </Page>
   )
 }
@@ -38,8 +38,8 @@ interface ListProps {
 }
 
 function List({ datacenter, nodes, leader }: ListProps) {
-  const text = searched()
-  const health = chosen(HEALTH)
+  const text = searchText()
+  const health = selectedValue(HEALTH)
   const shown = useMemo(
     () =>
       nodes
@@ -49,18 +49,18 @@ function List({ datacenter, nodes, leader }: ListProps) {
     [nodes, text, health],
   )
   return (
-    <FoundRows all={nodes.length} one="node" label="Nodes" items={shown} keyOf={({ Node }) => Node}>
+    <FilteredRows all={nodes.length} one="node" label="Nodes" items={shown} keyOf={({ Node }) => Node}>
       {(node) => (
         <a href={pathTo(datacenter, 'nodes', node.Node)}>
-          <Mark health={healthOf(node)} />
+          <HealthMark health={healthOf(node)} />
           <bdi class="name">{node.Node}</bdi>
           {node.ServerPort > 0 && <span class="badge">{leader === addressOf(node) ? 'Leader' : 'Server'}</span>}
           <span class="notes soft">{node.Address}</span>
           <FailingChecks of={node} />
-          <span class="count">{amount(node.ServiceCount, 'instance')}</span>
+          <span class="count">{pluralize(node.ServiceCount, 'instance')}</span>
         </a>
       )}
-    </FoundRows>
+    </FilteredRows>
   )
 }
 

@@ -4,7 +4,7 @@
 import { useMemo } from 'preact/hooks'
 import { type Coordinate, distanceMs } from '../federation/round-trip.ts'
 import { pathTo } from '../parts/address.ts'
-import { Answer, Notice } from '../parts/parts.tsx'
+import { Notice, QueryResult } from '../parts/parts.tsx'
 import { Rows } from '../parts/rows.tsx'
 import { msText } from '../parts/units.tsx'
 import { useLive } from '../server/live.ts'
@@ -23,7 +23,7 @@ interface RoundTripsProps {
 export function RoundTrips({ datacenter, node }: RoundTripsProps) {
   const live = useLive<readonly NodeCoordinate[]>(apiPath(datacenter, '/v1/coordinate/nodes'))
   return (
-    <Answer
+    <QueryResult
       live={live}
       needs="node:read"
       isEmpty={(all) => !all.some(({ Node }) => Node === node) || all.every(({ Node }) => Node === node)}
@@ -37,7 +37,7 @@ export function RoundTrips({ datacenter, node }: RoundTripsProps) {
       }
     >
       {(all) => <Times datacenter={datacenter} node={node} all={all} />}
-    </Answer>
+    </QueryResult>
   )
 }
 

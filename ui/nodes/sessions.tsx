@@ -3,21 +3,21 @@
  */
 import { useState } from 'preact/hooks'
 import { Dialog } from '../parts/dialog.tsx'
-import { Answer, CopyButton, Notice } from '../parts/parts.tsx'
+import { CopyButton, Notice, QueryResult } from '../parts/parts.tsx'
 import { Rows } from '../parts/rows.tsx'
 import type { Session } from '../server/answers.ts'
 import { useLive } from '../server/live.ts'
-import { apiPath, ask } from '../server/request.ts'
+import { apiPath, apiRequest } from '../server/request.ts'
 
 export function Sessions({ datacenter, node }: { readonly datacenter: string; readonly node: string }) {
   const live = useLive<readonly Session[]>(apiPath(datacenter, '/v1/session/node', node))
   const [ended, setEnded] = useState<Session>()
   const end = async () => {
-    await ask(apiPath(datacenter, '/v1/session/destroy', ended?.ID ?? ''), { method: 'PUT' })
+    await apiRequest(apiPath(datacenter, '/v1/session/destroy', ended?.ID ?? ''), { method: 'PUT' })
   }
   return (
     <>
-      <Answer
+      <QueryResult
         live={live}
         needs="session:read"
         isEmpty={(sessions) => sessions.length === 0}
@@ -51,11 +51,11 @@ export function Sessions({ datacenter, node }: { readonly datacenter: string; re
             )}
           </Rows>
         )}
-      </Answer>
+      </QueryResult>
       {ended !== undefined && (
         <Dialog
           title="Invalidate this session?"
-          does="Invalidate"
+          confirmLabel="Invalidate"
           isDangerous
           onDone={end}
           onClose={() => setEnded(undefined)}

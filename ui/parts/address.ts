@@ -10,7 +10,7 @@ export const PAGES = ['federation', 'services', 'nodes', 'intentions', 'kv', 'co
 export type PageName = (typeof PAGES)[number]
 
 /** Aliases for Consul UI pages that have a different name here. */
-const OTHER_NAMES: ReadonlyMap<string, PageName> = new Map([
+const PAGE_ALIASES: ReadonlyMap<string, PageName> = new Map([
   ['setting', 'settings'],
   // Consul's pages for server health and for linked datacenters.
   ['overview', 'federation'],
@@ -18,7 +18,7 @@ const OTHER_NAMES: ReadonlyMap<string, PageName> = new Map([
 ])
 
 /** The current route. */
-export interface Address {
+export interface UiRoute {
   readonly datacenter: string
   /** The page segment of the URL, which may not be one of PAGES. */
   readonly page: string
@@ -30,13 +30,13 @@ export interface Address {
 const href = signal(location.pathname + location.search)
 
 /** Parses a URL. The defaults are the server's datacenter and the federation page. */
-export function parseAddress(text: string): Address {
+export function parseRoute(text: string): UiRoute {
   const { pathname, searchParams } = new URL(text, location.origin)
   const [datacenter = '', page = '', ...names] = pathname
     .replace(/^\/ui\/?/, '')
     .split('/')
     .map(decode)
-  const named = OTHER_NAMES.get(page) ?? (page || 'federation')
+  const named = PAGE_ALIASES.get(page) ?? (page || 'federation')
   return { datacenter: datacenter || facts.datacenter, page: named, names, query: searchParams }
 }
 
@@ -48,7 +48,7 @@ function decode(part: string): string {
   }
 }
 
-export const address = computed(() => parseAddress(href.value))
+export const currentRoute = computed(() => parseRoute(href.value))
 
 /** Builds a page's URL. Names are percent-encoded. */
 export function pathTo(datacenter: string, page: PageName, ...names: readonly string[]): string {
@@ -59,8 +59,8 @@ export function pathTo(datacenter: string, page: PageName, ...names: readonly st
  * The URL of the current page in another datacenter. Nodes, instances, keys and auth methods are local to a datacenter,
  * so their pages fall back to the parent list.
  */
-export function sameIn(datacenter: string): string {
-  const { page, names } = address.value
+export function samePageIn(datacenter: string): string {
+  const { page, names } = currentRoute.value
   const known = PAGES.find((name) => name === page) ?? 'federation'
   if (known === 'nodes' || known === 'kv') return pathTo(datacenter, known)
   const isOfOne = known === 'acls' ? names[0] === 'auth-methods' : names[1] === 'instances'
@@ -86,7 +86,7 @@ export function setParameter(name: string, value: string): void {
 }
 
 /** Intercepts internal links, so that navigation does not reload the page. */
-export function followLinks(): void {
+export function interceptLinks(): void {
   addEventListener('popstate', () => {
     href.value = location.pathname + location.search
   })

@@ -4,10 +4,10 @@
 import { AddMenu } from './add-menu.tsx'
 
 /** Props of the multi-select. `options` maps values to labels. */
-export interface ChosenProps {
+export interface MultiSelectProps {
   readonly label: string
   /** The dropdown's label, e.g. "Add a policy". */
-  readonly adds: string
+  readonly addLabel: string
   readonly values: readonly string[]
   readonly options: ReadonlyMap<string, string>
   /** Shown while nothing is selected. */
@@ -15,7 +15,7 @@ export interface ChosenProps {
   readonly onChange: (values: readonly string[]) => void
 }
 
-export function Chosen({ label, adds, values, options, none, onChange }: ChosenProps) {
+export function MultiSelect({ label, addLabel, values, options, none, onChange }: MultiSelectProps) {
   const nothing = none ?? (options.size === 0 ? 'None available.' : '')
   const others = [...options].filter(([value]) => !values.includes(value))
   return (
@@ -37,7 +37,9 @@ export function Chosen({ label, adds, values, options, none, onChange }: ChosenP
           </span>
         )
       })}
-      {others.length > 0 && <AddMenu label={adds} options={others} onAdd={(value) => onChange([...values, value])} />}
+      {others.length > 0 && (
+        <AddMenu label={addLabel} options={others} onAdd={(value) => onChange([...values, value])} />
+      )}
     </fieldset>
   )
 }

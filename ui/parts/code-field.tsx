@@ -40,7 +40,7 @@ export interface CodeFieldProps extends CodeProps {
   /** An error reported by the server, with its line. Takes precedence over client-side errors. */
   readonly problem?: Problem | undefined
   /** The server's rejection message. The line of the field that it names is marked. */
-  readonly refusal?: string
+  readonly rejection?: string
   readonly isReadOnly?: boolean
   /** Rendered at the end of the label's line. */
   readonly aside?: ComponentChildren
@@ -60,7 +60,10 @@ export function CodeField({
   const languages = useLanguages()
   const isChecked = language !== undefined && text.trim() !== '' && text.length <= MAX_COLOURED_CHARACTERS
   const found = isChecked ? languages?.problemIn(text, language) : undefined
-  const { refusal = '', problem = found ?? (refusal === '' ? undefined : refusedIn(text, refusal, languages)) } = given
+  const {
+    rejection = '',
+    problem = found ?? (rejection === '' ? undefined : problemFromRejection(text, rejection, languages)),
+  } = given
   return (
     <div class="code-field">
       <div class="heading">
@@ -90,8 +93,8 @@ export function CodeField({
   )
 }
 
-function refusedIn(text: string, refusal: string, languages: Languages | undefined): Problem {
-  return { line: languages?.lineNamedBy(refusal, text) ?? 0, text: refusal }
+function problemFromRejection(text: string, rejection: string, languages: Languages | undefined): Problem {
+  return { line: languages?.lineNamedBy(rejection, text) ?? 0, text: rejection }
 }
 
 /** A text to read, in colours. */

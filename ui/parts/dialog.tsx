@@ -8,7 +8,7 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 export interface DialogProps {
   readonly title: string
   /** The label of the confirm button; without it the dialog is informational. */
-  readonly does?: string | undefined
+  readonly confirmLabel?: string | undefined
   readonly isDangerous?: boolean
   /** Performs the action with the form data. If it fails, the dialog stays open and shows the error. */
   readonly onDone: (form: FormData) => Promise<void>
@@ -16,7 +16,7 @@ export interface DialogProps {
   readonly children: ComponentChildren
 }
 
-export function Dialog({ title, does, isDangerous, onDone, onClose, children }: DialogProps) {
+export function Dialog({ title, confirmLabel, isDangerous, onDone, onClose, children }: DialogProps) {
   const dialog = useRef<HTMLDialogElement>(null)
   const [problem, setProblem] = useState('')
   const [isBusy, setBusy] = useState(false)
@@ -44,11 +44,11 @@ export function Dialog({ title, does, isDangerous, onDone, onClose, children }: 
         )}
         <footer>
           <button type="button" onClick={() => dialog.current?.close()}>
-            {does === undefined ? 'Close' : 'Cancel'}
+            {confirmLabel === undefined ? 'Close' : 'Cancel'}
           </button>
-          {does !== undefined && (
+          {confirmLabel !== undefined && (
             <button type="submit" class={isDangerous ? 'danger' : 'main'} disabled={isBusy}>
-              {does}
+              {confirmLabel}
             </button>
           )}
         </footer>

@@ -3,8 +3,8 @@
  * conflicts.
  */
 import { useState } from 'preact/hooks'
-import { isSame, OvertakenError, overwrite, textFor } from '../server/overwrite.ts'
-import { ask } from '../server/request.ts'
+import { canonicalJson, EditConflictError, isSame, overwrite } from '../server/overwrite.ts'
+import { apiRequest } from '../server/request.ts'
 
 interface EditOptions<R, D> {
   /** The record as currently loaded, or the initial values of a new one. */
@@ -19,12 +19,12 @@ export interface Edit<D> {
   readonly draft: D
   readonly change: (fields: Partial<D>) => void
   /** Whether another client has changed the record since editing began. */
-  readonly isOvertaken: boolean
+  readonly hasConflict: boolean
   /** Merges the other client's changes into the draft. On a conflicting field, their value wins. */
-  readonly take: () => Promise<void>
+  readonly mergeTheirs: () => Promise<void>
   /**
    * Saves the draft if the record still matches the base version.
-   * @throws OvertakenError if it has changed; RequestError
+   * @throws EditConflictError if it has changed; RequestError
    */
   readonly save: (bodyOf: (draft: D) => object) => Promise<void>
 }
@@ -34,31 +34,31 @@ export function useEdit<R extends { readonly ModifyIndex?: number }, D extends o
   draftOf,
   path,
 }: EditOptions<R, D>): Edit<D> {
-  const [begun, setBegun] = useState(() => draftOf(record))
-  const [draft, setDraft] = useState(begun)
+  const [base, setBase] = useState(() => draftOf(record))
+  const [draft, setDraft] = useState(base)
   /** Versions already shown or saved here, since replication to this datacenter may lag behind a save. */
-  const [known, setKnown] = useState([textFor(begun)])
-  const [isRefused, setRefused] = useState(false)
+  const [known, setKnown] = useState([canonicalJson(base)])
+  const [isRejected, setRejected] = useState(false)
   const begin = (with_: D) => {
-    setBegun(with_)
-    setKnown([...known, textFor(with_)])
-    setRefused(false)
+    setBase(with_)
+    setKnown([...known, canonicalJson(with_)])
+    setRejected(false)
   }
   return {
     draft,
     change: (fields) => setDraft({ ...draft, ...fields }),
-    isOvertaken: isRefused || !known.includes(textFor(draftOf(record))),
-    take: async () => {
-      const theirs = draftOf(await (await ask(path)).json())
-      setDraft(merged(begun, draft, theirs))
+    hasConflict: isRejected || !known.includes(canonicalJson(draftOf(record))),
+    mergeTheirs: async () => {
+      const theirs = draftOf(await (await apiRequest(path)).json())
+      setDraft(merged(base, draft, theirs))
       begin(theirs)
     },
     save: async (bodyOf) => {
       try {
-        const answer = await overwrite({ path, draftOf, shown: begun, body: bodyOf(draft) })
-        begin(typeof answer === 'object' ? draftOf(answer as R) : draft)
+        const response = await overwrite({ path, draftOf, shown: base, body: bodyOf(draft) })
+        begin(typeof response === 'object' ? draftOf(response as R) : draft)
       } catch (thrown) {
-        if (thrown instanceof OvertakenError) setRefused(true)
+        if (thrown instanceof EditConflictError) setRejected(true)
         throw thrown
       }
     },
@@ -66,8 +66,8 @@ export function useEdit<R extends { readonly ModifyIndex?: number }, D extends o
 }
 
 /** Three-way merge: starts from `theirs` and applies the local changes to fields that they did not change. */
-function merged<D extends object>(begun: D, mine: D, theirs: D): D {
+function merged<D extends object>(base: D, mine: D, theirs: D): D {
   const names = Object.keys({ ...theirs, ...mine }) as (keyof D)[]
-  const kept = names.filter((name) => !isSame(mine[name], begun[name]) && isSame(theirs[name], begun[name]))
+  const kept = names.filter((name) => !isSame(mine[name], base[name]) && isSame(theirs[name], base[name]))
   return { ...theirs, ...Object.fromEntries(kept.map((name) => [name, mine[name]])) }
 }

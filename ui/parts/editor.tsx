@@ -8,9 +8,9 @@ import { useState } from 'preact/hooks'
 export const SAVING = 'Saving…'
 
 /** Warns that another client has changed the record, and offers to merge its changes. */
-export function Overtaken({ onTake }: { readonly onTake: () => Promise<void> }) {
+export function ConflictBanner({ onMerge }: { readonly onMerge: () => Promise<void> }) {
   const [problem, setProblem] = useState('')
-  const take = () => onTake().catch((thrown: Error) => setProblem(thrown.message))
+  const take = () => onMerge().catch((thrown: Error) => setProblem(thrown.message))
   return (
     <div class="banner warning" role="alert">
       <p>Someone else changed this while you were editing. Merge their changes before you save.</p>
@@ -30,7 +30,7 @@ interface EditorButtonsProps {
   /** Disables the save button. */
   readonly isDisabled?: boolean
   /** The result of the last save. */
-  readonly said: string
+  readonly statusText: string
   /** Omit it if the record cannot be deleted. */
   readonly onDelete?: (() => void) | undefined
   /** Additional buttons. */
@@ -38,14 +38,14 @@ interface EditorButtonsProps {
 }
 
 /** The form footer: save button, status text and delete button. */
-export function EditorButtons({ isNew, isDisabled = false, said, onDelete, children }: EditorButtonsProps) {
+export function EditorButtons({ isNew, isDisabled = false, statusText, onDelete, children }: EditorButtonsProps) {
   return (
     <footer>
       <button type="submit" class="main" disabled={isDisabled}>
         {isNew ? 'Create' : 'Save'}
       </button>
       {children}
-      <span role="status">{said}</span>
+      <span role="status">{statusText}</span>
       {onDelete && (
         <button type="button" class="danger last" onClick={onDelete}>
           Delete

@@ -4,12 +4,12 @@
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
 import type { Check, CheckCounts } from '../server/answers.ts'
-import { amount } from './parts.tsx'
+import { pluralize } from './parts.tsx'
 
 /** A health status. `unknown` means that it cannot be determined. */
 export type Health = 'passing' | 'warning' | 'critical' | 'unknown'
 
-export const HEALTH_WORDS: Readonly<Record<Health, string>> = {
+export const HEALTH_LABELS: Readonly<Record<Health, string>> = {
   passing: 'Healthy',
   warning: 'Warning',
   critical: 'Critical',
@@ -27,14 +27,14 @@ const SHAPES: Readonly<Record<Health, string>> = {
  * Shows a health icon.
  * @param props.words - the label next to it; without one, the status is still announced to screen readers
  */
-export function Mark({ health, words }: { readonly health: Health; readonly words?: ComponentChildren }) {
+export function HealthMark({ health, words }: { readonly health: Health; readonly words?: ComponentChildren }) {
   return (
     <span class={`mark ${health}${words === undefined ? ' alone' : ''}`}>
       <svg viewBox="0 0 16 16" aria-hidden="true">
         <circle cx="8" cy="8" r="8" />
         <path d={SHAPES[health]} />
       </svg>
-      {words === undefined ? <span class="unseen">{HEALTH_WORDS[health]}</span> : <span>{words}</span>}
+      {words === undefined ? <span class="unseen">{HEALTH_LABELS[health]}</span> : <span>{words}</span>}
     </span>
   )
 }
@@ -47,8 +47,8 @@ export function healthOf({ ChecksWarning, ChecksCritical }: CheckCounts): Health
 
 /** Shows the number of critical checks or, if there are none, of warnings. */
 export function FailingChecks({ of: { ChecksWarning, ChecksCritical } }: { readonly of: CheckCounts }) {
-  if (ChecksCritical > 0) return <span class="wrong count">{amount(ChecksCritical, 'failing check')}</span>
-  return ChecksWarning > 0 ? <span class="doubtful count">{amount(ChecksWarning, 'warning')}</span> : null
+  if (ChecksCritical > 0) return <span class="wrong count">{pluralize(ChecksCritical, 'failing check')}</span>
+  return ChecksWarning > 0 ? <span class="doubtful count">{pluralize(ChecksWarning, 'warning')}</span> : null
 }
 
 /** Maps a check's status to a health value. */
@@ -69,7 +69,7 @@ export function healthOfChecks(checks: readonly Check[]): Health {
 }
 
 /** Number of checks shown, worst first, until the user expands the list. */
-const MANY = 50
+const INITIAL_CHECK_COUNT = 50
 
 interface ChecksProps {
   readonly checks: readonly Check[]
@@ -88,32 +88,34 @@ export function Checks({ checks, hrefOf }: ChecksProps) {
   return (
     <>
       <ul class="cards">
-        {sorted.slice(0, isAll ? undefined : MANY).map(({ CheckID, Name, Status, Output, Notes, ServiceName }) => (
-          <li class="card" key={CheckID}>
-            <h3>
-              <Mark health={healthOfStatus(Status)} /> <bdi>{Name || CheckID}</bdi>
-            </h3>
-            <p class="soft">
-              <bdi>{CheckID}</bdi>
-              {ServiceName !== '' && hrefOf !== undefined && (
-                <>
-                  {' '}
-                  of{' '}
-                  <a href={hrefOf(ServiceName)}>
-                    <bdi>{ServiceName}</bdi>
-                  </a>
-                </>
-              )}
-            </p>
-            {Notes !== '' && <p>{Notes}</p>}
-            {/* biome-ignore lint/a11y/noNoninteractiveTabindex: long output must be scrollable by keyboard */}
-            {Output !== '' && <pre tabIndex={0}>{Output}</pre>}
-          </li>
-        ))}
+        {sorted
+          .slice(0, isAll ? undefined : INITIAL_CHECK_COUNT)
+          .map(({ CheckID, Name, Status, Output, Notes, ServiceName }) => (
+            <li class="card" key={CheckID}>
+              <h3>
+                <HealthMark health={healthOfStatus(Status)} /> <bdi>{Name || CheckID}</bdi>
+              </h3>
+              <p class="soft">
+                <bdi>{CheckID}</bdi>
+                {ServiceName !== '' && hrefOf !== undefined && (
+                  <>
+                    {' '}
+                    of{' '}
+                    <a href={hrefOf(ServiceName)}>
+                      <bdi>{ServiceName}</bdi>
+                    </a>
+                  </>
+                )}
+              </p>
+              {Notes !== '' && <p>{Notes}</p>}
+              {/* biome-ignore lint/a11y/noNoninteractiveTabindex: long output must be scrollable by keyboard */}
+              {Output !== '' && <pre tabIndex={0}>{Output}</pre>}
+            </li>
+          ))}
       </ul>
-      {!isAll && sorted.length > MANY && (
+      {!isAll && sorted.length > INITIAL_CHECK_COUNT && (
         <button type="button" onClick={() => setAll(true)}>
-          Show {sorted.length - MANY} more
+          Show {sorted.length - INITIAL_CHECK_COUNT} more
         </button>
       )}
     </>

@@ -6,7 +6,7 @@ import { Copyable } from './parts.tsx'
 type Meta = Readonly<Record<string, string>> | null | undefined
 
 /** Whether an object is managed by a custom resource. */
-export function isOfKubernetes(meta: Meta): boolean {
+export function isManagedByKubernetes(meta: Meta): boolean {
   return meta?.['external-source'] === 'kubernetes'
 }
 

@@ -87,10 +87,10 @@ function bracketProblem(text: string): Problem | undefined {
  * Finds the line in a JSON or YAML text that a server error such as "Sources[0].Type must be set" refers to: the named
  * field, or its nearest existing parent. Returns 0 if the error names no field.
  */
-export function lineNamedBy(refusal: string, text: string): number {
+export function lineNamedBy(rejection: string, text: string): number {
   const lineCounter = new LineCounter()
   const document = parseDocument(text, { lineCounter })
-  for (const [path] of refusal.matchAll(/\b[A-Z]\w*(?:\[\d+\]|\.[A-Z]\w*)*/g)) {
+  for (const [path] of rejection.matchAll(/\b[A-Z]\w*(?:\[\d+\]|\.[A-Z]\w*)*/g)) {
     const keys = (path.match(/\w+/g) ?? []).map((key) => (/^\d+$/.test(key) ? Number(key) : key))
     for (let depth = keys.length; depth > 0; depth--) {
       const node = document.getIn(keys.slice(0, depth), true)

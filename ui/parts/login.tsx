@@ -5,7 +5,7 @@ import { signal } from '@preact/signals'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { facts } from '../server/facts.ts'
 import { useLive } from '../server/live.ts'
-import { ask, RequestError, token, useToken } from '../server/request.ts'
+import { apiRequest, RequestError, token, useToken } from '../server/request.ts'
 
 export const isLoginOpen = signal(false)
 
@@ -58,7 +58,7 @@ export function Login() {
     const form = event.currentTarget as HTMLFormElement
     const secret = String(new FormData(form).get('token') ?? '').trim()
     try {
-      await ask(OWN_TOKEN, { secret })
+      await apiRequest(OWN_TOKEN, { secret })
       form.reset()
       setProblem('')
       useToken(secret)

@@ -51,7 +51,7 @@ export function Notice({ title, children }: { readonly title: string; readonly c
   )
 }
 
-export interface AnswerProps<T> {
+export interface QueryResultProps<T> {
   readonly live: Live<T>
   /** The required ACL permission, e.g. "service:read". */
   readonly needs: string
@@ -64,7 +64,14 @@ export interface AnswerProps<T> {
 }
 
 /** Renders a query result, or its loading, empty, permission denied or error state. */
-export function Answer<T>({ live, needs, needsForAll = rightsIn(needs), isEmpty, empty, children }: AnswerProps<T>) {
+export function QueryResult<T>({
+  live,
+  needs,
+  needsForAll = permissionsIn(needs),
+  isEmpty,
+  empty,
+  children,
+}: QueryResultProps<T>) {
   const { value, error, isPartial } = live
   if (value === undefined) return error === undefined ? <Loading /> : <Failure error={error} needs={needs} />
   if (error?.status === 403) return <Failure error={error} needs={needs} />
@@ -80,7 +87,7 @@ export function Answer<T>({ live, needs, needsForAll = rightsIn(needs), isEmpty,
       {isNothing ? empty : children(value)}
       {!isNothing && isPartial && token.value !== '' && needsForAll !== '' && (
         <p class="soft">
-          Your token may not see everything here: that requires <Rights text={needsForAll} /> on all names.
+          Your token may not see everything here: that requires <PermissionText text={needsForAll} /> on all names.
         </p>
       )}
     </>
@@ -121,7 +128,7 @@ function NotPermitted({ needs, message }: { readonly needs: string; readonly mes
       ) : (
         <p>
           {token.value === '' ? 'You need a token to see this.' : 'Your token does not allow this.'} It requires{' '}
-          <Rights text={needs} />.
+          <PermissionText text={needs} />.
         </p>
       )}
       {message !== undefined && <p class="said soft">{message}</p>}
@@ -132,19 +139,19 @@ function NotPermitted({ needs, message }: { readonly needs: string; readonly mes
   )
 }
 
-const RIGHT = /\b([a-z]+:[a-z]+)\b/
+const PERMISSION_PATTERN = /\b([a-z]+:[a-z]+)\b/
 
 /** Strips the resource names from a permission text, leaving e.g. "service:read and node:read". */
-function rightsIn(needs: string): string {
+function permissionsIn(needs: string): string {
   return needs
-    .split(RIGHT)
+    .split(PERMISSION_PATTERN)
     .filter((_, at) => at % 2 === 1)
     .join(' and ')
 }
 
 /** Renders a permission text with the permissions formatted as code. */
-function Rights({ text }: { readonly text: string }) {
-  const parts = text.split(RIGHT)
+function PermissionText({ text }: { readonly text: string }) {
+  const parts = text.split(PERMISSION_PATTERN)
   return <bdi>{parts.map((part, at) => (at % 2 === 1 ? <code key={part}>{part}</code> : part))}</bdi>
 }
 
@@ -152,25 +159,25 @@ const COPIED = 'Copied'
 
 /** A copy-to-clipboard button. Hidden outside secure contexts, where the clipboard API is unavailable. */
 export function CopyButton({ text }: { readonly text: string }) {
-  const [said, setSaid] = useState('')
+  const [feedback, setFeedback] = useState('')
   const copy = async () => {
     const done = await navigator.clipboard.writeText(text).then(
       () => COPIED,
       () => 'Your browser does not allow copying',
     )
-    setSaid(done)
-    setTimeout(() => setSaid(''), 2_000)
+    setFeedback(done)
+    setTimeout(() => setFeedback(''), 2_000)
   }
   if (!isSecureContext) return null
-  const shape = said === COPIED ? 'M3 8.5 6.5 12 13 4.5' : 'M4 4l8 8M12 4l-8 8'
+  const shape = feedback === COPIED ? 'M3 8.5 6.5 12 13 4.5' : 'M4 4l8 8M12 4l-8 8'
   return (
-    <button type="button" class="copy" onClick={copy} aria-label={`Copy ${text}`} title={said || 'Copy'}>
+    <button type="button" class="copy" onClick={copy} aria-label={`Copy ${text}`} title={feedback || 'Copy'}>
       <svg viewBox="0 0 16 16" aria-hidden="true">
-        <path d={said === '' ? 'M5.5 5.5h8v8h-8zM10.5 5.5v-3h-8v8h3' : shape} />
+        <path d={feedback === '' ? 'M5.5 5.5h8v8h-8zM10.5 5.5v-3h-8v8h3' : shape} />
       </svg>
-      {said !== '' && (
+      {feedback !== '' && (
         <span class="unseen" role="status">
-          {said}
+          {feedback}
         </span>
       )}
     </button>
@@ -188,17 +195,17 @@ export function Copyable({ text }: { readonly text: string }) {
 }
 
 /** A count with its pluralized noun: "1 node", "2 nodes". */
-export function amount(count: number, one: string, many = `${one}s`): string {
+export function pluralize(count: number, one: string, many = `${one}s`): string {
   return count === 1 ? `1 ${one}` : `${count} ${many}`
 }
 
 /** A count out of a total: "2 of 5 nodes". */
-export function amountShown(shown: number, all: number, one: string, many?: string): string {
-  return shown === all ? amount(all, one, many) : `${shown} of ${amount(all, one, many)}`
+export function countOfTotal(shown: number, all: number, one: string, many?: string): string {
+  return shown === all ? pluralize(all, one, many) : `${shown} of ${pluralize(all, one, many)}`
 }
 
 /** A definition list that omits rows with empty values. */
-export function Facts({ rows }: { readonly rows: readonly (readonly [string, ComponentChildren])[] }) {
+export function DefinitionList({ rows }: { readonly rows: readonly (readonly [string, ComponentChildren])[] }) {
   return (
     <dl class="facts">
       {rows
@@ -234,7 +241,7 @@ export function exactTime(at: string): string {
 }
 
 /** Converts a duration to a count of its largest whole unit; negative for the past. */
-export function parted(ms: number): readonly [number, (typeof UNITS)[number][0]] {
+export function toLargestUnit(ms: number): readonly [number, (typeof UNITS)[number][0]] {
   const seconds = Math.round(ms / 1_000)
   const [unit, size] = UNITS.find(([, each]) => Math.abs(seconds) >= each) ?? ['second', 1]
   return [Math.trunc(seconds / size), unit]
@@ -244,10 +251,10 @@ export function parted(ms: number): readonly [number, (typeof UNITS)[number][0]]
  * A relative time, with the exact local time as a tooltip.
  * @param props.at - RFC 3339
  */
-export function When({ at }: { readonly at: string }) {
+export function RelativeTime({ at }: { readonly at: string }) {
   return (
     <time dateTime={at} title={exactTime(at)}>
-      {relative.format(...parted(new Date(at).getTime() - currentMs()))}
+      {relative.format(...toLargestUnit(new Date(at).getTime() - currentMs()))}
     </time>
   )
 }

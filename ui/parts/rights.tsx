@@ -4,13 +4,13 @@
  */
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { facts } from '../server/facts.ts'
-import { apiPath, ask, RequestError, token } from '../server/request.ts'
+import { apiPath, apiRequest, RequestError, token } from '../server/request.ts'
 
 /** Debounce for permission checks while the user types a name. */
-const PAUSE_MS = 300
+const DEBOUNCE_MS = 300
 
 /** An ACL permission and, for named resources, the name that it applies to. */
-export interface Right {
+export interface PermissionCheck {
   readonly datacenter: string
   /** For example "key:write". */
   readonly right: string
@@ -18,27 +18,27 @@ export interface Right {
 }
 
 /** Returns whether the user's token has a permission. */
-export function useMay({ datacenter, right, on = '' }: Right): boolean {
+export function usePermission({ datacenter, right, on = '' }: PermissionCheck): boolean {
   const [isAllowed, setAllowed] = useState(true)
-  const hasAsked = useRef(false)
+  const hasChecked = useRef(false)
   const secret = token.value
   useEffect(() => {
     if (!facts.accessControl) return
     const stop = new AbortController()
     const [Resource, Access] = right.split(':')
-    const question = async () => {
+    const check = async () => {
       const body = JSON.stringify([{ Resource, Access, Segment: on }])
       const path = apiPath(datacenter, '/v1/internal/acl/authorize')
       try {
-        const answers = await (await ask(path, { method: 'POST', body, signal: stop.signal })).json()
-        if (!stop.signal.aborted) setAllowed(answers[0]?.Allow !== false)
+        const results = await (await apiRequest(path, { method: 'POST', body, signal: stop.signal })).json()
+        if (!stop.signal.aborted) setAllowed(results[0]?.Allow !== false)
       } catch (thrown) {
         // Assume allowed if the server is unreachable, since it can still deny later. An unknown token allows nothing.
         if (!stop.signal.aborted) setAllowed(!(thrown instanceof RequestError && thrown.status === 403))
       }
     }
-    const timer = setTimeout(question, hasAsked.current ? PAUSE_MS : 0)
-    hasAsked.current = true
+    const timer = setTimeout(check, hasChecked.current ? DEBOUNCE_MS : 0)
+    hasChecked.current = true
     return () => {
       clearTimeout(timer)
       stop.abort()
@@ -48,7 +48,7 @@ export function useMay({ datacenter, right, on = '' }: Right): boolean {
 }
 
 /** A banner that names the permission needed to edit the page's object. */
-export function Missing({ right, on = '' }: Omit<Right, 'datacenter'>) {
+export function MissingPermission({ right, on = '' }: Omit<PermissionCheck, 'datacenter'>) {
   return (
     <p class="banner">
       <span>

@@ -8,7 +8,7 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 const ROW_PX = [48, 68] as const
 const SMALL = matchMedia('(max-width: 760px)')
 /** Overscan: rows rendered outside the viewport, so that Tab can reach them. */
-const MORE_ROWS = 12
+const OVERSCAN_ROWS = 12
 
 export interface RowsProps<T> {
   readonly label: string
@@ -23,18 +23,18 @@ export function Rows<T>({ label, items, keyOf, children }: RowsProps<T>) {
   const [[first, last], setRange] = useState<readonly [number, number]>([0, 40])
   const height = ROW_PX[SMALL.matches ? 1 : 0]
   useEffect(() => {
-    const look = () => {
+    const updateRange = () => {
       const top = list.current?.getBoundingClientRect().top ?? 0
-      const from = Math.max(0, Math.floor(-top / height) - MORE_ROWS)
-      const to = Math.ceil((innerHeight - top) / height) + MORE_ROWS
+      const from = Math.max(0, Math.floor(-top / height) - OVERSCAN_ROWS)
+      const to = Math.ceil((innerHeight - top) / height) + OVERSCAN_ROWS
       setRange((range) => (range[0] === from && range[1] === to ? range : [from, to]))
     }
-    look()
-    addEventListener('scroll', look, { passive: true })
-    addEventListener('resize', look)
+    updateRange()
+    addEventListener('scroll', updateRange, { passive: true })
+    addEventListener('resize', updateRange)
     return () => {
-      removeEventListener('scroll', look)
-      removeEventListener('resize', look)
+      removeEventListener('scroll', updateRange)
+      removeEventListener('resize', updateRange)
     }
   }, [height])
   return (

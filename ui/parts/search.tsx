@@ -1,8 +1,8 @@
 /**
  * Search, filters and sorting for lists. The state is stored in the URL, so that it can be shared.
  */
-import { address, setParameter } from './address.ts'
-import { amountShown } from './parts.tsx'
+import { currentRoute, setParameter } from './address.ts'
+import { countOfTotal } from './parts.tsx'
 import { Rows, type RowsProps } from './rows.tsx'
 
 /** A filter with a fixed set of options. */
@@ -15,15 +15,15 @@ export interface Choice {
 }
 
 /** A filter's current value from the URL. */
-export function chosen({ name, options }: Choice): string {
+export function selectedValue({ name, options }: Choice): string {
   const [first = ''] = Object.keys(options)
-  const value = address.value.query.get(name) ?? first
+  const value = currentRoute.value.query.get(name) ?? first
   return Object.hasOwn(options, value) ? value : first
 }
 
 /** The current search text, in lower case. */
-export function searched(): string {
-  return (address.value.query.get('search') ?? '').toLowerCase()
+export function searchText(): string {
+  return (currentRoute.value.query.get('search') ?? '').toLowerCase()
 }
 
 /** A search field with filters next to it. */
@@ -34,14 +34,14 @@ export function Search({ label, choices }: { readonly label: string; readonly ch
         type="search"
         aria-label={label}
         placeholder={label}
-        value={address.value.query.get('search') ?? ''}
+        value={currentRoute.value.query.get('search') ?? ''}
         onInput={(event) => setParameter('search', event.currentTarget.value)}
       />
       {choices.map((choice) => (
         <label key={choice.name}>
           <span>{choice.label}</span>
           <select
-            value={chosen(choice)}
+            value={selectedValue(choice)}
             onChange={({ currentTarget: { value } }) => {
               setParameter(choice.name, value === Object.keys(choice.options)[0] ? '' : value)
             }}
@@ -58,7 +58,7 @@ export function Search({ label, choices }: { readonly label: string; readonly ch
   )
 }
 
-interface FoundRowsProps<T> extends RowsProps<T> {
+interface FilteredRowsProps<T> extends RowsProps<T> {
   /** The total number of items before filtering. */
   readonly all: number
   /** The singular noun for an item, e.g. "node". */
@@ -68,11 +68,11 @@ interface FoundRowsProps<T> extends RowsProps<T> {
 }
 
 /** Shows a filtered list with its count out of the total. */
-export function FoundRows<T>({ all, one, many, ...rows }: FoundRowsProps<T>) {
+export function FilteredRows<T>({ all, one, many, ...rows }: FilteredRowsProps<T>) {
   return (
     <>
       <p class="soft" role="status">
-        {amountShown(rows.items.length, all, one, many)}
+        {countOfTotal(rows.items.length, all, one, many)}
       </p>
       {rows.items.length === 0 ? <NothingFound /> : <Rows {...rows} />}
     </>
@@ -80,12 +80,13 @@ export function FoundRows<T>({ all, one, many, ...rows }: FoundRowsProps<T>) {
 }
 
 /** Query parameters that are not filters, and so survive "Show all". */
-const KEPT = new Set(['in', 'sort', 'from', 'to'])
+const NON_FILTER_PARAMETERS = new Set(['in', 'sort', 'from', 'to'])
 
 /** The empty state of a list whose filters match nothing. */
 export function NothingFound() {
   const showAll = () => {
-    for (const name of [...address.value.query.keys()]) if (!KEPT.has(name)) setParameter(name, '')
+    for (const name of [...currentRoute.value.query.keys()])
+      if (!NON_FILTER_PARAMETERS.has(name)) setParameter(name, '')
   }
   return (
     <div class="notice">

@@ -33,23 +33,23 @@ export interface TextEditorProps {
 export function TextEditor({ label, what, text: newest, version, language, ...props }: TextEditorProps) {
   const { instead, aside, isReadOnly, save, remove, onDeleted } = props
   // The base version stays fixed while other clients write.
-  const [begun, setBegun] = useState({ text: newest, version })
+  const [base, setBase] = useState({ text: newest, version })
   const [typed, setTyped] = useState<string>()
-  const [said, setSaid] = useState('')
-  const [refusal, setRefusal] = useState('')
+  const [statusText, setStatusText] = useState('')
+  const [rejection, setRejection] = useState('')
   const [isDeleting, setDeleting] = useState(false)
   const [saved, setSaved] = useState({ text: '', over: Number.NaN })
   // A saved text counts as the newest one until the server sends it back.
-  const isOnItsWay = saved.over === version
-  const text = isOnItsWay ? saved.text : newest
+  const isSavePending = saved.over === version
+  const text = isSavePending ? saved.text : newest
   const isEdited = typed !== undefined
-  const isOvertaken = isEdited && version !== begun.version && newest !== begun.text
+  const hasConflict = isEdited && version !== base.version && newest !== base.text
 
   const edit = (value: string) => {
-    if (!isEdited) setBegun({ text, version })
+    if (!isEdited) setBase({ text, version })
     setTyped(value)
-    setSaid('')
-    setRefusal('')
+    setStatusText('')
+    setRejection('')
   }
   const submit = async (event: SubmitEvent) => {
     event.preventDefault()
@@ -58,11 +58,11 @@ export function TextEditor({ label, what, text: newest, version, language, ...pr
       if (await save(typed ?? '', version)) {
         setSaved({ text: typed ?? '', over: version })
         setTyped(undefined)
-        setSaid('Saved.')
-      } else setSaid('Not saved: someone else has changed it in the meantime.')
+        setStatusText('Saved.')
+      } else setStatusText('Not saved: someone else has changed it in the meantime.')
     } catch (thrown) {
-      setSaid('Not saved.')
-      setRefusal((thrown as Error).message)
+      setStatusText('Not saved.')
+      setRejection((thrown as Error).message)
     }
   }
   const removeShown = async () => {
@@ -71,7 +71,7 @@ export function TextEditor({ label, what, text: newest, version, language, ...pr
   }
   return (
     <>
-      {isOvertaken && (
+      {hasConflict && (
         <div class="banner warning" role="alert">
           <p>Someone else changed this while you were editing. Their version:</p>
           <pre>{newest ?? 'binary value'}</pre>
@@ -79,7 +79,7 @@ export function TextEditor({ label, what, text: newest, version, language, ...pr
             <button type="button" onClick={() => setTyped(undefined)}>
               Use their version
             </button>
-            <button type="button" onClick={() => setBegun({ text: newest, version })}>
+            <button type="button" onClick={() => setBase({ text: newest, version })}>
               Keep mine and overwrite theirs
             </button>
           </p>
@@ -93,7 +93,7 @@ export function TextEditor({ label, what, text: newest, version, language, ...pr
             label={label}
             text={typed ?? text}
             language={language}
-            refusal={refusal}
+            rejection={rejection}
             isReadOnly={isReadOnly}
             aside={aside}
             onInput={edit}
@@ -102,11 +102,11 @@ export function TextEditor({ label, what, text: newest, version, language, ...pr
         {!isReadOnly && (
           <footer>
             {text !== undefined && (
-              <button type="submit" class="main" disabled={!isEdited || isOvertaken || isOnItsWay}>
+              <button type="submit" class="main" disabled={!isEdited || hasConflict || isSavePending}>
                 Save
               </button>
             )}
-            <span role="status">{said}</span>
+            <span role="status">{statusText}</span>
             <button type="button" class="danger last" onClick={() => setDeleting(true)}>
               Delete
             </button>
@@ -114,7 +114,13 @@ export function TextEditor({ label, what, text: newest, version, language, ...pr
         )}
       </form>
       {isDeleting && (
-        <Dialog title="Delete this?" does="Delete" isDangerous onDone={removeShown} onClose={() => setDeleting(false)}>
+        <Dialog
+          title="Delete this?"
+          confirmLabel="Delete"
+          isDangerous
+          onDone={removeShown}
+          onClose={() => setDeleting(false)}
+        >
           <p>
             <bdi>{what}</bdi> and its contents will be deleted.
           </p>

@@ -2,7 +2,7 @@
  * Formatting of latencies, data rates and durations.
  */
 import { currentMs } from '../server/clock.ts'
-import { exactTime, parted } from './parts.tsx'
+import { exactTime, toLargestUnit } from './parts.tsx'
 
 /** Formats milliseconds, with one decimal below 10. */
 export function msText(ms: number): string {
@@ -22,8 +22,8 @@ export function rateText(bytesPerSecond: number): string {
  * The time elapsed since a moment, e.g. "3 minutes", with the exact start as a tooltip.
  * @param props.since - RFC 3339
  */
-export function Lasting({ since }: { readonly since: string }) {
-  const [count, unit] = parted(new Date(since).getTime() - currentMs())
+export function Elapsed({ since }: { readonly since: string }) {
+  const [count, unit] = toLargestUnit(new Date(since).getTime() - currentMs())
   const text = new Intl.NumberFormat('en', { style: 'unit', unit, unitDisplay: 'long' }).format(Math.abs(count))
   return (
     <time dateTime={since} title={`since ${exactTime(since)}`}>

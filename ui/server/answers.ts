@@ -60,7 +60,7 @@ export interface ServiceAddress {
 }
 
 /** The `Proxy` section of a sidecar's registration. */
-export interface ProxyConfig {
+export interface ProxyRegistration {
   readonly DestinationServiceName?: string
   readonly Mode?: string
   readonly Upstreams?:
@@ -96,7 +96,7 @@ export interface RunningService {
   readonly Port: number
   readonly Tags: readonly string[] | null
   readonly Meta: Readonly<Record<string, string>> | null
-  readonly Proxy?: ProxyConfig
+  readonly Proxy?: ProxyRegistration
 }
 
 /** An instance of a service with its node and checks. */
@@ -107,7 +107,7 @@ export interface Instance {
 }
 
 /** A proxy that is connected to a server for its configuration. */
-export interface FollowingProxy {
+export interface ConnectedProxy {
   readonly ID: string
   readonly Node: string
   /** The ID of the service instance that it proxies. */
@@ -117,8 +117,8 @@ export interface FollowingProxy {
 }
 
 /** A datacenter's connected proxies, and the servers that failed to report theirs. */
-export interface FollowingProxies {
-  readonly Proxies: readonly FollowingProxy[]
+export interface ConnectedProxies {
+  readonly Proxies: readonly ConnectedProxy[]
   readonly Silent: readonly { readonly Node: string }[]
 }
 

@@ -6,14 +6,14 @@
  */
 import { effect, type Signal, signal } from '@preact/signals'
 import { useEffect, useMemo } from 'preact/hooks'
-import { ask, changes, RequestError, token, withQuery } from './request.ts'
+import { apiRequest, changes, RequestError, token, withQuery } from './request.ts'
 import { settings } from './settings.ts'
 
 const WAIT = '50s'
 const POLL_MS = 3_000
 const RETRY_MS = 1_000
 const MAX_RETRY_MS = 10_000
-const MAX_POLLS_AT_ONCE = 3
+const MAX_CONCURRENT_POLLS = 3
 /** Minimum time between two responses, which throttles re-rendering. It grows with the length of a list. */
 const GAP_MS = 250
 const GAP_PER_ENTRY_MS = 0.4
@@ -29,12 +29,12 @@ export interface Live<T> {
 }
 
 class Resource {
-  readonly answer: Signal<Live<unknown>> = signal({})
+  readonly state: Signal<Live<unknown>> = signal({})
   readonly #key: string
   readonly #path: string
   readonly #polls: boolean
   #users = 0
-  #isFollowed = false
+  #isWatched = false
   #stop = new AbortController()
 
   constructor(key: string, path: string, polls: boolean) {
@@ -48,42 +48,42 @@ class Resource {
    * leaves.
    */
   use(): () => void {
-    if (this.#users++ === 0 && !this.#isFollowed) {
-      this.#isFollowed = true
+    if (this.#users++ === 0 && !this.#isWatched) {
+      this.#isWatched = true
       // The resource may have been evicted between a component's render and its subscription.
       if (!resources.has(this.#key)) resources.set(this.#key, this)
       this.#stop = new AbortController()
-      void this.#follow(this.#stop.signal)
+      void this.#watch(this.#stop.signal)
     }
     return () => {
       this.#users--
       // Linger, because the next page may use the resource too but has not mounted yet.
       setTimeout(() => {
-        if (this.#users > 0 || !this.#isFollowed) return
-        this.#isFollowed = false
+        if (this.#users > 0 || !this.#isWatched) return
+        this.#isWatched = false
         this.#stop.abort()
         if (resources.get(this.#key) === this) resources.delete(this.#key)
       }, LINGER_MS)
     }
   }
 
-  async #follow(ended: AbortSignal): Promise<void> {
+  async #watch(ended: AbortSignal): Promise<void> {
     let index = 0
     let failures = 0
     while (!ended.aborted) {
-      await seen(ended)
+      await untilVisible(ended)
       const leave = new AbortController()
       const onHidden = () => document.hidden && leave.abort()
       document.addEventListener('visibilitychange', onHidden)
       try {
-        index = await this.#ask(index, AbortSignal.any([ended, leave.signal]))
+        index = await this.#fetch(index, AbortSignal.any([ended, leave.signal]))
         failures = 0
         if (settings.value.isLive) await pause(index === 0 ? POLL_MS : this.#gapMs(), ended)
         else index = await changed(ended)
       } catch (thrown) {
         if (ended.aborted || leave.signal.aborted) continue
         const error = thrown instanceof RequestError ? thrown : new RequestError(0, 'Failed to parse the response')
-        this.answer.value = { ...this.answer.value, error }
+        this.state.value = { ...this.state.value, error }
         index = 0
         await pause(Math.min(MAX_RETRY_MS, RETRY_MS * 2 ** failures++), ended)
       } finally {
@@ -94,27 +94,27 @@ class Resource {
 
   /** Long lists cost the server more, and users cannot read them that fast anyway. */
   #gapMs(): number {
-    const { value } = this.answer.value
+    const { value } = this.state.value
     return GAP_MS + (Array.isArray(value) ? value.length * GAP_PER_ENTRY_MS : 0)
   }
 
   /** @returns the index for the next blocking query; 0 if the resource has none */
-  async #ask(index: number, stop: AbortSignal): Promise<number> {
+  async #fetch(index: number, stop: AbortSignal): Promise<number> {
     const isWait = index > 0
-    if (!isWait) await turn()
+    if (!isWait) await acquirePollSlot()
     try {
       stop.throwIfAborted()
-      const response = await ask(withQuery(this.#path, isWait ? { index, wait: WAIT } : {}), { signal: stop })
+      const response = await apiRequest(withQuery(this.#path, isWait ? { index, wait: WAIT } : {}), { signal: stop })
       const value: unknown = await response.json()
       const { headers } = response
       const isHidden = token.value === '' && headers.get('X-Consul-Default-Acl-Policy') === 'deny'
       const isPartial = isHidden || headers.get('X-Consul-Results-Filtered-By-Acls') === 'true'
-      this.answer.value = { value, isPartial }
+      this.state.value = { value, isPartial }
       const next = this.#polls ? 0 : Number(headers.get('X-Consul-Index') ?? 0)
       // The index goes backwards after a snapshot restore.
       return next < index ? 0 : next
     } finally {
-      if (!isWait) turnEnds()
+      if (!isWait) releasePollSlot()
     }
   }
 }
@@ -145,7 +145,7 @@ export function useLives<T>(paths: readonly string[], { polls = false } = {}): r
     }
   }, [shown])
   // The caller knows the response type.
-  return shown.map(({ answer }) => answer.value as Live<T>)
+  return shown.map(({ state }) => state.value as Live<T>)
 }
 
 /** Watches one resource, or nothing if the path is undefined. */
@@ -153,21 +153,21 @@ export function useLive<T>(path: string | undefined): Live<T> {
   return useLives<T>(path === undefined ? [] : [path])[0] ?? {}
 }
 
-let asking = 0
+let activePolls = 0
 const waiting: (() => void)[] = []
 
-async function turn(): Promise<void> {
-  if (asking >= MAX_POLLS_AT_ONCE) await new Promise<void>((resolve) => waiting.push(resolve))
-  asking++
+async function acquirePollSlot(): Promise<void> {
+  if (activePolls >= MAX_CONCURRENT_POLLS) await new Promise<void>((resolve) => waiting.push(resolve))
+  activePolls++
 }
 
-function turnEnds(): void {
-  asking--
+function releasePollSlot(): void {
+  activePolls--
   waiting.shift()?.()
 }
 
 /** Waits until the page is visible. */
-async function seen(ended: AbortSignal): Promise<void> {
+async function untilVisible(ended: AbortSignal): Promise<void> {
   while (document.hidden && !ended.aborted) {
     await new Promise<void>((resolve) => {
       document.addEventListener('visibilitychange', () => resolve(), { once: true, signal: ended })

@@ -2,14 +2,14 @@
  * Check-and-set writes that only overwrite the version that the user saw. A stale form cannot restore something that
  * another client has removed, even with live updates off.
  */
-import { ask, changes, RequestError, withQuery } from './request.ts'
+import { apiRequest, changes, RequestError, withQuery } from './request.ts'
 
-const CHANGED = 409
+const HTTP_CONFLICT = 409
 /** Retry on conflict, because sibling records can share an index: all intentions of a service have the same one. */
 const MAX_TRIES = 5
 
 /** Another client has changed the record being overwritten. */
-export class OvertakenError extends Error {
+export class EditConflictError extends Error {
   constructor() {
     super('someone else changed this while you were editing')
   }
@@ -27,7 +27,7 @@ export interface Overwrite<R, D> {
 }
 
 /** Serializes a value with sorted keys, since other servers may reorder them. */
-export function textFor(value: unknown): string {
+export function canonicalJson(value: unknown): string {
   const inOrder = (_: string, part: unknown) =>
     typeof part === 'object' && part !== null && !Array.isArray(part)
       ? Object.fromEntries(Object.entries(part).toSorted(([one], [other]) => (one < other ? -1 : 1)))
@@ -37,28 +37,28 @@ export function textFor(value: unknown): string {
 }
 
 /** Whether two values are equal as JSON. */
-export const isSame = (one: unknown, other: unknown): boolean => textFor(one) === textFor(other)
+export const isSame = (one: unknown, other: unknown): boolean => canonicalJson(one) === canonicalJson(other)
 
 /**
  * Writes a record and returns the response.
- * @throws OvertakenError if the record differs from the version shown; RequestError
+ * @throws EditConflictError if the record differs from the version shown; RequestError
  */
 export async function overwrite<R extends { readonly ModifyIndex?: number }, D>(
   how: Overwrite<R, D>,
 ): Promise<unknown> {
   const { path, draftOf, shown, body } = how
   for (let tries = 1; ; tries++) {
-    const now: R = await (await ask(path)).json()
+    const now: R = await (await apiRequest(path)).json()
     if (!isSame(draftOf(now), shown)) {
       // Trigger a refresh on pages without live updates.
       changes.value++
-      throw new OvertakenError()
+      throw new EditConflictError()
     }
     try {
       const over = withQuery(path, { cas: now.ModifyIndex ?? 0 })
-      return await (await ask(over, { method: 'PUT', body: JSON.stringify(body) })).json()
+      return await (await apiRequest(over, { method: 'PUT', body: JSON.stringify(body) })).json()
     } catch (thrown) {
-      const isChanged = thrown instanceof RequestError && thrown.status === CHANGED
+      const isChanged = thrown instanceof RequestError && thrown.status === HTTP_CONFLICT
       if (!isChanged || tries === MAX_TRIES) throw thrown
     }
   }

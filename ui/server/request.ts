@@ -3,13 +3,13 @@
  */
 import { signal } from '@preact/signals'
 
-const STORED = 'hanse-token'
-export const token = signal(sessionStorage.getItem(STORED) ?? '')
+const TOKEN_STORAGE_KEY = 'hanse-token'
+export const token = signal(sessionStorage.getItem(TOKEN_STORAGE_KEY) ?? '')
 
 /** Logs in with a token, or logs out if it is empty. */
 export function useToken(secret: string): void {
-  if (secret === '') sessionStorage.removeItem(STORED)
-  else sessionStorage.setItem(STORED, secret)
+  if (secret === '') sessionStorage.removeItem(TOKEN_STORAGE_KEY)
+  else sessionStorage.setItem(TOKEN_STORAGE_KEY, secret)
   token.value = secret
 }
 
@@ -19,7 +19,7 @@ export const changes = signal(0)
 /**
  * The `X-Hanse-Degraded` header of the last response, e.g. "primary "dc1" unreachable since …"; empty while healthy.
  */
-export const lacking = signal('')
+export const degradedReason = signal('')
 
 /** An HTTP error response or a network failure. */
 export class RequestError extends Error {
@@ -33,7 +33,7 @@ export class RequestError extends Error {
 }
 
 /** Request options. The default is a GET with the user's token. */
-export interface AskOptions {
+export interface ApiRequestOptions {
   readonly method?: 'GET' | 'PUT' | 'POST' | 'DELETE'
   readonly body?: string
   readonly signal?: AbortSignal
@@ -45,7 +45,7 @@ export interface AskOptions {
  * Sends an API request.
  * @throws RequestError; AbortError if `signal` aborts
  */
-export async function ask(path: string, options: AskOptions = {}): Promise<Response> {
+export async function apiRequest(path: string, options: ApiRequestOptions = {}): Promise<Response> {
   const { secret = token.value, ...init } = options
   let response: Response
   try {
@@ -56,7 +56,7 @@ export async function ask(path: string, options: AskOptions = {}): Promise<Respo
     if (options.signal?.aborted) throw thrown
     throw new RequestError(0, 'The server is not responding')
   }
-  lacking.value = response.headers.get('X-Hanse-Degraded') ?? ''
+  degradedReason.value = response.headers.get('X-Hanse-Degraded') ?? ''
   if (response.ok) {
     if ((init.method ?? 'GET') !== 'GET') changes.value++
     return response
@@ -68,9 +68,9 @@ export async function ask(path: string, options: AskOptions = {}): Promise<Respo
 }
 
 /** Whether an object exists at a path. Used so that a create does not overwrite anything. */
-export async function isThere(path: string): Promise<boolean> {
+export async function existsAt(path: string): Promise<boolean> {
   try {
-    await ask(path)
+    await apiRequest(path)
     return true
   } catch (thrown) {
     if (thrown instanceof RequestError && thrown.status === 404) return false

@@ -3,7 +3,7 @@
  */
 import { effect, signal } from '@preact/signals'
 
-const STORED = 'hanse-settings'
+const SETTINGS_STORAGE_KEY = 'hanse-settings'
 
 /** The colour scheme; `system` follows the operating system. */
 export type Colours = 'system' | 'light' | 'dark'
@@ -19,10 +19,10 @@ const DEFAULTS: Settings = { isLive: true, colours: 'system' }
 export const settings = signal(read())
 
 /** Updates and persists the settings. */
-export function choose(changes: Partial<Settings>): void {
+export function updateSettings(changes: Partial<Settings>): void {
   settings.value = { ...settings.value, ...changes }
   try {
-    localStorage.setItem(STORED, JSON.stringify(settings.value))
+    localStorage.setItem(SETTINGS_STORAGE_KEY, JSON.stringify(settings.value))
   } catch {
     // Without storage, the settings last until the page is reloaded.
   }
@@ -38,7 +38,9 @@ export function applyColours(): void {
 /** Loads the stored settings, ignoring invalid values. */
 function read(): Settings {
   try {
-    const kept: Partial<Record<keyof Settings, unknown>> = JSON.parse(localStorage.getItem(STORED) ?? '{}')
+    const kept: Partial<Record<keyof Settings, unknown>> = JSON.parse(
+      localStorage.getItem(SETTINGS_STORAGE_KEY) ?? '{}',
+    )
     const { colours } = kept
     return {
       isLive: kept.isLive !== false,

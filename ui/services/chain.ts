@@ -69,14 +69,14 @@ function resolverOf(chain: DiscoveryChain, id: string, { Name, Resolver }: Chain
     name,
     hasEntry: Resolver?.Default !== true,
     branches: targets.map((target, index) => ({
-      text: `${index === 0 ? '' : 'else '}${placeText(target, name)}`,
+      text: `${index === 0 ? '' : 'else '}${targetText(target, name)}`,
       target,
     })),
   }
 }
 
 /** Describes a target: its service if different, its subset and its datacenter. */
-function placeText({ Service, ServiceSubset, Datacenter }: ChainTarget, name: string): string {
+function targetText({ Service, ServiceSubset, Datacenter }: ChainTarget, name: string): string {
   const which = [Service === name ? '' : Service, ServiceSubset ?? ''].filter((text) => text !== '')
   return [...which, `in ${Datacenter}`].join(' ')
 }

@@ -2,31 +2,31 @@
  * The dialog for allowing or denying a call from the topology diagram.
  */
 import { useState } from 'preact/hooks'
-import type { Decision, Pair } from '../intentions/decisions.ts'
+import type { Decision, ServicePair } from '../intentions/decisions.ts'
 import {
   bodyOf,
   callersOf,
   createIntention,
   draftOf,
-  intentionAddress,
   intentionPath,
+  intentionUrl,
   isSameName,
   nameOf,
 } from '../intentions/intention.ts'
 import { Dialog } from '../parts/dialog.tsx'
 import { ManagedByKubernetes } from '../parts/kubernetes.tsx'
 import { facts } from '../server/facts.ts'
-import { OvertakenError, overwrite } from '../server/overwrite.ts'
+import { EditConflictError, overwrite } from '../server/overwrite.ts'
 
 export interface EdgeIntentionProps {
   readonly datacenter: string
-  readonly pair: Pair
+  readonly pair: ServicePair
   readonly decision: Decision
   readonly onClose: () => void
 }
 
 /** Describes a call. The caller's datacenter is included only if it differs from the page's. */
-export function callInWords({ source, sourceDatacenter, destination }: Pair, datacenter: string): string {
+export function describeCall({ source, sourceDatacenter, destination }: ServicePair, datacenter: string): string {
   return `${source}${sourceDatacenter === datacenter ? '' : ` in ${sourceDatacenter}`} calls ${destination}`
 }
 
@@ -50,7 +50,7 @@ export function EdgeIntention({ datacenter, pair, decision, onClose }: EdgeInten
   const begun = hasOwn || isForAll ? opened : undefined
   const save = async (form: FormData) => {
     // An intention created meanwhile for the caller's datacenter would still take precedence.
-    if (isForAll && exact?.SourceDatacenter) throw new OvertakenError()
+    if (isForAll && exact?.SourceDatacenter) throw new EditConflictError()
     const SourceDatacenter = isForAll ? '' : sourceDatacenter
     const shown = draftOf(begun ?? { SourceName: source, SourceDatacenter, DestinationName: destination })
     const action = form.get('action') === 'deny' ? 'deny' : 'allow'
@@ -61,8 +61,8 @@ export function EdgeIntention({ datacenter, pair, decision, onClose }: EdgeInten
   }
   return (
     <Dialog
-      title={callInWords(pair, datacenter)}
-      does={isPlain ? (begun ? 'Save' : 'Create the intention') : undefined}
+      title={describeCall(pair, datacenter)}
+      confirmLabel={isPlain ? (begun ? 'Save' : 'Create the intention') : undefined}
       onDone={save}
       onClose={onClose}
     >
@@ -79,7 +79,7 @@ export function EdgeIntention({ datacenter, pair, decision, onClose }: EdgeInten
       )}
       {!isPlain && exact !== undefined && (
         <p>
-          <a href={intentionAddress(datacenter, exact)}>View the intention</a>
+          <a href={intentionUrl(datacenter, exact)}>View the intention</a>
         </p>
       )}
     </Dialog>
@@ -87,7 +87,7 @@ export function EdgeIntention({ datacenter, pair, decision, onClose }: EdgeInten
 }
 
 interface CallersProps {
-  readonly pair: Pair
+  readonly pair: ServicePair
   readonly isForAll: boolean
   readonly onChange: (isForAll: boolean) => void
 }
@@ -108,7 +108,7 @@ function Callers({ pair: { source, sourceDatacenter }, isForAll, onChange }: Cal
 }
 
 /** Describes the scope of the change. Intentions never specify the destination's datacenter. */
-function reachOf({ source, sourceDatacenter, destination }: Pair, isForAll: boolean): string {
+function reachOf({ source, sourceDatacenter, destination }: ServicePair, isForAll: boolean): string {
   const callers = isForAll ? `every datacenter without a more specific intention` : `${sourceDatacenter} only`
   return `This applies to ${source} in ${callers}, wherever ${destination} runs.`
 }

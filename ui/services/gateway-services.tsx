@@ -2,7 +2,7 @@
  * The services behind an ingress or terminating gateway.
  */
 import { pathTo } from '../parts/address.ts'
-import { Answer, Notice } from '../parts/parts.tsx'
+import { Notice, QueryResult } from '../parts/parts.tsx'
 import { Rows } from '../parts/rows.tsx'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
@@ -18,7 +18,7 @@ interface GatewayService {
 export function GatewayServices({ datacenter, gateway }: { readonly datacenter: string; readonly gateway: string }) {
   const live = useLive<readonly GatewayService[]>(apiPath(datacenter, '/v1/catalog/gateway-services', gateway))
   return (
-    <Answer
+    <QueryResult
       live={live}
       needs="service:read"
       isEmpty={(services) => services.length === 0}
@@ -39,6 +39,6 @@ export function GatewayServices({ datacenter, gateway }: { readonly datacenter: 
           )}
         </Rows>
       )}
-    </Answer>
+    </QueryResult>
   )
 }

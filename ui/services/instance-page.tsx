@@ -4,15 +4,15 @@
  */
 import type { ComponentChildren } from 'preact'
 import { pathTo } from '../parts/address.ts'
-import { Checks, HEALTH_WORDS, healthOfChecks, Mark } from '../parts/health.tsx'
-import { Answer, Copyable, Facts, Notice, Page } from '../parts/parts.tsx'
+import { Checks, HEALTH_LABELS, HealthMark, healthOfChecks } from '../parts/health.tsx'
+import { Copyable, DefinitionList, Notice, Page, QueryResult } from '../parts/parts.tsx'
 import { Rows } from '../parts/rows.tsx'
 import { Tabs } from '../parts/tabs.tsx'
-import type { Instance, ProxyConfig } from '../server/answers.ts'
+import type { Instance, ProxyRegistration } from '../server/answers.ts'
 import { useLive } from '../server/live.ts'
 import { apiPath, withQuery } from '../server/request.ts'
 import { hostPort } from './instances.tsx'
-import { RefusedConfiguration } from './refused-configuration.tsx'
+import { RejectedConfiguration } from './refused-configuration.tsx'
 import { Source } from './service-marks.tsx'
 import type { ServiceProps } from './service-page.tsx'
 
@@ -46,7 +46,7 @@ export function InstancePage({ datacenter, service, node, id, tab }: InstancePro
   )
   return (
     <Page title={id} datacenter={datacenter} isName above={above}>
-      <Answer
+      <QueryResult
         live={live}
         needs={`service:read on ${service}, and node:read on ${node}`}
         isEmpty={(found) => found.length === 0}
@@ -59,7 +59,7 @@ export function InstancePage({ datacenter, service, node, id, tab }: InstancePro
         }
       >
         {([instance]) => instance && <InstanceTabs datacenter={datacenter} instance={instance} tab={tab} />}
-      </Answer>
+      </QueryResult>
     </Page>
   )
 }
@@ -84,7 +84,7 @@ function InstanceTabs({ datacenter, instance, tab }: InstanceTabsProps) {
   return (
     <>
       <p class="summary">
-        <Mark health={healthOfChecks(checks)} words={HEALTH_WORDS[healthOfChecks(checks)]} />
+        <HealthMark health={healthOfChecks(checks)} words={HEALTH_LABELS[healthOfChecks(checks)]} />
         <Copyable text={hostPort(Service.Address || Node.Address, Service.Port)} />
         <span>
           on{' '}
@@ -94,7 +94,7 @@ function InstanceTabs({ datacenter, instance, tab }: InstanceTabsProps) {
         </span>
         {Service.Meta?.['external-source'] && <Source source={Service.Meta['external-source']} hasWords />}
       </p>
-      <RefusedConfiguration datacenter={datacenter} instance={instance} />
+      <RejectedConfiguration datacenter={datacenter} instance={instance} />
       <Tabs
         label="Instance details"
         tabs={ALL.map((name) => ({ href: hrefOf(name), title: TABS[name], count: counts[name] }))}
@@ -102,14 +102,14 @@ function InstanceTabs({ datacenter, instance, tab }: InstanceTabsProps) {
       />
       {shown === 'health-checks' && <Checks checks={checks} />}
       {shown === 'upstreams' && (
-        <OfSidecar datacenter={datacenter} instance={instance}>
+        <WithSidecar datacenter={datacenter} instance={instance}>
           {(proxy) => <Upstreams datacenter={datacenter} proxy={proxy} />}
-        </OfSidecar>
+        </WithSidecar>
       )}
       {shown === 'exposed-paths' && (
-        <OfSidecar datacenter={datacenter} instance={instance}>
+        <WithSidecar datacenter={datacenter} instance={instance}>
           {(proxy) => <ExposedPaths proxy={proxy} />}
-        </OfSidecar>
+        </WithSidecar>
       )}
       {shown === 'addresses' && <Addresses instance={instance} />}
       {shown === 'metadata' && <Metadata meta={Service.Meta} tags={Service.Tags} />}
@@ -117,14 +117,14 @@ function InstanceTabs({ datacenter, instance, tab }: InstanceTabsProps) {
   )
 }
 
-interface OfSidecarProps {
+interface WithSidecarProps {
   readonly datacenter: string
   readonly instance: Instance
-  readonly children: (proxy: ProxyConfig) => ComponentChildren
+  readonly children: (proxy: ProxyRegistration) => ComponentChildren
 }
 
 /** Loads the proxy registration of an instance's sidecar, or the instance's own if it is a proxy. */
-function OfSidecar({ datacenter, instance: { Node, Service }, children }: OfSidecarProps) {
+function WithSidecar({ datacenter, instance: { Node, Service }, children }: WithSidecarProps) {
   const isProxy = Service.Kind === 'connect-proxy'
   const filter = `Node.Node == ${quoted(Node.Node)} and Service.Proxy.DestinationServiceID == ${quoted(Service.ID)}`
   const live = useLive<readonly Instance[]>(
@@ -132,7 +132,7 @@ function OfSidecar({ datacenter, instance: { Node, Service }, children }: OfSide
   )
   if (isProxy) return <>{children(Service.Proxy ?? {})}</>
   return (
-    <Answer
+    <QueryResult
       live={live}
       needs="service:read and node:read"
       isEmpty={(proxies) => proxies.length === 0}
@@ -143,11 +143,11 @@ function OfSidecar({ datacenter, instance: { Node, Service }, children }: OfSide
       }
     >
       {([found]) => children(found?.Service.Proxy ?? {})}
-    </Answer>
+    </QueryResult>
   )
 }
 
-function Upstreams({ datacenter, proxy }: { readonly datacenter: string; readonly proxy: ProxyConfig }) {
+function Upstreams({ datacenter, proxy }: { readonly datacenter: string; readonly proxy: ProxyRegistration }) {
   const upstreams = proxy.Upstreams ?? []
   if (upstreams.length === 0) return <Notice title="No upstreams are registered" />
   return (
@@ -184,7 +184,7 @@ function Upstreams({ datacenter, proxy }: { readonly datacenter: string; readonl
   )
 }
 
-function ExposedPaths({ proxy: { Expose } }: { readonly proxy: ProxyConfig }) {
+function ExposedPaths({ proxy: { Expose } }: { readonly proxy: ProxyRegistration }) {
   const paths = Expose?.Paths ?? []
   if (paths.length === 0) {
     return (
@@ -215,7 +215,7 @@ function Addresses({ instance: { Node, Service } }: { readonly instance: Instanc
     ['Node', Node.Address],
     ...tagged.map(([tag, { Address, Port }]) => [tag, hostPort(Address, Port)]),
   ]
-  return <Facts rows={rows.map(([name = '', text = '']) => [name, <Copyable key={name} text={text} />])} />
+  return <DefinitionList rows={rows.map(([name = '', text = '']) => [name, <Copyable key={name} text={text} />])} />
 }
 
 interface MetadataProps {
@@ -227,5 +227,5 @@ function Metadata({ meta, tags }: MetadataProps) {
   const rows = Object.entries(meta ?? {})
   const tagRows = (tags ?? []).length === 0 ? [] : [['Tags', (tags ?? []).join(', ')] as const]
   if (rows.length + tagRows.length === 0) return <Notice title="This instance has no tags or metadata" />
-  return <Facts rows={[...tagRows, ...rows]} />
+  return <DefinitionList rows={[...tagRows, ...rows]} />
 }

@@ -5,18 +5,18 @@ import { Fragment } from 'preact'
 import { useMemo } from 'preact/hooks'
 import { useDatacenters } from '../federation/federation.ts'
 import { pathTo } from '../parts/address.ts'
-import { HEALTH_WORDS, healthOf, Mark, worstFirst } from '../parts/health.tsx'
-import { Answer, amountShown, Notice } from '../parts/parts.tsx'
+import { HEALTH_LABELS, HealthMark, healthOf, worstFirst } from '../parts/health.tsx'
+import { countOfTotal, Notice, QueryResult } from '../parts/parts.tsx'
 import { Rows } from '../parts/rows.tsx'
-import { type Choice, chosen, NothingFound, Search, searched } from '../parts/search.tsx'
+import { type Choice, NothingFound, Search, searchText, selectedValue } from '../parts/search.tsx'
 import type { InstanceSummary } from '../server/answers.ts'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
-import { reachText, useReach } from './reach.ts'
+import { targetHealthText, useTargetHealth } from './reach.ts'
 
-const HEALTH: Choice = { name: 'health', label: 'Health', options: { any: 'any', ...HEALTH_WORDS } }
+const HEALTH: Choice = { name: 'health', label: 'Health', options: { any: 'any', ...HEALTH_LABELS } }
 /** Lists up to this length have no search field. */
-const FEW = 5
+const MAX_WITHOUT_SEARCH = 5
 
 interface InstancesProps {
   readonly datacenter: string
@@ -26,25 +26,25 @@ interface InstancesProps {
 export function Instances({ datacenter, service }: InstancesProps) {
   const live = useLive<readonly InstanceSummary[]>(apiPath(datacenter, '/v1/internal/summary/instances', service))
   return (
-    <Answer
+    <QueryResult
       live={live}
       needs={`service:read on ${service}, and node:read`}
       isEmpty={(instances) => instances.length === 0}
       empty={
         <Notice title={`No instances in ${datacenter}`}>
-          <Elsewhere datacenter={datacenter} service={service} />
+          <OtherDatacenters datacenter={datacenter} service={service} />
         </Notice>
       }
     >
       {(instances) => <List datacenter={datacenter} service={service} instances={instances} />}
-    </Answer>
+    </QueryResult>
   )
 }
 
 /** Links to the other datacenters where the service runs. */
-export function Elsewhere({ datacenter, service }: InstancesProps) {
+export function OtherDatacenters({ datacenter, service }: InstancesProps) {
   const others = useDatacenters().filter((name) => name !== datacenter)
-  const reachOf = useReach(others.map((name) => ({ Service: service, Datacenter: name })))
+  const reachOf = useTargetHealth(others.map((name) => ({ Service: service, Datacenter: name })))
   const all = others.map((name) => ({ name, reach: reachOf({ Service: service, Datacenter: name }) }))
   const running = all.filter(({ reach }) => reach !== undefined && reach.all > 0)
   const unknown = all.filter(({ reach }) => reach === undefined)
@@ -60,7 +60,7 @@ export function Elsewhere({ datacenter, service }: InstancesProps) {
           <a href={pathTo(name, 'services', service)}>
             <bdi>{name}</bdi>
           </a>
-          {reach !== undefined && ` (${reachText(reach)})`}
+          {reach !== undefined && ` (${targetHealthText(reach)})`}
         </Fragment>
       ))}
     </p>
@@ -68,8 +68,8 @@ export function Elsewhere({ datacenter, service }: InstancesProps) {
 }
 
 function List({ datacenter, service, instances }: InstancesProps & { readonly instances: readonly InstanceSummary[] }) {
-  const text = searched()
-  const health = chosen(HEALTH)
+  const text = searchText()
+  const health = selectedValue(HEALTH)
   const shown = useMemo(
     () =>
       instances
@@ -80,10 +80,10 @@ function List({ datacenter, service, instances }: InstancesProps & { readonly in
   )
   return (
     <>
-      {instances.length > FEW && <Search label="Search by name, node or address" choices={[HEALTH]} />}
-      {instances.length > FEW && (
+      {instances.length > MAX_WITHOUT_SEARCH && <Search label="Search by name, node or address" choices={[HEALTH]} />}
+      {instances.length > MAX_WITHOUT_SEARCH && (
         <p class="soft" role="status">
-          {amountShown(shown.length, instances.length, 'instance')}
+          {countOfTotal(shown.length, instances.length, 'instance')}
         </p>
       )}
       {shown.length === 0 && <NothingFound />}
@@ -92,7 +92,7 @@ function List({ datacenter, service, instances }: InstancesProps & { readonly in
           const { ID, Node, Address, Port, Failing } = instance
           return (
             <a href={pathTo(datacenter, 'services', service, 'instances', Node, ID)}>
-              <Mark health={healthOf(instance)} />
+              <HealthMark health={healthOf(instance)} />
               <bdi class="name">{ID}</bdi>
               <span class="notes soft">
                 on <bdi>{Node}</bdi>

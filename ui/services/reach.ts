@@ -6,13 +6,13 @@ import { useLives } from '../server/live.ts'
 import { apiPath, withQuery } from '../server/request.ts'
 
 /** A target's total number of instances, and how many of them receive traffic. */
-export interface Reach {
+export interface TargetHealth {
   readonly healthy: number
   readonly all: number
 }
 
 /** Watches the targets' instances. The result is undefined for a target whose query failed or was filtered by ACLs. */
-export function useReach(targets: readonly ChainTarget[]): (target: ChainTarget) => Reach | undefined {
+export function useTargetHealth(targets: readonly ChainTarget[]): (target: ChainTarget) => TargetHealth | undefined {
   const paths = [...new Set(targets.map(pathOf))]
   const lives = useLives<readonly InstanceSummary[]>(paths, { polls: true })
   return (target) => {
@@ -30,7 +30,7 @@ function pathOf({ Service, Datacenter, Subset }: ChainTarget): string {
 }
 
 /** Formats the counts: "2 healthy", "1 of 3 healthy". */
-export function reachText({ healthy, all }: Reach): string {
+export function targetHealthText({ healthy, all }: TargetHealth): string {
   if (all === 0) return 'no instances'
   return healthy === all ? `${all} healthy` : `${healthy} of ${all} healthy`
 }

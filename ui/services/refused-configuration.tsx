@@ -1,20 +1,20 @@
 /**
  * Shows the xDS updates that an instance's Envoy has rejected (NACKs), which explain why a change has no effect.
  */
-import type { FollowingProxies, Instance } from '../server/answers.ts'
+import type { ConnectedProxies, Instance } from '../server/answers.ts'
 import { useLive } from '../server/live.ts'
 import { apiPath, withQuery } from '../server/request.ts'
 
-interface RefusedProps {
+interface RejectedConfigurationProps {
   readonly datacenter: string
   readonly instance: Instance
 }
 
 /** Shows each rejection with Envoy's error. Renders nothing if there is none or the instance has no Envoy. */
-export function RefusedConfiguration({ datacenter, instance: { Node, Service } }: RefusedProps) {
+export function RejectedConfiguration({ datacenter, instance: { Node, Service } }: RejectedConfigurationProps) {
   const service = Service.Proxy?.DestinationServiceName || Service.Service
-  const { value } = useLive<FollowingProxies>(withQuery(apiPath(datacenter, '/v1/internal/proxies'), { service }))
-  const isOwn = ({ ID, ServiceID, Node: node }: FollowingProxies['Proxies'][number]) =>
+  const { value } = useLive<ConnectedProxies>(withQuery(apiPath(datacenter, '/v1/internal/proxies'), { service }))
+  const isOwn = ({ ID, ServiceID, Node: node }: ConnectedProxies['Proxies'][number]) =>
     node === Node.Node && (ID === Service.ID || ServiceID === Service.ID)
   const refusing = (value?.Proxies ?? []).filter((proxy) => isOwn(proxy) && proxy.Refusals.length > 0)
   return (

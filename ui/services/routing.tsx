@@ -5,14 +5,14 @@
 import { Fragment } from 'preact'
 import { pathTo } from '../parts/address.ts'
 import { type Curve, Curves } from '../parts/curves.tsx'
-import { Mark } from '../parts/health.tsx'
-import { Answer, amount, Notice } from '../parts/parts.tsx'
+import { HealthMark } from '../parts/health.tsx'
+import { Notice, pluralize, QueryResult } from '../parts/parts.tsx'
 import type { ChainTarget, DiscoveryChain } from '../server/answers.ts'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import { type ChainStep, columnsOf, type Lane } from './chain.ts'
-import { Elsewhere } from './instances.tsx'
-import { type Reach, reachText, useReach } from './reach.ts'
+import { OtherDatacenters } from './instances.tsx'
+import { type TargetHealth, targetHealthText, useTargetHealth } from './reach.ts'
 
 interface RoutingProps {
   readonly datacenter: string
@@ -23,30 +23,30 @@ interface RoutingProps {
 export function Routing({ datacenter, service }: RoutingProps) {
   const live = useLive<{ readonly Chain: DiscoveryChain }>(apiPath(datacenter, '/v1/discovery-chain', service))
   return (
-    <Answer
+    <QueryResult
       live={live}
       needs={`service:read on ${service}`}
       isEmpty={({ Chain }) => Chain.Default === true}
       empty={<Unrouted datacenter={datacenter} service={service} />}
     >
       {({ Chain }) => <Routed datacenter={datacenter} chain={Chain} />}
-    </Answer>
+    </QueryResult>
   )
 }
 
 /** Describes the default routing of a service without config entries. */
 function Unrouted({ datacenter, service }: RoutingProps) {
   const target = { Service: service, Datacenter: datacenter }
-  const reach = useReach([target])(target)
+  const reach = useTargetHealth([target])(target)
   const isLost = reach?.healthy === 0
-  const found = reach === undefined ? 'the healthy instances' : amount(reach.healthy, 'healthy instance')
+  const found = reach === undefined ? 'the healthy instances' : pluralize(reach.healthy, 'healthy instance')
   return (
     <Notice
       title={
         isLost ? `Requests fail: ${datacenter} has no healthy instance` : `Requests go to ${found} in ${datacenter}`
       }
     >
-      {isLost && <Elsewhere datacenter={datacenter} service={service} />}
+      {isLost && <OtherDatacenters datacenter={datacenter} service={service} />}
       <p>
         A <a href={pathTo(datacenter, 'config')}>config entry</a> can route them by path, split them between versions,
         or fail over to another datacenter when no local instance is healthy.
@@ -56,7 +56,7 @@ function Unrouted({ datacenter, service }: RoutingProps) {
 }
 
 function Routed({ datacenter, chain }: Omit<ChainProps, 'reachOf'>) {
-  return <ChainDrawing datacenter={datacenter} chain={chain} reachOf={useReach(Object.values(chain.Targets))} />
+  return <ChainDrawing datacenter={datacenter} chain={chain} reachOf={useTargetHealth(Object.values(chain.Targets))} />
 }
 
 /** Sizes in pixels; they must match the style sheet. */
@@ -67,7 +67,7 @@ interface ChainProps {
   readonly datacenter: string
   readonly chain: DiscoveryChain
   /** Returns a target's instance health, if known. */
-  readonly reachOf: (target: ChainTarget) => Reach | undefined
+  readonly reachOf: (target: ChainTarget) => TargetHealth | undefined
 }
 
 export function ChainDrawing({ datacenter, chain, reachOf }: ChainProps) {
@@ -162,7 +162,7 @@ function StepCard({ datacenter, step: { type, name, hasEntry, branches }, names,
           <li key={index} title={text}>
             <bdi>{text}</bdi>
             {names.has(to) && <span class="leads"> → {names.get(to)}</span>}
-            <End reaches={reaches.slice(0, index + 1)} />
+            <TargetStatus reaches={reaches.slice(0, index + 1)} />
           </li>
         ))}
       </ol>
@@ -174,14 +174,14 @@ function StepCard({ datacenter, step: { type, name, hasEntry, branches }, names,
  * Shows the instance health of a branch's target.
  * @param props.reaches - health of the higher-priority targets, followed by this one's
  */
-function End({ reaches }: { readonly reaches: readonly (Reach | undefined)[] }) {
+function TargetStatus({ reaches }: { readonly reaches: readonly (TargetHealth | undefined)[] }) {
   const reach = reaches.at(-1)
   if (reach === undefined) return null
   // Traffic goes to the first target with a healthy instance. Later ones are standbys, so their health is not flagged.
   const isTried = reaches.slice(0, -1).every((before) => before?.healthy === 0)
-  const words = reachText(reach)
+  const words = targetHealthText(reach)
   return isTried ? (
-    <Mark health={reach.healthy > 0 ? 'passing' : 'critical'} words={words} />
+    <HealthMark health={reach.healthy > 0 ? 'passing' : 'critical'} words={words} />
   ) : (
     <span class="soft">{words}</span>
   )

@@ -2,10 +2,10 @@
  * The intentions tab of a service: which services may call it, and which it may call.
  */
 
-import { holdsFrom } from '../intentions/intention.ts'
+import { appliesToDatacenter } from '../intentions/intention.ts'
 import { IntentionRow } from '../intentions/intentions-page.tsx'
 import { goTo, pathTo } from '../parts/address.ts'
-import { Answer } from '../parts/parts.tsx'
+import { QueryResult } from '../parts/parts.tsx'
 import { Rows } from '../parts/rows.tsx'
 import type { Intention } from '../server/answers.ts'
 import { useLive } from '../server/live.ts'
@@ -56,11 +56,11 @@ function Matching({ datacenter, service, by, title, none }: MatchingProps) {
   )
   // An intention for callers in another datacenter does not apply to calls from this one.
   const fitting = (found: Readonly<Record<string, readonly Intention[]>>) =>
-    (found[service] ?? []).filter((each) => by === 'destination' || holdsFrom(each, datacenter))
+    (found[service] ?? []).filter((each) => by === 'destination' || appliesToDatacenter(each, datacenter))
   return (
     <section>
       <h2>{title}</h2>
-      <Answer
+      <QueryResult
         live={live}
         needs={`intention:read on ${service}`}
         isEmpty={(found) => fitting(found).length === 0}
@@ -77,7 +77,7 @@ function Matching({ datacenter, service, by, title, none }: MatchingProps) {
             {(intention) => <IntentionRow datacenter={datacenter} intention={intention} />}
           </Rows>
         )}
-      </Answer>
+      </QueryResult>
     </section>
   )
 }

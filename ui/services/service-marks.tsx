@@ -4,7 +4,7 @@
 import type { ServiceSummary } from '../server/answers.ts'
 
 /** Labels for the gateway kinds, which are listed among the services. */
-export const KINDS: Readonly<Record<string, string>> = {
+export const GATEWAY_KIND_LABELS: Readonly<Record<string, string>> = {
   'mesh-gateway': 'Mesh gateway',
   'ingress-gateway': 'Ingress gateway',
   'terminating-gateway': 'Terminating gateway',
@@ -60,7 +60,7 @@ export function InMesh({ hasWords = false }: { readonly hasWords?: boolean }) {
   )
 }
 
-export function ServiceMarks({ service }: { readonly service: ServiceSummary }) {
+export function ServiceBadges({ service }: { readonly service: ServiceSummary }) {
   return (
     <span class="icons">
       {service.ExternalSources.map((source) => (

@@ -2,8 +2,8 @@
  * The service page, with tabs for instances, topology, routing, intentions and tags.
  */
 import { pathTo } from '../parts/address.ts'
-import { HEALTH_WORDS, healthOf, Mark } from '../parts/health.tsx'
-import { Answer, amount, Notice, Page } from '../parts/parts.tsx'
+import { HEALTH_LABELS, HealthMark, healthOf } from '../parts/health.tsx'
+import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
 import { Tabs } from '../parts/tabs.tsx'
 import type { ServiceSummary } from '../server/answers.ts'
 import { type Live, useLives } from '../server/live.ts'
@@ -12,7 +12,7 @@ import { GatewayServices } from './gateway-services.tsx'
 import { Instances } from './instances.tsx'
 import { Routing } from './routing.tsx'
 import { ServiceIntentions } from './service-intentions.tsx'
-import { InMesh, KINDS, Source } from './service-marks.tsx'
+import { GATEWAY_KIND_LABELS, InMesh, Source } from './service-marks.tsx'
 import { Topology } from './topology.tsx'
 
 export interface ServiceProps {
@@ -29,10 +29,10 @@ const TABS = {
   tags: 'Tags',
 } as const
 type ServiceTab = keyof typeof TABS
-const OF_SERVICES: readonly ServiceTab[] = ['instances', 'topology', 'routing', 'intentions', 'tags']
-const OF_GATEWAYS: readonly ServiceTab[] = ['instances', 'services', 'tags']
+const SERVICE_TABS: readonly ServiceTab[] = ['instances', 'topology', 'routing', 'intentions', 'tags']
+const GATEWAY_TABS: readonly ServiceTab[] = ['instances', 'services', 'tags']
 /** A mesh gateway serves every mesh service, so it has no linked services tab. */
-const OF_MESH_GATEWAYS: readonly ServiceTab[] = ['instances', 'tags']
+const MESH_GATEWAY_TABS: readonly ServiceTab[] = ['instances', 'tags']
 
 /**
  * Shows a service.
@@ -45,7 +45,7 @@ export function ServicePage({ datacenter, service, tab }: ServiceProps & { reado
   const summary = live.value?.find(({ Name }) => Name === service)
   const tabs = tabsOf(summary?.Kind ?? '')
   // Consul's "upstreams" tab maps to a gateway's linked services, or to a regular service's topology.
-  const wanted = tab === 'upstreams' ? (tabs === OF_GATEWAYS ? 'services' : 'topology') : tab
+  const wanted = tab === 'upstreams' ? (tabs === GATEWAY_TABS ? 'services' : 'topology') : tab
   const shown = tabs.find((name) => name === wanted) ?? 'instances'
   const hrefOf = (name: ServiceTab) => pathTo(datacenter, 'services', service, name)
   return (
@@ -67,8 +67,8 @@ export function ServicePage({ datacenter, service, tab }: ServiceProps & { reado
 }
 
 function tabsOf(kind: string): readonly ServiceTab[] {
-  if (kind === 'mesh-gateway') return OF_MESH_GATEWAYS
-  return Object.hasOwn(KINDS, kind) ? OF_GATEWAYS : OF_SERVICES
+  if (kind === 'mesh-gateway') return MESH_GATEWAY_TABS
+  return Object.hasOwn(GATEWAY_KIND_LABELS, kind) ? GATEWAY_TABS : SERVICE_TABS
 }
 
 function countOf(tab: ServiceTab, summary: ServiceSummary | undefined): number | undefined {
@@ -82,8 +82,11 @@ function Summary({ summary }: { readonly summary: ServiceSummary }) {
   const failing = ChecksCritical + ChecksWarning
   return (
     <p class="summary">
-      <Mark health={health} words={failing > 0 ? `${amount(failing, 'check')} not passing` : HEALTH_WORDS[health]} />
-      {Object.hasOwn(KINDS, Kind) && <span>{KINDS[Kind]}</span>}
+      <HealthMark
+        health={health}
+        words={failing > 0 ? `${pluralize(failing, 'check')} not passing` : HEALTH_LABELS[health]}
+      />
+      {Object.hasOwn(GATEWAY_KIND_LABELS, Kind) && <span>{GATEWAY_KIND_LABELS[Kind]}</span>}
       {Kind === 'connect-proxy' && <span>Sidecar proxy</span>}
       {ExternalSources.map((source) => (
         <Source key={source} source={source} hasWords />
@@ -101,7 +104,7 @@ interface TagsProps {
 function Tags({ service, live }: TagsProps) {
   const tagsOf = (all: readonly ServiceSummary[]) => all.find(({ Name }) => Name === service)?.Tags ?? []
   return (
-    <Answer
+    <QueryResult
       live={live}
       needs={`service:read on ${service}, and node:read`}
       isEmpty={(all) => tagsOf(all).length === 0}
@@ -120,6 +123,6 @@ function Tags({ service, live }: TagsProps) {
           ))}
         </ul>
       )}
-    </Answer>
+    </QueryResult>
   )
 }

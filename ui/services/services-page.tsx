@@ -4,17 +4,21 @@
 import { useMemo } from 'preact/hooks'
 import { useDatacenters } from '../federation/federation.ts'
 import { pathTo } from '../parts/address.ts'
-import { FailingChecks, HEALTH_WORDS, healthOf, Mark, worstFirst } from '../parts/health.tsx'
-import { Answer, amount, Notice, Page } from '../parts/parts.tsx'
-import { type Choice, chosen, FoundRows, Search, searched } from '../parts/search.tsx'
+import { FailingChecks, HEALTH_LABELS, HealthMark, healthOf, worstFirst } from '../parts/health.tsx'
+import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
+import { type Choice, FilteredRows, Search, searchText, selectedValue } from '../parts/search.tsx'
 import type { ServiceSummary } from '../server/answers.ts'
 import { type Live, useLives } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
-import { KINDS, ServiceMarks, sourceName } from './service-marks.tsx'
+import { GATEWAY_KIND_LABELS, ServiceBadges, sourceName } from './service-marks.tsx'
 
 const WHERE: Choice = { name: 'in', label: 'In', options: { one: 'this datacenter', all: 'all datacenters' } }
-const HEALTH: Choice = { name: 'health', label: 'Health', options: { any: 'any', ...HEALTH_WORDS } }
-const KIND: Choice = { name: 'kind', label: 'Kind', options: { any: 'any', service: 'Service', ...KINDS } }
+const HEALTH: Choice = { name: 'health', label: 'Health', options: { any: 'any', ...HEALTH_LABELS } }
+const KIND: Choice = {
+  name: 'kind',
+  label: 'Kind',
+  options: { any: 'any', service: 'Service', ...GATEWAY_KIND_LABELS },
+}
 const SORT: Choice = {
   name: 'sort',
   label: 'Sort',
@@ -38,7 +42,7 @@ const ORDERS: Readonly<Record<string, Order>> = {
 /** Lists the services. Sidecars have no rows; their services get a badge instead. */
 export function ServicesPage({ datacenter }: { readonly datacenter: string }) {
   const all = useDatacenters()
-  const isAll = chosen(WHERE) === 'all'
+  const isAll = selectedValue(WHERE) === 'all'
   const names = isAll ? all : [datacenter]
   const paths = names.map((name) => apiPath(name, '/v1/internal/summary/services'))
   const lives = useLives<readonly ServiceSummary[]>(paths, { polls: isAll })
@@ -54,7 +58,7 @@ export function ServicesPage({ datacenter }: { readonly datacenter: string }) {
           Data may be stale or missing for {silent.join(', ')}: {lives.find(({ error }) => error)?.error?.message}
         </p>
       )}
-      <Answer
+      <QueryResult
         live={live}
         needs="service:read and node:read"
         isEmpty={(services) => services.length === 0}
@@ -67,7 +71,7 @@ export function ServicesPage({ datacenter }: { readonly datacenter: string }) {
         }
       >
         {(services) => <List services={services} showsDatacenter={isAll} source={source} />}
-      </Answer>
+      </QueryResult>
     </Page>
   )
 }
@@ -103,11 +107,11 @@ interface ListProps {
 }
 
 function List({ services, showsDatacenter, source: sources }: ListProps) {
-  const text = searched()
-  const health = chosen(HEALTH)
-  const kind = chosen(KIND)
-  const source = sources === undefined ? 'any' : chosen(sources)
-  const sort = chosen(SORT)
+  const text = searchText()
+  const health = selectedValue(HEALTH)
+  const kind = selectedValue(KIND)
+  const source = sources === undefined ? 'any' : selectedValue(sources)
+  const sort = selectedValue(SORT)
   const shown = useMemo(
     () =>
       services
@@ -119,7 +123,7 @@ function List({ services, showsDatacenter, source: sources }: ListProps) {
     [services, text, health, kind, source, sort],
   )
   return (
-    <FoundRows
+    <FilteredRows
       all={services.length}
       one="service"
       label="Services"
@@ -127,7 +131,7 @@ function List({ services, showsDatacenter, source: sources }: ListProps) {
       keyOf={(service) => `${service.datacenter}/${service.Name}`}
     >
       {(service) => <Row service={service} showsDatacenter={showsDatacenter} />}
-    </FoundRows>
+    </FilteredRows>
   )
 }
 
@@ -135,13 +139,15 @@ function Row({ service, showsDatacenter }: { readonly service: Listed; readonly 
   const { Name, Kind, Tags, InstanceCount } = service
   return (
     <a href={pathTo(service.datacenter, 'services', Name)}>
-      <Mark health={healthOf(service)} />
+      <HealthMark health={healthOf(service)} />
       <bdi class="name">{Name}</bdi>
       {showsDatacenter && <bdi class="badge">{service.datacenter}</bdi>}
-      <span class="notes soft">{[KINDS[Kind], ...Tags].filter((note) => note !== undefined).join(' · ')}</span>
+      <span class="notes soft">
+        {[GATEWAY_KIND_LABELS[Kind], ...Tags].filter((note) => note !== undefined).join(' · ')}
+      </span>
       <FailingChecks of={service} />
-      <ServiceMarks service={service} />
-      <span class="count">{amount(InstanceCount, 'instance')}</span>
+      <ServiceBadges service={service} />
+      <span class="count">{pluralize(InstanceCount, 'instance')}</span>
     </a>
   )
 }

@@ -4,14 +4,14 @@
  */
 import { useState } from 'preact/hooks'
 import { useDatacenters } from '../federation/federation.ts'
-import { type Decision, type Pair, useDecisions, type Verdict } from '../intentions/decisions.ts'
+import { type Decision, type ServicePair, useDecisions, type Verdict } from '../intentions/decisions.ts'
 import { pathTo } from '../parts/address.ts'
 import { Curves } from '../parts/curves.tsx'
-import { type Health, healthOf, Mark, worstFirst } from '../parts/health.tsx'
-import { Answer, Notice } from '../parts/parts.tsx'
+import { type Health, HealthMark, healthOf, worstFirst } from '../parts/health.tsx'
+import { Notice, QueryResult } from '../parts/parts.tsx'
 import type { ServiceSummary } from '../server/answers.ts'
 import { type Live, useLives } from '../server/live.ts'
-import { callInWords, EdgeIntention } from './edge-intention.tsx'
+import { describeCall, EdgeIntention } from './edge-intention.tsx'
 
 /** A service in a specific datacenter. */
 interface ServiceRef {
@@ -22,7 +22,7 @@ interface ServiceRef {
 /** A caller or upstream of the page's service. */
 interface Neighbour extends ServiceRef {
   readonly health: Health
-  readonly pair: Pair
+  readonly pair: ServicePair
 }
 
 interface TopologyProps {
@@ -35,14 +35,14 @@ interface TopologyProps {
 /** Draws the calls defined by the sidecars' registered upstreams. */
 export function Topology({ datacenter, service, live }: TopologyProps) {
   return (
-    <Answer
+    <QueryResult
       live={live}
       needs={`service:read on ${service}, and node:read`}
       isEmpty={(near) => near.length === 0}
       empty={<NoCalls />}
     >
       {(near) => <Calls datacenter={datacenter} service={service} near={near} />}
-    </Answer>
+    </QueryResult>
   )
 }
 
@@ -74,7 +74,7 @@ function Calls({ datacenter, service, near }: CallsProps) {
   const calling = all.filter(({ summary, datacenter: from }) =>
     calleesOf(summary.Calls, from).some((to) => to.name === service && to.datacenter === datacenter),
   )
-  const neighbour = ({ name, datacenter: where }: ServiceRef, pair: Pair): Neighbour => {
+  const neighbour = ({ name, datacenter: where }: ServiceRef, pair: ServicePair): Neighbour => {
     const found = all.find((each) => each.datacenter === where && each.name === name)
     return { name, datacenter: where, pair, health: found === undefined ? 'unknown' : healthOf(found.summary) }
   }
@@ -99,7 +99,7 @@ function Calls({ datacenter, service, near }: CallsProps) {
       {callers.length + upstreams.length === 0 ? (
         <NoCalls />
       ) : (
-        <Drawing
+        <TopologyDiagram
           datacenter={datacenter}
           service={service}
           health={own === undefined ? 'unknown' : healthOf(own)}
@@ -122,26 +122,26 @@ const [CARD_PX, PITCH_PX] = [60, 72]
 /** The gap between columns, and its horizontal part next to a card, which holds the decision badge. */
 const [GAP_PX, LEVEL_PX] = [148, 106]
 /** Number of services shown per side until the user expands the list. */
-const MANY = 12
+const INITIAL_NEIGHBOUR_COUNT = 12
 
-interface DrawingProps {
+interface TopologyDiagramProps {
   readonly datacenter: string
   readonly service: string
   readonly health: Health
   readonly callers: readonly Neighbour[]
   readonly upstreams: readonly Neighbour[]
-  readonly decide: (pair: Pair) => Decision
+  readonly decide: (pair: ServicePair) => Decision
 }
 
 /** Draws callers on the left, the service in the middle and its upstreams on the right. */
-export function Drawing({ datacenter, service, health, callers, upstreams, decide }: DrawingProps) {
+export function TopologyDiagram({ datacenter, service, health, callers, upstreams, decide }: TopologyDiagramProps) {
   const [isAll, setAll] = useState(false)
-  const [edited, setEdited] = useState<Pair>()
+  const [edited, setEdited] = useState<ServicePair>()
   const sides = [callers, upstreams].map((side) => {
     const sorted = side.toSorted(
       (left, right) => worstFirst(left.health, right.health) || left.name.localeCompare(right.name),
     )
-    return isAll ? sorted : sorted.slice(0, MANY)
+    return isAll ? sorted : sorted.slice(0, INITIAL_NEIGHBOUR_COUNT)
   })
   const [left = [], right = []] = sides
   const hidden = callers.length + upstreams.length - left.length - right.length
@@ -163,7 +163,7 @@ export function Drawing({ datacenter, service, health, callers, upstreams, decid
           lines={lines(left).map(({ at, look }) => ({ from: at, to: height / 2, look }))}
         />
         <div class="card this">
-          <Mark health={health} />
+          <HealthMark health={health} />
           <bdi class="name">{service}</bdi>
         </div>
         <Curves
@@ -203,8 +203,8 @@ interface ColumnProps {
   readonly title: string
   readonly datacenter: string
   readonly side: readonly Neighbour[]
-  readonly decide: (pair: Pair) => Decision
-  readonly onEdit: (pair: Pair) => void
+  readonly decide: (pair: ServicePair) => Decision
+  readonly onEdit: (pair: ServicePair) => void
 }
 
 function Column({ title, datacenter, side, decide, onEdit }: ColumnProps) {
@@ -218,14 +218,14 @@ function Column({ title, datacenter, side, decide, onEdit }: ColumnProps) {
           return (
             <li key={`${where}/${name}`}>
               <a class="card" href={pathTo(where, 'services', name, 'topology')}>
-                <Mark health={health} />
+                <HealthMark health={health} />
                 <bdi class="name">{name}</bdi>
                 {where !== datacenter && <bdi class="badge">{where}</bdi>}
               </a>
               <button
                 type="button"
                 class={`badge ${LOOKS[verdict]}`}
-                aria-label={`${callInWords(pair, datacenter)}: ${verdict}. Change it`}
+                aria-label={`${describeCall(pair, datacenter)}: ${verdict}. Change it`}
                 onClick={() => onEdit(pair)}
               >
                 {verdict === 'asking' ? '…' : verdict}

@@ -3,7 +3,7 @@
  *
  * Source: the public documentation of go-sockaddr's templates, which Consul's users write.
  */
-import { compileRegex, RegexProblem } from '#codec'
+import { compileRegex, RegexCompileError } from '#codec'
 import type { Machine, MachineAddress } from './files.ts'
 import {
   type IpNetwork,
@@ -47,10 +47,10 @@ export function callFunction(name: string, machine: Machine, args: readonly Temp
 const FUNCTIONS: Readonly<Record<string, AddressFunction>> = {
   GetAllInterfaces: source((entries) => entries),
   GetDefaultInterfaces: source((entries) => entries.filter(({ isDefault }) => isDefault)),
-  GetPrivateInterfaces: source((entries) => usual(entries).filter(({ address }) => isSpecial(address))),
-  GetPublicInterfaces: source((entries) => usual(entries).filter(({ address }) => !isSpecial(address))),
-  GetPrivateIP: source((entries) => first(usual(entries), isSpecial)),
-  GetPublicIP: source((entries) => first(usual(entries), (address) => !isSpecial(address))),
+  GetPrivateInterfaces: source((entries) => defaultRouteAddresses(entries).filter(({ address }) => isSpecial(address))),
+  GetPublicInterfaces: source((entries) => defaultRouteAddresses(entries).filter(({ address }) => !isSpecial(address))),
+  GetPrivateIP: source((entries) => first(defaultRouteAddresses(entries), isSpecial)),
+  GetPublicIP: source((entries) => first(defaultRouteAddresses(entries), (address) => !isSpecial(address))),
   GetPrivateIPs: source((entries) => all(entries, isSpecial)),
   GetPublicIPs: source((entries) => all(entries, (address) => !isSpecial(address))),
   GetInterfaceIP: (machine, args) => onInterface(machine, args)[0]?.address ?? '',
@@ -67,9 +67,9 @@ const FUNCTIONS: Readonly<Record<string, AddressFunction>> = {
       return before === undefined || attribute(before, selector) !== attribute(entry, selector)
     }),
   ),
-  limit: filter(1, (entries, count) => entries.slice(0, whole(count))),
-  offset: filter(1, (entries, count) => entries.slice(whole(count))),
-  math: filter(2, (entries, selector, operation) => entries.map((entry) => calculated(entry, selector, operation))),
+  limit: filter(1, (entries, count) => entries.slice(0, parseInteger(count))),
+  offset: filter(1, (entries, count) => entries.slice(parseInteger(count))),
+  math: filter(2, (entries, selector, operation) => entries.map((entry) => applyMath(entry, selector, operation))),
   attr: filter(1, (entries, selector) => (entries[0] ? attribute(entries[0], selector) : '')),
   join: filter(2, (entries, selector, separator) => entries.map((entry) => attribute(entry, selector)).join(separator)),
 }
@@ -111,7 +111,7 @@ function entriesOf(machine: Machine): readonly NetworkAddress[] {
 }
 
 /** Returns the forwardable addresses of the interface with the default route. */
-function usual(entries: readonly NetworkAddress[]): readonly NetworkAddress[] {
+function defaultRouteAddresses(entries: readonly NetworkAddress[]): readonly NetworkAddress[] {
   return sorted(
     entries.filter(({ isDefault, address }) => isDefault && isForwardable(address)),
     'type,size',
@@ -214,7 +214,7 @@ function regex(pattern: string): (text: string) => boolean {
   try {
     return compileRegex(pattern)
   } catch (thrown) {
-    if (!(thrown instanceof RegexProblem)) throw thrown
+    if (!(thrown instanceof RegexCompileError)) throw thrown
     throw new TemplateProblem(`"${pattern}" is not a valid regular expression: ${thrown.message}`)
   }
 }
@@ -268,14 +268,14 @@ function hasFlag(entry: NetworkAddress, flag: string): boolean {
 const ATTRIBUTES: Readonly<Record<string, (entry: NetworkAddress) => string>> = {
   address: ({ address }) => address,
   broadcast: ({ network }) => (network.bits === 32 ? textOf(lastOf(network), network) : ''),
-  first_usable: ({ network }) => textOf(network.first + (hasEnds(network) ? 1n : 0n), network),
+  first_usable: ({ network }) => textOf(network.first + (hasReservedEnds(network) ? 1n : 0n), network),
   flags: (entry) =>
     Object.entries(FLAGS)
       .filter(([name, has]) => /^(up|broadcast|loopback|multicast|point-to-point)$/.test(name) && has(entry))
       .map(([name]) => name)
       .join('|'),
   host: ({ address }) => address,
-  last_usable: ({ network }) => textOf(lastOf(network) - (hasEnds(network) ? 1n : 0n), network),
+  last_usable: ({ network }) => textOf(lastOf(network) - (hasReservedEnds(network) ? 1n : 0n), network),
   mask_bits: ({ network }) => String(network.prefixBits),
   name: ({ name }) => name,
   netmask: ({ network }) => textOf(((1n << BigInt(network.prefixBits)) - 1n) << hostBits(network), network),
@@ -289,7 +289,7 @@ const ATTRIBUTES: Readonly<Record<string, (entry: NetworkAddress) => string>> = 
 
 const hostBits = ({ bits, prefixBits }: IpNetwork) => BigInt(bits - prefixBits)
 /** Whether the first and last addresses are reserved as the network and broadcast addresses. */
-const hasEnds = ({ bits, prefixBits }: IpNetwork) => bits === 32 && prefixBits < 31
+const hasReservedEnds = ({ bits, prefixBits }: IpNetwork) => bits === 32 && prefixBits < 31
 const textOf = (value: bigint, { bits }: IpNetwork) => ipText(value, bits) ?? ''
 
 function attribute(entry: NetworkAddress, name: string): string {
@@ -300,7 +300,7 @@ function attribute(entry: NetworkAddress, name: string): string {
   return read(entry)
 }
 
-function whole(text: string): number {
+function parseInteger(text: string): number {
   if (!/^-?\d{1,9}$/.test(text)) throw new TemplateProblem(`"${text}" is not an integer`)
   return Number(text)
 }
@@ -309,10 +309,10 @@ function whole(text: string): number {
  * Implements `math`: `address` adds an offset to the address, `network` offsets from the start or end of the network,
  * and `mask` changes the prefix length.
  */
-function calculated(entry: NetworkAddress, selector: string, operation: string): NetworkAddress {
+function applyMath(entry: NetworkAddress, selector: string, operation: string): NetworkAddress {
   const { network } = entry
   if (selector === 'mask') {
-    const prefixBits = whole(operation)
+    const prefixBits = parseInteger(operation)
     if (prefixBits < 0 || prefixBits > network.bits)
       throw new TemplateProblem(`a mask of ${operation} bits is out of range`)
     const changed = networkOf(numberOf(entry.address), network.bits, prefixBits)

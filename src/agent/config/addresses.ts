@@ -52,7 +52,7 @@ export function resolveAddress(
  * Chooses the advertise address of a server bound to a wildcard address, as Consul does: the first private IPv4 address
  * or, for `::`, the first public IPv6 address and then a private one. Falls back to loopback.
  */
-export function ownAddress(bindAddress: '0.0.0.0' | '::', machine: Machine): string {
+export function defaultAdvertiseAddress(bindAddress: '0.0.0.0' | '::', machine: Machine): string {
   const reachable = machine.addresses().filter(({ internal, address }) => !internal && !isLinkLocal(address))
   const ipv4 = reachable.find(({ family, address }) => family === 'IPv4' && isPrivate(address))?.address
   if (bindAddress === '0.0.0.0') return ipv4 ?? '127.0.0.1'
@@ -70,7 +70,7 @@ const isLinkLocal = within('169.254.0.0/16', 'fe80::/10')
 const isPrivate = within('10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16', '100.64.0.0/10')
 
 /** Whether two listen addresses overlap: they are equal, or one is the wildcard address. Unix sockets have no port. */
-export function overlap(left: string, right: string): boolean {
+export function addressesOverlap(left: string, right: string): boolean {
   if (left.startsWith(UNIX_PREFIX) || right.startsWith(UNIX_PREFIX)) return false
   const all = (address: string) => address === '0.0.0.0' || address === '::'
   return left === right || all(left) || all(right)

@@ -29,7 +29,7 @@ export function buildClusterId(reader: TreeReader, problems: ConfigProblems): st
 }
 
 /** Builds the initial CA configuration. Errors are added to `problems`. */
-export function buildAuthority(reader: TreeReader, problems: ConfigProblems): CAConfiguration {
+export function buildCaConfig(reader: TreeReader, problems: ConfigProblems): CAConfiguration {
   const provider = reader.text('connect.ca_provider')
   const given = reader.get('connect.ca_config')
   const key =

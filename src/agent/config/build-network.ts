@@ -2,7 +2,7 @@
  * Builds the address, port, gossip, DNS and limit settings from the merged tree.
  */
 import { expandAddresses } from './address-template.ts'
-import { overlap, ownAddress, resolveAddress, resolveAddresses } from './addresses.ts'
+import { addressesOverlap, defaultAdvertiseAddress, resolveAddress, resolveAddresses } from './addresses.ts'
 import { type ConfigProblems, configError } from './errors.ts'
 import type { Machine } from './files.ts'
 import { durationMs, type TreeReader } from './read.ts'
@@ -84,7 +84,9 @@ export function checkPortsDiffer(
   for (const [index, right] of PORT_NAMES.entries()) {
     for (const left of PORT_NAMES.slice(0, index)) {
       if (ports[left] <= 0 || ports[left] !== ports[right]) continue
-      const meet = [listen[left]].flat().some((one) => [listen[right]].flat().some((other) => overlap(one, other)))
+      const meet = [listen[left]]
+        .flat()
+        .some((one) => [listen[right]].flat().some((other) => addressesOverlap(one, other)))
       if (!meet) continue
       const path = `ports.${PORT_KEYS[right]}`
       const problem = `port ${ports[right]} is already used by "ports.${PORT_KEYS[left]}"`
@@ -126,7 +128,7 @@ export function buildAddresses(reader: TreeReader, machine: Machine, problems: C
   const bindAddress = one('bind_addr')
   const clientAddresses = many('client_addr')
   const isAny = bindAddress === '0.0.0.0' || bindAddress === '::'
-  const advertiseAddress = one('advertise_addr', isAny ? ownAddress(bindAddress, machine) : bindAddress)
+  const advertiseAddress = one('advertise_addr', isAny ? defaultAdvertiseAddress(bindAddress, machine) : bindAddress)
   return {
     bindAddress,
     advertiseAddress,

@@ -68,7 +68,7 @@ export function validateStore(reader: TreeReader, dev: boolean, expect: number, 
   if (prefix !== undefined && !/^[^/\0].*\/$/.test(prefix)) {
     problem('store.etcd.prefix', `"${prefix}" must end with a slash and not begin with one`)
   }
-  validateOwn(reader, problem)
+  validateManagedEtcd(reader, problem)
 }
 
 /** Validates the TLS files for an external etcd. A managed etcd uses the server's RPC certificates. */
@@ -93,7 +93,7 @@ function validateFiles(reader: TreeReader, endpoints: readonly string[], problem
   }
 }
 
-function validateOwn(reader: TreeReader, problem: StoreProblem): void {
+function validateManagedEtcd(reader: TreeReader, problem: StoreProblem): void {
   const portOf = (key: string) => reader.number(`store.etcd.${key}`)
   const ports = { client_port: portOf('client_port'), peer_port: portOf('peer_port') }
   for (const [key, port] of Object.entries(ports)) {

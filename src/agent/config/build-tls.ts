@@ -32,8 +32,8 @@ function buildInterface(reader: TreeReader, name: string, oldVerifyIncoming?: st
   const verifyServerHostname = isRpc && flag('verify_server_hostname')
   const version = text('tls_min_version')
   return {
-    caFile: authority(reader, name, 'ca_file', 'ca_path'),
-    caPath: authority(reader, name, 'ca_path', 'ca_file'),
+    caFile: caSetting(reader, name, 'ca_file', 'ca_path'),
+    caPath: caSetting(reader, name, 'ca_path', 'ca_file'),
     certFile: text('cert_file'),
     keyFile: text('key_file'),
     verifyIncoming:
@@ -51,7 +51,7 @@ function buildInterface(reader: TreeReader, name: string, oldVerifyIncoming?: st
  * Returns `ca_file` or `ca_path`. The two are inherited as a pair, so that an inherited file cannot override an
  * interface's own directory.
  */
-function authority(reader: TreeReader, name: string, key: string, other: string): string {
+function caSetting(reader: TreeReader, name: string, key: string, other: string): string {
   for (const level of [`tls.${name}.`, 'tls.defaults.']) {
     const own = reader.string(level + key)
     if (own !== undefined || reader.text(level + other) !== '') return own ?? ''

@@ -4,7 +4,7 @@
  */
 import { parseLogLevel } from '#base'
 import { buildAcl } from './build-acl.ts'
-import { buildAuthority, buildClusterId } from './build-authority.ts'
+import { buildCaConfig, buildClusterId } from './build-authority.ts'
 import {
   buildAddresses,
   buildDns,
@@ -108,7 +108,7 @@ export function buildConfig({ tree, reader, machine, dev, problems }: BuildInput
       // auto_encrypt needs the mesh CA, which signs the certificates of client agents.
       enabled: allowTls || reader.bool('connect.enabled'),
       enableMeshGatewayWanFederation: reader.bool('connect.enable_mesh_gateway_wan_federation'),
-      authority: buildAuthority(reader, problems),
+      authority: buildCaConfig(reader, problems),
       clusterId: buildClusterId(reader, problems),
     },
 

@@ -9,7 +9,7 @@ import { ConfigProblems, configError } from './errors.ts'
 import { mergeValue } from './merge.ts'
 import { type ConfigKind, findKey, type KeySpec, type KeyTable, nearestKey } from './spec.ts'
 import { entriesOf, type TextObject, type TextValue } from './text.ts'
-import { setPlace, type Tree, type TreeValue } from './tree.ts'
+import { setKeySource, type Tree, type TreeValue } from './tree.ts'
 
 /** Maximum nesting depth of free-form values (`any`), such as a proxy's options. */
 const MAX_ANY_DEPTH = 50
@@ -72,7 +72,7 @@ export function decodeTree(source: TextObject, table: KeyTable, context: DecodeC
     if (isReplaced) context.warnings.push(...problems.messages)
     if (decoded === undefined) continue
     tree[name] = merges && earlier !== undefined ? mergeValue(tree[name], decoded) : decoded
-    setPlace(tree, name, place)
+    setKeySource(tree, name, place)
   }
   return tree
 }
@@ -89,7 +89,7 @@ function decodeKey(
   const decoded = decodeValue(value, spec, { ...context, ...(spec.status === 'known' ? { warnings: [] } : {}) }, key)
   if (decoded !== undefined) return decoded
   // An unquoted all-digit token parses as a number. Do not print it.
-  const got = spec.kind === 'string' && spec.secret && typeof value === 'number' ? 'a number' : nameOf(value)
+  const got = spec.kind === 'string' && spec.secret && typeof value === 'number' ? 'a number' : describeType(value)
   context.problems.add(configError('CONFIG_WRONG_TYPE', { key, place, expected: EXPECTED[spec.kind], got }))
   return undefined
 }
@@ -199,7 +199,7 @@ function plain(value: Exclude<TextValue, null>, depth: number): TreeValue | unde
   return Array.isArray(value) ? list : out
 }
 
-function nameOf(value: TextValue): string {
+function describeType(value: TextValue): string {
   if (value === null) return 'null'
   if (Array.isArray(value)) return 'a list'
   if (typeof value === 'object') return 'an object'

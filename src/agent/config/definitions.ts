@@ -8,7 +8,7 @@
 import { type ConfigProblems, configError } from './errors.ts'
 import { CHECK_KEYS, SERVICE_KEYS } from './keys-definitions.ts'
 import type { KeySpec, KeyTable } from './spec.ts'
-import { placeOf, type Tree, type TreeValue } from './tree.ts'
+import { sourceOfKey, type Tree, type TreeValue } from './tree.ts'
 
 /** A JSON value in a service or check definition. */
 export type DefinitionValue =
@@ -28,7 +28,7 @@ export type CheckDefinitionBody = ServiceDefinitionBody
 const places = new WeakMap<object, string>()
 
 /** Returns the source position of a definition, such as `server.hcl:3`. */
-export function placeOfDefinition(definition: ServiceDefinitionBody | CheckDefinitionBody): string {
+export function definitionSourcePosition(definition: ServiceDefinitionBody | CheckDefinitionBody): string {
   return places.get(definition) ?? 'its default'
 }
 
@@ -77,7 +77,7 @@ function withoutScripts(checks: readonly Tree[], problems: ConfigProblems): Tree
   return checks.filter((check) => {
     if (check['script'] === undefined || CHECK_KINDS.some((kind) => check[kind] !== undefined)) return true
     const problem = 'this key is no longer supported: use args, such as ["/usr/local/bin/check-web"]'
-    const place = placeOf(check, 'script')
+    const place = sourceOfKey(check, 'script')
     problems.add(configError('CONFIG_INVALID_VALUE', { key: 'check.script', place, problem }))
     return false
   })
@@ -109,7 +109,7 @@ export function serviceBodies(tree: Tree, problems: ConfigProblems): ServiceDefi
     if (typeof port === 'number' && (port < 0 || port > 65535)) {
       const problem = `port ${port} of service "${name}" is not between 0 and 65535`
       problems.add(
-        configError('CONFIG_INVALID_VALUE', { key: 'service.port', place: placeOf(service, 'port'), problem }),
+        configError('CONFIG_INVALID_VALUE', { key: 'service.port', place: sourceOfKey(service, 'port'), problem }),
       )
     }
     const key = typeof id === 'string' && id !== '' ? id : String(name)
@@ -153,7 +153,7 @@ function trees(value: TreeValue | undefined): Tree[] {
 
 function firstPlace(tree: Tree): string {
   const [first] = Object.keys(tree)
-  return first === undefined ? 'an empty block' : placeOf(tree, first)
+  return first === undefined ? 'an empty block' : sourceOfKey(tree, first)
 }
 
 function body(tree: Tree, table: KeyTable): ServiceDefinitionBody {

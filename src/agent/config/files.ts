@@ -9,7 +9,7 @@ import { codeOf, messageOf } from '#base'
 import { parseHcl, parseJson, textOf } from '#codec'
 import { configError } from './errors.ts'
 import type { ConfigSource } from './flags.ts'
-import { notePlace, noteRepeat, type TextObject, type TextValue } from './text.ts'
+import { recordDuplicateKey, recordKeyPosition, type TextObject, type TextValue } from './text.ts'
 
 /** Maximum number of files in a configuration directory. */
 const MAX_DIRECTORY_FILES = 10_000
@@ -85,7 +85,12 @@ export function readSources(sources: readonly ConfigSource[], format: 'json' | '
   })
 }
 
-const textSource = (file: string) => ({ file, notePlace, noteRepeat, holdsSecrets: true })
+const textSource = (file: string) => ({
+  file,
+  notePlace: recordKeyPosition,
+  noteRepeat: recordDuplicateKey,
+  holdsSecrets: true,
+})
 
 function directoryFiles(path: string, format: string | undefined): string[] {
   const entries = onDisk(path, () => readdirSync(path, { withFileTypes: true }))

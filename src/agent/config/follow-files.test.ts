@@ -7,12 +7,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { ManualClock } from '#base'
-import { followFiles } from './follow-files.ts'
+import { watchFiles } from './follow-files.ts'
 
 const root = mkdtempSync(join(tmpdir(), 'hanse-follow-'))
 after(() => rmSync(root, { recursive: true, force: true }))
 
-test('followFiles() tells of a Secret that Kubernetes replaces by moving a link, once for each change', () => {
+test('watchFiles() tells of a Secret that Kubernetes replaces by moving a link, once for each change', () => {
   const volume = join(root, 'volume')
   const version = (name: string, text: string) => {
     mkdirSync(join(volume, name), { recursive: true })
@@ -24,7 +24,7 @@ test('followFiles() tells of a Secret that Kubernetes replaces by moving a link,
   symlinkSync('..data/tls.crt', join(volume, 'tls.crt'))
   const clock = new ManualClock()
   let changes = 0
-  const timer = followFiles([join(volume, 'tls.crt'), volume], clock, {
+  const timer = watchFiles([join(volume, 'tls.crt'), volume], clock, {
     changed: () => changes++,
     emptied: () => assert.fail(),
   })
@@ -39,12 +39,12 @@ test('followFiles() tells of a Secret that Kubernetes replaces by moving a link,
   assert.equal(changes, 1)
 })
 
-test('followFiles() tells of files that come to a directory, and of those that go', () => {
+test('watchFiles() tells of files that come to a directory, and of those that go', () => {
   const folder = join(root, 'conf.d')
   mkdirSync(folder)
   const clock = new ManualClock()
   let changes = 0
-  followFiles([folder], clock, { changed: () => changes++, emptied: () => assert.fail() })
+  watchFiles([folder], clock, { changed: () => changes++, emptied: () => assert.fail() })
   writeFileSync(join(folder, 'a.hcl'), '')
   clock.advance(2_500)
   assert.equal(changes, 1)
@@ -53,12 +53,12 @@ test('followFiles() tells of files that come to a directory, and of those that g
   assert.equal(changes, 2)
 })
 
-test('followFiles() tells of a file that cannot be looked at for a moment, and goes on', () => {
+test('watchFiles() tells of a file that cannot be looked at for a moment, and goes on', () => {
   const file = join(root, 'looped')
   writeFileSync(file, 'here')
   const clock = new ManualClock()
   let changes = 0
-  const timer = followFiles([file], clock, { changed: () => changes++, emptied: () => assert.fail() })
+  const timer = watchFiles([file], clock, { changed: () => changes++, emptied: () => assert.fail() })
   rmSync(file)
   symlinkSync(file, file)
   clock.advance(5_000)
@@ -76,14 +76,14 @@ function followOne(name: string) {
   writeFileSync(file, 'a = 1')
   const clock = new ManualClock()
   const told: string[] = []
-  const followed = followFiles([file], clock, {
+  const followed = watchFiles([file], clock, {
     changed: () => told.push('changed'),
     emptied: (paths) => told.push(`emptied ${paths.join()}`),
   })
   return { file, clock, told, followed }
 }
 
-test('followFiles() waits until a file that is being written is at rest', () => {
+test('watchFiles() waits until a file that is being written is at rest', () => {
   const { file, clock, told } = followOne('slow.hcl')
   clock.advance(1_900)
   for (let length = 1; length < 10; length++) {
@@ -95,7 +95,7 @@ test('followFiles() waits until a file that is being written is at rest', () => 
   assert.deepEqual(told, ['changed'])
 })
 
-test('followFiles() tells of no change while a file that had content is empty, until it is read on request', () => {
+test('watchFiles() tells of no change while a file that had content is empty, until it is read on request', () => {
   const { file, clock, told, followed } = followOne('emptied.hcl')
   writeFileSync(file, '')
   clock.advance(60_000)
@@ -109,7 +109,7 @@ test('followFiles() tells of no change while a file that had content is empty, u
   assert.deepEqual(told, ['changed'])
 })
 
-test('followFiles() refuses a reading that it asked for when a file was emptied since, and asks again', () => {
+test('watchFiles() refuses a reading that it asked for when a file was emptied since, and asks again', () => {
   const { file, clock, told, followed } = followOne('raced.hcl')
   writeFileSync(file, 'a = 22')
   clock.advance(2_500)

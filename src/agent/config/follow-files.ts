@@ -10,9 +10,9 @@ import { join } from 'node:path'
 import { type Clock, codeOf, type Timer } from '#base'
 import { configError } from './errors.ts'
 
-const LOOK_MS = 2_000
+const POLL_INTERVAL_MS = 2_000
 /** After a change, the delay until the second poll, which must find the same state. */
-const REST_MS = 500
+const DEBOUNCE_MS = 500
 
 /**
  * The files of a directory whose content is watched. Other files are tracked only by name, or a log file would prevent
@@ -32,7 +32,7 @@ export interface FileListener {
 }
 
 /** A set of files that is watched until `cancel()`. */
-export interface FollowedFiles extends Timer {
+export interface WatchedFiles extends Timer {
   /**
    * Calls `load` to read the files, records their state as the new baseline, and from then on watches the files that
    * `load` returns.
@@ -44,10 +44,10 @@ export interface FollowedFiles extends Timer {
 }
 
 /** The result of one poll, by path. */
-type Look = ReadonlyMap<string, FileState>
+type FileStates = ReadonlyMap<string, FileState>
 
 interface FileState {
-  readonly mark: string
+  readonly fingerprint: string
   /** Undefined for a directory, or if stat failed. */
   readonly size?: number
 }
@@ -57,31 +57,31 @@ interface FileState {
  *
  * @param paths - files and directories; directories are not watched recursively
  */
-export function followFiles(paths: readonly string[], clock: Clock, listener: FileListener): FollowedFiles {
-  return new Follower(paths, clock, listener)
+export function watchFiles(paths: readonly string[], clock: Clock, listener: FileListener): WatchedFiles {
+  return new FilePoller(paths, clock, listener)
 }
 
-class Follower implements FollowedFiles {
+class FilePoller implements WatchedFiles {
   readonly #clock: Clock
   readonly #listener: FileListener
   #paths: readonly string[]
   #timer: Timer
   /** The state at the last read. Its sizes show which files had content. */
-  #read: Look
+  #read: FileStates
   /** The last state that was reported or read, so that each change is reported once. */
-  #known: Look
-  #previous: Look
+  #known: FileStates
+  #previous: FileStates
   /** The state for which `changed()` was called, until it is read. */
-  #due: Look | undefined
+  #due: FileStates | undefined
 
   constructor(paths: readonly string[], clock: Clock, listener: FileListener) {
     this.#clock = clock
     this.#listener = listener
     this.#paths = paths
-    this.#read = lookAt(paths)
+    this.#read = statFiles(paths)
     this.#known = this.#read
     this.#previous = this.#read
-    this.#timer = clock.after(LOOK_MS, () => this.#look())
+    this.#timer = clock.after(POLL_INTERVAL_MS, () => this.#poll())
   }
 
   cancel(): void {
@@ -91,9 +91,9 @@ class Follower implements FollowedFiles {
   read<T extends { readonly files: readonly string[] }>(load: () => T): T {
     const due = this.#due
     this.#due = undefined
-    const before = lookAt(this.#paths)
+    const before = statFiles(this.#paths)
     const loaded = load()
-    const file = due && firstDifference(due, lookAt(this.#paths))
+    const file = due && firstDifference(due, statFiles(this.#paths))
     if (file !== undefined) {
       throw configError('CONFIG_FILE_UNREADABLE', {
         file,
@@ -102,18 +102,18 @@ class Follower implements FollowedFiles {
     }
     this.#paths = loaded.files
     // Prefer the state from before the read, so that a change during the read is still reported.
-    this.#read = new Map([...lookAt(loaded.files)].map(([path, state]) => [path, before.get(path) ?? state]))
+    this.#read = new Map([...statFiles(loaded.files)].map(([path, state]) => [path, before.get(path) ?? state]))
     this.#known = this.#read
     return loaded
   }
 
-  #look(): void {
-    const now = lookAt(this.#paths)
+  #poll(): void {
+    const now = statFiles(this.#paths)
     const isNew = firstDifference(now, this.#known) !== undefined
-    const isAtRest = firstDifference(now, this.#previous) === undefined
+    const isStable = firstDifference(now, this.#previous) === undefined
     this.#previous = now
-    this.#timer = this.#clock.after(isNew && !isAtRest ? REST_MS : LOOK_MS, () => this.#look())
-    if (!isNew || !isAtRest) return
+    this.#timer = this.#clock.after(isNew && !isStable ? DEBOUNCE_MS : POLL_INTERVAL_MS, () => this.#poll())
+    if (!isNew || !isStable) return
     this.#known = now
     const emptied = [...now.keys()].filter((path) => now.get(path)?.size === 0 && (this.#read.get(path)?.size ?? 0) > 0)
     if (emptied.length > 0) {
@@ -125,11 +125,11 @@ class Follower implements FollowedFiles {
   }
 }
 
-function firstDifference(left: Look, right: Look): string | undefined {
-  return [...left.keys(), ...right.keys()].find((path) => left.get(path)?.mark !== right.get(path)?.mark)
+function firstDifference(left: FileStates, right: FileStates): string | undefined {
+  return [...left.keys(), ...right.keys()].find((path) => left.get(path)?.fingerprint !== right.get(path)?.fingerprint)
 }
 
-function lookAt(paths: readonly string[]): Look {
+function statFiles(paths: readonly string[]): FileStates {
   return new Map(paths.flatMap((path) => statesOf(path, true)))
 }
 
@@ -137,13 +137,14 @@ function lookAt(paths: readonly string[]): Look {
 function statesOf(path: string, enter: boolean): [string, FileState][] {
   try {
     const stat = statSync(path)
-    if (!stat.isDirectory()) return [[path, { mark: `${stat.ino} ${stat.size} ${stat.mtimeMs}`, size: stat.size }]]
+    if (!stat.isDirectory())
+      return [[path, { fingerprint: `${stat.ino} ${stat.size} ${stat.mtimeMs}`, size: stat.size }]]
     // Skip subdirectories: their mtime changes whenever Kubernetes replaces their contents.
     if (!enter) return []
     const names = readdirSync(path).sort()
     const read = names.filter((name) => READ_IN_DIRECTORY.test(name))
-    return [[path, { mark: names.join('/') }], ...read.flatMap((name) => statesOf(join(path, name), false))]
+    return [[path, { fingerprint: names.join('/') }], ...read.flatMap((name) => statesOf(join(path, name), false))]
   } catch (error) {
-    return [[path, { mark: `${codeOf(error)}` }]]
+    return [[path, { fingerprint: `${codeOf(error)}` }]]
   }
 }

@@ -6,7 +6,7 @@
 import { DEFAULT_MAX_CONNECTIONS_PER_CLIENT, DEFAULT_TXN_MAX_BYTES } from '#api'
 import { DEFAULT_CONFIGURATION } from '#ca'
 import { DEFAULT_OUTPUT_BYTES } from '#checks'
-import { DEFAULT_WAITS, kvs, session } from '#endpoints'
+import { DEFAULT_QUERY_TIMEOUTS, kvs, session } from '#endpoints'
 import { SERVER_PORT_LIMITS } from '#net'
 import { ACL_KEYS } from './keys-acl.ts'
 import { CHECK_KEYS, SERVICE_KEYS } from './keys-definitions.ts'
@@ -164,16 +164,20 @@ const LIMIT_KEYS: KeyTable = {
       default: SERVER_PORT_LIMITS.handshakeTimeoutMs,
     }),
     rpc_client_timeout: used('duration', 'Timeout of an RPC to another datacenter, except blocking queries', {
-      default: DEFAULT_WAITS.callMs,
+      default: DEFAULT_QUERY_TIMEOUTS.callMs,
     }),
     rpc_max_conns_per_client: used(
       'int',
       'Maximum connections to the server RPC port per client address, or per CA-signed client certificate; 0 means no limit',
       { default: SERVER_PORT_LIMITS.connectionsPerClient },
     ),
-    kv_max_value_size: used('int', `Maximum size of a KV value, in bytes; at most ${kvs.MOST_VALUE_BYTES}`, {
-      default: kvs.DEFAULT_MAX_VALUE_BYTES,
-    }),
+    kv_max_value_size: used(
+      'int',
+      `Maximum size of a KV value, in bytes; at most ${kvs.MAX_CONFIGURABLE_VALUE_BYTES}`,
+      {
+        default: kvs.DEFAULT_MAX_VALUE_BYTES,
+      },
+    ),
     txn_max_req_len: used('int', 'Maximum size of a transaction, in bytes', { default: DEFAULT_TXN_MAX_BYTES }),
     ...known('rpc_rate:f rpc_max_burst:i'),
     request_limits: { kind: 'object', status: 'known', keys: known('mode:s read_rate:f write_rate:f') },
@@ -195,9 +199,9 @@ const LIMIT_KEYS: KeyTable = {
     ...known('rpc_hold_timeout:d raft_multiplier:i grpc_keepalive_interval:d grpc_keepalive_timeout:d'),
   }),
   default_query_time: used('duration', 'Wait time of a blocking query that does not specify one', {
-    default: DEFAULT_WAITS.defaultMs,
+    default: DEFAULT_QUERY_TIMEOUTS.defaultMs,
   }),
-  max_query_time: used('duration', 'Maximum wait time of a blocking query', { default: DEFAULT_WAITS.maxMs }),
+  max_query_time: used('duration', 'Maximum wait time of a blocking query', { default: DEFAULT_QUERY_TIMEOUTS.maxMs }),
   session_ttl_min: used('duration', 'Minimum session TTL', { default: session.DEFAULT_MIN_TTL_MS }),
   disable_coordinates: used(
     'bool',
@@ -231,7 +235,7 @@ const CHECK_SETTINGS: KeyTable = {
 }
 
 /** All keys grouped by topic, in the order of docs/configuration.md. */
-export const CONFIG_THEMES: Readonly<Record<string, KeyTable>> = {
+export const CONFIG_KEYS_BY_TOPIC: Readonly<Record<string, KeyTable>> = {
   'Datacenter and node': IDENTITY_KEYS,
   'Joining and federation': JOIN_KEYS,
   'Dead servers': AUTOPILOT_KEYS,
@@ -257,7 +261,7 @@ export const CONFIG_THEMES: Readonly<Record<string, KeyTable>> = {
 
 /** All keys. For example, `CONFIG_KEYS.ports.keys.http` is one row. */
 export const CONFIG_KEYS: KeyTable = {
-  ...Object.assign({}, ...Object.values(CONFIG_THEMES)),
+  ...Object.assign({}, ...Object.values(CONFIG_KEYS_BY_TOPIC)),
   service: section('A service', SERVICE_KEYS, 'objects', { reload: true }),
   services: section('Services', SERVICE_KEYS, 'objects', { reload: true }),
   check: section('A check', CHECK_KEYS, 'objects', { reload: true }),

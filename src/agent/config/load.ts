@@ -17,7 +17,7 @@ import { mergeInto } from './merge.ts'
 import { TreeReader } from './read.ts'
 import type { RuntimeConfig } from './runtime.ts'
 import type { TextObject } from './text.ts'
-import { placeOf, setPlace, type Tree } from './tree.ts'
+import { setKeySource, sourceOfKey, type Tree } from './tree.ts'
 import { validateConfig } from './validate.ts'
 import { validateDefinitions } from './validate-definitions.ts'
 
@@ -116,7 +116,7 @@ const ANYBODY_BOOTSTRAPS = 'anyone could bootstrap the ACL system'
  * Keys that leave the server less secure if they are empty, with the consequence. Any other missing token only reduces
  * permissions.
  */
-const OPEN_WITHOUT: ReadonlyMap<string, string> = new Map([
+const INSECURE_IF_EMPTY: ReadonlyMap<string, string> = new Map([
   ['encrypt', 'gossip would not be encrypted'],
   ['acl.tokens.initial_management', ANYBODY_BOOTSTRAPS],
   ['acl.tokens.master', ANYBODY_BOOTSTRAPS],
@@ -125,7 +125,7 @@ const OPEN_WITHOUT: ReadonlyMap<string, string> = new Map([
 
 /** Reports an empty -value-file, which usually means that a secret was not delivered. */
 function noteEmptyValue(key: string, { file, problems, warnings }: DecodeContext): void {
-  const opened = OPEN_WITHOUT.get(key)
+  const opened = INSECURE_IF_EMPTY.get(key)
   if (opened === undefined) warnings.push(`Key "${key}" has no value: its file "${file}" is empty`)
   else
     problems.add(configError('CONFIG_INVALID_VALUE', { key, place: file, problem: `the file is empty, so ${opened}` }))
@@ -136,14 +136,14 @@ const ANY_ADDRESSES: ReadonlySet<unknown> = new Set(['0.0.0.0', '::'])
 
 /** Removes the -dev defaults that conflict with explicit settings. */
 function applyExclusions(tree: Tree, dev: boolean): void {
-  const isOwn = (key: string) => placeOf(tree, key).startsWith(DEV_SOURCE)
+  const isOwn = (key: string) => sourceOfKey(tree, key).startsWith(DEV_SOURCE)
   // Advertise the explicitly configured bind address instead of loopback.
   if (dev && isOwn('advertise_addr') && !isOwn('bind_addr') && !ANY_ADDRESSES.has(tree['bind_addr'])) {
     delete tree['advertise_addr']
   }
   if (dev && tree['server'] === false) {
     tree['bootstrap'] = false
-    setPlace(tree, 'bootstrap', DEV_SOURCE)
+    setKeySource(tree, 'bootstrap', DEV_SOURCE)
   }
 }
 

@@ -2,13 +2,13 @@
  * Merges the trees of several configuration sources as Consul does: later scalars win, lists are concatenated, and
  * objects are merged.
  */
-import { placeOf, setPlace, type Tree, type TreeValue } from './tree.ts'
+import { setKeySource, sourceOfKey, type Tree, type TreeValue } from './tree.ts'
 
 /** Merges `from` into `into`, in place. */
 export function mergeInto(into: Tree, from: Tree): void {
   for (const [key, value] of Object.entries(from)) {
     into[key] = mergeValue(into[key], value)
-    setPlace(into, key, placeOf(from, key))
+    setKeySource(into, key, sourceOfKey(from, key))
   }
 }
 

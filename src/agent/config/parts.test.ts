@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
-import { reloadable } from '../reload.ts'
+import { planReload } from '../reload.ts'
 import { bodyKey } from './definitions.ts'
 import { AGENT_FLAGS, parseAgentFlags } from './flags.ts'
 import { CONFIG_KEYS } from './keys.ts'
@@ -131,8 +131,8 @@ test('a wrong value of a flag names the flag as its place', () => {
   assert.throws(() => dev('-http-port=70000'), /"ports.http" at flag -http-port: 70000 is no port/)
 })
 
-test('reloadable() tells what takes effect now from what waits for a restart', () => {
-  assert.deepEqual(reloadable(dev(), dev()), { apply: [], restart: [] })
+test('planReload() tells what takes effect now from what waits for a restart', () => {
+  assert.deepEqual(planReload(dev(), dev()), { apply: [], restart: [] })
   const changed = dev(
     '-log-level=error',
     '-datacenter=dc5',
@@ -141,7 +141,7 @@ test('reloadable() tells what takes effect now from what waits for a restart', (
     '-hcl',
     'limits { http_max_conns_per_client = 5 kv_max_value_size = 6 } node_meta { a = "b" } discard_check_output = true',
   )
-  const plan = reloadable(dev(), changed)
+  const plan = planReload(dev(), changed)
   assert.deepEqual([...plan.apply].sort(), ['discardCheckOutput', 'logLevel', 'services'])
   assert.deepEqual([...plan.restart].sort(), [
     'datacenter',
@@ -153,14 +153,14 @@ test('reloadable() tells what takes effect now from what waits for a restart', (
   ])
 })
 
-test('reloadable() names a certificate that would open or close the HTTPS port, which a start does', () => {
+test('planReload() names a certificate that would open or close the HTTPS port, which a start does', () => {
   const pair = (name: string) => `tls { https { cert_file = "/${name}" key_file = "/${name}-key" } }`
   const https = (...more: string[]) => dev('-https-port=8501', ...more.flatMap((text) => ['-hcl', text]))
   const changed = { apply: ['tls'], restart: ['tls.https.certFile'] }
-  assert.deepEqual(reloadable(https(), https(pair('a'))), changed)
-  assert.deepEqual(reloadable(https(pair('a')), https()), changed)
-  assert.deepEqual(reloadable(https(pair('a')), https(pair('b'))), { apply: ['tls'], restart: [] })
-  assert.deepEqual(reloadable(dev(), dev('-hcl', pair('a'))), { apply: ['tls'], restart: [] }, 'there is no such port')
+  assert.deepEqual(planReload(https(), https(pair('a'))), changed)
+  assert.deepEqual(planReload(https(pair('a')), https()), changed)
+  assert.deepEqual(planReload(https(pair('a')), https(pair('b'))), { apply: ['tls'], restart: [] })
+  assert.deepEqual(planReload(dev(), dev('-hcl', pair('a'))), { apply: ['tls'], restart: [] }, 'there is no such port')
 })
 
 test('every field that reloads has a key that says so', () => {

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { messageOf } from '#base'
-import { verificationsEnded } from '../reload.ts'
+import { disabledVerifications } from '../reload.ts'
 import { separateFlags } from './flags.ts'
 import { loadConfig } from './load.ts'
 
@@ -100,10 +100,10 @@ test('the files to follow include ca_path and those of a named etcd', () => {
   assert.deepEqual(files, ['/cas', '/a', '/b', '/c'])
 })
 
-test('verificationsEnded() names what a reload turns off, and not what it turns on', () => {
+test('disabledVerifications() names what a reload turns off, and not what it turns on', () => {
   const strict = hcl('tls { internal_rpc { ca_file = "/ca" verify_incoming = true verify_outgoing = true } }').config
   const open = load().config
   const ended = ['tls.internal_rpc.verify_incoming', 'tls.internal_rpc.verify_outgoing']
-  assert.deepEqual(verificationsEnded(strict, open), ended)
-  assert.deepEqual(verificationsEnded(open, strict), [])
+  assert.deepEqual(disabledVerifications(strict, open), ended)
+  assert.deepEqual(disabledVerifications(open, strict), [])
 })

@@ -3,7 +3,7 @@
  */
 import { parseDuration } from '#base'
 import type { KeySpec, KeyTable } from './spec.ts'
-import { placeOf, type Tree, type TreeValue } from './tree.ts'
+import { sourceOfKey, type Tree, type TreeValue } from './tree.ts'
 
 /** Reads values from the merged tree by dotted path, such as `tls.defaults.ca_file`. */
 export class TreeReader {
@@ -34,7 +34,7 @@ export class TreeReader {
     const keys = path.split('.')
     const last = keys.pop() ?? ''
     const holder = keys.length === 0 ? this.#root : this.get(keys.join('.'))
-    return typeof holder === 'object' && !Array.isArray(holder) ? placeOf(holder, last) : 'its default'
+    return typeof holder === 'object' && !Array.isArray(holder) ? sourceOfKey(holder, last) : 'its default'
   }
 
   /** Returns the explicitly set string, or undefined. Ignores defaults. */

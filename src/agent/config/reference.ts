@@ -3,7 +3,7 @@
  *
  * To regenerate it, run `node src/agent/config/reference.ts > docs/configuration.md` with the pinned Node version.
  */
-import { CONFIG_KEYS, CONFIG_THEMES } from './keys.ts'
+import { CONFIG_KEYS, CONFIG_KEYS_BY_TOPIC } from './keys.ts'
 import { CHECK_KEYS, SERVICE_CHECK_KEYS, SERVICE_KEYS } from './keys-definitions.ts'
 import type { KeySpec, KeyTable } from './spec.ts'
 
@@ -106,7 +106,7 @@ export function renderConfigurationReference(): string {
   const parts = [
     INTRODUCTION,
     EXAMPLES,
-    ...Object.entries(CONFIG_THEMES).map(([theme, keys]) => `## ${theme}\n\n${table(rowsOf(keys, ''))}\n`),
+    ...Object.entries(CONFIG_KEYS_BY_TOPIC).map(([theme, keys]) => `## ${theme}\n\n${table(rowsOf(keys, ''))}\n`),
     '## Services and checks\n\nDefine services with `service { … }` or `services = [ … ]`, and checks with `check { … }` or `checks = [ … ]`. Their keys can also be written in CamelCase.\n',
     `### Keys of a service\n\n${table(rowsOf(SERVICE_KEYS, ''))}\n`,
     `### Keys of a check\n\n${table(rowsOf(CHECK_KEYS, ''))}\n`,

@@ -139,7 +139,7 @@ export type StoreConfig =
       /** Whether `store.engine` was set explicitly. If not, a server with existing etcd data stays on etcd. */
       readonly chosen: boolean
       /** Managed etcd settings, used if the data directory already contains an etcd member. */
-      readonly member: OwnEtcdConfig
+      readonly member: ManagedEtcdConfig
     }
   | {
       /** An external etcd, operated by the user. */
@@ -151,10 +151,10 @@ export type StoreConfig =
       readonly keyFile: string
       readonly serverName: string
     }
-  | OwnEtcdConfig
+  | ManagedEtcdConfig
 
 /** Settings of the managed etcd member that runs next to this server. */
-export interface OwnEtcdConfig {
+export interface ManagedEtcdConfig {
   readonly kind: 'own-etcd'
   /** Whether `store.engine` was set explicitly. */
   readonly chosen: boolean

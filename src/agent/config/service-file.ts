@@ -8,7 +8,7 @@ import { readSources } from './files.ts'
 import { CONFIG_KEYS } from './keys.ts'
 import { mergeInto } from './merge.ts'
 import type { KeyTable } from './spec.ts'
-import { placeOf, type Tree } from './tree.ts'
+import { sourceOfKey, type Tree } from './tree.ts'
 
 /** Other settings are not validated, so that a client agent's configuration file can be used unchanged. */
 const FILE_KEYS: KeyTable = Object.fromEntries(
@@ -23,7 +23,7 @@ const DEFINITIONS: ReadonlySet<string> = new Set(['service', 'services', 'check'
 /**
  * Whether the files contain only services and checks, and no agent settings. @throws the errors of `readServiceFiles()`
  */
-export function holdDefinitionsOnly(paths: readonly string[], format?: 'json' | 'hcl'): boolean {
+export function containsOnlyDefinitions(paths: readonly string[], format?: 'json' | 'hcl'): boolean {
   const sources = readSources(
     paths.map((path) => ({ type: 'file', path })),
     format,
@@ -53,7 +53,9 @@ export function readServiceFiles(paths: readonly string[]): {
   }
   for (const key of ['check', 'checks']) {
     if (tree[key] !== undefined) {
-      warnings.push(`Key "${key}" at ${placeOf(tree, key)} is ignored: only services and their nested checks are read`)
+      warnings.push(
+        `Key "${key}" at ${sourceOfKey(tree, key)} is ignored: only services and their nested checks are read`,
+      )
     }
   }
   const services = serviceBodies(tree, problems)

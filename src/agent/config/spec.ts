@@ -39,11 +39,11 @@ export interface KeySpec {
   /** Redacted wherever values are printed. */
   readonly secret?: true
   /** For a `known` key: Hanse's fixed behaviour. */
-  readonly always?: Always
+  readonly always?: FixedSetting
 }
 
 /** A Consul setting that has a fixed value in Hanse, regardless of the configuration. */
-export interface Always {
+export interface FixedSetting {
   readonly value: string | number | boolean
   /**
    * If set, any other value is an error with this reason, because it requests a restriction that Hanse does not
@@ -103,7 +103,7 @@ export function known(pairs: string): Record<string, KeySpec> {
  * Declares a Consul key that has a fixed value in Hanse. Another value causes a warning or, if `refused` is given, a
  * startup error, so that no one relies on a restriction that is not enforced.
  */
-export function always(value: Always['value'], refused?: string): KeySpec {
+export function always(value: FixedSetting['value'], refused?: string): KeySpec {
   const kind = typeof value === 'boolean' ? 'bool' : typeof value === 'number' ? 'int' : 'string'
   return { kind, status: 'known', always: refused === undefined ? { value } : { value, refused } }
 }

@@ -16,7 +16,7 @@ interface Position {
 const places = new WeakMap<object, Map<string, Position>>()
 
 /** Parser callback that records the source position of `key` in `holder`. */
-export function notePlace(holder: object, key: string | number, position: Position): void {
+export function recordKeyPosition(holder: object, key: string | number, position: Position): void {
   const known = places.get(holder) ?? new Map<string, Position>()
   known.set(String(key), position)
   places.set(holder, known)
@@ -39,7 +39,7 @@ export interface TextEntry {
 const replaced = new WeakMap<object, TextEntry[]>()
 
 /** JSON parser callback that saves the value of `key` before a duplicate key overwrites it. */
-export function noteRepeat(holder: object, key: string): void {
+export function recordDuplicateKey(holder: object, key: string): void {
   const known = replaced.get(holder) ?? []
   known.push({ key, value: Reflect.get(holder, key), position: positionOf(holder, key), isReplaced: true })
   replaced.set(holder, known)

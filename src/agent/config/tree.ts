@@ -12,11 +12,11 @@ export interface Tree {
 const places = new WeakMap<object, Map<string, string>>()
 
 /** Returns the source of a key, such as `server.hcl:3` or `flag -bind`, or `its default` if it is unset. */
-export function placeOf(tree: Tree, key: string): string {
+export function sourceOfKey(tree: Tree, key: string): string {
   return places.get(tree)?.get(key) ?? 'its default'
 }
 
-export function setPlace(tree: Tree, key: string, place: string): void {
+export function setKeySource(tree: Tree, key: string, place: string): void {
   const known = places.get(tree) ?? new Map<string, string>()
   known.set(key, place)
   places.set(tree, known)

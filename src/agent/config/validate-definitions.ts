@@ -5,7 +5,7 @@ import { apiError } from '#api'
 import { messageOf } from '#base'
 import { planDefinitions } from '../services/plans.ts'
 import { LocalServices } from '../services/services.ts'
-import { type CheckDefinitionBody, placeOfDefinition, type ServiceDefinitionBody } from './definitions.ts'
+import { type CheckDefinitionBody, definitionSourcePosition, type ServiceDefinitionBody } from './definitions.ts'
 import { type ConfigProblems, configError } from './errors.ts'
 import type { RuntimeConfig } from './runtime.ts'
 
@@ -18,7 +18,7 @@ export function validateDefinitions(config: RuntimeConfig, problems: ConfigProbl
     const key = config.services.includes(body) ? 'service' : 'check'
     const problem = apiError.is(error, 'SCRIPTS_DISABLED') ? NEEDS_SCRIPTS : messageOf(error)
     const named = `"${String(body.Name ?? '')}": ${problem}`
-    problems.add(configError('CONFIG_INVALID_VALUE', { key, place: placeOfDefinition(body), problem: named }))
+    problems.add(configError('CONFIG_INVALID_VALUE', { key, place: definitionSourcePosition(body), problem: named }))
   }
   // Definitions without a name have already been reported.
   const isNamed = ({ Name }: ServiceDefinitionBody) => typeof Name === 'string' && Name !== ''

@@ -22,7 +22,7 @@ export const MAX_META_PAIRS = 64
 export const MAX_META_KEY_CHARACTERS = 128
 export const MAX_META_VALUE_CHARACTERS = 512
 
-interface Rules {
+interface ValidationContext {
   readonly config: RuntimeConfig
   readonly reader: TreeReader
   readonly problems: ConfigProblems
@@ -30,7 +30,7 @@ interface Rules {
 }
 
 /** Validates a built configuration, adding errors to `problems` and warnings to `warnings`. */
-export function validateConfig(rules: Rules): void {
+export function validateConfig(rules: ValidationContext): void {
   validateIdentity(rules)
   validateBootstrap(rules)
   validateGossip(rules)
@@ -51,15 +51,15 @@ export function validateConfig(rules: Rules): void {
   validateConfigEntries(rules)
 }
 
-function invalid({ reader, problems }: Rules, key: string, problem: string): void {
+function invalid({ reader, problems }: ValidationContext, key: string, problem: string): void {
   problems.add(configError('CONFIG_INVALID_VALUE', { key, place: reader.place(key), problem }))
 }
 
-function conflict({ problems }: Rules, keys: string, problem: string): void {
+function conflict({ problems }: ValidationContext, keys: string, problem: string): void {
   problems.add(configError('CONFIG_CONFLICT', { keys, problem }))
 }
 
-function validateIdentity(rules: Rules): void {
+function validateIdentity(rules: ValidationContext): void {
   const { config, reader, problems, warnings } = rules
   for (const [key, name] of [
     ['datacenter', config.datacenter],
@@ -92,7 +92,7 @@ function validateIdentity(rules: Rules): void {
   }
 }
 
-function validateMeta(rules: Rules): void {
+function validateMeta(rules: ValidationContext): void {
   const pairs = Object.entries(rules.config.nodeMeta)
   if (pairs.length > MAX_META_PAIRS)
     invalid(rules, 'node_meta', `there are ${pairs.length} pairs, but the limit is ${MAX_META_PAIRS}`)
@@ -107,7 +107,7 @@ function validateMeta(rules: Rules): void {
   }
 }
 
-function validateBootstrap(rules: Rules): void {
+function validateBootstrap(rules: ValidationContext): void {
   const { config, reader, warnings } = rules
   const expect = reader.number('bootstrap_expect')
   if (expect < 0) invalid(rules, 'bootstrap_expect', `${expect} is negative`)
@@ -130,7 +130,7 @@ function validateBootstrap(rules: Rules): void {
   }
 }
 
-function validateGossip(rules: Rules): void {
+function validateGossip(rules: ValidationContext): void {
   const { config } = rules
   if (config.encrypt !== undefined) {
     // The key is a secret and must not appear in any message.
@@ -164,7 +164,7 @@ function snake(name: string): string {
   return name.replace(/Ms$/, '').replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)
 }
 
-function validateFederation(rules: Rules): void {
+function validateFederation(rules: ValidationContext): void {
   const { config, warnings } = rules
   const isPrimary = config.datacenter === config.primaryDatacenter
   const throughGateways = config.connect.enableMeshGatewayWanFederation
@@ -215,7 +215,7 @@ function validateFederation(rules: Rules): void {
     conflict(rules, flag, 'it requires TLS between servers, but "tls.internal_rpc.verify_outgoing" is false')
 }
 
-function validateAutoEncrypt(rules: Rules): void {
+function validateAutoEncrypt(rules: ValidationContext): void {
   const { config, warnings } = rules
   if (!config.autoEncrypt.allowTls) return
   const { certFile, keyFile, caFile, caPath, verifyIncoming } = config.tls.internalRpc
@@ -236,14 +236,14 @@ function validateAutoEncrypt(rules: Rules): void {
 /**
  * Rejects `default_policy = "deny"` without `acl.enabled`: the operator would wrongly assume that access is restricted.
  */
-function validateAccess(rules: Rules): void {
+function validateAccess(rules: ValidationContext): void {
   const { config, reader } = rules
   if (config.acl.enabled || config.acl.defaultPolicy !== 'deny' || reader.has('acl.enabled')) return
   const key = reader.has('acl.default_policy') ? 'acl.default_policy' : 'acl_default_policy'
   conflict(rules, `"${key}" = "deny"`, 'ACLs are not enabled: set "acl.enabled" to true, or explicitly to false')
 }
 
-function validateAddressLists(rules: Rules): void {
+function validateAddressLists(rules: ValidationContext): void {
   const { config, reader, warnings } = rules
   const joins = { start_join: config.startJoin, retry_join: config.retryJoin }
   for (const [key, list] of Object.entries({ ...joins, primary_gateways: config.primaryGateways })) {
@@ -279,14 +279,14 @@ function validateAddressLists(rules: Rules): void {
   }
 }
 
-function validateConfigEntries({ config, warnings }: Rules): void {
+function validateConfigEntries({ config, warnings }: ValidationContext): void {
   if (config.configEntries.length === 0 || config.datacenter === config.primaryDatacenter) return
   warnings.push(
     `"config_entries" has no effect in a secondary, which replicates its config entries from "${config.primaryDatacenter}"`,
   )
 }
 
-function validateWatches(rules: Rules): void {
+function validateWatches(rules: ValidationContext): void {
   const { ports, watches } = rules.config
   if (watches.length === 0 || ports.http >= 0 || ports.https >= 0) return
   conflict(
@@ -310,7 +310,7 @@ const ONE_OF: Readonly<Record<string, readonly string[]>> = {
   'tls.grpc.tls_min_version': MIN_VERSIONS,
 }
 
-const AT_LEAST: Readonly<Record<string, number>> = {
+const MINIMUMS: Readonly<Record<string, number>> = {
   'limits.http_max_conns_per_client': 0,
   'limits.rpc_max_conns_per_client': 0,
   'limits.kv_max_value_size': 1,
@@ -339,9 +339,9 @@ const TIMEOUTS = [
 ] as const
 
 /** The main thread cannot keep more worker threads supplied. */
-const MOST_READER_THREADS = 64
+const MAX_WORKER_THREADS = 64
 
-function validateValues(rules: Rules): void {
+function validateValues(rules: ValidationContext): void {
   const { config, reader, warnings } = rules
   const level = reader.string('log_level')
   if (level !== undefined && !parseLogLevel(level)) {
@@ -358,7 +358,7 @@ function validateValues(rules: Rules): void {
       )
     }
   }
-  for (const [key, least] of Object.entries(AT_LEAST)) {
+  for (const [key, least] of Object.entries(MINIMUMS)) {
     const value = reader.number(key, least)
     if (value < least) invalid(rules, key, `${value} is less than the minimum of ${least}`)
   }
@@ -370,17 +370,17 @@ function validateValues(rules: Rules): void {
     if (reader.durationMs(key) > 0) continue
     warnings.push(`"${key}" at ${reader.place(key)} is not greater than 0: using the default`)
   }
-  if (config.limits.kvMaxValueBytes > kvs.MOST_VALUE_BYTES) {
+  if (config.limits.kvMaxValueBytes > kvs.MAX_CONFIGURABLE_VALUE_BYTES) {
     const place = reader.place('limits.kv_max_value_size')
-    const most = kvs.MOST_VALUE_BYTES
+    const most = kvs.MAX_CONFIGURABLE_VALUE_BYTES
     warnings.push(
       `"limits.kv_max_value_size" at ${place} is capped at ${most} bytes, the largest value that the store supports`,
     )
   }
   if (config.limits.rpcClientTimeoutMs <= 0) invalid(rules, 'limits.rpc_client_timeout', 'must be greater than 0')
   const threads = config.performance.readerThreads ?? 0
-  if (threads < 0 || threads > MOST_READER_THREADS) {
-    invalid(rules, 'performance.reader_threads', `${threads} is not between 0 and ${MOST_READER_THREADS}`)
+  if (threads < 0 || threads > MAX_WORKER_THREADS) {
+    invalid(rules, 'performance.reader_threads', `${threads} is not between 0 and ${MAX_WORKER_THREADS}`)
   }
   if (config.maxQueryTimeMs <= 0) invalid(rules, 'max_query_time', 'must be greater than 0')
   if (config.defaultQueryTimeMs <= 0 || config.defaultQueryTimeMs > config.maxQueryTimeMs) {

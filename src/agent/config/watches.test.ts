@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { HanseError } from '#base'
-import { reloadable } from '../reload.ts'
-import { ownAccess } from '../watches.ts'
+import { planReload } from '../reload.ts'
+import { localApiAccess } from '../watches.ts'
 import { loadConfig } from './load.ts'
 import { MAX_WATCHES } from './watches.ts'
 
@@ -57,7 +57,7 @@ test('watches take what is watched, and a handler of each sort', () => {
   assert.deepEqual(agentService?.http, { url, method: 'PUT', headers, timeoutMs: 3_000, skipVerify: true })
   const plain = { url: 'http://localhost/', method: 'POST', headers: {}, timeoutMs: 10_000, skipVerify: false }
   assert.deepEqual(checks?.http, plain)
-  assert.deepEqual(reloadable(load('').config, load(watch('type = "nodes"', 'args = ["x"]')).config), {
+  assert.deepEqual(planReload(load('').config, load(watch('type = "nodes"', 'args = ["x"]')).config), {
     apply: ['watches'],
     restart: [],
   })
@@ -102,7 +102,7 @@ test('a watch that could never run is refused by key and line, without its secre
   }
 })
 
-test('ownAccess() calls an address that this machine answers at', () => {
+test('localApiAccess() calls an address that this machine answers at', () => {
   const identity = { caPem: '', certPem: 'cert', keyPem: 'key' }
   const cases = [
     ['127.0.0.1:8500', 'http://127.0.0.1:8500'],
@@ -110,10 +110,11 @@ test('ownAccess() calls an address that this machine answers at', () => {
     ['[::]:8500', 'http://[::1]:8500'],
     ['10.0.0.1:80', 'http://10.0.0.1:80'],
   ] as const
-  for (const [open, address] of cases) assert.deepEqual(ownAccess({ http: [open], https: [] }, undefined), { address })
-  assert.deepEqual(ownAccess({ http: [], https: ['0.0.0.0:8501'] }, identity), {
+  for (const [open, address] of cases)
+    assert.deepEqual(localApiAccess({ http: [open], https: [] }, undefined), { address })
+  assert.deepEqual(localApiAccess({ http: [], https: ['0.0.0.0:8501'] }, identity), {
     address: 'https://127.0.0.1:8501',
     tls: { certPem: 'cert', keyPem: 'key', verify: false },
   })
-  assert.equal(ownAccess({ http: [], https: [] }, identity), undefined)
+  assert.equal(localApiAccess({ http: [], https: [] }, identity), undefined)
 })

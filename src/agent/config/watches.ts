@@ -2,11 +2,11 @@
  * Builds the query and handler of each entry in `watches`. A watch that could never run is a configuration error.
  */
 import { messageOf } from '#base'
-import { type HttpHandler, questionOf, type ScriptHandler, type WatchParameters } from '#watch'
+import { type HttpHandler, type ScriptHandler, type WatchParameters, watchQueryOf } from '#watch'
 import { type ConfigProblems, configError } from './errors.ts'
 import { WATCH_KEYS } from './keys-watches.ts'
 import { TreeReader } from './read.ts'
-import { placeOf, type Tree } from './tree.ts'
+import { sourceOfKey, type Tree } from './tree.ts'
 
 /** Maximum number of configured watches. Each one holds a connection to this agent. */
 export const MAX_WATCHES = 64
@@ -30,13 +30,13 @@ export function buildWatches(tree: Tree, problems: ConfigProblems): WatchConfig[
   const trees = Array.isArray(watches) ? watches.filter((each): each is Tree => typeof each === 'object') : []
   if (trees.length > MAX_WATCHES) {
     const problem = `there are ${trees.length} watches, but the limit is ${MAX_WATCHES}`
-    problems.add(configError('CONFIG_INVALID_VALUE', { key: 'watches', place: placeOf(tree, 'watches'), problem }))
+    problems.add(configError('CONFIG_INVALID_VALUE', { key: 'watches', place: sourceOfKey(tree, 'watches'), problem }))
     return []
   }
   return trees.map((watch) => {
-    const place = placeOf(watch, Object.keys(watch)[0] ?? '')
+    const place = sourceOfKey(watch, Object.keys(watch)[0] ?? '')
     return buildWatch(new TreeReader(watch, WATCH_KEYS), (key, problem) => {
-      const at = Object.hasOwn(watch, key) ? placeOf(watch, key) : place
+      const at = Object.hasOwn(watch, key) ? sourceOfKey(watch, key) : place
       problems.add(configError('CONFIG_INVALID_VALUE', { key: `watches.${key}`, place: at, problem }))
     })
   })
@@ -56,7 +56,7 @@ function buildWatch(reader: TreeReader, fault: Fault): WatchConfig {
     filter: reader.string('filter'),
   }
   try {
-    questionOf(parameters)
+    watchQueryOf(parameters)
   } catch (error) {
     fault('type', messageOf(error))
   }

@@ -10,14 +10,17 @@ import { type AgentTokens, takeBootstrapReset } from '../agent-tokens.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 
 /** Dependencies of the ACL port. */
-export interface AccessParts {
+export interface AclPortDependencies {
   readonly tokens: AgentTokens
   /** The recovery token from the data directory, or '' if there is none. */
   readonly recoveryToken: string
   readonly federation: Federation
 }
 
-export function aclPort({ config, dataDir }: CoreOptions, { tokens, recoveryToken, federation }: AccessParts): AclPort {
+export function aclPort(
+  { config, dataDir }: CoreOptions,
+  { tokens, recoveryToken, federation }: AclPortDependencies,
+): AclPort {
   const { acl, datacenter, primaryDatacenter } = config
   return {
     enabled: acl.enabled,

@@ -9,17 +9,17 @@ import type { AgentTokens } from '../agent-tokens.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 
 /** Dependencies of the CA. In a secondary, it calls the primary through `federation`. */
-export interface AuthorityParts {
+export interface MeshCaDependencies {
   readonly state: State
   readonly tokens: AgentTokens
   readonly federation: Federation
 }
 
 /** Creates this datacenter's CA. @throws CA_UNKNOWN_PROVIDER, CA_BAD_CONFIG */
-export function makeAuthority(
+export function createMeshCa(
   { config }: CoreOptions,
   dependencies: CoreDependencies,
-  parts: AuthorityParts,
+  parts: MeshCaDependencies,
 ): CADriver {
   const { datacenter, primaryDatacenter, domain } = config
   const { state, tokens, federation } = parts

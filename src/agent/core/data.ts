@@ -8,26 +8,26 @@ import type { GossipPool } from '#gossip'
 import { State } from '#state'
 import { agentError } from '../agent-errors.ts'
 import { etcdRecordState } from '../etcd/record.ts'
-import { begunMs } from '../node-id.ts'
-import type { Started } from '../started.ts'
+import { dataDirCreatedMs } from '../node-id.ts'
+import type { ComponentStack } from '../started.ts'
 import { checkExternalStore, dataLeftBehind } from '../store/location.ts'
-import { OneDataSet } from '../store/one-data-set.ts'
-import { needsOthers, openStore, openWithOthers } from '../store/open-store.ts'
+import { DataSetGuard } from '../store/one-data-set.ts'
+import { openManagedStore, openStore, usesManagedEtcd } from '../store/open-store.ts'
 import type { OpenStore } from '../store/options.ts'
 import type { CoreNetwork } from './network.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 
 /** How long startup waits for the first attempt at every join address. */
-const FIRST_JOIN_MS = 5_000
+const FIRST_JOIN_TIMEOUT_MS = 5_000
 /** How often a server that waits for its peers checks whether one of them has a separate data set. */
-const LOOK_MS = 3_000
+const CONFLICT_POLL_MS = 3_000
 
 /** The store and state of a running server. */
 export interface CoreData {
   readonly store: OpenStore
   readonly state: State
   /** Aborted, with the reason, if this server must shut down because a peer has a different data set. */
-  readonly mustEnd: AbortSignal
+  readonly mustStop: AbortSignal
 }
 
 /**
@@ -37,16 +37,16 @@ export interface CoreData {
  * @returns undefined if the datacenter's servers run a managed etcd together
  * @throws DATA_OF_CONSUL, STORE_ codes
  */
-export async function openOwnStore(
+export async function openStandaloneStore(
   options: CoreOptions,
   dependencies: CoreDependencies,
-  started: Started,
+  started: ComponentStack,
 ): Promise<OpenStore | undefined> {
   if (dependencies.openStore) {
     const engine = started.add(await dependencies.openStore(), (opened) => opened.close())
     return { engine, renew: () => () => {}, close: () => engine.close() }
   }
-  if (needsOthers(options.config)) return undefined
+  if (usesManagedEtcd(options.config)) return undefined
   const store = started.add(await openStore(options, dependencies), (opened) => opened.close())
   // Check before gossip starts, which would join with the Consul server's identity and overwrite its files.
   if (options.config.store.kind === 'named-etcd') await checkExternalStore(store.engine, options.dataDir)
@@ -61,50 +61,50 @@ export async function openData(
   options: CoreOptions,
   dependencies: CoreDependencies,
   { ownStore, gossip, calls, joined }: CoreNetwork & { readonly ownStore: OpenStore | undefined },
-  started: Started,
+  started: ComponentStack,
 ): Promise<CoreData> {
   const { config, nodeId } = options
   const { clock, logSink, metrics } = dependencies
   const { datacenter } = config
   const log = logSink.logger('agent.server')
-  const oneDataSet = new OneDataSet({ datacenter, nodeId }, { lan: gossip.lan, calls, clock, log })
-  await Promise.race([joined, sleep(clock, FIRST_JOIN_MS)])
+  const oneDataSet = new DataSetGuard({ datacenter, nodeId }, { lan: gossip.lan, calls, clock, log })
+  await Promise.race([joined, sleep(clock, FIRST_JOIN_TIMEOUT_MS)])
   const store =
     ownStore ??
     started.add(await openSharedStore(options, dependencies, gossip.lan, oneDataSet), (shared) => shared.close())
   const opening = State.open({ engine: store.engine, clock, log: log.named('state'), metrics, datacenter })
   const state = started.add(await opening, (tables) => tables.close())
   const own = await dataSetOf(state, oneDataSet, options, dependencies)
-  started.add(oneDataSet, (watch) => watch.stop()).follow(own)
-  return { store, state, mustEnd: oneDataSet.signal }
+  started.add(oneDataSet, (watch) => watch.stop()).monitor(own)
+  return { store, state, mustStop: oneDataSet.signal }
 }
 
 /**
  * Opens the managed etcd store, once the servers have discovered each other.
  *
- * @throws OTHER_DATA if another server has a separate data set; the errors of `openWithOthers()`
+ * @throws OTHER_DATA if another server has a separate data set; the errors of `openManagedStore()`
  */
 async function openSharedStore(
   options: CoreOptions,
   dependencies: CoreDependencies,
   lan: GossipPool,
-  oneDataSet: OneDataSet,
+  oneDataSet: DataSetGuard,
 ): Promise<OpenStore> {
   const isNew = etcdRecordState(options.dataDir) === 'none'
   // A server that migrates its data into the new store conflicts with any peer that has data, even in etcd.
   const joins = options.moveFrom === undefined
-  const conflict = isNew ? await oneDataSet.obstacle({ joins }) : undefined
+  const conflict = isNew ? await oneDataSet.findConflict({ joins }) : undefined
   if (conflict) throw conflict
   // A server with its own data may appear while this server waits for peers.
   let waiting = isNew && joins
   const look = async () => {
-    const found = waiting ? await oneDataSet.obstacle({ joins }) : undefined
+    const found = waiting ? await oneDataSet.findConflict({ joins }) : undefined
     if (found && waiting) oneDataSet.end(found)
   }
-  const again = dependencies.clock.every(LOOK_MS, () => void look())
+  const again = dependencies.clock.every(CONFLICT_POLL_MS, () => void look())
   try {
     const signal = AbortSignal.any([dependencies.signal, oneDataSet.signal])
-    return await openWithOthers(options, { ...dependencies, lan, signal })
+    return await openManagedStore(options, { ...dependencies, lan, signal })
   } finally {
     waiting = false
     again.cancel()
@@ -117,7 +117,7 @@ async function openSharedStore(
  */
 async function dataSetOf(
   state: State,
-  oneDataSet: OneDataSet,
+  oneDataSet: DataSetGuard,
   { config, dataDir }: CoreOptions,
   { clock, random }: CoreDependencies,
 ): Promise<DataSet> {
@@ -128,7 +128,7 @@ async function dataSetOf(
   if (isEmpty) {
     const kept = dataLeftBehind(config.store, dataDir)
     if (kept !== undefined) throw agentError('DATA_ELSEWHERE', { kept, configured: 'store.etcd.endpoints' })
-    const conflict = await oneDataSet.obstacle({ joins: false })
+    const conflict = await oneDataSet.findConflict({ joins: false })
     // Another server sharing the store may have just created the record.
     await state.consistent()
     const shared = state.read((tx) => tx.dataSet()).value
@@ -137,7 +137,7 @@ async function dataSetOf(
   }
   // An empty store counts as new, however old its directory is. Otherwise it would shut down the servers that have the
   // datacenter's real data.
-  const SinceMs = (isEmpty ? undefined : begunMs(dataDir)) ?? clock.wallMs()
+  const SinceMs = (isEmpty ? undefined : dataDirCreatedMs(dataDir)) ?? clock.wallMs()
   const begun = DataSet.of({ ID: uuid(random), SinceMs })
   const { value } = await state.write((tx) => {
     const first = tx.dataSet()

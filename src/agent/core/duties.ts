@@ -2,7 +2,7 @@
  * The leader tasks: background work that only the datacenter's leader runs, listed in start order.
  */
 import type { CADriver } from '#ca'
-import { expireSessions, keepVirtualAddresses } from '#endpoints'
+import { expireSessions, reconcileVirtualIps } from '#endpoints'
 import type { Federation } from '#federation'
 import type { Gossip } from '#gossip'
 import type { State } from '#state'
@@ -14,7 +14,7 @@ import { startAcls } from './access.ts'
 import type { Leadership } from './leadership.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 
-export interface DutiesParts {
+export interface LeaderTaskDependencies {
   readonly state: State
   readonly gossip: Gossip
   readonly federation: Federation
@@ -25,25 +25,25 @@ export interface DutiesParts {
 }
 
 /** Registers the leader tasks. They start when this server becomes the leader. */
-export async function giveDuties(
+export async function registerLeaderTasks(
   leadership: Leadership,
   options: CoreOptions,
   dependencies: CoreDependencies,
-  { state, gossip, federation, ca, servers, members }: DutiesParts,
+  { state, gossip, federation, ca, servers, members }: LeaderTaskDependencies,
 ): Promise<void> {
   const { config } = options
   const { clock, metrics, logSink } = dependencies
   const watched = { servers, members, state, clock, log: logSink.logger('agent.server.autopilot'), metrics }
-  if (config.acl.enabled) await leadership.duty('access control', () => startAcls(options, dependencies, state))
-  await leadership.duty('sessions', () => expireSessions(state, { clock, log: logSink.logger('agent.sessions') }))
+  if (config.acl.enabled) await leadership.addTask('access control', () => startAcls(options, dependencies, state))
+  await leadership.addTask('sessions', () => expireSessions(state, { clock, log: logSink.logger('agent.sessions') }))
   if (config.datacenter === config.primaryDatacenter) {
-    await leadership.duty('federation identity', () => federation.identity.forget())
+    await leadership.addTask('federation identity', () => federation.identity.forget())
   }
-  await leadership.duty('federation', (signal) => federation.lead(signal))
+  await leadership.addTask('federation', (signal) => federation.lead(signal))
   const named = { clock, log: logSink.logger('agent.virtual-addresses') }
-  await leadership.duty('virtual IPs', () => keepVirtualAddresses(state, named))
-  if (ca) await leadership.duty('certificate authority', () => ca.lead())
-  await leadership.duty('dead servers', () => removeDeadServers(watched, { expected: config.bootstrapExpect }))
+  await leadership.addTask('virtual IPs', () => reconcileVirtualIps(state, named))
+  if (ca) await leadership.addTask('certificate authority', () => ca.lead())
+  await leadership.addTask('dead servers', () => removeDeadServers(watched, { expected: config.bootstrapExpect }))
   const shared = { lan: gossip.lan, state, clock, log: logSink.logger('agent.store') }
-  await leadership.duty('store schema', () => raiseCommonSchema(shared, config.bootstrapExpect))
+  await leadership.addTask('store schema', () => raiseCommonSchema(shared, config.bootstrapExpect))
 }

@@ -4,7 +4,7 @@
 
 import type { CADriver } from '#ca'
 import { Endpoints, type Freshness, kvs } from '#endpoints'
-import { type Federation, unawareOfCallerDatacenters, unheardDatacenters } from '#federation'
+import { datacentersWithoutServers, type Federation, serversWithoutCallerDatacenters } from '#federation'
 import type { Gossip } from '#gossip'
 import type { State } from '#state'
 import type { AgentTokens } from '../agent-tokens.ts'
@@ -12,11 +12,11 @@ import type { DatacenterServers } from '../members/datacenter-servers.ts'
 import { EVENT_PREFIX } from '../user-events.ts'
 import { aclPort } from './access.ts'
 import { autoEncryptOf } from './client-agents.ts'
-import type { FollowingProxies } from './following-proxies.ts'
+import type { ProxyInventory } from './following-proxies.ts'
 import type { Leadership } from './leadership.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 
-export interface EndpointsParts {
+export interface EndpointsComponents {
   readonly tokens: AgentTokens
   readonly recoveryToken: string
   readonly gossip: Gossip
@@ -25,13 +25,17 @@ export interface EndpointsParts {
   readonly leadership: Leadership
   readonly servers: DatacenterServers
   readonly freshness: Freshness
-  readonly proxies: FollowingProxies
+  readonly proxies: ProxyInventory
   /** Undefined if the service mesh (`connect`) is disabled. */
   readonly ca: CADriver | undefined
 }
 
 /** Creates the endpoints, which implement every operation of this server for all transports. */
-export function makeEndpoints(options: CoreOptions, dependencies: CoreDependencies, parts: EndpointsParts): Endpoints {
+export function makeEndpoints(
+  options: CoreOptions,
+  dependencies: CoreDependencies,
+  parts: EndpointsComponents,
+): Endpoints {
   const { config, dataDir } = options
   const { logSink, ...shared } = dependencies
   const { gossip, state, federation, leadership, servers, freshness, proxies, ca } = parts
@@ -46,14 +50,17 @@ export function makeEndpoints(options: CoreOptions, dependencies: CoreDependenci
       ...(ca ? { ca } : {}),
       autoEncrypt: autoEncryptOf(options),
       events: { fire: (name, payload) => gossip.lan.userEvent(`${EVENT_PREFIX}${name}`, payload, false) },
-      untilCopied: (method) => federation.untilCopied(method),
+      untilCopied: (method) => federation.untilReplicated(method),
       spoolDirectory: dataDir,
       servers,
       freshness,
       proxies: () => proxies.list(),
       callerDatacenters(datacenters) {
         const members = [...gossip.lan.members(), ...(gossip.wan?.members() ?? [])]
-        return { unaware: unawareOfCallerDatacenters(members), unheard: unheardDatacenters(members, datacenters) }
+        return {
+          unaware: serversWithoutCallerDatacenters(members),
+          unheard: datacentersWithoutServers(members, datacenters),
+        }
       },
       leaderAddress: () => leadership.leader?.address ?? '',
       peers: () => servers.now().map(({ address }) => address),
@@ -61,7 +68,7 @@ export function makeEndpoints(options: CoreOptions, dependencies: CoreDependenci
     log: logSink.logger('agent.server.endpoints'),
     operations: federation.operations,
     minSessionTtlMs: config.sessionTtlMinMs,
-    maxValueBytes: Math.min(config.limits.kvMaxValueBytes, kvs.MOST_VALUE_BYTES),
+    maxValueBytes: Math.min(config.limits.kvMaxValueBytes, kvs.MAX_CONFIGURABLE_VALUE_BYTES),
     waits: {
       defaultMs: config.defaultQueryTimeMs,
       maxMs: config.maxQueryTimeMs,

@@ -3,16 +3,16 @@
  */
 import { formatHostPort } from '#base'
 import type { ProxyUpstream } from '#codec'
-import type { FollowingProxy } from '#endpoints'
-import type { ProxyRuleset, RulesetCluster, RulesetUpstream } from '#mesh'
-import type { RulesetFollower, Rulesets } from '#rulesets'
+import type { ConnectedProxy } from '#endpoints'
+import type { ProxyConfig, ResolvedCluster, ResolvedUpstream } from '#mesh'
+import type { ProxyConfigWatcher, ProxySubscriber } from '#rulesets'
 import type { ConnectedProxies } from '#xds'
 
 /** The components that track connected proxies. */
 export interface ProxySources {
   /** This server's node name, used for proxies that do not specify a node. */
   readonly nodeName: string
-  readonly rulesets: Pick<Rulesets, 'followers'>
+  readonly proxyConfigs: Pick<ProxyConfigWatcher, 'subscribers'>
   readonly envoys: Pick<ConnectedProxies, 'list'>
 }
 
@@ -20,23 +20,23 @@ export interface ProxySources {
  * Lists connected proxies. The endpoints are created before the components that track proxies, so the list is empty
  * until `connect()` is called.
  */
-export class FollowingProxies {
+export class ProxyInventory {
   #sources: ProxySources | undefined
 
   connect(sources: ProxySources): void {
     this.#sources = sources
   }
 
-  list(): readonly FollowingProxy[] {
+  list(): readonly ConnectedProxy[] {
     if (!this.#sources) return []
-    const { nodeName, rulesets, envoys } = this.#sources
-    const followers = new Map(rulesets.followers().map((each) => [keyOf(each), each]))
+    const { nodeName, proxyConfigs, envoys } = this.#sources
+    const followers = new Map(proxyConfigs.subscribers().map((each) => [keyOf(each), each]))
     // Each Envoy also appears as a proxy config subscriber. List it only once.
     const connected = envoys.list().map((envoy) => {
-      const proxy = { ...envoy, node: envoy.node || nodeName, refusals: envoy.refusals.map(refusalOf) }
+      const proxy = { ...envoy, node: envoy.node || nodeName, refusals: envoy.refusals.map(nackOf) }
       const follower = followers.get(keyOf(proxy))
       followers.delete(keyOf(proxy))
-      return { ...proxy, dataPlane: 'envoy' as const, told: () => follower && toldOf(follower.ruleset) }
+      return { ...proxy, dataPlane: 'envoy' as const, told: () => follower && summarizeConfig(follower.proxyConfig) }
     })
     return [...connected, ...[...followers.values()].filter(({ isEnvoy }) => !isEnvoy).map(builtIn)]
   }
@@ -44,28 +44,36 @@ export class FollowingProxies {
 
 const keyOf = ({ id, node }: { readonly id: string; readonly node: string }) => JSON.stringify([node, id])
 
-function builtIn({ id, node, sinceMs, ruleset }: RulesetFollower): FollowingProxy {
-  return { id, node, dataPlane: 'built-in', version: '', sinceMs, refusals: [], told: () => toldOf(ruleset) }
+function builtIn({ id, node, sinceMs, proxyConfig }: ProxySubscriber): ConnectedProxy {
+  return {
+    id,
+    node,
+    dataPlane: 'built-in',
+    version: '',
+    sinceMs,
+    refusals: [],
+    told: () => summarizeConfig(proxyConfig),
+  }
 }
 
-type Refusal = ReturnType<ConnectedProxies['list']>[number]['refusals'][number]
+type EnvoyNack = ReturnType<ConnectedProxies['list']>[number]['refusals'][number]
 
-function refusalOf({ kind, names, reason }: Refusal): FollowingProxy['refusals'][number] {
+function nackOf({ kind, names, reason }: EnvoyNack): ConnectedProxy['refusals'][number] {
   return { Kind: kind, Names: names, Reason: reason }
 }
 
-function toldOf(ruleset: ProxyRuleset): NonNullable<ReturnType<FollowingProxy['told']>> {
-  if (ruleset.Kind !== 'connect-proxy') return { certificateEnds: '', upstreams: [] }
-  const clusters = new Map(ruleset.Clusters.map((cluster) => [cluster.Name, cluster]))
+function summarizeConfig(proxyConfig: ProxyConfig): NonNullable<ReturnType<ConnectedProxy['told']>> {
+  if (proxyConfig.Kind !== 'connect-proxy') return { certificateEnds: '', upstreams: [] }
+  const clusters = new Map(proxyConfig.Clusters.map((cluster) => [cluster.Name, cluster]))
   return {
-    certificateEnds: ruleset.Leaf.ValidBefore,
-    upstreams: ruleset.Upstreams.map((upstream) => upstreamOf(upstream, clusters)),
+    certificateEnds: proxyConfig.Leaf.ValidBefore,
+    upstreams: proxyConfig.Upstreams.map((upstream) => upstreamOf(upstream, clusters)),
   }
 }
 
 function upstreamOf(
-  { ID, Listener: { SocketPath, Address, Port }, ClusterOfNode }: RulesetUpstream,
-  clusters: ReadonlyMap<string, RulesetCluster>,
+  { ID, Listener: { SocketPath, Address, Port }, ClusterOfNode }: ResolvedUpstream,
+  clusters: ReadonlyMap<string, ResolvedCluster>,
 ): ProxyUpstream {
   const names = [...new Set(Object.values(ClusterOfNode))]
   return {

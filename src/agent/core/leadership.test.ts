@@ -29,7 +29,7 @@ function contender(context: TestContext, engine: Pick<Engine, 'lease'>, name: st
   })
   const events: string[] = []
   const duty = (what: string) =>
-    leadership.duty(what, async () => {
+    leadership.addTask(what, async () => {
       events.push(`${what} begins`)
       return async () => void events.push(`${what} ends`)
     })
@@ -94,11 +94,11 @@ test('standing down hands the lead to another server, and takes it again after a
   const s2 = contender(context, engine, 's2')
   await s1.leadership.start()
   await s2.leadership.start()
-  await s1.leadership.standDown(60_000)
+  await s1.leadership.stepDown(60_000)
   await until('the other one leads', () => s2.leadership.leading)
   assert.equal(s1.leadership.leading, false)
   await until('it is known here', () => s1.leadership.leader?.name === 's2')
-  await s2.leadership.standDown(100)
+  await s2.leadership.stepDown(100)
   await until('it leads again', () => s2.leadership.leading && s2.told.length === 2)
 })
 
@@ -107,8 +107,8 @@ test('a follower that stands down lets the third one win', async (context) => {
   const [s1, s2, s3] = ['s1', 's2', 's3'].map((name) => contender(context, engine, name))
   assert.ok(s1 && s2 && s3)
   for (const each of [s1, s2, s3]) await each.leadership.start()
-  await s2.leadership.standDown(60_000)
-  await s1.leadership.standDown(60_000)
+  await s2.leadership.stepDown(60_000)
+  await s1.leadership.stepDown(60_000)
   await until('the third leads', () => s3.leadership.leading)
 })
 
@@ -148,7 +148,7 @@ test('a lease that is lost ends the duties, and they begin again when it is gain
 test('a duty that fails is said once and tried again, and keeps no other from beginning', async (context) => {
   const s1 = contender(context, await store(context), 's1')
   let attempts = 0
-  await s1.leadership.duty('stubborn', () => {
+  await s1.leadership.addTask('stubborn', () => {
     attempts++
     if (attempts < 2) throw new Error('not yet')
     return () => {}

@@ -16,19 +16,19 @@ const LEASE = 'leader'
 /** A dead leader is replaced after this time, plus the time that the store needs to detect the expiry. */
 export const LEASE_TTL_MS = 2_000
 /** How often a follower polls for the current leader. */
-const LOOK_INTERVAL_MS = 500
+const LEADER_POLL_MS = 500
 /** The leader is considered unknown if lookups have failed for this long. */
-const FORGET_MS = 2 * LEASE_TTL_MS
+const LEADER_STALE_MS = 2 * LEASE_TTL_MS
 const RETRY_MS = 500
 /** Delay between attempts to start a leader task. */
-const DUTY_RETRY_MS = 1_000
+const TASK_RETRY_MS = 1_000
 /** How long stepping down waits for leader tasks to stop. */
-const STOP_LIMIT_MS = 2_000
+const STOP_TIMEOUT_MS = 2_000
 /**
  * Startup continues without a leader after this time. The server then serves existing data while the election goes on.
  */
-const START_LIMIT_MS = 10_000
-const START_LOOK_MS = 50
+const START_TIMEOUT_MS = 10_000
+const START_POLL_MS = 50
 
 /** The leader's identity, as stored in the lease. */
 export interface LeaderServer {
@@ -39,10 +39,10 @@ export interface LeaderServer {
 }
 
 /** Stops a leader task. The next task is not stopped until this completes. */
-export type StopDuty = () => void | Promise<void>
+export type StopLeaderTask = () => void | Promise<void>
 
 /** Starts a leader task and returns its stop function. The signal is aborted when the task must stop. */
-export type StartDuty = (signal: AbortSignal) => StopDuty | Promise<StopDuty>
+export type StartLeaderTask = (signal: AbortSignal) => StopLeaderTask | Promise<StopLeaderTask>
 
 /** Formats the lease's holder string. The name comes last, because it may contain spaces. */
 export function holderText({ address, nodeId, name }: LeaderServer): string {
@@ -65,12 +65,12 @@ export interface LeadershipDependencies {
   readonly announce: () => void
 }
 
-interface Duty {
+interface LeaderTask {
   readonly name: string
-  readonly start: StartDuty
+  readonly start: StartLeaderTask
 }
 
-interface RunningDuty {
+interface RunningLeaderTask {
   /** Resolves when the first start attempt has succeeded or failed. */
   readonly tried: Promise<void>
   stop(): Promise<void>
@@ -81,15 +81,15 @@ export class Leadership {
   readonly #self: LeaderServer
   readonly #dependencies: LeadershipDependencies
   readonly #lease: Lease
-  readonly #duties: Duty[] = []
-  readonly #running: RunningDuty[] = []
+  readonly #tasks: LeaderTask[] = []
+  readonly #running: RunningLeaderTask[] = []
   readonly #listeners = new Set<() => void>()
   readonly #stop = new AbortController()
   readonly #settled = Promise.withResolvers<void>()
   /** Cancels the current term, or the wait for the next one. */
   #term = new AbortController()
   /** Set while this server is the leader. */
-  #duty: AbortSignal | undefined
+  #leaderSignal: AbortSignal | undefined
   #seen: { readonly leader: LeaderServer; readonly atMs: number } | undefined
   #holdOffUntilMs = 0
   #loops: Promise<unknown> = Promise.resolve()
@@ -103,13 +103,13 @@ export class Leadership {
   }
 
   get leading(): boolean {
-    return this.#duty !== undefined
+    return this.#leaderSignal !== undefined
   }
 
   /** The current leader, as far as this server knows. */
   get leader(): LeaderServer | undefined {
     if (this.leading) return this.#self
-    const fresh = this.#seen && this.#dependencies.clock.nowMs() - this.#seen.atMs < FORGET_MS
+    const fresh = this.#seen && this.#dependencies.clock.nowMs() - this.#seen.atMs < LEADER_STALE_MS
     return fresh ? this.#seen?.leader : undefined
   }
 
@@ -120,32 +120,32 @@ export class Leadership {
   }
 
   /** Registers a leader task. If this server is already the leader, starts it and resolves after the first attempt. */
-  async duty(name: string, start: StartDuty): Promise<void> {
+  async addTask(name: string, start: StartLeaderTask): Promise<void> {
     const task = { name, start }
-    this.#duties.push(task)
-    if (this.#duty) await this.#begin(task, this.#duty).tried
+    this.#tasks.push(task)
+    if (this.#leaderSignal) await this.#startTask(task, this.#leaderSignal).tried
   }
 
   /** Resolves once this server is the leader and has started its tasks, or another server is the leader. */
   async start(): Promise<void> {
     const { clock } = this.#dependencies
     this.#dependencies.metrics.gauge('consul.server.isLeader', 0)
-    this.#loops = Promise.all([this.#run(), this.#follow()])
+    this.#loops = Promise.all([this.#run(), this.#pollLeader()])
     const startedMs = clock.nowMs()
     let settled = false
     void this.#settled.promise.then(() => {
       settled = true
     })
     // A store used only by this process grants the lease immediately, so startup does not wait.
-    while (!this.#stop.signal.aborted && clock.nowMs() - startedMs < START_LIMIT_MS) {
-      await Promise.race([this.#settled.promise, sleep(clock, START_LOOK_MS, this.#stop.signal).catch(() => undefined)])
+    while (!this.#stop.signal.aborted && clock.nowMs() - startedMs < START_TIMEOUT_MS) {
+      await Promise.race([this.#settled.promise, sleep(clock, START_POLL_MS, this.#stop.signal).catch(() => undefined)])
       if (settled) return
-      if (!this.leading && (await this.look())) return
+      if (!this.leading && (await this.refreshLeader())) return
     }
   }
 
   /** Reads the current leader from the store. */
-  async look(): Promise<LeaderServer | undefined> {
+  async refreshLeader(): Promise<LeaderServer | undefined> {
     const { clock, log } = this.#dependencies
     if (this.leading) return this.#self
     try {
@@ -156,7 +156,7 @@ export class Leadership {
       const before = this.#seen?.leader.name
       this.#seen = other && { leader: other, atMs: clock.nowMs() }
       if (other && other.name !== before) log.info('new leader elected', { leader: other.name, address: other.address })
-      if (other?.name !== before) this.#tell()
+      if (other?.name !== before) this.#notify()
       return other
     } catch (error) {
       log.debug('failed to look up the leader', { error: messageOf(error) })
@@ -165,7 +165,7 @@ export class Leadership {
   }
 
   /** Steps down, or stops campaigning, and stays out of the election for `holdOffMs` so that another server can win. */
-  async standDown(holdOffMs: number): Promise<void> {
+  async stepDown(holdOffMs: number): Promise<void> {
     this.#holdOffUntilMs = this.#dependencies.clock.nowMs() + holdOffMs
     this.#term.abort(new DOMException('leadership was released', 'AbortError'))
     await this.#endTerm()
@@ -208,41 +208,41 @@ export class Leadership {
     const { log, metrics, announce } = this.#dependencies
     if (ended.aborted) return void (await this.#lease.release())
     const signal = AbortSignal.any([lease, ended])
-    this.#duty = signal
+    this.#leaderSignal = signal
     this.#seen = undefined
     log.info('cluster leadership acquired', { leader: this.#self.name })
     metrics.count('consul.raft.state.leader')
     metrics.gauge('consul.server.isLeader', 1)
     announce()
-    this.#tell()
-    for (const task of [...this.#duties]) {
+    this.#notify()
+    for (const task of [...this.#tasks]) {
       if (signal.aborted) break
-      await this.#begin(task, signal).tried
+      await this.#startTask(task, signal).tried
     }
     this.#settled.resolve()
     await aborted(signal)
     await this.#endTerm()
     if (ended.aborted) return
     log.warn('cluster leadership lost', { leader: this.#self.name })
-    void this.look()
+    void this.refreshLeader()
   }
 
   /** Stops the leader tasks in reverse order. Concurrent calls wait for the same completion. */
   async #endTerm(): Promise<void> {
-    if (this.#duty) {
-      this.#duty = undefined
+    if (this.#leaderSignal) {
+      this.#leaderSignal = undefined
       this.#dependencies.metrics.gauge('consul.server.isLeader', 0)
-      this.#tell()
+      this.#notify()
     }
     const running = this.#running.splice(0).reverse()
     this.#ending = this.#ending.then(async () => {
       for (const task of running) await task.stop()
     })
     // A task that hangs because the store is unavailable must not block this server from campaigning again.
-    await Promise.race([this.#ending, sleep(this.#dependencies.clock, STOP_LIMIT_MS)])
+    await Promise.race([this.#ending, sleep(this.#dependencies.clock, STOP_TIMEOUT_MS)])
   }
 
-  #begin({ name, start }: Duty, signal: AbortSignal): RunningDuty {
+  #startTask({ name, start }: LeaderTask, signal: AbortSignal): RunningLeaderTask {
     const { clock, log } = this.#dependencies
     const tried = Promise.withResolvers<void>()
     const stopped = new AbortController()
@@ -261,11 +261,11 @@ export class Leadership {
             return log.debug('leader task failed to stop cleanly', { duty: name, error: messageOf(error) })
           if (signal.aborted) return
           if (failures === 0) log.error('leader task failed, retrying', { duty: name, error: messageOf(error) })
-          await sleep(clock, DUTY_RETRY_MS, ended).catch(() => undefined)
+          await sleep(clock, TASK_RETRY_MS, ended).catch(() => undefined)
         }
       }
     })()
-    const running: RunningDuty = {
+    const running: RunningLeaderTask = {
       tried: tried.promise,
       stop: () => {
         stopped.abort(new DOMException('the leader task was stopped', 'AbortError'))
@@ -278,16 +278,16 @@ export class Leadership {
   }
 
   /** Polls for the current leader while this server is a follower. */
-  async #follow(): Promise<void> {
+  async #pollLeader(): Promise<void> {
     const { signal } = this.#stop
     while (!signal.aborted) {
-      if (this.#duty) await aborted(this.#duty)
-      await sleep(this.#dependencies.clock, LOOK_INTERVAL_MS, signal).catch(() => undefined)
-      if (!this.leading && !signal.aborted) await this.look()
+      if (this.#leaderSignal) await aborted(this.#leaderSignal)
+      await sleep(this.#dependencies.clock, LEADER_POLL_MS, signal).catch(() => undefined)
+      if (!this.leading && !signal.aborted) await this.refreshLeader()
     }
   }
 
-  #tell(): void {
+  #notify(): void {
     for (const listener of [...this.#listeners]) listener()
   }
 }

@@ -13,10 +13,10 @@ import { Drain } from '../drain.ts'
 import { parseGateway } from '../gateway-addresses.ts'
 import { type GrpcAddresses, openGrpcPorts } from '../listeners.ts'
 import { joinLan } from '../members/lan-join.ts'
-import type { Started } from '../started.ts'
+import type { ComponentStack } from '../started.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 import { startPools } from './pools.ts'
-import { Answering, listen } from './port.ts'
+import { listen, ServerPortHandlers } from './port.ts'
 
 export interface CoreNetwork {
   readonly serverPort: ServerPort
@@ -41,7 +41,7 @@ export interface CoreNetwork {
 export async function startNetwork(
   options: CoreOptions,
   dependencies: CoreDependencies,
-  started: Started,
+  started: ComponentStack,
 ): Promise<CoreNetwork> {
   const { config, identity, tls } = options
   const { logSink, metrics, clock, random } = dependencies
@@ -51,7 +51,7 @@ export async function startNetwork(
     { datacenter, primaryDatacenter, domain, primaryGateways },
     { identity, clock, random, log: logSink.logger('agent.server.wan'), metrics },
   )
-  const answering = new Answering()
+  const answering = new ServerPortHandlers()
   const drain = new Drain()
   const serverPort = started.add(await listen(options, dependencies, answering, drain), (port) => port.close())
   const { port } = serverPort.address

@@ -2,7 +2,7 @@
  * The server RPC port, and the handler for each protocol that is multiplexed on it.
  */
 import type { Duplex } from 'node:stream'
-import { FairTurns } from '#base'
+import { TickBudget } from '#base'
 import {
   autoEncrypt,
   type Endpoints,
@@ -30,7 +30,7 @@ import { clientAgentsOf } from './client-agents.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 
 /** Maximum RPCs started per event-loop tick, across all clients. */
-const CALLS_PER_TURN = 16
+const MAX_CALLS_PER_TICK = 16
 
 /** Restricts a connection to one RPC method and a maximum body size. */
 interface CallLimits {
@@ -45,13 +45,13 @@ const WITHOUT_CERTIFICATE: CallLimits = { method: autoEncrypt.sign.name, maxBody
  * The components that handle traffic on the port. They are attached after the port is bound: first gossip, which
  * advertises the port number, and then the endpoints.
  */
-export class Answering {
+export class ServerPortHandlers {
   gossip: Gossip | undefined
   endpoints: Endpoints | undefined
   state: State | undefined
 
   /** Attaches components that are ready to serve. */
-  connect({ gossip = this.gossip, endpoints = this.endpoints, state = this.state }: Partial<Answering>): void {
+  connect({ gossip = this.gossip, endpoints = this.endpoints, state = this.state }: Partial<ServerPortHandlers>): void {
     this.gossip = gossip
     this.endpoints = endpoints
     this.state = state
@@ -62,7 +62,7 @@ export class Answering {
  * Whether certificates distinguish servers from other clients. They do not without TLS, or if servers do not verify
  * each other's host names.
  */
-function namesServers({ config, identity, tls }: CoreOptions): boolean {
+function certificatesIdentifyServers({ config, identity, tls }: CoreOptions): boolean {
   if ((identity()?.caPem ?? '').trim() === '') return false
   return config.connect.enableMeshGatewayWanFederation || tls().internalRpc.verifyServerHostname
 }
@@ -74,14 +74,14 @@ function namesServers({ config, identity, tls }: CoreOptions): boolean {
 export async function listen(
   options: CoreOptions,
   { logSink, metrics, clock }: CoreDependencies,
-  parts: Answering,
+  parts: ServerPortHandlers,
   drain: Drain,
 ): Promise<ServerPort> {
   const { config, identity, tls } = options
   const log = logSink.logger('agent.server.rpc')
   const limitedLog = new LimitedLog(log, clock)
   const memory = new RequestMemory({ metrics })
-  const turns = new FairTurns(CALLS_PER_TURN)
+  const turns = new TickBudget(MAX_CALLS_PER_TICK)
   const serveCalls = (stream: Duplex, info: ConnectionInfo, only?: CallLimits): void => {
     const { endpoints } = parts
     if (!endpoints) {
@@ -89,7 +89,8 @@ export async function listen(
       return
     }
     const isServerOf = (datacenter: string | undefined) =>
-      !info.clientAgent && (!namesServers(options) || isServerCertificate(info.peerNames, config.domain, datacenter))
+      !info.clientAgent &&
+      (!certificatesIdentifyServers(options) || isServerCertificate(info.peerNames, config.domain, datacenter))
     const { maxBodyBytes } = only ?? {}
     serveRpcStream(
       stream,

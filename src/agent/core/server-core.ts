@@ -10,17 +10,17 @@ import type { ServerPort } from '#net'
 import type { State } from '#state'
 import { type Engine, NO_MEMBERS } from '#store'
 import { AgentTokens } from '../agent-tokens.ts'
-import { Certificates } from '../certificates.ts'
+import { CertificateMonitor } from '../certificates.ts'
 import { DatacenterServers } from '../members/datacenter-servers.ts'
 import { makeRecoveryToken } from '../recovery-token.ts'
-import type { Started } from '../started.ts'
+import type { ComponentStack } from '../started.ts'
 import type { OpenStore } from '../store/options.ts'
 import { UsageGauges } from '../usage-gauges.ts'
-import { makeAuthority } from './authority.ts'
-import { openData, openOwnStore } from './data.ts'
-import { giveDuties } from './duties.ts'
+import { createMeshCa } from './authority.ts'
+import { openData, openStandaloneStore } from './data.ts'
+import { registerLeaderTasks } from './duties.ts'
 import { makeEndpoints } from './endpoints.ts'
-import { FollowingProxies } from './following-proxies.ts'
+import { ProxyInventory } from './following-proxies.ts'
 import { Leadership } from './leadership.ts'
 import { type CoreNetwork, startNetwork } from './network.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
@@ -29,7 +29,7 @@ export interface ServerCore {
   readonly engine: Engine
   readonly store: OpenStore
   /** Aborted, with the reason, if this server must shut down. */
-  readonly mustEnd: AbortSignal
+  readonly mustStop: AbortSignal
   readonly state: State
   readonly gossip: Gossip
   readonly serverPort: ServerPort
@@ -39,8 +39,8 @@ export interface ServerCore {
   readonly tokens: AgentTokens
   readonly leadership: Leadership
   readonly servers: DatacenterServers
-  readonly proxies: FollowingProxies
-  readonly certificates: Certificates
+  readonly proxies: ProxyInventory
+  readonly certificates: CertificateMonitor
   /** The advertised RPC address, as "ip:port". */
   readonly rpcAddress: string
   /**
@@ -59,7 +59,7 @@ export interface ServerCore {
 export async function startServerCore(
   options: CoreOptions,
   dependencies: CoreDependencies,
-  started: Started,
+  started: ComponentStack,
 ): Promise<ServerCore> {
   const { config, nodeId } = options
   const { logSink, metrics, clock } = dependencies
@@ -68,21 +68,21 @@ export async function startServerCore(
   const log = logSink.logger('agent.server')
 
   // Start the infrastructure that the components below depend on.
-  const ownStore = await openOwnStore(options, dependencies, started)
+  const ownStore = await openStandaloneStore(options, dependencies, started)
   const tokens = new AgentTokens(
     { dataDir: options.dataDir, persist: acl.enableTokenPersistence, configured: acl.tokens },
     log.named('acl'),
   )
   const network = await startNetwork(options, dependencies, started)
   const { gossip, rpcAddress, calls } = network
-  const { store, state, mustEnd } = await openData(options, dependencies, { ...network, ownStore }, started)
+  const { store, state, mustStop } = await openData(options, dependencies, { ...network, ownStore }, started)
   // Only after the store is open: a second server using the same directory fails there, and must not overwrite the
   // first server's token.
   const recoveryToken = acl.enabled ? makeRecoveryToken(options.dataDir, dependencies.random, log.named('acl')) : ''
   const { engine, members = NO_MEMBERS } = store
 
   // Construct and wire all components before starting any of them.
-  const certificates = new Certificates(datacenter, { ...options, state, clock, log, metrics })
+  const certificates = new CertificateMonitor(datacenter, { ...options, state, clock, log, metrics })
   const federation = new Federation(
     { datacenter, primaryDatacenter, domain, nodeName, acls: acl.enabled, enabled: isFederated },
     {
@@ -112,8 +112,8 @@ export async function startServerCore(
     log,
   })
   started.add(servers, (watch) => watch.stop())
-  const ca = config.connect.enabled ? makeAuthority(options, dependencies, { state, tokens, federation }) : undefined
-  const proxies = new FollowingProxies()
+  const ca = config.connect.enabled ? createMeshCa(options, dependencies, { state, tokens, federation }) : undefined
+  const proxies = new ProxyInventory()
   const parts = { tokens, recoveryToken, gossip, state, federation, leadership, servers, freshness, proxies, ca }
   const endpoints = makeEndpoints(options, dependencies, parts)
   federation.connect(endpoints)
@@ -126,7 +126,7 @@ export async function startServerCore(
   started.add(certificates, (running) => running.stop()).start()
   const usage = new UsageGauges(datacenter, { state, lan: gossip.lan, proxies, clock, metrics })
   started.add(usage, (running) => running.stop()).start()
-  await giveDuties(leadership, options, dependencies, { ...parts, members })
+  await registerLeaderTasks(leadership, options, dependencies, { ...parts, members })
   await started.add(leadership, (running) => running.stop()).start()
   started.add(network, (open) => open.drain())
   const open = () => network.open({ endpoints, state })
@@ -135,7 +135,7 @@ export async function startServerCore(
     certificates,
     engine,
     store,
-    mustEnd,
+    mustStop,
     serverPort: network.serverPort,
     grpc: network.grpc,
     endpoints,

@@ -2,13 +2,13 @@
  * Waits for other servers until this server can either bootstrap an etcd cluster with them or join an existing one.
  */
 import type { Clock, Logger, Random } from '#base'
-import { Bootstrap, type Decision, type InitialMember } from './bootstrap.ts'
+import { type BootstrapDecision, EtcdBootstrap, type InitialMember } from './bootstrap.ts'
 import type { EtcdPeers } from './peers.ts'
 
 /** Maximum time between re-evaluations if the LAN pool reports no change. */
-const LOOK_MS = 1_000
+const POLL_INTERVAL_MS = 1_000
 /** How often the wait is logged. */
-const SAY_MS = 10_000
+const LOG_INTERVAL_MS = 10_000
 const NONCE_BYTES = 6
 
 export interface AgreementDependencies {
@@ -25,19 +25,19 @@ export interface AgreementDependencies {
  * @param expect - number of servers that bootstrap together; 0 means that this server only joins
  * @throws the signal's reason
  */
-export async function agree(
+export async function awaitBootstrapDecision(
   self: InitialMember,
   expect: number,
   { peers, clock, random, log, signal }: AgreementDependencies,
-): Promise<Exclude<Decision, { kind: 'wait' }>> {
-  const bootstrap = new Bootstrap(self, expect, () => random.bytes(NONCE_BYTES).toString('hex'))
-  let toldMs = -SAY_MS
+): Promise<Exclude<BootstrapDecision, { kind: 'wait' }>> {
+  const bootstrap = new EtcdBootstrap(self, expect, () => random.bytes(NONCE_BYTES).toString('hex'))
+  let toldMs = -LOG_INTERVAL_MS
   for (;;) {
     const decision = bootstrap.decide(peers.others())
     if (decision.kind !== 'wait') return decision
     const { proposal, present, gone } = decision
     await peers.announce('waiting', bootstrap.nonce, proposal)
-    if (clock.nowMs() - toldMs >= SAY_MS) {
+    if (clock.nowMs() - toldMs >= LOG_INTERVAL_MS) {
       toldMs = clock.nowMs()
       if (gone.length > 0) {
         log.warn(
@@ -52,6 +52,6 @@ export async function agree(
         })
       } else log.info('waiting for other servers to bootstrap etcd', { present, expect })
     }
-    await peers.changed(LOOK_MS, signal)
+    await peers.changed(POLL_INTERVAL_MS, signal)
   }
 }

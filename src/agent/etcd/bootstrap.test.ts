@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { test } from 'node:test'
 import { type Random, seededRandom, shuffled } from '#base'
-import { Bootstrap, type Decision } from './bootstrap.ts'
+import { type BootstrapDecision, EtcdBootstrap } from './bootstrap.ts'
 import type { EtcdCandidate, EtcdPhase } from './candidates.ts'
 
 /** Seeds of the simulation. */
@@ -17,14 +17,14 @@ const clientUrl = (name: string) => `https://${name}:2379`
 /** One server: its decisions, and what it tells the others. */
 class Server {
   readonly name: string
-  readonly bootstrap: Bootstrap
+  readonly bootstrap: EtcdBootstrap
   said: EtcdCandidate
-  decision: Decision | undefined
+  decision: BootstrapDecision | undefined
 
   constructor(name: string, expect: number, life = '') {
     this.name = name
     let nonces = 0
-    this.bootstrap = new Bootstrap({ name, peerUrl: peerUrl(name) }, expect, () => `${life}${name}-${++nonces}`)
+    this.bootstrap = new EtcdBootstrap({ name, peerUrl: peerUrl(name) }, expect, () => `${life}${name}-${++nonces}`)
     this.said = this.#candidate('waiting')
   }
 
@@ -33,7 +33,7 @@ class Server {
     return { name, phase, clientUrl: clientUrl(name), peerUrl: peerUrl(name), nonce: this.bootstrap.nonce, proposal }
   }
 
-  look(others: readonly EtcdCandidate[]): Decision {
+  look(others: readonly EtcdCandidate[]): BootstrapDecision {
     if (this.decision !== undefined && this.decision.kind !== 'wait') return this.decision
     const decision = this.bootstrap.decide(others)
     this.decision = decision

@@ -36,7 +36,7 @@ export interface InitialMember {
 }
 
 /** A server's next step: wait, bootstrap etcd with other servers, or join a running cluster. */
-export type Decision =
+export type BootstrapDecision =
   /**
    * Gossip this proposal (empty for none) and re-evaluate later. `gone` lists members of an earlier proposal that have
    * disappeared and may have bootstrapped etcd.
@@ -55,7 +55,7 @@ interface Proposal {
 }
 
 /** Decides from the servers' gossip tags which of them bootstrap etcd. */
-export class Bootstrap {
+export class EtcdBootstrap {
   readonly #self: InitialMember
   readonly #expect: number
   readonly #newNonce: () => string
@@ -79,7 +79,7 @@ export class Bootstrap {
   }
 
   /** @param others - all other live servers that advertise their etcd phase */
-  decide(others: readonly EtcdCandidate[]): Decision {
+  decide(others: readonly EtcdCandidate[]): BootstrapDecision {
     const running = others.filter(({ phase }) => phase === 'member')
     if (running.length > 0) return { kind: 'join', clientUrls: running.map(({ clientUrl }) => clientUrl) }
     const seen = [...others, this.#self].sort((a, b) => (a.name < b.name ? -1 : 1))
@@ -90,10 +90,11 @@ export class Bootstrap {
     const names = new Set(seen.map(({ name }) => name))
     const own: Proposal = { view, names, members, digest: digest(listOf(members)) }
     const bootstrapping = others.filter(({ phase }) => phase === 'bootstrapping')
-    if (bootstrapping.length > 0) return this.#adopted(bootstrapping, own) ?? this.#silent(names)
+    if (bootstrapping.length > 0) return this.#adopted(bootstrapping, own) ?? this.#waitWithoutProposal(names)
     const gone = this.#gone(names)
-    if (this.#expect === 0 || seen.length < this.#expect || gone.length > 0) return this.#silent(names, gone)
-    const proposal = digest(`${this.#expect}\n${seen.map((each) => this.#noted(each)).join('\n')}`)
+    if (this.#expect === 0 || seen.length < this.#expect || gone.length > 0)
+      return this.#waitWithoutProposal(names, gone)
+    const proposal = digest(`${this.#expect}\n${seen.map((each) => this.#digestLine(each)).join('\n')}`)
     this.#remember(own)
     const unanimous = others.every((other) => other.proposal === proposal)
     if (!unanimous || !this.#isIn(members)) return { kind: 'wait', proposal, present: seen.length, gone: [] }
@@ -101,11 +102,11 @@ export class Bootstrap {
     return { kind: 'bootstrap', token: own.digest + (isUnique ? proposal.slice(0, UNIQUE_CHARACTERS) : ''), members }
   }
 
-  #silent(names: ReadonlySet<string>, gone: readonly string[] = []): Decision {
+  #waitWithoutProposal(names: ReadonlySet<string>, gone: readonly string[] = []): BootstrapDecision {
     return { kind: 'wait', proposal: '', present: names.size, gone }
   }
 
-  #noted(each: InitialMember | EtcdCandidate): string {
+  #digestLine(each: InitialMember | EtcdCandidate): string {
     return `${each.name} ${each.peerUrl} ${'nonce' in each ? each.nonce : this.#nonce}`
   }
 
@@ -118,7 +119,7 @@ export class Bootstrap {
    * have made that proposal, or would make it now (after a restart), and must have made no later proposal that could
    * succeed without those servers.
    */
-  #adopted(bootstrapping: readonly EtcdCandidate[], own: Proposal): Decision | undefined {
+  #adopted(bootstrapping: readonly EtcdCandidate[], own: Proposal): BootstrapDecision | undefined {
     const [token = '', ...different] = new Set(bootstrapping.map(({ proposal }) => proposal))
     if (different.length > 0) return undefined
     const at = this.#proposals.findIndex((made) => token.startsWith(made.digest))

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { serverTags } from '#federation'
 import type { Member } from '#gossip'
-import { type EtcdPhase, looksAfterEtcd, tagOf } from './candidates.ts'
+import { type EtcdPhase, isMembershipReconciler, tagOf } from './candidates.ts'
 
 const SERVER = {
   datacenter: 'dc1',
@@ -31,14 +31,14 @@ function server(number: number, schema: number | undefined, phase: EtcdPhase = '
   return { name: `s${number}`, address: `10.0.0.${number}`, port: 8301, status: 'alive', tags, ...VERSIONS }
 }
 
-test('looksAfterEtcd() names one of the servers that are there: the first by its address', () => {
-  assert.equal(looksAfterEtcd(url(1), [server(2, 2), server(3, 2)], 'dc1'), true)
-  assert.equal(looksAfterEtcd(url(2), [server(1, 2), server(3, 2)], 'dc1'), false)
-  assert.equal(looksAfterEtcd(url(2), [{ ...server(1, 2), status: 'failed' }, server(3, 2)], 'dc1'), true)
-  assert.equal(looksAfterEtcd(url(2), [server(1, 2, 'waiting'), server(3, 2)], 'dc1'), true)
+test('isMembershipReconciler() names one of the servers that are there: the first by its address', () => {
+  assert.equal(isMembershipReconciler(url(1), [server(2, 2), server(3, 2)], 'dc1'), true)
+  assert.equal(isMembershipReconciler(url(2), [server(1, 2), server(3, 2)], 'dc1'), false)
+  assert.equal(isMembershipReconciler(url(2), [{ ...server(1, 2), status: 'failed' }, server(3, 2)], 'dc1'), true)
+  assert.equal(isMembershipReconciler(url(2), [server(1, 2, 'waiting'), server(3, 2)], 'dc1'), true)
 })
 
-test('looksAfterEtcd() does not count on servers of an earlier release, which leave a full etcd as it is', () => {
-  assert.equal(looksAfterEtcd(url(3), [server(1, undefined), server(2, undefined)], 'dc1'), true)
-  assert.equal(looksAfterEtcd(url(3), [server(1, undefined), server(2, 2)], 'dc1'), false)
+test('isMembershipReconciler() does not count on servers of an earlier release, which leave a full etcd as it is', () => {
+  assert.equal(isMembershipReconciler(url(3), [server(1, undefined), server(2, undefined)], 'dc1'), true)
+  assert.equal(isMembershipReconciler(url(3), [server(1, undefined), server(2, 2)], 'dc1'), false)
 })

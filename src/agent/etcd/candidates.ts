@@ -8,7 +8,7 @@ import type { Member } from '#gossip'
 export const ETCD_TAG = 'etcd'
 
 /** Servers with an older schema version run releases that do not reconcile etcd membership. */
-const UPKEEP_SCHEMA = 2
+const MIN_RECONCILER_SCHEMA = 2
 
 const PHASES = ['waiting', 'bootstrapping', 'member'] as const
 /** The startup phase of a server's etcd member. */
@@ -49,8 +49,8 @@ export function candidatesAmong(members: readonly Member[], datacenter: string):
  *
  * @param others - all members of the LAN pool except this server
  */
-export function looksAfterEtcd(clientUrl: string, others: readonly Member[], datacenter: string): boolean {
-  const able = others.filter((member) => (asServer(member)?.schema ?? 0) >= UPKEEP_SCHEMA)
+export function isMembershipReconciler(clientUrl: string, others: readonly Member[], datacenter: string): boolean {
+  const able = others.filter((member) => (asServer(member)?.schema ?? 0) >= MIN_RECONCILER_SCHEMA)
   return candidatesAmong(able, datacenter).every((other) => other.phase !== 'member' || clientUrl < other.clientUrl)
 }
 

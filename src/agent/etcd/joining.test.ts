@@ -5,7 +5,7 @@ import { silentLogger, systemClock, systemRandom } from '#base'
 import { type EtcdMember, EtcdMemberAdded, EtcdMemberId, EtcdMembers, EtcdStatus } from '#codec'
 import { EtcdMembership } from '#store'
 import { startMember } from '../../../test/support/etcd-member.ts'
-import { joinMembers, refuseTwin } from './joining.ts'
+import { joinMembers, rejectClonedMember } from './joining.ts'
 
 const SELF = { name: 's1', peerUrl: 'http://10.0.0.9:2380' }
 
@@ -54,13 +54,13 @@ test('a server takes no place from one of its name that runs, and does not run b
       code: 'ETCD_NAME_TAKEN',
       message: /"s1".*10\.0\.0\.1:2380"$/,
     })
-    await assert.rejects(refuseTwin(SELF, dependencies), { code: 'ETCD_NAME_TAKEN' })
+    await assert.rejects(rejectClonedMember(SELF, dependencies), { code: 'ETCD_NAME_TAKEN' })
     assert.deepEqual(removed, [])
   }))
 
 test('it takes the place of one that is gone, though another member has the address by now', () =>
   withNamesake(2n, async (dependencies, removed) => {
-    await refuseTwin(SELF, dependencies)
+    await rejectClonedMember(SELF, dependencies)
     assert.deepEqual(await joinMembers(SELF, dependencies), [SELF])
     assert.deepEqual(removed, [1n])
   }))

@@ -16,13 +16,13 @@ const RETRY_MS = 300
 /** How long a learner that no server claims may block the join before it is removed. */
 const ABANDONED_MS = 30_000
 /** How often the wait is logged. */
-const SAY_MS = 10_000
+const LOG_INTERVAL_MS = 10_000
 /** How often etcd is polled for a leader. */
-const READY_LOOK_MS = 100
+const READY_POLL_MS = 100
 /** Timeout of one readiness request. */
-const READY_CALL_MS = 2_000
+const READY_TIMEOUT_MS = 2_000
 /** Timeout of one membership request. The next attempt uses the then current endpoints. */
-const CALL_MS = 5_000
+const CALL_TIMEOUT_MS = 5_000
 
 export interface JoiningDependencies {
   readonly peers: Pick<EtcdPeers, 'memberUrls' | 'others' | 'isAlive' | 'changed'>
@@ -55,8 +55,8 @@ export async function joinMembers(
         continue
       }
     } catch (error) {
-      if (!mayPass(error)) throw error
-      if (clock.nowMs() - toldMs >= SAY_MS) {
+      if (!isTransient(error)) throw error
+      if (clock.nowMs() - toldMs >= LOG_INTERVAL_MS) {
         toldMs = clock.nowMs()
         log.warn('etcd has not accepted this server as a member yet', { error: messageOf(error) })
       }
@@ -67,7 +67,7 @@ export async function joinMembers(
 
 /** @returns the members, or undefined if the learner was just added and the list must be read again */
 async function attempt(self: InitialMember, { peers, membership, log, signal }: JoiningDependencies, late: boolean) {
-  const call = { signal, timeoutMs: CALL_MS }
+  const call = { signal, timeoutMs: CALL_TIMEOUT_MS }
   const members = await membership.list(call)
   for (const member of members) {
     const { id, name, peerUrl, learner } = member
@@ -77,7 +77,7 @@ async function attempt(self: InitialMember, { peers, membership, log, signal }: 
     if (mine && name !== self.name && peers.isAlive(name)) {
       throw agentError('ETCD_ADDRESS_TAKEN', { peerUrl, name })
     }
-    if (mine) await refuseNamesake(self, member, membership, call)
+    if (mine) await rejectDuplicateName(self, member, membership, call)
     const abandoned = learner && late && !peers.others().some((other) => other.peerUrl === peerUrl)
     if (!mine && !abandoned) continue
     log.info('removing a stale etcd member', { name, peerUrl })
@@ -93,7 +93,7 @@ async function attempt(self: InitialMember, { peers, membership, log, signal }: 
  *
  * @throws ETCD_NAME_TAKEN
  */
-async function refuseNamesake(
+async function rejectDuplicateName(
   self: InitialMember,
   member: KnownMember,
   membership: EtcdMembership,
@@ -110,23 +110,23 @@ async function refuseNamesake(
  *
  * @throws ETCD_NAME_TAKEN; the signal's reason
  */
-export async function refuseTwin(
+export async function rejectClonedMember(
   self: InitialMember,
   { peers, membership, log, signal }: JoiningDependencies,
 ): Promise<void> {
   const endpoints = peers.memberUrls()
   if (endpoints.length === 0) return
-  const call = { signal, timeoutMs: READY_CALL_MS }
+  const call = { signal, timeoutMs: READY_TIMEOUT_MS }
   membership.useEndpoints(endpoints)
   try {
-    for (const member of await membership.list(call)) await refuseNamesake(self, member, membership, call)
+    for (const member of await membership.list(call)) await rejectDuplicateName(self, member, membership, call)
   } catch (error) {
-    if (!mayPass(error)) throw error
+    if (!isTransient(error)) throw error
     log.debug('failed to list etcd members', { error: messageOf(error) })
   }
 }
 
-function mayPass(error: unknown): boolean {
+function isTransient(error: unknown): boolean {
   return storeError.is(error, 'STORE_REFUSED') || storeError.is(error, 'STORE_UNREACHABLE')
 }
 
@@ -146,7 +146,7 @@ export interface StartedMember extends InitialMember {
   readonly clientUrl: string
   readonly process: EtcdMemberProcess
   /** Whether the other members have removed this member. */
-  readonly isOver: () => boolean
+  readonly isRemoved: () => boolean
 }
 
 /**
@@ -156,26 +156,26 @@ export interface StartedMember extends InitialMember {
 export async function becomeVoter(self: StartedMember, dependencies: JoiningDependencies): Promise<boolean> {
   const { peers, membership, clock, log, signal } = dependencies
   let toldMs = clock.nowMs()
-  while (!self.isOver()) {
+  while (!self.isRemoved()) {
     self.process.assertAlive()
     try {
-      await takePlace(self, dependencies)
+      await promoteAndUpdate(self, dependencies)
       membership.useEndpoints([self.clientUrl])
-      const members = await membership.list({ signal, timeoutMs: READY_CALL_MS })
+      const members = await membership.list({ signal, timeoutMs: READY_TIMEOUT_MS })
       // Verify the identity: if another member owns this port, the response came from that member.
       if (members.some(({ name, peerUrl }) => name === self.name && peerUrl === self.peerUrl)) return true
     } catch (error) {
       signal.throwIfAborted()
       if (agentError.is(error, 'ETCD_NAME_TAKEN')) throw error
-      if (clock.nowMs() - toldMs >= SAY_MS) {
+      if (clock.nowMs() - toldMs >= LOG_INTERVAL_MS) {
         toldMs = clock.nowMs()
         log.warn('the local etcd member has no leader yet', {
           error: messageOf(error),
-          last: self.process.lastWords,
+          last: self.process.lastOutput,
         })
       }
     }
-    await peers.changed(READY_LOOK_MS, signal)
+    await peers.changed(READY_POLL_MS, signal)
   }
   return false
 }
@@ -184,11 +184,11 @@ export async function becomeVoter(self: StartedMember, dependencies: JoiningDepe
  * Promotes this member to a voter, and updates its peer URL if that has changed. A new member starts as a learner, and
  * is still a learner if the server was killed while catching up.
  */
-async function takePlace(
+async function promoteAndUpdate(
   { name, peerUrl, clientUrl }: StartedMember,
   { peers, membership, log, signal }: JoiningDependencies,
 ): Promise<void> {
-  const call = { signal, timeoutMs: READY_CALL_MS }
+  const call = { signal, timeoutMs: READY_TIMEOUT_MS }
   const isNew = (each: KnownMember) => each.peerUrl === peerUrl && each.name === ''
   const others = peers.memberUrls()
   membership.useEndpoints(others.length > 0 ? others : [clientUrl])

@@ -39,10 +39,10 @@ export class EtcdMembers {
   }
 
   /** Reads the member list now and then every `REFRESH_MS`. */
-  async follow(): Promise<void> {
-    const timer = this.#dependencies.clock.every(REFRESH_MS, () => void this.#look())
+  async startPolling(): Promise<void> {
+    const timer = this.#dependencies.clock.every(REFRESH_MS, () => void this.#refresh())
     this.#stop = () => timer.cancel()
-    await this.#look()
+    await this.#refresh()
   }
 
   stop(): void {
@@ -58,11 +58,11 @@ export class EtcdMembers {
     const { membership } = this.#dependencies
     const member = (await membership.list()).find((each) => each.name === name)
     if (member) await membership.remove(member.id)
-    await this.#look()
+    await this.#refresh()
   }
 
   /** Refreshes the member list. A failure is retried at the next interval. */
-  async #look(): Promise<void> {
+  async #refresh(): Promise<void> {
     const { membership, log } = this.#dependencies
     try {
       const members = await membership.list()

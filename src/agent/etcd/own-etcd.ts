@@ -11,23 +11,23 @@ import type { TlsIdentity } from '#net'
 import {
   type EtcdBinary,
   type EtcdIdentity,
+  EtcdMaintenance,
   EtcdMemberProcess,
   EtcdMembership,
   type EtcdTlsFiles,
-  EtcdUpkeep,
   inspectEtcd,
 } from '#store'
 import { agentError } from '../agent-errors.ts'
 import type { RuntimeConfig, StoreConfig } from '../config/runtime.ts'
-import { agree } from './agreement.ts'
-import type { Decision, InitialMember } from './bootstrap.ts'
+import { awaitBootstrapDecision } from './agreement.ts'
+import type { BootstrapDecision, InitialMember } from './bootstrap.ts'
 import { memberIdentity, memberTls, serverNameOf } from './certificates.ts'
-import { becomeVoter, joinMembers, refuseTwin } from './joining.ts'
+import { becomeVoter, joinMembers, rejectClonedMember } from './joining.ts'
 import { EtcdMembers } from './members.ts'
 import { EtcdPeers } from './peers.ts'
 import { EtcdDirectory, type EtcdRecord } from './record.ts'
 
-export interface OwnEtcdOptions {
+export interface ManagedEtcdOptions {
   readonly config: RuntimeConfig
   readonly store: Extract<StoreConfig, { kind: 'own-etcd' }>
   readonly dataDir: string
@@ -40,7 +40,7 @@ export interface OwnEtcdOptions {
   readonly fill?: ((clientUrl: string, identity: () => EtcdIdentity | undefined) => Promise<void>) | undefined
 }
 
-export interface OwnEtcdDependencies {
+export interface ManagedEtcdDependencies {
   readonly lan: GossipPool
   readonly clock: Clock
   readonly random: Random
@@ -54,29 +54,29 @@ export interface OwnEtcdDependencies {
 const TOKEN_BYTES = 8
 
 /** Launch settings of a member, other than its identity. */
-interface Run {
+interface LaunchSettings {
   readonly tls: EtcdTlsFiles | undefined
   readonly binary: EtcdBinary
   /** Called once no process from an earlier start is running. Throws if the member must not start. */
   readonly check?: () => Promise<void>
 }
 
-export class OwnEtcd {
+export class ManagedEtcd {
   readonly identity: () => EtcdIdentity | undefined
   readonly members: EtcdMembers
-  readonly #options: OwnEtcdOptions
-  readonly #dependencies: OwnEtcdDependencies
+  readonly #options: ManagedEtcdOptions
+  readonly #dependencies: ManagedEtcdDependencies
   readonly #host: string
   readonly #clientUrl: string
   readonly #self: InitialMember
   readonly #directory: EtcdDirectory
   readonly #peers: EtcdPeers
   readonly #membership: EtcdMembership
-  readonly #upkeep: EtcdUpkeep
+  readonly #upkeep: EtcdMaintenance
   #process: EtcdMemberProcess | undefined
   #state: 'starting' | 'running' | 'leaving' | 'removed' = 'starting'
 
-  private constructor(options: OwnEtcdOptions, dependencies: OwnEtcdDependencies) {
+  private constructor(options: ManagedEtcdOptions, dependencies: ManagedEtcdDependencies) {
     const { config, store, dataDir, identity } = options
     const { clock, random, log } = dependencies
     const scheme = identity() ? 'https' : 'http'
@@ -92,9 +92,9 @@ export class OwnEtcd {
     this.identity = memberIdentity(identity, serverNameOf(config))
     this.#membership = new EtcdMembership({ endpoints: [this.#clientUrl], identity: this.identity, clock, random })
     this.members = new EtcdMembers(this.#clientUrl, { membership: this.#membership, clock, log })
-    this.#upkeep = new EtcdUpkeep({
+    this.#upkeep = new EtcdMaintenance({
       endpoints: () => this.members.endpoints,
-      isOurs: () => this.#peers.looksAfterAll(),
+      isResponsible: () => this.#peers.isReconciler(),
       identity: this.identity,
       clock,
       random,
@@ -109,8 +109,8 @@ export class OwnEtcd {
    * @throws ETCD_NOT_FOUND, ETCD_TOO_OLD, ETCD_ENDS, ETCD_CERTIFICATE, ETCD_FOREIGN, ETCD_ADDRESS_TAKEN,
    *   ETCD_NAME_TAKEN, ETCD_REMOVED, STORE_LOCKED; the signal's reason
    */
-  static async start(options: OwnEtcdOptions, dependencies: OwnEtcdDependencies): Promise<OwnEtcd> {
-    const own = new OwnEtcd(options, dependencies)
+  static async start(options: ManagedEtcdOptions, dependencies: ManagedEtcdDependencies): Promise<ManagedEtcd> {
+    const own = new ManagedEtcd(options, dependencies)
     try {
       await own.#start()
       return own
@@ -127,10 +127,10 @@ export class OwnEtcd {
     const tls = memberTls(config, this.#host, identity())
     const binary = await inspectEtcd(store.binary, { signal })
     const run = { tls, binary }
-    if (earlier !== undefined && (await this.#resumed(earlier, run))) return
-    const record = await this.#bootstrappedOrJoined(run)
+    if (earlier !== undefined && (await this.#tryResume(earlier, run))) return
+    const record = await this.#bootstrapOrJoin(run)
     if (!(await this.#ready())) throw agentError('ETCD_REMOVED', { name: config.nodeName })
-    await this.#begun(record)
+    await this.#finishStart(record)
   }
 
   get #owner() {
@@ -143,7 +143,7 @@ export class OwnEtcd {
   }
 
   /** Restarts the existing member. @returns false if this server is no longer a member and must join again */
-  async #resumed(record: EtcdRecord, run: Run): Promise<boolean> {
+  async #tryResume(record: EtcdRecord, run: LaunchSettings): Promise<boolean> {
     const { log, clock } = this.#dependencies
     const { bootstrap, begun } = record
     if (!this.#directory.hasData && (begun || bootstrap === undefined)) {
@@ -156,10 +156,10 @@ export class OwnEtcd {
     if (bootstrap && !begun) await this.#peers.announce('bootstrapping', '', bootstrap.token)
     else await this.#peers.announce('waiting')
     const hasMoved = record.peerUrl !== undefined && record.peerUrl !== this.#self.peerUrl
-    const check = async () => (hasMoved ? refuseTwin(this.#self, this.#joining) : undefined)
+    const check = async () => (hasMoved ? rejectClonedMember(this.#self, this.#joining) : undefined)
     await this.#launch({ ...run, check }, bootstrap?.members ?? [this.#self], bootstrap?.token)
     if (await this.#ready()) {
-      await this.#begun(record)
+      await this.#finishStart(record)
       return true
     }
     log.warn('this server was removed from etcd while it was down, rejoining as a new member')
@@ -168,7 +168,11 @@ export class OwnEtcd {
     return false
   }
 
-  async #launch({ tls, binary, check }: Run, cluster: readonly InitialMember[], token?: string): Promise<void> {
+  async #launch(
+    { tls, binary, check }: LaunchSettings,
+    cluster: readonly InitialMember[],
+    token?: string,
+  ): Promise<void> {
     const { config, store } = this.#options
     const options = {
       ...store,
@@ -187,13 +191,13 @@ export class OwnEtcd {
     await this.#process.start(check)
   }
 
-  async #begun(record: EtcdRecord): Promise<void> {
+  async #finishStart(record: EtcdRecord): Promise<void> {
     if (!record.begun) await this.#options.fill?.(this.#clientUrl, this.identity)
     this.#directory.write({ ...record, begun: true, peerUrl: this.#self.peerUrl })
-    this.#process?.worked()
+    this.#process?.markReady()
     this.#state = 'running'
     await this.#peers.announce('member')
-    await this.members.follow()
+    await this.members.startPolling()
     await this.#upkeep.start()
   }
 
@@ -203,11 +207,11 @@ export class OwnEtcd {
     if (wasRunning) this.#dependencies.onRemoved()
   }
 
-  async #bootstrappedOrJoined(run: Run): Promise<EtcdRecord> {
+  async #bootstrapOrJoin(run: LaunchSettings): Promise<EtcdRecord> {
     const { log } = this.#dependencies
     const decision = this.#options.fill
-      ? this.#alone()
-      : await agree(this.#self, this.#options.store.bootstrapServers, this.#joining)
+      ? this.#bootstrapAlone()
+      : await awaitBootstrapDecision(this.#self, this.#options.store.bootstrapServers, this.#joining)
     if (decision.kind === 'bootstrap') {
       const { members, token } = decision
       log.info('bootstrapping etcd', { servers: members.map(({ name }) => name).join(',') })
@@ -228,7 +232,7 @@ export class OwnEtcd {
   /**
    * Bootstraps etcd with only this member, because this server has the datacenter's data. The others join afterwards.
    */
-  #alone(): Decision & { kind: 'bootstrap' } {
+  #bootstrapAlone(): BootstrapDecision & { kind: 'bootstrap' } {
     const token = this.#dependencies.random.bytes(TOKEN_BYTES).toString('hex')
     return { kind: 'bootstrap', token, members: [this.#self] }
   }
@@ -239,7 +243,7 @@ export class OwnEtcd {
     if (process === undefined) return false
     const clientUrl = this.#clientUrl
     const isOver = () => this.#state === 'removed'
-    return becomeVoter({ ...this.#self, clientUrl, process, isOver }, this.#joining)
+    return becomeVoter({ ...this.#self, clientUrl, process, isRemoved: isOver }, this.#joining)
   }
 
   /** Removes the local member and deletes its data, unless it is the last voter or too few members would remain. */

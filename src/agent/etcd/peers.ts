@@ -3,7 +3,14 @@
  */
 import type { Clock } from '#base'
 import type { GossipPool } from '#gossip'
-import { candidatesAmong, ETCD_TAG, type EtcdCandidate, type EtcdPhase, looksAfterEtcd, tagOf } from './candidates.ts'
+import {
+  candidatesAmong,
+  ETCD_TAG,
+  type EtcdCandidate,
+  type EtcdPhase,
+  isMembershipReconciler,
+  tagOf,
+} from './candidates.ts'
 
 export interface EtcdUrls {
   readonly clientUrl: string
@@ -16,7 +23,7 @@ export class EtcdPeers {
   readonly #datacenter: string
   readonly #lan: GossipPool
   readonly #clock: Clock
-  #told = ''
+  #advertisedTag = ''
 
   constructor(
     { own, datacenter }: { own: EtcdUrls; datacenter: string },
@@ -30,10 +37,10 @@ export class EtcdPeers {
 
   async announce(phase: EtcdPhase, nonce = '', proposal = ''): Promise<void> {
     const tag = tagOf({ ...this.#own, phase, nonce, proposal })
-    if (tag === this.#told) return
+    if (tag === this.#advertisedTag) return
     const own = this.#lan.members().find(({ name }) => name === this.#lan.localName)
     await this.#lan.setTags({ ...own?.tags, [ETCD_TAG]: tag })
-    this.#told = tag
+    this.#advertisedTag = tag
   }
 
   /** Returns the other live servers that advertise an etcd phase. */
@@ -47,9 +54,9 @@ export class EtcdPeers {
   }
 
   /** Whether this server is responsible for reconciling etcd membership. */
-  looksAfterAll(): boolean {
+  isReconciler(): boolean {
     const others = this.#lan.members().filter(({ name }) => name !== this.#lan.localName)
-    return looksAfterEtcd(this.#own.clientUrl, others, this.#datacenter)
+    return isMembershipReconciler(this.#own.clientUrl, others, this.#datacenter)
   }
 
   isAlive(name: string): boolean {

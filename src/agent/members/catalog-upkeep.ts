@@ -8,27 +8,27 @@ import type { RuntimeConfig } from '../config/runtime.ts'
 import type { CoreDependencies, CoreOptions } from '../core/options.ts'
 import type { ServerCore } from '../core/server-core.ts'
 import type { Settings } from '../settings.ts'
-import type { Started } from '../started.ts'
-import { MemberReconcile } from './member-reconcile.ts'
+import type { ComponentStack } from '../started.ts'
+import { MemberReconciler } from './member-reconcile.ts'
 import type { OwnNode } from './member-registration.ts'
 import { publishCoordinate } from './own-coordinate.ts'
 
 /** Starts reconciling the catalog with the LAN pool and the configuration. Only the leader reconciles other nodes. */
-export async function startCatalogUpkeep(
+export async function startCatalogReconcilers(
   { config }: CoreOptions,
   { clock, logSink }: CoreDependencies,
   core: ServerCore,
   settings: Settings,
-  started: Started,
+  started: ComponentStack,
 ): Promise<void> {
   const log = logSink.logger('agent')
   const { leadership, gossip } = core
   const dependencies = { ...core, lan: gossip.lan, clock }
   const options = { own: ownNodeOf(config), reconnectTimeoutMs: config.reconnectTimeoutLanMs }
-  const members = new MemberReconcile(options, { ...dependencies, log: log.named('members') })
+  const members = new MemberReconciler(options, { ...dependencies, log: log.named('members') })
   await started.add(members, (running) => running.stop()).start({ leading: leadership.leading })
-  await leadership.duty('members', () => members.lead())
-  await leadership.duty('config entries', async () => {
+  await leadership.addTask('members', () => members.lead())
+  await leadership.addTask('config entries', async () => {
     await seedEntries(settings.config, core, logSink)
     return () => {}
   })

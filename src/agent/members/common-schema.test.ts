@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { serverTags } from '#federation'
 import type { Member } from '#gossip'
 import { SCHEMA } from '#state'
-import { allKnowSchema } from './common-schema.ts'
+import { allSupportSchema } from './common-schema.ts'
 
 const OPTIONS = {
   datacenter: 'dc1',
@@ -31,11 +31,11 @@ const member = (name: string, status: Member['status'], schema?: number): Member
   delegateCur: 4,
 })
 
-test('allKnowSchema() waits for servers of the release before, and for those that are away', () => {
+test('allSupportSchema() waits for servers of the release before, and for those that are away', () => {
   const [s1, s2] = [member('s1', 'alive', SCHEMA), member('s2', 'alive', SCHEMA)]
-  assert.equal(allKnowSchema([s1, s2, member('s3', 'alive', SCHEMA)], 3), true)
-  assert.equal(allKnowSchema([s1, s2, member('s3', 'alive')], 3), false, 'an earlier release says none')
-  assert.equal(allKnowSchema([s1, s2, member('s3', 'failed')], 3), false, 'it may come back')
-  assert.equal(allKnowSchema([s1, s2, member('s3', 'left')], 2), true)
-  assert.equal(allKnowSchema([s1, s2], 3), false, 'one has not been heard of yet')
+  assert.equal(allSupportSchema([s1, s2, member('s3', 'alive', SCHEMA)], 3), true)
+  assert.equal(allSupportSchema([s1, s2, member('s3', 'alive')], 3), false, 'an earlier release says none')
+  assert.equal(allSupportSchema([s1, s2, member('s3', 'failed')], 3), false, 'it may come back')
+  assert.equal(allSupportSchema([s1, s2, member('s3', 'left')], 2), true)
+  assert.equal(allSupportSchema([s1, s2], 3), false, 'one has not been heard of yet')
 })

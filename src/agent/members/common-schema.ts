@@ -16,7 +16,7 @@ const INTERVAL_MS = 30_000
  * Whether all servers support a schema version, including failed servers that may return. @param expected - the
  * expected number of servers
  */
-export function allKnowSchema(members: readonly Member[], expected: number, schema = SCHEMA): boolean {
+export function allSupportSchema(members: readonly Member[], expected: number, schema = SCHEMA): boolean {
   const servers = members.flatMap((member) =>
     member.status === 'left' || member.status === 'none' ? [] : (asServer(member) ?? []),
   )
@@ -25,7 +25,7 @@ export function allKnowSchema(members: readonly Member[], expected: number, sche
 
 export interface CommonSchemaDependencies {
   readonly lan: Pick<GossipPool, 'members'>
-  readonly state: Pick<State, 'isOfEarlierSchema' | 'raiseSchema'>
+  readonly state: Pick<State, 'hasEarlierSchema' | 'raiseSchema'>
   readonly clock: Clock
   readonly log: Logger
 }
@@ -33,7 +33,7 @@ export interface CommonSchemaDependencies {
 /** Checks periodically until the schema is upgraded. @returns a function that stops the task */
 export function raiseCommonSchema({ lan, state, clock, log }: CommonSchemaDependencies, expected: number): () => void {
   const look = async () => {
-    if (!state.isOfEarlierSchema || !allKnowSchema(lan.members(), expected)) return
+    if (!state.hasEarlierSchema || !allSupportSchema(lan.members(), expected)) return
     try {
       await state.raiseSchema()
       log.info(

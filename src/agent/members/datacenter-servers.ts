@@ -19,11 +19,11 @@ import { SERVER_SERVICE } from './member-registration.ts'
 const STATS_TIMEOUT_MS = 1_000
 const CALL_TIMEOUT_MS = 5_000
 /** How long an RPC waits for a leader to be elected. */
-const HOLD_MS = 7_000
-const HOLD_LOOK_MS = 100
+const LEADER_WAIT_MS = 7_000
+const LEADER_POLL_MS = 100
 const NS_PER_MS = 1e6
 /** Dial errors caused by a certificate mismatch. */
-const FOREIGN = ['DIAL_UNKNOWN_CA', 'DIAL_REJECTED', 'DIAL_NAME_MISMATCH', 'DIAL_EXPIRED'] as const
+const CERTIFICATE_ERRORS = ['DIAL_UNKNOWN_CA', 'DIAL_REJECTED', 'DIAL_NAME_MISMATCH', 'DIAL_EXPIRED'] as const
 
 export interface DatacenterServersDependencies {
   readonly lan: GossipPool
@@ -58,10 +58,10 @@ export class DatacenterServers implements ServersPort {
     this.#dependencies = dependencies
     this.#cancel = dependencies.lan.on((event) => {
       if (!concernsServers(event)) return
-      this.#note()
-      if (event.type === 'member-join') void this.#meet(event.members)
+      this.#trackStatuses()
+      if (event.type === 'member-join') void this.#checkCertificates(event.members)
     })
-    this.#note()
+    this.#trackStatuses()
   }
 
   stop(): void {
@@ -74,7 +74,7 @@ export class DatacenterServers implements ServersPort {
 
   async list(): Promise<readonly DatacenterServer[]> {
     const { leadership } = this.#dependencies
-    const [stored, leader] = await Promise.all([this.#members(), leadership.look()])
+    const [stored, leader] = await Promise.all([this.#members(), leadership.refreshLeader()])
     const known = this.now(leader?.nodeId)
     if (stored === undefined) return known
     const voters = new Set(stored.flatMap(({ name, voter }) => (voter ? name : [])))
@@ -176,16 +176,20 @@ export class DatacenterServers implements ServersPort {
     return this.#dependencies.calls.call({ address, node, method, body, timeoutMs: CALL_TIMEOUT_MS })
   }
 
-  async askLeader(method: string, body: Buffer, options: { timeoutMs: number; signal?: AbortSignal }): Promise<Buffer> {
+  async callLeader(
+    method: string,
+    body: Buffer,
+    options: { timeoutMs: number; signal?: AbortSignal },
+  ): Promise<Buffer> {
     const { clock, leadership, calls } = this.#dependencies
     const startedMs = clock.nowMs()
     for (;;) {
-      const leader = await leadership.look()
+      const leader = await leadership.refreshLeader()
       if (leader && leader.nodeId !== this.#nodeId) {
         return calls.call({ address: leader.address, node: leader.name, method, body, ...options })
       }
-      if (clock.nowMs() - startedMs >= HOLD_MS) throw endpointError('NO_CLUSTER_LEADER', {})
-      await sleep(clock, HOLD_LOOK_MS, options.signal)
+      if (clock.nowMs() - startedMs >= LEADER_WAIT_MS) throw endpointError('NO_CLUSTER_LEADER', {})
+      await sleep(clock, LEADER_POLL_MS, options.signal)
     }
   }
 
@@ -202,11 +206,11 @@ export class DatacenterServers implements ServersPort {
   }
 
   standDown(holdOffMs: number): Promise<void> {
-    return this.#dependencies.leadership.standDown(holdOffMs)
+    return this.#dependencies.leadership.stepDown(holdOffMs)
   }
 
   /** Pings newly joined servers, and logs those that are unreachable because of a certificate mismatch. */
-  async #meet(members: readonly Member[]): Promise<void> {
+  async #checkCertificates(members: readonly Member[]): Promise<void> {
     const { log } = this.#dependencies
     for (const member of members) {
       const server = this.now().find(({ id, name }) => name === member.name && id !== this.#nodeId)
@@ -214,7 +218,7 @@ export class DatacenterServers implements ServersPort {
       try {
         await this.call(server, status.ping.name, encode(EmptyReadRequest, EmptyReadRequest.of()))
       } catch (error) {
-        if (!netError.is(error, ...FOREIGN)) continue
+        if (!netError.is(error, ...CERTIFICATE_ERRORS)) continue
         log.error(
           'cannot connect to a server in this datacenter: its certificate is from another CA or is not a server certificate',
           {
@@ -229,7 +233,7 @@ export class DatacenterServers implements ServersPort {
     }
   }
 
-  #note(): void {
+  #trackStatuses(): void {
     const now = this.#dependencies.clock.wallMs()
     const ids = new Set<string>()
     for (const member of this.#dependencies.lan.members()) {

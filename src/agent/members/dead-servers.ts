@@ -30,24 +30,24 @@ export function deadServers(
   expected: number,
   nowWallMs: number,
 ): readonly DatacenterServer[] {
-  const dead = lasting(servers, config, nowWallMs).filter(({ status }) => status === 'failed')
-  return othersStandIn(dead.length, servers, config, expected, nowWallMs) ? dead : []
+  const dead = stableServers(servers, config, nowWallMs).filter(({ status }) => status === 'failed')
+  return hasEnoughLiveServers(dead.length, servers, config, expected, nowWallMs) ? dead : []
 }
 
-function lasting(servers: readonly DatacenterServer[], config: AutopilotConfig, nowWallMs: number) {
+function stableServers(servers: readonly DatacenterServer[], config: AutopilotConfig, nowWallMs: number) {
   const stableMs = Number(config.ServerStabilizationTime) / NS_PER_MS
   return servers.filter(({ sinceWallMs }) => nowWallMs - sinceWallMs >= stableMs)
 }
 
 /** Whether enough servers are alive to remove `gone` servers. */
-function othersStandIn(
+function hasEnoughLiveServers(
   gone: number,
   servers: readonly DatacenterServer[],
   config: AutopilotConfig,
   expected: number,
   nowWallMs: number,
 ): boolean {
-  const alive = lasting(servers, config, nowWallMs).filter(({ status }) => status === 'alive').length
+  const alive = stableServers(servers, config, nowWallMs).filter(({ status }) => status === 'alive').length
   return config.CleanupDeadServers && alive >= Math.max(expected, config.MinQuorum, 1) && alive > gone
 }
 
@@ -100,7 +100,7 @@ export function removeDeadServers(
       }
       const voters = ((await members.list()) ?? []).flatMap(({ name, voter }) => (voter && name !== '' ? [name] : []))
       const gone = missing.look(voters, all, clock.nowMs())
-      if (!othersStandIn(gone.length, all, config, expected, clock.wallMs())) return
+      if (!hasEnoughLiveServers(gone.length, all, config, expected, clock.wallMs())) return
       for (const node of gone) {
         log.info('removing the store member of a missing server: enough other servers are alive', { node })
         await members.remove(node)

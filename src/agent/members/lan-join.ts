@@ -16,7 +16,7 @@ export interface LanJoin {
  * Initial backoff. In Kubernetes, the DNS names of pods that start together resolve only a moment later, and without a
  * short first retry they would all wait a full `retry_interval`.
  */
-const FIRST_PAUSE_MS = 500
+const INITIAL_BACKOFF_MS = 500
 
 interface JoinDependencies {
   readonly clock: Clock
@@ -42,7 +42,10 @@ export function joinLan(lan: JoinedPool, config: JoinSettings, { clock, random, 
   const isAlone = () => !lan.members().some(({ name, status }) => name !== lan.localName && status === 'alive')
   const join = async (addresses: readonly string[], maxAttempts: number, onTried: () => void) => {
     const startedMs = clock.nowMs()
-    const pauses = new Backoff({ minMs: Math.min(FIRST_PAUSE_MS, intervalMs), maxMs: intervalMs }, { clock, random })
+    const pauses = new Backoff(
+      { minMs: Math.min(INITIAL_BACKOFF_MS, intervalMs), maxMs: intervalMs },
+      { clock, random },
+    )
     while (addresses.length > 0 && !stop.signal.aborted) {
       const { errors } = await lan.join(addresses, { ignoreOld: true })
       onTried()

@@ -9,7 +9,7 @@ import { catalog } from '#endpoints'
 import type { GossipEvent, GossipPool, Member, MemberEventType } from '#gossip'
 import { eventually } from '../../../test/support/eventually.ts'
 import { countedCatalog, fixture, NODE, pumped } from '../services/fixture.ts'
-import { MemberReconcile } from './member-reconcile.ts'
+import { MemberReconciler } from './member-reconcile.ts'
 
 const id = (digit: number) => `0000000${digit}-0000-4000-8000-000000000000`
 const versions = { protocolMin: 1, protocolMax: 5, protocolCur: 2, delegateMin: 2, delegateMax: 5, delegateCur: 4 }
@@ -60,7 +60,7 @@ async function setting(context: TestContext, reconnectTimeoutMs = RECONNECT_TIME
     },
   }
   const options = { own: OWN, reconnectTimeoutMs }
-  const reconcile = new MemberReconcile(options, { lan, state, endpoints, clock, log: silentLogger })
+  const reconcile = new MemberReconciler(options, { lan, state, endpoints, clock, log: silentLogger })
   context.after(() => reconcile.stop())
   const put = (...given: Member[]) => {
     for (const each of given) members.set(each.name, each)

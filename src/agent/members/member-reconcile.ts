@@ -16,27 +16,27 @@ import type { GossipPool, Member } from '#gossip'
 import type { State } from '#state'
 import {
   idOf,
-  isHeld,
+  isRegistered,
   missingSinceMs,
   type OwnNode,
   ownRegistration,
   registrationOf,
   SERF_HEALTH,
-  unreachable,
+  unreachableRegistration,
 } from './member-registration.ts'
 
-const FULL_INTERVAL_MS = 60_000
-const SETTLE_MS = 10
+const RESYNC_INTERVAL_MS = 60_000
+const DEBOUNCE_MS = 10
 const RETRY_MS = 1_000
 /** Members reconciled per batch, before yielding to the event loop. */
-const AT_ONCE = 100
+const BATCH_SIZE = 100
 /** How long a catalog node may be missing from the pool before it is marked as failed. */
-const MISSING_PATIENCE_MS = 30_000
+const MISSING_GRACE_MS = 30_000
 /**
  * How long the current leader must itself see a node missing before removing it, even if an earlier leader marked it
  * long ago.
  */
-const RETURN_PATIENCE_MS = 10 * 60_000
+const REMOVAL_GRACE_MS = 10 * 60_000
 
 /** This server's node, and how long an unreachable node is retained. */
 export interface ReconcileOptions {
@@ -54,7 +54,7 @@ export interface ReconcileDependencies {
 
 const isPresent = (member: Member): boolean => member.status !== 'left' && member.status !== 'none'
 
-export class MemberReconcile {
+export class MemberReconciler {
   readonly #own: OwnNode
   readonly #reconnectTimeoutMs: number
   readonly #dependencies: ReconcileDependencies
@@ -87,15 +87,15 @@ export class MemberReconcile {
         if (event.type === 'member-join' || !this.#seen.has(foldCase(name))) this.#seen.set(foldCase(name), name)
         this.#changed.add(name)
       }
-      this.#wake(SETTLE_MS)
+      this.#schedule(DEBOUNCE_MS)
     })
-    const cancelRestores = state.onRestored(() => this.#lookAtAllSoon())
+    const cancelRestores = state.onRestored(() => this.#scheduleResync())
     this.#cancelEvents = () => {
       cancelMembers()
       cancelRestores()
     }
-    await this.#attend([this.#own.name])
-    this.#wake(SETTLE_MS)
+    await this.#reconcileNames([this.#own.name])
+    this.#schedule(DEBOUNCE_MS)
   }
 
   /** Reconciles all members until the returned function is called. */
@@ -103,7 +103,7 @@ export class MemberReconcile {
     if (!this.#leading) {
       this.#leading = true
       this.#missing.clear()
-      this.#lookAtAllSoon()
+      this.#scheduleResync()
     }
     return () => {
       this.#leading = false
@@ -116,13 +116,13 @@ export class MemberReconcile {
     this.#next?.timer.cancel()
   }
 
-  #lookAtAllSoon(): void {
+  #scheduleResync(): void {
     this.#fullDueMs = 0
-    this.#wake(SETTLE_MS)
+    this.#schedule(DEBOUNCE_MS)
   }
 
   /** Schedules the next run, unless one is due sooner. A run in progress schedules its own successor. */
-  #wake(delayMs: number): void {
+  #schedule(delayMs: number): void {
     const { clock } = this.#dependencies
     const dueMs = clock.nowMs() + delayMs
     if (this.#stopped || this.#running || (this.#next && this.#next.dueMs <= dueMs)) return
@@ -134,24 +134,24 @@ export class MemberReconcile {
     const { clock } = this.#dependencies
     this.#next = undefined
     this.#running = true
-    let worked = await this.#attendChanged()
-    if (clock.nowMs() >= this.#fullDueMs) worked = (await this.#lookAtAll()) && worked
+    let worked = await this.#reconcileChanged()
+    if (clock.nowMs() >= this.#fullDueMs) worked = (await this.#resyncAll()) && worked
     this.#running = false
-    const untilFullMs = Math.max(SETTLE_MS, this.#fullDueMs - clock.nowMs())
-    this.#wake(!worked ? RETRY_MS : this.#changed.size > 0 ? 0 : untilFullMs)
+    const untilFullMs = Math.max(DEBOUNCE_MS, this.#fullDueMs - clock.nowMs())
+    this.#schedule(!worked ? RETRY_MS : this.#changed.size > 0 ? 0 : untilFullMs)
   }
 
   /** Runs a full resync. @returns whether every member was reconciled */
-  async #lookAtAll(): Promise<boolean> {
+  async #resyncAll(): Promise<boolean> {
     const { clock } = this.#dependencies
-    this.#fullDueMs = clock.nowMs() + FULL_INTERVAL_MS
+    this.#fullDueMs = clock.nowMs() + RESYNC_INTERVAL_MS
     const names = this.#allNames()
     let worked = true
-    for (let at = 0; at < names.length && !this.#stopped; at += AT_ONCE) {
+    for (let at = 0; at < names.length && !this.#stopped; at += BATCH_SIZE) {
       if (at > 0) await sleep(clock, 0)
       // Handle queued changes between batches, so that they do not wait for the full resync.
-      worked = (await this.#attendChanged()) && worked
-      worked = (await this.#attend(names.slice(at, at + AT_ONCE))) && worked
+      worked = (await this.#reconcileChanged()) && worked
+      worked = (await this.#reconcileNames(names.slice(at, at + BATCH_SIZE))) && worked
     }
     return worked
   }
@@ -173,10 +173,10 @@ export class MemberReconcile {
     return this.#leading ? [...there.values(), ...others.values()] : [this.#own.name]
   }
 
-  #attendChanged(): Promise<boolean> {
+  #reconcileChanged(): Promise<boolean> {
     const changed = this.#changed
     this.#changed = new Set()
-    return this.#attend([...changed])
+    return this.#reconcileNames([...changed])
   }
 
   /**
@@ -185,7 +185,7 @@ export class MemberReconcile {
    *
    * @returns whether all succeeded. A failure does not block other nodes and is retried.
    */
-  async #attend(names: readonly string[]): Promise<boolean> {
+  async #reconcileNames(names: readonly string[]): Promise<boolean> {
     const { lan, log } = this.#dependencies
     const refused: string[] = []
     let reason: unknown
@@ -196,7 +196,7 @@ export class MemberReconcile {
     for (const name of new Set([...names.filter(isThere), ...names])) {
       if (this.#stopped) return true
       try {
-        await this.#align(name)
+        await this.#reconcileNode(name)
       } catch (error) {
         reason ??= error
         refused.push(name)
@@ -210,7 +210,7 @@ export class MemberReconcile {
     return false
   }
 
-  async #align(name: string): Promise<void> {
+  async #reconcileNode(name: string): Promise<void> {
     const member = this.#dependencies.lan.member(name)
     const isOurs = foldCase(name) === foldCase(this.#own.name)
     if (!this.#leading && !isOurs) return
@@ -224,13 +224,13 @@ export class MemberReconcile {
   async #register(member: Member): Promise<void> {
     const { endpoints, state } = this.#dependencies
     this.#missing.delete(foldCase(member.name))
-    await this.#handOver(member)
+    await this.#updateNodeId(member)
     const request = state.read((tx) => {
       const registered = tx.nodes.get(member.name)
       if (member.status === 'failed' && !registered) return undefined
       const ours = member.name === this.#own.name && !this.#leading
       const wanted = ours ? ownRegistration(member, this.#own) : registrationOf(member, this.#own, registered)
-      return isHeld(tx, wanted) ? undefined : wanted
+      return isRegistered(tx, wanted) ? undefined : wanted
     }).value
     if (request) await endpoints.call(catalog.register, request, { internal: true })
   }
@@ -240,7 +240,7 @@ export class MemberReconcile {
    * already accepted the change, and never lets a member take a live member's name. The catalog would otherwise reject
    * the registration, and with it every later status change, including failure.
    */
-  async #handOver({ name, tags }: Member): Promise<void> {
+  async #updateNodeId({ name, tags }: Member): Promise<void> {
     const { state, log } = this.#dependencies
     const id = idOf(tags)
     const isAnother = (node: Node | undefined) => node !== undefined && id !== '' && node.ID !== '' && node.ID !== id
@@ -272,14 +272,14 @@ export class MemberReconcile {
     const wallMs = this.#dependencies.clock.wallMs()
     const missingMs = member || seen !== undefined ? Number.POSITIVE_INFINITY : this.#missingMs(key)
     const notedMs = missingSinceMs(read.health)
-    const patienceMs = Math.min(RETURN_PATIENCE_MS, this.#reconnectTimeoutMs)
+    const patienceMs = Math.min(REMOVAL_GRACE_MS, this.#reconnectTimeoutMs)
     const goneMs = Math.max(missingMs, wallMs - (notedMs ?? wallMs))
     if (goneMs >= this.#reconnectTimeoutMs && missingMs >= patienceMs) {
       log.info('deregistering a node that is no longer a member', { node: name })
       await endpoints.call(catalog.deregister, DeregisterRequest.of({ Node: name }), { internal: true })
-    } else if (missingMs >= MISSING_PATIENCE_MS && notedMs === undefined) {
+    } else if (missingMs >= MISSING_GRACE_MS && notedMs === undefined) {
       log.warn('catalog node not found in the LAN pool', { node: name })
-      await endpoints.call(catalog.register, unreachable(read.node, wallMs - missingMs), { internal: true })
+      await endpoints.call(catalog.register, unreachableRegistration(read.node, wallMs - missingMs), { internal: true })
     }
   }
 

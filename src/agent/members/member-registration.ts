@@ -92,7 +92,7 @@ function healthOf(Node: string, alive: boolean): HealthCheck {
 const MISSING_SINCE = 'not found in the LAN pool since '
 
 /** Returns a registration that only marks a node as unreachable, and records since when for later leaders. */
-export function unreachable({ Node, ID, Address }: Node, sinceWallMs: number): RegisterRequest {
+export function unreachableRegistration({ Node, ID, Address }: Node, sinceWallMs: number): RegisterRequest {
   const Check = { ...healthOf(Node, false), Notes: `${MISSING_SINCE}${new Date(sinceWallMs).toISOString()}` }
   return RegisterRequest.of({ Node, ID, Address, SkipNodeUpdate: true, Check })
 }
@@ -104,7 +104,7 @@ export function missingSinceMs({ Notes }: HealthCheck): number | undefined {
 }
 
 /** Whether the catalog already matches a registration. */
-export function isHeld(tx: ReadTx, request: RegisterRequest): boolean {
+export function isRegistered(tx: ReadTx, request: RegisterRequest): boolean {
   const { Node, Service, Check } = request
   const node = tx.nodes.get(Node)
   const check = tx.checks.get(Node, SERF_HEALTH)

@@ -9,16 +9,16 @@
 import { isDeepStrictEqual } from 'node:util'
 import { Backoff, type BackoffLimits, type Clock, type Logger, messageOf, type Random, type Timer } from '#base'
 import { DeregisterRequest, type HealthCheck, type NodeService, RegisterRequest } from '#codec'
-import { catalog, type Endpoints, withoutVirtualAddresses } from '#endpoints'
+import { catalog, type Endpoints, withoutVirtualIpTags } from '#endpoints'
 import type { ReadTx, State } from '#state'
 import { SERF_HEALTH, SERVER_SERVICE } from '../members/member-registration.ts'
 import { servicesError } from './errors.ts'
 
-const FULL_INTERVAL_MS = 60_000
+const FULL_SYNC_INTERVAL_MS = 60_000
 /** Backoff starts short, because the datacenter does not know about a service or its health until a sync succeeds. */
 const RETRY: BackoffLimits = { minMs: 250, maxMs: 15_000 }
 /** Maximum number of concurrent registrations. */
-const PARALLEL = 32
+const MAX_CONCURRENT_WRITES = 32
 /** Small enough that a registration fits in one store transaction, even with the longest outputs. */
 const CHECKS_PER_SYNC_REQUEST = 16
 
@@ -77,7 +77,7 @@ export class CatalogSync {
       this.#full = true
       void this.#schedule()
     }
-    this.#fullTimer = this.#dependencies.clock.every(FULL_INTERVAL_MS, all)
+    this.#fullTimer = this.#dependencies.clock.every(FULL_SYNC_INTERVAL_MS, all)
     this.#forget = this.#dependencies.state.onRestored(all)
     return this.#schedule()
   }
@@ -169,7 +169,7 @@ export class CatalogSync {
       .forInstance(this.#node, id)
       .filter((check) => check.ServiceID === id && check.CheckID !== SERF_HEALTH && !records.check(check.CheckID))
     const tasks = gone.map((check) => task(() => this.#deregister({ CheckID: check.CheckID })))
-    const wanted = service && held && change !== 'service' ? this.#withHeldTags(service, held) : service
+    const wanted = service && held && change !== 'service' ? this.#withCatalogTags(service, held) : service
     const checks = records
       .checksOf(id)
       .filter((check) => !this.#sameCheck(check, tx.checks.get(this.#node, check.CheckID)))
@@ -179,7 +179,7 @@ export class CatalogSync {
   }
 
   /** With `EnableTagOverride`, the catalog's tags win, unless the service was just registered on this agent. */
-  #withHeldTags(service: NodeService, held: NodeService): NodeService {
+  #withCatalogTags(service: NodeService, held: NodeService): NodeService {
     if (!service.EnableTagOverride || isDeepStrictEqual(service.Tags, held.Tags)) return service
     this.#dependencies.onTags(service.ID, held.Tags ?? [])
     return { ...service, Tags: held.Tags }
@@ -188,7 +188,7 @@ export class CatalogSync {
   /** Ignores virtual IPs, which the catalog assigns. */
   #sameService(local: NodeService, held: NodeService | undefined): boolean {
     if (held === undefined || this.#equal.get(local) === held) return held !== undefined
-    const plain = (service: NodeService) => ({ ...withoutVirtualAddresses(service), CreateIndex: 0, ModifyIndex: 0 })
+    const plain = (service: NodeService) => ({ ...withoutVirtualIpTags(service), CreateIndex: 0, ModifyIndex: 0 })
     const same = isDeepStrictEqual(plain(local), plain(held))
     if (same) this.#equal.set(local, held)
     return same
@@ -243,5 +243,5 @@ async function inParallel(tasks: readonly Task[], failed: Map<string, unknown>):
       }
     }
   }
-  await Promise.all(Array.from({ length: Math.min(PARALLEL, tasks.length) }, worker))
+  await Promise.all(Array.from({ length: Math.min(MAX_CONCURRENT_WRITES, tasks.length) }, worker))
 }

@@ -8,7 +8,7 @@ import { type Logger, LogSink, ManualClock, seededRandom, silentLogger } from '#
 import { type CheckKind, MAX_TIMER_MS, type ProbeResult } from '#checks'
 import { AgentCheckType } from '#codec'
 import { eventually } from '../../../test/support/eventually.ts'
-import { CheckRunner, MAX_PROBES_AT_ONCE } from './check-runner.ts'
+import { CheckRunner, MAX_CONCURRENT_PROBES } from './check-runner.ts'
 import type { CheckSpec } from './definitions.ts'
 
 const MS = 1e6
@@ -154,13 +154,13 @@ test('statuses count after as many results in a row as asked for', async (contex
 test('a bounded number of probes runs at a time; the others wait for a place, and those removed never run', async (context) => {
   const { clock, checks, results } = runner(context)
   const more = 40
-  for (let i = 0; i < MAX_PROBES_AT_ONCE + more; i++) {
+  for (let i = 0; i < MAX_CONCURRENT_PROBES + more; i++) {
     const type = { TCP: '127.0.0.1:1', Interval: 60_000 * MS }
     checks.start({ ...spec(`c${i}`, 'tcp', type), serviceId: `s${i}` })
   }
   clock.advance(100)
-  assert.equal(checks.probes, MAX_PROBES_AT_ONCE)
-  await eventually('all have been asked', () => results.length === MAX_PROBES_AT_ONCE + more)
+  assert.equal(checks.probes, MAX_CONCURRENT_PROBES)
+  await eventually('all have been asked', () => results.length === MAX_CONCURRENT_PROBES + more)
   assert.equal(checks.probes, 0)
   results.length = 0
   clock.advance(60_000)
@@ -178,11 +178,11 @@ test('checks that nobody answers hold up no check of another service, and the lo
   const sink = new LogSink({ level: 'warn', write: (line) => lines.push(line) })
   const { clock, checks, results } = runner(context, sink.logger('checks'))
   const hanging = { HTTP: `http://127.0.0.1:${port}/`, Interval: 10_000 * MS, Timeout: 36_000_000 * MS }
-  for (let i = 0; i < MAX_PROBES_AT_ONCE + 88; i++) {
+  for (let i = 0; i < MAX_CONCURRENT_PROBES + 88; i++) {
     checks.start({ ...spec(`c${i}`, 'http', hanging), serviceId: `team-a-${i % 6}` })
   }
   clock.advance(100)
-  assert.ok(checks.probes < MAX_PROBES_AT_ONCE)
+  assert.ok(checks.probes < MAX_CONCURRENT_PROBES)
   const { TCP } = await door(context)
   checks.start({ ...spec('shop', 'tcp', { TCP, Interval: 1_000 * MS }), serviceId: 'shop' })
   clock.advance(100)

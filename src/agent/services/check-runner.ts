@@ -19,10 +19,10 @@ import {
 } from '#checks'
 import { LimitedLog } from '#net'
 import type { CheckSpec } from './definitions.ts'
-import { ProbePlaces } from './probe-places.ts'
+import { ProbeLimiter } from './probe-places.ts'
 
 /** Maximum concurrent probes, of which one service may use at most half. Further probes wait for a slot. */
-export const MAX_PROBES_AT_ONCE = 512
+export const MAX_CONCURRENT_PROBES = 512
 /** Minimum interval between two probes of a check. */
 const MIN_INTERVAL_MS = 1_000
 /** The first probe runs within this time, so that a healthy service is reported quickly. */
@@ -30,16 +30,16 @@ const FIRST_PROBE_MS = 100
 /** A warning is logged if a check waits for a slot for this long, or for its whole interval. */
 const LONG_WAIT_MS = 60_000
 /** Until its first success, a check is retried after this fraction of the time since it started. */
-const EARLY_PAUSE_PART = 1 / 4
+const EARLY_RETRY_FRACTION = 1 / 4
 
 /** The host environment that probes run in. */
-export interface ProbeMeans {
+export interface ProbeEnvironment {
   readonly env: ProbeDependencies['env']
   /** Returns the current client certificate and CA for TLS probes. */
   readonly identity?: () => ProbeDependencies['identity']
 }
 
-export interface RunnerDependencies extends ProbeMeans {
+export interface RunnerDependencies extends ProbeEnvironment {
   readonly clock: Clock
   readonly random: Random
   readonly log: Logger
@@ -64,7 +64,7 @@ interface Running {
 export class CheckRunner {
   readonly #dependencies: RunnerDependencies
   readonly #running = new Map<string, Running>()
-  readonly #places = new ProbePlaces<Running>(MAX_PROBES_AT_ONCE)
+  readonly #slots = new ProbeLimiter<Running>(MAX_CONCURRENT_PROBES)
   readonly #log: LimitedLog
 
   constructor(dependencies: RunnerDependencies) {
@@ -74,7 +74,7 @@ export class CheckRunner {
 
   /** Number of probes in flight. */
   get probes(): number {
-    return this.#places.taken
+    return this.#slots.taken
   }
 
   /**
@@ -104,7 +104,7 @@ export class CheckRunner {
     const running = this.#running.get(id)
     if (!running) return
     this.#running.delete(id)
-    this.#places.forget(running.spec.serviceId, running)
+    this.#slots.forget(running.spec.serviceId, running)
     running.timer?.cancel()
     running.stop.abort()
   }
@@ -132,9 +132,9 @@ export class CheckRunner {
 
   #probeAfter(running: Running, delayMs: number): void {
     running.timer = this.#dependencies.clock.after(Math.min(delayMs, MAX_TIMER_MS), () => {
-      this.#places.wait(running.spec.serviceId, running)
+      this.#slots.wait(running.spec.serviceId, running)
       this.#warnOfWait(running)
-      this.#fillPlaces()
+      this.#fillSlots()
     })
   }
 
@@ -149,12 +149,12 @@ export class CheckRunner {
     })
   }
 
-  #fillPlaces(): void {
-    for (let running = this.#places.next(); running; running = this.#places.next()) {
+  #fillSlots(): void {
+    for (let running = this.#slots.next(); running; running = this.#slots.next()) {
       running.timer?.cancel()
       const { kind } = running.spec
       if (isProbed(kind)) void this.#probe(running, kind)
-      else this.#places.leave(running.spec.serviceId)
+      else this.#slots.release(running.spec.serviceId)
     }
   }
 
@@ -176,14 +176,14 @@ export class CheckRunner {
     } catch (error) {
       result = { status: 'critical', output: messageOf(error) }
     }
-    this.#places.leave(spec.serviceId)
+    this.#slots.release(spec.serviceId)
     if (!stop.signal.aborted) {
       const wasSpread = running.isSpread
       this.#probeAfter(running, this.#pauseMs(running, result))
       // Count all early failures as one, because thresholds assume results that are one interval apart.
-      if (wasSpread || running.failures === 0 || result.status !== 'critical') this.#count(running, result)
+      if (wasSpread || running.failures === 0 || result.status !== 'critical') this.#applyThresholds(running, result)
     }
-    this.#fillPlaces()
+    this.#fillSlots()
   }
 
   /**
@@ -195,14 +195,17 @@ export class CheckRunner {
   #pauseMs(running: Running, result: ProbeResult): number {
     const intervalMs = Math.max(MIN_INTERVAL_MS, running.spec.type.Interval / NS_PER_MS)
     if (running.isSpread) return intervalMs
-    const earlyMs = Math.max(MIN_INTERVAL_MS, (this.#dependencies.clock.nowMs() - running.startedMs) * EARLY_PAUSE_PART)
+    const earlyMs = Math.max(
+      MIN_INTERVAL_MS,
+      (this.#dependencies.clock.nowMs() - running.startedMs) * EARLY_RETRY_FRACTION,
+    )
     if (result.status === 'critical' && earlyMs < intervalMs) return earlyMs
     running.isSpread = true
     return MIN_INTERVAL_MS + this.#dependencies.random.int(Math.min(MAX_TIMER_MS, intervalMs - MIN_INTERVAL_MS + 1))
   }
 
   /** Applies the thresholds: a status is reported only after the configured number of consecutive results. */
-  #count(running: Running, result: ProbeResult): void {
+  #applyThresholds(running: Running, result: ProbeResult): void {
     const { id, type } = running.spec
     if (result.status !== 'critical') {
       running.failures = 0

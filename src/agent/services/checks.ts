@@ -11,20 +11,20 @@ import { isStatus, type ProbeResult } from '#checks'
 import type { HealthCheck, NodeService } from '#codec'
 import type { State } from '#state'
 import { type AliasTarget, aliasState } from './alias-checks.ts'
-import { CheckRunner, type ProbeMeans } from './check-runner.ts'
+import { CheckRunner, type ProbeEnvironment } from './check-runner.ts'
 import { type CheckSpec, initialCheck } from './definitions.ts'
-import { type Detour, exposedAs, through } from './exposed-checks.ts'
+import { type ExposedAddress, exposedCheckFields, viaSidecar } from './exposed-checks.ts'
 
 /** Where a registration came from: the HTTP API or the configuration. */
-export type Origin = 'http' | 'configuration'
+export type RegistrationOrigin = 'http' | 'configuration'
 
 /** A local check with its current state. */
 export interface CheckEntry {
   /** Undefined for a maintenance check. */
   readonly spec: CheckSpec | undefined
   /** The sidecar address through which the check is probed, if it is exposed. */
-  readonly detour?: Detour | undefined
-  readonly origin: Origin
+  readonly detour?: ExposedAddress | undefined
+  readonly origin: RegistrationOrigin
   record: HealthCheck
   /** Monotonic time at which the status became critical. */
   criticalSinceMs: number | undefined
@@ -43,7 +43,7 @@ export interface LocalChecksOptions {
   readonly checkOutputMaxBytes?: number
   /** Returns the current value of `discard_check_output`. */
   readonly discardsOutput?: () => boolean
-  readonly probes?: ProbeMeans
+  readonly probes?: ProbeEnvironment
 }
 
 export interface LocalChecksDependencies {
@@ -52,12 +52,12 @@ export interface LocalChecksDependencies {
   readonly random: Random
   readonly log: Logger
   readonly service: (id: string) => NodeService | undefined
-  readonly detourOf: (spec: CheckSpec) => Detour | undefined
+  readonly detourOf: (spec: CheckSpec) => ExposedAddress | undefined
   /**
    * Called when a service's checks have changed ("" for node-level checks). If the second argument is true, the catalog
    * must be synced now.
    */
-  readonly onChange: (serviceId: string, told: boolean) => void
+  readonly onChange: (serviceId: string, syncNow: boolean) => void
 }
 
 export class LocalChecks {
@@ -103,16 +103,16 @@ export class LocalChecks {
    * Adds a check or replaces the one with the same ID. An existing check keeps its status, because a definition's
    * `Status` applies only to new checks. An unchanged check keeps running uninterrupted.
    */
-  put(spec: CheckSpec, origin: Origin): void {
+  put(spec: CheckSpec, origin: RegistrationOrigin): void {
     const before = this.#entries.get(spec.id)
     const detour = this.#dependencies.detourOf(spec)
     const initial = initialCheck(spec, this.#options.nodeName, this.#dependencies.service(spec.serviceId))
-    const fresh = detour ? { ...initial, ...exposedAs(detour, spec) } : initial
+    const fresh = detour ? { ...initial, ...exposedCheckFields(detour, spec) } : initial
     const stays = before?.spec?.kind === spec.kind && before.record.ServiceID === fresh.ServiceID
     const record = stays ? { ...fresh, Status: before.record.Status, Output: before.record.Output } : fresh
     const same = stays && isDeepStrictEqual(record, before.record)
     const sinceMs = record.Status === 'critical' ? this.#dependencies.clock.nowMs() : undefined
-    if (before) this.#take(before, record)
+    if (before) this.#unindex(before, record)
     this.#add({
       spec,
       detour,
@@ -123,17 +123,17 @@ export class LocalChecks {
     })
     if (!stays) before?.outputTimer?.cancel()
     if (!before || !isDeepStrictEqual([before.spec, before.detour], [spec, detour])) {
-      this.#runner.start(spec, detour && through(detour, spec))
+      this.#runner.start(spec, detour && viaSidecar(detour, spec))
     }
     if (spec.type.AliasNode !== '') this.#watchNodes()
     if (!same && before && before.record.ServiceID !== spec.serviceId) this.#changed(before.record.ServiceID)
     if (!same) this.#changed(spec.serviceId)
     const entry = this.#entries.get(spec.id)
-    if (entry && spec.kind === 'alias') this.#follow(spec.id, entry)
+    if (entry && spec.kind === 'alias') this.#updateAlias(spec.id, entry)
   }
 
   /** Re-evaluates whether a service's checks are probed through its sidecar. */
-  detoursChanged(serviceId: string): void {
+  exposureChanged(serviceId: string): void {
     for (const { spec, detour, origin } of this.ofService(serviceId)) {
       if (spec && !isDeepStrictEqual(this.#dependencies.detourOf(spec), detour)) this.put(spec, origin)
     }
@@ -143,7 +143,7 @@ export class LocalChecks {
   putRecord(record: HealthCheck): void {
     const before = this.#entries.get(record.CheckID)
     if (before && isDeepStrictEqual(before.record, record)) return
-    if (before) this.#take(before, record)
+    if (before) this.#unindex(before, record)
     before?.outputTimer?.cancel()
     this.#runner.stop(record.CheckID)
     this.#add({ spec: undefined, origin: 'http', record, criticalSinceMs: undefined, outputTimer: undefined })
@@ -154,7 +154,7 @@ export class LocalChecks {
     const entry = this.#entries.get(id)
     if (!entry) return
     entry.outputTimer?.cancel()
-    this.#take(entry)
+    this.#unindex(entry)
     this.#runner.stop(id)
     if (entry.spec?.type.AliasNode) this.#watchNodes()
     this.#changed(entry.record.ServiceID)
@@ -243,7 +243,7 @@ export class LocalChecks {
    * Removes an entry from the indexes. @param next - its replacement, which keeps the position if the service is the
    * same
    */
-  #take(entry: CheckEntry, next?: HealthCheck): void {
+  #unindex(entry: CheckEntry, next?: HealthCheck): void {
     const { CheckID, ServiceID } = entry.record
     if (!next) this.#entries.delete(CheckID)
     if (next?.ServiceID !== ServiceID) {
@@ -266,7 +266,7 @@ export class LocalChecks {
     if (record.Status === status && record.Output === output) return false
     entry.record = { ...record, Status: status, Output: output }
     if (record.Status === status) {
-      this.#tellOutputLater(entry)
+      this.#debounceOutput(entry)
       return true
     }
     entry.criticalSinceMs = status === 'critical' ? this.#dependencies.clock.nowMs() : undefined
@@ -275,7 +275,7 @@ export class LocalChecks {
     return true
   }
 
-  #tellOutputLater(entry: CheckEntry): void {
+  #debounceOutput(entry: CheckEntry): void {
     entry.outputTimer ??= this.#dependencies.clock.after(this.#options.checkUpdateIntervalMs, () => {
       const current = this.#entries.get(entry.record.CheckID)
       if (!current) return
@@ -288,54 +288,54 @@ export class LocalChecks {
    * Reports a change and updates the dependent aliases. Each alias goes straight to its final state, so none changes
    * twice.
    */
-  #changed(serviceId: string, told = true): void {
-    this.#dependencies.onChange(serviceId, told)
+  #changed(serviceId: string, syncNow = true): void {
+    this.#dependencies.onChange(serviceId, syncNow)
     const names = serviceId === '' ? [...this.#aliases.keys()] : [serviceId]
     for (const id of names.flatMap((name) => [...(this.#aliases.get(name) ?? [])])) {
       const entry = this.#entries.get(id)
-      if (entry) this.#follow(id, entry)
+      if (entry) this.#updateAlias(id, entry)
     }
   }
 
-  #follow(id: string, entry: CheckEntry): void {
+  #updateAlias(id: string, entry: CheckEntry): void {
     const target = targetOf(entry)
     if (target) this.report(id, aliasState(id, target, this.#view))
   }
 
   readonly #view = {
     checks: ({ node, service }: AliasTarget): readonly HealthCheck[] | undefined => {
-      if (this.#isElsewhere(node)) return this.#checksElsewhere(node, service)
+      if (this.#isRemoteNode(node)) return this.#remoteChecks(node, service)
       if (service !== '' && !this.#dependencies.service(service)) return undefined
       const own = service === '' ? [] : this.ofService(service)
       return [...own, ...this.ofService('')].map(({ record }) => record)
     },
     aliasOf: ({ CheckID }: HealthCheck, { node }: AliasTarget): AliasTarget | undefined => {
-      const entry = this.#isElsewhere(node) ? undefined : this.#entries.get(CheckID)
+      const entry = this.#isRemoteNode(node) ? undefined : this.#entries.get(CheckID)
       return entry && targetOf(entry)
     },
   }
 
-  #checksElsewhere(node: string, service: string): readonly HealthCheck[] | undefined {
+  #remoteChecks(node: string, service: string): readonly HealthCheck[] | undefined {
     return this.#dependencies.state.read((tx) => {
       const missing = service === '' ? !tx.nodes.get(node) : !tx.services.get(node, service)
       return missing ? undefined : tx.checks.forInstance(node, service)
     }).value
   }
 
-  #isElsewhere(node: string): boolean {
+  #isRemoteNode(node: string): boolean {
     return node !== '' && node !== this.#options.nodeName
   }
 
   #localTarget(entry: CheckEntry): string | undefined {
     const target = targetOf(entry)
-    return target && !this.#isElsewhere(target.node) ? target.service : undefined
+    return target && !this.#isRemoteNode(target.node) ? target.service : undefined
   }
 
   /** Watches the checks of other nodes that aliases refer to. */
   #watchNodes(): void {
     this.#cancelWatch()
     const elsewhere = this.entries().filter(
-      ({ spec }) => spec?.kind === 'alias' && this.#isElsewhere(spec.type.AliasNode),
+      ({ spec }) => spec?.kind === 'alias' && this.#isRemoteNode(spec.type.AliasNode),
     )
     if (elsewhere.length === 0) return
     const { watch } = this.#dependencies.state.read((tx) => {
@@ -351,7 +351,7 @@ export class LocalChecks {
       for (const entry of elsewhere) {
         const { CheckID } = entry.record
         const current = this.#entries.get(CheckID)
-        if (current) this.#follow(CheckID, current)
+        if (current) this.#updateAlias(CheckID, current)
       }
     })
   }

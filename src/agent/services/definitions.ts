@@ -187,11 +187,11 @@ function defaultSidecarChecks(id: string, host: string, port: number): readonly 
 }
 
 /** IDs that are reserved for the server's own registrations. */
-const OWN_IDS = { service: SERVER_SERVICE, check: SERF_HEALTH } as const
+const RESERVED_IDS = { service: SERVER_SERVICE, check: SERF_HEALTH } as const
 
 /** Validates an ID, which becomes part of a catalog key. @throws ID_INVALID, ID_RESERVED */
-function checkId(kind: keyof typeof OWN_IDS, id: string): void {
-  if (id === OWN_IDS[kind]) throw servicesError('ID_RESERVED', { kind, id })
+function checkId(kind: keyof typeof RESERVED_IDS, id: string): void {
+  if (id === RESERVED_IDS[kind]) throw servicesError('ID_RESERVED', { kind, id })
   if (id.length > MAX_ID_CHARACTERS || id.includes('\0')) throw servicesError('ID_INVALID', { kind, id })
 }
 
@@ -217,7 +217,7 @@ export function serviceChecks(definition: AgentServiceDefinition): readonly Chec
 }
 
 /** Normalizes a check that is registered separately from a service. @throws ID_INVALID, ID_RESERVED */
-export function ownCheck(definition: AgentCheckDefinition): CheckSpec {
+export function standaloneCheck(definition: AgentCheckDefinition): CheckSpec {
   checkId('check', definition.ID || definition.CheckID || definition.Name)
   return {
     id: definition.ID || definition.CheckID || definition.Name,

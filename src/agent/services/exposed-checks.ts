@@ -17,7 +17,7 @@ export const EXPOSED_PORTS = { first: 21_500, last: 21_755 } as const
 const THIS_MACHINE = '127.0.0.1'
 
 /** The sidecar address that a check probes instead of the application. */
-export interface Detour {
+export interface ExposedAddress {
   readonly host: string
   readonly port: number
 }
@@ -58,7 +58,7 @@ export class ExposedChecks {
   update(id: string): void {
     const before = this.#sidecars.get(id)
     before?.unwatch()
-    const after = this.#followed(id)
+    const after = this.#watchSidecar(id)
     if (after) this.#sidecars.set(id, after)
     else this.#sidecars.delete(id)
     if (before?.host === after?.host && before?.application === after?.application) return
@@ -70,7 +70,7 @@ export class ExposedChecks {
     for (const { unwatch } of this.#sidecars.values()) unwatch()
   }
 
-  #followed(id: string): Sidecar | undefined {
+  #watchSidecar(id: string): Sidecar | undefined {
     const service = this.#dependencies.service(id)
     if (service?.Kind !== 'connect-proxy') return undefined
     const { value, watch } = this.#dependencies.state.read((tx) => withCentralConfig(tx, service).Proxy.Expose.Checks)
@@ -91,7 +91,7 @@ export class ExposedChecks {
   }
 
   /** Returns the sidecar address to probe, or undefined if the check probes the application directly. */
-  detourOf(spec: CheckSpec): Detour | undefined {
+  exposedAddressOf(spec: CheckSpec): ExposedAddress | undefined {
     const [host] = this.#exposing.get(spec.serviceId)?.values() ?? []
     const port =
       host !== undefined && isExposable(spec) ? (this.#ports.get(spec.id) ?? this.#freePort(spec)) : undefined
@@ -132,7 +132,7 @@ function isExposable({ kind, type }: CheckSpec): boolean {
 }
 
 /** Rewrites a check to probe the sidecar. The application still receives the original Host header. */
-export function through({ host, port }: Detour, spec: CheckSpec): CheckSpec {
+export function viaSidecar({ host, port }: ExposedAddress, spec: CheckSpec): CheckSpec {
   const { kind, type } = spec
   const address = formatHostPort(host, port)
   if (kind === 'grpc') {
@@ -146,7 +146,7 @@ export function through({ host, port }: Detour, spec: CheckSpec): CheckSpec {
 }
 
 /** Returns the check's catalog fields that its sidecar needs. URL credentials and query strings are omitted. */
-export function exposedAs({ port }: Detour, { kind, type }: CheckSpec) {
+export function exposedCheckFields({ port }: ExposedAddress, { kind, type }: CheckSpec) {
   if (kind === 'grpc') return { ExposedPort: port, Definition: HealthCheckDefinition.of({ GRPC: type.GRPC }) }
   const { origin, pathname } = new URL(type.HTTP)
   return { ExposedPort: port, Definition: HealthCheckDefinition.of({ HTTP: `${origin}${pathname}` }) }

@@ -77,7 +77,7 @@ export class LocalFiles {
       try {
         records.push(parse(JSON.parse(readFileSync(path, 'utf8'))))
       } catch (error) {
-        if (!apiError.is(error, 'SCRIPTS_DISABLED')) this.#putAside(path, error)
+        if (!apiError.is(error, 'SCRIPTS_DISABLED')) this.#quarantine(path, error)
         else
           this.#log.error('skipping a persisted registration until script checks are enabled', {
             path,
@@ -104,7 +104,7 @@ export class LocalFiles {
     }
   }
 
-  #putAside(path: string, error: unknown): void {
+  #quarantine(path: string, error: unknown): void {
     const problem = servicesError('LOCAL_FILE_CORRUPT', { path, reason: messageOf(error) }, error)
     this.#log.error(problem.message, { remedy: problem.hint })
     try {

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { HanseError, ManualClock, type Random, seededRandom } from '#base'
 import { AgentCheckDefinition, AgentServiceDefinition, HealthCheck, type NodeService } from '#codec'
-import { withoutVirtualAddresses } from '#endpoints'
+import { withoutVirtualIpTags } from '#endpoints'
 import { type Fixture, fixture, held, pumped, until } from './fixture.ts'
 import type { RegisteredServices } from './registered-services.ts'
 
@@ -115,7 +115,7 @@ function plain(services: readonly NodeService[], checks: readonly HealthCheck[])
   const sorted = <T>(records: readonly T[], key: (record: T) => string) =>
     [...records].sort((left, right) => (key(left) < key(right) ? -1 : 1))
   return [
-    sorted(services.map(withoutVirtualAddresses).map(indexless), ({ ID }) => ID),
+    sorted(services.map(withoutVirtualIpTags).map(indexless), ({ ID }) => ID),
     sorted(
       checks.map((check) => HealthCheck.of({ ...indexless(check), ServiceTags: check.ServiceTags ?? [] })),
       ({ CheckID }) => CheckID,

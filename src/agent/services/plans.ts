@@ -5,7 +5,7 @@
 import { type DefinitionRules, validateCheckDefinition } from '#api'
 import { AgentCheckDefinition, AgentServiceDefinition } from '#codec'
 import type { CheckDefinitionBody, ServiceDefinitionBody } from '../config/definitions.ts'
-import { type CheckSpec, ownCheck } from './definitions.ts'
+import { type CheckSpec, standaloneCheck } from './definitions.ts'
 import type { LocalServices, ServicePlan } from './services.ts'
 
 const STRICT = { unknownKeys: 'refuse' } as const
@@ -55,8 +55,8 @@ export function planDefinitions(
   }
 }
 
-/** Validates and normalizes a check definition. @throws the errors of `validateCheckDefinition()` and `ownCheck()` */
+/** Validates and normalizes a check definition. @throws the errors of `validateCheckDefinition()` and `standaloneCheck()` */
 export function planCheck(definition: AgentCheckDefinition, rules: DefinitionRules): CheckSpec {
   validateCheckDefinition(definition, rules)
-  return ownCheck(definition)
+  return standaloneCheck(definition)
 }

@@ -6,7 +6,7 @@
  * round-robin order.
  */
 
-export class ProbePlaces<T> {
+export class ProbeLimiter<T> {
   readonly #limit: number
   readonly #held = new Map<string, number>()
   readonly #waiting = new Map<string, Set<T>>()
@@ -53,7 +53,7 @@ export class ProbePlaces<T> {
   }
 
   /** Releases a slot. */
-  leave(service: string): void {
+  release(service: string): void {
     const held = this.#held.get(service) ?? 0
     if (held > 1) this.#held.set(service, held - 1)
     else this.#held.delete(service)

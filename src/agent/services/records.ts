@@ -6,7 +6,7 @@
 import { type DefinitionRules, validateCheckDefinition, validateServiceDefinition } from '#api'
 import { isStatus, type ProbeResult } from '#checks'
 import { AgentCheckDefinition, AgentServiceDefinition } from '#codec'
-import { type CheckSpec, ownCheck } from './definitions.ts'
+import { type CheckSpec, standaloneCheck } from './definitions.ts'
 
 const READING = { unknownKeys: 'skip' } as const
 
@@ -44,7 +44,7 @@ export function checkToJson(stored: StoredCheck): unknown {
 /**
  * Parses a persisted check or maintenance marker.
  *
- * @throws RecordError; the errors of `fromJson()`, `validateCheckDefinition()` and `ownCheck()`
+ * @throws RecordError; the errors of `fromJson()`, `validateCheckDefinition()` and `standaloneCheck()`
  */
 export function checkFromJson(json: unknown, rules: DefinitionRules): StoredCheck {
   const { definition, ofService, maintenance } = members(json)
@@ -55,7 +55,7 @@ export function checkFromJson(json: unknown, rules: DefinitionRules): StoredChec
   }
   const check = AgentCheckDefinition.fromJson(definition, 'definition', READING)
   validateCheckDefinition(check, rules)
-  const { alone: _, ...spec } = ownCheck(check)
+  const { alone: _, ...spec } = standaloneCheck(check)
   return { kind: 'check', spec: ofService === true ? spec : { ...spec, alone: true } }
 }
 

@@ -5,16 +5,16 @@
  * resolves after its changes have been synced, or after five seconds. Failed syncs are retried in the background.
  */
 
-import type { CheckStatus, Judge } from '#api'
+import type { AuthorizeRegistration, CheckStatus } from '#api'
 import { type Clock, type Logger, type Metrics, messageOf, type Random } from '#base'
-import { cutOutput, DEFAULT_OUTPUT_BYTES, NS_PER_MS, outputBytesOf } from '#checks'
+import { DEFAULT_OUTPUT_BYTES, NS_PER_MS, outputBytesOf, truncateOutput } from '#checks'
 import type { AgentCheckDefinition, AgentServiceDefinition, HealthCheck, NodeService } from '#codec'
 import { type Endpoints, withCentralConfig } from '#endpoints'
 import type { State, Watch } from '#state'
 import { CatalogSync } from './catalog-sync.ts'
 import { servicesError } from './errors.ts'
 import type { Definitions } from './plans.ts'
-import { Registry, type RegistryOptions } from './registry.ts'
+import { LocalRegistry, type RegistryOptions } from './registry.ts'
 
 /** How long a registration waits for the catalog sync. */
 const CATALOG_WAIT_MS = 5_000
@@ -37,7 +37,7 @@ export interface RegisteredServicesDependencies {
 export class RegisteredServices {
   readonly #options: RegisteredServicesOptions
   readonly #dependencies: RegisteredServicesDependencies
-  readonly #registry: Registry
+  readonly #registry: LocalRegistry
   readonly #sync: CatalogSync
   readonly #listeners = new Set<() => void>()
   #stopReaping: () => void = () => {}
@@ -48,12 +48,12 @@ export class RegisteredServices {
   constructor(options: RegisteredServicesOptions, dependencies: RegisteredServicesDependencies) {
     this.#options = options
     this.#dependencies = dependencies
-    this.#registry = new Registry(options, {
+    this.#registry = new LocalRegistry(options, {
       ...dependencies,
-      onChange: (serviceId, what, told) => {
-        if (told) void this.#sync.changed(serviceId, what)
-        if (!this.#touched) this.#tell()
-        else if (told) this.#touched.add(serviceId)
+      onChange: (serviceId, what, syncNow) => {
+        if (syncNow) void this.#sync.changed(serviceId, what)
+        if (!this.#touched) this.#notify()
+        else if (syncNow) this.#touched.add(serviceId)
       },
     })
     const { checks, services } = this.#registry
@@ -131,7 +131,7 @@ export class RegisteredServices {
   /** @throws the errors of `Registry.register()` and of the authorization callback, without changing anything */
   registerService(
     definition: AgentServiceDefinition,
-    options: { readonly replaceExistingChecks: boolean; readonly judge?: Judge },
+    options: { readonly replaceExistingChecks: boolean; readonly judge?: AuthorizeRegistration },
   ): Promise<void> {
     return this.#change(() => this.#registry.register(definition, options))
   }
@@ -142,7 +142,7 @@ export class RegisteredServices {
   }
 
   /** @throws the errors of `Registry.registerCheck()` and of the authorization callback, without changing anything */
-  registerCheck(definition: AgentCheckDefinition, judge?: Judge): Promise<void> {
+  registerCheck(definition: AgentCheckDefinition, judge?: AuthorizeRegistration): Promise<void> {
     return this.#change(() => this.#touched?.add(this.#registry.registerCheck(definition, judge)))
   }
 
@@ -159,12 +159,12 @@ export class RegisteredServices {
       if (!checks.get(id)) throw servicesError('UNKNOWN_CHECK_ID', { id })
       if (spec?.kind !== 'ttl') throw servicesError('CHECK_NOT_TTL', { id })
       const maxBytes = outputBytesOf(spec.type, this.#options.checkOutputMaxBytes ?? DEFAULT_OUTPUT_BYTES)
-      const result = { status, output: cutOutput(output, maxBytes) }
+      const result = { status, output: truncateOutput(output, maxBytes) }
       checks.touch(id)
       checks.report(id, result)
       const expiresWallMs = this.#dependencies.clock.wallMs() + spec.type.TTL / NS_PER_MS
       try {
-        this.#registry.keepState({ id, result, expiresWallMs })
+        this.#registry.persistState({ id, result, expiresWallMs })
       } catch (error) {
         // A full disk must not make a healthy service critical. The update applies, but is lost on restart.
         this.#dependencies.log.warn('failed to persist check state', { check: id, error: messageOf(error) })
@@ -216,7 +216,7 @@ export class RegisteredServices {
       work()
     } finally {
       this.#touched = undefined
-      this.#tell()
+      this.#notify()
     }
     if (touched.size === 0) return
     const synced = Promise.all([...touched].map((id) => this.#sync.changed(id)))
@@ -229,7 +229,7 @@ export class RegisteredServices {
     })
   }
 
-  #tell(): void {
+  #notify(): void {
     for (const listener of [...this.#listeners]) listener()
   }
 

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { ManualClock } from '#base'
 import { ACLPolicy, ACLToken, Node, NodeService } from '#codec'
-import { type Registration, requireRightsToRegister } from '#endpoints'
+import { authorizeRegistration, type Registration } from '#endpoints'
 import { checkOf, fixture, held, keep, pumped, replaceAll, serviceOf, until } from './fixture.ts'
 
 const ids = (records: readonly { readonly CheckID: string }[]) => records.map(({ CheckID }) => CheckID).sort()
@@ -240,8 +240,8 @@ test('who follows a service with an alias needs the right to read it', async (co
     tx.putService('other', NodeService.of({ ID: 'p1', Service: 'payroll' }))
   })
   const agent = await at.start({ services: [{ Name: 'payroll', ID: 'p' }] })
-  const rights = await at.endpoints.rightsOf(ID)
-  const judge = (registration: Registration) => requireRightsToRegister(rights, registration)
+  const rights = await at.endpoints.permissionsOf(ID)
+  const judge = (registration: Registration) => authorizeRegistration(rights, registration)
   const register = (Check: object) =>
     agent.registerService(serviceOf({ Name: 'web', Port: 1, Check }), { ...keep, judge })
   const denied = (resource: string) => ({ code: 'PERMISSION_DENIED', message: new RegExp(resource) })

@@ -6,13 +6,13 @@
  */
 
 import { isDeepStrictEqual } from 'node:util'
-import { apiError, type DefinitionRules, type Judge } from '#api'
+import { type AuthorizeRegistration, apiError, type DefinitionRules } from '#api'
 import { type Clock, type Logger, messageOf, type Random } from '#base'
 import type { AgentCheckDefinition, AgentServiceDefinition, NodeService } from '#codec'
-import { type Followed, heldIn, type NodeRecords, type Registration } from '#endpoints'
+import { type AliasTarget, catalogRecordsOf, type NodeRecords, type Registration } from '#endpoints'
 import type { State } from '#state'
 import type { ScriptChecks } from '../config/runtime.ts'
-import { type CheckEntry, LocalChecks, type LocalChecksOptions, type Origin } from './checks.ts'
+import { type CheckEntry, LocalChecks, type LocalChecksOptions, type RegistrationOrigin } from './checks.ts'
 import { type CheckSpec, limitChecks, withoutSidecar } from './definitions.ts'
 import { servicesError } from './errors.ts'
 import { ExposedChecks } from './exposed-checks.ts'
@@ -45,21 +45,21 @@ export interface RegistryDependencies {
    * Called when a service or its checks have changed ("" for node-level checks). If the last argument is true, the
    * catalog must be synced now.
    */
-  readonly onChange: (serviceId: string, what: 'service' | 'checks', told: boolean) => void
+  readonly onChange: (serviceId: string, what: 'service' | 'checks', syncNow: boolean) => void
 }
 
 /** After a longer downtime, the check states in the catalog are too stale to restore. */
-export const MAX_ABSENCE_MS = 5 * 60_000
+export const MAX_DOWNTIME_MS = 5 * 60_000
 
 /**
  * Rejects an invalid definition. A script check that passed validation may still need a restart, and the error says so.
  */
-const refuse: OnFault = ({ Name = '' }, error) => {
+const rejectDefinition: OnFault = ({ Name = '' }, error) => {
   throw apiError.is(error, 'SCRIPTS_DISABLED') ? servicesError('PROGRAMS_NEED_RESTART', { name: String(Name) }) : error
 }
 
 /** This agent's registrations, in memory and on disk. */
-export class Registry {
+export class LocalRegistry {
   readonly services = new LocalServices()
   readonly checks: LocalChecks
   readonly #nodeName: string
@@ -68,7 +68,7 @@ export class Registry {
   readonly #exposed: ExposedChecks
   readonly #scripts: ScriptChecks
   /** Standalone checks from the configuration, including those whose service is not registered yet. */
-  #ownChecks: readonly CheckSpec[] = []
+  #standaloneChecks: readonly CheckSpec[] = []
 
   /** @throws LOCAL_FILE_UNWRITABLE */
   constructor(options: RegistryOptions, dependencies: RegistryDependencies) {
@@ -81,13 +81,13 @@ export class Registry {
       service: (id) => this.service(id),
       services: () => this.services.entries().map(({ service }) => service),
       hasCheck: (id) => this.checks.get(id) !== undefined,
-      onChange: (serviceId) => this.checks.detoursChanged(serviceId),
+      onChange: (serviceId) => this.checks.exposureChanged(serviceId),
     })
     this.checks = new LocalChecks(options, {
       ...dependencies,
-      detourOf: (spec) => this.#exposed.detourOf(spec),
+      detourOf: (spec) => this.#exposed.exposedAddressOf(spec),
       service: (id) => this.service(id),
-      onChange: (serviceId, told) => dependencies.onChange(serviceId, 'checks', told),
+      onChange: (serviceId, syncNow) => dependencies.onChange(serviceId, 'checks', syncNow),
     })
   }
 
@@ -110,7 +110,7 @@ export class Registry {
     const rules = this.#rules('http')
     // A file with an invalid definition is renamed like a corrupt one. A disallowed script check is skipped but kept.
     this.#files.load('services', (json) => {
-      this.#carryOut(this.services.plan(serviceFromJson(json, rules), 'http', rules), 'as defined')
+      this.#applyPlans(this.services.plan(serviceFromJson(json, rules), 'http', rules), 'as defined')
     })
     const configure = this.prepare(definitions, ({ Name = '', ID = '' }, error) => {
       const facts = { name: String(Name || ID), error: messageOf(error) }
@@ -121,7 +121,7 @@ export class Registry {
     this.#files.load('checks', (json) => this.#restoreCheck(json))
     for (const state of this.#files.load('check-state', stateFromJson)) this.#restoreState(state)
     const awayMs = this.#dependencies.clock.wallMs() - (this.#files.lastAliveMs() ?? Number.NEGATIVE_INFINITY)
-    if (awayMs <= MAX_ABSENCE_MS) {
+    if (awayMs <= MAX_DOWNTIME_MS) {
       this.checks.resume(this.#dependencies.state.read((tx) => tx.checks.ofNode(this.#nodeName)).value)
     }
     this.noteAlive()
@@ -142,14 +142,14 @@ export class Registry {
   /** @throws LOCAL_FILE_UNWRITABLE or the errors of `LocalServices.plan()`, without changing anything */
   register(
     definition: AgentServiceDefinition,
-    options: { readonly replaceExistingChecks: boolean; readonly judge?: Judge },
+    options: { readonly replaceExistingChecks: boolean; readonly judge?: AuthorizeRegistration },
   ): void {
     const plans = this.services.plan(definition, 'http', this.#rules('http'))
     const services = plans.map(({ entry }) => entry.service)
     options.judge?.({
       services,
       checks: plans.flatMap(({ checks }) => checks.map((spec) => this.#registered(spec, services))),
-      held: this.#held(),
+      held: this.#existingRecords(),
     })
     const [plan] = plans
     if (!plan) return
@@ -168,7 +168,7 @@ export class Registry {
       if (spec && options.replaceExistingChecks) this.removeCheck(spec.id)
       else if (spec && !spec.alone) this.#files.save('checks', spec.id, checkToJson({ kind: 'check', spec }))
     }
-    this.#carryOut(plans, 'registered')
+    this.#applyPlans(plans, 'registered')
     // Sync even if nothing changed locally: a registration replaces tags that were overridden in the catalog.
     for (const { entry } of plans) this.#dependencies.onChange(entry.service.ID, 'service', true)
   }
@@ -185,10 +185,10 @@ export class Registry {
   }
 
   /** @throws SERVICE_OF_CHECK, TOO_MANY_CHECKS, LOCAL_FILE_UNWRITABLE; the errors of `validateCheckDefinition()` */
-  registerCheck(definition: AgentCheckDefinition, judge?: Judge): string {
+  registerCheck(definition: AgentCheckDefinition, judge?: AuthorizeRegistration): string {
     const spec = planCheck(definition, this.#rules('http'))
-    this.#needService(spec.serviceId)
-    judge?.({ services: [], checks: [this.#registered(spec, [])], held: this.#held() })
+    this.#requireService(spec.serviceId)
+    judge?.({ services: [], checks: [this.#registered(spec, [])], held: this.#existingRecords() })
     const siblings = this.checks.ofService(spec.serviceId).filter(({ record }) => record.CheckID !== spec.id)
     limitChecks(spec.serviceId, siblings.length + 1)
     this.#files.save('checks', spec.id, checkToJson({ kind: 'check', spec }))
@@ -216,7 +216,7 @@ export class Registry {
   }
 
   /** @throws LOCAL_FILE_UNWRITABLE */
-  keepState(state: StoredState): void {
+  persistState(state: StoredState): void {
     this.#files.save('check-state', state.id, stateToJson(state))
   }
 
@@ -228,7 +228,7 @@ export class Registry {
    * @returns a function that applies the change
    * @throws the errors of `planDefinitions()`
    */
-  prepare(definitions: Definitions, onFault: OnFault = refuse): () => void {
+  prepare(definitions: Definitions, onFault: OnFault = rejectDefinition): () => void {
     const planned = planDefinitions(definitions, {
       held: this.services,
       rules: this.#rules('configuration'),
@@ -238,7 +238,7 @@ export class Registry {
   }
 
   #configure({ services: plans, checks: specs }: Plans): void {
-    this.#ownChecks = specs
+    this.#standaloneChecks = specs
     const wanted = new Set(plans.map(({ entry }) => entry.service.ID))
     const gone = this.services.entries().filter((each) => configured(each) && !wanted.has(each.service.ID))
     const wantedChecks = new Set([...plans.flatMap((plan) => plan.checks), ...specs].map((spec) => spec.id))
@@ -248,7 +248,7 @@ export class Registry {
       if (configured(entry) && !wantedChecks.has(entry.record.CheckID)) this.removeCheck(entry.record.CheckID)
     }
     for (const { entry } of plans) this.#takeOver(entry.service.ID, wantedChecks)
-    this.#carryOut(plans, 'as defined')
+    this.#applyPlans(plans, 'as defined')
     for (const spec of specs) {
       this.#files.remove('checks', spec.id)
       if (spec.serviceId === '' || this.service(spec.serviceId)) this.checks.put(spec, 'configuration')
@@ -260,7 +260,7 @@ export class Registry {
     }
   }
 
-  #rules(origin: Origin): DefinitionRules {
+  #rules(origin: RegistrationOrigin): DefinitionRules {
     return { scripts: this.#scripts === 'all' || this.#scripts === origin }
   }
 
@@ -273,11 +273,11 @@ export class Registry {
 
   /** Describes a check as it will appear in the catalog, including its alias target, for authorization. */
   #registered(spec: CheckSpec, beside: readonly NodeService[]): Registration['checks'][number] {
-    return { CheckID: spec.id, ServiceID: spec.serviceId, ServiceName: '', follows: this.#followed(spec, beside) }
+    return { CheckID: spec.id, ServiceID: spec.serviceId, ServiceName: '', follows: this.#aliasTarget(spec, beside) }
   }
 
   /** Resolves an alias check's target. @param beside - the services registered in the same request */
-  #followed({ kind, type }: CheckSpec, beside: readonly NodeService[]): Followed | undefined {
+  #aliasTarget({ kind, type }: CheckSpec, beside: readonly NodeService[]): AliasTarget | undefined {
     if (kind !== 'alias') return undefined
     const { AliasService: id, AliasNode: node = '' } = type
     if (node !== '' && node !== this.#nodeName) {
@@ -291,9 +291,9 @@ export class Registry {
   /**
    * Looks up the existing records with an ID, on this agent and in the catalog, that a registration would overwrite.
    */
-  #held(): NodeRecords {
+  #existingRecords(): NodeRecords {
     const inCatalog = <T>(query: (held: NodeRecords) => readonly T[]): readonly T[] =>
-      this.#dependencies.state.read((tx) => query(heldIn(tx, this.#nodeName))).value
+      this.#dependencies.state.read((tx) => query(catalogRecordsOf(tx, this.#nodeName))).value
     return {
       node: this.#nodeName,
       services: (id) => [this.service(id) ?? [], inCatalog((held) => held.services(id))].flat(),
@@ -316,7 +316,7 @@ export class Registry {
    * Applies the plans. @param how - startup and reload preserve tags that were overridden in the catalog; a
    * registration does not
    */
-  #carryOut(plans: readonly ServicePlan[], how: 'registered' | 'as defined'): void {
+  #applyPlans(plans: readonly ServicePlan[], how: 'registered' | 'as defined'): void {
     for (const { entry, checks } of plans) {
       const { ID } = entry.service
       const keepsTags = how === 'as defined' && this.services.hasSameTags(entry)
@@ -325,7 +325,7 @@ export class Registry {
       this.#exposed.update(ID)
       this.checks.serviceChanged(ID)
       for (const spec of checks) this.checks.put(spec, entry.origin)
-      for (const spec of this.#ownChecks) {
+      for (const spec of this.#standaloneChecks) {
         if (spec.serviceId === ID && !this.checks.get(spec.id)) this.checks.put(spec, 'configuration')
       }
       const sidecar = this.services.sidecarOf(ID)
@@ -339,7 +339,7 @@ export class Registry {
    */
   #checksLeft(plans: readonly ServicePlan[]): readonly CheckEntry[] {
     return plans.flatMap(({ entry, checks }) => {
-      const ids = new Set([...checks, ...this.#ownChecks].map((spec) => spec.id))
+      const ids = new Set([...checks, ...this.#standaloneChecks].map((spec) => spec.id))
       return this.checks.ofService(entry.service.ID).filter(({ spec }) => spec && !ids.has(spec.id))
     })
   }
@@ -364,14 +364,14 @@ export class Registry {
     this.services.put({ ...parent, definition })
   }
 
-  #needService(serviceId: string): void {
+  #requireService(serviceId: string): void {
     if (serviceId !== '' && !this.services.get(serviceId)) throw servicesError('SERVICE_OF_CHECK', { id: serviceId })
   }
 
   #restoreCheck(json: unknown): void {
     const stored = checkFromJson(json, this.#rules('http'))
     const serviceId = stored.kind === 'check' ? stored.spec.serviceId : stored.serviceId
-    this.#needService(serviceId)
+    this.#requireService(serviceId)
     const service = this.service(serviceId)
     if (stored.kind === 'maintenance') {
       this.checks.putRecord(maintenanceCheck(this.#nodeName, service, stored.reason))
@@ -389,6 +389,6 @@ export class Registry {
   }
 }
 
-function configured({ origin }: { readonly origin: Origin }): boolean {
+function configured({ origin }: { readonly origin: RegistrationOrigin }): boolean {
   return origin === 'configuration'
 }

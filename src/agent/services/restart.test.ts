@@ -11,7 +11,7 @@ import { RegisterRequest } from '#codec'
 import { catalog } from '#endpoints'
 import { checkOf, fixture, held, keep, NODE, pumped, serviceOf, until } from './fixture.ts'
 import { checkFromJson, checkToJson, serviceFromJson, serviceToJson, stateFromJson } from './records.ts'
-import { MAX_ABSENCE_MS } from './registry.ts'
+import { MAX_DOWNTIME_MS } from './registry.ts'
 
 const NO_SCRIPTS = { scripts: false }
 
@@ -22,7 +22,7 @@ test('TTL checks get their whole time again after a restart, because nobody coul
   await pumped(first.registerCheck(checkOf({ Name: 'a', TTL: '10s' })), clock)
   await pumped(first.updateTtl('a', 'passing', 'well'), clock)
   await pumped(first.stop(), clock)
-  clock.advance(MAX_ABSENCE_MS)
+  clock.advance(MAX_DOWNTIME_MS)
   const { index } = at.state
   const second = await at.start()
   clock.advance(9_999)
@@ -74,7 +74,7 @@ test('a check keeps the state it had over a restart until its first probe has an
 
   await new Promise<void>((resolve) => void server.close(() => resolve()))
   const { index } = at.state
-  clock.advance(MAX_ABSENCE_MS)
+  clock.advance(MAX_DOWNTIME_MS)
   const second = await at.start({ services })
   assert.deepEqual([status(), at.state.index], ['passing', index], 'nothing was written')
   clock.advance(100)
@@ -84,7 +84,7 @@ test('a check keeps the state it had over a restart until its first probe has an
     RegisterRequest.of({ Node: NODE, SkipNodeUpdate: true, Check: { ...held(at).checks[0]!, Status: 'passing' } }),
   )
   await pumped(second.stop(), clock)
-  clock.advance(MAX_ABSENCE_MS + 1)
+  clock.advance(MAX_DOWNTIME_MS + 1)
   await at.start({ services })
   assert.equal(status(), 'critical')
 })
@@ -97,7 +97,7 @@ test('a state from the future gives no check more time than its TTL', async (con
   await pumped(first.stop(), clock)
   const state = { id: 'a', status: 'passing', output: '', expiresWallMs: Number.MAX_VALUE }
   writeFileSync(join(at.dataDir, 'check-state', 'x.json'), JSON.stringify(state))
-  clock.advance(MAX_ABSENCE_MS + 1)
+  clock.advance(MAX_DOWNTIME_MS + 1)
   const second = await at.start()
   assert.equal(second.check('a')?.Status, 'passing')
   clock.advance(10_000)

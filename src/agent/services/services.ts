@@ -6,7 +6,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { type DefinitionRules, validateServiceDefinition } from '#api'
 import type { AgentServiceDefinition, NodeService } from '#codec'
-import type { Origin } from './checks.ts'
+import type { RegistrationOrigin } from './checks.ts'
 import {
   type CheckSpec,
   nodeServiceOf,
@@ -20,7 +20,7 @@ import {
 
 export interface ServiceEntry {
   readonly service: NodeService
-  readonly origin: Origin
+  readonly origin: RegistrationOrigin
   /** The definition as persisted, including its sidecar's port. A sidecar is persisted as part of its parent. */
   readonly definition: AgentServiceDefinition
   /** For a sidecar, the ID of the service that it belongs to. */
@@ -59,7 +59,7 @@ export class LocalServices {
    */
   plan(
     given: AgentServiceDefinition,
-    origin: Origin,
+    origin: RegistrationOrigin,
     rules: DefinitionRules,
     reserved: ReadonlySet<number> = new Set(),
   ): readonly ServicePlan[] {

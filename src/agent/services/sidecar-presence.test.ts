@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { ManualClock, silentLogger } from '#base'
 import { fixture, held, keep, NODE, pumped, serviceOf, until } from './fixture.ts'
-import { ABSENT_MS, SidecarPresence } from './sidecar-presence.ts'
+import { SIDECAR_ABSENT_MS, SidecarPresence } from './sidecar-presence.ts'
 
 const PROXY = 'web-sidecar-proxy'
 
@@ -25,38 +25,38 @@ async function sidecar(context: TestContext) {
 
 test('SidecarPresence warns when a sidecar has not asked for a while, until it asks again', async (context) => {
   const { clock, presence, becomes, states } = await sidecar(context)
-  const over = presence.asks(PROXY)
+  const over = presence.trackRequest(PROXY)
   clock.advance(600_000)
   over()
-  clock.advance(ABSENT_MS - 1)
-  const again = presence.asks(PROXY)
-  clock.advance(ABSENT_MS)
+  clock.advance(SIDECAR_ABSENT_MS - 1)
+  const again = presence.trackRequest(PROXY)
+  clock.advance(SIDECAR_ABSENT_MS)
   assert.deepEqual(states(), [])
   again()
-  clock.advance(ABSENT_MS)
+  clock.advance(SIDECAR_ABSENT_MS)
   await becomes('warning')
-  presence.asks(PROXY)
+  presence.trackRequest(PROXY)
   await becomes()
 })
 
 test('SidecarPresence shows a sidecar that stops as critical, until another one asks', async (context) => {
   const { clock, presence, becomes, states } = await sidecar(context)
-  const over = presence.asks(PROXY)
-  await pumped(presence.stops(PROXY), clock)
+  const over = presence.trackRequest(PROXY)
+  await pumped(presence.markStopping(PROXY), clock)
   assert.deepEqual(states(), ['critical'])
   over()
-  clock.advance(2 * ABSENT_MS)
+  clock.advance(2 * SIDECAR_ABSENT_MS)
   assert.deepEqual(states(), ['critical'])
-  presence.asks(PROXY)
+  presence.trackRequest(PROXY)
   await becomes()
 })
 
 test('SidecarPresence shows nothing of services that are not registered here, or not any more', async (context) => {
   const { clock, presence, board } = await sidecar(context)
-  presence.asks('stranger')()
-  await presence.stops('stranger')
-  presence.asks(PROXY)()
+  presence.trackRequest('stranger')()
+  await presence.markStopping('stranger')
+  presence.trackRequest(PROXY)()
   await pumped(board.deregisterService(PROXY), clock)
-  clock.advance(ABSENT_MS)
+  clock.advance(SIDECAR_ABSENT_MS)
   assert.deepEqual(board.checks(), [])
 })

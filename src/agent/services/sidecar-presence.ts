@@ -11,23 +11,23 @@ import { HealthCheck, type NodeService } from '#codec'
 import { SIDECAR_RULES_CHECK } from '#mesh'
 
 /** Longer than the longest pause between two requests from an authorized sidecar. */
-export const ABSENT_MS = 15_000
+export const SIDECAR_ABSENT_MS = 15_000
 
 /** The agent's service registry, which stores the generated checks. */
-export interface CheckBoard {
+export interface CheckRegistry {
   service(id: string): NodeService | undefined
   showCheck(check: HealthCheck): Promise<void>
   hideCheck(id: string): Promise<void>
 }
 
 export interface PresenceDependencies {
-  readonly board: CheckBoard
+  readonly board: CheckRegistry
   readonly clock: Clock
   readonly log: Logger
 }
 
 interface Sidecar {
-  questions: number
+  openRequests: number
   timer: Timer | undefined
   /** Whether the check currently exists. */
   shown: boolean
@@ -47,17 +47,17 @@ export class SidecarPresence {
   /**
    * Records an authorized proxy config request from a sidecar. @returns a function to call when the request completes
    */
-  asks(proxyId: string): () => void {
+  trackRequest(proxyId: string): () => void {
     const { board, clock } = this.#dependencies
     if (!board.service(proxyId)) return () => {}
     const sidecar = this.#sidecarOf(proxyId)
-    sidecar.questions++
+    sidecar.openRequests++
     sidecar.timer?.cancel()
-    if (sidecar.shown) this.#tell(board.hideCheck(SIDECAR_RULES_CHECK + proxyId))
+    if (sidecar.shown) this.#logFailure(board.hideCheck(SIDECAR_RULES_CHECK + proxyId))
     sidecar.shown = false
     return () => {
-      if (--sidecar.questions > 0 || sidecar.shown) return
-      sidecar.timer = clock.after(ABSENT_MS, () => this.#absent(proxyId))
+      if (--sidecar.openRequests > 0 || sidecar.shown) return
+      sidecar.timer = clock.after(SIDECAR_ABSENT_MS, () => this.#absent(proxyId))
     }
   }
 
@@ -65,7 +65,7 @@ export class SidecarPresence {
    * Marks a sidecar as stopping. Resolves once the catalog is updated, so that callers fail over before the sidecar
    * exits.
    */
-  async stops(proxyId: string): Promise<void> {
+  async markStopping(proxyId: string): Promise<void> {
     if (!this.#dependencies.board.service(proxyId)) return
     const sidecar = this.#sidecarOf(proxyId)
     sidecar.timer?.cancel()
@@ -74,7 +74,7 @@ export class SidecarPresence {
   }
 
   #sidecarOf(proxyId: string): Sidecar {
-    const sidecar = this.#sidecars.get(proxyId) ?? { questions: 0, timer: undefined, shown: false }
+    const sidecar = this.#sidecars.get(proxyId) ?? { openRequests: 0, timer: undefined, shown: false }
     this.#sidecars.set(proxyId, sidecar)
     return sidecar
   }
@@ -86,9 +86,9 @@ export class SidecarPresence {
       return
     }
     this.#sidecarOf(proxyId).shown = true
-    const since = new Date(clock.wallMs() - ABSENT_MS).toISOString()
+    const since = new Date(clock.wallMs() - SIDECAR_ABSENT_MS).toISOString()
     const what = `The sidecar has not requested its proxy config since ${since}: newer intentions may not be enforced.`
-    this.#tell(this.#show(proxyId, 'warning', what))
+    this.#logFailure(this.#show(proxyId, 'warning', what))
   }
 
   async #show(proxyId: string, Status: string, Output: string): Promise<void> {
@@ -108,7 +108,7 @@ export class SidecarPresence {
     await this.#dependencies.board.showCheck(check)
   }
 
-  #tell(change: Promise<void>): void {
+  #logFailure(change: Promise<void>): void {
     change.catch((error: unknown) => {
       this.#dependencies.log.warn('failed to update a sidecar check', { error: messageOf(error) })
     })

@@ -21,43 +21,43 @@ test('openDataDirectory() makes what is missing, for its owner only, and takes a
   writeFileSync(join(directory.path, 'node-id'), 'x')
   directory.release()
   assert.ok(existsSync(directory.path), 'it stays when the server stops')
-  directory.takeBack()
+  directory.rollBack()
   assert.deepEqual(readdirSync(root), [])
 })
 
-test('takeBack() leaves what others have put beside it since, such as the data of another server', (context) => {
+test('rollBack() leaves what others have put beside it since, such as the data of another server', (context) => {
   const root = scratch(context)
   const failing = openDataDirectory(join(root, 'servers', 'one'))
   writeFileSync(join(failing.path, 'node-id'), 'x')
   const other = openDataDirectory(join(root, 'servers', 'two'))
   writeFileSync(join(other.path, 'node-id'), 'y')
-  failing.takeBack()
+  failing.rollBack()
   assert.deepEqual(readdirSync(join(root, 'servers')), ['two'])
   assert.deepEqual(readdirSync(other.path), ['node-id'])
 })
 
-test('takeBack() empties a directory that was empty, and leaves one with data as it is', (context) => {
+test('rollBack() empties a directory that was empty, and leaves one with data as it is', (context) => {
   const root = scratch(context)
   mkdirSync(join(root, 'empty'))
   const empty = openDataDirectory(join(root, 'empty'))
   writeFileSync(join(empty.path, 'node-id'), 'x')
-  empty.takeBack()
+  empty.rollBack()
   assert.deepEqual(readdirSync(empty.path), [])
   writeFileSync(join(empty.path, 'kept'), 'x')
   const used = openDataDirectory(empty.path)
   writeFileSync(join(used.path, 'new'), 'x')
-  used.takeBack()
+  used.rollBack()
   assert.deepEqual(readdirSync(used.path), ['kept', 'new'])
 })
 
-test('takeBack() removes nothing that other servers know of, or a member of etcd has begun with', (context) => {
+test('rollBack() removes nothing that other servers know of, or a member of etcd has begun with', (context) => {
   const root = scratch(context)
   const known = openDataDirectory(join(root, 'known'))
   known.keep()
-  known.takeBack()
+  known.rollBack()
   const member = openDataDirectory(join(root, 'member'))
   writeFileSync(join(member.path, 'etcd.json'), '{}')
-  member.takeBack()
+  member.rollBack()
   assert.deepEqual(readdirSync(root), ['known', 'member'])
 })
 
@@ -65,7 +65,7 @@ test('openDataDirectory() makes a temporary one that is gone after the run', () 
   const directory = openDataDirectory('')
   writeFileSync(join(directory.path, 'node-id'), 'x')
   directory.release()
-  directory.takeBack()
+  directory.rollBack()
   assert.ok(!existsSync(directory.path))
 })
 

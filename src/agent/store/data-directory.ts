@@ -18,7 +18,7 @@ export interface DataDirectory {
    * Removes the files that a failed start created. Does nothing if there was data before, or if other servers depend on
    * it.
    */
-  takeBack(): void
+  rollBack(): void
 }
 
 /**
@@ -42,7 +42,7 @@ export function openDataDirectory(configured: string): DataDirectory {
       keep: () => {
         isOurs = false
       },
-      takeBack: () => {
+      rollBack: () => {
         if (!isOurs || !existsSync(path) || etcdRecordState(path) !== 'none') return
         for (const name of readdirSync(path)) remove(join(path, name))
         if (made !== undefined) removeEmpty(path, made)

@@ -5,12 +5,12 @@
 import { aborted, type Logger } from '#base'
 import { type EtcdEngine, type EtcdIdentity, openEtcd, type StoreMembers } from '#store'
 import { etcdIdentity } from '../etcd/certificates.ts'
-import { OwnEtcd } from '../etcd/own-etcd.ts'
+import { ManagedEtcd } from '../etcd/own-etcd.ts'
 import { moveToEtcd } from './location.ts'
 import type { OpenStore, SharedStoreDependencies, StoreDependencies, StoreOptions } from './options.ts'
 
 /** Opens the store in the configured external etcd. @throws STORE_ codes, TLS_FILE_UNREADABLE, X509_ codes of #codec */
-export async function openNamedEtcd(options: StoreOptions, dependencies: StoreDependencies): Promise<OpenStore> {
+export async function openExternalEtcd(options: StoreOptions, dependencies: StoreDependencies): Promise<OpenStore> {
   const { store } = options.config
   if (store.kind !== 'named-etcd') throw new Error('no external etcd is configured')
   let identity = etcdIdentity(store)
@@ -31,7 +31,10 @@ export async function openNamedEtcd(options: StoreOptions, dependencies: StoreDe
  *
  * @throws STORE_ and ETCD_ codes; the signal's reason
  */
-export async function openOwnEtcd(options: StoreOptions, dependencies: SharedStoreDependencies): Promise<OpenStore> {
+export async function openManagedEtcd(
+  options: StoreOptions,
+  dependencies: SharedStoreDependencies,
+): Promise<OpenStore> {
   const { store } = options.config
   if (store.kind !== 'own-etcd') throw new Error('the store is not a managed etcd')
   const log = dependencies.logSink.logger('agent.server.etcd')
@@ -45,7 +48,7 @@ export async function openOwnEtcd(options: StoreOptions, dependencies: SharedSto
             openEtcd({ ...etcdOptions(store.prefix, options, dependencies), endpoints: [clientUrl], identity })
           return moveToEtcd({ from: moveFrom, datacenter }, open, { ...dependencies, log })
         }
-  const etcd = await OwnEtcd.start({ ...options, store, fill }, { ...dependencies, log })
+  const etcd = await ManagedEtcd.start({ ...options, store, fill }, { ...dependencies, log })
   try {
     const { identity } = etcd
     const { endpoints } = etcd.members

@@ -10,7 +10,7 @@ import { existsSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Clock, Logger, Metrics } from '#base'
 import { State } from '#state'
-import { type Content, type Engine, META_PREFIX, openSqlite } from '#store'
+import { type Engine, type KeyValueRecord, META_PREFIX, openSqlite } from '#store'
 import { agentError } from '../agent-errors.ts'
 import type { RuntimeConfig, StoreConfig } from '../config/runtime.ts'
 import { etcdRecordState } from '../etcd/record.ts'
@@ -125,7 +125,7 @@ export async function moveToEtcd(
         await State.open({ engine: source, datacenter, ...dependencies }),
         await State.open({ engine: target, datacenter, ...dependencies }),
       ]
-      const batches: (readonly Content[])[] = []
+      const batches: (readonly KeyValueRecord[])[] = []
       const { index } = await old.dump((records) => void batches.push(records))
       await next.restore(inTurn(batches), index)
       await Promise.all([old.close(), next.close()])
@@ -140,6 +140,6 @@ export async function moveToEtcd(
   log.info('migrated the server data to etcd; the embedded store is kept as a backup', { kept })
 }
 
-async function* inTurn(batches: readonly (readonly Content[])[]): AsyncGenerator<readonly Content[]> {
+async function* inTurn(batches: readonly (readonly KeyValueRecord[])[]): AsyncGenerator<readonly KeyValueRecord[]> {
   yield* batches
 }

@@ -16,14 +16,14 @@ import { agentError } from '../agent-errors.ts'
 import { ETCD_TAG } from '../etcd/candidates.ts'
 
 /** Poll interval for servers that have not yet confirmed the same data set. */
-const LOOK_MS = 500
+const POLL_INTERVAL_MS = 500
 /** Interval for re-checking all servers: a server may restart with other data too quickly for gossip to notice. */
-const LOOK_AT_ALL_MS = 60_000
+const RECHECK_INTERVAL_MS = 60_000
 const CALL_TIMEOUT_MS = 2_000
 /** Delay between the two checks that must both find a conflict before startup is aborted. */
 const CONFIRM_MS = 1_000
 
-export interface OneDataSetDependencies {
+export interface DataSetGuardDependencies {
   readonly lan: GossipPool
   readonly calls: Pick<LocalServers, 'call'>
   readonly clock: Clock
@@ -33,9 +33,9 @@ export interface OneDataSetDependencies {
 /**
  * Detects whether another server in the datacenter has a different data set, and decides which of the two must stop.
  */
-export class OneDataSet {
+export class DataSetGuard {
   readonly #self: { readonly datacenter: string; readonly nodeId: string }
-  readonly #dependencies: OneDataSetDependencies
+  readonly #dependencies: DataSetGuardDependencies
   readonly #conflict = new AbortController()
   /** Servers that have confirmed the same data set, keyed by their identity at that time. */
   readonly #sharing = new Set<string>()
@@ -45,7 +45,7 @@ export class OneDataSet {
   #timer: Timer | undefined
   #looking = false
 
-  constructor(self: { readonly datacenter: string; readonly nodeId: string }, dependencies: OneDataSetDependencies) {
+  constructor(self: { readonly datacenter: string; readonly nodeId: string }, dependencies: DataSetGuardDependencies) {
     this.#self = self
     this.#dependencies = dependencies
   }
@@ -61,7 +61,7 @@ export class OneDataSet {
    *
    * @param joins - this server uses the managed etcd, so other servers that also use it are not a conflict
    */
-  async obstacle({ joins }: { readonly joins: boolean }): Promise<HanseError | undefined> {
+  async findConflict({ joins }: { readonly joins: boolean }): Promise<HanseError | undefined> {
     if ((await this.#firstWithData(joins)) === undefined) return undefined
     await sleep(this.#dependencies.clock, CONFIRM_MS)
     return this.#firstWithData(joins)
@@ -73,7 +73,7 @@ export class OneDataSet {
     const note = (other: Member) => (theirs: DataSet) => {
       found ??= this.#conflictWith(other, theirs)
     }
-    await Promise.all(others.map((other) => this.#ask(other, note(other))))
+    await Promise.all(others.map((other) => this.#query(other, note(other))))
     return found
   }
 
@@ -83,22 +83,22 @@ export class OneDataSet {
   }
 
   /** Sets this server's data set, and compares it with that of every server in the pool until `stop()`. */
-  follow(own: DataSet): void {
+  monitor(own: DataSet): void {
     this.#own = own
     const { lan, clock } = this.#dependencies
-    const lookAtAll = () => {
+    const recheckAll = () => {
       this.#sharing.clear()
-      void this.look()
+      void this.checkPeers()
     }
-    const again = clock.every(LOOK_AT_ALL_MS, lookAtAll)
+    const again = clock.every(RECHECK_INTERVAL_MS, recheckAll)
     const stopListening = lan.on((event) => {
-      if (concernsServers(event)) lookAtAll()
+      if (concernsServers(event)) recheckAll()
     })
     this.#cancel = () => {
       again.cancel()
       stopListening()
     }
-    void this.look()
+    void this.checkPeers()
   }
 
   stop(): void {
@@ -108,7 +108,7 @@ export class OneDataSet {
   }
 
   /** Queries the servers that have not yet confirmed the same data set. */
-  async look(): Promise<void> {
+  async checkPeers(): Promise<void> {
     const own = this.#own
     if (own === undefined || this.#looking) return
     this.#looking = true
@@ -118,7 +118,7 @@ export class OneDataSet {
     const unsure = others.filter((other) => !this.#sharing.has(keyOf(other)))
     await Promise.all(
       unsure.map((other) =>
-        this.#ask(other, (theirs) => {
+        this.#query(other, (theirs) => {
           if (theirs.ID === own.ID) this.#sharing.add(keyOf(other))
           else if (isOlder(theirs, own)) this.end(this.#conflictWith(other, theirs))
         }),
@@ -129,7 +129,7 @@ export class OneDataSet {
     const isSure = this.#others().every((other) => this.#sharing.has(keyOf(other)))
     if (this.#own === undefined || isSure) return
     this.#timer?.cancel()
-    this.#timer = this.#dependencies.clock.after(LOOK_MS, () => void this.look())
+    this.#timer = this.#dependencies.clock.after(POLL_INTERVAL_MS, () => void this.checkPeers())
   }
 
   #others(): readonly Member[] {
@@ -140,7 +140,7 @@ export class OneDataSet {
     })
   }
 
-  async #ask(member: Member, onAnswer: (theirs: DataSet) => void): Promise<void> {
+  async #query(member: Member, onAnswer: (theirs: DataSet) => void): Promise<void> {
     const { calls, log } = this.#dependencies
     const body = encode(EmptyReadRequest, EmptyReadRequest.of())
     const to = { address: addressOf(member), node: member.name, timeoutMs: CALL_TIMEOUT_MS }

@@ -7,7 +7,7 @@ import { embeddedStoreIn } from './location.ts'
 import type { OpenStore, SharedStoreDependencies, StoreDependencies, StoreOptions } from './options.ts'
 
 /** Whether the store can be opened only together with the datacenter's other servers. */
-export function needsOthers({ store }: RuntimeConfig): boolean {
+export function usesManagedEtcd({ store }: RuntimeConfig): boolean {
   return store.kind === 'own-etcd'
 }
 
@@ -16,7 +16,7 @@ export async function openStore(options: StoreOptions, dependencies: StoreDepend
   const { config, dataDir } = options
   const { metrics } = dependencies
   if (config.store.kind === 'named-etcd') {
-    const { openNamedEtcd } = await import('./etcd-store.ts')
+    const { openExternalEtcd: openNamedEtcd } = await import('./etcd-store.ts')
     return openNamedEtcd(options, dependencies)
   }
   const engine =
@@ -31,7 +31,10 @@ export async function openStore(options: StoreOptions, dependencies: StoreDepend
  *
  * @throws STORE_ and ETCD_ codes; the signal's reason
  */
-export async function openWithOthers(options: StoreOptions, dependencies: SharedStoreDependencies): Promise<OpenStore> {
-  const { openOwnEtcd } = await import('./etcd-store.ts')
+export async function openManagedStore(
+  options: StoreOptions,
+  dependencies: SharedStoreDependencies,
+): Promise<OpenStore> {
+  const { openManagedEtcd: openOwnEtcd } = await import('./etcd-store.ts')
   return openOwnEtcd(options, dependencies)
 }

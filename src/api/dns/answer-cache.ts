@@ -13,7 +13,7 @@ export const MAX_ENTRIES = 4096
  * Memory limit for answers and their resolutions. One name has many case variants and a large service has long TCP
  * answers, so a count limit alone would allow gigabytes.
  */
-export const MAX_KEPT_BYTES = 64 * 1024 * 1024
+export const MAX_CACHE_BYTES = 64 * 1024 * 1024
 /** Approximate size of one unit of a resolution, which the entry retains for re-encoding. */
 const UNIT_BYTES = 512
 /** Approximate size of an entry with its parsed question and closures. */
@@ -41,18 +41,18 @@ interface CachedAnswer {
 }
 
 /** A cache entry that worker threads may serve until it is invalidated. */
-export interface LendableEntry {
+export interface ShareableDnsEntry {
   readonly entry: object
   /** Whether the answer has several orders, to be served round-robin. */
   readonly isBalanced: boolean
-  readonly onOutdated: (callback: () => void) => () => void
+  readonly onInvalidated: (callback: () => void) => () => void
 }
 
 export class AnswerCache {
   readonly #entries = new Map<string, CachedAnswer>()
   readonly #token: () => string
   /** The token that all current entries were resolved with. */
-  #madeWith = ''
+  #resolvedWith = ''
   #bytes = 0
 
   /** @param token - returns the ACL token used for DNS queries */
@@ -67,14 +67,14 @@ export class AnswerCache {
   /** Returns a copy of the cached answer with the query's ID, or undefined on a miss. */
   answer(key: string, message: Buffer): Buffer | undefined {
     const token = this.#token()
-    if (token !== this.#madeWith) {
-      this.#madeWith = token
+    if (token !== this.#resolvedWith) {
+      this.#resolvedWith = token
       this.clear()
     }
     const entry = this.#entries.get(key)
     if (entry === undefined) return undefined
     for (const source of entry.sources) {
-      if (source.outdated) {
+      if (source.invalidated) {
         this.#drop(key)
         return undefined
       }
@@ -82,7 +82,7 @@ export class AnswerCache {
     const before = entry.bytes
     const variant = next(entry)
     this.#bytes += entry.bytes - before
-    this.#bound()
+    this.#evict()
     const out = Buffer.allocUnsafe(variant.length)
     variant.copy(out)
     out[0] = message[0] ?? 0
@@ -91,22 +91,22 @@ export class AnswerCache {
   }
 
   /** Returns the entry of a query that was just served from the cache, for publishing to worker threads. */
-  lend(key: string): LendableEntry | undefined {
+  share(key: string): ShareableDnsEntry | undefined {
     const entry = this.#entries.get(key)
     if (entry === undefined) return undefined
-    const onOutdated = (callback: () => void) => {
-      const cancels = entry.sources.map((source) => source.onOutdated(callback))
+    const onInvalidated = (callback: () => void) => {
+      const cancels = entry.sources.map((source) => source.onInvalidated(callback))
       entry.onDropped = callback
       return () => {
         entry.onDropped = undefined
         for (const cancel of cancels) cancel()
       }
     }
-    return { entry, isBalanced: entry.balanced, onOutdated }
+    return { entry, isBalanced: entry.balanced, onInvalidated }
   }
 
   /** Stores a resolution. @param encode - encodes the answer in a new random order on each call */
-  keep(key: string, found: Resolution, encode: () => Buffer): void {
+  store(key: string, found: Resolution, encode: () => Buffer): void {
     if (found.sources === undefined) return
     this.#drop(key)
     const balanced = found.choice === 'any' && found.units.length > 1
@@ -121,15 +121,15 @@ export class AnswerCache {
       onDropped: undefined,
     })
     this.#bytes += bytes
-    this.#bound()
+    this.#evict()
   }
 
   clear(): void {
     for (const key of [...this.#entries.keys()]) this.#drop(key)
   }
 
-  #bound(): void {
-    while (this.#entries.size > MAX_ENTRIES || this.#bytes > MAX_KEPT_BYTES) {
+  #evict(): void {
+    while (this.#entries.size > MAX_ENTRIES || this.#bytes > MAX_CACHE_BYTES) {
       const oldest = this.#entries.keys().next().value
       if (oldest === undefined) return
       this.#drop(oldest)

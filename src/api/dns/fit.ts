@@ -12,7 +12,7 @@ import type { DnsSettings } from './settings.ts'
 export type Transport = 'udp' | 'tcp'
 
 /** Encodes the response, with the query's ID. */
-export function fit(
+export function encodeToFit(
   question: Question,
   found: Resolution,
   transport: Transport,

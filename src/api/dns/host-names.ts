@@ -8,14 +8,14 @@ import { type Random, shuffled } from '#base'
 import { type FoundAddresses, readAddresses, writeAddressQuestion } from './addresses-asked.ts'
 import { type DnsRecord, type Question, TYPE, type WireName } from './message.ts'
 import type { Recursor, RecursorSettings } from './recursor.ts'
-import { alone, type Resolution, type Unit } from './resolution.ts'
+import { type Resolution, type Unit, unitOf } from './resolution.ts'
 
 /** Maximum CNAME chain length within our own domains, which breaks loops. */
 export const MAX_ALIASES = 3
 /** Maximum host names resolved per answer. Further instances are returned without addresses. */
 const MAX_HOSTS = 16
 
-export interface Asked {
+export interface DnsQueryContext {
   readonly address: string
   /** The ACL token for the query, if ACLs are enabled. */
   readonly token: string
@@ -27,9 +27,9 @@ export interface Asked {
 
 export interface HostNamesOptions {
   readonly random: Random
-  readonly recursor: Pick<Recursor, 'ask'>
+  readonly recursor: Pick<Recursor, 'query'>
   /** Resolves a name in one of our own domains. */
-  readonly resolve: (question: Question, asked: Asked) => Resolution | Promise<Resolution> | 'foreign'
+  readonly resolve: (question: Question, queryContext: DnsQueryContext) => Resolution | Promise<Resolution> | 'foreign'
 }
 
 export class HostNames {
@@ -43,10 +43,10 @@ export class HostNames {
   follow(
     question: Question,
     found: Resolution,
-    asked: Asked,
+    queryContext: DnsQueryContext,
     settings: RecursorSettings,
   ): Resolution | Promise<Resolution> {
-    const look = (host: WireName, type: number) => this.#addresses(host, { ...question, type }, asked, settings)
+    const look = (host: WireName, type: number) => this.#addresses(host, { ...question, type }, queryContext, settings)
     if (question.type === TYPE.SRV) return withTargets(found, look)
     const aliases = found.units.filter(({ answer }) => answer.type === TYPE.CNAME)
     if (aliases.length === 0) return found
@@ -57,7 +57,7 @@ export class HostNames {
     if (alias === undefined || alias.answer.data.kind !== 'name') return found
     const named = (behind: readonly DnsRecord[]): Resolution => {
       const ttlSeconds = alias.answer.ttlSeconds
-      const units = [alias, ...behind.map((each) => alone(lasting(each, ttlSeconds))), ...others]
+      const units = [alias, ...behind.map((each) => unitOf(withMaxTtl(each, ttlSeconds))), ...others]
       return { ...found, units, choice: 'no', sources: undefined }
     }
     const type = typeBehind(question.type)
@@ -70,32 +70,34 @@ export class HostNames {
   #addresses(
     host: WireName,
     question: Question,
-    asked: Asked,
+    queryContext: DnsQueryContext,
     settings: RecursorSettings,
   ): Promise<readonly DnsRecord[]> | undefined {
-    if (asked.aliasesLeft === 0) return undefined
-    const further = { ...asked, aliasesLeft: asked.aliasesLeft - 1 }
+    if (queryContext.aliasesLeft === 0) return undefined
+    const further = { ...queryContext, aliasesLeft: queryContext.aliasesLeft - 1 }
     const found = this.#options.resolve({ ...question, labels: host.labels }, further)
-    if (found !== 'foreign') return Promise.resolve(found).then((known) => this.#ofOurs(host, known))
-    return settings.recursors.length === 0 ? undefined : this.#ofOthers(host, question.type, asked, settings)
+    if (found !== 'foreign') return Promise.resolve(found).then((known) => this.#localAddresses(host, known))
+    return settings.recursors.length === 0
+      ? undefined
+      : this.#recursorAddresses(host, question.type, queryContext, settings)
   }
 
-  #ofOurs(host: WireName, { units, choice }: Resolution): DnsRecord[] {
+  #localAddresses(host: WireName, { units, choice }: Resolution): DnsRecord[] {
     const records = units.map(({ answer }) => ({ ...answer, name: answer.name ?? host }))
     const addresses = records.filter((each) => isAddress(each) || each.type === TYPE.CNAME)
     return choice === 'any' ? shuffled(addresses, this.#options.random) : addresses
   }
 
-  async #ofOthers(
+  async #recursorAddresses(
     host: WireName,
     type: number,
-    { address, signal }: Asked,
+    { address, signal }: DnsQueryContext,
     settings: RecursorSettings,
   ): Promise<readonly DnsRecord[]> {
     const message = writeAddressQuestion(host, type)
     let records: readonly DnsRecord[] = []
     for (const transport of ['udp', 'tcp'] as const) {
-      const answer = await this.#options.recursor.ask(
+      const answer = await this.#options.recursor.query(
         message,
         transport,
         { address, labels: host.labels, signal },
@@ -136,7 +138,7 @@ function withTargets(
     const { data, ttlSeconds } = unit.answer
     const addresses = data.kind === 'srv' ? await hosts.get(data.target.key) : undefined
     if (addresses === undefined) return unit
-    return { ...unit, extra: [...addresses.map((each) => lasting(each, ttlSeconds)), ...unit.extra] }
+    return { ...unit, extra: [...addresses.map((each) => withMaxTtl(each, ttlSeconds)), ...unit.extra] }
   })
   return Promise.all(completed).then((units) => ({ ...found, units, sources: undefined }))
 }
@@ -152,6 +154,6 @@ function isAddress({ type }: DnsRecord): boolean {
 }
 
 /** Caps a record's TTL at the TTL of the record that pointed to it. */
-function lasting(record: DnsRecord, ttlSeconds: number): DnsRecord {
+function withMaxTtl(record: DnsRecord, ttlSeconds: number): DnsRecord {
   return { ...record, ttlSeconds: Math.min(record.ttlSeconds, ttlSeconds) }
 }

@@ -42,9 +42,9 @@ export interface Zone {
   readonly datacenter: string
 }
 
-/** @param asked - the labels of the question, in any case */
-export function lookupOf(asked: readonly string[], zone: Zone): Lookup {
-  const labels = asked.map((label) => label.toLowerCase())
+/** @param questionLabels - the labels of the question, in any case */
+export function lookupOf(questionLabels: readonly string[], zone: Zone): Lookup {
+  const labels = questionLabels.map((label) => label.toLowerCase())
   const reverse = reverseAddress(labels)
   if (reverse !== undefined) return { kind: 'reverse', address: reverse, domain: zone.domain }
   for (const domain of [zone.domain, zone.altDomain]) {

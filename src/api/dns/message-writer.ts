@@ -76,7 +76,7 @@ class Writer {
   }
 
   /** Writes the question name, which is located right after the header. */
-  asked(labels: readonly string[]): void {
+  questionName(labels: readonly string[]): void {
     if (this.#compress && this.#at > HEADER_BYTES) this.u16(POINTER_16 | HEADER_BYTES)
     else this.#suffixes(labels)
   }
@@ -125,7 +125,7 @@ export function writeReply(question: Question, reply: Reply, options: WriteOptio
   writer.u16(reply.answers.length)
   writer.u16(reply.authority.length)
   writer.u16(reply.additional.length + (question.edns === undefined ? 0 : 1))
-  writer.asked(question.labels)
+  writer.questionName(question.labels)
   writer.u16(question.type)
   writer.u16(question.class)
   for (const record of reply.answers) writeRecord(writer, question, record)
@@ -148,7 +148,7 @@ function flagsOf(question: Question, reply: Reply): number {
 }
 
 function writeRecord(writer: Writer, question: Question, record: DnsRecord): void {
-  if (record.name === undefined) writer.asked(question.labels)
+  if (record.name === undefined) writer.questionName(question.labels)
   else writer.name(record.name)
   writer.u16(record.type)
   writer.u16(CLASS_IN)

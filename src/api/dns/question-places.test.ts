@@ -1,16 +1,16 @@
 /** Recursion is shared: who holds the most of it gives way, be it a client or a domain that never answers. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MAX_FORWARDED, QuestionPlaces } from './question-places.ts'
+import { MAX_FORWARDED, RecursorSlots } from './question-places.ts'
 
 /** Questions that are never answered; each is noted when it has lost its place. */
 class Questions {
-  readonly places = new QuestionPlaces()
+  readonly places = new RecursorSlots()
   readonly lost: string[] = []
 
   ask(address: string, name: string): void {
-    const asker = { address, labels: name.split('.') }
-    void this.places.within(asker, (lost) => {
+    const client = { address, labels: name.split('.') }
+    void this.places.withSlot(client, (lost) => {
       return new Promise<void>((resolve) => {
         lost.addEventListener('abort', () => {
           this.lost.push(`${address} ${name}`)
@@ -41,9 +41,9 @@ test('a domain that never answers loses places, whoever asks for it, before any 
 })
 
 test('a place is free again when its question is answered or failed', async () => {
-  const places = new QuestionPlaces()
-  const asker = { address: '10.0.0.1', labels: ['www', 'example'] }
-  assert.equal(await places.within(asker, async () => 5), 5)
-  await assert.rejects(places.within(asker, () => Promise.reject(new Error('x'))))
+  const places = new RecursorSlots()
+  const client = { address: '10.0.0.1', labels: ['www', 'example'] }
+  assert.equal(await places.withSlot(client, async () => 5), 5)
+  await assert.rejects(places.withSlot(client, () => Promise.reject(new Error('x'))))
   assert.equal(places.taken, 0)
 })

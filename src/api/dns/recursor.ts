@@ -6,24 +6,24 @@
  */
 import { connect } from 'node:net'
 import { type Clock, type HostPort, parseHostPort, type Random, shuffled } from '#base'
-import { askByUdp } from '#net'
+import { udpRequest } from '#net'
 import type { Transport } from './fit.ts'
 import { HEADER_BYTES, MAX_MESSAGE_BYTES, RCODE } from './message.ts'
-import { type Asker, QuestionPlaces } from './question-places.ts'
+import { type RecursorClient, RecursorSlots } from './question-places.ts'
 import type { DnsSettings } from './settings.ts'
 
 const DNS_PORT = 53
 /** Fraction of the timeout after which the query is hedged to the next recursor. */
-const PATIENCE = 1 / 4
+const HEDGE_FRACTION = 1 / 4
 /** How long an unresponsive recursor stays at the end of the order. */
-const SLOW_MS = 10_000
+const SLOW_PENALTY_MS = 10_000
 
 export type RecursorSettings = Pick<DnsSettings, 'recursors' | 'recursorTimeoutMs' | 'recursorStrategy'>
 
 export class Recursor {
   readonly #clock: Clock
   readonly #random: Random
-  readonly #places = new QuestionPlaces()
+  readonly #slots = new RecursorSlots()
   /** Unresponsive recursors, with the time that each was found slow. */
   readonly #slow = new Map<string, number>()
 
@@ -33,7 +33,12 @@ export class Recursor {
   }
 
   /** Returns the first good response, with the query's ID, or undefined if there is none. */
-  ask(message: Buffer, transport: Transport, asker: Asker, settings: RecursorSettings): Promise<Buffer | undefined> {
+  query(
+    message: Buffer,
+    transport: Transport,
+    client: RecursorClient,
+    settings: RecursorSettings,
+  ): Promise<Buffer | undefined> {
     const { recursors, recursorStrategy, recursorTimeoutMs } = settings
     const ordered = recursorStrategy === 'random' ? shuffled(recursors, this.#random) : recursors
     const servers = [
@@ -42,12 +47,12 @@ export class Recursor {
     ]
     const one = (server: string, signal: AbortSignal) =>
       this.#one(message, transport, server, { timeoutMs: recursorTimeoutMs, signal })
-    return this.#places.within(asker, (lost) => this.#first(servers, recursorTimeoutMs * PATIENCE, lost, one))
+    return this.#slots.withSlot(client, (lost) => this.#first(servers, recursorTimeoutMs * HEDGE_FRACTION, lost, one))
   }
 
   #isSlow(server: string): boolean {
     const sinceMs = this.#slow.get(server)
-    if (sinceMs === undefined || this.#clock.nowMs() - sinceMs < SLOW_MS) return sinceMs !== undefined
+    if (sinceMs === undefined || this.#clock.nowMs() - sinceMs < SLOW_PENALTY_MS) return sinceMs !== undefined
     this.#slow.delete(server)
     return false
   }
@@ -57,27 +62,27 @@ export class Recursor {
     servers: readonly string[],
     patienceMs: number,
     lost: AbortSignal,
-    ask: (server: string, signal: AbortSignal) => Promise<Buffer | undefined>,
+    query: (server: string, signal: AbortSignal) => Promise<Buffer | undefined>,
   ): Promise<Buffer | undefined> {
     const done = new AbortController()
     return new Promise<Buffer | undefined>((resolve) => {
       const waiting = [...servers]
-      let asked = 0
+      let inFlight = 0
       let patience: ReturnType<Clock['after']> | undefined
       const next = () => {
         patience?.cancel()
         const server = waiting.shift()
         if (server === undefined) {
-          if (asked === 0) resolve(undefined)
+          if (inFlight === 0) resolve(undefined)
           return
         }
-        asked++
+        inFlight++
         patience = this.#clock.after(patienceMs, () => {
           this.#slow.set(server, this.#clock.nowMs())
           next()
         })
-        ask(server, done.signal).then((answer) => {
-          asked--
+        query(server, done.signal).then((answer) => {
+          inFlight--
           if (answer !== undefined) resolve(answer)
           else if (!done.signal.aborted) next()
         })
@@ -100,7 +105,7 @@ export class Recursor {
     this.#random.bytes(2).copy(question)
     const late = new AbortController()
     const timer = this.#clock.after(timeoutMs, () => late.abort())
-    const exchange = transport === 'udp' ? askForDatagram : askByTcp
+    const exchange = transport === 'udp' ? exchangeOverUdp : exchangeOverTcp
     try {
       const answer = await exchange(question, address, AbortSignal.any([signal, late.signal]))
       if (answer === undefined || !isGood(answer)) return undefined
@@ -127,11 +132,11 @@ function matches(answer: Buffer, question: Buffer): boolean {
   )
 }
 
-function askForDatagram(question: Buffer, address: HostPort, signal: AbortSignal): Promise<Buffer | undefined> {
-  return askByUdp(address, { bytes: question, isAnswer: (received) => matches(received, question), signal })
+function exchangeOverUdp(question: Buffer, address: HostPort, signal: AbortSignal): Promise<Buffer | undefined> {
+  return udpRequest(address, { bytes: question, isResponse: (received) => matches(received, question), signal })
 }
 
-function askByTcp(question: Buffer, { host, port }: HostPort, signal: AbortSignal): Promise<Buffer | undefined> {
+function exchangeOverTcp(question: Buffer, { host, port }: HostPort, signal: AbortSignal): Promise<Buffer | undefined> {
   return new Promise((resolve) => {
     const socket = connect(port, host)
     let received: Buffer = Buffer.alloc(0)

@@ -48,7 +48,7 @@ export function resolution(given: Partial<Resolution>): Resolution {
   return { ...EMPTY, ...given }
 }
 
-export function alone(answer: DnsRecord): Unit {
+export function unitOf(answer: DnsRecord): Unit {
   return { answer, essential: [], extra: [] }
 }
 
@@ -64,8 +64,8 @@ export function addressRecord(name: WireName | undefined, address: string, ttlSe
 }
 
 /**
- * Returns whether an address or CNAME record of type `held` answers a question of `type`. A CNAME answers all types.
+ * Returns whether an address or CNAME record of type `recordType` answers a question of `type`. A CNAME answers all types.
  */
-export function wants(type: number, held: number): boolean {
-  return held === type || held === TYPE.CNAME || type === TYPE.ANY || type === TYPE.TXT
+export function answersType(type: number, recordType: number): boolean {
+  return recordType === type || recordType === TYPE.CNAME || type === TYPE.ANY || type === TYPE.TXT
 }

@@ -28,10 +28,10 @@ import {
   type ReadOperation,
   type Validity,
 } from '#endpoints'
-import { calledName, upstreamId } from '#mesh'
+import { servicePortName, upstreamId } from '#mesh'
 import type { netError } from '#net'
 import { instanceOverWan, isTranslated, nodeOverWan } from '../wan-addresses.ts'
-import type { Asked } from './host-names.ts'
+import type { DnsQueryContext } from './host-names.ts'
 import type { Lookup } from './lookup.ts'
 import {
   type DnsRecord,
@@ -44,7 +44,7 @@ import {
   wireName,
 } from './message.ts'
 import { txtData } from './message-writer.ts'
-import { addressRecord, alone, type Resolution, record, resolution, type Unit, wants } from './resolution.ts'
+import { addressRecord, answersType, type Resolution, record, resolution, type Unit, unitOf } from './resolution.ts'
 import { ReverseNames } from './reverse.ts'
 import { type DnsSettings, serviceTtl } from './settings.ts'
 
@@ -77,7 +77,7 @@ const NO_SUCH_NAME: ReadonlySet<string> = new Set<ErrorCode<typeof netError | ty
 ])
 
 /** ACL denials, which are reported to the client as if the service did not exist. */
-const HIDDEN: ReadonlySet<string> = new Set<ErrorCode<typeof aclError | typeof endpointError>>([
+const ACL_DENIAL_CODES: ReadonlySet<string> = new Set<ErrorCode<typeof aclError | typeof endpointError>>([
   'PERMISSION_DENIED',
   'REMOTE_REFUSED',
 ])
@@ -98,15 +98,15 @@ export class Resolver {
   /**
    * Resolves a name in our zone. Errors are converted to an rcode.
    *
-   * @param asked - the client's address, its token and the abort signal
+   * @param queryContext - the client's address, its token and the abort signal
    */
   resolve(
     question: Question,
     lookup: Exclude<Lookup, { kind: 'foreign' }>,
-    asked: Asked,
+    queryContext: DnsQueryContext,
   ): Resolution | Promise<Resolution> {
     try {
-      const found = this.#resolve(question, lookup, asked)
+      const found = this.#resolve(question, lookup, queryContext)
       return found instanceof Promise ? found.catch((thrown) => this.#failure(thrown, lookup.domain)) : found
     } catch (thrown) {
       return this.#failure(thrown, lookup.domain)
@@ -116,39 +116,39 @@ export class Resolver {
   #resolve(
     question: Question,
     lookup: Exclude<Lookup, { kind: 'foreign' }>,
-    asked: Asked,
+    queryContext: DnsQueryContext,
   ): Resolution | Promise<Resolution> {
     const { domain } = lookup
     if (question.type === TYPE.AXFR) return resolution({ rcode: RCODE.NOTIMP })
-    if (lookup.kind === 'reverse') return this.#pointer(lookup.address, domain, asked)
-    if (question.type === TYPE.SOA || question.type === TYPE.NS) return this.#zone(question.type, domain, asked)
+    if (lookup.kind === 'reverse') return this.#pointer(lookup.address, domain, queryContext)
+    if (question.type === TYPE.SOA || question.type === TYPE.NS) return this.#zone(question.type, domain, queryContext)
     if (lookup.kind === 'nothing') return this.#nameError(domain, [])
     if (lookup.kind === 'address') return this.#address(question.type, lookup.address)
-    if (lookup.kind === 'node') return this.#node(question.type, lookup, asked)
-    if (lookup.kind === 'virtual') return this.#virtual(question.type, lookup, asked)
-    if (lookup.kind === 'query') return this.#query(question, lookup, asked)
-    return this.#service(question, lookup, asked)
+    if (lookup.kind === 'node') return this.#node(question.type, lookup, queryContext)
+    if (lookup.kind === 'virtual') return this.#virtual(question.type, lookup, queryContext)
+    if (lookup.kind === 'query') return this.#query(question, lookup, queryContext)
+    return this.#service(question, lookup, queryContext)
   }
 
   /** Reads synchronously from this datacenter, or from another datacenter with a timeout. */
   #read<A, R>(
     operation: ReadOperation<A & QueryOptions & { readonly Datacenter: string }, R & QueryMeta>,
     what: A & QueryOptions & { readonly Datacenter: string },
-    { token: Token, signal: ended }: Asked,
+    { token: Token, signal: ended }: DnsQueryContext,
     use: (reading: Reading<R & QueryMeta>) => Resolution,
   ): Resolution | Promise<Resolution> {
     const { endpoints } = this.#options
     const args = { ...what, Token }
     if (args.Datacenter === endpoints.datacenter) {
-      const live = endpoints.live(operation, args)
+      const live = endpoints.cachedRead(operation, args)
       if (live !== undefined) return use({ reply: live.reply, source: live.validity })
     }
-    return this.#inTime(ended, (signal) =>
+    return this.#withTimeout(ended, (signal) =>
       endpoints.call(operation, args, { signal }).then((reply) => use({ reply, source: undefined })),
     )
   }
 
-  #inTime<T>(ended: AbortSignal, run: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  #withTimeout<T>(ended: AbortSignal, run: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const limit = new AbortController()
     const timer = this.#options.clock.after(REMOTE_TIMEOUT_MS, () => limit.abort())
     return run(AbortSignal.any([limit.signal, ended])).finally(() => timer.cancel())
@@ -176,27 +176,27 @@ export class Resolver {
 
   #address(type: number, address: string): Resolution {
     const found = addressRecord(undefined, address, this.settings.nodeTtlSeconds)
-    return wants(type, found.type) ? resolution({ units: [alone(found)] }) : resolution({ additional: [found] })
+    return answersType(type, found.type) ? resolution({ units: [unitOf(found)] }) : resolution({ additional: [found] })
   }
 
-  #pointer(address: string, domain: string, asked: Asked): Resolution | Promise<Resolution> {
+  #pointer(address: string, domain: string, queryContext: DnsQueryContext): Resolution | Promise<Resolution> {
     const args = DCSpecificRequest.of({ Datacenter: this.#options.endpoints.datacenter, AllowStale: true })
-    return this.#read(internal.nodeDump, args, asked, ({ reply, source }) => {
+    return this.#read(internal.nodeDump, args, queryContext, ({ reply, source }) => {
       const sources = source && [source]
       const name = this.#reverse.nameOf(address, reply)
       if (name === undefined) return this.#nameError(domain, sources)
       const data = { kind: 'name', name: wireName(`${name}.${domain}`) } as const
-      return resolution({ units: [alone(record(undefined, TYPE.PTR, this.settings.nodeTtlSeconds, data))], sources })
+      return resolution({ units: [unitOf(record(undefined, TYPE.PTR, this.settings.nodeTtlSeconds, data))], sources })
     })
   }
 
   #node(
     type: number,
     { node, datacenter, domain }: Extract<Lookup, { kind: 'node' }>,
-    asked: Asked,
+    queryContext: DnsQueryContext,
   ): Resolution | Promise<Resolution> {
     const args = NodeSpecificRequest.of({ Datacenter: datacenter, Node: node, AllowStale: true })
-    return this.#read(catalog.nodeServices, args, asked, ({ reply, source }) => {
+    return this.#read(catalog.nodeServices, args, queryContext, ({ reply, source }) => {
       const sources = source && [source]
       const known = reply.NodeServices?.Node
       const found = known && isTranslated(this.#options, datacenter) ? nodeOverWan(known) : known
@@ -204,10 +204,10 @@ export class Resolver {
       if (!found || found.Node.toLowerCase() !== node) return this.#nameError(domain, sources)
       const texts = this.#metaTexts(found, undefined)
       const address = addressRecord(undefined, found.Address, this.settings.nodeTtlSeconds)
-      if (type === TYPE.TXT) return resolution({ units: texts.map(alone), sources })
-      if (type === TYPE.ANY) return resolution({ units: [address, ...texts].map(alone), sources })
+      if (type === TYPE.TXT) return resolution({ units: texts.map(unitOf), sources })
+      if (type === TYPE.ANY) return resolution({ units: [address, ...texts].map(unitOf), sources })
       const isAddress = type === TYPE.A || type === TYPE.AAAA || type === TYPE.CNAME
-      if (!isAddress || !wants(type, address.type)) return resolution({ sources })
+      if (!isAddress || !answersType(type, address.type)) return resolution({ sources })
       const extra = this.settings.enableAdditionalNodeMetaTxt ? texts : []
       return resolution({ units: [{ answer: address, essential: [], extra }], sources })
     })
@@ -223,7 +223,7 @@ export class Resolver {
   #service(
     question: Question,
     lookup: Extract<Lookup, { kind: 'service' }>,
-    asked: Asked,
+    queryContext: DnsQueryContext,
   ): Resolution | Promise<Resolution> {
     const { datacenter, domain, service, of, tag } = lookup
     const args = ServiceSpecificRequest.of({
@@ -233,7 +233,7 @@ export class Resolver {
       Ingress: of === 'ingress',
       AllowStale: true,
     })
-    return this.#read(health.serviceNodes, args, asked, ({ reply, source }) => {
+    return this.#read(health.serviceNodes, args, queryContext, ({ reply, source }) => {
       const sources = source && [source]
       const instances = (reply.Nodes ?? []).filter((each) => this.#isServed(each) && hasTag(each, tag))
       const ttl = serviceTtl(this.settings, service)
@@ -248,7 +248,7 @@ export class Resolver {
   ): Resolution {
     if (instances.length === 0) return this.#nameError(domain, [])
     const translated = isTranslated(this.#options, datacenter) ? instances.map(instanceOverWan) : instances
-    const shown = translated.map((each) => notAtItself(each, labels))
+    const shown = translated.map((each) => withoutSelfReference(each, labels))
     const units = type === TYPE.SRV ? this.#targets(shown, datacenter, domain, ttl) : addresses(shown, type, ttl)
     return resolution({ units, authority: units.length === 0 ? [this.#soa(domain)] : [] })
   }
@@ -260,18 +260,18 @@ export class Resolver {
   #query(
     question: Question,
     { query, datacenter, domain }: Extract<Lookup, { kind: 'query' }>,
-    asked: Asked,
+    queryContext: DnsQueryContext,
   ): Promise<Resolution> {
     const { endpoints } = this.#options
     const args = PreparedQueryExecuteRequest.of({
       Datacenter: datacenter,
       QueryIDOrName: query,
-      Token: asked.token,
+      Token: queryContext.token,
       AllowStale: true,
-      Source: QuerySource.of({ Datacenter: datacenter, Ip: subnetAddress(question) ?? asked.address }),
+      Source: QuerySource.of({ Datacenter: datacenter, Ip: subnetAddress(question) ?? queryContext.address }),
       Agent: QuerySource.of({ Datacenter: endpoints.datacenter, Node: this.#options.agentNode ?? '' }),
     })
-    return this.#inTime(asked.signal, async (signal) => {
+    return this.#withTimeout(queryContext.signal, async (signal) => {
       const { Service, Nodes, DNS, Datacenter } = await endpoints.call(preparedQuery.execute, args, { signal })
       const ownTtl = DNS.TTL === '' ? undefined : parseDuration(DNS.TTL)
       const ttl = ownTtl === undefined ? serviceTtl(this.settings, Service) : Math.floor(ownTtl / NS_PER_S)
@@ -287,21 +287,21 @@ export class Resolver {
   async #virtual(
     type: number,
     { service, port, datacenter, domain }: Extract<Lookup, { kind: 'virtual' }>,
-    asked: Asked,
+    queryContext: DnsQueryContext,
   ): Promise<Resolution> {
-    if (type !== TYPE.AAAA && !wants(type, TYPE.A)) return resolution({ authority: [this.#soa(domain)] })
+    if (type !== TYPE.AAAA && !answersType(type, TYPE.A)) return resolution({ authority: [this.#soa(domain)] })
     const { endpoints } = this.#options
     // Use the virtual IP that this datacenter allocated, wherever the service runs, because only that address is valid
     // here.
-    const ServiceName = upstreamId(calledName(service, port), datacenter, endpoints.datacenter)
-    const args = ServiceSpecificRequest.of({ ServiceName, Token: asked.token })
-    const address = await this.#inTime(asked.signal, (signal) =>
+    const ServiceName = upstreamId(servicePortName(service, port), datacenter, endpoints.datacenter)
+    const args = ServiceSpecificRequest.of({ ServiceName, Token: queryContext.token })
+    const address = await this.#withTimeout(queryContext.signal, (signal) =>
       endpoints.call(catalog.virtualIpForService, args, { signal }).catch((error: unknown) => {
-        if (HIDDEN.has(codeOf(error) ?? '')) return ''
+        if (ACL_DENIAL_CODES.has(codeOf(error) ?? '')) return ''
         throw error
       }),
     )
-    const units = address === '' ? [] : [alone(addressRecord(undefined, address, 0))]
+    const units = address === '' ? [] : [unitOf(addressRecord(undefined, address, 0))]
     return resolution({ units, sources: undefined })
   }
 
@@ -333,10 +333,10 @@ export class Resolver {
   }
 
   /** Answers SOA and NS queries for any name in the zone. */
-  #zone(type: number, domain: string, asked: Asked): Resolution | Promise<Resolution> {
+  #zone(type: number, domain: string, queryContext: DnsQueryContext): Resolution | Promise<Resolution> {
     const { datacenter } = this.#options.endpoints
     const args = ServiceSpecificRequest.of({ Datacenter: datacenter, ServiceName: SERVER_SERVICE, AllowStale: true })
-    return this.#read(health.serviceNodes, args, asked, ({ reply, source }) => {
+    return this.#read(health.serviceNodes, args, queryContext, ({ reply, source }) => {
       const servers = (reply.Nodes ?? []).flatMap(({ Node }) => (Node === null ? [] : [Node]))
       const ttl = this.settings.nodeTtlSeconds
       const named = servers.map((node) => ({
@@ -346,8 +346,8 @@ export class Resolver {
       const names = named.map(({ name }) => record(wireName(domain), TYPE.NS, ttl, { kind: 'name', name }))
       const additional = named.map(({ node, name }) => addressRecord(name, node.Address, ttl))
       const sources = source && [source]
-      if (type === TYPE.NS) return resolution({ units: names.map(alone), additional, sources })
-      return resolution({ units: [alone(this.#soa(domain))], authority: names, additional, sources })
+      if (type === TYPE.NS) return resolution({ units: names.map(unitOf), additional, sources })
+      return resolution({ units: [unitOf(this.#soa(domain))], authority: names, additional, sources })
     })
   }
 }
@@ -358,7 +358,7 @@ function hasTag({ Service }: CheckServiceNode, tag: string): boolean {
 }
 
 /** Falls back to the node's address for an instance whose address is the queried name itself. */
-function notAtItself(instance: CheckServiceNode, labels: readonly string[]): CheckServiceNode {
+function withoutSelfReference(instance: CheckServiceNode, labels: readonly string[]): CheckServiceNode {
   const { Service } = instance
   if (Service === null || Service.Address === '' || wireName(Service.Address).key !== labels.join('.').toLowerCase()) {
     return instance
@@ -374,7 +374,7 @@ function addresses(instances: readonly CheckServiceNode[], type: number, ttl: nu
     if (address === '' || seen.has(address)) continue
     seen.add(address)
     const found = addressRecord(undefined, address, ttl)
-    if (wants(type, found.type)) units.push(alone(found))
+    if (answersType(type, found.type)) units.push(unitOf(found))
   }
   return units
 }

@@ -1,12 +1,12 @@
 /**
  * Produces the response to a DNS message from the cache, the resolver or the recursors. It does no socket I/O.
  */
-import { type Clock, FairPlaces, type Logger, type Metrics, networkOf, type Random, type SampleSeries } from '#base'
+import { type Clock, FairSlots, type Logger, type Metrics, networkOf, type Random, type SampleSeries } from '#base'
 import type { Endpoints } from '#endpoints'
 import { RepeatFilter } from '../repeat-filter.ts'
-import { AnswerCache, type LendableEntry, MAX_KEY_BYTES } from './answer-cache.ts'
-import { fit, type Transport } from './fit.ts'
-import { type Asked, HostNames, MAX_ALIASES } from './host-names.ts'
+import { AnswerCache, MAX_KEY_BYTES, type ShareableDnsEntry } from './answer-cache.ts'
+import { encodeToFit, type Transport } from './fit.ts'
+import { type DnsQueryContext, HostNames, MAX_ALIASES } from './host-names.ts'
 import { lookupOf } from './lookup.ts'
 import { CLASS_IN, HEADER_BYTES, MAX_QUERY_BYTES, type Question, RCODE, readQuestion } from './message.ts'
 import { writeFormatError } from './message-writer.ts'
@@ -41,12 +41,12 @@ interface Received {
   readonly transport: Transport
   /** The cache key, if the query is cacheable. */
   readonly key: string | undefined
-  readonly asker: string
+  readonly client: string
   readonly token: string
   readonly startedMs: number
 }
 
-type Forwarded = Pick<Received, 'message' | 'transport' | 'asker'>
+type Forwarded = Pick<Received, 'message' | 'transport' | 'client'>
 
 export class Responder {
   readonly #options: ResponderOptions
@@ -55,7 +55,7 @@ export class Responder {
   readonly #recursor: Recursor
   #resolver: Resolver
   readonly #hosts: HostNames
-  readonly #pending = new FairPlaces<AbortController>(MAX_PENDING)
+  readonly #pending = new FairSlots<AbortController>(MAX_PENDING)
   #times: SampleSeries | undefined
 
   constructor(options: ResponderOptions, settings: DnsSettings) {
@@ -63,7 +63,7 @@ export class Responder {
     this.#cache = new AnswerCache(options.token ?? (() => ''))
     this.#recursor = new Recursor(options)
     this.#resolver = new Resolver(options, settings)
-    const resolve = (question: Question, asked: Asked) => this.#resolve(question, asked)
+    const resolve = (question: Question, queryContext: DnsQueryContext) => this.#resolve(question, queryContext)
     this.#hosts = new HostNames({ random: options.random, recursor: this.#recursor, resolve })
   }
 
@@ -75,13 +75,13 @@ export class Responder {
   /**
    * Responds to one DNS message.
    *
-   * @param asker - the client's address
-   * @param own - the client's own ACL token, if any
+   * @param client - the client's address
+   * @param clientToken - the client's own ACL token, if any
    * @returns undefined for messages that get no response: too short, too long, or responses themselves
    */
-  respond(message: Buffer, transport: Transport, asker = '', own = ''): Buffer | Promise<Buffer> | undefined {
+  respond(message: Buffer, transport: Transport, client = '', clientToken = ''): Buffer | Promise<Buffer> | undefined {
     const startedMs = this.#options.clock.nowMs()
-    const key = own === '' ? keyOf(message, transport) : undefined
+    const key = clientToken === '' ? keyOf(message, transport) : undefined
     const known = key === undefined ? undefined : this.#cache.answer(key, message)
     if (known !== undefined) {
       this.#answered(startedMs)
@@ -89,20 +89,20 @@ export class Responder {
     }
     const question = this.#read(message)
     if (question === undefined || Buffer.isBuffer(question)) return question
-    const token = own || (this.#options.token?.() ?? '')
-    return this.#answer(question, { message, transport, key, asker, token, startedMs })
+    const token = clientToken || (this.#options.token?.() ?? '')
+    return this.#answer(question, { message, transport, key, client, token, startedMs })
   }
 
   /**
    * Returns the cache entry of a UDP query for publishing to worker threads, or undefined if the query is not cached.
    */
-  lend(message: Buffer): LendableEntry | undefined {
+  share(message: Buffer): ShareableDnsEntry | undefined {
     const key = keyOf(message, 'udp')
-    return key === undefined ? undefined : this.#cache.lend(key)
+    return key === undefined ? undefined : this.#cache.share(key)
   }
 
   /** Counts the queries that worker threads served from their caches. */
-  answeredElsewhere(times: number): void {
+  countWorkerResponses(times: number): void {
     this.#count(0, times)
   }
 
@@ -130,30 +130,30 @@ export class Responder {
 
   #answer(
     question: Question,
-    { message, transport, key, asker, token, startedMs }: Received,
+    { message, transport, key, client, token, startedMs }: Received,
   ): Buffer | Promise<Buffer> {
     const { settings } = this.#resolver
-    const encode = (found: Resolution) => fit(question, found, transport, settings, this.#options.random)
-    const place = new AbortController()
-    const asked = { address: asker, token, signal: place.signal, aliasesLeft: MAX_ALIASES }
-    const found = this.#resolve(question, asked)
-    if (found === 'foreign') return this.#forward(question, { message, transport, asker })
+    const encode = (found: Resolution) => encodeToFit(question, found, transport, settings, this.#options.random)
+    const slot = new AbortController()
+    const queryContext = { address: client, token, signal: slot.signal, aliasesLeft: MAX_ALIASES }
+    const found = this.#resolve(question, queryContext)
+    if (found === 'foreign') return this.#forward(question, { message, transport, client })
     if (!(found instanceof Promise)) {
-      if (key !== undefined && this.#repeats.admits(key)) this.#cache.keep(key, found, () => encode(found))
+      if (key !== undefined && this.#repeats.admits(key)) this.#cache.store(key, found, () => encode(found))
       this.#answered(startedMs)
       return encode(found)
     }
-    const client = networkOf(asker)
-    this.#pending.take(client, place)?.abort()
+    const network = networkOf(client)
+    this.#pending.take(network, slot)?.abort()
     const answer = (late: Resolution) =>
-      late === NOT_OURS ? this.#forward(question, { message, transport, asker }) : encode(late)
+      late === NOT_OURS ? this.#forward(question, { message, transport, client }) : encode(late)
     return found.then(answer).finally(() => {
       this.#answered(startedMs)
-      this.#pending.leave(client, place)
+      this.#pending.leave(network, slot)
     })
   }
 
-  #resolve(question: Question, asked: Asked): Resolution | Promise<Resolution> | 'foreign' {
+  #resolve(question: Question, queryContext: DnsQueryContext): Resolution | Promise<Resolution> | 'foreign' {
     const { settings } = this.#resolver
     if (question.opcode !== 0) return resolution({ rcode: RCODE.NOTIMP, authoritative: false })
     if ((question.edns?.version ?? 0) > 0) return resolution({ rcode: RCODE.BADVERS, authoritative: false })
@@ -161,32 +161,32 @@ export class Responder {
     const lookup = lookupOf(question.labels, zone)
     if (question.class !== CLASS_IN) return resolution({ rcode: RCODE.REFUSED, authoritative: false })
     if (lookup.kind === 'foreign') return 'foreign'
-    const found = this.#resolver.resolve(question, lookup, asked)
+    const found = this.#resolver.resolve(question, lookup, queryContext)
     if (lookup.kind === 'reverse' && settings.recursors.length > 0) {
       // Forward after a failure too, so that reverse lookups of external addresses keep working while the primary is
       // unreachable.
       if (found instanceof Promise) return found.then((late) => (late.rcode === RCODE.NOERROR ? late : NOT_OURS))
       if (found.rcode === RCODE.NXDOMAIN) return 'foreign'
     }
-    const follow = (known: Resolution) => this.#hosts.follow(question, known, asked, settings)
+    const follow = (known: Resolution) => this.#hosts.follow(question, known, queryContext, settings)
     return found instanceof Promise ? found.then(follow) : follow(found)
   }
 
-  async #recurse(question: Question, { message, transport, asker }: Forwarded): Promise<Buffer> {
+  async #recurse(question: Question, { message, transport, client }: Forwarded): Promise<Buffer> {
     const { settings } = this.#resolver
-    const from = { address: asker, labels: question.labels }
-    const answer = await this.#recursor.ask(message, transport, from, settings)
+    const from = { address: client, labels: question.labels }
+    const answer = await this.#recursor.query(message, transport, from, settings)
     if (answer !== undefined) return answer
     this.#options.metrics.count('hanse.dns.recursors_failed')
     const failed = resolution({ rcode: RCODE.SERVFAIL, authoritative: false })
-    return fit(question, failed, transport, settings, this.#options.random)
+    return encodeToFit(question, failed, transport, settings, this.#options.random)
   }
 
   #forward(question: Question, forwarded: Forwarded): Buffer | Promise<Buffer> {
     const { settings } = this.#resolver
     if (settings.recursors.length > 0) return this.#recurse(question, forwarded)
     const refused = resolution({ rcode: RCODE.REFUSED, authoritative: false })
-    return fit(question, refused, forwarded.transport, settings, this.#options.random)
+    return encodeToFit(question, refused, forwarded.transport, settings, this.#options.random)
   }
 }
 

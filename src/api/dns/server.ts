@@ -3,12 +3,12 @@
  */
 import { createSocket, type RemoteInfo, type Socket as UdpSocket } from 'node:dgram'
 import { createServer, type Server, type Socket } from 'node:net'
-import { FairPlaces, messageOf, networkOf } from '#base'
+import { FairSlots, messageOf, networkOf } from '#base'
 import { limitedLogger, listenError, listeningAddress, listenOn } from '#net'
 import type { Listener } from '../http/ports.ts'
 import { Responder, type ResponderOptions } from './responder.ts'
 import { DEFAULT_DNS_SETTINGS, type DnsSettings } from './settings.ts'
-import { answerByTcp } from './tcp-connection.ts'
+import { serveDnsOverTcp } from './tcp-connection.ts'
 
 /** Maximum concurrent TCP connections. Above it, the client with the most loses its oldest. */
 export const MAX_TCP_CONNECTIONS = 1024
@@ -27,7 +27,7 @@ export class DnsServer {
   readonly #responder: Responder
   readonly #listeners = new Set<Listener>()
   readonly #udp = new Map<string, UdpSocket>()
-  readonly #connections = new FairPlaces<Socket>(MAX_TCP_CONNECTIONS)
+  readonly #connections = new FairSlots<Socket>(MAX_TCP_CONNECTIONS)
   #answeredAtOnce = 0
 
   constructor(options: DnsServerOptions) {
@@ -49,13 +49,13 @@ export class DnsServer {
     return this.#answeredAtOnce
   }
 
-  /** See Responder.lend(). */
-  lend(message: Buffer): ReturnType<Responder['lend']> {
-    return this.#responder.lend(message)
+  /** See Responder.share(). */
+  share(message: Buffer): ReturnType<Responder['share']> {
+    return this.#responder.share(message)
   }
 
-  answeredElsewhere(times: number): void {
-    this.#responder.answeredElsewhere(times)
+  countWorkerResponses(times: number): void {
+    this.#responder.countWorkerResponses(times)
   }
 
   /** Sends the response to a query that another thread has received at `host`. */
@@ -150,12 +150,12 @@ export class DnsServer {
   #onConnection(socket: Socket): void {
     const client = networkOf(socket.remoteAddress ?? '')
     socket.once('close', () => this.#connections.leave(client, socket))
-    const gone = this.#connections.take(client, socket)
-    if (gone !== undefined) {
+    const evicted = this.#connections.take(client, socket)
+    if (evicted !== undefined) {
       this.#options.metrics.count('hanse.dns.connections_closed')
-      gone.destroy()
+      evicted.destroy()
     }
-    answerByTcp(socket, this.#responder)
+    serveDnsOverTcp(socket, this.#responder)
   }
 }
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { type TestContext, test } from 'node:test'
-import { answerByTcp } from './tcp-connection.ts'
+import { serveDnsOverTcp } from './tcp-connection.ts'
 
 const QUESTIONS = 5_000
 const QUESTION = Buffer.from('\0\x0cquestion????')
@@ -19,7 +19,7 @@ async function client(context: TestContext, idleMs: number) {
   }
   const server = createServer((socket) => {
     socket.once('close', () => closed.resolve())
-    answerByTcp(socket, responder, idleMs)
+    serveDnsOverTcp(socket, responder, idleMs)
   })
   context.after(() => server.close())
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))

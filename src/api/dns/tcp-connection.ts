@@ -15,10 +15,10 @@ import type { Responder } from './responder.ts'
 const MAX_PIPELINED = 128
 export const TCP_IDLE_MS = 30_000
 /** Queries answered per connection before yielding to the event loop. */
-const QUESTIONS_PER_TURN = 16
+const QUERIES_PER_TICK = 16
 const LENGTH_BYTES = 2
 
-export function answerByTcp(socket: Socket, responder: Pick<Responder, 'respond'>, idleMs = TCP_IDLE_MS): void {
+export function serveDnsOverTcp(socket: Socket, responder: Pick<Responder, 'respond'>, idleMs = TCP_IDLE_MS): void {
   let received: Buffer = Buffer.alloc(0)
   let waiting = 0
   let turn: NodeJS.Immediate | undefined
@@ -55,7 +55,7 @@ export function answerByTcp(socket: Socket, responder: Pick<Responder, 'respond'
   const proceed = () => {
     turn = undefined
     for (let answered = 0; next(); answered++) {
-      if (answered < QUESTIONS_PER_TURN) continue
+      if (answered < QUERIES_PER_TICK) continue
       socket.pause()
       turn = setImmediate(proceed)
       return

@@ -4,8 +4,8 @@
 import { type ServerResponse, STATUS_CODES, validateHeaderName, validateHeaderValue } from 'node:http'
 import type { Socket } from 'node:net'
 import { type Clock, type Logger, messageOf } from '#base'
-import { type Answer, DEFAULT_POLICY_HEADER, type HeaderList, type Wire } from './answer.ts'
-import { MAX_ONE_PIECE_BYTES, RawAnswers } from './raw-answer.ts'
+import { type ApiResponse, DEFAULT_POLICY_HEADER, type HeaderList, type SerializedHead } from './answer.ts'
+import { MAX_SINGLE_WRITE_BYTES, RawResponseWriter } from './raw-answer.ts'
 
 /**
  * Header that a secondary adds to every response while its primary is unreachable, to signal that the data may be
@@ -14,9 +14,9 @@ import { MAX_ONE_PIECE_BYTES, RawAnswers } from './raw-answer.ts'
 export const DEGRADED_HEADER = 'X-Hanse-Degraded'
 
 /** Headers that node:http writes itself, and writes differently if the configuration also sets them. */
-const OF_CONNECTION: ReadonlySet<string> = new Set(['date', 'connection', 'keep-alive'])
+const CONNECTION_HEADERS: ReadonlySet<string> = new Set(['date', 'connection', 'keep-alive'])
 
-export interface AnswerWriterOptions {
+export interface ResponseWriterOptions {
   readonly clock: Clock
   readonly log: Logger
   readonly extraHeaders: HeaderList
@@ -30,17 +30,17 @@ export interface AnswerWriterOptions {
   readonly onPending: (response: ServerResponse) => void
 }
 
-export class AnswerWriter {
-  readonly #options: AnswerWriterOptions
-  readonly #raw: RawAnswers
+export class ResponseWriter {
+  readonly #options: ResponseWriterOptions
+  readonly #raw: RawResponseWriter
   /** Whether responses can bypass node:http. */
   readonly canWriteDirect: boolean
 
-  constructor(options: AnswerWriterOptions) {
+  constructor(options: ResponseWriterOptions) {
     this.#options = options
-    this.#raw = new RawAnswers(options.clock)
+    this.#raw = new RawResponseWriter(options.clock)
     this.canWriteDirect = !options.extraHeaders.some(
-      (text, at) => at % 2 === 0 && OF_CONNECTION.has(text.toLowerCase()),
+      (text, at) => at % 2 === 0 && CONNECTION_HEADERS.has(text.toLowerCase()),
     )
   }
 
@@ -54,9 +54,9 @@ export class AnswerWriter {
    *
    * @returns false if responses currently need extra headers
    */
-  writeAgain(answer: Answer, socket: Socket): boolean {
+  writeCached(response: ApiResponse, socket: Socket): boolean {
     if (!this.isPlain) return false
-    this.#raw.write(socket, this.headOf(answer), answer.body)
+    this.#raw.write(socket, this.headOf(response), response.body)
     return true
   }
 
@@ -65,30 +65,30 @@ export class AnswerWriter {
    *
    * @returns whether the connection stays open
    */
-  writeDirect(answer: Answer, socket: Socket): boolean {
+  writeDirect(response: ApiResponse, socket: Socket): boolean {
     const degraded = this.#options.degraded?.()
-    const isKept = !this.#options.ending()
+    const keepAlive = !this.#options.ending()
     try {
-      const head = this.headOf(answer)
+      const head = this.headOf(response)
       const whole = degraded === undefined ? head : head + headerLines([DEGRADED_HEADER, degraded])
-      this.#raw.write(socket, whole, answer.body, isKept)
+      this.#raw.write(socket, whole, response.body, keepAlive)
     } catch (thrown) {
       this.#options.log.error('failed to write an HTTP response', { error: messageOf(thrown) })
       socket.destroy()
       return false
     }
-    if (!isKept) socket.destroySoon()
-    return isKept
+    if (!keepAlive) socket.destroySoon()
+    return keepAlive
   }
 
   /** Returns a response's status line and headers, except those that node:http adds. */
-  headOf(answer: Answer): string {
-    const wire = this.#wireOf(answer)
-    wire.head ??= headText(answer.status, wire.headers)
+  headOf(response: ApiResponse): string {
+    const wire = this.#wireOf(response)
+    wire.head ??= headText(response.status, wire.headers)
     return wire.head
   }
 
-  write(answer: Answer, response: ServerResponse): void {
+  write(answer: ApiResponse, response: ServerResponse): void {
     const { headers } = this.#wireOf(answer)
     const degraded = this.#options.degraded?.()
     // Close keep-alive connections, so that clients send their next request to another server.
@@ -102,18 +102,18 @@ export class AnswerWriter {
       return
     }
     // A string body is sent in one write with the headers. Large bodies are not worth the copy.
-    if (answer.body.length <= MAX_ONE_PIECE_BYTES) response.end(answer.body.toString('latin1'), 'latin1')
+    if (answer.body.length <= MAX_SINGLE_WRITE_BYTES) response.end(answer.body.toString('latin1'), 'latin1')
     else response.end(answer.body)
     if (response.writableLength > 0) this.#options.onPending(response)
   }
 
-  #wireOf(answer: Answer): Wire {
-    if (answer.wire?.by === this) return answer.wire
-    answer.wire = { by: this, headers: this.#headersOf(answer), head: undefined }
-    return answer.wire
+  #wireOf(response: ApiResponse): SerializedHead {
+    if (response.wire?.by === this) return response.wire
+    response.wire = { by: this, headers: this.#headersOf(response), head: undefined }
+    return response.wire
   }
 
-  #headersOf({ headers, body }: Answer): string[] {
+  #headersOf({ headers, body }: ApiResponse): string[] {
     const { extraHeaders, defaultPolicy } = this.#options
     const wire = [...headers, ...extraHeaders, 'Content-Length', String(body.length)]
     const policy = wire.indexOf(DEFAULT_POLICY_HEADER)

@@ -7,15 +7,15 @@ import { jsonBytes } from './json-bytes.ts'
 /** Alternating names and values, which node:http accepts without conversion. */
 export type HeaderList = readonly string[]
 
-export interface Answer {
+export interface ApiResponse {
   readonly status: number
   readonly headers: HeaderList
   readonly body: Buffer
-  wire?: Wire
+  wire?: SerializedHead
 }
 
 /** A response's serialized headers, memoized on the first write. */
-export interface Wire {
+export interface SerializedHead {
   readonly by: object
   /** The full header list, including Content-Length. */
   readonly headers: string[]
@@ -34,28 +34,28 @@ export const API_HEADERS: HeaderList = ['Vary', 'Accept-Encoding', DEFAULT_POLIC
 
 const NO_HEADERS: HeaderList = []
 
-export function jsonAnswer(value: unknown, pretty: boolean, headers = NO_HEADERS): Answer {
-  return value === true && !pretty && headers === NO_HEADERS ? TRUE : madeOf(value, pretty, headers)
+export function jsonResponse(value: unknown, pretty: boolean, headers = NO_HEADERS): ApiResponse {
+  return value === true && !pretty && headers === NO_HEADERS ? TRUE_RESPONSE : buildJsonResponse(value, pretty, headers)
 }
 
-function madeOf(value: unknown, pretty: boolean, headers: HeaderList): Answer {
+function buildJsonResponse(value: unknown, pretty: boolean, headers: HeaderList): ApiResponse {
   return { status: 200, headers: [...API_HEADERS, ...JSON_TYPE, ...headers], body: jsonBytes(value, pretty) }
 }
 
 /** The response of most writes. It is a singleton, so that its head is serialized once. */
-const TRUE = madeOf(true, false, NO_HEADERS)
+const TRUE_RESPONSE = buildJsonResponse(true, false, NO_HEADERS)
 
 /** 200 without a body, the response to agent writes. */
-export const EMPTY_ANSWER: Answer = { status: 200, headers: [...API_HEADERS, ...JSON_TYPE], body: NO_BODY }
+export const EMPTY_RESPONSE: ApiResponse = { status: 200, headers: [...API_HEADERS, ...JSON_TYPE], body: NO_BODY }
 
-export function textAnswer(status: number, text: string, headers: HeaderList = []): Answer {
+export function textResponse(status: number, text: string, headers: HeaderList = []): ApiResponse {
   return { status, headers: [...API_HEADERS, ...TEXT_TYPE, ...headers], body: Buffer.from(text) }
 }
 
-export function bareAnswer(status: number, headers: HeaderList = []): Answer {
+export function bodylessResponse(status: number, headers: HeaderList = []): ApiResponse {
   return { status, headers: [...API_HEADERS, ...headers], body: NO_BODY }
 }
 
-export function errorAnswer(thrown: unknown, headers: HeaderList = []): Answer {
-  return textAnswer(thrown instanceof HanseError ? thrown.status : 500, messageOf(thrown), headers)
+export function errorResponse(thrown: unknown, headers: HeaderList = []): ApiResponse {
+  return textResponse(thrown instanceof HanseError ? thrown.status : 500, messageOf(thrown), headers)
 }

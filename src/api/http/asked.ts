@@ -12,20 +12,20 @@ const ENTERPRISE = [
 ].map((each) => ({ ...each, asRead: each.header.toLowerCase() }))
 
 /** Rejects namespace and partition parameters. @throws HanseError ENTERPRISE_PARAMETER */
-export function refuseEnterprise(route: Route, query: URLSearchParams, exchange: Exchange): void {
-  if (route.refuses === 'nothing') return
-  for (const { parameter, header, asRead, feature } of ENTERPRISE) {
-    if (route.refuses === 'partition' && parameter === 'ns') continue
+export function rejectEnterpriseParams(route: Route, query: URLSearchParams, exchange: Exchange): void {
+  if (route.rejectsParams === 'nothing') return
+  for (const { parameter, header, asRead: lowerCaseHeader, feature } of ENTERPRISE) {
+    if (route.rejectsParams === 'partition' && parameter === 'ns') continue
     if (query.size > 0 && query.get(parameter)) {
       throw apiError('ENTERPRISE_PARAMETER', { where: 'query parameter', name: parameter, feature })
     }
-    if (exchange.header(asRead)) {
+    if (exchange.header(lowerCaseHeader)) {
       throw apiError('ENTERPRISE_PARAMETER', { where: 'header', name: header, feature })
     }
   }
 }
 
-export class Asked implements ApiRequest {
+export class ParsedRequest implements ApiRequest {
   readonly rest: string
   readonly query: URLSearchParams
   readonly datacenter: string

@@ -10,10 +10,10 @@ import { ManualClock, Metrics, seededRandom, silentLogger, systemClock } from '#
 import { createCertificate, createCertificateAuthority, DirEntry, KVSRequest } from '#codec'
 import { kvs } from '#endpoints'
 import { eventually } from '../../../test/support/eventually.ts'
-import { ask, emptyAgent, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
+import { emptyAgent, httpRequest, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
 import { httpApi } from '../http-api.ts'
 import { ADMIT_AT } from '../repeat-filter.ts'
-import { MAX_BODY_CHUNKS, MAX_UNASKED_BODY_BYTES } from './incoming.ts'
+import { MAX_BODY_CHUNKS, MAX_UNAUTHORIZED_BODY_BYTES } from './incoming.ts'
 import type { HttpServer, HttpServerOptions } from './server.ts'
 
 let open: TwoDatacenters
@@ -77,7 +77,7 @@ test('connections that never ask are closed after their time, and keep nobody ou
     'those without a request are refused',
     () => refused('too many connections without a handshake') >= 140,
   )
-  assert.equal((await ask(port, 'GET', '/v1/status/leader')).status, 200)
+  assert.equal((await httpRequest(port, 'GET', '/v1/status/leader')).status, 200)
   const left = silent.filter((socket) => !socket.destroyed)
   clock.advance(15_000)
   await Promise.all(left.map((socket) => socket.destroyed || once(socket, 'close')))
@@ -107,13 +107,16 @@ test('one connection more than http_max_conns_per_client is told so when it asks
     socket.write(get('/v1/status/leader'))
     await until(socket, /127.10.1.1:8300/)
   }
-  const { status, headers } = await ask(port, 'GET', '/v1/status/leader')
+  const { status, headers } = await httpRequest(port, 'GET', '/v1/status/leader')
   assert.deepEqual([status, headers['connection']], [429, 'close'])
   assert.equal(refused('too many connections of this client'), 1)
   kept[0]?.write(get('/v1/status/leader'))
   await until(kept[0] ?? dial(), /200 OK/)
   kept[1]?.destroy()
-  await eventually('there is a place again', async () => (await ask(port, 'GET', '/v1/status/leader')).status === 200)
+  await eventually(
+    'there is a place again',
+    async () => (await httpRequest(port, 'GET', '/v1/status/leader')).status === 200,
+  )
 })
 
 test('requests that come before the last one is answered are answered in turn, and not more of them than allowed', async (context) => {
@@ -133,7 +136,7 @@ test('requests that come before the last one is answered are answered in turn, a
 test('a connection waits for one change at a time, and for none when it is closed', async (context) => {
   const clock = new ManualClock()
   const { dial } = await serve(context, { clock })
-  const asleep = () => open.dc1.endpoints.places.taken
+  const asleep = () => open.dc1.endpoints.waiterSlots.taken
   const before = asleep()
   const socket = dial()
   socket.write(Array.from({ length: 50 }, (_, at) => get(`/v1/kv/sleeper-${at}?index=99999&wait=5m`)).join(''))
@@ -185,13 +188,13 @@ test('who asks again and again and reads nothing is neither answered into memory
   deaf.write(get('/v1/catalog/datacenters'))
   await until(deaf, /\]/)
   deaf.pause()
-  const before = asked?.answeredAgain ?? 0
+  const before = asked?.cachedResponseCount ?? 0
   for (let times = 0; times < 50; times++) {
     deaf.write(get('/v1/kv/repeated?raw'))
     await new Promise(setImmediate)
   }
   await eventually('who does not read is refused', () => refused('an answer is not read') > 0)
-  const answers = (asked?.answeredAgain ?? 0) - before
+  const answers = (asked?.cachedResponseCount ?? 0) - before
   assert.ok(answers > 0 && answers < 30, `${answers} answers were written`)
 })
 
@@ -203,7 +206,7 @@ test('a body arrives whole though each byte comes in a chunk of its own', async 
   socket.write(Array.from(value, (byte) => `1\r\n${String.fromCharCode(byte)}\r\n`).join(''))
   socket.write('0\r\n\r\n')
   assert.match(await until(socket, /true/), /200 OK/)
-  assert.deepEqual((await ask(port, 'GET', '/v1/kv/piecemeal?raw')).body, value)
+  assert.deepEqual((await httpRequest(port, 'GET', '/v1/kv/piecemeal?raw')).body, value)
 })
 
 test('a body in more chunks than allowed is refused, and closed when it goes on, whatever was asked', async (context) => {
@@ -228,9 +231,9 @@ test('a body in more chunks than allowed is refused, and closed when it goes on,
 test('a large body is not taken from who may write nothing, announced or not', async (context) => {
   const { port, dial } = await serve(context, {}, denying)
   const path = '/v1/catalog/register'
-  const small = await ask(port, 'PUT', path, { body: ' '.repeat(MAX_UNASKED_BODY_BYTES) })
+  const small = await httpRequest(port, 'PUT', path, { body: ' '.repeat(MAX_UNAUTHORIZED_BODY_BYTES) })
   assert.equal(small.status, 400)
-  const large = await ask(port, 'PUT', path, { body: ' '.repeat(MAX_UNASKED_BODY_BYTES + 1) })
+  const large = await httpRequest(port, 'PUT', path, { body: ' '.repeat(MAX_UNAUTHORIZED_BODY_BYTES + 1) })
   assert.equal(large.status, 403)
   assert.match(large.body.toString(), /^Permission denied: a large body/)
   const unannounced = dial()
@@ -238,5 +241,5 @@ test('a large body is not taken from who may write nothing, announced or not', a
   unannounced.write(`10000\r\n${' '.repeat(0x10000)}\r\n`)
   await until(unannounced, /403 Forbidden/)
   const headers = { 'X-Consul-Token': 'there-is-none-such' }
-  assert.equal((await ask(port, 'PUT', path, { body: ' '.repeat(100_000), headers })).status, 403)
+  assert.equal((await httpRequest(port, 'PUT', path, { body: ' '.repeat(100_000), headers })).status, 403)
 })

@@ -7,7 +7,7 @@ import type { Socket } from 'node:net'
 import { type Clock, formatHostPort, type Logger, type Metrics, networkOf } from '#base'
 import { LimitedLog, MAX_PENDING_CONNECTIONS, PendingConnections } from '#net'
 import { apiError } from '../errors.ts'
-import type { Answer } from './answer.ts'
+import type { ApiResponse } from './answer.ts'
 import { KEEP_ALIVE_TIMEOUT_MS } from './raw-answer.ts'
 
 /** Consul's default for `limits.http_max_conns_per_client`. */
@@ -38,7 +38,7 @@ export const HTTP_LIMITS: HttpLimits = {
 }
 
 const { message: REFUSAL_TEXT, status: REFUSAL_STATUS } = apiError('TOO_MANY_CONNECTIONS', {})
-const REFUSAL: Answer = {
+const TOO_MANY_CONNECTIONS_RESPONSE: ApiResponse = {
   status: REFUSAL_STATUS,
   headers: ['Content-Type', 'text/plain', 'Connection', 'close'],
   body: Buffer.from(`${REFUSAL_TEXT}\n`),
@@ -69,25 +69,25 @@ export class Connections {
       limit: limits.pendingConnections,
       timeoutMs: limits.headersTimeoutMs,
       clock,
-      onRefused: (socket, reason) => this.#refused(socket, reason),
+      onRefused: (socket, reason) => this.#recordRejection(socket, reason),
     })
   }
 
   /** Tracks a newly accepted connection, before TLS. Unix sockets are exempt, since their file mode controls access. */
-  arrived(socket: Socket): void {
+  onAccept(socket: Socket): void {
     if (socket.remoteAddress !== undefined) this.#pending.add(socket)
   }
 
   /** Counts a request. @returns the error response if the client has too many connections */
-  asked(socket: Socket): Answer | undefined {
+  onRequest(socket: Socket): ApiResponse | undefined {
     // A connection is counted on its first request. Later requests cost only this check.
-    if (this.#pending.count === 0 || !this.#pending.known(socket)) return undefined
+    if (this.#pending.count === 0 || !this.#pending.markEstablished(socket)) return undefined
     const client = networkOf(socket.remoteAddress ?? '')
     const open = this.#open.get(client) ?? 0
     const { perClient } = this.#options
     if (perClient > 0 && open >= perClient) {
-      this.#refused(socket, 'too many connections from this client')
-      return REFUSAL
+      this.#recordRejection(socket, 'too many connections from this client')
+      return TOO_MANY_CONNECTIONS_RESPONSE
     }
     this.#open.set(client, open + 1)
     socket.once('close', () => {
@@ -102,10 +102,10 @@ export class Connections {
    * Defers a pipelined request until the previous response is sent, so each connection has one request in progress,
    * which is cancelled when the connection closes.
    */
-  inTurn(socket: Socket, response: ServerResponse, answer: () => void): void {
+  queuePipelined(socket: Socket, response: ServerResponse, answer: () => void): void {
     const waiting = (this.#pipelined.get(socket) ?? 0) + 1
     if (waiting > this.#options.limits.pipelined) {
-      if (!socket.destroyed) this.#refused(socket, 'too many pipelined requests')
+      if (!socket.destroyed) this.#recordRejection(socket, 'too many pipelined requests')
       socket.destroy()
       return
     }
@@ -117,26 +117,26 @@ export class Connections {
   }
 
   /** Closes the connection if the client stops reading `response`. */
-  expectReader(response: ServerResponse): void {
+  closeIfUnread(response: ServerResponse): void {
     const { socket } = response
     if (socket === null) return
     response.setTimeout(this.#options.limits.unreadTimeoutMs, () => {
       // A stream with nothing to send is also idle, and must stay open.
       if (response.writableLength === 0) return
-      this.#refused(socket, 'client is not reading the response')
+      this.#recordRejection(socket, 'client is not reading the response')
       socket.destroy()
     })
     // This must run before Node.js sets the keep-alive timeout.
     response.prependOnceListener('finish', () => socket.setTimeout(0))
   }
 
-  /** Like `expectReader()`, for a response that bypassed node:http. */
-  expectTaken(socket: Socket): void {
+  /** Like `closeIfUnread()`, for a response that bypassed node:http. */
+  closeIfUndrained(socket: Socket): void {
     // Below the high-water mark Node.js emits no 'drain', and every connection may buffer that much.
     if (!socket.writableNeedDrain) return
     const { unreadTimeoutMs } = this.#options.limits
     const onTimeout = () => {
-      this.#refused(socket, 'client is not reading the response')
+      this.#recordRejection(socket, 'client is not reading the response')
       socket.destroy()
     }
     socket.setTimeout(unreadTimeoutMs, onTimeout)
@@ -147,7 +147,7 @@ export class Connections {
     })
   }
 
-  #refused(socket: Socket, reason: string): void {
+  #recordRejection(socket: Socket, reason: string): void {
     this.#options.metrics.count('hanse.http.connections_refused', 1, { reason })
     const from = formatHostPort(socket.remoteAddress ?? 'unknown', socket.remotePort ?? 0)
     this.#log.warn(reason, 'connection closed', { from, reason })

@@ -13,7 +13,7 @@ import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { apiError } from '../errors.ts'
 import { ADMIT_AT } from '../repeat-filter.ts'
-import { type Answer, jsonAnswer, textAnswer } from './answer.ts'
+import { type ApiResponse, jsonResponse, textResponse } from './answer.ts'
 import { KEEP_ALIVE_TIMEOUT_MS } from './raw-answer.ts'
 import { get, open, put } from './raw-client-fixture.ts'
 import type { ReadCaller } from './read-plan.ts'
@@ -39,7 +39,7 @@ function watchReads(context: TestContext): { count: number; socket: Socket | und
 /** Requests for `/wait/…` as they arrive, each with what answers it. */
 interface Waiting {
   readonly request: ApiRequest
-  readonly answer: (answer: Answer) => void
+  readonly answer: (answer: ApiResponse) => void
 }
 
 async function serve(context: TestContext, options: Partial<HttpServerOptions> = {}) {
@@ -52,13 +52,13 @@ async function serve(context: TestContext, options: Partial<HttpServerOptions> =
         arrivals.shift()?.()
       }),
   )
-  const echo = call(async (request) => textAnswer(200, (await request.body(1_000)).toString()))
-  const length = call(async (request) => textAnswer(200, `${(await request.body(100_000)).length}`))
+  const echo = call(async (request) => textResponse(200, (await request.body(1_000)).toString()))
+  const length = call(async (request) => textResponse(200, `${(await request.body(100_000)).length}`))
   const fail = call(() => {
     throw apiError('BAD_PARAMETER', { text: 'no' })
   })
   const header = call((request) =>
-    textAnswer(200, 'x', ['X-Said', request.header('X-Say') ?? '', 'X-Text', request.rest]),
+    textResponse(200, 'x', ['X-Said', request.header('X-Say') ?? '', 'X-Text', request.rest]),
   )
   const routes: readonly Route[] = [
     { pattern: '/wait/', methods: { GET: wait, PUT: wait } },
@@ -66,7 +66,7 @@ async function serve(context: TestContext, options: Partial<HttpServerOptions> =
     { pattern: '/length', methods: { PUT: length } },
     { pattern: '/fail', methods: { PUT: fail } },
     { pattern: '/header/', methods: { GET: header } },
-    { pattern: '/large', methods: { GET: call(() => jsonAnswer('x'.repeat(100_000), false)) } },
+    { pattern: '/large', methods: { GET: call(() => jsonResponse('x'.repeat(100_000), false)) } },
   ]
   const base = { clock: systemClock, random: seededRandom(1), log: silentLogger, metrics: new Metrics() }
   const server = new HttpServer({ ...base, routes, ...options })
@@ -160,24 +160,24 @@ test('what is sent before an answer waits for it, however much it is', async (co
   client.socket.write(put('/wait/large', large))
   await new Promise((resolve) => setTimeout(resolve, 30))
   assert.equal(waiting.length, 0)
-  first.answer(textAnswer(200, 'first'))
+  first.answer(textResponse(200, 'first'))
   assert.equal((await client.next()).body, 'first')
   const second = await next()
   assert.equal(second.request.rest, 'second')
-  second.answer(textAnswer(200, 'second'))
+  second.answer(textResponse(200, 'second'))
   assert.equal((await client.next()).body, 'second')
   for (const body of bodies) assert.equal((await client.next()).body, body)
   const last = await next()
   assert.equal((await last.request.body(1_000_000)).toString(), large)
-  last.answer(textAnswer(200, 'last'))
+  last.answer(textResponse(200, 'last'))
   assert.equal((await client.next()).body, 'last')
 })
 
 test('what waits for an answer is not read by whoever brings that, but after it', async (context) => {
   const callers: ReadCaller[] = []
   const plan = {
-    again: () => undefined,
-    lend: () => undefined,
+    cachedResponse: () => undefined,
+    share: () => undefined,
     serve: (_: boolean, caller: ReadCaller) => void callers.push(caller),
     heldBytes: 0,
   }
@@ -190,11 +190,11 @@ test('what waits for an answer is not read by whoever brings that, but after it'
     await new Promise((resolve) => setTimeout(resolve, 50))
   }
   assert.equal(callers.length, 1)
-  callers[0]?.deliver(textAnswer(200, 'first'))
+  callers[0]?.deliver(textResponse(200, 'first'))
   assert.equal(callers.length, 1)
   assert.equal((await client.next()).body, 'first')
   assert.equal(callers.length, 2)
-  callers[1]?.deliver(textAnswer(200, 'second'))
+  callers[1]?.deliver(textResponse(200, 'second'))
   assert.equal((await client.next()).body, 'second')
 })
 
@@ -223,11 +223,11 @@ test('beside a write under way, further ones begin once all is read; reads and a
     waiting.map(({ request }) => request.rest),
     ['read'],
   )
-  for (const { request, answer } of [await next(), await next(), busy]) answer(textAnswer(200, request.rest))
+  for (const { request, answer } of [await next(), await next(), busy]) answer(textResponse(200, request.rest))
   assert.deepEqual([(await one.next()).body, (await other.next()).body], ['write', 'read'])
   arrive(one.theirs, put('/wait/alone', 'x'))
   assert.equal(waiting.length, 1)
-  waiting[0]?.answer(textAnswer(200, ''))
+  waiting[0]?.answer(textResponse(200, ''))
 })
 
 test('what follows a write that waits for others comes after it, however it is cut', async (context) => {
@@ -235,7 +235,7 @@ test('what follows a write that waits for others comes after it, however it is c
   const text = put('/echo', 'first') + put('/echo', 'second')
   for (const piece of [text.slice(0, 20), text.slice(20, -3), text.slice(-3)]) arrive(one.theirs, piece)
   assert.deepEqual([(await one.next()).body, (await one.next()).body], ['first', 'second'])
-  busy.answer(textAnswer(200, ''))
+  busy.answer(textResponse(200, ''))
 })
 
 test('a write that waits for others is answered though the end of TLS comes with it', async (context) => {
@@ -252,7 +252,7 @@ test('a write that waits for others is answered though the end of TLS comes with
     socket.end(put('/length', body))
     assert.equal((await allOf(socket)).split('\r\n\r\n')[1], `${body.length}`)
   }
-  busy.answer(textAnswer(200, ''))
+  busy.answer(textResponse(200, ''))
 })
 
 test('a connection whose write waits for others is not idle', async (context) => {
@@ -260,7 +260,7 @@ test('a connection whose write waits for others is not idle', async (context) =>
   arrive(one.theirs, put('/echo', 'in time'))
   one.theirs.emit('timeout')
   assert.equal((await one.next()).body, 'in time')
-  busy.answer(textAnswer(200, ''))
+  busy.answer(textResponse(200, ''))
 })
 
 test('a server that ends answers a write that waits for others, and does not wait for one that is gone', async (context) => {
@@ -268,7 +268,7 @@ test('a server that ends answers a write that waits for others, and does not wai
   arrive(one.theirs, put('/echo', 'late'))
   arrive(other.theirs, put('/wait/gone', 'x'))
   other.theirs.destroy()
-  busy.answer(textAnswer(200, ''))
+  busy.answer(textResponse(200, ''))
   // The answer above is written now, so that nothing else is due.
   await Promise.resolve()
   const startedMs = systemClock.nowMs()
@@ -289,7 +289,7 @@ test('who leaves before the answer aborts its request, by ending the connection 
       if (asksMore) client.socket.write(get('/wait/b'))
       leave(client.socket)
       await once(signal, 'abort')
-      answer(textAnswer(200, 'too late'))
+      answer(textResponse(200, 'too late'))
       const other = await opened(context, port)
       assert.equal((await other.ask(put('/echo', 'x'))).body, 'x')
     }
@@ -302,7 +302,7 @@ test('the signal of an answered request is not aborted when its connection ends'
   client.socket.write(get('/wait/a'))
   const { request, answer } = await next()
   const { signal } = request
-  answer(textAnswer(200, 'x'))
+  answer(textResponse(200, 'x'))
   await client.next()
   client.socket.write(get('/wait/b'))
   const second = await next()
@@ -318,7 +318,7 @@ test('the time for which an idle connection is kept ends none that waits for an 
   client.socket.write(get('/wait/a'))
   const { answer } = await next()
   reads.socket?.emit('timeout')
-  answer(textAnswer(200, 'late'))
+  answer(textResponse(200, 'late'))
   assert.equal((await client.next()).body, 'late')
   reads.socket?.emit('timeout')
   await once(client.socket, 'close')
@@ -337,14 +337,14 @@ test('who ends a connection, but leaves unread what came before, is closed in ti
   while (socket.writableLength === 0) {
     client.write(get('/wait/a'))
     const { answer } = await next()
-    answer(textAnswer(200, 'x'.repeat(50_000)))
+    answer(textResponse(200, 'x'.repeat(50_000)))
     await new Promise(setImmediate)
   }
   client.write(get('/wait/b'))
   const { answer } = await next()
   client.end()
   await once(socket, 'end')
-  answer(textAnswer(200, 'late'))
+  answer(textResponse(200, 'late'))
   await new Promise(setImmediate)
   assert.deepEqual([reads.count, socket.destroyed, socket.timeout], [1, false, KEEP_ALIVE_TIMEOUT_MS])
   socket.emit('timeout')
@@ -363,10 +363,10 @@ test('who has passed a connection on is told when it is free', async (context) =
   const first = await next()
   client.socket.write(get('/wait/b'))
   await new Promise((resolve) => setTimeout(resolve, 20))
-  first.answer(textAnswer(200, 'a'))
+  first.answer(textResponse(200, 'a'))
   const second = await next()
   assert.equal(answered, 1)
-  second.answer(textAnswer(200, 'b'))
+  second.answer(textResponse(200, 'b'))
   for (const text of ['a', 'b']) assert.equal((await client.next()).body, text)
   assert.equal(answered, 2)
 })
@@ -381,7 +381,7 @@ test('a server that ends answers what was asked, says that the connection ends, 
   client.socket.write(put('/wait/more', 'x'))
   // Longer than reads may take: writes may not be cut off.
   await new Promise((resolve) => setTimeout(resolve, 700))
-  write.answer(jsonAnswer('x'.repeat(3_000_000), false))
+  write.answer(jsonResponse('x'.repeat(3_000_000), false))
   const { head, body } = await client.next()
   assert.match(head, /\r\nConnection: close$/)
   assert.equal(body.length, 3_000_002)
@@ -395,7 +395,7 @@ test('a server that ends cuts off no answer that is still being read, whoever ha
   const first = await open(port)
   context.after(() => first.socket.destroy())
   const later = await opened(context, port)
-  const large = jsonAnswer('x'.repeat(6_000_000), false)
+  const large = jsonResponse('x'.repeat(6_000_000), false)
   for (const { socket } of [first, later]) socket.write(put('/wait/a', 'x'))
   const waiting = [await next(), await next()]
   const closed = server.close()
@@ -409,7 +409,7 @@ test('a server that ends cuts off no answer that is still being read, whoever ha
 
 test('a server that ends cuts off no answer that was written before and is still being read', async (context) => {
   const { port, server, next } = await serve(context)
-  const large = jsonAnswer('x'.repeat(12_000_000), false)
+  const large = jsonResponse('x'.repeat(12_000_000), false)
   const socket = connect(port, '127.0.0.1')
   context.after(() => socket.destroy())
   socket.write(get('/none'))

@@ -3,17 +3,17 @@
  */
 import type { Socket } from 'node:net'
 import type { Clock, HanseError } from '#base'
-import type { Answer } from './answer.ts'
+import type { ApiResponse } from './answer.ts'
 import { Exchange } from './exchange.ts'
-import { holdEnd } from './held-end.ts'
-import type { KnownRequest } from './known-requests.ts'
+import { deferHalfClose } from './held-end.ts'
+import type { CachedRequest } from './known-requests.ts'
 import { KEEP_ALIVE_TIMEOUT_MS } from './raw-answer.ts'
 import type { WholeRequest } from './whole-request.ts'
 
 export interface DirectOptions {
   readonly clock: Clock
   /** Writes a response. @returns whether the connection stays open */
-  readonly write: (answer: Answer, socket: Socket) => boolean
+  readonly write: (response: ApiResponse, socket: Socket) => boolean
 }
 
 export class DirectExchange extends Exchange {
@@ -24,8 +24,8 @@ export class DirectExchange extends Exchange {
   #state: 'due' | 'answered' | 'last' | 'left' = 'due'
   #onGone: (() => void)[] = []
   /** The request cache entry, if an identical request can be served the same way. */
-  known: KnownRequest | undefined
-  onAnswered: (() => void) | undefined
+  known: CachedRequest | undefined
+  onResponded: (() => void) | undefined
 
   constructor(request: WholeRequest, socket: Socket, options: DirectOptions) {
     super(options.clock)
@@ -34,11 +34,11 @@ export class DirectExchange extends Exchange {
     this.#options = options
   }
 
-  get isAnswered(): boolean {
+  get hasResponded(): boolean {
     return this.#state === 'answered'
   }
 
-  get isDue(): boolean {
+  get isPending(): boolean {
     return this.#state === 'due'
   }
 
@@ -74,11 +74,11 @@ export class DirectExchange extends Exchange {
     else if (this.#state === 'left') callback()
   }
 
-  stayFor(work: Promise<unknown>): void {
-    holdEnd(this.#socket, work)
+  deferHalfCloseFor(work: Promise<unknown>): void {
+    deferHalfClose(this.#socket, work)
   }
 
-  answeredBy(known: KnownRequest): void {
+  cacheAs(known: CachedRequest): void {
     this.known = known
   }
 
@@ -89,11 +89,11 @@ export class DirectExchange extends Exchange {
     for (const callback of this.#onGone) callback()
   }
 
-  protected write(answer: Answer): void {
+  protected write(response: ApiResponse): void {
     if (this.#state !== 'due') return
     // A client that has closed the connection gets no response, as with node:http.
-    this.#state = this.#socket.writable && this.#options.write(answer, this.#socket) ? 'answered' : 'last'
-    if (this.#state === 'answered') this.onAnswered?.()
+    this.#state = this.#socket.writable && this.#options.write(response, this.#socket) ? 'answered' : 'last'
+    if (this.#state === 'answered') this.onResponded?.()
     // The connection closes once the client has read all pending output, or after the keep-alive timeout.
     else this.#socket.setTimeout(KEEP_ALIVE_TIMEOUT_MS)
   }

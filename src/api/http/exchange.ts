@@ -2,8 +2,8 @@
  * One HTTP request and its response, abstracted over node:http (incoming.ts) and the fast path (direct.ts).
  */
 import type { Clock, HanseError } from '#base'
-import type { Answer } from './answer.ts'
-import type { KnownRequest } from './known-requests.ts'
+import type { ApiResponse } from './answer.ts'
+import type { CachedRequest } from './known-requests.ts'
 import type { ReadCaller } from './read-plan.ts'
 import type { RequestTimes } from './request-times.ts'
 
@@ -33,7 +33,7 @@ export abstract class Exchange implements ReadCaller {
   /**
    * Reads the body.
    *
-   * @param allowLarge - called before more than MAX_UNASKED_BODY_BYTES are read; its error rejects the body
+   * @param allowLarge - called before more than MAX_UNAUTHORIZED_BODY_BYTES are read; its error rejects the body
    */
   abstract body(
     limitBytes: number,
@@ -46,13 +46,13 @@ export abstract class Exchange implements ReadCaller {
 
   abstract onGone(callback: () => void): void
 
-  abstract stayFor(work: Promise<unknown>): void
+  abstract deferHalfCloseFor(work: Promise<unknown>): void
 
   /** Writes the response, unless it was already sent or the client is gone. */
-  protected abstract write(answer: Answer): void
+  protected abstract write(response: ApiResponse): void
 
   /** Records how the response was produced, so that an identical request can skip parsing. */
-  abstract answeredBy(known: KnownRequest): void
+  abstract cacheAs(known: CachedRequest): void
 
   /** Whether the client accepts gzip. */
   get gzip(): boolean {
@@ -68,8 +68,8 @@ export abstract class Exchange implements ReadCaller {
     return this.#controller.signal
   }
 
-  deliver(answer: Answer): void {
+  deliver(response: ApiResponse): void {
     this.times?.add(this.#clock.nowMs() - this.#startedMs)
-    this.write(answer)
+    this.write(response)
   }
 }

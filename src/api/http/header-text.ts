@@ -5,15 +5,15 @@ import { validateHeaderName } from 'node:http'
 import type { HeaderList } from './answer.ts'
 
 /** Control characters and characters outside Latin-1. */
-const NOT_IN_HEADERS = /[^\t\x20-\x7e\x80-\xff]/gu
+const INVALID_HEADER_CHARACTERS = /[^\t\x20-\x7e\x80-\xff]/gu
 
 /** Replaces characters that are invalid in a header with "?". */
 export function headerText(text: string): string {
-  return text.replace(NOT_IN_HEADERS, '?')
+  return text.replace(INVALID_HEADER_CHARACTERS, '?')
 }
 
 /** Message framing headers, which the configuration may not set. */
-const OF_END: ReadonlySet<string> = new Set(['content-length', 'transfer-encoding', 'trailer'])
+const FRAMING_HEADERS: ReadonlySet<string> = new Set(['content-length', 'transfer-encoding', 'trailer'])
 
 /**
  * Sanitizes the configured response headers: encodes values as UTF-8, replaces line breaks with spaces and drops
@@ -21,8 +21,8 @@ const OF_END: ReadonlySet<string> = new Set(['content-length', 'transfer-encodin
  */
 export function configuredHeaders(headers: Readonly<Record<string, string>>): HeaderList {
   return Object.entries(headers).flatMap(([name, value]) => {
-    if (OF_END.has(name.toLowerCase()) || !isName(name)) return []
-    return [name, Buffer.from(value).toString('latin1').replace(NOT_IN_HEADERS, ' ')]
+    if (FRAMING_HEADERS.has(name.toLowerCase()) || !isName(name)) return []
+    return [name, Buffer.from(value).toString('latin1').replace(INVALID_HEADER_CHARACTERS, ' ')]
   })
 }
 

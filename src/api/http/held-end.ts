@@ -4,26 +4,26 @@
  */
 import type { Socket } from 'node:net'
 
-const ends = new WeakMap<Socket, HeldEnd>()
+const halfCloses = new WeakMap<Socket, DeferredHalfClose>()
 
 /** Defers the client's half-close until `work` has settled and its immediate response is written. */
-export function holdEnd(socket: Socket, work: Promise<unknown>): void {
-  const end = endOf(socket)
+export function deferHalfClose(socket: Socket, work: Promise<unknown>): void {
+  const end = halfCloseOf(socket)
   const release = () => void setImmediate(() => end.release())
   end.hold()
   work.then(release, release)
 }
 
-export function endOf(socket: Socket): HeldEnd {
-  const known = ends.get(socket)
+export function halfCloseOf(socket: Socket): DeferredHalfClose {
+  const known = halfCloses.get(socket)
   if (known !== undefined) return known
-  const end = new HeldEnd(socket)
-  ends.set(socket, end)
+  const end = new DeferredHalfClose(socket)
+  halfCloses.set(socket, end)
   return end
 }
 
 /** A client's half-close, which is passed to node:http once every `hold()` has been matched by a `release()`. */
-class HeldEnd {
+class DeferredHalfClose {
   readonly #socket: Socket
   readonly #listeners: (() => void)[]
   #holds = 0

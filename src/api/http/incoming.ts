@@ -6,13 +6,13 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Clock, HanseError } from '#base'
 import { CollectedBytes } from '#net'
 import { apiError } from '../errors.ts'
-import type { Answer } from './answer.ts'
+import type { ApiResponse } from './answer.ts'
 import { Exchange } from './exchange.ts'
-import { holdEnd } from './held-end.ts'
-import type { KnownRequest } from './known-requests.ts'
+import { deferHalfClose } from './held-end.ts'
+import type { CachedRequest } from './known-requests.ts'
 
 /** A larger body is accepted only from a token with some write permission. */
-export const MAX_UNASKED_BODY_BYTES = 32 * 1024
+export const MAX_UNAUTHORIZED_BODY_BYTES = 32 * 1024
 
 /** Maximum chunks per body. Even a one-byte chunk costs as much as several hundred bytes. */
 export const MAX_BODY_CHUNKS = 8_192
@@ -22,8 +22,8 @@ const MAX_DROPPED_CHUNKS = 1_024
 
 export interface IncomingOptions {
   readonly clock: Clock
-  readonly write: (answer: Answer, response: ServerResponse) => void
-  readonly answeredBy: (response: ServerResponse, known: KnownRequest) => void
+  readonly write: (answer: ApiResponse, response: ServerResponse) => void
+  readonly answeredBy: (response: ServerResponse, known: CachedRequest) => void
 }
 
 /** A request that node:http parsed and will write the response for. */
@@ -63,30 +63,30 @@ export class Incoming extends Exchange {
   async body(limitBytes: number, tooLarge: (size: number) => HanseError, allowLarge: () => Promise<void>) {
     const announced = Number(this.request.headers['content-length'] ?? 0)
     if (announced > limitBytes) throw tooLarge(announced)
-    if (announced <= MAX_UNASKED_BODY_BYTES) return readBody(this.request, limitBytes, tooLarge, allowLarge)
+    if (announced <= MAX_UNAUTHORIZED_BODY_BYTES) return readBody(this.request, limitBytes, tooLarge, allowLarge)
     await allowLarge()
     return readBody(this.request, limitBytes, tooLarge)
   }
 
   onGone(callback: () => void): void {
     const { response } = this
-    const tell = () => {
+    const notify = () => {
       if (!response.writableFinished) callback()
     }
     // The response is destroyed if it has finished or the client has already disconnected.
-    if (response.destroyed) tell()
-    else response.on('close', tell)
+    if (response.destroyed) notify()
+    else response.on('close', notify)
   }
 
-  stayFor(work: Promise<unknown>): void {
-    holdEnd(this.request.socket, work)
+  deferHalfCloseFor(work: Promise<unknown>): void {
+    deferHalfClose(this.request.socket, work)
   }
 
-  answeredBy(known: KnownRequest): void {
+  cacheAs(known: CachedRequest): void {
     this.#options.answeredBy(this.response, known)
   }
 
-  protected write(answer: Answer): void {
+  protected write(answer: ApiResponse): void {
     const { request, response } = this
     // node:http discards the rest of a Content-Length body by itself, so that the connection can be reused.
     if (!request.complete && request.headers['transfer-encoding'] !== undefined) dropRest(request)
@@ -109,7 +109,7 @@ function dropRest(request: IncomingMessage): void {
 /**
  * Reads a body up to a limit. Excess data are discarded, so that the response still reaches the client.
  *
- * @param whenLarge - called once before more than MAX_UNASKED_BODY_BYTES are read; its error rejects the body
+ * @param whenLarge - called once before more than MAX_UNAUTHORIZED_BODY_BYTES are read; its error rejects the body
  */
 function readBody(
   request: IncomingMessage,
@@ -121,7 +121,7 @@ function readBody(
     const body = new CollectedBytes()
     let size = 0
     let chunks = 0
-    let ask = whenLarge
+    let authorize = whenLarge
     const drop = (error: unknown) => {
       size = Number.POSITIVE_INFINITY
       body.clear()
@@ -138,12 +138,12 @@ function readBody(
         return
       }
       body.add(chunk)
-      if (ask === undefined || size <= MAX_UNASKED_BODY_BYTES) return
+      if (authorize === undefined || size <= MAX_UNAUTHORIZED_BODY_BYTES) return
       request.pause()
-      ask()
+      authorize()
         .catch(drop)
         .finally(() => request.resume())
-      ask = undefined
+      authorize = undefined
     })
     request.on('end', () => resolve(body.bytes()))
     // node:http emits an error when the client disconnects, which is not a server failure.

@@ -9,9 +9,9 @@ import type { ReadPlan } from './read-plan.ts'
 import type { RequestTimes } from './request-times.ts'
 
 /** Maximum cached requests. The oldest is evicted first. */
-export const MAX_KNOWN_REQUESTS = 8192
+export const MAX_CACHED_REQUESTS = 8192
 /** Longer requests are not cached. */
-const MAX_KNOWN_BYTES = 2048
+const MAX_CACHEABLE_BYTES = 2048
 const [FIRST_OF_GET = 0] = Buffer.from('G')
 /** Memory for the cached requests and their plans, without response bodies. */
 export const MAX_REQUEST_BYTES = 16 * 1024 * 1024
@@ -20,7 +20,7 @@ export const MAX_HELD_BYTES = 64 * 1024 * 1024
 /** Approximate size of a plan with its arguments and response headers. */
 const PLAN_BYTES = 1_536
 
-export interface KnownRequest {
+export interface CachedRequest {
   readonly plan: ReadPlan
   readonly times: RequestTimes
   readonly gzip: boolean
@@ -29,12 +29,12 @@ export interface KnownRequest {
 }
 
 /** Returns the cache key for the first chunk of a request, or an empty string if the request is not cacheable. */
-export function knownText(chunk: Buffer): string {
-  return chunk[0] === FIRST_OF_GET && chunk.length <= MAX_KNOWN_BYTES ? chunk.toString('latin1') : ''
+export function requestCacheKey(chunk: Buffer): string {
+  return chunk[0] === FIRST_OF_GET && chunk.length <= MAX_CACHEABLE_BYTES ? chunk.toString('latin1') : ''
 }
 
 interface Entry {
-  readonly request: KnownRequest
+  readonly request: CachedRequest
   /** Requests that differ only in headers share a body, which is counted for each of them. */
   readonly heldBytes: number
 }
@@ -45,33 +45,33 @@ const requestBytes = (bytes: string): number => 2 * bytes.length + PLAN_BYTES
 /** A blocking query is never cached. */
 export const isCacheable = (bytes: string): boolean => !bytes.slice(0, bytes.indexOf('\r')).includes('index=')
 
-export class KnownRequests {
-  readonly #known = new Map<string, Entry>()
+export class RequestCache {
+  readonly #entries = new Map<string, Entry>()
   #requestBytes = 0
   #heldBytes = 0
 
   get size(): number {
-    return this.#known.size
+    return this.#entries.size
   }
 
-  get(bytes: string): KnownRequest | undefined {
-    return this.#known.get(bytes)?.request
+  get(bytes: string): CachedRequest | undefined {
+    return this.#entries.get(bytes)?.request
   }
 
   /**
    * Caches a request and evicts the oldest ones beyond the limits. Call it whenever the plan has produced a new
    * response.
    */
-  keep(bytes: string, request: KnownRequest): void {
+  store(bytes: string, request: CachedRequest): void {
     if (!isCacheable(bytes)) return
     this.#drop(bytes)
     const { heldBytes } = request.plan
     if (heldBytes > MAX_HELD_BYTES) return
-    this.#known.set(bytes, { request, heldBytes })
+    this.#entries.set(bytes, { request, heldBytes })
     this.#requestBytes += requestBytes(bytes)
     this.#heldBytes += heldBytes
     if (!this.#isOverLimit) return
-    for (const oldest of this.#known.keys()) {
+    for (const oldest of this.#entries.keys()) {
       this.#drop(oldest)
       if (!this.#isOverLimit) return
     }
@@ -79,16 +79,16 @@ export class KnownRequests {
 
   get #isOverLimit(): boolean {
     return (
-      this.#known.size > MAX_KNOWN_REQUESTS ||
+      this.#entries.size > MAX_CACHED_REQUESTS ||
       this.#requestBytes > MAX_REQUEST_BYTES ||
       this.#heldBytes > MAX_HELD_BYTES
     )
   }
 
   #drop(bytes: string): void {
-    const entry = this.#known.get(bytes)
+    const entry = this.#entries.get(bytes)
     if (entry === undefined) return
-    this.#known.delete(bytes)
+    this.#entries.delete(bytes)
     this.#requestBytes -= requestBytes(bytes)
     this.#heldBytes -= entry.heldBytes
   }

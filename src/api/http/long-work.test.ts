@@ -8,10 +8,10 @@ import { connect as connectTls } from 'node:tls'
 import { gunzipSync } from 'node:zlib'
 import { type Clock, ManualClock, seededRandom, systemClock } from '#base'
 import { createCertificate, createCertificateAuthority, DirEntry } from '#codec'
-import { ask, serveApi, twoDatacenters } from '../fixture.ts'
+import { httpRequest, serveApi, twoDatacenters } from '../fixture.ts'
 import { GZIP_STEP_BYTES, gzipInSteps } from './gzip.ts'
 import { jsonBytes, jsonListBytes, STEP_ITEMS } from './json-bytes.ts'
-import { LongWork, MAX_PAUSED, MOMENT_MS, type Steps } from './long-work.ts'
+import { MAX_PAUSED, type Steps, TIME_SLICE_MS, TimeSlicer } from './long-work.ts'
 import { get } from './raw-client-fixture.ts'
 
 /** A clock by which each step takes a whole moment. */
@@ -22,7 +22,7 @@ function slowClock(): Clock {
     after: (delayMs, task) => systemClock.after(delayMs, task),
     every: (periodMs, task) => systemClock.every(periodMs, task),
     nowMs: () => {
-      nowMs += MOMENT_MS
+      nowMs += TIME_SLICE_MS
       return nowMs
     },
   }
@@ -35,11 +35,11 @@ function* counting(name: string, steps: number, ended: string[] = []): Steps<str
 }
 
 test('work that is over within a moment is there at once', () => {
-  assert.equal(new LongWork(new ManualClock()).run(counting('short', 1_000)), 'short')
+  assert.equal(new TimeSlicer(new ManualClock()).run(counting('short', 1_000)), 'short')
 })
 
 test('short work does not wait behind long work, nor long work for ever behind short work', async () => {
-  const work = new LongWork(slowClock())
+  const work = new TimeSlicer(slowClock())
   const ended: string[] = []
   const long = work.run(counting('long', 50, ended))
   for (let count = 0; count < 100 && !ended.includes('long'); count++) await work.run(counting('short', 2, ended))
@@ -49,7 +49,7 @@ test('short work does not wait behind long work, nor long work for ever behind s
 })
 
 test('work that fails after a pause fails alone', async () => {
-  const work = new LongWork(slowClock())
+  const work = new TimeSlicer(slowClock())
   function* failing(): Steps<never> {
     yield 1
     throw new Error('too long')
@@ -60,7 +60,7 @@ test('work that fails after a pause fails alone', async () => {
 })
 
 test('only so much work is half done at a time', async () => {
-  const work = new LongWork(slowClock())
+  const work = new TimeSlicer(slowClock())
   const paused = Array.from({ length: MAX_PAUSED }, () => work.run(counting('paused', 3)))
   assert.ok(paused.every((each) => each instanceof Promise))
   assert.equal(work.run(counting('further', 3)), 'further')
@@ -69,7 +69,7 @@ test('only so much work is half done at a time', async () => {
 
 test('a list in steps has the bytes of one that is written at once, whatever its length and items', async () => {
   const random = seededRandom(1)
-  const work = new LongWork(slowClock())
+  const work = new TimeSlicer(slowClock())
   const values = [null, '', '<ä>\u2028]', [], {}, { a: [1, { b: ']\n' }] }, 1.5]
   for (let length = 0; length <= 3 * STEP_ITEMS + 1; length++) {
     const items = Array.from({ length }, () => values[random.int(values.length)])
@@ -83,7 +83,7 @@ test('a list in steps has the bytes of one that is written at once, whatever its
 })
 
 test('a body that is zipped in steps unzips to the same bytes', async () => {
-  const work = new LongWork(slowClock())
+  const work = new TimeSlicer(slowClock())
   const text = Buffer.from(
     seededRandom(2)
       .bytes(2 * GZIP_STEP_BYTES)
@@ -126,7 +126,7 @@ test('a long list holds up no write, and shows the data of the moment at which i
       resolve()
       return toJson(entry)
     })
-    const listing = ask(server.port, 'GET', `/v1/kv/list?recurse${query}`, {
+    const listing = httpRequest(server.port, 'GET', `/v1/kv/list?recurse${query}`, {
       headers: isZipped ? { 'Accept-Encoding': 'gzip' } : {},
     })
     await begun

@@ -8,7 +8,7 @@ import type { Clock } from '#base'
 export type Steps<T> = Generator<number, T, undefined>
 
 /** How long work runs before it yields to the event loop. */
-export const MOMENT_MS = 4
+export const TIME_SLICE_MS = 4
 /**
  * Maximum paused tasks, since each holds its partial output. Further tasks run to completion synchronously, which
  * applies backpressure to their clients.
@@ -21,11 +21,11 @@ interface Paused {
   resume(): boolean
 }
 
-export class LongWork {
+export class TimeSlicer {
   readonly #clock: Clock
   /** Oldest first. */
   readonly #paused: Paused[] = []
-  #isTurnOfOldest = false
+  #oldestIsNext = false
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -35,14 +35,14 @@ export class LongWork {
    * Runs the work and returns its result, synchronously if it fits in one slice. @throws errors from the first slice
    */
   run<T>(steps: Steps<T>): T | Promise<T> {
-    const first = this.#advance(steps, this.#paused.length < MAX_PAUSED ? MOMENT_MS : Number.POSITIVE_INFINITY)
+    const first = this.#advance(steps, this.#paused.length < MAX_PAUSED ? TIME_SLICE_MS : Number.POSITIVE_INFINITY)
     if (first.done) return first.value
     const { promise, resolve, reject } = Promise.withResolvers<T>()
     const paused: Paused = {
       left: first.value,
       resume: () => {
         try {
-          const step = this.#advance(steps, MOMENT_MS)
+          const step = this.#advance(steps, TIME_SLICE_MS)
           if (step.done) resolve(step.value)
           else paused.left = step.value
           return step.done === true
@@ -52,7 +52,7 @@ export class LongWork {
         }
       },
     }
-    if (this.#paused.push(paused) === 1) setImmediate(() => this.#turn())
+    if (this.#paused.push(paused) === 1) setImmediate(() => this.#runSlice())
     return promise
   }
 
@@ -67,11 +67,11 @@ export class LongWork {
    * Alternates between the shortest and the oldest task, so that short tasks do not wait behind long ones, none
    * starves, and few are half done at once.
    */
-  #turn(): void {
-    this.#isTurnOfOldest = !this.#isTurnOfOldest
-    const next = this.#paused.reduce((best, each) => (!this.#isTurnOfOldest && each.left < best.left ? each : best))
+  #runSlice(): void {
+    this.#oldestIsNext = !this.#oldestIsNext
+    const next = this.#paused.reduce((best, each) => (!this.#oldestIsNext && each.left < best.left ? each : best))
     if (next.resume()) this.#paused.splice(this.#paused.indexOf(next), 1)
-    if (this.#paused.length > 0) setImmediate(() => this.#turn())
+    if (this.#paused.length > 0) setImmediate(() => this.#runSlice())
   }
 }
 

@@ -15,7 +15,7 @@ const NOT_PRINTABLE = /[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/u
 const PLAIN = /^(?:\/[\w-][\w.-]*)+$/
 const UNCLEAN = /\/\/|\/\.{1,2}(?:\/|$)/
 /** KV keys can be arbitrary, so their paths are not cleaned. */
-const KEPT_AS_IS = '/v1/kv/'
+const UNCLEANED_PREFIX = '/v1/kv/'
 
 export function readPath(target: string): PathReading {
   if (target.length > MAX_TARGET_CHARACTERS) return { kind: 'bad' }
@@ -30,7 +30,7 @@ export function readPath(target: string): PathReading {
     return { kind: 'bad' }
   }
   if (!path.startsWith('/') || NOT_PRINTABLE.test(path)) return { kind: 'bad' }
-  if (UNCLEAN.test(path) && !path.startsWith(KEPT_AS_IS)) {
+  if (UNCLEAN.test(path) && !path.startsWith(UNCLEANED_PREFIX)) {
     const location = encodeURI(cleaned(path)) + (search === '' ? '' : `?${search}`)
     return { kind: 'redirect', location }
   }

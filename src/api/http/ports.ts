@@ -8,8 +8,8 @@ import { type Logger, messageOf, type Random, sleep, systemClock } from '#base'
 import { listenOn, listenOnSocket, type SocketFile } from '#net'
 import { type HttpsOptions, renewTls } from './port-tls.ts'
 import { KEEP_ALIVE_TIMEOUT_MS } from './raw-answer.ts'
-import type { OnAnswered } from './short-way.ts'
-import type { Due } from './turns.ts'
+import type { OnIdle } from './short-way.ts'
+import type { InFlightCounts } from './turns.ts'
 
 /** The listen backlog, sized for thousands of clients reconnecting at once. */
 const BACKLOG = 1024
@@ -19,7 +19,7 @@ const HEADERS_CHECK_MS = 5_000
 const DRAIN_LIMIT_MS = 500
 /** Grace period for in-flight writes, which cannot safely be retried. It is as long as the store may take. */
 const WRITE_LIMIT_MS = 10_000
-const DRAIN_LOOK_MS = 10
+const DRAIN_POLL_MS = 10
 const TICKET_KEY_BYTES = 48
 const READ_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS'])
 
@@ -51,10 +51,10 @@ export interface HttpPortsOptions {
   readonly handshakeTimeoutMs?: number | undefined
   readonly onConnection: (socket: Socket) => void
   /** Called for each connection once requests can be read from it, after any TLS handshake. */
-  readonly onReadable: (socket: Socket, onAnswered?: OnAnswered) => void
+  readonly onReadable: (socket: Socket, onAnswered?: OnIdle) => void
   readonly onRequest: RequestListener
   /** In-flight requests on the fast path. */
-  readonly due: Due
+  readonly due: InFlightCounts
 }
 
 /** An address that worker threads may listen on, with its TLS settings. */
@@ -78,11 +78,11 @@ export class HttpPorts {
   /** The ports shared with worker threads. */
   readonly #shared = new Set<SharedPort>()
   /** Connections that worker threads accepted and forward to this thread. */
-  readonly #passedOn = new Map<Socket, OnAnswered>()
+  readonly #forwarded = new Map<Socket, OnIdle>()
   /** Connections that are ready for requests. */
   readonly #open = new Set<Socket>()
   /** In-flight node:http requests, counted until their response is fully sent. */
-  readonly #due: Due = { requests: 0, writes: 0 }
+  readonly #inFlight: InFlightCounts = { requests: 0, writes: 0 }
   #ending = false
 
   constructor(options: HttpPortsOptions) {
@@ -119,7 +119,7 @@ export class HttpPorts {
     server.on(secure ? 'secureConnection' : 'connection', (socket: Socket) => {
       this.#open.add(socket)
       socket.once('close', () => this.#open.delete(socket))
-      onReadable(socket, this.#passedOn.get(socket))
+      onReadable(socket, this.#forwarded.get(socket))
     })
     await (address.socket
       ? listenOnSocket(server, address.socket)
@@ -160,14 +160,14 @@ export class HttpPorts {
   }
 
   /** Takes over a connection that a worker thread accepted on a shared port and continues to own. */
-  take(socket: Socket, port: number, onAnswered: OnAnswered): void {
+  take(socket: Socket, port: number, onAnswered: OnIdle): void {
     const { server, tls } = [...this.#shared].find((each) => each.port === port) ?? {}
     if (server === undefined) {
       socket.destroy()
       return
     }
-    this.#passedOn.set(socket, onAnswered)
-    socket.once('close', () => this.#passedOn.delete(socket))
+    this.#forwarded.set(socket, onAnswered)
+    socket.once('close', () => this.#forwarded.delete(socket))
     // The worker thread has already terminated TLS.
     if (tls !== undefined) this.#options.onConnection(socket)
     server.emit(tls === undefined ? 'connection' : 'secureConnection', socket)
@@ -191,11 +191,11 @@ export class HttpPorts {
 
   #receive(request: IncomingMessage, response: ServerResponse): void {
     const writes = READ_METHODS.has(request.method ?? '') ? 0 : 1
-    this.#due.requests++
-    this.#due.writes += writes
+    this.#inFlight.requests++
+    this.#inFlight.writes += writes
     response.once('close', () => {
-      this.#due.requests--
-      this.#due.writes -= writes
+      this.#inFlight.requests--
+      this.#inFlight.writes -= writes
     })
     this.#options.onRequest(request, response)
   }
@@ -210,20 +210,20 @@ export class HttpPorts {
     // Connections drain in real time, regardless of the server's injected clock.
     const startedMs = systemClock.nowMs()
     let isClosed = false
-    const due = (what: keyof Due) => this.#due[what] + this.#options.due[what]
-    const mayGoOn = (ms: number) => ms < DRAIN_LIMIT_MS || (due('writes') > 0 && ms < WRITE_LIMIT_MS)
-    const passed = async (goesOn: () => boolean) => {
-      while (goesOn() && mayGoOn(systemClock.nowMs() - startedMs)) await sleep(systemClock, DRAIN_LOOK_MS)
+    const due = (what: keyof InFlightCounts) => this.#inFlight[what] + this.#options.due[what]
+    const mayContinue = (ms: number) => ms < DRAIN_LIMIT_MS || (due('writes') > 0 && ms < WRITE_LIMIT_MS)
+    const waitWhile = async (condition: () => boolean) => {
+      while (condition() && mayContinue(systemClock.nowMs() - startedMs)) await sleep(systemClock, DRAIN_POLL_MS)
     }
     // Only stop accepting. The close() of node:http would also close connections with a request that it has not parsed
     // or a response that is not fully sent.
     const closed = new Promise<void>((resolve) => NetServer.prototype.close.call(server, () => resolve())).then(() => {
       isClosed = true
     })
-    await passed(() => due('requests') > 0 || this.#isSending())
+    await waitWhile(() => due('requests') > 0 || this.#isSending())
     // This closes idle keep-alive connections.
     server.close()
-    await passed(() => !isClosed || this.#passedOn.size > 0)
+    await waitWhile(() => !isClosed || this.#forwarded.size > 0)
     server.closeAllConnections()
     await closed
   }

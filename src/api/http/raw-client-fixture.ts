@@ -11,7 +11,7 @@ export const put = (path: string, body: string) =>
   `PUT ${path} HTTP/1.1\r\nHost: x\r\nContent-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`
 
 /** Reads successive Content-Length responses from a connection. */
-async function* answersOn(socket: Socket): AsyncGenerator<{ head: string; body: string }> {
+async function* responsesOn(socket: Socket): AsyncGenerator<{ head: string; body: string }> {
   let received = ''
   for await (const chunk of socket) {
     received += (chunk as Buffer).toString('latin1')
@@ -28,7 +28,7 @@ async function* answersOn(socket: Socket): AsyncGenerator<{ head: string; body: 
 export async function open(port: number) {
   const socket = connect({ port, host: '127.0.0.1', noDelay: true })
   await once(socket, 'connect')
-  const answers = answersOn(socket)
+  const answers = responsesOn(socket)
   const next = async () => {
     const { value } = await answers.next()
     assert.ok(value, 'the connection ended')
@@ -54,7 +54,7 @@ function* cut(text: string, random: Random): Generator<string> {
  * Sends pipelined, randomly fragmented KV reads and writes on `connections` successive connections, and asserts that
  * the responses arrive in order. The body of each write looks like a cached request.
  */
-export async function askInPieces(port: number, random: Random, connections: number): Promise<void> {
+export async function sendFragmentedRequests(port: number, random: Random, connections: number): Promise<void> {
   const keys = ['a', 'b', 'c']
   const setup = await open(port)
   for (const key of keys) await setup.ask(put(`/v1/kv/mix/${key}`, key))
@@ -74,7 +74,7 @@ export async function askInPieces(port: number, random: Random, connections: num
         socket.write(piece)
         if (random.float() < 0.5) await new Promise(setImmediate)
       }
-      for (const answer of wanted) assert.equal((await next()).body, answer)
+      for (const response of wanted) assert.equal((await next()).body, response)
     }
     socket.destroy()
   }

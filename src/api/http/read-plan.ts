@@ -9,22 +9,22 @@ import { HanseError } from '#base'
 import type { QueryMeta, QueryOptions } from '#codec'
 import {
   ALWAYS_FRESH,
-  type Contact,
+  type CachedResult,
   type Endpoints,
-  type LiveAnswer,
+  type LeaderContact,
   type ReadOperation,
   type Validity,
-  type WaitEnd,
+  type WaitCallbacks,
 } from '#endpoints'
-import { type Answer, API_HEADERS, errorAnswer, type HeaderList } from './answer.ts'
+import { API_HEADERS, type ApiResponse, errorResponse, type HeaderList } from './answer.ts'
 import { GZIP_MIN_BYTES, gzipHeaders, gzipInSteps } from './gzip.ts'
 import { jsonBytes, jsonListBytes } from './json-bytes.ts'
-import { andThen, type LongWork } from './long-work.ts'
+import { andThen, type TimeSlicer } from './long-work.ts'
 
 type ReadArgs = QueryOptions & { readonly Datacenter: string }
 
 export type Presented =
-  | { readonly kind: 'json'; readonly write: (pretty: boolean, work: LongWork) => Buffer | Promise<Buffer> }
+  | { readonly kind: 'json'; readonly write: (pretty: boolean, work: TimeSlicer) => Buffer | Promise<Buffer> }
   | { readonly kind: 'bytes'; readonly status?: number; readonly headers: HeaderList; readonly body: Buffer }
   | { readonly kind: 'bare'; readonly status: number; readonly meta: boolean }
 
@@ -51,7 +51,7 @@ export interface ReadTraits {
 
 export interface PlanContext {
   readonly endpoints: Endpoints
-  readonly work: LongWork
+  readonly work: TimeSlicer
 }
 
 export interface ReadCaller {
@@ -64,21 +64,21 @@ export interface ReadCaller {
    * Signals that the response is being rendered, so that a client that has half-closed the connection still receives
    * it.
    */
-  stayFor(work: Promise<unknown>): void
+  deferHalfCloseFor(work: Promise<unknown>): void
   /** Sends a response that was not available synchronously. */
-  deliver(answer: Answer): void
+  deliver(response: ApiResponse): void
 }
 
 export interface ReadPlan {
   /** Returns the cached response if it is still valid. */
-  again(gzip: boolean): Answer | undefined
+  cachedResponse(gzip: boolean): ApiResponse | undefined
   /**
    * Returns the response if it is available synchronously. Otherwise returns undefined and delivers it later. Never
    * throws: errors become responses.
    */
-  serve(gzip: boolean, caller: ReadCaller): Answer | undefined
+  serve(gzip: boolean, caller: ReadCaller): ApiResponse | undefined
   /** Returns the cached response without freshness headers, for worker threads to serve until it is invalidated. */
-  lend(gzip: boolean): { readonly answer: Answer; readonly onOutdated: Validity['onOutdated'] } | undefined
+  share(gzip: boolean): { readonly answer: ApiResponse; readonly onInvalidated: Validity['onInvalidated'] } | undefined
   /** The body bytes that the plan retains. */
   readonly heldBytes: number
 }
@@ -103,8 +103,8 @@ export const FILTERED_HEADER: HeaderList = ['X-Consul-Results-Filtered-By-Acls',
 
 interface Prepared {
   readonly validity: Validity
-  readonly plain: Answer
-  readonly zipped: Answer | undefined
+  readonly plain: ApiResponse
+  readonly zipped: ApiResponse | undefined
 }
 
 export interface ReadPlanOptions<A, R> extends ReadTraits {
@@ -141,47 +141,50 @@ class Plan<A, R> implements ReadPlan {
     return (this.#prepared?.plain.body.length ?? 0) + (this.#prepared?.zipped?.body.length ?? 0)
   }
 
-  again(gzip: boolean): Answer | undefined {
+  cachedResponse(gzip: boolean): ApiResponse | undefined {
     const prepared = this.#prepared
     if (
       prepared === undefined ||
-      prepared.validity.outdated ||
+      prepared.validity.invalidated ||
       this.#minIndex !== 0 ||
-      !this.#options.context.endpoints.fresh(this.#options.args)
+      !this.#options.context.endpoints.isFreshEnough(this.#options.args)
     ) {
       return undefined
     }
-    return this.#answer(prepared, gzip, true)
+    return this.#response(prepared, gzip, true)
   }
 
-  lend(gzip: boolean): ReturnType<ReadPlan['lend']> {
+  share(gzip: boolean): ReturnType<ReadPlan['share']> {
     const prepared = this.#prepared
     // Not shareable: the `X-Cache` header depends on which request comes first, and a request's own `max_stale` must be
     // checked every time.
     const isOwn = this.#cached || this.#options.args.MaxStaleDuration > 0
-    if (prepared === undefined || isOwn || this.again(gzip) === undefined) return undefined
-    return { answer: this.#shared(prepared, gzip), onOutdated: (callback) => prepared.validity.onOutdated(callback) }
+    if (prepared === undefined || isOwn || this.cachedResponse(gzip) === undefined) return undefined
+    return {
+      answer: this.#shared(prepared, gzip),
+      onInvalidated: (callback) => prepared.validity.onInvalidated(callback),
+    }
   }
 
-  serve(gzip: boolean, caller: ReadCaller): Answer | undefined {
-    const again = this.again(gzip)
-    if (again !== undefined) return again
+  serve(gzip: boolean, caller: ReadCaller): ApiResponse | undefined {
+    const cachedResponse = this.cachedResponse(gzip)
+    if (cachedResponse !== undefined) return cachedResponse
     this.#prepared = undefined
-    return this.#answerAnew(gzip, caller)
+    return this.#execute(gzip, caller)
   }
 
-  #answerAnew(gzip: boolean, caller: ReadCaller): Answer | undefined {
+  #execute(gzip: boolean, caller: ReadCaller): ApiResponse | undefined {
     const { context, operation, args } = this.#options
     try {
-      const live = context.endpoints.live(operation, args)
-      if (live === undefined) {
-        void this.#call(gzip, caller).then((answer) => caller.deliver(answer))
+      const result = context.endpoints.cachedRead(operation, args)
+      if (result === undefined) {
+        void this.#call(gzip, caller).then((response) => caller.deliver(response))
         return undefined
       }
-      if (this.#minIndex === 0 || live.index > this.#minIndex) return this.answerWith(live, gzip, caller)
+      if (this.#minIndex === 0 || result.index > this.#minIndex) return this.respondWith(result, gzip, caller)
       const end = new WaitingCaller(this, gzip, caller)
       const waitMs = context.endpoints.waitMs(args.MaxQueryTime)
-      caller.onGone(live.wait(this.#minIndex, waitMs, caller.remoteAddress, end))
+      caller.onGone(result.wait(this.#minIndex, waitMs, caller.remoteAddress, end))
       return undefined
     } catch (thrown) {
       return this.#error(thrown)
@@ -189,31 +192,31 @@ class Plan<A, R> implements ReadPlan {
   }
 
   /** Like `serve()`, for a result that has already been read. */
-  answerWith(live: LiveAnswer<R & QueryMeta>, gzip: boolean, caller: ReadCaller): Answer | undefined {
+  respondWith(result: CachedResult<R & QueryMeta>, gzip: boolean, caller: ReadCaller): ApiResponse | undefined {
     try {
-      const prepared = this.#prepare(live, gzip)
+      const prepared = this.#prepare(result, gzip)
       if (!(prepared instanceof Promise)) {
         this.#prepared = prepared
-        return this.#answer(prepared, gzip, false)
+        return this.#response(prepared, gzip, false)
       }
-      caller.stayFor(prepared)
+      caller.deferHalfCloseFor(prepared)
       // Do not store this in the plan, whose size is accounted only at request time. The next request finds the bytes
       // in the query cache.
       void prepared
-        .then((late) => this.#answer(late, gzip, false))
+        .then((late) => this.#response(late, gzip, false))
         .catch((thrown: unknown) => this.#error(thrown))
-        .then((answer) => caller.deliver(answer))
+        .then((response) => caller.deliver(response))
       return undefined
     } catch (thrown) {
       return this.#error(thrown)
     }
   }
 
-  failedWait(thrown: unknown): Answer {
+  failedWait(thrown: unknown): ApiResponse {
     return this.#error(thrown)
   }
 
-  async #call(gzip: boolean, caller: ReadCaller): Promise<Answer> {
+  async #call(gzip: boolean, caller: ReadCaller): Promise<ApiResponse> {
     const { context, operation, args, present, pretty } = this.#options
     try {
       const reply = await context.endpoints.call(operation, args, caller)
@@ -222,24 +225,25 @@ class Plan<A, R> implements ReadPlan {
         presented.kind === 'json' ? await awaitedBy(caller, presented.write(pretty, context.work)) : undefined
       const note = context.endpoints.localTokenNote(args.Token, args.Datacenter)
       const plain = this.#compose(presented, reply, body)
-      const answer = note === undefined ? plain : { ...plain, headers: [...plain.headers, LOCAL_TOKEN_HEADER, note] }
-      if (!isToZip(answer, gzip)) return answer
-      return zippedAs(answer, await awaitedBy(caller, context.work.run(gzipInSteps(answer.body))))
+      const response = note === undefined ? plain : { ...plain, headers: [...plain.headers, LOCAL_TOKEN_HEADER, note] }
+      if (!shouldGzip(response, gzip)) return response
+      return zippedAs(response, await awaitedBy(caller, context.work.run(gzipInSteps(response.body))))
     } catch (thrown) {
       return this.#error(thrown)
     }
   }
 
-  #prepare(live: LiveAnswer<R & QueryMeta>, gzip: boolean): Prepared | Promise<Prepared> {
+  #prepare(result: CachedResult<R & QueryMeta>, gzip: boolean): Prepared | Promise<Prepared> {
     const { context, present, pretty } = this.#options
-    const { validity } = live
-    const presented = present(live.reply)
+    const { validity } = result
+    const presented = present(result.reply)
     const format = this.#format()
-    const json = presented.kind === 'json' ? live.bytes(format, () => presented.write(pretty, context.work)) : undefined
+    const json =
+      presented.kind === 'json' ? result.bytes(format, () => presented.write(pretty, context.work)) : undefined
     return andThen(json, (body): Prepared | Promise<Prepared> => {
-      const plain = this.#compose(presented, live.reply, body)
-      if (!isToZip(plain, gzip)) return { validity, plain, zipped: undefined }
-      const zipped = live.bytes(`gzip ${plain.status} ${format}`, () => context.work.run(gzipInSteps(plain.body)))
+      const plain = this.#compose(presented, result.reply, body)
+      if (!shouldGzip(plain, gzip)) return { validity, plain, zipped: undefined }
+      const zipped = result.bytes(`gzip ${plain.status} ${format}`, () => context.work.run(gzipInSteps(plain.body)))
       return andThen(zipped, (bytes) => ({ validity, plain, zipped: zippedAs(plain, bytes) }))
     })
   }
@@ -249,20 +253,20 @@ class Plan<A, R> implements ReadPlan {
     return this.#options.pretty ? `pretty ${this.#options.format}` : this.#options.format
   }
 
-  #answer(prepared: Prepared, gzip: boolean, known: boolean): Answer {
+  #response(prepared: Prepared, gzip: boolean, known: boolean): ApiResponse {
     const shared = this.#shared(prepared, gzip)
     const contact = this.#options.context.endpoints.contact()
-    const answer = contact === ALWAYS_FRESH ? shared : withContact(shared, contact)
-    if (!this.#cached) return answer
+    const response = contact === ALWAYS_FRESH ? shared : withContact(shared, contact)
+    if (!this.#cached) return response
     const cache = known ? ['Age', '0', 'X-Cache', 'HIT'] : ['X-Cache', 'MISS']
-    return { status: answer.status, headers: [...cache, ...answer.headers], body: answer.body }
+    return { status: response.status, headers: [...cache, ...response.headers], body: response.body }
   }
 
-  #shared(prepared: Prepared, gzip: boolean): Answer {
+  #shared(prepared: Prepared, gzip: boolean): ApiResponse {
     return (gzip ? prepared.zipped : undefined) ?? prepared.plain
   }
 
-  #compose(presented: Presented, reply: QueryMeta, body: Buffer | undefined): Answer {
+  #compose(presented: Presented, reply: QueryMeta, body: Buffer | undefined): ApiResponse {
     const meta = this.#options.showsMeta === false ? [] : this.#meta(reply)
     if (presented.kind === 'bare') {
       return {
@@ -278,30 +282,30 @@ class Plan<A, R> implements ReadPlan {
   }
 
   #meta(reply: QueryMeta): string[] {
-    return [...this.#consistency, ...factHeaders(reply)]
+    return [...this.#consistency, ...queryMetaHeaders(reply)]
   }
 
-  #error(thrown: unknown): Answer {
+  #error(thrown: unknown): ApiResponse {
     // As in Consul, a 404 has no headers about index and leader.
     const missing = thrown instanceof HanseError && thrown.status === 404
-    return errorAnswer(thrown, this.#options.metaOnError && !missing ? ERROR_META : [])
+    return errorResponse(thrown, this.#options.metaOnError && !missing ? ERROR_META : [])
   }
 }
 
 function awaitedBy(caller: ReadCaller, bytes: Buffer | Promise<Buffer>): Buffer | Promise<Buffer> {
-  if (bytes instanceof Promise) caller.stayFor(bytes)
+  if (bytes instanceof Promise) caller.deferHalfCloseFor(bytes)
   return bytes
 }
 
-const isToZip = ({ body }: Answer, gzip: boolean): boolean => gzip && body.length >= GZIP_MIN_BYTES
+const shouldGzip = ({ body }: ApiResponse, gzip: boolean): boolean => gzip && body.length >= GZIP_MIN_BYTES
 
-const zippedAs = ({ status, headers }: Answer, body: Buffer): Answer => ({
+const zippedAs = ({ status, headers }: ApiResponse, body: Buffer): ApiResponse => ({
   status,
   headers: gzipHeaders(headers),
   body,
 })
 
-class WaitingCaller<A, R> implements WaitEnd<R & QueryMeta> {
+class WaitingCaller<A, R> implements WaitCallbacks<R & QueryMeta> {
   readonly #plan: Plan<A, R>
   readonly #gzip: boolean
   readonly #caller: ReadCaller
@@ -312,9 +316,9 @@ class WaitingCaller<A, R> implements WaitEnd<R & QueryMeta> {
     this.#caller = caller
   }
 
-  ended(next: LiveAnswer<R & QueryMeta>): void {
-    const answer = this.#plan.answerWith(next, this.#gzip, this.#caller)
-    if (answer !== undefined) this.#caller.deliver(answer)
+  ended(next: CachedResult<R & QueryMeta>): void {
+    const response = this.#plan.respondWith(next, this.#gzip, this.#caller)
+    if (response !== undefined) this.#caller.deliver(response)
   }
 
   failed(error: unknown): void {
@@ -329,7 +333,7 @@ const levelOf = ({ RequireConsistent, AllowStale }: Consistency) =>
 
 const consistencyHeader = (args: Consistency): HeaderList => ['X-Consul-Effective-Consistency', levelOf(args)]
 
-export function factHeaders(reply: QueryMeta): HeaderList {
+export function queryMetaHeaders(reply: QueryMeta): HeaderList {
   return [
     'X-Consul-Index',
     String(Math.max(1, reply.Index)),
@@ -344,20 +348,20 @@ export function factHeaders(reply: QueryMeta): HeaderList {
 }
 
 /** Returns a copy of the response with the current freshness headers. */
-function withContact(answer: Answer, { knownLeader, lastContactMs }: Contact): Answer {
-  const headers = [...answer.headers]
+function withContact(response: ApiResponse, { knownLeader, lastContactMs }: LeaderContact): ApiResponse {
+  const headers = [...response.headers]
   const put = (name: string, value: string) => {
     const at = headers.indexOf(name)
     if (at >= 0) headers[at + 1] = value
   }
   put('X-Consul-Knownleader', String(knownLeader))
   put('X-Consul-Lastcontact', String(lastContactMs))
-  return { status: answer.status, headers, body: answer.body }
+  return { status: response.status, headers, body: response.body }
 }
 
 /** Returns the query metadata headers, for reads without a plan. */
 export function metaHeaders(reply: QueryMeta, args: Consistency): HeaderList {
-  return [...consistencyHeader(args), ...factHeaders(reply)]
+  return [...consistencyHeader(args), ...queryMetaHeaders(reply)]
 }
 
 /** Returns the metadata of `metaHeaders()` as fields, for the few responses that repeat it in the body. */

@@ -2,7 +2,7 @@
  * HTTP routes: a path pattern with a handler per method. A pattern that ends in "/" matches all paths under it.
  */
 import type { ServerResponse } from 'node:http'
-import type { Answer } from './answer.ts'
+import type { ApiResponse } from './answer.ts'
 import type { ReadPlan } from './read-plan.ts'
 import type { ApiRequest } from './request.ts'
 
@@ -16,7 +16,7 @@ export interface ReadHandler {
 /** Handler for any other request with a single response. */
 export interface CallHandler {
   readonly kind: 'call'
-  run(request: ApiRequest): Answer | Promise<Answer>
+  run(request: ApiRequest): ApiResponse | Promise<ApiResponse>
 }
 
 /** Handler for a streaming response, which lasts until the client disconnects. */
@@ -47,7 +47,7 @@ export interface Route {
   readonly pattern: string
   readonly methods: Readonly<Record<string, Handler>>
   /** Which of the `ns` and `partition` parameters to reject, matching Consul for this endpoint; both by default. */
-  readonly refuses?: 'namespace and partition' | 'partition' | 'nothing'
+  readonly rejectsParams?: 'namespace and partition' | 'partition' | 'nothing'
 }
 
 export const call = (run: CallHandler['run']): CallHandler => ({ kind: 'call', run })

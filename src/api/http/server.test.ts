@@ -16,7 +16,7 @@ import { HttpClient } from '#client'
 import { createCertificate, createCertificateAuthority, NodeService, RegisterRequest } from '#codec'
 import { catalog } from '#endpoints'
 import { eventually } from '../../../test/support/eventually.ts'
-import { ask, emptyAgent, serveApi, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
+import { emptyAgent, httpRequest, serveApi, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
 import { httpApi } from '../http-api.ts'
 import { readPath } from './path.ts'
 import type { HttpServer, HttpServerOptions } from './server.ts'
@@ -46,7 +46,7 @@ test('a server that has not started yet refuses everything, as one without a lea
   const { status, body } = await put()
   assert.deepEqual([status, body.toString()], [500, 'No cluster leader'])
   isServing = true
-  assert.equal((await client.ask('/v1/kv/early')).status, 404, 'nothing was written')
+  assert.equal((await client.getAllowingNotFound('/v1/kv/early')).status, 404, 'nothing was written')
   assert.equal((await put()).status, 200)
   client.close()
 })
@@ -88,15 +88,15 @@ async function register(name: string, port: number): Promise<void> {
 test('a blocking read answers when what it read changes, and not when something else does', async () => {
   const port = await serve()
   await register('watched', 1)
-  const first = await ask(port, 'GET', '/v1/health/service/watched')
+  const first = await httpRequest(port, 'GET', '/v1/health/service/watched')
   const index = first.headers['x-consul-index']
-  const waiting = ask(port, 'GET', `/v1/health/service/watched?index=${index}&wait=60s`)
+  const waiting = httpRequest(port, 'GET', `/v1/health/service/watched?index=${index}&wait=60s`)
   let answered = false
   void waiting.then(() => {
     answered = true
   })
   await register('other', 1)
-  await ask(port, 'GET', '/v1/catalog/services')
+  await httpRequest(port, 'GET', '/v1/catalog/services')
   assert.equal(answered, false)
   await register('watched', 2)
   const second = await waiting
@@ -106,8 +106,8 @@ test('a blocking read answers when what it read changes, and not when something 
 
 test('a blocking read for an index that never comes answers at the end of its wait with the index that is', async () => {
   const port = await serve()
-  const now = await ask(port, 'GET', '/v1/catalog/services')
-  const later = await ask(port, 'GET', '/v1/catalog/services?index=99999999&wait=20ms')
+  const now = await httpRequest(port, 'GET', '/v1/catalog/services')
+  const later = await httpRequest(port, 'GET', '/v1/catalog/services?index=99999999&wait=20ms')
   assert.equal(later.headers['x-consul-index'], now.headers['x-consul-index'])
   assert.deepEqual(later.body, now.body)
 })
@@ -125,9 +125,9 @@ test('default_query_time and max_query_time end a wait, here and in another data
   const { port } = await server.listen({ host: '127.0.0.1', port: 0 })
   for (const wait of ['', '&wait=300s']) {
     for (const path of ['/v1/catalog/services?', '/v1/catalog/services?dc=dc2&', '/v1/event/list?']) {
-      const { headers } = await ask(port, 'GET', path)
+      const { headers } = await httpRequest(port, 'GET', path)
       const index = headers['x-consul-index']
-      const later = await ask(port, 'GET', `${path}index=${index}${wait}`)
+      const later = await httpRequest(port, 'GET', `${path}index=${index}${wait}`)
       assert.equal(later.status, 200)
       assert.equal(later.headers['x-consul-index'], index)
     }
@@ -137,10 +137,10 @@ test('default_query_time and max_query_time end a wait, here and in another data
 test('a thousand watchers of one service are woken by one change with the same bytes', async () => {
   const port = await serve({ maxConnectionsPerClient: 0 })
   await register('crowd', 1)
-  const { headers } = await ask(port, 'GET', '/v1/health/service/crowd')
+  const { headers } = await httpRequest(port, 'GET', '/v1/health/service/crowd')
   const path = `/v1/health/service/crowd?index=${headers['x-consul-index']}&wait=60s`
-  const watchers = Array.from({ length: 1000 }, () => ask(port, 'GET', path))
-  await ask(port, 'GET', '/v1/status/leader')
+  const watchers = Array.from({ length: 1000 }, () => httpRequest(port, 'GET', path))
+  await httpRequest(port, 'GET', '/v1/status/leader')
   await register('crowd', 2)
   const answers = await Promise.all(watchers)
   assert.ok(answers.every(({ body }) => body.equals(answers[0]?.body ?? Buffer.alloc(0))))
@@ -153,12 +153,12 @@ test('block_endpoints, response_headers and allow_write_http_from hold for every
     responseHeaders: { 'X-Ours': 'yes' },
     allowWriteHttpFrom: ['10.0.0.0/8'],
   })
-  const blocked = await ask(port, 'GET', '/v1/kv/a')
+  const blocked = await httpRequest(port, 'GET', '/v1/kv/a')
   assert.equal(blocked.status, 403)
   assert.equal(blocked.headers['x-ours'], 'yes')
-  const write = await ask(port, 'PUT', '/v1/catalog/register', { body: '{}' })
+  const write = await httpRequest(port, 'PUT', '/v1/catalog/register', { body: '{}' })
   assert.equal(write.status, 403)
-  assert.equal((await ask(port, 'GET', '/v1/catalog/nodes')).headers['x-ours'], 'yes')
+  assert.equal((await httpRequest(port, 'GET', '/v1/catalog/nodes')).headers['x-ours'], 'yes')
 })
 
 test('response_headers may say anything: what cannot stand in a header does not cost the answer', async () => {
@@ -172,7 +172,7 @@ test('response_headers may say anything: what cannot stand in a header does not 
       'Transfer-Encoding': 'chunked',
     },
   })
-  const { status, headers } = await ask(port, 'GET', '/v1/catalog/nodes')
+  const { status, headers } = await httpRequest(port, 'GET', '/v1/catalog/nodes')
   assert.equal(status, 200)
   assert.equal(Buffer.from(String(headers['x-team']), 'latin1').toString(), team)
   assert.equal(headers['x-lines'], 'a b')
@@ -243,17 +243,17 @@ test('a client of HTTPS that shows no TLS within limits.https_handshake_timeout 
 test('http_config.max_header_bytes is the most that a request may have of headers, more than usual as well as less', async () => {
   const headers = (bytes: number) => ({ headers: { 'X-Filler': 'x'.repeat(bytes) } })
   const small = await serve({ maxHeaderBytes: 1_000 })
-  assert.equal((await ask(small, 'GET', '/v1/status/leader', headers(500))).status, 200)
-  assert.equal((await ask(small, 'GET', '/v1/status/leader', headers(1_000))).status, 431)
+  assert.equal((await httpRequest(small, 'GET', '/v1/status/leader', headers(500))).status, 200)
+  assert.equal((await httpRequest(small, 'GET', '/v1/status/leader', headers(1_000))).status, 431)
   const usual = await serve()
-  assert.equal((await ask(usual, 'GET', '/v1/status/leader', headers(20_000))).status, 431)
+  assert.equal((await httpRequest(usual, 'GET', '/v1/status/leader', headers(20_000))).status, 431)
   const large = await serve({ maxHeaderBytes: 40_000 })
-  assert.equal((await ask(large, 'GET', '/v1/status/leader', headers(20_000))).status, 200)
+  assert.equal((await httpRequest(large, 'GET', '/v1/status/leader', headers(20_000))).status, 200)
 })
 
 test('a name that cannot stand in a header is answered like any other', async () => {
   const port = await serve()
-  const { status, body } = await ask(port, 'GET', '/v1/agent/health/service/id/%E5%90%8D?format=text')
+  const { status, body } = await httpRequest(port, 'GET', '/v1/agent/health/service/id/%E5%90%8D?format=text')
   assert.equal(status, 404)
   assert.equal(body.toString(), 'ServiceId 名 not found')
 })
@@ -261,28 +261,28 @@ test('a name that cannot stand in a header is answered like any other', async ()
 test('a token is no part of a plan that is kept: the same question with and without one is answered', async () => {
   const port = await serve()
   const headers = { 'X-Consul-Token': 'e95b599e-166e-7d80-08ad-aee76e7ddf19' }
-  assert.equal((await ask(port, 'GET', '/v1/catalog/nodes', { headers })).status, 200)
-  assert.equal((await ask(port, 'GET', '/v1/catalog/nodes?token=e95b599e')).status, 200)
+  assert.equal((await httpRequest(port, 'GET', '/v1/catalog/nodes', { headers })).status, 200)
+  assert.equal((await httpRequest(port, 'GET', '/v1/catalog/nodes?token=e95b599e')).status, 200)
 })
 
 test('an Enterprise header is refused also where the URL was answered before without it', async () => {
   const port = await serve()
-  assert.equal((await ask(port, 'GET', '/v1/catalog/services')).status, 200)
-  const refused = await ask(port, 'GET', '/v1/catalog/services', { headers: { 'X-Consul-Namespace': 'x' } })
+  assert.equal((await httpRequest(port, 'GET', '/v1/catalog/services')).status, 200)
+  const refused = await httpRequest(port, 'GET', '/v1/catalog/services', { headers: { 'X-Consul-Namespace': 'x' } })
   assert.equal(refused.status, 400)
 })
 
 test('the keyring lists what can be reached and names what cannot; a change that failed somewhere fails', async () => {
   const port = await serve()
-  const whole = JSON.parse((await ask(port, 'GET', '/v1/operator/keyring')).body.toString())
+  const whole = JSON.parse((await httpRequest(port, 'GET', '/v1/operator/keyring')).body.toString())
   assert.equal(whole.length, 3)
   federation.fail('dc2', 'unreachable')
-  const partial = await ask(port, 'GET', '/v1/operator/keyring')
+  const partial = await httpRequest(port, 'GET', '/v1/operator/keyring')
   assert.equal(partial.status, 200)
   const missing = JSON.parse(partial.body.toString()).find((each: { Datacenter: string }) => each.Datacenter === 'dc2')
   assert.deepEqual([missing.Keys, missing.NumNodes], [{}, 0])
   assert.match(missing.Error, /no server currently reachable/)
-  const refused = await ask(port, 'POST', '/v1/operator/keyring', { body: '{"Key":"x"}' })
+  const refused = await httpRequest(port, 'POST', '/v1/operator/keyring', { body: '{"Key":"x"}' })
   assert.equal(refused.status, 500)
   assert.match(refused.body.toString(), /^1 error occurred:\n\t\* dc2 \(LAN\) error: /)
 })
@@ -324,17 +324,17 @@ test('bodies that are no JSON, or other JSON, are refused by name and leave the 
   for (let run = 0; run < 150; run++) {
     const body = Buffer.from(sample)
     for (let n = 1 + random.int(3); n > 0; n--) body[random.int(body.length)] = 0x20 + random.int(0x60)
-    const { status, body: text } = await ask(port, 'PUT', '/v1/catalog/register', { body })
+    const { status, body: text } = await httpRequest(port, 'PUT', '/v1/catalog/register', { body })
     assert.ok([200, 400, 500].includes(status), text.toString())
     if (status === 400) assert.match(text.toString(), /^Request decode failed: /)
   }
-  assert.equal((await ask(port, 'GET', '/v1/status/leader')).status, 200)
+  assert.equal((await httpRequest(port, 'GET', '/v1/status/leader')).status, 200)
 })
 
 test('a server that ends takes no connection any more, and answers what was asked: a write to its end, a wait at once', async () => {
   const port = await serve()
   const server = servers.at(-1)
-  const index = (await ask(port, 'GET', '/v1/catalog/services')).headers['x-consul-index']
+  const index = (await httpRequest(port, 'GET', '/v1/catalog/services')).headers['x-consul-index']
   const agent = new Agent({ keepAlive: true })
   const begin = (method: string, path: string, headers = {}) => {
     const request = plainRequest({ host: '127.0.0.1', port, method, path, agent, headers })
@@ -344,9 +344,9 @@ test('a server that ends takes no connection any more, and answers what was aske
   await once(write.request, 'continue')
   const wait = begin('GET', `/v1/catalog/services?index=${index}&wait=1m`)
   wait.request.end()
-  await eventually('it waits', () => assert.equal(federation.dc1.endpoints.places.taken, 1))
+  await eventually('it waits', () => assert.equal(federation.dc1.endpoints.waiterSlots.taken, 1))
   const closed = server?.close()
-  federation.dc1.endpoints.places.finishAll()
+  federation.dc1.endpoints.waiterSlots.finishAll()
   for (const { request, answer } of [wait, write]) {
     request.end()
     const [{ statusCode, headers }] = await answer
@@ -354,5 +354,5 @@ test('a server that ends takes no connection any more, and answers what was aske
     assert.equal(headers.connection, 'close')
   }
   await closed
-  await assert.rejects(ask(port, 'GET', '/v1/status/leader'), /ECONNREFUSED/)
+  await assert.rejects(httpRequest(port, 'GET', '/v1/status/leader'), /ECONNREFUSED/)
 })

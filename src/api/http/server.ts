@@ -20,22 +20,22 @@ import {
 import { endpointError } from '#endpoints'
 import { limitedLogger } from '#net'
 import { apiError } from '../errors.ts'
-import { type Answer, API_HEADERS, errorAnswer, NO_BODY, TEXT_TYPE } from './answer.ts'
-import { AnswerWriter } from './answer-writer.ts'
-import { Asked, refuseEnterprise } from './asked.ts'
+import { API_HEADERS, type ApiResponse, errorResponse, NO_BODY, TEXT_TYPE } from './answer.ts'
+import { ResponseWriter } from './answer-writer.ts'
+import { ParsedRequest, rejectEnterpriseParams } from './asked.ts'
 import { Connections, DEFAULT_MAX_CONNECTIONS_PER_CLIENT, HTTP_LIMITS, type HttpLimits } from './connections.ts'
 import type { DirectExchange } from './direct.ts'
 import type { Exchange } from './exchange.ts'
 import { configuredHeaders } from './header-text.ts'
 import { Incoming, type IncomingOptions } from './incoming.ts'
-import type { KnownRequest } from './known-requests.ts'
+import type { CachedRequest } from './known-requests.ts'
 import { type PathReading, readPath } from './path.ts'
 import type { HttpsOptions } from './port-tls.ts'
 import { HttpPorts, type ListenAddress, type Listener } from './ports.ts'
 import { datacenterOf, isSet, tokenOf } from './request.ts'
 import { RequestTimes } from './request-times.ts'
 import { allowOf, type CallHandler, type Route, type RouteMatch, RouteTable, type StreamHandler } from './route.ts'
-import { ShortWay } from './short-way.ts'
+import { FastPath } from './short-way.ts'
 import { MAX_WHOLE_HEAD_BYTES } from './whole-request.ts'
 
 const NOT_FOUND_TEXT = 'Invalid URL path: not a recognized HTTP API endpoint\n'
@@ -87,13 +87,13 @@ export interface HttpAcl {
 }
 
 /** A response that worker threads may serve for the same request until it is invalidated. */
-export interface LendableAnswer {
+export interface ShareableResponse {
   /** Identity key: always the same object for the same response. */
   readonly answer: object
   /** The status line and headers, except those that node:http adds. */
   readonly head: string
   readonly body: Buffer
-  readonly onOutdated: (callback: () => void) => () => void
+  readonly onInvalidated: (callback: () => void) => () => void
   /** Records how many times worker threads served it. */
   readonly used: (times: number) => void
 }
@@ -104,10 +104,10 @@ export class HttpServer {
   readonly #options: HttpServerOptions
   readonly #table: RouteTable
   readonly #times = new Map<Route, Map<string, RequestTimes>>()
-  readonly #shortWay: ShortWay
+  readonly #fastPath: FastPath
   readonly #connections: Connections
   readonly #ports: HttpPorts
-  readonly #writer: AnswerWriter
+  readonly #writer: ResponseWriter
   readonly #writers: InNetworks | undefined
   readonly #incoming: IncomingOptions
   #onTlsRenewed: (() => Promise<void>) | undefined
@@ -124,12 +124,12 @@ export class HttpServer {
     const { hasFastPath = true, isShared = false } = options
     this.#options = options
     this.#table = new RouteTable(options.routes)
-    this.#shortWay = new ShortWay({
+    this.#fastPath = new FastPath({
       ...options,
       maxHeadBytes: Math.min(options.maxHeaderBytes || MAX_WHOLE_HEAD_BYTES, MAX_WHOLE_HEAD_BYTES),
-      answer: (request, socket) => this.#answerAgain(request, socket),
-      handle: (exchange, known) => this.#handleDirect(exchange, known),
-      write: (answer, socket) => this.#writeDirect(answer, socket),
+      answer: (request, socket) => this.#serveCached(request, socket),
+      handle: (exchange, cached) => this.#handleDirect(exchange, cached),
+      write: (response, socket) => this.#writeDirect(response, socket),
     })
     const limits = { ...HTTP_LIMITS, ...options.limits }
     this.limits = limits
@@ -139,26 +139,26 @@ export class HttpServer {
       ...options,
       isShared: isShared && hasFastPath,
       headersTimeoutMs: limits.headersTimeoutMs,
-      onConnection: (socket) => this.#connections.arrived(socket),
+      onConnection: (socket) => this.#connections.onAccept(socket),
       onReadable: (socket, onAnswered) => {
-        if (hasFastPath) this.#shortWay.attach(socket, onAnswered)
+        if (hasFastPath) this.#fastPath.attach(socket, onAnswered)
       },
       onRequest: (request, response) => this.#receive(request, response),
-      due: this.#shortWay.due,
+      due: this.#fastPath.due,
     })
-    this.#writer = new AnswerWriter({
+    this.#writer = new ResponseWriter({
       clock: options.clock,
       log: options.log,
       extraHeaders: configuredHeaders(options.responseHeaders ?? {}),
       defaultPolicy: options.acl?.defaultPolicy,
       degraded: options.degraded,
       ending: () => this.#ports.ending,
-      onPending: (response) => this.#connections.expectReader(response),
+      onPending: (response) => this.#connections.closeIfUnread(response),
     })
     this.#incoming = {
       clock: options.clock,
       write: (answer, response) => this.#writer.write(answer, response),
-      answeredBy: (response, known) => this.#shortWay.answered(response, known),
+      answeredBy: (response, cached) => this.#fastPath.answered(response, cached),
     }
     this.#writers = networksOf(options.allowWriteHttpFrom ?? [])
   }
@@ -198,18 +198,18 @@ export class HttpServer {
   }
 
   /** The number of requests served from the request cache. */
-  get answeredAgain(): number {
-    return this.#shortWay.answers
+  get cachedResponseCount(): number {
+    return this.#fastPath.answers
   }
 
   /** Closes a fraction of the open connections after their next response, to rebalance them onto worker threads. */
-  spread(share: number): void {
-    this.#shortWay.spread(share)
+  rebalance(share: number): void {
+    this.#fastPath.rebalance(share)
   }
 
   /** Closes a connection after the response to its next request, which carries `Connection: close`. */
   closeAfterResponse(socket: Socket): void {
-    this.#shortWay.closeAfterResponse(socket)
+    this.#fastPath.closeAfterResponse(socket)
   }
 
   /**
@@ -218,70 +218,70 @@ export class HttpServer {
    * @param onAnswered - called whenever all of the connection's requests have been served, with the last response if it
    *   is shareable
    */
-  take(socket: Socket, port: number, onAnswered: (answer: LendableAnswer | undefined) => void): void {
-    this.#ports.take(socket, port, (last) => onAnswered(last && this.#lend(last)))
+  take(socket: Socket, port: number, onAnswered: (response: ShareableResponse | undefined) => void): void {
+    this.#ports.take(socket, port, (last) => onAnswered(last && this.#share(last)))
   }
 
-  #lend(known: KnownRequest): LendableAnswer | undefined {
-    const lent = this.isPlain && this.#isForCaller(known) ? known.plan.lend(known.gzip) : undefined
-    if (lent === undefined) return undefined
-    const { answer, onOutdated } = lent
+  #share(cached: CachedRequest): ShareableResponse | undefined {
+    const shared = this.isPlain && this.#isForCaller(cached) ? cached.plan.share(cached.gzip) : undefined
+    if (shared === undefined) return undefined
+    const { answer: response, onInvalidated } = shared
     // The shared cache entry must not retain the plan, whose bodies would then be unaccounted for.
-    const { times } = known
+    const { times } = cached
     const used = (count: number) => times.add(0, count)
-    return { answer, head: this.#writer.headOf(answer), body: answer.body, onOutdated, used }
+    return { answer: response, head: this.#writer.headOf(response), body: response.body, onInvalidated, used }
   }
 
-  #answerAgain(known: KnownRequest, socket: Socket): boolean {
+  #serveCached(cached: CachedRequest, socket: Socket): boolean {
     const { clock, isServing } = this.#options
-    if (isServing?.() === false || !this.#isForCaller(known)) return false
+    if (isServing?.() === false || !this.#isForCaller(cached)) return false
     const startedMs = clock.nowMs()
-    const answer = known.plan.again(known.gzip)
-    if (answer === undefined || !this.#writer.writeAgain(answer, socket)) return false
-    this.#connections.expectTaken(socket)
-    known.times.add(clock.nowMs() - startedMs)
+    const response = cached.plan.cachedResponse(cached.gzip)
+    if (response === undefined || !this.#writer.writeCached(response, socket)) return false
+    this.#connections.closeIfUndrained(socket)
+    cached.times.add(clock.nowMs() - startedMs)
     return true
   }
 
   /**
    * Returns whether a cached request is still valid for its client, which it is not if the default token has changed.
    */
-  #isForCaller({ defaultToken }: KnownRequest): boolean {
+  #isForCaller({ defaultToken }: CachedRequest): boolean {
     return defaultToken === undefined || defaultToken === this.#options.acl?.defaultToken()
   }
 
-  #writeDirect(answer: Answer, socket: Socket): boolean {
-    const isKept = this.#writer.writeDirect(answer, socket)
-    this.#connections.expectTaken(socket)
-    return isKept
+  #writeDirect(response: ApiResponse, socket: Socket): boolean {
+    const keepAlive = this.#writer.writeDirect(response, socket)
+    this.#connections.closeIfUndrained(socket)
+    return keepAlive
   }
 
   #receive(request: IncomingMessage, response: ServerResponse): void {
-    const known = this.#shortWay.arrived(request, response)
-    const refusal = this.#connections.asked(request.socket)
+    const cached = this.#fastPath.arrived(request, response)
+    const rejection = this.#connections.onRequest(request.socket)
     // A pipelined response has no socket until the previous response has finished.
     if (response.socket === null) {
-      this.#connections.inTurn(request.socket, response, () => this.#handle(this.#exchange(request, response)))
-    } else if (refusal !== undefined) this.#writer.write(refusal, response)
-    else this.#handle(this.#exchange(request, response), known)
+      this.#connections.queuePipelined(request.socket, response, () => this.#handle(this.#exchange(request, response)))
+    } else if (rejection !== undefined) this.#writer.write(rejection, response)
+    else this.#handle(this.#exchange(request, response), cached)
   }
 
   #exchange(request: IncomingMessage, response: ServerResponse): Incoming {
     return new Incoming(request, response, this.#incoming)
   }
 
-  #handle(exchange: Exchange, known?: KnownRequest): void {
+  #handle(exchange: Exchange, cached?: CachedRequest): void {
     if (this.#options.isServing?.() === false) {
-      exchange.deliver(errorAnswer(endpointError('NO_CLUSTER_LEADER', {})))
-    } else if (known !== undefined && this.#isForCaller(known)) this.#serve(known, exchange)
+      exchange.deliver(errorResponse(endpointError('NO_CLUSTER_LEADER', {})))
+    } else if (cached !== undefined && this.#isForCaller(cached)) this.#serve(cached, exchange)
     else this.#route(exchange)
   }
 
   /** Runs the handler for a fast-path request. @returns false if the request must take the slow path */
-  #handleDirect(exchange: DirectExchange, known: KnownRequest | undefined): boolean {
+  #handleDirect(exchange: DirectExchange, cached: CachedRequest | undefined): boolean {
     if (this.#options.isServing?.() === false || !this.#writer.canWriteDirect) return false
-    if (known !== undefined && this.#isForCaller(known)) {
-      this.#serve(known, exchange)
+    if (cached !== undefined && this.#isForCaller(cached)) {
+      this.#serve(cached, exchange)
       return true
     }
     const reading = readPath(exchange.target)
@@ -289,15 +289,15 @@ export class HttpServer {
     if (reading.kind !== 'path' || match === undefined) return false
     const { methods } = match.route
     if (!Object.hasOwn(methods, exchange.method) || methods[exchange.method]?.kind === 'stream') return false
-    this.#answer(match, reading, exchange)
+    this.#respond(match, reading, exchange)
     return true
   }
 
-  #serve(request: KnownRequest, exchange: Exchange): void {
+  #serve(request: CachedRequest, exchange: Exchange): void {
     exchange.times = request.times
-    exchange.answeredBy(request)
-    const answer = request.plan.serve(request.gzip, exchange)
-    if (answer !== undefined) exchange.deliver(answer)
+    exchange.cacheAs(request)
+    const response = request.plan.serve(request.gzip, exchange)
+    if (response !== undefined) exchange.deliver(response)
   }
 
   #route(exchange: Exchange): void {
@@ -306,10 +306,10 @@ export class HttpServer {
     if (reading.kind === 'bad') exchange.deliver({ status: 400, headers: [], body: NO_BODY })
     else if (reading.kind === 'redirect') exchange.deliver(redirect(reading.location))
     else if (match === undefined) exchange.deliver(notFound())
-    else this.#answer(match, reading, exchange)
+    else this.#respond(match, reading, exchange)
   }
 
-  #answer(match: RouteMatch, target: Target, exchange: Exchange): void {
+  #respond(match: RouteMatch, target: Target, exchange: Exchange): void {
     exchange.times = this.#timesOf(match.route, exchange.method)
     try {
       this.#dispatch(match, target, exchange)
@@ -319,13 +319,13 @@ export class HttpServer {
   }
 
   #dispatch({ route, rest }: RouteMatch, target: Target, exchange: Exchange): void {
-    const refusal = this.#refusal(route, target.path, exchange)
-    if (refusal !== undefined) {
-      exchange.deliver(refusal)
+    const rejection = this.#precheck(route, target.path, exchange)
+    if (rejection !== undefined) {
+      exchange.deliver(rejection)
       return
     }
     const query = target.search === '' ? NO_QUERY : new URLSearchParams(target.search)
-    refuseEnterprise(route, query, exchange)
+    rejectEnterpriseParams(route, query, exchange)
     const handler = route.methods[exchange.method]
     if (handler === undefined) return
     const pretty = isSet(query, 'pretty')
@@ -340,17 +340,17 @@ export class HttpServer {
       this.#serve({ plan, times, gzip: exchange.gzip, defaultToken }, exchange)
       return
     }
-    const asked = new Asked(exchange, { rest, query, pretty, token, bringsToken }, this.#allowLargeBody)
-    if (handler.kind === 'call') this.#deliverLater(answerOf(handler, asked), exchange)
-    else if (exchange instanceof Incoming) this.#stream(handler, asked, exchange)
+    const request = new ParsedRequest(exchange, { rest, query, pretty, token, bringsToken }, this.#allowLargeBody)
+    if (handler.kind === 'call') this.#deliverLater(runHandler(handler, request), exchange)
+    else if (exchange instanceof Incoming) this.#stream(handler, request, exchange)
   }
 
   readonly #allowLargeBody = async (token: string): Promise<void> => this.#options.acl?.allowLargeBody(token)
 
   /** A stream handler rejects only before it has written anything, so the error can still be sent as the response. */
-  #stream(handler: StreamHandler, asked: Asked, exchange: Incoming): void {
-    this.#connections.expectReader(exchange.response)
-    const begun = handler.run(asked, exchange.response)
+  #stream(handler: StreamHandler, request: ParsedRequest, exchange: Incoming): void {
+    this.#connections.closeIfUnread(exchange.response)
+    const begun = handler.run(request, exchange.response)
     if (begun instanceof Promise) begun.catch((thrown) => this.#fail(thrown, exchange))
   }
 
@@ -358,7 +358,7 @@ export class HttpServer {
    * Applies the access restrictions, and returns the response for a method without a handler. @throws HanseError
    * ENDPOINT_BLOCKED, WRITE_REFUSED
    */
-  #refusal(route: Route, path: string, exchange: Exchange): Answer | undefined {
+  #precheck(route: Route, path: string, exchange: Exchange): ApiResponse | undefined {
     const { method } = exchange
     if (this.#options.blockEndpoints?.some((prefix) => path.startsWith(prefix))) {
       throw apiError('ENDPOINT_BLOCKED', {})
@@ -385,11 +385,11 @@ export class HttpServer {
       this.#options.log.error('request failed', { method: exchange.method, error: messageOf(thrown) })
     }
     // Close the connection, because the remaining chunks would be as expensive as the earlier ones.
-    exchange.deliver(errorAnswer(thrown, apiError.is(thrown, 'TOO_MANY_CHUNKS') ? ['Connection', 'close'] : []))
+    exchange.deliver(errorResponse(thrown, apiError.is(thrown, 'TOO_MANY_CHUNKS') ? ['Connection', 'close'] : []))
   }
 
-  #deliverLater(answer: Promise<Answer>, exchange: Exchange): void {
-    answer.then(
+  #deliverLater(response: Promise<ApiResponse>, exchange: Exchange): void {
+    response.then(
       (made) => exchange.deliver(made),
       (thrown) => this.#fail(thrown, exchange),
     )
@@ -415,20 +415,20 @@ export class HttpServer {
  * Runs a handler, always asynchronously: responding while node:http is still parsing the request would close the
  * connection.
  */
-function answerOf(handler: CallHandler, asked: Asked): Promise<Answer> {
+function runHandler(handler: CallHandler, request: ParsedRequest): Promise<ApiResponse> {
   try {
-    return Promise.resolve(handler.run(asked))
+    return Promise.resolve(handler.run(request))
   } catch (thrown) {
     return Promise.reject(thrown)
   }
 }
 
-function redirect(location: string): Answer {
+function redirect(location: string): ApiResponse {
   const href = location.replaceAll('&', '&amp;').replaceAll('"', '&#34;').replaceAll('<', '&lt;')
   const body = Buffer.from(`<a href="${href}">Temporary Redirect</a>.\n\n`)
   return { status: 307, headers: ['Content-Type', 'text/html; charset=utf-8', 'Location', location], body }
 }
 
-function notFound(): Answer {
+function notFound(): ApiResponse {
   return { status: 404, headers: TEXT_TYPE, body: Buffer.from(NOT_FOUND_TEXT) }
 }

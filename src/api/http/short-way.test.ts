@@ -15,7 +15,7 @@ import { createCertificate, createCertificateAuthority } from '#codec'
 import { eventually } from '../../../test/support/eventually.ts'
 import { type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
 import { ADMIT_AT } from '../repeat-filter.ts'
-import { askInPieces, get, open, put } from './raw-client-fixture.ts'
+import { get, open, put, sendFragmentedRequests } from './raw-client-fixture.ts'
 import type { HttpServerOptions } from './server.ts'
 
 let federation: TwoDatacenters
@@ -60,9 +60,9 @@ test('who brings no token takes the short way also after the default token has c
   const { port, server } = await serve({ acl })
   const { socket, ask } = await open(port)
   for (token of ['one', 'two']) {
-    const before = server.answeredAgain
+    const before = server.cachedResponseCount
     for (let times = 0; times < 4; times++) await ask(get('/v1/catalog/nodes'))
-    assert.ok(server.answeredAgain > before, token)
+    assert.ok(server.cachedResponseCount > before, token)
   }
   socket.destroy()
 })
@@ -82,7 +82,7 @@ test('the next answer after a change has the change, whichever connection asks',
 
 test('requests that come in pieces, many at once or mixed with bodies are answered in their order', async () => {
   const { port } = await serve()
-  await askInPieces(port, seededRandom(22), 40)
+  await sendFragmentedRequests(port, seededRandom(22), 40)
 })
 
 test('who asks for the end of the connection after the answer gets it each time', async () => {
@@ -148,7 +148,7 @@ test('an HTTPS connection is kept after answers that were read, however long the
     await once(socket, 'data')
     await new Promise(setImmediate)
   }
-  assert.ok(server.answeredAgain > 0)
+  assert.ok(server.cachedResponseCount > 0)
   await new Promise((resolve) => setTimeout(resolve, 200))
   assert.equal(socket.destroyed, false)
   socket.destroy()
@@ -262,9 +262,9 @@ test('a request is cached only after it has repeated', async () => {
   const { port, server } = await serve()
   const { socket, ask } = await open(port)
   for (let times = 0; times < ADMIT_AT; times++) await ask(get('/v1/catalog/nodes'))
-  assert.equal(server.answeredAgain, 0)
+  assert.equal(server.cachedResponseCount, 0)
   await ask(get('/v1/catalog/nodes'))
-  assert.equal(server.answeredAgain, 1)
+  assert.equal(server.cachedResponseCount, 1)
   socket.destroy()
 })
 
@@ -282,7 +282,7 @@ test('without the fast path node:http parses every request, and no port is share
   socket.destroy()
   assert.equal(parsed, 10)
   assert.deepEqual(server.sharedPorts, [])
-  await askInPieces(port, seededRandom(3), 4)
+  await sendFragmentedRequests(port, seededRandom(3), 4)
 })
 
 test('no words of a caller make its answer that of others', async () => {

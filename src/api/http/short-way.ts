@@ -10,78 +10,79 @@ import type { Socket } from 'node:net'
 import type { Random } from '#base'
 import { RepeatFilter } from '../repeat-filter.ts'
 import { DirectExchange, type DirectOptions } from './direct.ts'
-import { isCacheable, type KnownRequest, KnownRequests, knownText } from './known-requests.ts'
-import { type Due, Gathering, Turns } from './turns.ts'
-import { readWhole } from './whole-request.ts'
+import { type CachedRequest, isCacheable, RequestCache, requestCacheKey } from './known-requests.ts'
+import { type InFlightCounts, RequestQueue, WriteBatcher } from './turns.ts'
+import { parseWholeRequest } from './whole-request.ts'
 
 const HEAD_END = '\r\n\r\n'
 const SPACE = 0x20
 const FIRST_OF_PUT_AND_POST = 0x50
 
-export interface ShortWayOptions extends DirectOptions {
+export interface FastPathOptions extends DirectOptions {
   readonly random: Random
   /** Maximum size of a request head on the fast path. */
   readonly maxHeadBytes: number
   /** Writes the cached response if it is still valid. @returns false if the request must take the slow path */
-  readonly answer: (request: KnownRequest, socket: Socket) => boolean
+  readonly answer: (request: CachedRequest, socket: Socket) => boolean
   /** Runs the handler, which may respond asynchronously. @returns false if the request must take the slow path */
-  readonly handle: (exchange: DirectExchange, known: KnownRequest | undefined) => boolean
+  readonly handle: (exchange: DirectExchange, cached: CachedRequest | undefined) => boolean
 }
 
 /** Called whenever all of a connection's requests have been served, with the last request if it was cached. */
-export type OnAnswered = (last: KnownRequest | undefined) => void
+export type OnIdle = (last: CachedRequest | undefined) => void
 
-export class ShortWay {
-  readonly #options: ShortWayOptions
-  readonly #requests = new KnownRequests()
+export class FastPath {
+  readonly #options: FastPathOptions
+  readonly #requests = new RequestCache()
   readonly #repeats = new RepeatFilter()
   readonly #connections = new WeakMap<Socket, Connection>()
-  readonly #gathering = new Gathering()
+  readonly #writeBatcher = new WriteBatcher()
   /** The connection whose bytes node:http is currently parsing. */
   #read: Connection | undefined
   /** The fraction of existing connections to close, so that they reconnect to other threads. */
-  #spread = { share: 0, time: 0 }
-  #answers = 0
+  #rebalance = { share: 0, time: 0 }
+  #cacheHits = 0
   /** In-flight requests on the fast path. */
-  readonly due: Due = { requests: 0, writes: 0 }
+  readonly due: InFlightCounts = { requests: 0, writes: 0 }
 
   /** The number of requests served from the request cache. */
   get answers(): number {
-    return this.#answers
+    return this.#cacheHits
   }
 
-  constructor(options: ShortWayOptions) {
+  constructor(options: FastPathOptions) {
     this.#options = options
   }
 
   /** Intercepts the data of a connection that node:http has just set up. */
-  attach(socket: Socket, onAnswered?: OnAnswered): void {
+  attach(socket: Socket, onIdle?: OnIdle): void {
     const [toParser, ...others] = socket.listeners('data')
     if (toParser === undefined || others.length > 0) return
-    const connection = new Connection(this.#spread.time, onAnswered)
+    const connection = new Connection(this.#rebalance.time, onIdle)
     this.#connections.set(socket, connection)
     socket.removeListener('data', toParser as (chunk: Buffer) => void)
     const read = (chunk: Buffer) => {
       // node:http frees the parser of a connection that it closes, unaware of the bytes still queued here.
       if (socket.destroyed) return
-      const bytes = connection.isAtStart ? knownText(chunk) : ''
-      const known = bytes === '' ? undefined : this.#requests.get(bytes)
-      const leaves = connection.mustClose || (connection.spreadAt < this.#spread.time && this.#leaves(connection))
+      const bytes = connection.isAtStart ? requestCacheKey(chunk) : ''
+      const cached = bytes === '' ? undefined : this.#requests.get(bytes)
+      const leaves =
+        connection.mustClose || (connection.rebalanceRound < this.#rebalance.time && this.#leaves(connection))
       // Backpressure: a client that does not read takes the slow path, where node:http stops reading from it.
       if (!leaves && connection.isFree && !socket.writableNeedDrain) {
-        if (known !== undefined && this.#options.answer(known, socket)) {
-          this.#answers++
-          onAnswered?.(known)
+        if (cached !== undefined && this.#options.answer(cached, socket)) {
+          this.#cacheHits++
+          onIdle?.(cached)
           return
         }
-        const exchange = this.#handled(chunk, socket, known)
+        const exchange = this.#handled(chunk, socket, cached)
         if (exchange !== undefined) {
           if (bytes !== '' && exchange.known !== undefined) this.#cache(bytes, exchange.known)
-          turns.take(exchange, () => onAnswered?.(known))
+          queue.take(exchange, () => onIdle?.(cached))
           return
         }
       }
-      connection.begin(known, leaves)
+      connection.begin(cached, leaves)
       this.#read = connection
       toParser.call(socket, chunk)
       this.#read = undefined
@@ -90,25 +91,30 @@ export class ShortWay {
         this.#cache(bytes, connection.answered)
     }
     const beginsWrite = (chunk: Buffer) => chunk[0] === FIRST_OF_PUT_AND_POST && connection.isFree
-    const turns: Turns = new Turns(socket, { due: this.due, gathering: this.#gathering, read, beginsWrite })
-    timeIdleOnly(socket, () => turns.isDue || (onAnswered !== undefined && connection.isFree))
+    const queue: RequestQueue = new RequestQueue(socket, {
+      due: this.due,
+      gathering: this.#writeBatcher,
+      read,
+      beginsWrite,
+    })
+    timeIdleOnly(socket, () => queue.isPending || (onIdle !== undefined && connection.isFree))
   }
 
-  #cache(bytes: string, request: KnownRequest): void {
+  #cache(bytes: string, request: CachedRequest): void {
     const isAdmitted = this.#requests.get(bytes) !== undefined || (isCacheable(bytes) && this.#repeats.admits(bytes))
-    if (isAdmitted) this.#requests.keep(bytes, request)
+    if (isAdmitted) this.#requests.store(bytes, request)
   }
 
-  #handled(chunk: Buffer, socket: Socket, known: KnownRequest | undefined): DirectExchange | undefined {
-    const request = readWhole(chunk, this.#options.maxHeadBytes)
+  #handled(chunk: Buffer, socket: Socket, cached: CachedRequest | undefined): DirectExchange | undefined {
+    const request = parseWholeRequest(chunk, this.#options.maxHeadBytes)
     if (request === undefined) return undefined
     const exchange = new DirectExchange(request, socket, this.#options)
-    return this.#options.handle(exchange, known) ? exchange : undefined
+    return this.#options.handle(exchange, cached) ? exchange : undefined
   }
 
   /** Closes a fraction of the open connections after their next response. */
-  spread(share: number): void {
-    this.#spread = { share, time: this.#spread.time + 1 }
+  rebalance(share: number): void {
+    this.#rebalance = { share, time: this.#rebalance.time + 1 }
   }
 
   closeAfterResponse(socket: Socket): void {
@@ -117,17 +123,17 @@ export class ShortWay {
   }
 
   #leaves(connection: Connection): boolean {
-    connection.spreadAt = this.#spread.time
-    return this.#options.random.float() < this.#spread.share
+    connection.rebalanceRound = this.#rebalance.time
+    return this.#options.random.float() < this.#rebalance.share
   }
 
   /** Signals that node:http has parsed a request's head. @returns the request's cache entry, if any */
-  arrived(request: IncomingMessage, response: ServerResponse): KnownRequest | undefined {
+  arrived(request: IncomingMessage, response: ServerResponse): CachedRequest | undefined {
     return this.#read?.arrived(request, response)
   }
 
   /** Records how the current request was served, so that an identical request can take the fast path. */
-  answered(response: ServerResponse, by: KnownRequest): void {
+  answered(response: ServerResponse, by: CachedRequest): void {
     this.#read?.answers(response, by)
   }
 }
@@ -143,17 +149,17 @@ class Connection {
   #arrived = 0
   #request: IncomingMessage | undefined
   #response: ServerResponse | undefined
-  #known: KnownRequest | undefined
+  #cached: CachedRequest | undefined
   #leaves = false
-  readonly #onAnswered: OnAnswered | undefined
-  answered: KnownRequest | undefined
+  readonly #onIdle: OnIdle | undefined
+  answered: CachedRequest | undefined
   /** The last rebalancing round that this connection has been considered for. */
-  spreadAt: number
+  rebalanceRound: number
   mustClose = false
 
-  constructor(spreadAt: number, onAnswered: OnAnswered | undefined) {
-    this.spreadAt = spreadAt
-    this.#onAnswered = onAnswered
+  constructor(rebalanceRound: number, onIdle: OnIdle | undefined) {
+    this.rebalanceRound = rebalanceRound
+    this.#onIdle = onIdle
   }
 
   /** Whether the next bytes begin a request. */
@@ -171,29 +177,29 @@ class Connection {
     return this.#arrived === 1 && this.#missing === 0
   }
 
-  begin(known: KnownRequest | undefined, leaves: boolean): void {
-    this.#known = known
+  begin(cached: CachedRequest | undefined, leaves: boolean): void {
+    this.#cached = cached
     this.#leaves = leaves
     this.#arrived = 0
     this.answered = undefined
   }
 
-  arrived(request: IncomingMessage, response: ServerResponse): KnownRequest | undefined {
+  arrived(request: IncomingMessage, response: ServerResponse): CachedRequest | undefined {
     this.#arrived++
     this.#request = request
     this.#response = response
     if (this.#leaves) response.shouldKeepAlive = false
-    const onAnswered = this.#onAnswered
-    const known = this.#known
-    if (onAnswered !== undefined) {
+    const onIdle = this.#onIdle
+    const cached = this.#cached
+    if (onIdle !== undefined) {
       response.once('finish', () => {
-        if (response === this.#response && this.isFree) onAnswered(known)
+        if (response === this.#response && this.isFree) onIdle(cached)
       })
     }
-    return known
+    return cached
   }
 
-  answers(response: ServerResponse, by: KnownRequest): void {
+  answers(response: ServerResponse, by: CachedRequest): void {
     if (response === this.#response && response.shouldKeepAlive) this.answered = by
   }
 
@@ -205,7 +211,7 @@ class Connection {
     // `headers` can omit a header that the parser obeys: some versions of Node drop all after the 1,000th.
     if (this.#missing < 0 || (this.#missing === 0) !== this.#request?.complete) this.#missing = Number.NaN
     // A response may be sent before the request's body has arrived.
-    if (isBody && this.isFree) this.#onAnswered?.(undefined)
+    if (isBody && this.isFree) this.#onIdle?.(undefined)
   }
 
   /** Returns the bytes still expected of the request that starts with `chunk`. */
@@ -219,14 +225,14 @@ class Connection {
 }
 
 /**
- * Suppresses node:http's idle timeout while `isOthers` returns true. node:http is unaware of fast-path requests, and a
+ * Suppresses node:http's idle timeout while `isManagedElsewhere` returns true. node:http is unaware of fast-path requests, and a
  * worker thread that forwards a connection also serves requests on it and enforces the idle timeout itself.
  */
-function timeIdleOnly(socket: Socket, isOthers: () => boolean): void {
+function timeIdleOnly(socket: Socket, isManagedElsewhere: () => boolean): void {
   const [onTimeout] = socket.listeners('timeout')
   if (onTimeout === undefined) return
   socket.removeListener('timeout', onTimeout as () => void)
   socket.on('timeout', () => {
-    if (!isOthers()) onTimeout.call(socket)
+    if (!isManagedElsewhere()) onTimeout.call(socket)
   })
 }

@@ -3,11 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Gathering } from './turns.ts'
+import { WriteBatcher } from './turns.ts'
 
 test('a write that throws leaves none of the others waiting', (context) => {
   context.mock.timers.enable({ apis: ['setImmediate'] })
-  const gathering = new Gathering()
+  const gathering = new WriteBatcher()
   const begun: string[] = []
   for (const name of ['before', 'throws', 'after']) {
     gathering.add(() => {

@@ -8,27 +8,27 @@
  */
 import type { Socket } from 'node:net'
 import type { DirectExchange } from './direct.ts'
-import { endOf } from './held-end.ts'
+import { halfCloseOf } from './held-end.ts'
 
 /** Backpressure threshold: reading pauses when a connection has queued this many bytes. */
-const MAX_HELD_BYTES = 64 * 1024
+const MAX_QUEUED_BYTES = 64 * 1024
 
 /** Counts of in-flight requests, across all connections. */
-export interface Due {
+export interface InFlightCounts {
   requests: number
   /** The subset that are writes. */
   writes: number
 }
 
 /** Batches writes and runs them back to back once all readable connections have been polled. */
-export class Gathering {
+export class WriteBatcher {
   #waiting: (() => void)[] = []
 
-  add(goOn: () => void): void {
-    if (this.#waiting.push(goOn) === 1) setImmediate(() => this.#goOn())
+  add(resume: () => void): void {
+    if (this.#waiting.push(resume) === 1) setImmediate(() => this.#flush())
   }
 
-  #goOn(): void {
+  #flush(): void {
     const waiting = this.#waiting
     this.#waiting = []
     let begun = 0
@@ -36,58 +36,58 @@ export class Gathering {
       while (begun < waiting.length) waiting[begun++]?.()
     } finally {
       // The process survives an exception from one connection, so the others must not be left waiting.
-      for (const goOn of waiting.slice(begun)) this.add(goOn)
+      for (const resume of waiting.slice(begun)) this.add(resume)
     }
   }
 }
 
-export interface TurnsOptions {
-  readonly due: Due
-  readonly gathering: Gathering
+export interface RequestQueueOptions {
+  readonly due: InFlightCounts
+  readonly gathering: WriteBatcher
   /** Receives data while no request is in flight. */
   readonly read: (chunk: Buffer) => void
   /** Returns whether these bytes start a write on a connection with no request in flight. */
   readonly beginsWrite: (chunk: Buffer) => boolean
 }
 
-export class Turns {
+export class RequestQueue {
   readonly #socket: Socket
-  readonly #due: Due
+  readonly #inFlight: InFlightCounts
   readonly #read: (chunk: Buffer) => void
   #current: DirectExchange | undefined
   /** Whether the queued data start with a write that is waiting for its batch. */
-  #isPutOff = false
+  #isDeferred = false
   #held: Buffer[] = []
   #heldBytes = 0
 
-  constructor(socket: Socket, { due, gathering, read, beginsWrite }: TurnsOptions) {
+  constructor(socket: Socket, { due, gathering, read, beginsWrite }: RequestQueueOptions) {
     this.#socket = socket
-    this.#due = due
+    this.#inFlight = due
     this.#read = read
-    const goOn = () => this.#readPutOff()
+    const resume = () => this.#readDeferred()
     socket.on('data', (chunk: Buffer) => {
-      if (this.#current !== undefined || this.#isPutOff) this.#hold(chunk)
+      if (this.#current !== undefined || this.#isDeferred) this.#hold(chunk)
       else if (due.writes > 0 && beginsWrite(chunk)) {
-        this.#putOff(chunk)
-        gathering.add(goOn)
+        this.#defer(chunk)
+        gathering.add(resume)
       } else read(chunk)
     })
     socket.once('close', () => this.#close())
   }
 
-  get isDue(): boolean {
-    return this.#isPutOff || this.#current?.isDue === true
+  get isPending(): boolean {
+    return this.#isDeferred || this.#current?.isPending === true
   }
 
   /** Makes a request the current one until it is served. @param onFree - called then, unless more data have arrived */
   take(exchange: DirectExchange, onFree: () => void): void {
-    if (exchange.isAnswered) {
+    if (exchange.hasResponded) {
       onFree()
       return
     }
     this.#current = exchange
     this.#count(exchange.method !== 'GET', 1)
-    exchange.onAnswered = () => {
+    exchange.onResponded = () => {
       if (this.#held.length === 0) {
         this.#end()
         onFree()
@@ -110,28 +110,28 @@ export class Turns {
   }
 
   #count(isWrite: boolean, by: 1 | -1): void {
-    this.#due.requests += by
-    if (isWrite) this.#due.writes += by
+    this.#inFlight.requests += by
+    if (isWrite) this.#inFlight.writes += by
   }
 
   #hold(chunk: Buffer): void {
     this.#held.push(chunk)
     this.#heldBytes += chunk.length
-    if (this.#heldBytes >= MAX_HELD_BYTES) this.#socket.pause()
+    if (this.#heldBytes >= MAX_QUEUED_BYTES) this.#socket.pause()
   }
 
-  #putOff(chunk: Buffer): void {
-    this.#isPutOff = true
+  #defer(chunk: Buffer): void {
+    this.#isDeferred = true
     this.#count(true, 1)
     this.#hold(chunk)
     // With TLS or a Unix socket, the client's half-close may arrive in the same tick.
-    endOf(this.#socket).hold()
+    halfCloseOf(this.#socket).hold()
   }
 
-  #readPutOff(): void {
-    this.#isPutOff = false
+  #readDeferred(): void {
+    this.#isDeferred = false
     this.#count(true, -1)
-    const end = endOf(this.#socket)
+    const end = halfCloseOf(this.#socket)
     // Write a response that needs no store access before handling the half-close, which has arrived or may be queued
     // behind unread data.
     if (this.#socket.readableEnded || this.#socket.isPaused()) setImmediate(() => end.release())

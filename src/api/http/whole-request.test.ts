@@ -7,8 +7,8 @@ import { createServer, type IncomingMessage } from 'node:http'
 import { Duplex } from 'node:stream'
 import { test } from 'node:test'
 import { type Random, seededRandom } from '#base'
-import { MAX_UNASKED_BODY_BYTES } from './incoming.ts'
-import { MAX_WHOLE_HEAD_BYTES, readWhole } from './whole-request.ts'
+import { MAX_UNAUTHORIZED_BODY_BYTES } from './incoming.ts'
+import { MAX_WHOLE_HEAD_BYTES, parseWholeRequest } from './whole-request.ts'
 
 interface Read {
   readonly method: string | undefined
@@ -39,7 +39,7 @@ async function readByNode(bytes: Buffer): Promise<readonly Read[]> {
 const NEXT = 'GET /next HTTP/1.1\r\nHost: next\r\n\r\n'
 
 async function compare(bytes: Buffer): Promise<boolean> {
-  const mine = readWhole(bytes)
+  const mine = parseWholeRequest(bytes)
   if (mine === undefined) return false
   const { method, target, headers, body } = mine
   const [first, next, ...more] = await readByNode(Buffer.concat([bytes, Buffer.from(NEXT)]))
@@ -151,11 +151,15 @@ test('what is cut, followed by more, or too long is for node:http', () => {
   const whole = (headers: string, body = '') =>
     Buffer.from(`PUT /a HTTP/1.1\r\nHost: x\r\n${headers}Content-Length: ${body.length}\r\n\r\n${body}`)
   const bytes = whole('', 'body')
-  assert.equal(readWhole(bytes)?.body.toString(), 'body')
-  for (let length = 0; length < bytes.length; length++) assert.equal(readWhole(bytes.subarray(0, length)), undefined)
-  assert.equal(readWhole(Buffer.concat([bytes, Buffer.from('G')])), undefined)
-  assert.equal(readWhole(whole(`X-Long: ${'x'.repeat(MAX_WHOLE_HEAD_BYTES)}\r\n`)), undefined)
-  assert.equal(readWhole(bytes, bytes.length - 5), undefined)
-  assert.equal(readWhole(whole('', 'x'.repeat(MAX_UNASKED_BODY_BYTES)))?.body.length, MAX_UNASKED_BODY_BYTES)
-  assert.equal(readWhole(whole('', 'x'.repeat(MAX_UNASKED_BODY_BYTES + 1))), undefined)
+  assert.equal(parseWholeRequest(bytes)?.body.toString(), 'body')
+  for (let length = 0; length < bytes.length; length++)
+    assert.equal(parseWholeRequest(bytes.subarray(0, length)), undefined)
+  assert.equal(parseWholeRequest(Buffer.concat([bytes, Buffer.from('G')])), undefined)
+  assert.equal(parseWholeRequest(whole(`X-Long: ${'x'.repeat(MAX_WHOLE_HEAD_BYTES)}\r\n`)), undefined)
+  assert.equal(parseWholeRequest(bytes, bytes.length - 5), undefined)
+  assert.equal(
+    parseWholeRequest(whole('', 'x'.repeat(MAX_UNAUTHORIZED_BODY_BYTES)))?.body.length,
+    MAX_UNAUTHORIZED_BODY_BYTES,
+  )
+  assert.equal(parseWholeRequest(whole('', 'x'.repeat(MAX_UNAUTHORIZED_BODY_BYTES + 1))), undefined)
 })

@@ -6,11 +6,11 @@
  * them). Anything rare or known to be ambiguous between parsers is left to node:http: chunked bodies, folded lines and
  * duplicate headers.
  */
-import { MAX_UNASKED_BODY_BYTES } from './incoming.ts'
+import { MAX_UNAUTHORIZED_BODY_BYTES } from './incoming.ts'
 
 /** Maximum size of a request head that this parser accepts. */
 export const MAX_WHOLE_HEAD_BYTES = 4_096
-const MAX_WHOLE_BYTES = MAX_WHOLE_HEAD_BYTES + MAX_UNASKED_BODY_BYTES
+const MAX_WHOLE_BYTES = MAX_WHOLE_HEAD_BYTES + MAX_UNAUTHORIZED_BODY_BYTES
 
 const HEAD =
   /^(GET|PUT|POST|DELETE) (\/[\w\-.~%!$&'()*+,;=:@/?]*) HTTP\/1\.1\r\n(?:[\w!#$%&'*+\-.^`|~]+: ?(?:[!-~](?:[ -~]*[!-~])?)?\r\n)+\r\n/
@@ -18,7 +18,7 @@ const LENGTH = /^(?:0|[1-9]\d{0,8})$/
 const LINE_END = '\r\n'
 
 /** Headers that affect framing or the connection's protocol, and headers that node:http returns as a list or drops. */
-const NOT_FOR_HERE: ReadonlySet<string> = new Set([
+const SLOW_PATH_HEADERS: ReadonlySet<string> = new Set([
   'transfer-encoding',
   'trailer',
   'te',
@@ -45,7 +45,7 @@ export interface WholeRequest {
  * @param maxHeadBytes - longer heads are left to node:http
  * @returns undefined if node:http must parse the request
  */
-export function readWhole(chunk: Buffer, maxHeadBytes = MAX_WHOLE_HEAD_BYTES): WholeRequest | undefined {
+export function parseWholeRequest(chunk: Buffer, maxHeadBytes = MAX_WHOLE_HEAD_BYTES): WholeRequest | undefined {
   if (chunk.length > MAX_WHOLE_BYTES) return undefined
   const text = chunk.toString('latin1', 0, Math.min(chunk.length, maxHeadBytes))
   const head = HEAD.exec(text)
@@ -58,7 +58,7 @@ export function readWhole(chunk: Buffer, maxHeadBytes = MAX_WHOLE_HEAD_BYTES): W
   const length = headers.get('content-length') ?? '0'
   if (!LENGTH.test(length) || bodyAt + Number(length) !== chunk.length) return undefined
   // A larger body needs an ACL check before it is read.
-  if (Number(length) > MAX_UNASKED_BODY_BYTES) return undefined
+  if (Number(length) > MAX_UNAUTHORIZED_BODY_BYTES) return undefined
   return { method, target, headers, body: chunk.subarray(bodyAt) }
 }
 
@@ -69,7 +69,7 @@ function readHeaders(text: string, from: number, end: number): Map<string, strin
     const colon = text.indexOf(':', at)
     const lineEnd = text.indexOf(LINE_END, colon)
     const name = text.slice(at, colon).toLowerCase()
-    if (headers.has(name) || NOT_FOR_HERE.has(name)) return undefined
+    if (headers.has(name) || SLOW_PATH_HEADERS.has(name)) return undefined
     const valueAt = text[colon + 1] === ' ' ? colon + 2 : colon + 1
     headers.set(name, text.slice(valueAt, lineEnd))
     at = lineEnd + LINE_END.length

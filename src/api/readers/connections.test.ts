@@ -13,17 +13,17 @@ import { connect as connectTls } from 'node:tls'
 import { Worker } from 'node:worker_threads'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { get, open, put } from '../http/raw-client-fixture.ts'
-import { openAtReader, serversWithReaders } from './fixture.ts'
-import type { ToReader } from './messages.ts'
+import { openAtWorker, serversWithWorkers } from './fixture.ts'
+import type { ToWorker } from './messages.ts'
 
-const serve = serversWithReaders()
+const serve = serversWithWorkers()
 
 /** Files and sockets that this process has open. */
 const openFiles = () => readdirSync('/proc/self/fd').length
 
 test('a connection that the server has ended takes nothing in any thread, though its client never ends it', async () => {
   const { port, readers } = await serve(1, { limits: { headersTimeoutMs: 200 } })
-  const { socket } = await openAtReader(port, readers, get('/v1/catalog/nodes'))
+  const { socket } = await openAtWorker(port, readers, get('/v1/catalog/nodes'))
   socket.destroy()
   const before = openFiles()
   for (const text of ['', 'no request\r\n\r\n']) {
@@ -59,8 +59,8 @@ test('who is writing when the server ends gets the answer, whichever thread has 
 test('all threads have an answer in the same memory, however many ask for it, and in whatever words', async (context) => {
   const bodies = new Set<number>()
   const original = Worker.prototype.postMessage
-  context.mock.method(Worker.prototype, 'postMessage', function (this: Worker, message: ToReader) {
-    if (message.kind === 'answered' && message.lent !== undefined) bodies.add(message.lent.offset)
+  context.mock.method(Worker.prototype, 'postMessage', function (this: Worker, message: ToWorker) {
+    if (message.kind === 'answered' && message.shared !== undefined) bodies.add(message.shared.offset)
     original.call(this, message)
   })
   const { port } = await serve(2)
@@ -131,10 +131,10 @@ test('a thread that dies is replaced', async () => {
   process.on('worker', onThread)
   const { port, readers } = await serve(1)
   process.off('worker', onThread)
-  const { socket } = await openAtReader(port, readers, get('/v1/catalog/nodes'))
+  const { socket } = await openAtWorker(port, readers, get('/v1/catalog/nodes'))
   await Promise.all([once(socket, 'close'), threads[0]?.terminate()])
   assert.equal(readers.count, 0)
-  await openAtReader(port, readers, get('/v1/catalog/nodes'))
+  await openAtWorker(port, readers, get('/v1/catalog/nodes'))
 })
 
 test('threads reach the main one where nobody else can, and leave no file', async () => {

@@ -5,8 +5,8 @@
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram'
 import type { Clock } from '#base'
 import { MAX_QUERY_BYTES } from '../dns/message.ts'
-import { type Loan, MAX_AGE_MS, type Marks } from './marks.ts'
-import { DNS_CACHE_BYTES, type FromReader, type ToReader } from './messages.ts'
+import { type CacheHandle, type Generations, MAX_AGE_MS } from './marks.ts'
+import { DNS_CACHE_BYTES, type FromWorker, type ToWorker } from './messages.ts'
 
 const ID_BYTES = 2
 const MAX_QUESTION_BYTES = 320
@@ -17,37 +17,37 @@ const OBJECT_BYTES = 192
 const ORDERS = 8
 const RENEW_EVERY = 64
 /** Maximum queries pending in the main thread. Further queries are dropped, as by a full socket buffer. */
-const MAX_ASKED = 4096
+const MAX_PENDING = 4096
 
 const bytesOf = (order: Buffer | undefined): number => (order === undefined ? 0 : OBJECT_BYTES + order.length)
 
-interface Asked {
+interface PendingQuery {
   readonly socket: Socket
   readonly from: RemoteInfo
   readonly message: Buffer
 }
 
-interface KeptAnswer {
-  readonly loan: Loan
+interface CachedAnswer {
+  readonly cacheHandle: CacheHandle
   readonly orders: Buffer[]
-  readonly most: number
+  readonly maxOrders: number
   uses: number
   /** The number of orders received from the main thread. */
   made: number
 }
 
-export class DnsReader {
-  readonly #marks: Marks
+export class DnsWorker {
+  readonly #generations: Generations
   readonly #clock: Clock
-  readonly #post: (message: FromReader) => void
-  readonly #answers = new Map<string, KeptAnswer>()
+  readonly #post: (message: FromWorker) => void
+  readonly #answers = new Map<string, CachedAnswer>()
   #bytes = 0
   #maxBytes = DNS_CACHE_BYTES
-  readonly #asked = new Map<number, Asked>()
+  readonly #pending = new Map<number, PendingQuery>()
   #lastId = 0
 
-  constructor(marks: Marks, clock: Clock, post: (message: FromReader) => void) {
-    this.#marks = marks
+  constructor(generations: Generations, clock: Clock, post: (message: FromWorker) => void) {
+    this.#generations = generations
     this.#clock = clock
     this.#post = post
   }
@@ -62,39 +62,43 @@ export class DnsReader {
   /** Limits the cache; with 0 every query goes to the main thread. */
   limit(maxBytes: number): void {
     this.#maxBytes = maxBytes
-    this.#bound()
+    this.#evict()
   }
 
-  answered({ id, answer, lent }: ToReader & { readonly kind: 'datagram' }): void {
-    const asked = this.#asked.get(id)
-    if (asked === undefined) return
-    this.#asked.delete(id)
+  onResponded({ id, answer, shared }: ToWorker & { readonly kind: 'datagram' }): void {
+    const pending = this.#pending.get(id)
+    if (pending === undefined) return
+    this.#pending.delete(id)
     if (answer === undefined) return
     const bytes = Buffer.from(answer.buffer)
-    send(asked, bytes)
-    if (lent === undefined) return
-    const question = asked.message.toString('latin1', ID_BYTES)
+    send(pending, bytes)
+    if (shared === undefined) return
+    const question = pending.message.toString('latin1', ID_BYTES)
     const known = this.#answers.get(question)
-    if (known !== undefined && known.loan.slot === lent.loan.slot && known.loan.mark === lent.loan.mark) {
-      const order = known.made++ % known.most
+    if (
+      known !== undefined &&
+      known.cacheHandle.slot === shared.cacheHandle.slot &&
+      known.cacheHandle.generation === shared.cacheHandle.generation
+    ) {
+      const order = known.made++ % known.maxOrders
       this.#bytes += bytesOf(bytes) - bytesOf(known.orders[order])
       known.orders[order] = bytes
-      this.#bound()
+      this.#evict()
       return
     }
     this.#drop(question)
     this.#bytes += OBJECT_BYTES + question.length + bytesOf(bytes)
     this.#answers.set(question, {
-      loan: lent.loan,
+      cacheHandle: shared.cacheHandle,
       orders: [bytes],
-      most: lent.isBalanced ? ORDERS : 1,
+      maxOrders: shared.isBalanced ? ORDERS : 1,
       uses: 1,
       made: 1,
     })
-    this.#bound()
+    this.#evict()
   }
 
-  #bound(): void {
+  #evict(): void {
     while (this.#bytes > this.#maxBytes) {
       const [oldest] = this.#answers.keys()
       if (oldest === undefined) return
@@ -112,11 +116,11 @@ export class DnsReader {
 
   #receive(socket: Socket, host: string, message: Buffer, from: RemoteInfo): void {
     // Source port 0 means that no reply is expected (RFC 768), and Node.js throws when sending to it.
-    if (from.port === 0 || this.#answer(socket, message, from) || this.#asked.size >= MAX_ASKED) return
+    if (from.port === 0 || this.#answer(socket, message, from) || this.#pending.size >= MAX_PENDING) return
     const id = ++this.#lastId
     // One extra byte is enough for the main thread to detect an oversized query.
     const question = message.subarray(0, MAX_QUERY_BYTES + 1)
-    this.#asked.set(id, { socket, from, message: Buffer.from(question) })
+    this.#pending.set(id, { socket, from, message: Buffer.from(question) })
     this.#post({
       kind: 'datagram',
       id,
@@ -128,21 +132,21 @@ export class DnsReader {
   }
 
   #answer(socket: Socket, message: Buffer, from: RemoteInfo): boolean {
-    if (message.length > MAX_QUESTION_BYTES || this.#marks.ageMs(this.#clock) > MAX_AGE_MS) return false
+    if (message.length > MAX_QUESTION_BYTES || this.#generations.ageMs(this.#clock) > MAX_AGE_MS) return false
     const known = this.#answers.get(message.toString('latin1', ID_BYTES))
-    if (known === undefined || !this.#marks.holds(known.loan)) return false
+    if (known === undefined || !this.#generations.isValid(known.cacheHandle)) return false
     const use = known.uses++
-    const answer = known.orders[use % known.most]
+    const answer = known.orders[use % known.maxOrders]
     // Regenerate even a single order, because the answer may contain the zone's SOA serial, which advances.
     if (answer === undefined || use % RENEW_EVERY === RENEW_EVERY - 1) return false
-    this.#marks.used(known.loan)
+    this.#generations.used(known.cacheHandle)
     send({ socket, from, message }, Buffer.from(answer))
     return true
   }
 }
 
 /** Sends an answer with the ID of its query. */
-function send({ socket, from, message }: Asked, answer: Buffer): void {
+function send({ socket, from, message }: PendingQuery, answer: Buffer): void {
   answer[0] = message[0] ?? 0
   answer[1] = message[1] ?? 0
   // The socket may be closed by the time the answer arrives, in which case the answer is dropped.

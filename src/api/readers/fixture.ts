@@ -12,7 +12,7 @@ import type { HttpsOptions } from '../http/port-tls.ts'
 import { open } from '../http/raw-client-fixture.ts'
 import { type HttpApiOptions, httpApi } from '../http-api.ts'
 import { ADMIT_AT } from '../repeat-filter.ts'
-import { Readers } from './readers.ts'
+import { WorkerPool } from './readers.ts'
 
 interface SharedServersOptions extends Partial<HttpApiOptions> {
   readonly staleMs?: () => number
@@ -23,7 +23,7 @@ interface SharedServersOptions extends Partial<HttpApiOptions> {
   readonly secondHost?: string
 }
 
-async function serveWithReaders(
+async function serveWithWorkers(
   { dc1: { endpoints } }: TwoDatacenters,
   count: number,
   { staleMs = () => 0, tls, secondHost, fileLimit = Number.POSITIVE_INFINITY, ...more }: SharedServersOptions = {},
@@ -37,7 +37,7 @@ async function serveWithReaders(
   if (secondHost !== undefined) await http.listen({ host: secondHost, port })
   const { port: dnsPort } = await dns.listen({ host: '127.0.0.1', port: 0 })
   const contact = () => endpoints.contact()
-  const readers = new Readers({
+  const workers = new WorkerPool({
     ...base,
     log: api.log ?? base.log,
     fileLimit,
@@ -48,21 +48,21 @@ async function serveWithReaders(
     staleMs,
     handshakeTimeoutMs,
   })
-  await readers.start(count)
+  await workers.start(count)
   const close = async () => {
-    await readers.close()
+    await workers.close()
     await Promise.all([http.close(), dns.close()])
-    await readers.end()
+    await workers.end()
     if (existsSync(directory)) rmdirSync(directory)
   }
-  return { port, dnsPort, directory, endpoints, readers, http, close }
+  return { port, dnsPort, directory, endpoints, readers: workers, http, close }
 }
 
 /**
  * Call once per test file. @returns a function that starts a server with worker threads; all are closed after the
  * file's tests
  */
-export function serversWithReaders() {
+export function serversWithWorkers() {
   let federation: TwoDatacenters
   const ends: (() => Promise<unknown>)[] = []
   before(async () => {
@@ -73,7 +73,7 @@ export function serversWithReaders() {
     await federation.close()
   })
   return async (count: number, options?: SharedServersOptions) => {
-    const server = await serveWithReaders(federation, count, options)
+    const server = await serveWithWorkers(federation, count, options)
     ends.push(server.close)
     return server
   }
@@ -83,13 +83,13 @@ export function serversWithReaders() {
  * Opens connections until a worker thread accepts one. @returns that connection, after the worker has served its first
  * response
  */
-export async function openAtReader(port: number, readers: Readers, request: string) {
+export async function openAtWorker(port: number, workers: WorkerPool, request: string) {
   for (;;) {
     const connection = await open(port)
     for (let times = 0; times <= ADMIT_AT; times++) await connection.ask(request)
-    const before = readers.answers
+    const before = workers.servedCount
     await connection.ask(request)
-    if (readers.answers > before) return connection
+    if (workers.servedCount > before) return connection
     connection.socket.destroy()
   }
 }

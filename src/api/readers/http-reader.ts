@@ -9,46 +9,46 @@ import { createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls'
 import { type Clock, youngCollector } from '#base'
 import { PendingConnections } from '#net'
-import { knownText } from '../http/known-requests.ts'
+import { requestCacheKey } from '../http/known-requests.ts'
 import { renewTls } from '../http/port-tls.ts'
 import type { SharedAddress } from '../http/ports.ts'
-import { KEEP_ALIVE_TIMEOUT_MS, MAX_ONE_PIECE_BYTES, RawAnswers } from '../http/raw-answer.ts'
+import { KEEP_ALIVE_TIMEOUT_MS, MAX_SINGLE_WRITE_BYTES, RawResponseWriter } from '../http/raw-answer.ts'
 import type { MainLink } from './main-link.ts'
-import { type Loan, MAX_AGE_MS, type Marks, Pins } from './marks.ts'
+import { type CacheHandle, type Generations, MAX_AGE_MS, Pins } from './marks.ts'
 import {
   type Address,
+  connectionPreamble,
   HTTP_CACHE_BYTES,
-  introduction,
-  type LentAnswer,
-  type ReaderOptions,
-  type ToReader,
+  type SharedResponse,
+  type ToWorker,
+  type WorkerThreadOptions,
 } from './messages.ts'
 
 /** Approximate size of a cache entry without its strings. */
 const ENTRY_BYTES = 384
 /** Cache TTL. It is needed because a token can expire in the main thread without an invalidation. */
-const MAX_LENT_MS = 60_000
+const CACHE_TTL_MS = 60_000
 /** Bytes of forwarded requests after which their buffers are collected. */
 const COLLECT_AFTER_BYTES = 1024 * 1024
 const HEAD_END = '\r\n\r\n'
 
-interface KeptAnswer extends Pick<LentAnswer, 'loan' | 'head'> {
+interface CachedResponse extends Pick<SharedResponse, 'cacheHandle' | 'head'> {
   /** A view of shared memory, valid only while the entry is current or pinned. */
   readonly body: Buffer
   readonly untilMs: number
 }
 
-const bytesOf = (request: string, { head }: KeptAnswer): number =>
+const bytesOf = (request: string, { head }: CachedResponse): number =>
   ENTRY_BYTES + request.length + head[0].length + (head[1]?.length ?? 0)
 
-export class HttpReader {
-  readonly #options: ReaderOptions
+export class HttpWorker {
+  readonly #options: WorkerThreadOptions
   readonly #clock: Clock
-  readonly #marks: Marks
+  readonly #generations: Generations
   readonly #pins: Pins
   readonly #link: MainLink
-  readonly #raw: RawAnswers
-  readonly #answers = new Map<string, KeptAnswer>()
+  readonly #raw: RawResponseWriter
+  readonly #responses = new Map<string, CachedResponse>()
   #bytes = 0
   #maxBytes = HTTP_CACHE_BYTES
   readonly #connections = new Map<number, ClientConnection>()
@@ -56,13 +56,13 @@ export class HttpReader {
   readonly #secure: TlsServer[] = []
   readonly #onForwarded = youngCollector(COLLECT_AFTER_BYTES)
 
-  constructor(options: ReaderOptions, marks: Marks, link: MainLink, clock: Clock) {
+  constructor(options: WorkerThreadOptions, generations: Generations, link: MainLink, clock: Clock) {
     this.#options = options
-    this.#marks = marks
+    this.#generations = generations
     this.#pins = new Pins(options.pins)
     this.#link = link
     this.#clock = clock
-    this.#raw = new RawAnswers(clock)
+    this.#raw = new RawResponseWriter(clock)
   }
 
   server({ port, tls }: SharedAddress): Server {
@@ -74,7 +74,7 @@ export class HttpReader {
     const handshakes = new PendingConnections({ clock: this.#clock, timeoutMs, onRefused: () => {} })
     const options = { ...tls, ALPNProtocols: ['http/1.1'], noDelay: true, handshakeTimeout: timeoutMs }
     const server = createTlsServer(options, (socket) => {
-      handshakes.known(socket)
+      handshakes.markEstablished(socket)
       // A client may half-close before the main thread has responded.
       socket.allowHalfOpen = true
       this.#accept(socket, port)
@@ -93,7 +93,7 @@ export class HttpReader {
   /** Limits the cache; with 0 every request goes to the main thread. */
   limit(maxBytes: number): void {
     this.#maxBytes = maxBytes
-    this.#bound()
+    this.#evict()
   }
 
   /** Resolves once all connections are closed, which the main thread does at shutdown. */
@@ -101,44 +101,44 @@ export class HttpReader {
     await Promise.all([...this.#connections.values()].map(({ closed }) => closed))
   }
 
-  answered(message: ToReader & { readonly kind: 'answered' }): void {
+  onResponded(message: ToWorker & { readonly kind: 'answered' }): void {
     const connection = this.#connections.get(message.connection)
-    const request = connection?.answered(message)
-    if (request !== undefined && message.lent !== undefined) this.#keep(request, message.lent)
+    const request = connection?.onResponded(message)
+    if (request !== undefined && message.shared !== undefined) this.#store(request, message.shared)
   }
 
   /** Writes the cached response to a request. Returns false on a miss. */
-  answer(request: string, socket: Socket): boolean {
-    const known = this.#answers.get(request)
+  serveCached(request: string, socket: Socket): boolean {
+    const known = this.#responses.get(request)
     if (known === undefined) return false
-    const ageMs = this.#marks.ageMs(this.#clock)
+    const ageMs = this.#generations.ageMs(this.#clock)
     if (ageMs > MAX_AGE_MS) return false
-    const { loan } = known
-    this.#pins.pin(loan)
-    if (!this.#marks.holds(loan) || this.#clock.nowMs() > known.untilMs) {
-      this.#pins.unpin(loan)
+    const { cacheHandle: handle } = known
+    this.#pins.pin(handle)
+    if (!this.#generations.isValid(handle) || this.#clock.nowMs() > known.untilMs) {
+      this.#pins.unpin(handle)
       this.#drop(request, known)
       return false
     }
     const [before, after] = known.head
     this.#raw.write(socket, after === undefined ? before : `${before}${Math.round(ageMs)}${after}`, known.body)
-    this.#marks.used(loan)
+    this.#generations.used(handle)
     // A small body was copied; a large one is referenced until the kernel has it.
-    if (known.body.length <= MAX_ONE_PIECE_BYTES || socket.writableLength === 0) this.#pins.unpin(loan)
-    else this.#unpinWhenSent(loan, socket)
+    if (known.body.length <= MAX_SINGLE_WRITE_BYTES || socket.writableLength === 0) this.#pins.unpin(handle)
+    else this.#unpinWhenSent(handle, socket)
     return true
   }
 
   /** Node calls back in the order of writes, also when the socket fails. */
-  #unpinWhenSent(loan: Loan, socket: Socket): void {
-    socket.write('', () => this.#pins.unpin(loan))
+  #unpinWhenSent(handle: CacheHandle, socket: Socket): void {
+    socket.write('', () => this.#pins.unpin(handle))
   }
 
   #accept(socket: Socket, port: number): void {
     socket.on('error', () => {})
     const id = ++this.#lastConnection
     const server = { host: socket.localAddress ?? '', port }
-    const line = introduction(this.#options.id, id, server, clientOf(socket))
+    const line = connectionPreamble(this.#options.id, id, server, clientOf(socket))
     this.#link.open(socket, line, (main) => {
       const connection = new ClientConnection(this, socket, main, {
         sent: Buffer.byteLength(line),
@@ -151,28 +151,28 @@ export class HttpReader {
     })
   }
 
-  #keep(request: string, { loan, head, offset, length }: LentAnswer): void {
-    const before = this.#answers.get(request)
+  #store(request: string, { cacheHandle: handle, head, offset, length }: SharedResponse): void {
+    const before = this.#responses.get(request)
     if (before !== undefined) this.#drop(request, before)
     const body = Buffer.from(this.#options.bodies, offset, length)
-    const answer = { loan, head, body, untilMs: this.#clock.nowMs() + MAX_LENT_MS }
-    this.#answers.set(request, answer)
-    this.#bytes += bytesOf(request, answer)
-    this.#bound()
+    const serveCached = { cacheHandle: handle, head, body, untilMs: this.#clock.nowMs() + CACHE_TTL_MS }
+    this.#responses.set(request, serveCached)
+    this.#bytes += bytesOf(request, serveCached)
+    this.#evict()
   }
 
   /** Evicts the oldest entries. */
-  #bound(): void {
+  #evict(): void {
     while (this.#bytes > this.#maxBytes) {
-      const [oldest] = this.#answers
+      const [oldest] = this.#responses
       if (oldest === undefined) return
       this.#drop(...oldest)
     }
   }
 
-  #drop(request: string, answer: KeptAnswer): void {
-    this.#answers.delete(request)
-    this.#bytes -= bytesOf(request, answer)
+  #drop(request: string, serveCached: CachedResponse): void {
+    this.#responses.delete(request)
+    this.#bytes -= bytesOf(request, serveCached)
   }
 }
 
@@ -199,10 +199,10 @@ class ClientConnection {
    */
   #settled: { readonly read: number; readonly written: number }
   /** The bytes received since then, if they arrived in one chunk. */
-  #asked = ''
+  #lastRequest = ''
 
   constructor(
-    reader: HttpReader,
+    worker: HttpWorker,
     socket: Socket,
     main: Socket,
     { sent, unreadTimeoutMs, onForwarded }: ConnectionOptions,
@@ -214,13 +214,13 @@ class ClientConnection {
     this.#sent = sent
     this.#settled = { read: this.#sent, written: -1 }
     socket.on('data', (chunk) => {
-      const request = this.#isAtStart ? knownText(chunk) : ''
-      if (request !== '' && this.#isFree && reader.answer(request, socket)) {
+      const request = this.#isAtStart ? requestCacheKey(chunk) : ''
+      if (request !== '' && this.#isFree && worker.serveCached(request, socket)) {
         this.#setTimeout()
         return
       }
-      this.#asked = request
-      this.#pass(chunk)
+      this.#lastRequest = request
+      this.#forward(chunk)
       this.#setTimeout()
     })
     socket.on('drain', () => {
@@ -262,12 +262,12 @@ class ClientConnection {
   }
 
   /** @returns the last request, if it arrived alone and no other has arrived since */
-  answered({ read, written }: { readonly read: number; readonly written: number }): string | undefined {
+  onResponded({ read, written }: { readonly read: number; readonly written: number }): string | undefined {
     if (read !== this.#sent) return undefined
     this.#settled = { read, written }
     this.#setTimeout()
-    const end = this.#asked.indexOf(HEAD_END)
-    return end !== -1 && end + HEAD_END.length === this.#asked.length ? this.#asked : undefined
+    const end = this.#lastRequest.indexOf(HEAD_END)
+    return end !== -1 && end + HEAD_END.length === this.#lastRequest.length ? this.#lastRequest : undefined
   }
 
   /** Sets the unread-response or idle timeout. Timeouts for pending requests are enforced by the main thread. */
@@ -277,7 +277,7 @@ class ClientConnection {
     if (this.#socket.timeout !== timeoutMs) this.#socket.setTimeout(timeoutMs)
   }
 
-  #pass(chunk: Buffer): void {
+  #forward(chunk: Buffer): void {
     this.#sent += chunk.length
     this.#onForwarded(chunk.length)
     if (!this.#main.write(chunk)) this.#socket.pause()

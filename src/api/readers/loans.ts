@@ -2,57 +2,57 @@
  * The shared response cache: the main thread's index of the responses that worker threads may serve until they are
  * invalidated.
  */
-import { type Loan, MAX_LOANS, type Marks } from './marks.ts'
+import { type CacheHandle, type Generations, MAX_SHARED_ENTRIES } from './marks.ts'
 import { SharedBodies } from './shared-bodies.ts'
 
 const NO_BODY = Buffer.alloc(0)
 /** Lower bound of the eviction budget, in body bytes, for making room for a new body. */
 const EVICTION_BYTES = 64 * 1024
 
-export interface Lendable {
+export interface Publishable {
   /** Identity key. Publishing the same response again reuses its slot. */
   readonly answer: object
   /** Stored in shared memory for the lifetime of the entry. */
   readonly body?: Buffer
   /** Calls back when the response is invalidated. @returns a function that cancels the subscription */
-  readonly onOutdated: (callback: () => void) => () => void
+  readonly onInvalidated: (callback: () => void) => () => void
   /** Called periodically with the number of times that worker threads served the response. */
   readonly used: (times: number) => void
 }
 
 /** An entry's handle and the offset of its body in shared memory. */
-export interface StoredLoan {
-  readonly loan: Loan
+export interface StoredEntry {
+  readonly cacheHandle: CacheHandle
   readonly offset: number
 }
 
-interface Lent extends StoredLoan, Pick<Lendable, 'used'> {
+interface SharedEntry extends StoredEntry, Pick<Publishable, 'used'> {
   readonly body: Buffer
   readonly unwatch: () => void
 }
 
-export class Loans {
-  readonly #marks: Marks
-  readonly #isPinned: (loan: Loan) => boolean
+export class SharedCache {
+  readonly #generations: Generations
+  readonly #isPinned: (handle: CacheHandle) => boolean
   readonly bodies: SharedBodies
   readonly #free: number[] = []
   /** The first slot that has never been used. */
   #next = 0
   /** In insertion order. */
-  readonly #lent = new Map<object, Lent>()
+  readonly #entries = new Map<object, SharedEntry>()
   /** Invalidated entries whose body a worker is still sending. They keep their slot and their memory. */
-  readonly #pinned: Lent[] = []
+  readonly #pinned: SharedEntry[] = []
   #uses = 0
 
   /** @param isPinned - returns whether any worker is sending the entry's body */
-  constructor(marks: Marks, isPinned: (loan: Loan) => boolean, bodies = new SharedBodies()) {
-    this.#marks = marks
+  constructor(generations: Generations, isPinned: (handle: CacheHandle) => boolean, bodies = new SharedBodies()) {
+    this.#generations = generations
     this.#isPinned = isPinned
     this.bodies = bodies
   }
 
   get size(): number {
-    return this.#lent.size
+    return this.#entries.size
   }
 
   /** The number of responses that workers have served, as of the last count. */
@@ -64,34 +64,34 @@ export class Loans {
    * Publishes a response, evicting the oldest entries if needed. @returns undefined if there is still no room; the main
    * thread then serves it
    */
-  lend({ answer, body = NO_BODY, onOutdated, used }: Lendable): StoredLoan | undefined {
-    const known = this.#lent.get(answer)
+  publish({ answer, body = NO_BODY, onInvalidated, used }: Publishable): StoredEntry | undefined {
+    const known = this.#entries.get(answer)
     if (known !== undefined) return known
-    if (this.#isFull) this.#endOldest()
+    if (this.#isFull) this.#evictOldest()
     const offset = this.#isFull ? undefined : this.#store(body)
     if (offset === undefined) return undefined
-    const loan = this.#marks.of(this.#free.pop() ?? this.#next++)
-    const lent = { loan, offset, body, used, unwatch: onOutdated(() => this.#end(answer)) }
-    this.#lent.set(answer, lent)
-    return lent
+    const handle = this.#generations.of(this.#free.pop() ?? this.#next++)
+    const entry = { cacheHandle: handle, offset, body, used, unwatch: onInvalidated(() => this.#invalidate(answer)) }
+    this.#entries.set(answer, entry)
+    return entry
   }
 
   /** Invalidates all entries, for a change that affects which client may get which response. */
-  endAll(): void {
-    for (const answer of [...this.#lent.keys()]) this.#end(answer)
+  invalidateAll(): void {
+    for (const answer of [...this.#entries.keys()]) this.#invalidate(answer)
   }
 
   countUses(): void {
-    for (const lent of this.#lent.values()) this.#count(lent)
+    for (const entry of this.#entries.values()) this.#count(entry)
   }
 
   /** Frees the invalidated entries that workers have finished sending. */
   reclaim(): void {
-    for (const lent of this.#pinned.splice(0)) this.#release(lent)
+    for (const entry of this.#pinned.splice(0)) this.#release(entry)
   }
 
   get #isFull(): boolean {
-    return this.#free.length === 0 && this.#next === MAX_LOANS
+    return this.#free.length === 0 && this.#next === MAX_SHARED_ENTRIES
   }
 
   #store(body: Buffer): number | undefined {
@@ -100,40 +100,40 @@ export class Loans {
     let evictable = Math.max(EVICTION_BYTES, 2 * body.length)
     for (;;) {
       const offset = this.bodies.acquire(body)
-      if (offset !== undefined || evictable <= 0 || this.#lent.size === 0) return offset
-      evictable -= this.#endOldest()
+      if (offset !== undefined || evictable <= 0 || this.#entries.size === 0) return offset
+      evictable -= this.#evictOldest()
     }
   }
 
   /** @returns the length of the evicted body */
-  #endOldest(): number {
-    const [oldest] = this.#lent
-    if (oldest !== undefined) this.#end(oldest[0])
+  #evictOldest(): number {
+    const [oldest] = this.#entries
+    if (oldest !== undefined) this.#invalidate(oldest[0])
     return oldest?.[1].body.length ?? 0
   }
 
-  #end(answer: object): void {
-    const lent = this.#lent.get(answer)
-    if (lent === undefined) return
-    this.#lent.delete(answer)
-    this.#marks.end(lent.loan)
-    lent.unwatch()
-    this.#count(lent)
-    this.#release(lent)
+  #invalidate(answer: object): void {
+    const entry = this.#entries.get(answer)
+    if (entry === undefined) return
+    this.#entries.delete(answer)
+    this.#generations.invalidate(entry.cacheHandle)
+    entry.unwatch()
+    this.#count(entry)
+    this.#release(entry)
   }
 
   /** Call only after the generation has changed: see `Pins`. */
-  #release(lent: Lent): void {
-    if (this.#isPinned(lent.loan)) {
-      this.#pinned.push(lent)
+  #release(entry: SharedEntry): void {
+    if (this.#isPinned(entry.cacheHandle)) {
+      this.#pinned.push(entry)
       return
     }
-    this.#free.push(lent.loan.slot)
-    this.bodies.release(lent.body)
+    this.#free.push(entry.cacheHandle.slot)
+    this.bodies.release(entry.body)
   }
 
-  #count({ loan, used }: Lent): void {
-    const times = this.#marks.takeUses(loan)
+  #count({ cacheHandle: handle, used }: SharedEntry): void {
+    const times = this.#generations.takeUses(handle)
     this.#uses += times
     if (times > 0) used(times)
   }

@@ -8,7 +8,7 @@
  */
 import { connect, type Socket } from 'node:net'
 import { type Clock, codeOf } from '#base'
-import type { FromReader, MainSocket } from './messages.ts'
+import type { FromWorker, MainSocket } from './messages.ts'
 
 const RETRY_MS = 100
 /** Maximum client connections waiting for a retry. */
@@ -33,7 +33,7 @@ interface Attempt {
 
 export class MainLink {
   readonly #clock: Clock
-  readonly #post: (message: FromReader) => void
+  readonly #post: (message: FromWorker) => void
   /**
    * Read buffer shared by all connections. Data are passed on as strings, which count towards the heap limits. Buffers
    * do not, so tens of megabytes of them would pile up in each thread between garbage collections.
@@ -43,7 +43,7 @@ export class MainLink {
   #reportedMs = Number.NEGATIVE_INFINITY
   socket: MainSocket
 
-  constructor(socket: MainSocket, clock: Clock, post: (message: FromReader) => void) {
+  constructor(socket: MainSocket, clock: Clock, post: (message: FromWorker) => void) {
     this.socket = socket
     this.#clock = clock
     this.#post = post

@@ -9,29 +9,29 @@
 import type { Clock } from '#base'
 
 /** Maximum entries in the shared cache. */
-export const MAX_LOANS = 16_384
+export const MAX_SHARED_ENTRIES = 16_384
 
 /** Maximum staleness at which a worker serves from its cache. Beyond it, requests go to the main thread. */
 export const MAX_AGE_MS = 2_000
 
 /** Refers to a shared cache entry. It is valid while the slot has this generation. */
-export interface Loan {
+export interface CacheHandle {
   readonly slot: number
-  readonly mark: number
+  readonly generation: number
 }
 
-export class Marks {
+export class Generations {
   readonly buffer: SharedArrayBuffer
   /** The wall-clock time at which the state was last known to be current. */
   readonly #current: Float64Array
-  readonly #marks: Int32Array
+  readonly #generations: Int32Array
   readonly #uses: Int32Array
 
-  constructor(buffer = new SharedArrayBuffer(8 + 2 * 4 * MAX_LOANS)) {
+  constructor(buffer = new SharedArrayBuffer(8 + 2 * 4 * MAX_SHARED_ENTRIES)) {
     this.buffer = buffer
     this.#current = new Float64Array(buffer, 0, 1)
-    this.#marks = new Int32Array(buffer, 8, MAX_LOANS)
-    this.#uses = new Int32Array(buffer, 8 + 4 * MAX_LOANS, MAX_LOANS)
+    this.#generations = new Int32Array(buffer, 8, MAX_SHARED_ENTRIES)
+    this.#uses = new Int32Array(buffer, 8 + 4 * MAX_SHARED_ENTRIES, MAX_SHARED_ENTRIES)
   }
 
   /** Returns an upper bound on the staleness of all cached responses. */
@@ -44,25 +44,25 @@ export class Marks {
     this.#current[0] = ageMs === 0 ? Number.POSITIVE_INFINITY : clock.wallMs() - ageMs
   }
 
-  of(slot: number): Loan {
-    return { slot, mark: Atomics.load(this.#marks, slot) }
+  of(slot: number): CacheHandle {
+    return { slot, generation: Atomics.load(this.#generations, slot) }
   }
 
-  holds({ slot, mark }: Loan): boolean {
-    return Atomics.load(this.#marks, slot) === mark
+  isValid({ slot, generation }: CacheHandle): boolean {
+    return Atomics.load(this.#generations, slot) === generation
   }
 
-  end({ slot }: Loan): void {
-    Atomics.add(this.#marks, slot, 1)
+  invalidate({ slot }: CacheHandle): void {
+    Atomics.add(this.#generations, slot, 1)
   }
 
   /** Counts a response that a worker served. */
-  used({ slot }: Loan): void {
+  used({ slot }: CacheHandle): void {
     Atomics.add(this.#uses, slot, 1)
   }
 
   /** Returns an entry's hit count and resets it. */
-  takeUses({ slot }: Loan): number {
+  takeUses({ slot }: CacheHandle): number {
     return Atomics.exchange(this.#uses, slot, 0)
   }
 }
@@ -77,20 +77,20 @@ export class Pins {
   readonly buffer: SharedArrayBuffer
   readonly #counts: Int32Array
 
-  constructor(buffer = new SharedArrayBuffer(4 * MAX_LOANS)) {
+  constructor(buffer = new SharedArrayBuffer(4 * MAX_SHARED_ENTRIES)) {
     this.buffer = buffer
     this.#counts = new Int32Array(buffer)
   }
 
-  pin({ slot }: Loan): void {
+  pin({ slot }: CacheHandle): void {
     Atomics.add(this.#counts, slot, 1)
   }
 
-  unpin({ slot }: Loan): void {
+  unpin({ slot }: CacheHandle): void {
     Atomics.sub(this.#counts, slot, 1)
   }
 
-  has({ slot }: Loan): boolean {
+  has({ slot }: CacheHandle): boolean {
     return Atomics.load(this.#counts, slot) > 0
   }
 }

@@ -3,14 +3,14 @@
  * socket.
  */
 import type { SharedAddress } from '../http/ports.ts'
-import type { Loan } from './marks.ts'
+import type { CacheHandle } from './marks.ts'
 
-export interface ReaderOptions {
+export interface WorkerThreadOptions {
   /** The worker's ID in the main thread. */
   readonly id: number
   /** The main thread's socket, to which the worker forwards cache misses. */
   readonly socket: MainSocket
-  readonly marks: SharedArrayBuffer
+  readonly generations: SharedArrayBuffer
   readonly pins: SharedArrayBuffer
   readonly bodies: SharedArrayBuffer
   /** How long a client may leave a response unread. */
@@ -37,8 +37,8 @@ export interface Address {
 }
 
 /** An HTTP response that workers may serve. */
-export interface LentAnswer {
-  readonly loan: Loan
+export interface SharedResponse {
+  readonly cacheHandle: CacheHandle
   /**
    * The status line and headers, except Date and the connection headers. It has two parts if the staleness must be
    * inserted between them.
@@ -50,13 +50,13 @@ export interface LentAnswer {
 }
 
 /** A DNS answer that workers may serve for any query that differs only in its ID. */
-export interface LentDatagram {
-  readonly loan: Loan
+export interface SharedDatagram {
+  readonly cacheHandle: CacheHandle
   /** Whether it is one of several record orders, to be served round-robin. */
   readonly isBalanced: boolean
 }
 
-export type ToReader =
+export type ToWorker =
   /** All of a connection's requests so far have been served. */
   | {
       readonly kind: 'answered'
@@ -65,19 +65,19 @@ export type ToReader =
       readonly read: number
       readonly written: number
       /** The response to the last request, if it is cacheable. */
-      readonly lent: LentAnswer | undefined
+      readonly shared: SharedResponse | undefined
     }
   | {
       readonly kind: 'datagram'
       readonly id: number
       /** Undefined if the message gets no response. */
       readonly answer: Uint8Array | undefined
-      readonly lent: LentDatagram | undefined
+      readonly shared: SharedDatagram | undefined
     }
   /** The HTTPS certificates have changed. */
   | { readonly kind: 'tls'; readonly http: readonly SharedAddress[] }
   /** The number of workers that share the cache memory. */
-  | { readonly kind: 'share'; readonly readers: number }
+  | { readonly kind: 'share'; readonly workers: number }
   /** The main thread has recreated its socket. */
   | { readonly kind: 'socket'; readonly socket: MainSocket }
   /**
@@ -90,7 +90,7 @@ export type ToReader =
   /** Tells the worker to flush the main thread's last output to its clients. */
   | { readonly kind: 'finish' }
 
-export type FromReader =
+export type FromWorker =
   | { readonly kind: 'listening' }
   | { readonly kind: 'failed'; readonly reason: string }
   | {
@@ -112,6 +112,6 @@ export type FromReader =
   | { readonly kind: 'done' }
 
 /** Returns the preamble line of a connection that a worker forwards. */
-export function introduction(reader: number, connection: number, server: Address, client: Address): string {
-  return `${reader} ${connection} ${server.port} ${server.host} ${client.port} ${client.host}\n`
+export function connectionPreamble(worker: number, connection: number, server: Address, client: Address): string {
+  return `${worker} ${connection} ${server.port} ${server.host} ${client.port} ${client.host}\n`
 }

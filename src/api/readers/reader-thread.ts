@@ -5,26 +5,35 @@ import { type EventEmitter, once } from 'node:events'
 import type { Server } from 'node:net'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { parentPort, workerData } from 'node:worker_threads'
-import { messageOf, outliveFailures, ownHeap, systemClock } from '#base'
-import { DnsReader } from './dns-reader.ts'
-import { HttpReader } from './http-reader.ts'
+import { messageOf, ownHeap, surviveUncaughtErrors, systemClock } from '#base'
+import { DnsWorker } from './dns-reader.ts'
+import { HttpWorker } from './http-reader.ts'
 import { MainLink } from './main-link.ts'
-import { Marks } from './marks.ts'
-import { DNS_CACHE_BYTES, type FromReader, HTTP_CACHE_BYTES, type ReaderOptions, type ToReader } from './messages.ts'
+import { Generations } from './marks.ts'
+import {
+  DNS_CACHE_BYTES,
+  type FromWorker,
+  HTTP_CACHE_BYTES,
+  type ToWorker,
+  type WorkerThreadOptions,
+} from './messages.ts'
 
 /** The listen backlog, sized for thousands of clients reconnecting at once. */
 const BACKLOG = 1024
 /** Maximum event-loop ticks that a draining worker waits for a port's queue to empty. */
-const MAX_QUIET_TURNS = 4 * BACKLOG
+const MAX_QUIET_TICKS = 4 * BACKLOG
 
 /** A TCP server or a UDP socket. */
 type Port = EventEmitter & { close(): unknown }
 
-async function run(options: ReaderOptions, post: (message: FromReader) => void): Promise<(message: ToReader) => void> {
-  const marks = new Marks(options.marks)
+async function run(
+  options: WorkerThreadOptions,
+  post: (message: FromWorker) => void,
+): Promise<(message: ToWorker) => void> {
+  const generations = new Generations(options.generations)
   const link = new MainLink(options.socket, systemClock, post)
-  const http = new HttpReader(options, marks, link, systemClock)
-  const dns = new DnsReader(marks, systemClock, post)
+  const http = new HttpWorker(options, generations, link, systemClock)
+  const dns = new DnsWorker(generations, systemClock, post)
   const open = new Set<Port>()
   for (const address of options.http) {
     const { host, port } = address
@@ -58,9 +67,9 @@ async function run(options: ReaderOptions, post: (message: FromReader) => void):
     post({ kind: 'drained' })
   }
   return (message) => {
-    if (message.kind === 'answered') http.answered(message)
-    else if (message.kind === 'datagram') dns.answered(message)
-    else if (message.kind === 'share') share(1 / message.readers)
+    if (message.kind === 'answered') http.onResponded(message)
+    else if (message.kind === 'datagram') dns.onResponded(message)
+    else if (message.kind === 'share') share(1 / message.workers)
     else if (message.kind === 'socket') link.socket = message.socket
     else if (message.kind === 'drain') void drain()
     else if (message.kind === 'finish') void http.finish().then(() => post({ kind: 'done' }))
@@ -80,7 +89,7 @@ async function whenQuiet(port: Port): Promise<void> {
   }
   port.on('connection', onArrival).on('message', onArrival)
   await nextTurn()
-  for (let turns = 0; !isQuiet && turns < MAX_QUIET_TURNS; turns++) {
+  for (let ticks = 0; !isQuiet && ticks < MAX_QUIET_TICKS; ticks++) {
     isQuiet = true
     await nextTurn()
   }
@@ -88,8 +97,8 @@ async function whenQuiet(port: Port): Promise<void> {
 
 const port = parentPort
 if (port !== null) {
-  const post = (message: FromReader) => port.postMessage(message)
-  outliveFailures((what, thrown) => post({ kind: 'failed', reason: `${what}: ${messageOf(thrown)}` }), {
+  const post = (message: FromWorker) => port.postMessage(message)
+  surviveUncaughtErrors((what, thrown) => post({ kind: 'failed', reason: `${what}: ${messageOf(thrown)}` }), {
     holdsData: false,
   })
   run(workerData, post).then(

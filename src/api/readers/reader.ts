@@ -5,16 +5,16 @@ import type { Socket } from 'node:net'
 import { Worker } from 'node:worker_threads'
 import { type Logger, messageOf } from '#base'
 import { Pins } from './marks.ts'
-import type { FromReader, ReaderOptions, ToReader } from './messages.ts'
+import type { FromWorker, ToWorker, WorkerThreadOptions } from './messages.ts'
 
 /** The thread's objects are few and short-lived. Without a limit, V8 reserves several times as much. */
 const YOUNG_GENERATION_MB = 3
 
-export type AskedDatagram = FromReader & { readonly kind: 'datagram' }
+export type ForwardedDatagram = FromWorker & { readonly kind: 'datagram' }
 /** Messages that the worker's owner handles. */
-export type ReaderEvent = FromReader & { readonly kind: 'datagram' | 'unreachable' | 'rejected' }
+export type WorkerEvent = FromWorker & { readonly kind: 'datagram' | 'unreachable' | 'rejected' }
 
-export class Reader {
+export class WorkerHandle {
   readonly pins = new Pins()
   /** The main thread's sockets for the connections that this worker forwards. */
   readonly connections = new Set<Socket>()
@@ -25,14 +25,14 @@ export class Reader {
   /** Callbacks waiting for a `done` acknowledgement, in order. */
   readonly #waiting: (() => void)[] = []
 
-  constructor(options: Omit<ReaderOptions, 'pins'>, log: Logger, onEvent: (event: ReaderEvent) => void) {
+  constructor(options: Omit<WorkerThreadOptions, 'pins'>, log: Logger, onEvent: (event: WorkerEvent) => void) {
     this.#worker = new Worker(new URL('./reader-thread.ts', import.meta.url), {
-      workerData: { ...options, pins: this.pins.buffer } satisfies ReaderOptions,
+      workerData: { ...options, pins: this.pins.buffer } satisfies WorkerThreadOptions,
       name: 'reader',
       resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
       execArgv: ['--disable-warning=ExperimentalWarning'],
     })
-    this.#worker.on('message', (message: FromReader) => {
+    this.#worker.on('message', (message: FromWorker) => {
       if (message.kind === 'listening') this.#started.resolve()
       else if (message.kind === 'done') this.#waiting.shift()?.()
       else if (message.kind === 'drained') void this.end()
@@ -73,12 +73,12 @@ export class Reader {
     this.post({ kind: 'drain' })
   }
 
-  post(message: ToReader): void {
+  post(message: ToWorker): void {
     this.#worker.postMessage(message)
   }
 
   /** Sends a message and waits until the worker acknowledges it or exits. */
-  async tell(message: ToReader & { readonly kind: 'tls' | 'close' | 'finish' }): Promise<void> {
+  async sendAndWait(message: ToWorker & { readonly kind: 'tls' | 'close' | 'finish' }): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>()
     this.#waiting.push(resolve)
     this.post(message)

@@ -10,21 +10,21 @@ import { connect as connectTls } from 'node:tls'
 import { Worker } from 'node:worker_threads'
 import { seededRandom, silentLogger, systemClock } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
-import { askInPieces, get, open, put } from '../http/raw-client-fixture.ts'
+import { get, open, put, sendFragmentedRequests } from '../http/raw-client-fixture.ts'
 import { ADMIT_AT } from '../repeat-filter.ts'
-import { DnsReader } from './dns-reader.ts'
-import { openAtReader, serversWithReaders } from './fixture.ts'
-import { Marks } from './marks.ts'
-import type { FromReader } from './messages.ts'
-import { Reader } from './reader.ts'
+import { DnsWorker } from './dns-reader.ts'
+import { openAtWorker, serversWithWorkers } from './fixture.ts'
+import { Generations } from './marks.ts'
+import type { FromWorker } from './messages.ts'
+import { WorkerHandle } from './reader.ts'
 
-const serve = serversWithReaders()
+const serve = serversWithWorkers()
 
 test('what one connection has written every other one reads, whichever threads have them', async () => {
   const { port, readers } = await serve(2)
   const connections = await Promise.all(Array.from({ length: 4 }, () => open(port)))
   // The kernel chooses the thread of a connection, and may leave the workers with few.
-  while (connections.length < 12) connections.push(await openAtReader(port, readers, get('/v1/catalog/nodes')))
+  while (connections.length < 12) connections.push(await openAtWorker(port, readers, get('/v1/catalog/nodes')))
   const random = seededRandom(1)
   for (let version = 0; version < 60; version++) {
     const writer = connections[random.int(connections.length)]
@@ -34,13 +34,13 @@ test('what one connection has written every other one reads, whichever threads h
       assert.deepEqual(new Set(bodies), new Set([`${version}`]))
     }
   }
-  assert.ok(readers.answers > 500, `readers gave ${readers.answers} answers`)
+  assert.ok(readers.servedCount > 500, `readers gave ${readers.servedCount} answers`)
   for (const { socket } of connections) socket.destroy()
 })
 
 test('requests in pieces, many at once or with bodies are answered in their order by any thread', async () => {
   const { port } = await serve(2)
-  await askInPieces(port, seededRandom(7), 40)
+  await sendFragmentedRequests(port, seededRandom(7), 40)
 })
 
 test('a server that ends takes no connection any more in any thread, and ends those that are open', async () => {
@@ -58,7 +58,7 @@ test('the end of a request that comes in pieces is no request that others may se
   const secret = 'the answer is for who has sent the first piece, too'
   const request = get('/v1/kv/half?raw', 'User-Agent: Go-http-client/1.1\r\n')
   const cut = request.indexOf('Go-http')
-  const { socket, ask, next } = await openAtReader(port, readers, get('/v1/catalog/nodes'))
+  const { socket, ask, next } = await openAtWorker(port, readers, get('/v1/catalog/nodes'))
   await ask(put('/v1/kv/half', secret))
   for (let times = 0; times <= ADMIT_AT; times++) await ask(request)
   await ask(put('/v1/kv/half', `${secret}!`))
@@ -75,7 +75,7 @@ test('the end of a request that comes in pieces is no request that others may se
 
 test('who does not read is closed by any thread, be the answer large or be there many', async () => {
   const { port, readers } = await serve(1, { limits: { unreadTimeoutMs: 200 } })
-  const { socket, ask } = await openAtReader(port, readers, get('/v1/catalog/nodes'))
+  const { socket, ask } = await openAtWorker(port, readers, get('/v1/catalog/nodes'))
   for (let at = 0; at < 16; at++) await ask(put(`/v1/kv/long/${at}`, 'x'.repeat(500_000)))
   for (let times = 0; times <= ADMIT_AT; times++) await ask(get('/v1/kv/long/0?raw'))
   socket.destroy()
@@ -101,7 +101,7 @@ test('who does not read is closed by any thread, be the answer large or be there
 
 test('who waits for a change when the server ends gets the last answer, whichever thread has the connection', async () => {
   const { port, http, endpoints, readers, close } = await serve(2)
-  const { places } = endpoints
+  const { waiterSlots: places } = endpoints
   const connections = await Promise.all(Array.from({ length: 8 }, () => open(port)))
   await connections[0]?.ask(put('/v1/kv/awaited', 'x'.repeat(300_000)))
   const before = places.taken
@@ -127,8 +127,8 @@ test('HTTPS is spoken by all threads, with a new certificate from its renewal on
   const { port, http, readers } = await serve(2, { tls: tlsOf('first') })
   for (const name of ['first', 'second']) {
     if (name === 'second') await http.renewTls(tlsOf(name))
-    const before = readers.answers
-    for (let connections = 0; connections < 12 || readers.answers === before; connections++) {
+    const before = readers.servedCount
+    for (let connections = 0; connections < 12 || readers.servedCount === before; connections++) {
       const socket = connectTls({ ...client, port, host: '127.0.0.1' })
       await once(socket, 'secureConnect')
       assert.equal(socket.getPeerCertificate().subject.CN, name)
@@ -149,12 +149,12 @@ test('a reader that cannot listen says so, and what it has opened is closed', as
   const address = occupied.address()
   const port = typeof address === 'object' ? (address?.port ?? 0) : 0
   const at = (of: number) => ({ host: '127.0.0.1', port: of, tls: undefined })
-  const reader = new Reader(
+  const reader = new WorkerHandle(
     {
       socket: { path: '', secret: '' },
       bodies: new SharedArrayBuffer(0),
       id: 0,
-      marks: new Marks().buffer,
+      generations: new Generations().buffer,
       unreadTimeoutMs: 1,
       handshakeTimeoutMs: 1,
       http: [at(0), at(port)],
@@ -169,22 +169,22 @@ test('a reader that cannot listen says so, and what it has opened is closed', as
 })
 
 test('questions that the main thread has no time for are dropped, not kept in line', () => {
-  const posted: FromReader[] = []
-  const reader = new DnsReader(new Marks(), systemClock, (message) => posted.push(message))
+  const posted: FromWorker[] = []
+  const reader = new DnsWorker(new Generations(), systemClock, (message) => posted.push(message))
   const socket = reader.socket('127.0.0.1')
   const ask = () =>
     socket.emit('message', Buffer.alloc(17), { address: '127.0.0.1', port: 9, family: 'IPv4', size: 17 })
   for (let times = 0; times < 10_000; times++) ask()
   assert.equal(posted.length, 4096)
-  reader.answered({ kind: 'datagram', id: 1, answer: undefined, lent: undefined })
+  reader.onResponded({ kind: 'datagram', id: 1, answer: undefined, shared: undefined })
   ask()
   assert.equal(posted.length, 4097)
   socket.close()
 })
 
 test('of a datagram that is too long for a question only so much is passed on that this can be seen', () => {
-  const posted: FromReader[] = []
-  const socket = new DnsReader(new Marks(), systemClock, (message) => posted.push(message)).socket('127.0.0.1')
+  const posted: FromWorker[] = []
+  const socket = new DnsWorker(new Generations(), systemClock, (message) => posted.push(message)).socket('127.0.0.1')
   socket.emit('message', Buffer.alloc(60_000), { address: '127.0.0.1', port: 9, family: 'IPv4', size: 60_000 })
   assert.deepEqual(
     posted.map((message) => message.kind === 'datagram' && message.message.length),
@@ -194,10 +194,10 @@ test('of a datagram that is too long for a question only so much is passed on th
 })
 
 test('a reader forgets its oldest answers of DNS when they are too long together', () => {
-  const posted: FromReader[] = []
-  const marks = new Marks()
-  marks.setAge(0, systemClock)
-  const reader = new DnsReader(marks, systemClock, (message) => posted.push(message))
+  const posted: FromWorker[] = []
+  const generations = new Generations()
+  generations.setAge(0, systemClock)
+  const reader = new DnsWorker(generations, systemClock, (message) => posted.push(message))
   const socket = reader.socket('127.0.0.1')
   const ask = (at: number) => {
     const message = Buffer.alloc(17)
@@ -207,8 +207,8 @@ test('a reader forgets its oldest answers of DNS when they are too long together
   }
   for (let id = 1; id <= 4_000; id++) {
     ask(id)
-    const lent = { loan: marks.of(id), isBalanced: false }
-    reader.answered({ kind: 'datagram', id, answer: new Uint8Array(16_384), lent })
+    const lent = { cacheHandle: generations.of(id), isBalanced: false }
+    reader.onResponded({ kind: 'datagram', id, answer: new Uint8Array(16_384), shared: lent })
   }
   assert.equal(ask(4_000), 4_000)
   assert.equal(ask(1), 4_001)

@@ -4,26 +4,26 @@
  */
 import { createServer, type Server, type Socket } from 'node:net'
 import { type Clock, type Logger, messageOf, systemRandom, type Timer } from '#base'
-import type { Contact } from '#endpoints'
+import type { LeaderContact } from '#endpoints'
 import { limitedLogger } from '#net'
 import type { DnsServer } from '../dns/server.ts'
-import type { HttpServer, LendableAnswer } from '../http/server.ts'
-import { Loans } from './loans.ts'
-import { Marks } from './marks.ts'
-import type { LentAnswer, MainSocket, ToReader } from './messages.ts'
+import type { HttpServer, ShareableResponse } from '../http/server.ts'
+import { SharedCache } from './loans.ts'
+import { Generations } from './marks.ts'
+import type { MainSocket, SharedResponse, ToWorker } from './messages.ts'
 import { listenPrivately, type PrivateSocket } from './private-socket.ts'
-import { type AskedDatagram, Reader, type ReaderEvent } from './reader.ts'
+import { type ForwardedDatagram, type WorkerEvent, WorkerHandle } from './reader.ts'
 
 /** How often the staleness is published to workers and their hit counts are collected. */
-const TELL_EVERY_MS = 250
+const PUBLISH_INTERVAL_MS = 250
 /** A larger response would evict too many others. */
-const MAX_LENT_BODY_BYTES = 8 * 1024 * 1024
+const MAX_SHARED_BODY_BYTES = 8 * 1024 * 1024
 /** Delay before a dead worker is replaced. */
 const REPLACE_MS = 1_000
 /** How long clients have to read their last responses at shutdown. */
 const FINISH_MS = 500
 /** Backoff before workers are started again after a failure. */
-const PAUSE_MS = 300_000
+const FAILURE_BACKOFF_MS = 300_000
 /** The client's socket and both ends of the socket between the threads. */
 const FILES_PER_CONNECTION = 3
 /**
@@ -36,7 +36,7 @@ const SECRET_BYTES = 16
 const SOCKET_GONE: ReadonlySet<string> = new Set(['ENOENT', 'ENOTDIR', 'ENOTSOCK', 'ECONNREFUSED', 'EACCES'])
 const AGE_HEADER = '\r\nX-Consul-Lastcontact: '
 
-export interface ReadersOptions {
+export interface WorkerPoolOptions {
   readonly clock: Clock
   readonly log: Logger
   readonly http: HttpServer
@@ -48,7 +48,7 @@ export interface ReadersOptions {
   /** The process's open file limit. */
   readonly fileLimit?: number
   /** Whether a leader is known. */
-  readonly contact: () => Pick<Contact, 'knownLeader'>
+  readonly contact: () => Pick<LeaderContact, 'knownLeader'>
   /**
    * Returns the current staleness. It must be 0 only if no other process changes the data, because otherwise the data
    * age while this thread is busy.
@@ -59,27 +59,27 @@ export interface ReadersOptions {
 type OpenSocket = MainSocket & PrivateSocket & { readonly server: Server }
 
 /** Starts and stops worker threads, and publishes the responses that they serve. */
-export class Readers {
-  readonly #options: ReadersOptions
-  readonly #marks = new Marks()
+export class WorkerPool {
+  readonly #options: WorkerPoolOptions
+  readonly #generations = new Generations()
   /** Exists only while there are threads, so that its shared memory is freed with them. */
-  #loans: Loans | undefined
+  #cache: SharedCache | undefined
   #earlierUses = 0
   #socket: OpenSocket | undefined
   #listening: Promise<void> | undefined
-  readonly #readers = new Map<number, Reader>()
-  #lastReader = 0
+  readonly #workers = new Map<number, WorkerHandle>()
+  #lastWorkerId = 0
   #connections = 0
-  #telling: Timer | undefined
+  #publishTimer: Timer | undefined
   /** Counts calls of `start()` and `stop()`, which supersede pending replacements. */
   #scalings = 0
   #pausedUntilMs = Number.NEGATIVE_INFINITY
   #isClosing = false
 
-  constructor(options: ReadersOptions) {
+  constructor(options: WorkerPoolOptions) {
     const { http, log, clock } = options
     this.#options = { ...options, log: limitedLogger(log, clock) }
-    http.onTlsRenewed(() => this.#tell({ kind: 'tls', http: http.sharedPorts }))
+    http.onTlsRenewed(() => this.#broadcast({ kind: 'tls', http: http.sharedPorts }))
   }
 
   /** The number of workers that accept connections. */
@@ -89,22 +89,22 @@ export class Readers {
 
   /** The number of workers, including those that are draining. */
   get threads(): number {
-    return this.#readers.size
+    return this.#workers.size
   }
 
   /** Resident memory of the shared response bodies. */
   get sharedBytes(): number {
-    return this.#loans?.bodies.touchedBytes ?? 0
+    return this.#cache?.bodies.touchedBytes ?? 0
   }
 
   /** The number of responses that workers have served. */
-  get answers(): number {
-    this.#loans?.countUses()
-    return this.#earlierUses + (this.#loans?.uses ?? 0)
+  get servedCount(): number {
+    this.#cache?.countUses()
+    return this.#earlierUses + (this.#cache?.uses ?? 0)
   }
 
-  get #active(): Reader[] {
-    return [...this.#readers.values()].filter(({ isDraining }) => !isDraining)
+  get #active(): WorkerHandle[] {
+    return [...this.#workers.values()].filter(({ isDraining }) => !isDraining)
   }
 
   /** Starts `count` more workers. A failure is logged, and the other workers and the main thread keep serving. */
@@ -112,7 +112,7 @@ export class Readers {
     this.#scalings++
     const before = this.count
     await this.#add(count)
-    if (this.count > before) this.#options.http.spread((this.count - before) / (this.count + 1))
+    if (this.count > before) this.#options.http.rebalance((this.count - before) / (this.count + 1))
   }
 
   /**
@@ -121,15 +121,15 @@ export class Readers {
    */
   stop(): void {
     this.#scalings++
-    for (const reader of this.#active) {
-      reader.drain()
-      for (const socket of reader.connections) this.#options.http.closeAfterResponse(socket)
+    for (const worker of this.#active) {
+      worker.drain()
+      for (const socket of worker.connections) this.#options.http.closeAfterResponse(socket)
     }
   }
 
   /** Invalidates all shared responses, because the permissions of requests without a token have changed. */
-  endLoans(): void {
-    this.#loans?.endAll()
+  invalidateAll(): void {
+    this.#cache?.invalidateAll()
   }
 
   /**
@@ -138,11 +138,11 @@ export class Readers {
    */
   async close(): Promise<void> {
     this.#isClosing = true
-    this.#telling?.cancel()
-    this.#marks.setAge(Number.POSITIVE_INFINITY, this.#options.clock)
-    await this.#tell({ kind: 'close' })
+    this.#publishTimer?.cancel()
+    this.#generations.setAge(Number.POSITIVE_INFINITY, this.#options.clock)
+    await this.#broadcast({ kind: 'close' })
     await this.#listening
-    this.#leave()
+    this.#closeSocket()
   }
 
   async #add(count: number): Promise<void> {
@@ -150,33 +150,35 @@ export class Readers {
     if (this.#socket === undefined) await this.#listen()
     const socket = this.#socket
     if (socket === undefined || this.#isClosing) return
-    const loans = this.#loans ?? this.#beginLoans()
-    const started = Array.from({ length: count }, () => this.#startReader(socket, loans))
+    const cache = this.#cache ?? this.#createCache()
+    const started = Array.from({ length: count }, () => this.#startWorker(socket, cache))
     const active = this.#active
-    for (const reader of active) reader.post({ kind: 'share', readers: active.length })
+    for (const worker of active) worker.post({ kind: 'share', workers: active.length })
     await Promise.all(started)
   }
 
-  #beginLoans(): Loans {
-    const loans = new Loans(this.#marks, (loan) => [...this.#readers.values()].some(({ pins }) => pins.has(loan)))
-    this.#loans = loans
-    this.#tellAge()
-    this.#telling = this.#options.clock.every(TELL_EVERY_MS, () => {
-      this.#tellAge()
-      loans.countUses()
-      loans.reclaim()
+  #createCache(): SharedCache {
+    const cache = new SharedCache(this.#generations, (handle) =>
+      [...this.#workers.values()].some(({ pins }) => pins.has(handle)),
+    )
+    this.#cache = cache
+    this.#publishStaleness()
+    this.#publishTimer = this.#options.clock.every(PUBLISH_INTERVAL_MS, () => {
+      this.#publishStaleness()
+      cache.countUses()
+      cache.reclaim()
     })
-    return loans
+    return cache
   }
 
   #ended(id: number): void {
-    this.#readers.delete(id)
-    if (this.#readers.size > 0) return
-    this.#telling?.cancel()
-    this.#loans?.endAll()
-    this.#earlierUses = this.answers
-    this.#loans = undefined
-    this.#leave()
+    this.#workers.delete(id)
+    if (this.#workers.size > 0) return
+    this.#publishTimer?.cancel()
+    this.#cache?.invalidateAll()
+    this.#earlierUses = this.servedCount
+    this.#cache = undefined
+    this.#closeSocket()
   }
 
   /** Opens the socket for workers, replacing the current one. Already forwarded connections stay open. */
@@ -189,16 +191,16 @@ export class Readers {
 
   async #openSocket(): Promise<void> {
     const { log, directory } = this.#options
-    this.#leave()
+    this.#closeSocket()
     const secret = Buffer.from(systemRandom.bytes(SECRET_BYTES)).toString('hex')
-    const server = createServer({ allowHalfOpen: true }, (socket) => this.#introduce(socket, secret))
+    const server = createServer({ allowHalfOpen: true }, (socket) => this.#acceptForwarded(socket, secret))
     try {
       const file = await listenPrivately(server, directory)
       this.#socket = { ...file, secret, server }
       server.on('error', (error) =>
         log.warn('failed to accept a connection from a worker thread', { error: messageOf(error) }),
       )
-      for (const reader of this.#readers.values()) reader.post({ kind: 'socket', socket: { path: file.path, secret } })
+      for (const worker of this.#workers.values()) worker.post({ kind: 'socket', socket: { path: file.path, secret } })
     } catch (thrown) {
       this.#giveUp('cannot create the socket for worker threads', messageOf(thrown))
     }
@@ -210,11 +212,11 @@ export class Readers {
   #giveUp(problem: string, error: string): void {
     const { log, clock } = this.#options
     log.warn(`${problem}; the main thread serves all requests`, { error })
-    this.#pausedUntilMs = clock.nowMs() + PAUSE_MS
+    this.#pausedUntilMs = clock.nowMs() + FAILURE_BACKOFF_MS
     this.stop()
   }
 
-  #leave(): void {
+  #closeSocket(): void {
     this.#socket?.server.close()
     this.#socket?.remove()
     this.#socket = undefined
@@ -224,38 +226,38 @@ export class Readers {
   async end(): Promise<void> {
     const { promise: isOver, resolve } = Promise.withResolvers<void>()
     const timer = this.#options.clock.after(FINISH_MS, resolve)
-    const ends = [...this.#readers.values()].map(async (reader) => {
-      await Promise.race([reader.tell({ kind: 'finish' }), isOver])
-      await reader.end()
+    const ends = [...this.#workers.values()].map(async (worker) => {
+      await Promise.race([worker.sendAndWait({ kind: 'finish' }), isOver])
+      await worker.end()
     })
     await Promise.all(ends)
     timer.cancel()
   }
 
-  async #tell(message: ToReader & { readonly kind: 'tls' | 'close' }): Promise<void> {
-    await Promise.all([...this.#readers.values()].map((reader) => reader.tell(message)))
+  async #broadcast(message: ToWorker & { readonly kind: 'tls' | 'close' }): Promise<void> {
+    await Promise.all([...this.#workers.values()].map((worker) => worker.sendAndWait(message)))
   }
 
-  #tellAge(): void {
+  #publishStaleness(): void {
     const { http, contact, clock, staleMs } = this.#options
-    this.#marks.setAge(contact().knownLeader && http.isPlain ? staleMs() : Number.POSITIVE_INFINITY, clock)
+    this.#generations.setAge(contact().knownLeader && http.isPlain ? staleMs() : Number.POSITIVE_INFINITY, clock)
   }
 
-  async #startReader({ path, secret }: MainSocket, loans: Loans): Promise<void> {
+  async #startWorker({ path, secret }: MainSocket, cache: SharedCache): Promise<void> {
     const { clock, log } = this.#options
     try {
-      const id = ++this.#lastReader
-      const reader = this.#makeReader(id, { path, secret }, loans)
-      this.#readers.set(id, reader)
-      void reader.ended.then(() => this.#ended(id))
-      await reader.started.catch(async (thrown) => {
-        await reader.end()
+      const id = ++this.#lastWorkerId
+      const worker = this.#createWorker(id, { path, secret }, cache)
+      this.#workers.set(id, worker)
+      void worker.ended.then(() => this.#ended(id))
+      await worker.started.catch(async (thrown) => {
+        await worker.end()
         throw thrown
       })
-      void reader.ended.then(() => reader.isDraining || this.#replace())
+      void worker.ended.then(() => worker.isDraining || this.#replace())
     } catch (thrown) {
       log.warn('failed to start a worker thread', { error: messageOf(thrown) })
-      this.#pausedUntilMs = clock.nowMs() + PAUSE_MS
+      this.#pausedUntilMs = clock.nowMs() + FAILURE_BACKOFF_MS
     }
   }
 
@@ -264,26 +266,26 @@ export class Readers {
     this.#options.clock.after(REPLACE_MS, () => scalings === this.#scalings && this.#add(1))
   }
 
-  #makeReader(id: number, socket: MainSocket, loans: Loans): Reader {
+  #createWorker(id: number, socket: MainSocket, cache: SharedCache): WorkerHandle {
     const { http, dns, log, handshakeTimeoutMs } = this.#options
     const options = {
       id,
       socket,
-      marks: this.#marks.buffer,
-      bodies: loans.bodies.buffer,
+      generations: this.#generations.buffer,
+      bodies: cache.bodies.buffer,
       unreadTimeoutMs: http.limits.unreadTimeoutMs,
       // Without its own timeout, a handshake gets the first request's timeout, as in the main thread.
       handshakeTimeoutMs: handshakeTimeoutMs || http.limits.headersTimeoutMs,
       http: http.sharedPorts,
       dns: dns.sharedPorts,
     }
-    const reader: Reader = new Reader(options, log, (event) => this.#handle(reader, event))
-    return reader
+    const worker: WorkerHandle = new WorkerHandle(options, log, (event) => this.#handle(worker, event))
+    return worker
   }
 
-  #handle(reader: Reader, event: ReaderEvent): void {
+  #handle(worker: WorkerHandle, event: WorkerEvent): void {
     const { log } = this.#options
-    if (event.kind === 'datagram') void this.#answerDatagram(reader, event)
+    if (event.kind === 'datagram') void this.#answerDatagram(worker, event)
     else if (event.kind === 'rejected') {
       log.warn('a worker thread rejected a connection with status 503', { error: event.code })
     } else if (this.#isClosing || event.secret !== this.#socket?.secret) return
@@ -297,7 +299,7 @@ export class Readers {
   }
 
   /** Accepts a connection that a worker forwards, once its preamble line has identified the client. */
-  #introduce(socket: Socket, secret: string): void {
+  #acceptForwarded(socket: Socket, secret: string): void {
     const onEnd = () => socket.destroy()
     socket.on('error', () => {})
     socket.once('end', onEnd)
@@ -306,8 +308,8 @@ export class Readers {
       const end = chunk.indexOf('\n')
       const line = chunk.toString('latin1', 0, Math.max(0, end))
       const [id, connection, port, host, clientPort, ...clientHost] = line.split(' ')
-      const reader = this.#readers.get(Number(id))
-      if (reader === undefined) {
+      const worker = this.#workers.get(Number(id))
+      if (worker === undefined) {
         socket.destroy()
         return
       }
@@ -321,25 +323,25 @@ export class Readers {
         localPort: { value: Number(port) },
       })
       this.#options.http.take(socket, Number(port), (answer) => {
-        const lent = answer && !reader.isDraining ? this.#lend(answer) : undefined
+        const shared = answer && !worker.isDraining ? this.#publish(answer) : undefined
         const read = socket.bytesRead - socket.readableLength
         const written = socket.bytesWritten - secret.length
-        reader.post({ kind: 'answered', connection: Number(connection), read, written, lent })
+        worker.post({ kind: 'answered', connection: Number(connection), read, written, shared })
       })
-      this.#track(socket, reader)
+      this.#track(socket, worker)
       socket.resume()
     })
   }
 
-  #track(socket: Socket, reader: Reader): void {
+  #track(socket: Socket, worker: WorkerHandle): void {
     const { http, fileLimit = Number.POSITIVE_INFINITY } = this.#options
-    reader.connections.add(socket)
+    worker.connections.add(socket)
     this.#connections++
     socket.once('close', () => {
-      reader.connections.delete(socket)
+      worker.connections.delete(socket)
       this.#connections--
     })
-    if (reader.isDraining) http.closeAfterResponse(socket)
+    if (worker.isDraining) http.closeAfterResponse(socket)
     else if (this.#connections * FILES_PER_CONNECTION > fileLimit * FILE_SHARE) {
       this.#giveUp(
         'worker threads use too many file descriptors',
@@ -348,33 +350,36 @@ export class Readers {
     }
   }
 
-  #lend({ answer, head, body, onOutdated, used }: LendableAnswer): LentAnswer | undefined {
-    if (body.length > MAX_LENT_BODY_BYTES) return undefined
-    const stored = this.#loans?.lend({ answer, body, onOutdated, used })
-    return stored && { loan: stored.loan, head: inParts(head), offset: stored.offset, length: body.length }
+  #publish({ answer, head, body, onInvalidated: onOutdated, used }: ShareableResponse): SharedResponse | undefined {
+    if (body.length > MAX_SHARED_BODY_BYTES) return undefined
+    const stored = this.#cache?.publish({ answer, body, onInvalidated: onOutdated, used })
+    return (
+      stored && { cacheHandle: stored.cacheHandle, head: splitAtAge(head), offset: stored.offset, length: body.length }
+    )
   }
 
-  async #answerDatagram(reader: Reader, asked: AskedDatagram): Promise<void> {
+  async #answerDatagram(worker: WorkerHandle, query: ForwardedDatagram): Promise<void> {
     const { dns } = this.#options
-    const message = Buffer.from(asked.message.buffer)
-    const found = dns.respond(message, 'udp', asked.address)
+    const message = Buffer.from(query.message.buffer)
+    const found = dns.respond(message, 'udp', query.address)
     const answer = found instanceof Promise ? await found.catch(() => undefined) : found
-    if (reader.isDraining) {
+    if (worker.isDraining) {
       // The worker's socket may be closed by now.
-      if (answer !== undefined) dns.send(answer, asked)
-      reader.post({ kind: 'datagram', id: asked.id, answer: undefined, lent: undefined })
+      if (answer !== undefined) dns.send(answer, query)
+      worker.post({ kind: 'datagram', id: query.id, answer: undefined, shared: undefined })
       return
     }
-    const lendable = answer === undefined || found instanceof Promise ? undefined : dns.lend(message)
-    const used = (times: number) => dns.answeredElsewhere(times)
-    const stored = lendable && this.#loans?.lend({ answer: lendable.entry, onOutdated: lendable.onOutdated, used })
-    const lent = stored && { loan: stored.loan, isBalanced: lendable.isBalanced }
-    reader.post({ kind: 'datagram', id: asked.id, answer: answer && Uint8Array.from(answer), lent })
+    const shareable = answer === undefined || found instanceof Promise ? undefined : dns.share(message)
+    const used = (times: number) => dns.countWorkerResponses(times)
+    const stored =
+      shareable && this.#cache?.publish({ answer: shareable.entry, onInvalidated: shareable.onInvalidated, used })
+    const shared = stored && { cacheHandle: stored.cacheHandle, isBalanced: shareable.isBalanced }
+    worker.post({ kind: 'datagram', id: query.id, answer: answer && Uint8Array.from(answer), shared })
   }
 }
 
 /** Splits a response head at the value of the staleness header. */
-function inParts(head: string): LentAnswer['head'] {
+function splitAtAge(head: string): SharedResponse['head'] {
   const at = head.indexOf(AGE_HEADER)
   if (at === -1) return [head]
   const from = at + AGE_HEADER.length

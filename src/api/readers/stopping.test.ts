@@ -15,12 +15,12 @@ import { ManualClock, silentLogger } from '#base'
 import { eventually } from '../../../test/support/eventually.ts'
 import { get, open, put } from '../http/raw-client-fixture.ts'
 import { ADMIT_AT } from '../repeat-filter.ts'
-import { openAtReader, serversWithReaders } from './fixture.ts'
+import { openAtWorker, serversWithWorkers } from './fixture.ts'
 import { GIVE_UP_MS, MainLink } from './main-link.ts'
-import type { FromReader } from './messages.ts'
+import type { FromWorker } from './messages.ts'
 
 const dnsPacket: { encode(packet: object): Buffer } = createRequire(import.meta.url)('dns-packet')
-const serve = serversWithReaders()
+const serve = serversWithWorkers()
 const NODES = get('/v1/catalog/nodes')
 
 function recordingLog() {
@@ -38,13 +38,13 @@ async function expectServed(port: number, connections: number): Promise<void> {
 
 test('a stopped reader finishes blocking queries, announces the end of kept connections, and can start again', async () => {
   const { port, directory, readers, endpoints } = await serve(1)
-  const idle = await openAtReader(port, readers, NODES)
-  const blocked = await openAtReader(port, readers, NODES)
+  const idle = await openAtWorker(port, readers, NODES)
+  const blocked = await openAtWorker(port, readers, NODES)
   await idle.ask(put('/v1/kv/drained', 'old'))
   const index = /X-Consul-Index: (\d+)/.exec((await idle.ask(get('/v1/kv/drained'))).head)?.[1]
-  const waiting = endpoints.places.taken
+  const waiting = endpoints.waiterSlots.taken
   const woken = blocked.ask(get(`/v1/kv/drained?raw&index=${index}`))
-  await eventually('the query blocks', () => endpoints.places.taken > waiting)
+  await eventually('the query blocks', () => endpoints.waiterSlots.taken > waiting)
   readers.stop()
   assert.deepEqual([readers.count, readers.threads], [0, 1])
   assert.match((await idle.ask(put('/v1/kv/drained', 'new'))).head, /200 OK.*Connection: close/s)
@@ -54,7 +54,7 @@ test('a stopped reader finishes blocking queries, announces the end of kept conn
   assert.deepEqual([readers.sharedBytes, existsSync(join(directory, 'readers'))], [0, false])
   await expectServed(port, 8)
   await readers.start(1)
-  ;(await openAtReader(port, readers, NODES)).socket.destroy()
+  ;(await openAtWorker(port, readers, NODES)).socket.destroy()
 })
 
 test('DNS queries that a reader has forwarded are answered although it stops', async () => {
@@ -75,17 +75,17 @@ test('DNS queries that a reader has forwarded are answered although it stops', a
 test('a slow client gets the body that it requested, although the response changes while it is sent', async () => {
   const { port, readers } = await serve(1)
   const list = get('/v1/kv/slow/?recurse')
-  const writer = await openAtReader(port, readers, NODES)
+  const writer = await openAtWorker(port, readers, NODES)
   const fill = async (letter: string) => {
     for (let at = 0; at < 8; at++) await writer.ask(put(`/v1/kv/slow/${at}`, letter.repeat(510_000)))
     for (let times = 0; times < ADMIT_AT; times++) await writer.ask(list)
     return (await writer.ask(list)).body
   }
-  const slow = await openAtReader(port, readers, NODES)
+  const slow = await openAtWorker(port, readers, NODES)
   const first = await fill('a')
-  const before = readers.answers
+  const before = readers.servedCount
   slow.socket.write(list)
-  await eventually('the reader serves it', () => readers.answers > before)
+  await eventually('the reader serves it', () => readers.servedCount > before)
   await fill('b')
   assert.ok((await slow.next()).body === first, 'the body was overwritten')
   for (const { socket } of [writer, slow]) socket.destroy()
@@ -94,13 +94,13 @@ test('a slow client gets the body that it requested, although the response chang
 test('a removed socket is created again, and no connection fails', async () => {
   const { warnings, log } = recordingLog()
   const { port, directory, readers } = await serve(1, { log })
-  const kept = await openAtReader(port, readers, NODES)
+  const kept = await openAtWorker(port, readers, NODES)
   rmSync(join(directory, 'readers'), { recursive: true })
   await expectServed(port, 24)
   assert.deepEqual(warnings, ['the socket for reader threads is gone; creating it again'])
   assert.match((await kept.ask(get('/v1/catalog/services'))).head, /200 OK/)
   kept.socket.destroy()
-  ;(await openAtReader(port, readers, NODES)).socket.destroy()
+  ;(await openAtWorker(port, readers, NODES)).socket.destroy()
 })
 
 test('another program that replaces the socket gets no byte of any request', async () => {
@@ -155,7 +155,7 @@ async function linkToFullServer(context: TestContext, isFull: () => boolean) {
     rmSync(directory, { recursive: true, force: true })
   })
   const clock = new ManualClock()
-  const posted: FromReader['kind'][] = []
+  const posted: FromWorker['kind'][] = []
   new MainLink(socket, clock, ({ kind }) => posted.push(kind)).open(accepted, 'line\n', () => {
     accepted.end('linked')
     return () => {}

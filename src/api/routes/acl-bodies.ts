@@ -21,7 +21,7 @@ export async function jsonBody<T>(request: ApiRequest, kind: Kind<T>, what: stri
   }
 }
 
-const NOTHING = Buffer.from(JSON.stringify({}))
+const EMPTY_OBJECT_JSON = Buffer.from(JSON.stringify({}))
 
 /** Reads an ACL object. With `optional`, a missing body counts as an empty object. */
 export async function aclBody<T>(
@@ -31,7 +31,7 @@ export async function aclBody<T>(
   { optional = false }: { optional?: boolean } = {},
 ): Promise<T> {
   const body = await request.body(MAX_JSON_BODY_BYTES)
-  const given = optional && body.length === 0 ? NOTHING : body
+  const given = optional && body.length === 0 ? EMPTY_OBJECT_JSON : body
   return jsonBody({ ...request, body: async () => given }, kind, `${name} decoding failed`)
 }
 
@@ -40,7 +40,7 @@ export async function aclBody<T>(
  *
  * @throws HanseError BAD_PARAMETER, CREATE_WITH_ID
  */
-export function refuseMismatch(request: ApiRequest, given: string, field: string, kind: string): string {
+export function requireMatchingId(request: ApiRequest, given: string, field: string, kind: string): string {
   const { rest } = request
   if (rest === '') {
     if (given !== '') throw aclError('CREATE_WITH_ID', { kind })

@@ -20,11 +20,11 @@ import {
   ACLToken,
 } from '#codec'
 import { acl } from '#endpoints'
-import { EMPTY_ANSWER, jsonAnswer } from '../http/answer.ts'
+import { EMPTY_RESPONSE, jsonResponse } from '../http/answer.ts'
 import { asJson, asJsonList } from '../http/read-plan.ts'
 import { call, type Handler, type ReadHandler, type Route } from '../http/route.ts'
-import { aclBody, refuseMismatch } from './acl-bodies.ts'
-import { overwrite } from './overwrite.ts'
+import { aclBody, requireMatchingId } from './acl-bodies.ts'
+import { withCasParameter } from './overwrite.ts'
 import { nameOf, type RouteContext, readRoute } from './read-route.ts'
 
 const META = { metaOnError: true }
@@ -75,22 +75,23 @@ function methodHandler(context: RouteContext): ReadHandler {
 function setMethodHandler(context: RouteContext): Handler {
   return call(async (request) => {
     const body = await aclBody(request, ACLAuthMethod, 'AuthMethod')
-    const Name = request.rest === '' ? body.Name : refuseMismatch(request, body.Name, 'AuthMethod Name', 'auth method')
+    const Name =
+      request.rest === '' ? body.Name : requireMatchingId(request, body.Name, 'AuthMethod Name', 'auth method')
     const Datacenter = request.datacenter
-    const { CAS, object: AuthMethod } = await overwrite(
+    const { CAS, object: AuthMethod } = await withCasParameter(
       request,
       { ...body, Name },
       {
         what: `auth method "${Name}"`,
         stored: async () => {
-          const asked = ACLAuthMethodGetRequest.of({ Datacenter, AuthMethodName: Name, RequireConsistent: true })
-          return (await context.endpoints.call(acl.authMethodRead, asked, request)).AuthMethod
+          const lookup = ACLAuthMethodGetRequest.of({ Datacenter, AuthMethodName: Name, RequireConsistent: true })
+          return (await context.endpoints.call(acl.authMethodRead, lookup, request)).AuthMethod
         },
       },
     )
     const args = ACLAuthMethodSetRequest.of({ Datacenter, AuthMethod, CAS })
     const method = await context.endpoints.call(acl.authMethodSet, args, request)
-    return jsonAnswer(ACLAuthMethod.toJson(method), request.pretty)
+    return jsonResponse(ACLAuthMethod.toJson(method), request.pretty)
   })
 }
 
@@ -99,7 +100,7 @@ function deleteMethodHandler(context: RouteContext): Handler {
     const AuthMethodName = nameOf(request, 'Missing auth method name')
     const args = ACLAuthMethodDeleteRequest.of({ Datacenter: request.datacenter, AuthMethodName })
     await context.endpoints.call(acl.authMethodDelete, args, request)
-    return jsonAnswer(true, request.pretty)
+    return jsonResponse(true, request.pretty)
   })
 }
 
@@ -131,22 +132,22 @@ function setRuleHandler(context: RouteContext): Handler {
   return call(async (request) => {
     const body = await aclBody(request, ACLBindingRule, 'BindingRule')
     const Datacenter = request.datacenter
-    const BindingRuleID = refuseMismatch(request, body.ID, 'BindingRule ID', 'binding rule')
-    const { CAS, object: BindingRule } = await overwrite(
+    const BindingRuleID = requireMatchingId(request, body.ID, 'BindingRule ID', 'binding rule')
+    const { CAS, object: BindingRule } = await withCasParameter(
       request,
       { ...body, ID: BindingRuleID },
       {
         what: `binding rule "${BindingRuleID}"`,
         stored: async () => {
           if (BindingRuleID === '') return null
-          const asked = ACLBindingRuleGetRequest.of({ Datacenter, BindingRuleID, RequireConsistent: true })
-          return (await context.endpoints.call(acl.bindingRuleRead, asked, request)).BindingRule
+          const lookup = ACLBindingRuleGetRequest.of({ Datacenter, BindingRuleID, RequireConsistent: true })
+          return (await context.endpoints.call(acl.bindingRuleRead, lookup, request)).BindingRule
         },
       },
     )
     const args = ACLBindingRuleSetRequest.of({ Datacenter, BindingRule, CAS })
     const rule = await context.endpoints.call(acl.bindingRuleSet, args, request)
-    return jsonAnswer(ACLBindingRule.toJson(rule), request.pretty)
+    return jsonResponse(ACLBindingRule.toJson(rule), request.pretty)
   })
 }
 
@@ -155,7 +156,7 @@ function deleteRuleHandler(context: RouteContext): Handler {
     const BindingRuleID = nameOf(request, 'Missing binding rule ID')
     const args = ACLBindingRuleDeleteRequest.of({ Datacenter: request.datacenter, BindingRuleID })
     await context.endpoints.call(acl.bindingRuleDelete, args, request)
-    return jsonAnswer(true, request.pretty)
+    return jsonResponse(true, request.pretty)
   })
 }
 
@@ -166,7 +167,7 @@ function loginHandler(context: RouteContext): Handler {
     const args = ACLLoginRequest.of({ Datacenter: request.datacenter, Auth })
     const { signal, remoteAddress } = request
     const token = await context.endpoints.call(acl.login, args, { signal, remoteAddress })
-    return jsonAnswer(ACLToken.toJson(token), request.pretty)
+    return jsonResponse(ACLToken.toJson(token), request.pretty)
   })
 }
 
@@ -180,6 +181,6 @@ function logoutHandler(context: RouteContext): Handler {
     const { signal, remoteAddress } = request
     const args = ACLLogoutRequest.of({ Datacenter: request.datacenter, Token })
     await context.endpoints.call(acl.logout, args, { signal, remoteAddress })
-    return EMPTY_ANSWER
+    return EMPTY_RESPONSE
   })
 }

@@ -46,12 +46,12 @@ import {
 } from '#codec'
 import { acl } from '#endpoints'
 import { apiError } from '../errors.ts'
-import { type Answer, jsonAnswer } from '../http/answer.ts'
+import { type ApiResponse, jsonResponse } from '../http/answer.ts'
 import { asJson, asJsonList } from '../http/read-plan.ts'
 import { type ApiRequest, isSet } from '../http/request.ts'
 import { call, type Handler, type PlanRequest, type ReadHandler, type Route } from '../http/route.ts'
-import { aclBody, jsonBody, refuseMismatch } from './acl-bodies.ts'
-import { overwrite } from './overwrite.ts'
+import { aclBody, jsonBody, requireMatchingId } from './acl-bodies.ts'
+import { withCasParameter } from './overwrite.ts'
 import { type RouteContext, readRoute } from './read-route.ts'
 
 const META = { metaOnError: true }
@@ -105,7 +105,7 @@ function bootstrapHandler(context: RouteContext): Handler {
     const args = ACLInitialTokenBootstrapRequest.of({ Datacenter: request.datacenter, BootstrapSecret })
     try {
       const token = await context.endpoints.call(acl.bootstrapTokens, args, request)
-      return jsonAnswer(ACLBootstrapToken.toJson({ ...token, ID: token.SecretID }), request.pretty)
+      return jsonResponse(ACLBootstrapToken.toJson({ ...token, ID: token.SecretID }), request.pretty)
     } catch (thrown) {
       if (!aclError.is(thrown, 'BOOTSTRAP_DONE')) throw thrown
       throw aclError('PERMISSION_REFUSED', { reason: thrown instanceof Error ? thrown.message : '' }, thrown)
@@ -117,7 +117,7 @@ function replicationHandler(context: RouteContext): Handler {
   return call(async (request) => {
     const args = DCSpecificRequest.of({ Datacenter: request.datacenter })
     const status = await context.endpoints.call(acl.replicationStatus, args, request)
-    return jsonAnswer(ACLReplicationStatus.toJson(status), request.pretty)
+    return jsonResponse(ACLReplicationStatus.toJson(status), request.pretty)
   })
 }
 
@@ -160,21 +160,21 @@ function inPrimary({ endpoints }: RouteContext) {
 function setPolicyHandler(context: RouteContext): Handler {
   return call(async (request) => {
     const body = await aclBody(request, ACLPolicy, 'Policy')
-    const PolicyID = refuseMismatch(request, body.ID, 'Policy ID', 'policy')
-    const { CAS, object: Policy } = await overwrite(
+    const PolicyID = requireMatchingId(request, body.ID, 'Policy ID', 'policy')
+    const { CAS, object: Policy } = await withCasParameter(
       request,
       { ...body, ID: PolicyID },
       {
         what: `policy "${body.Name}"`,
         stored: async () => {
           if (PolicyID === '') return null
-          const asked = ACLPolicyGetRequest.of({ ...inPrimary(context), PolicyID })
-          return (await context.endpoints.call(acl.policyRead, asked, request)).Policy
+          const lookup = ACLPolicyGetRequest.of({ ...inPrimary(context), PolicyID })
+          return (await context.endpoints.call(acl.policyRead, lookup, request)).Policy
         },
       },
     )
     const args = ACLPolicySetRequest.of({ Datacenter: request.datacenter, Policy, CAS })
-    return jsonAnswer(ACLPolicy.toJson(await context.endpoints.call(acl.policySet, args, request)), request.pretty)
+    return jsonResponse(ACLPolicy.toJson(await context.endpoints.call(acl.policySet, args, request)), request.pretty)
   })
 }
 
@@ -182,7 +182,7 @@ function deletePolicyHandler(context: RouteContext): Handler {
   return call(async (request) => {
     const args = ACLPolicyDeleteRequest.of({ Datacenter: request.datacenter, PolicyID: nameIn(request, 'policy') })
     await context.endpoints.call(acl.policyDelete, args, request)
-    return jsonAnswer(true, request.pretty)
+    return jsonResponse(true, request.pretty)
   })
 }
 
@@ -214,21 +214,21 @@ function roleHandler(context: RouteContext, named: (rest: string) => RoleName): 
 function setRoleHandler(context: RouteContext): Handler {
   return call(async (request) => {
     const body = await aclBody(request, ACLRole, 'Role')
-    const RoleID = refuseMismatch(request, body.ID, 'Role ID', 'role')
-    const { CAS, object: Role } = await overwrite(
+    const RoleID = requireMatchingId(request, body.ID, 'Role ID', 'role')
+    const { CAS, object: Role } = await withCasParameter(
       request,
       { ...body, ID: RoleID },
       {
         what: `role "${body.Name}"`,
         stored: async () => {
           if (RoleID === '') return null
-          const asked = ACLRoleGetRequest.of({ ...inPrimary(context), RoleID })
-          return (await context.endpoints.call(acl.roleRead, asked, request)).Role
+          const lookup = ACLRoleGetRequest.of({ ...inPrimary(context), RoleID })
+          return (await context.endpoints.call(acl.roleRead, lookup, request)).Role
         },
       },
     )
     const args = ACLRoleSetRequest.of({ Datacenter: request.datacenter, Role, CAS })
-    return jsonAnswer(ACLRole.toJson(await context.endpoints.call(acl.roleSet, args, request)), request.pretty)
+    return jsonResponse(ACLRole.toJson(await context.endpoints.call(acl.roleSet, args, request)), request.pretty)
   })
 }
 
@@ -236,7 +236,7 @@ function deleteRoleHandler(context: RouteContext): Handler {
   return call(async (request) => {
     const args = ACLRoleDeleteRequest.of({ Datacenter: request.datacenter, RoleID: nameIn(request, 'role') })
     await context.endpoints.call(acl.roleDelete, args, request)
-    return jsonAnswer(true, request.pretty)
+    return jsonResponse(true, request.pretty)
   })
 }
 
@@ -273,11 +273,11 @@ function selfHandler(context: RouteContext): ReadHandler {
   })
 }
 
-type Which = Pick<ACLTokenGetRequest, 'TokenID' | 'TokenIDType'>
+type TokenLookup = Pick<ACLTokenGetRequest, 'TokenID' | 'TokenIDType'>
 
 function readToken(
   context: RouteContext,
-  which: (request: { rest: string; token: string }) => Which,
+  which: (request: { rest: string; token: string }) => TokenLookup,
   { hidesSecret = () => false }: { readonly hidesSecret?: (request: PlanRequest) => boolean } = {},
 ): ReadHandler {
   const { acl: settings } = context.endpoints
@@ -312,52 +312,57 @@ function changeTokenHandler(context: RouteContext): Handler {
   return call(async (request) => {
     if (request.rest.endsWith(CLONE)) return cloneToken(context, request, request.rest.slice(0, -CLONE.length))
     const body = await aclBody(request, ACLToken, 'Token')
-    const AccessorID = refuseMismatch(request, body.AccessorID, 'Token Accessor ID', 'token')
+    const AccessorID = requireMatchingId(request, body.AccessorID, 'Token Accessor ID', 'token')
     return setToken(context, request, { ...body, AccessorID }, false)
   })
 }
 
-async function setToken(context: RouteContext, request: ApiRequest, given: ACLToken, Create: boolean): Promise<Answer> {
+async function setToken(
+  context: RouteContext,
+  request: ApiRequest,
+  given: ACLToken,
+  Create: boolean,
+): Promise<ApiResponse> {
   const { AccessorID: TokenID } = given
-  const { CAS, object: token } = await overwrite(request, given, {
+  const { CAS, object: token } = await withCasParameter(request, given, {
     what: `token "${TokenID}"`,
     stored: async () => {
       if (Create) return null
       const where = given.Local ? { ...inPrimary(context), Datacenter: request.datacenter } : inPrimary(context)
-      const asked = ACLTokenGetRequest.of({ ...where, TokenID, TokenIDType: 'accessor' })
-      return (await context.endpoints.call(acl.tokenRead, asked, request)).Token
+      const lookup = ACLTokenGetRequest.of({ ...where, TokenID, TokenIDType: 'accessor' })
+      return (await context.endpoints.call(acl.tokenRead, lookup, request)).Token
     },
   })
   const args = ACLTokenSetRequest.of({ Datacenter: request.datacenter, ACLToken: token, Create, CAS })
-  return jsonAnswer(ACLToken.toJson(await context.endpoints.call(acl.tokenSet, args, request)), request.pretty)
+  return jsonResponse(ACLToken.toJson(await context.endpoints.call(acl.tokenSet, args, request)), request.pretty)
 }
 
-async function cloneToken(context: RouteContext, request: ApiRequest, AccessorID: string): Promise<Answer> {
+async function cloneToken(context: RouteContext, request: ApiRequest, AccessorID: string): Promise<ApiResponse> {
   const { Description } = await aclBody(request, ACLToken, 'Token', { optional: true })
   const token = ACLToken.of({ AccessorID, Description })
   const args = ACLTokenSetRequest.of({ Datacenter: request.datacenter, ACLToken: token, Create: true })
-  return jsonAnswer(ACLToken.toJson(await context.endpoints.call(acl.tokenClone, args, request)), request.pretty)
+  return jsonResponse(ACLToken.toJson(await context.endpoints.call(acl.tokenClone, args, request)), request.pretty)
 }
 
 function deleteTokenHandler(context: RouteContext): Handler {
   return call(async (request) => {
     const args = ACLTokenDeleteRequest.of({ Datacenter: request.datacenter, TokenID: nameIn(request, 'token') })
     await context.endpoints.call(acl.tokenDelete, args, request)
-    return jsonAnswer(true, request.pretty)
+    return jsonResponse(true, request.pretty)
   })
 }
 
 /** Requires `acl:read`. Templated policies are the same in every datacenter, so they are served locally. */
 async function requireRead({ endpoints }: RouteContext, request: ApiRequest): Promise<void> {
   if (!endpoints.acl.enabled) throw aclError('ACL_DISABLED', {})
-  const rights = await endpoints.rightsOf(request.token)
-  rights.need(rights.allows.aclRead(), 'acl:read')
+  const permissions = await endpoints.permissionsOf(request.token)
+  permissions.need(permissions.allows.aclRead(), 'acl:read')
 }
 
 function templatesHandler(context: RouteContext): Handler {
   return call(async (request) => {
     await requireRead(context, request)
-    return jsonAnswer(templatedPolicies(), request.pretty)
+    return jsonResponse(templatedPolicies(), request.pretty)
   })
 }
 
@@ -367,7 +372,7 @@ function templateHandler(context: RouteContext): Handler {
     if (!Object.hasOwn(templatedPolicies(), request.rest)) {
       throw apiError('BAD_PARAMETER', { text: `Invalid templated policy Name: ${request.rest}` })
     }
-    return jsonAnswer(templatedPolicy(request.rest), request.pretty)
+    return jsonResponse(templatedPolicy(request.rest), request.pretty)
   })
 }
 
@@ -380,18 +385,21 @@ function previewHandler(context: RouteContext): Handler {
       throw apiError('BAD_PARAMETER', { text: `templated policy ${JSON.stringify(request.rest)} does not exist` })
     }
     checkTemplateVariables(request.rest, Name)
-    return jsonAnswer(ACLPolicy.toJson(syntheticPolicy(request.rest, Name, null)), request.pretty)
+    return jsonResponse(ACLPolicy.toJson(syntheticPolicy(request.rest, Name, null)), request.pretty)
   })
 }
 
-const questions = list(ACLAuthorizationRequest)
-const verdicts = list(ACLAuthorizationResponse)
+const authorizationRequests = list(ACLAuthorizationRequest)
+const authorizationResponses = list(ACLAuthorizationResponse)
 
 function authorizeHandler(context: RouteContext): Handler {
   return call(async (request) => {
-    const Requests = await jsonBody(request, questions, 'Failed to decode request body')
+    const Requests = await jsonBody(request, authorizationRequests, 'Failed to decode request body')
     const args = RemoteACLAuthorizationRequest.of({ Datacenter: request.datacenter, Requests })
-    return jsonAnswer(verdicts.toJson(await context.endpoints.call(acl.authorize, args, request)), request.pretty)
+    return jsonResponse(
+      authorizationResponses.toJson(await context.endpoints.call(acl.authorize, args, request)),
+      request.pretty,
+    )
   })
 }
 
@@ -400,6 +408,6 @@ function changePreviewHandler(context: RouteContext): Handler {
   return call(async (request) => {
     const { Rules, Holder, Requests } = await jsonBody(request, ACLPreviewRequest, 'Failed to decode request body')
     const args = ACLPreviewRequest.of({ Datacenter: request.datacenter, Rules, Holder, Requests })
-    return jsonAnswer(ACLPreview.toJson(await context.endpoints.call(acl.preview, args, request)), request.pretty)
+    return jsonResponse(ACLPreview.toJson(await context.endpoints.call(acl.preview, args, request)), request.pretty)
   })
 }

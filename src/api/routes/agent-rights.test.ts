@@ -12,7 +12,7 @@ import { seedAcls } from '#endpoints'
 import { openMemory } from '#store'
 import { federation as datacenters } from '../../endpoints/datacenters-fixture.ts'
 import { lagging } from '../../store/lagging-fixture.ts'
-import { ask, emptyAgent, type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
+import { emptyAgent, httpRequest, type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
 
 const READS = 'aaaaaaaa-0000-4000-8000-00000000000a'
 const BEARER = 'bbbbbbbb-0000-4000-8000-00000000000b'
@@ -92,9 +92,11 @@ test('no stream begins for who has left while the primary was asked for the toke
   const socket = connect(secondary.port, '127.0.0.1').resume()
   await once(socket.end(`GET /v1/agent/monitor HTTP/1.1\r\nHost: a\r\nX-Consul-Token: ${BEARER}\r\n\r\n`), 'close')
   // By the time this is answered, the server has closed its end, too.
-  await ask(secondary.port, 'GET', '/v1/status/leader')
+  await httpRequest(secondary.port, 'GET', '/v1/status/leader')
   left.resolve()
-  const { status } = await ask(secondary.port, 'GET', '/v1/agent/metrics', { headers: { 'X-Consul-Token': BEARER } })
+  const { status } = await httpRequest(secondary.port, 'GET', '/v1/agent/metrics', {
+    headers: { 'X-Consul-Token': BEARER },
+  })
   assert.equal(status, 200)
   assert.equal(monitor.mock.callCount(), 0)
 })
@@ -114,13 +116,13 @@ test('an agent that is behind changes nothing for a token that was deleted a mom
   const { index } = await state.write((tx) => tx.deleteAclToken(BEARER))
   const headers = { 'X-Consul-Token': BEARER }
   // Who only reads is answered from what the agent knows.
-  assert.equal((await ask(served.port, 'GET', '/v1/agent/self', { headers })).status, 200)
+  assert.equal((await httpRequest(served.port, 'GET', '/v1/agent/self', { headers })).status, 200)
   // The news arrives once the store is asked for it.
   context.mock.method(engine, 'barrier', () => {
-    late.letGo()
+    late.resume()
     return Promise.resolve(index)
   })
-  assert.equal((await ask(served.port, 'PUT', '/v1/agent/reload', { headers })).status, 403)
+  assert.equal((await httpRequest(served.port, 'PUT', '/v1/agent/reload', { headers })).status, 403)
   await served.close()
   for (const each of [second, first]) await each.close()
   await engine.close()

@@ -6,14 +6,14 @@
 import type { Watch } from '#state'
 import type { AgentPort } from '../agent-port.ts'
 import { apiError } from '../errors.ts'
-import { type Answer, jsonAnswer } from '../http/answer.ts'
+import { type ApiResponse, jsonResponse } from '../http/answer.ts'
 import { readOptions } from '../http/read-options.ts'
 import type { ApiRequest } from '../http/request.ts'
 import { agentServiceJson, contentHashOf } from './agent-json.ts'
 import type { RouteContext } from './read-route.ts'
 
 /** Responds immediately, or blocks until the hash differs from `?hash=` or the wait times out. */
-export async function waitForHash(context: RouteContext, agent: AgentPort, request: ApiRequest): Promise<Answer> {
+export async function waitForHash(context: RouteContext, agent: AgentPort, request: ApiRequest): Promise<ApiResponse> {
   const { MaxQueryTime } = readOptions(request.query)
   const given = request.query.get('hash') ?? ''
   const first = current(agent, request)
@@ -48,7 +48,7 @@ export async function waitForHash(context: RouteContext, agent: AgentPort, reque
 
 interface Current {
   readonly hash: string
-  readonly answer: Answer
+  readonly answer: ApiResponse
   readonly watch: Watch
 }
 
@@ -58,5 +58,5 @@ function current(agent: AgentPort, request: ApiRequest): Current {
   const { service, watch } = found
   const hash = contentHashOf(agentServiceJson(service, agent.datacenter))
   const json = agentServiceJson(service, agent.datacenter, hash)
-  return { hash, answer: jsonAnswer(json, request.pretty, ['X-Consul-Contenthash', hash]), watch }
+  return { hash, answer: jsonResponse(json, request.pretty, ['X-Consul-Contenthash', hash]), watch }
 }

@@ -12,30 +12,37 @@ import {
   string,
   struct,
 } from '#codec'
-import { healthCheckFields, type Rights, requireRightsToRegister } from '#endpoints'
-import type { AgentPort, CheckStatus, Judge } from '../agent-port.ts'
+import { type AclPermissions, authorizeRegistration, healthCheckFields } from '#endpoints'
+import type { AgentPort, AuthorizeRegistration, CheckStatus } from '../agent-port.ts'
 import { validateCheckDefinition, validateServiceDefinition } from '../definition-rules.ts'
 import { apiError } from '../errors.ts'
-import { type Answer, API_HEADERS, EMPTY_ANSWER, jsonAnswer } from '../http/answer.ts'
+import { API_HEADERS, type ApiResponse, EMPTY_RESPONSE, jsonResponse } from '../http/answer.ts'
 import { headerText } from '../http/header-text.ts'
 import { jsonBytes } from '../http/json-bytes.ts'
 import { type ApiRequest, decodeBody, isSet, MAX_JSON_BODY_BYTES, parseBool } from '../http/request.ts'
 import { call, type Handler, type Route } from '../http/route.ts'
-import { refuseInvalidProxies, refuseNewProblem } from '../registration-problems.ts'
+import { rejectInvalidProxies, rejectNewProblems } from '../registration-problems.ts'
 import { agentServiceFields, agentServiceJson, healthCheckJson } from './agent-json.ts'
-import { agentNeeds, guarded, guardedWait, leftOut, type Need, rightsOf } from './agent-rights.ts'
+import {
+  type AclCheck,
+  agentAclChecks,
+  filteredHeaders,
+  guarded,
+  guardedBlockingQuery,
+  requestPermissions,
+} from './agent-rights.ts'
 import { waitForHash } from './agent-service-wait.ts'
 import type { RouteContext } from './read-route.ts'
 
 export function agentServiceRoutes(context: RouteContext, agent: AgentPort): Route[] {
-  const needs = agentNeeds(agent)
-  const guard = (need: Need, handler: Handler) => guarded(context, need, handler)
+  const needs = agentAclChecks(agent)
+  const guard = (need: AclCheck, handler: Handler) => guarded(context, need, handler)
   return [
     { pattern: '/v1/agent/services', methods: { GET: servicesHandler(context, agent) } },
     {
       pattern: '/v1/agent/service/',
       methods: {
-        GET: guardedWait(
+        GET: guardedBlockingQuery(
           context,
           needs.serviceRead,
           call((request) => waitForHash(context, agent, request)),
@@ -87,7 +94,7 @@ export function agentServiceRoutes(context: RouteContext, agent: AgentPort): Rou
 function put(run: (rest: string, request: ApiRequest) => Promise<void>): Handler {
   return call(async (request) => {
     await run(request.rest, request)
-    return EMPTY_ANSWER
+    return EMPTY_RESPONSE
   })
 }
 
@@ -105,27 +112,31 @@ function byId<T>(
 
 function servicesHandler(context: RouteContext, agent: AgentPort): Handler {
   return call(async (request) => {
-    const rights = await rightsOf(context, request)
+    const permissions = await requestPermissions(context, request)
     const all = agent.local.services()
-    const seen = all.filter(({ Service }) => rights.allows.serviceRead(Service))
+    const seen = all.filter(({ Service }) => permissions.allows.serviceRead(Service))
     const records = seen.map((service) => ({ ...service, Datacenter: agent.datacenter }))
     const found = byId(request, records, ({ ID }) => ID, agentServiceFields)
     const shown = found.map(([id, service]) => [id, agentServiceJson(service, agent.datacenter)])
-    return jsonAnswer(Object.fromEntries(shown), request.pretty, leftOut(rights, all.length, seen.length))
+    return jsonResponse(
+      Object.fromEntries(shown),
+      request.pretty,
+      filteredHeaders(permissions, all.length, seen.length),
+    )
   })
 }
 
 function checksHandler(context: RouteContext, agent: AgentPort): Handler {
   return call(async (request) => {
-    const rights = await rightsOf(context, request)
-    const { allows } = rights
+    const permissions = await requestPermissions(context, request)
+    const { allows } = permissions
     const all = agent.local.checks()
     const seen = all.filter(({ ServiceName }) =>
       ServiceName === '' ? allows.nodeRead(agent.nodeName) : allows.serviceRead(ServiceName),
     )
     const found = byId(request, seen, ({ CheckID }) => CheckID, healthCheckFields)
     const shown = Object.fromEntries(found.map(([id, check]) => [id, HealthCheck.toJson(check)]))
-    return jsonAnswer(shown, request.pretty, leftOut(rights, all.length, seen.length))
+    return jsonResponse(shown, request.pretty, filteredHeaders(permissions, all.length, seen.length))
   })
 }
 
@@ -137,24 +148,24 @@ const CHECK_BODY = { type: 'structs.CheckDefinition', path: '.Alias' }
  * Returns the catalog's ACL check, which the agent applies to every record that a definition produces, including a
  * sidecar.
  */
-const judgeOf =
-  (rights: Rights): Judge =>
+const registrationAuthorizer =
+  (permissions: AclPermissions): AuthorizeRegistration =>
   (registration) =>
-    requireRightsToRegister(rights, registration)
+    authorizeRegistration(permissions, registration)
 
 function registerServiceHandler(context: RouteContext, agent: AgentPort): Handler {
   return put(async (_, request) => {
     const body = await request.body(MAX_JSON_BODY_BYTES)
     const definition = decodeBody(AgentServiceDefinition, body, SERVICE_BODY, snakeToDefinition)
     validateServiceDefinition(definition, { scripts: agent.remoteScriptChecks })
-    refuseNewProblem(definition, agent.local.service(definition.ID || definition.Name))
-    const rights = await rightsOf(context, request)
+    rejectNewProblems(definition, agent.local.service(definition.ID || definition.Name))
+    const permissions = await requestPermissions(context, request)
     const replaceExistingChecks = isSet(request.query, 'replace-existing-checks')
-    const judge: Judge = (registration) => {
-      requireRightsToRegister(rights, registration)
-      refuseInvalidProxies(registration, agent.datacenter)
+    const authorize: AuthorizeRegistration = (registration) => {
+      authorizeRegistration(permissions, registration)
+      rejectInvalidProxies(registration, agent.datacenter)
     }
-    await agent.local.registerService(definition, { replaceExistingChecks, judge })
+    await agent.local.registerService(definition, { replaceExistingChecks, authorize })
   })
 }
 
@@ -163,8 +174,8 @@ function registerCheckHandler(context: RouteContext, agent: AgentPort): Handler 
     const body = await request.body(MAX_JSON_BODY_BYTES)
     const definition = decodeBody(AgentCheckDefinition, body, CHECK_BODY, snakeToDefinition)
     validateCheckDefinition(definition, { scripts: agent.remoteScriptChecks })
-    const rights = await rightsOf(context, request)
-    await agent.local.registerCheck(definition, judgeOf(rights))
+    const permissions = await requestPermissions(context, request)
+    await agent.local.registerCheck(definition, registrationAuthorizer(permissions))
   })
 }
 
@@ -175,14 +186,14 @@ function ttlHandler(agent: AgentPort, status: CheckStatus): Handler {
 const UpdateBody = struct('checkUpdate', { Status: string, Output: string })
 const STATUSES: readonly CheckStatus[] = ['passing', 'warning', 'critical']
 
-function updateHandler(context: RouteContext, agent: AgentPort, need: Need): Handler {
+function updateHandler(context: RouteContext, agent: AgentPort, need: AclCheck): Handler {
   return put(async (id, request) => {
     const names = { type: 'agent.checkUpdate', path: 'checkUpdate' }
     const { Status, Output } = decodeBody(UpdateBody, await request.body(MAX_JSON_BODY_BYTES), names)
     const status = STATUSES.find((known) => known === Status)
     if (status === undefined) throw apiError('BAD_PARAMETER', { text: `Invalid check status: '${Status}'` })
     // The check may have moved to another service while the body was being read.
-    need(await rightsOf(context, request), request)
+    need(await requestPermissions(context, request), request)
     await agent.local.updateTtl(id, status, Output)
   })
 }
@@ -246,7 +257,7 @@ function healthJson(agent: AgentPort, service: NodeService, checks: readonly Hea
 }
 
 /** Builds a health response. With `format=text` the body is only the reason. */
-function healthAnswer(request: ApiRequest, status: number, reason: string, json: unknown): Answer {
+function healthResponse(request: ApiRequest, status: number, reason: string, json: unknown): ApiResponse {
   const text = request.query.get('format') === 'text'
   const type = text ? 'text/plain' : 'application/json'
   const headers = [...API_HEADERS, 'Content-Type', type, 'X-Consul-Reason', headerText(reason)]
@@ -258,11 +269,11 @@ function healthByIdHandler(agent: AgentPort): Handler {
     const service = agent.local.service(request.rest)
     if (service === undefined) {
       const json = { AggregatedStatus: 'critical', Service: null, Checks: null }
-      return healthAnswer(request, SERVICE_NOT_FOUND, `ServiceId ${request.rest} not found`, json)
+      return healthResponse(request, SERVICE_NOT_FOUND, `ServiceId ${request.rest} not found`, json)
     }
     const checks = checksFor(agent, service)
     const status = aggregate(checks)
-    return healthAnswer(request, AGGREGATE_STATUS[status], status, healthJson(agent, service, checks))
+    return healthResponse(request, AGGREGATE_STATUS[status], status, healthJson(agent, service, checks))
   })
 }
 
@@ -270,11 +281,11 @@ function healthByNameHandler(agent: AgentPort): Handler {
   return call((request) => {
     const services = agent.local.services().filter(({ Service }) => Service === request.rest)
     if (services.length === 0) {
-      return healthAnswer(request, SERVICE_NOT_FOUND, `ServiceName ${request.rest} Not Found`, [])
+      return healthResponse(request, SERVICE_NOT_FOUND, `ServiceName ${request.rest} Not Found`, [])
     }
     const each = services.map((service) => ({ service, checks: checksFor(agent, service) }))
     const worst = aggregate(each.flatMap(({ checks }) => checks))
     const json = each.map(({ service, checks }) => healthJson(agent, service, checks))
-    return healthAnswer(request, AGGREGATE_STATUS[worst], worst, json)
+    return healthResponse(request, AGGREGATE_STATUS[worst], worst, json)
   })
 }

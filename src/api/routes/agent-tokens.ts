@@ -5,10 +5,10 @@ import { aclError } from '#acl'
 import { string, struct } from '#codec'
 import type { AgentPort } from '../agent-port.ts'
 import { apiError } from '../errors.ts'
-import { EMPTY_ANSWER } from '../http/answer.ts'
+import { EMPTY_RESPONSE } from '../http/answer.ts'
 import { call, type Route } from '../http/route.ts'
 import { aclBody } from './acl-bodies.ts'
-import { agentNeeds, guardedDeed } from './agent-rights.ts'
+import { agentAclChecks, guardedAction } from './agent-rights.ts'
 import type { RouteContext } from './read-route.ts'
 
 const TokenBody = struct('agentToken', { Token: string })
@@ -33,8 +33,8 @@ export function agentTokenRoutes(
     const { Token } = await aclBody(request, TokenBody, 'Request')
     const kind = OLD_NAMES.get(request.rest) ?? request.rest
     if (!set(kind, Token)) throw apiError('AGENT_TOKEN_UNKNOWN', { kind: request.rest })
-    return EMPTY_ANSWER
+    return EMPTY_RESPONSE
   })
-  const methods = { PUT: guardedDeed(context, agentNeeds(agent).agentWrite, handler) }
-  return [{ pattern: '/v1/agent/token/', methods, refuses: 'nothing' }]
+  const methods = { PUT: guardedAction(context, agentAclChecks(agent).agentWrite, handler) }
+  return [{ pattern: '/v1/agent/token/', methods, rejectsParams: 'nothing' }]
 }

@@ -9,7 +9,7 @@ import { NodeService } from '#codec'
 import type { Watch } from '#state'
 import { eventually } from '../../../test/support/eventually.ts'
 import type { AgentPort } from '../agent-port.ts'
-import { ask, emptyAgent, serveApi, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
+import { emptyAgent, httpRequest, serveApi, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
 import type { HttpServer } from '../http/server.ts'
 
 let federation: TwoDatacenters
@@ -61,7 +61,10 @@ test('monitor sends lines of the level asked for until the caller leaves', async
   assert.doesNotMatch(text, /hidden/)
   await left.promise
   assert.equal(listeners, 0)
-  assert.equal((await ask(port, 'GET', '/v1/agent/monitor?loglevel=zz')).body.toString(), 'Unknown log level: zz')
+  assert.equal(
+    (await httpRequest(port, 'GET', '/v1/agent/monitor?loglevel=zz')).body.toString(),
+    'Unknown log level: zz',
+  )
 })
 
 const PLAIN = 'text/plain; version=0.0.4; charset=utf-8'
@@ -73,17 +76,17 @@ test('metrics are shown as JSON and, where a retention time is set, as Prometheu
   metrics.sample('consul.rpc', 4)
   metrics.sample('consul.rpc', 6)
   const port = await serve({ metrics, prometheusRetentionMs: 1000 })
-  const json = JSON.parse((await ask(port, 'GET', '/v1/agent/metrics')).body.toString())
+  const json = JSON.parse((await httpRequest(port, 'GET', '/v1/agent/metrics')).body.toString())
   assert.deepEqual(json.Gauges, [{ Name: 'consul.members', Value: 3, Labels: { pool: 'lan' } }])
   assert.equal(json.Counters[0].Sum, 2)
   assert.equal(json.Samples[0].Mean, 5)
   assert.ok(Math.abs(json.Samples[0].Stddev - Math.SQRT2) < 1e-9)
-  const text = (await ask(port, 'GET', '/v1/agent/metrics?format=prometheus')).body.toString()
+  const text = (await httpRequest(port, 'GET', '/v1/agent/metrics?format=prometheus')).body.toString()
   assert.match(text, /# TYPE consul_members gauge\nconsul_members\{pool="lan"\} 3\n/)
   assert.match(text, /consul_rpc_sum 10\nconsul_rpc_count 2\n/)
   // What Prometheus sends; without it, it would be given JSON wherever its configuration names the path alone.
   const Accept = 'application/openmetrics-text;version=1.0.0,text/plain;version=0.0.4;q=0.5,*/*;q=0.1'
-  const scraped = await ask(port, 'GET', '/v1/agent/metrics', { headers: { Accept } })
+  const scraped = await httpRequest(port, 'GET', '/v1/agent/metrics', { headers: { Accept } })
   assert.deepEqual(
     [scraped.headers['content-type'], scraped.body.toString().split('\n')[0]],
     [PLAIN, text.split('\n')[0]],
@@ -121,21 +124,21 @@ test('agent/service/:id waits until its content is another, or the service is go
     service = next
     for (const callback of [...callbacks]) callback()
   }
-  const hashOf = async () => (await ask(port, 'GET', '/v1/agent/service/web')).headers['x-consul-contenthash']
+  const hashOf = async () => (await httpRequest(port, 'GET', '/v1/agent/service/web')).headers['x-consul-contenthash']
   const parked = async () => {
     await eventually('the question waits', () => callbacks.size > 0)
   }
-  const first = ask(port, 'GET', `/v1/agent/service/web?hash=${await hashOf()}&wait=60s`)
+  const first = httpRequest(port, 'GET', `/v1/agent/service/web?hash=${await hashOf()}&wait=60s`)
   await parked()
   change(NodeService.of({ ID: 'web', Service: 'web', Port: 2 }))
   assert.equal(JSON.parse((await first).body.toString()).Port, 2)
-  const entry = ask(port, 'GET', `/v1/agent/service/web?hash=${await hashOf()}&wait=60s`)
+  const entry = httpRequest(port, 'GET', `/v1/agent/service/web?hash=${await hashOf()}&wait=60s`)
   await parked()
   onEntry()
   service = NodeService.of({ ID: 'web', Service: 'web', Port: 3 })
   onEntry()
   assert.equal(JSON.parse((await entry).body.toString()).Port, 3, 'a config entry says something else')
-  const second = ask(port, 'GET', `/v1/agent/service/web?hash=${await hashOf()}&wait=60s`)
+  const second = httpRequest(port, 'GET', `/v1/agent/service/web?hash=${await hashOf()}&wait=60s`)
   await parked()
   change(undefined)
   const { status, body } = await second

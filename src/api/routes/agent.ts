@@ -6,11 +6,18 @@ import { parseLogLevel } from '#base'
 import { compileFilter } from '#codec'
 import type { AgentMember, AgentPort } from '../agent-port.ts'
 import { apiError } from '../errors.ts'
-import { type Answer, API_HEADERS, EMPTY_ANSWER, errorAnswer, jsonAnswer, NO_BODY } from '../http/answer.ts'
+import { API_HEADERS, type ApiResponse, EMPTY_RESPONSE, errorResponse, jsonResponse, NO_BODY } from '../http/answer.ts'
 import { type ApiRequest, isSet } from '../http/request.ts'
 import { type CallHandler, call, type Handler, type Route, type StreamHandler } from '../http/route.ts'
 import { memberFields } from './agent-json.ts'
-import { agentNeeds, guarded, guardedDeed, leftOut, type Need, rightsOf } from './agent-rights.ts'
+import {
+  type AclCheck,
+  agentAclChecks,
+  filteredHeaders,
+  guarded,
+  guardedAction,
+  requestPermissions,
+} from './agent-rights.ts'
 import { agentServiceRoutes } from './agent-services.ts'
 import { metricsJson, prometheusText } from './metrics.ts'
 import type { RouteContext } from './read-route.ts'
@@ -22,8 +29,8 @@ const METRICS_INTERVAL_MS = 10_000
 export function agentRoutes(context: RouteContext, agent: AgentPort): Route[] {
   const startedMs = context.clock.nowMs()
   const snapshot = () => metricsJson(agent.metrics, context.clock.wallMs(), context.clock.nowMs() - startedMs)
-  const needs = agentNeeds(agent)
-  const guard = (need: Need, handler: Handler) => guarded(context, need, handler)
+  const needs = agentAclChecks(agent)
+  const guard = (need: AclCheck, handler: Handler) => guarded(context, need, handler)
   const self: Route[] = [
     {
       pattern: '/v1/agent/self',
@@ -33,7 +40,7 @@ export function agentRoutes(context: RouteContext, agent: AgentPort): Route[] {
           get(() => agent.self()),
         ),
       },
-      refuses: 'nothing',
+      rejectsParams: 'nothing',
     },
     {
       pattern: '/v1/agent/version',
@@ -43,7 +50,7 @@ export function agentRoutes(context: RouteContext, agent: AgentPort): Route[] {
           get(() => agent.version()),
         ),
       },
-      refuses: 'nothing',
+      rejectsParams: 'nothing',
     },
     {
       pattern: '/v1/agent/host',
@@ -53,28 +60,28 @@ export function agentRoutes(context: RouteContext, agent: AgentPort): Route[] {
           get(() => agent.host()),
         ),
       },
-      refuses: 'nothing',
+      rejectsParams: 'nothing',
     },
     {
       pattern: '/v1/agent/metrics',
       methods: { GET: guard(needs.agentRead, metricsHandler(agent, snapshot)) },
-      refuses: 'nothing',
+      rejectsParams: 'nothing',
     },
     {
       pattern: '/v1/agent/metrics/stream',
       methods: { GET: guard(needs.agentRead, metricsStreamHandler(context, snapshot)) },
-      refuses: 'nothing',
+      rejectsParams: 'nothing',
     },
     {
       pattern: '/v1/agent/monitor',
       methods: { GET: guard(needs.agentRead, monitorHandler(agent)) },
-      refuses: 'nothing',
+      rejectsParams: 'nothing',
     },
-    { pattern: '/v1/agent/members', methods: { GET: membersHandler(context, agent) }, refuses: 'partition' },
+    { pattern: '/v1/agent/members', methods: { GET: membersHandler(context, agent) }, rejectsParams: 'partition' },
     {
       pattern: '/v1/agent/join/',
       methods: {
-        PUT: guardedDeed(
+        PUT: guardedAction(
           context,
           needs.agentWrite,
           put((request) => agent.join(request.rest, { wan: isWan(request) })),
@@ -84,7 +91,7 @@ export function agentRoutes(context: RouteContext, agent: AgentPort): Route[] {
     {
       pattern: '/v1/agent/leave',
       methods: {
-        PUT: guardedDeed(
+        PUT: guardedAction(
           context,
           needs.agentWrite,
           put(() => agent.leave()),
@@ -94,7 +101,7 @@ export function agentRoutes(context: RouteContext, agent: AgentPort): Route[] {
     {
       pattern: '/v1/agent/force-leave/',
       methods: {
-        PUT: guardedDeed(
+        PUT: guardedAction(
           context,
           needs.operatorWrite,
           put((request) => forceLeave(agent, request)),
@@ -104,7 +111,7 @@ export function agentRoutes(context: RouteContext, agent: AgentPort): Route[] {
     {
       pattern: '/v1/agent/reload',
       methods: {
-        PUT: guardedDeed(
+        PUT: guardedAction(
           context,
           needs.agentWrite,
           put(() => agent.reload()),
@@ -116,13 +123,13 @@ export function agentRoutes(context: RouteContext, agent: AgentPort): Route[] {
 }
 
 function get(value: () => unknown): Handler {
-  return call(async (request) => jsonAnswer(await value(), request.pretty))
+  return call(async (request) => jsonResponse(await value(), request.pretty))
 }
 
 function put(run: (request: ApiRequest) => Promise<void>): CallHandler {
   return call(async (request) => {
     await run(request)
-    return EMPTY_ANSWER
+    return EMPTY_RESPONSE
   })
 }
 
@@ -141,19 +148,19 @@ function membersHandler(context: RouteContext, agent: AgentPort): Handler {
     const segment = request.query.get('segment') ?? ''
     if (segment !== '' && segment !== ALL_SEGMENTS) throw apiError('SEGMENTS_UNSUPPORTED', {})
     const wanted = compileFilter(request.query.get('filter') ?? '', memberFields)
-    const rights = await rightsOf(context, request)
+    const permissions = await requestPermissions(context, request)
     const all = agent.members({ wan: isWan(request) })
     // In the WAN pool a member's name ends in its datacenter.
     const nodeOf = (member: AgentMember) => (isWan(request) ? member.Name.replace(/\.[^.]*$/, '') : member.Name)
-    const seen = all.filter((member) => rights.allows.nodeRead(nodeOf(member)))
-    return jsonAnswer(seen.filter(wanted), request.pretty, leftOut(rights, all.length, seen.length))
+    const seen = all.filter((member) => permissions.allows.nodeRead(nodeOf(member)))
+    return jsonResponse(seen.filter(wanted), request.pretty, filteredHeaders(permissions, all.length, seen.length))
   })
 }
 
 function metricsHandler(agent: AgentPort, snapshot: () => unknown): Handler {
   return call((request) => {
-    if (!isForPrometheus(request)) return jsonAnswer(snapshot(), request.pretty)
-    return agent.prometheusRetentionMs > 0 ? prometheusAnswer(agent) : PROMETHEUS_OFF
+    if (!isForPrometheus(request)) return jsonResponse(snapshot(), request.pretty)
+    return agent.prometheusRetentionMs > 0 ? prometheusResponse(agent) : PROMETHEUS_OFF
   })
 }
 
@@ -163,7 +170,7 @@ function isForPrometheus(request: ApiRequest): boolean {
   return request.header('accept')?.includes('application/openmetrics-text') === true
 }
 
-const PROMETHEUS_OFF: Answer = {
+const PROMETHEUS_OFF: ApiResponse = {
   status: 200,
   headers: [
     ...API_HEADERS,
@@ -175,7 +182,7 @@ const PROMETHEUS_OFF: Answer = {
   body: NO_BODY,
 }
 
-function prometheusAnswer(agent: AgentPort): Answer {
+function prometheusResponse(agent: AgentPort): ApiResponse {
   const headers = [...API_HEADERS, 'Content-Type', 'text/plain; version=0.0.4; charset=utf-8']
   return { status: 200, headers, body: Buffer.from(prometheusText(agent.metrics)) }
 }
@@ -208,7 +215,9 @@ function monitorHandler(agent: AgentPort): StreamHandler {
       const text = query.get('loglevel') || 'info'
       const level = parseLogLevel(text)
       if (level === undefined) {
-        const { status, headers, body } = errorAnswer(apiError('BAD_PARAMETER', { text: `Unknown log level: ${text}` }))
+        const { status, headers, body } = errorResponse(
+          apiError('BAD_PARAMETER', { text: `Unknown log level: ${text}` }),
+        )
         response.writeHead(status, [...headers, 'Content-Length', String(body.length)]).end(body)
         return
       }

@@ -22,7 +22,7 @@ import {
   string,
 } from '#codec'
 import { catalog, internal } from '#endpoints'
-import { jsonAnswer } from '../http/answer.ts'
+import { jsonResponse } from '../http/answer.ts'
 import { nodeMetaOf, sourceOf } from '../http/read-options.ts'
 import { asJson, asJsonList } from '../http/read-plan.ts'
 import { decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
@@ -38,15 +38,15 @@ export function catalogRoutes(context: RouteContext): Route[] {
   return [
     { pattern: '/v1/catalog/register', methods: { PUT: registerHandler(context) } },
     { pattern: '/v1/catalog/deregister', methods: { PUT: deregisterHandler(context) } },
-    { pattern: '/v1/catalog/datacenters', methods: { GET: datacentersHandler(context) }, refuses: 'nothing' },
-    { pattern: '/v1/catalog/nodes', methods: { GET: nodesHandler(context) }, refuses: 'partition' },
+    { pattern: '/v1/catalog/datacenters', methods: { GET: datacentersHandler(context) }, rejectsParams: 'nothing' },
+    { pattern: '/v1/catalog/nodes', methods: { GET: nodesHandler(context) }, rejectsParams: 'partition' },
     { pattern: '/v1/catalog/services', methods: { GET: servicesHandler(context) } },
     { pattern: '/v1/catalog/service/', methods: { GET: serviceHandler(context, false) } },
     { pattern: '/v1/catalog/connect/', methods: { GET: serviceHandler(context, true) } },
     { pattern: '/v1/catalog/node/', methods: { GET: nodeHandler(context) } },
     { pattern: '/v1/catalog/node-services/', methods: { GET: nodeServicesHandler(context) } },
     { pattern: '/v1/catalog/gateway-services/', methods: { GET: gatewayServicesHandler(context) } },
-    { pattern: '/v1/internal/service-virtual-ip', methods: { PUT: virtualAddressHandler(context) } },
+    { pattern: '/v1/internal/service-virtual-ip', methods: { PUT: virtualIpHandler(context) } },
   ]
 }
 
@@ -72,7 +72,7 @@ function registerHandler(context: RouteContext): Handler {
     const body = decodeBody(RegisterRequest, await request.body(MAX_JSON_BODY_BYTES), BODY)
     const args = { ...body, Datacenter: body.Datacenter || request.datacenter }
     await context.endpoints.call(catalog.register, args, request)
-    return jsonAnswer(true, request.pretty)
+    return jsonResponse(true, request.pretty)
   })
 }
 
@@ -82,18 +82,18 @@ function deregisterHandler(context: RouteContext): Handler {
     const body = decodeBody(DeregisterRequest, await request.body(MAX_JSON_BODY_BYTES), names)
     const args = { ...body, Datacenter: body.Datacenter || request.datacenter }
     await context.endpoints.call(catalog.deregister, args, request)
-    return jsonAnswer(true, request.pretty)
+    return jsonResponse(true, request.pretty)
   })
 }
 
 /** Assigns manual virtual IPs to a service. */
-function virtualAddressHandler(context: RouteContext): Handler {
+function virtualIpHandler(context: RouteContext): Handler {
   return call(async (request) => {
     const names = { type: 'structs.AssignServiceManualVIPsRequest', path: 'AssignServiceManualVIPsRequest' }
     const body = decodeBody(AssignServiceManualVIPsRequest, await request.body(MAX_JSON_BODY_BYTES), names)
     const args = { ...body, Datacenter: body.Datacenter || request.datacenter }
     const reply = await context.endpoints.call(internal.assignManualServiceVips, args, request)
-    return jsonAnswer(AssignServiceManualVIPsResponse.toJson(reply), request.pretty)
+    return jsonResponse(AssignServiceManualVIPsResponse.toJson(reply), request.pretty)
   })
 }
 
@@ -101,7 +101,7 @@ function datacentersHandler(context: RouteContext): Handler {
   return call(async (request) => {
     const args = DatacentersRequest.of()
     const names = await context.endpoints.call(catalog.listDatacenters, args, request)
-    return jsonAnswer(names ?? [], request.pretty)
+    return jsonResponse(names ?? [], request.pretty)
   })
 }
 
@@ -166,10 +166,10 @@ function nodeArgs(request: PlanRequest, target: ReadTarget) {
 
 /** Returns the converters for a node and its services, which apply WAN address translation if enabled. */
 function shownAt(context: RouteContext, datacenter: string) {
-  const isAfar = isTranslated(context, datacenter)
+  const translates = isTranslated(context, datacenter)
   return {
-    node: (node: Node | null) => (isAfar ? node && nodeOverWan(node) : node),
-    service: (service: NodeService) => withTags(isAfar ? serviceOverWan(service) : service),
+    node: (node: Node | null) => (translates ? node && nodeOverWan(node) : node),
+    service: (service: NodeService) => withTags(translates ? serviceOverWan(service) : service),
   }
 }
 

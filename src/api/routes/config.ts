@@ -13,7 +13,7 @@ import {
 import { configEntry } from '#endpoints'
 import { decodeEntryJson, meshError } from '#mesh'
 import { apiError } from '../errors.ts'
-import { jsonAnswer, TEXT_TYPE } from '../http/answer.ts'
+import { jsonResponse, TEXT_TYPE } from '../http/answer.ts'
 import { asJson, asJsonList, type Presented } from '../http/read-plan.ts'
 import { MAX_JSON_BODY_BYTES, uintParameter } from '../http/request.ts'
 import { call, type Handler, type PlanRequest, type Route } from '../http/route.ts'
@@ -21,17 +21,17 @@ import { type RouteContext, readRoute } from './read-route.ts'
 
 export function configRoutes(context: RouteContext): Route[] {
   return [
-    { pattern: '/v1/config', methods: { PUT: putHandler(context) }, refuses: 'partition' },
+    { pattern: '/v1/config', methods: { PUT: putHandler(context) }, rejectsParams: 'partition' },
     {
       pattern: '/v1/config/',
       methods: { GET: getHandler(context), DELETE: deleteHandler(context) },
-      refuses: 'partition',
+      rejectsParams: 'partition',
     },
   ]
 }
 
 /** Splits the path into kind and name. The name is empty for a list and may contain slashes. */
-function wordsOf({ rest }: { readonly rest: string }): { readonly kind: string; readonly name: string } {
+function kindAndName({ rest }: { readonly rest: string }): { readonly kind: string; readonly name: string } {
   const slash = rest.indexOf('/')
   return slash === -1 ? { kind: rest, name: '' } : { kind: rest.slice(0, slash), name: rest.slice(slash + 1) }
 }
@@ -50,7 +50,7 @@ function putHandler(context: RouteContext): Handler {
       },
       request,
     )
-    return jsonAnswer(written, request.pretty)
+    return jsonResponse(written, request.pretty)
   })
 }
 
@@ -58,7 +58,7 @@ function putHandler(context: RouteContext): Handler {
 function getHandler(context: RouteContext): Handler {
   const [one, ofKind, all] = [oneEntry(context), entriesOfKind(context), allEntries(context)]
   const choose = (request: PlanRequest) => {
-    const { kind, name } = wordsOf(request)
+    const { kind, name } = kindAndName(request)
     return name !== '' ? one : kind === '' ? all : ofKind
   }
   return { kind: 'read', plan: (request) => choose(request).plan(request) }
@@ -69,12 +69,12 @@ function oneEntry(context: RouteContext) {
     operation: configEntry.get,
     format: 'config entry',
     args: (request, target) => {
-      const { kind: Kind, name: Name } = wordsOf(request)
+      const { kind: Kind, name: Name } = kindAndName(request)
       return ConfigEntryQuery.of({ ...target, Kind, Name })
     },
     present: ({ Entry }, request) => {
       if (Entry !== null) return asJson(() => configEntryToJson(Entry))
-      const { kind, name } = wordsOf(request)
+      const { kind, name } = kindAndName(request)
       return missing(`Config entry not found for ${JSON.stringify(kind)} / ${JSON.stringify(name)}`)
     },
   })
@@ -92,7 +92,7 @@ function entriesOfKind(context: RouteContext) {
   return readRoute(context, {
     operation: configEntry.list,
     format: 'config entries',
-    args: (request, target) => ConfigEntryQuery.of({ ...target, Kind: wordsOf(request).kind }),
+    args: (request, target) => ConfigEntryQuery.of({ ...target, Kind: kindAndName(request).kind }),
     present: ({ Entries }) => asJsonList(() => Entries, configEntryToJson),
   })
 }
@@ -108,7 +108,7 @@ function allEntries(context: RouteContext) {
 
 function deleteHandler(context: RouteContext): Handler {
   return call(async (request) => {
-    const { kind, name } = wordsOf(request)
+    const { kind, name } = kindAndName(request)
     if (kind === '' || name === '') throw apiError('CONFIG_ENTRY_UNNAMED', {})
     const conditional = request.query.has('cas')
     const ModifyIndex = Number(uintParameter(request.query, 'cas'))
@@ -123,6 +123,6 @@ function deleteHandler(context: RouteContext): Handler {
       },
       request,
     )
-    return jsonAnswer(conditional ? reply.Deleted : {}, request.pretty)
+    return jsonResponse(conditional ? reply.Deleted : {}, request.pretty)
   })
 }

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
 import { entryFromValue, storedEntry } from '#mesh'
-import { ask, type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
+import { httpRequest, type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
 
 interface Exchange {
   readonly request: { readonly method: string; readonly path: string; readonly body: string }
@@ -32,7 +32,7 @@ after(async () => {
 test('without intentions the answers are as recorded', async () => {
   assert.equal(exchanges.length, 3)
   for (const { request, response } of exchanges) {
-    const { status, body } = await ask(port, request.method, request.path, request)
+    const { status, body } = await httpRequest(port, request.method, request.path, request)
     assert.deepEqual([status, body.toString()], [response.status, response.body], request.body)
   }
 })
@@ -48,7 +48,7 @@ test('an intention decides about callers of all datacenters, or of the one that 
   await all.dc1.state.write((tx) => tx.putConfigEntry(storedEntry(entry)))
   const answers = async (identity: string) => {
     const body = JSON.stringify({ Target: 'payroll', ClientCertURI: `spiffe://x.consul/${identity}` })
-    return JSON.parse((await ask(port, 'POST', '/v1/agent/connect/authorize', { body })).body.toString())
+    return JSON.parse((await httpRequest(port, 'POST', '/v1/agent/connect/authorize', { body })).body.toString())
   }
   const allowed = { Authorized: true, Reason: 'Matched intention: hr => payroll (allow)' }
   assert.deepEqual(await answers('ns/default/dc/dc1/svc/hr'), allowed)

@@ -9,12 +9,12 @@
 import { parseSpiffeId, type SpiffeId } from '#ca'
 import { ConnectAuthorizeRequest, type Intention, IntentionQueryRequest } from '#codec'
 import { allowsWithoutIntention, intention, requireServiceWrite } from '#endpoints'
-import { decide } from '#mesh'
+import { evaluateIntentions } from '#mesh'
 import { apiError } from '../errors.ts'
-import { jsonAnswer } from '../http/answer.ts'
+import { jsonResponse } from '../http/answer.ts'
 import { decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { call, type Route } from '../http/route.ts'
-import { rightsOf } from './agent-rights.ts'
+import { requestPermissions } from './agent-rights.ts'
 import type { RouteContext } from './read-route.ts'
 
 const BODY = { type: 'structs.ConnectAuthorizeRequest', path: 'ConnectAuthorizeRequest' }
@@ -23,11 +23,11 @@ export function connectAuthorizeRoutes(context: RouteContext): Route[] {
   const { endpoints } = context
   const authorize = call(async (request) => {
     const { Target, ClientCertURI } = decodeBody(ConnectAuthorizeRequest, await request.body(MAX_JSON_BODY_BYTES), BODY)
-    requireServiceWrite(await rightsOf(context, request), Target)
+    requireServiceWrite(await requestPermissions(context, request), Target)
     const caller = callerOf(ClientCertURI)
-    const shown = (Authorized: boolean, Reason: string) => jsonAnswer({ Authorized, Reason }, request.pretty)
+    const shown = (Authorized: boolean, Reason: string) => jsonResponse({ Authorized, Reason }, request.pretty)
     if (caller.kind !== 'service') return shown(false, 'The caller is not a service')
-    const found = decide(await intentionsAbout(Target), {
+    const found = evaluateIntentions(await intentionsAbout(Target), {
       source: caller.service,
       datacenter: caller.datacenter,
       defaultAllow: allowsWithoutIntention(endpoints.acl),

@@ -6,7 +6,7 @@ import { after, before, test } from 'node:test'
 import { systemClock, systemRandom } from '#base'
 import { IssuedCert } from '#codec'
 import { seedAcls } from '#endpoints'
-import { ask, emptyAgent, type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
+import { emptyAgent, httpRequest, type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
 
 const MANAGEMENT = '11111111-2222-4333-8444-555555555555'
 const KEY = 'the key of web'
@@ -40,13 +40,13 @@ after(async () => {
 /** The secret of a token that holds these rules. */
 async function tokenWith(name: string, rules: string): Promise<string> {
   const headers = { 'X-Consul-Token': MANAGEMENT }
-  const policy = await ask(port, 'PUT', '/v1/acl/policy', {
+  const policy = await httpRequest(port, 'PUT', '/v1/acl/policy', {
     headers,
     body: Buffer.from(JSON.stringify({ Name: name, Rules: rules })),
   })
   assert.equal(policy.status, 200, policy.body.toString())
   const body = Buffer.from(JSON.stringify({ Policies: [{ Name: name }] }))
-  const token = await ask(port, 'PUT', '/v1/acl/token', { headers, body })
+  const token = await httpRequest(port, 'PUT', '/v1/acl/token', { headers, body })
   const { SecretID } = JSON.parse(token.body.toString())
   assert.equal(typeof SecretID, 'string')
   return SecretID
@@ -64,12 +64,12 @@ test('a leaf gives its key to those who may write the service, and to nobody els
     [other, LEAF],
     [spelled, '/v1/agent/connect/ca/leaf/WEB'],
   ] as const) {
-    const refused = await ask(port, 'GET', path, { headers: { 'X-Consul-Token': token } })
+    const refused = await httpRequest(port, 'GET', path, { headers: { 'X-Consul-Token': token } })
     assert.equal(refused.status, 403)
     assert.doesNotMatch(refused.body.toString(), new RegExp(KEY))
   }
   const writer = await tokenWith('writes', 'service "web" { policy = "write" }')
-  const given = await ask(port, 'GET', LEAF, { headers: { 'X-Consul-Token': writer } })
+  const given = await httpRequest(port, 'GET', LEAF, { headers: { 'X-Consul-Token': writer } })
   assert.equal(given.status, 200)
   assert.match(given.body.toString(), new RegExp(KEY))
 })
@@ -78,9 +78,9 @@ test('a leaf that was waited for does not go to a token that was deleted meanwhi
   const writer = await tokenWith('writes-until', 'service "web" { policy = "write" }')
   const { endpoints } = federation.dc1
   const headers = { 'X-Consul-Token': MANAGEMENT }
-  const { accessor } = await endpoints.rightsOf(writer)
-  meanwhile = () => ask(port, 'DELETE', `/v1/acl/token/${accessor}`, { headers })
-  const refused = await ask(port, 'GET', LEAF, { headers: { 'X-Consul-Token': writer } })
+  const { accessor } = await endpoints.permissionsOf(writer)
+  meanwhile = () => httpRequest(port, 'DELETE', `/v1/acl/token/${accessor}`, { headers })
+  const refused = await httpRequest(port, 'GET', LEAF, { headers: { 'X-Consul-Token': writer } })
   assert.equal(refused.status, 403)
   assert.doesNotMatch(refused.body.toString(), new RegExp(KEY))
 })

@@ -11,14 +11,14 @@ import {
   IssuedCert,
   ServiceDumpRequest,
 } from '#codec'
-import { askerAt, connectCa, internal, requireServiceWrite } from '#endpoints'
+import { clientKeyOf, connectCa, internal, requireServiceWrite } from '#endpoints'
 import type { AgentPort } from '../agent-port.ts'
-import { bareAnswer, EMPTY_ANSWER, jsonAnswer } from '../http/answer.ts'
+import { bodylessResponse, EMPTY_RESPONSE, jsonResponse } from '../http/answer.ts'
 import { readOptions } from '../http/read-options.ts'
 import { asJson, asJsonList } from '../http/read-plan.ts'
 import { decodeBody, isSet, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { type CallHandler, call, type Handler, type Route } from '../http/route.ts'
-import { guardedWait, type Need, rightsOf } from './agent-rights.ts'
+import { type AclCheck, guardedBlockingQuery, requestPermissions } from './agent-rights.ts'
 import { type RouteContext, readRoute } from './read-route.ts'
 
 export function connectCaRoutes(context: RouteContext, agent: AgentPort): Route[] {
@@ -28,13 +28,13 @@ export function connectCaRoutes(context: RouteContext, agent: AgentPort): Route[
     { pattern: '/v1/agent/connect/ca/roots', methods: { GET: rootsHandler(context) } },
     {
       pattern: '/v1/agent/connect/ca/leaf/',
-      methods: { GET: guardedWait(context, leafNeed, leafHandler(context, agent)) },
+      methods: { GET: guardedBlockingQuery(context, leafAclCheck, leafHandler(context, agent)) },
     },
     { pattern: '/v1/connect/ca/configuration', methods: configuration },
     {
       // Proxies of all releases fetch their proxy config from this path.
       pattern: '/v1/internal/proxy-snapshot/',
-      methods: { GET: rulesetHandler(context, agent), DELETE: stopsHandler(agent) },
+      methods: { GET: proxyConfigHandler(context, agent), DELETE: proxyStoppingHandler(agent) },
     },
     { pattern: '/v1/internal/service-dump', methods: { GET: dumpHandler(context) } },
   ]
@@ -69,7 +69,7 @@ function configurationHandler(context: RouteContext): Handler {
   return call(async (request) => {
     const args = DCSpecificRequest.of({ Datacenter: request.datacenter })
     const configuration = await context.endpoints.call(connectCa.configurationGet, args, request)
-    return jsonAnswer(CAConfiguration.toJson(configuration), request.pretty)
+    return jsonResponse(CAConfiguration.toJson(configuration), request.pretty)
   })
 }
 
@@ -79,11 +79,11 @@ function configureHandler(context: RouteContext): Handler {
     const Config = decodeBody(CAConfiguration, await request.body(MAX_JSON_BODY_BYTES), names)
     const args = CARequest.of({ Datacenter: request.datacenter, Config })
     await context.endpoints.call(connectCa.configurationSet, args, request)
-    return EMPTY_ANSWER
+    return EMPTY_RESPONSE
   })
 }
 
-const leafNeed: Need = (rights, { rest }) => requireServiceWrite(rights, rest)
+const leafAclCheck: AclCheck = (permissions, { rest }) => requireServiceWrite(permissions, rest)
 
 /**
  * Serves a proxy config, blocking on the hash of the config that the proxy already has. The agent does the ACL check.
@@ -91,11 +91,11 @@ const leafNeed: Need = (rights, { rest }) => requireServiceWrite(rights, rest)
  * The path contains the proxy's ID on this agent's node, or on `?node`. With `?kind=mesh-gateway` it contains the
  * service name of a mesh gateway, which gets its config before it is registered.
  */
-function rulesetHandler(context: RouteContext, agent: AgentPort): Handler {
+function proxyConfigHandler(context: RouteContext, agent: AgentPort): Handler {
   return call(async ({ query, rest, token, signal, pretty }) => {
     const { MaxQueryTime } = readOptions(query)
     const isGateway = query.get('kind') === 'mesh-gateway'
-    const { json, hash } = await agent.proxyRuleset(
+    const { json, hash } = await agent.proxyConfig(
       isGateway ? { meshGateway: rest } : { id: rest, node: query.get('node') || undefined },
       {
         isKnown: ({ hash }) => hash === query.get('hash'),
@@ -105,15 +105,15 @@ function rulesetHandler(context: RouteContext, agent: AgentPort): Handler {
         waitMs: context.endpoints.cappedWaitMs(MaxQueryTime),
       },
     )
-    return jsonAnswer(json, pretty, ['X-Consul-Contenthash', hash])
+    return jsonResponse(json, pretty, ['X-Consul-Contenthash', hash])
   })
 }
 
 /** Handles a sidecar's notice that it is stopping. */
-function stopsHandler(agent: AgentPort): Handler {
+function proxyStoppingHandler(agent: AgentPort): Handler {
   return call(async (request) => {
-    await agent.proxyStops(request.rest, request.token)
-    return EMPTY_ANSWER
+    await agent.reportProxyStopping(request.rest, request.token)
+    return EMPTY_RESPONSE
   })
 }
 
@@ -122,14 +122,14 @@ function leafHandler(context: RouteContext, agent: AgentPort): CallHandler {
   return call(async (request) => {
     const { MinQueryIndex, MaxQueryTime } = readOptions(request.query)
     const waitMs = context.endpoints.cappedWaitMs(MaxQueryTime)
-    const { accessor } = await rightsOf(context, request)
+    const { accessor } = await requestPermissions(context, request)
     const { certificate, index } = await agent.leaf(request.rest, {
       minIndex: MinQueryIndex,
       waitMs,
       signal: request.signal,
-      asker: askerAt(request.remoteAddress, accessor),
+      client: clientKeyOf(request.remoteAddress, accessor),
     })
-    if (request.signal.aborted) return bareAnswer(200)
-    return jsonAnswer(IssuedCert.toJson(certificate), request.pretty, ['X-Consul-Index', String(index)])
+    if (request.signal.aborted) return bodylessResponse(200)
+    return jsonResponse(IssuedCert.toJson(certificate), request.pretty, ['X-Consul-Index', String(index)])
   })
 }

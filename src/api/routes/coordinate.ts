@@ -10,7 +10,7 @@ import {
   QuerySource,
 } from '#codec'
 import { coordinate } from '#endpoints'
-import { EMPTY_ANSWER, jsonAnswer } from '../http/answer.ts'
+import { EMPTY_RESPONSE, jsonResponse } from '../http/answer.ts'
 import { asJson, asJsonList, type Presented } from '../http/read-plan.ts'
 import { decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { call, type Handler, type PlanRequest, type Route } from '../http/route.ts'
@@ -20,17 +20,17 @@ const UNKNOWN_NODE: Presented = { kind: 'bare', status: 404, meta: false }
 
 export function coordinateRoutes(context: RouteContext): Route[] {
   return [
-    { pattern: '/v1/coordinate/datacenters', methods: { GET: datacentersHandler(context) }, refuses: 'nothing' },
-    { pattern: '/v1/coordinate/nodes', methods: { GET: nodesHandler(context) }, refuses: 'partition' },
-    { pattern: '/v1/coordinate/node/', methods: { GET: nodeHandler(context) }, refuses: 'partition' },
-    { pattern: '/v1/coordinate/update', methods: { PUT: updateHandler(context) }, refuses: 'partition' },
+    { pattern: '/v1/coordinate/datacenters', methods: { GET: datacentersHandler(context) }, rejectsParams: 'nothing' },
+    { pattern: '/v1/coordinate/nodes', methods: { GET: nodesHandler(context) }, rejectsParams: 'partition' },
+    { pattern: '/v1/coordinate/node/', methods: { GET: nodeHandler(context) }, rejectsParams: 'partition' },
+    { pattern: '/v1/coordinate/update', methods: { PUT: updateHandler(context) }, rejectsParams: 'partition' },
   ]
 }
 
 function datacentersHandler(context: RouteContext): Handler {
   return call(async (request) => {
     const maps = await context.endpoints.call(coordinate.listDatacenters, {}, request)
-    return jsonAnswer((maps ?? []).map(DatacenterMap.toJson), request.pretty)
+    return jsonResponse((maps ?? []).map(DatacenterMap.toJson), request.pretty)
   })
 }
 
@@ -68,6 +68,6 @@ function updateHandler(context: RouteContext): Handler {
     const body = decodeBody(CoordinateUpdateRequest, await request.body(MAX_JSON_BODY_BYTES), names)
     const args = { ...body, Datacenter: body.Datacenter || request.datacenter }
     await context.endpoints.call(coordinate.update, args, request)
-    return EMPTY_ANSWER
+    return EMPTY_RESPONSE
   })
 }

@@ -5,7 +5,7 @@ import { HanseError, parseDuration } from '#base'
 import { CompiledDiscoveryChain, DiscoveryChainRequest, parseGoJson, pointer } from '#codec'
 import { discoveryChain } from '#endpoints'
 import { apiError } from '../errors.ts'
-import { jsonAnswer } from '../http/answer.ts'
+import { jsonResponse } from '../http/answer.ts'
 import { readOptions } from '../http/read-options.ts'
 import { asJson, metaHeaders } from '../http/read-plan.ts'
 import { MAX_JSON_BODY_BYTES } from '../http/request.ts'
@@ -21,7 +21,7 @@ export function discoveryChainRoutes(context: RouteContext): Route[] {
     {
       pattern: '/v1/discovery-chain/',
       methods: { GET: getHandler(context), POST: postHandler(context) },
-      refuses: 'partition',
+      rejectsParams: 'partition',
     },
   ]
 }
@@ -55,7 +55,7 @@ function postHandler(context: RouteContext): Handler {
       ...overridesIn((await request.body(MAX_JSON_BODY_BYTES)).toString()),
     })
     const reply = await context.endpoints.call(discoveryChain.get, args, request)
-    return jsonAnswer({ Chain: Chain.toJson(reply.Chain) }, pretty, metaHeaders(reply, args))
+    return jsonResponse({ Chain: Chain.toJson(reply.Chain) }, pretty, metaHeaders(reply, args))
   })
 }
 

@@ -5,14 +5,21 @@
  * whenever the index differs.
  */
 import { uuid } from '#base'
-import { compileRegex, EventFireRequest, encodeUserEvent, RegexProblem, USER_EVENT_VERSION, UserEvent } from '#codec'
-import { askerAt, internal, type Rights } from '#endpoints'
+import {
+  compileRegex,
+  EventFireRequest,
+  encodeUserEvent,
+  RegexCompileError,
+  USER_EVENT_VERSION,
+  UserEvent,
+} from '#codec'
+import { type AclPermissions, clientKeyOf, internal } from '#endpoints'
 import type { AgentPort } from '../agent-port.ts'
 import { apiError } from '../errors.ts'
-import { jsonAnswer } from '../http/answer.ts'
+import { jsonResponse } from '../http/answer.ts'
 import { readOptions } from '../http/read-options.ts'
 import { call, type Handler, type Route } from '../http/route.ts'
-import { leftOut, rightsOf } from './agent-rights.ts'
+import { filteredHeaders, requestPermissions } from './agent-rights.ts'
 import type { RouteContext } from './read-route.ts'
 
 /**
@@ -40,7 +47,7 @@ function fireHandler(context: RouteContext): Handler {
     const event = UserEvent.of({ ID: uuid(context.random), Name, Payload, ...filters, Version: USER_EVENT_VERSION })
     const args = EventFireRequest.of({ Datacenter: request.datacenter, Name, Payload: encodeUserEvent(event) })
     await context.endpoints.call(internal.eventFire, args, request)
-    return jsonAnswer(UserEvent.toJson(event), request.pretty)
+    return jsonResponse(UserEvent.toJson(event), request.pretty)
   })
 }
 
@@ -51,7 +58,7 @@ function checkedFilters(query: URLSearchParams) {
     try {
       compileRegex(pattern)
     } catch (error) {
-      if (!(error instanceof RegexProblem)) throw error
+      if (!(error instanceof RegexCompileError)) throw error
       const text = `Invalid ${parameter} filter: error parsing regexp: ${error.message}`
       throw apiError('EVENT_INVALID', { text }, error)
     }
@@ -71,20 +78,21 @@ function listHandler(context: RouteContext, agent: AgentPort): Handler {
     const waitMs = context.endpoints.cappedWaitMs(MaxQueryTime)
     const name = request.query.get('name') ?? ''
     // Events hidden by ACLs neither change the index nor wake a blocking query.
-    const seenBy = ({ allows }: Rights) => agent.events.list().filter((event) => allows.eventRead(event.Name))
-    const listed = (rights: Rights) => seenBy(rights).filter((event) => name === '' || event.Name === name)
-    const before = await rightsOf(context, request)
+    const seenBy = ({ allows }: AclPermissions) => agent.events.list().filter((event) => allows.eventRead(event.Name))
+    const listed = (permissions: AclPermissions) =>
+      seenBy(permissions).filter((event) => name === '' || event.Name === name)
+    const before = await requestPermissions(context, request)
     const known = request.query.get('index') ?? ''
     if (known !== '' && BigInt(known) !== 0n) {
       const same = () => BigInt(indexOf(listed(before))) === BigInt(known)
       const wait = (signal: AbortSignal) => nextEvent(context, agent, signal, waitMs, () => !same())
-      if (same()) await context.endpoints.places.during(askerAt(request.remoteAddress), request.signal, wait)
+      if (same()) await context.endpoints.waiterSlots.withSlot(clientKeyOf(request.remoteAddress), request.signal, wait)
     }
     // Resolve again, because the token may have lost permissions while blocked.
-    const rights = await rightsOf(context, request)
-    const events = listed(rights)
-    const filtered = leftOut(rights, agent.events.list().length, seenBy(rights).length)
-    return jsonAnswer(events.map(UserEvent.toJson), request.pretty, ['X-Consul-Index', indexOf(events), ...filtered])
+    const permissions = await requestPermissions(context, request)
+    const events = listed(permissions)
+    const filtered = filteredHeaders(permissions, agent.events.list().length, seenBy(permissions).length)
+    return jsonResponse(events.map(UserEvent.toJson), request.pretty, ['X-Consul-Index', indexOf(events), ...filtered])
   })
 }
 

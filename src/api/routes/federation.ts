@@ -17,11 +17,11 @@ import {
 import { federationState, followPrimary, status } from '#endpoints'
 import type { AgentPort } from '../agent-port.ts'
 import { apiError } from '../errors.ts'
-import { EMPTY_ANSWER, jsonAnswer } from '../http/answer.ts'
+import { EMPTY_RESPONSE, jsonResponse } from '../http/answer.ts'
 import { asJson, asJsonList, type Presented } from '../http/read-plan.ts'
 import { decodeBody } from '../http/request.ts'
 import { call, type Handler, type Route } from '../http/route.ts'
-import { recovering } from './agent-rights.ts'
+import { recoveryCallOptions } from './agent-rights.ts'
 import { nameOf, type RouteContext, readRoute } from './read-route.ts'
 
 const UNKNOWN_DATACENTER: Presented = { kind: 'bare', status: 404, meta: false }
@@ -35,31 +35,34 @@ const state = pointer(FederationState)
 export function federationRoutes(context: RouteContext, agent: AgentPort): Route[] {
   const methods = { GET: stateHandler(context) }
   return [
-    { pattern: '/v1/status/leader', methods: { GET: leaderHandler(context) }, refuses: 'nothing' },
-    { pattern: '/v1/status/peers', methods: { GET: peersHandler(context) }, refuses: 'nothing' },
-    { pattern: '/v1/internal/ready', methods: { GET: readyHandler(context) }, refuses: 'nothing' },
-    { pattern: '/v1/internal/federation-states', methods: { GET: statesHandler(context) }, refuses: 'nothing' },
+    { pattern: '/v1/status/leader', methods: { GET: leaderHandler(context) }, rejectsParams: 'nothing' },
+    { pattern: '/v1/status/peers', methods: { GET: peersHandler(context) }, rejectsParams: 'nothing' },
+    { pattern: '/v1/internal/ready', methods: { GET: readyHandler(context) }, rejectsParams: 'nothing' },
+    { pattern: '/v1/internal/federation-states', methods: { GET: statesHandler(context) }, rejectsParams: 'nothing' },
     {
       pattern: '/v1/internal/federation-states/mesh-gateways',
       methods: { GET: gatewaysHandler(context) },
-      refuses: 'nothing',
+      rejectsParams: 'nothing',
     },
-    { pattern: '/v1/internal/federation-state/', methods, refuses: 'nothing' },
+    { pattern: '/v1/internal/federation-state/', methods, rejectsParams: 'nothing' },
     {
       pattern: '/v1/internal/federation-primary',
       methods: { PUT: followHandler(context) },
-      refuses: 'nothing',
+      rejectsParams: 'nothing',
     },
     {
       pattern: '/v1/internal/federation-status',
       methods: {
         GET: call(async (request) =>
-          jsonAnswer(await agent.federationStatus(request.datacenter, recovering(context, request)), request.pretty),
+          jsonResponse(
+            await agent.federationStatus(request.datacenter, recoveryCallOptions(context, request)),
+            request.pretty,
+          ),
         ),
       },
-      refuses: 'nothing',
+      rejectsParams: 'nothing',
     },
-    { pattern: '/v1/internal/gateway-traffic', methods: { PUT: trafficHandler(agent) }, refuses: 'nothing' },
+    { pattern: '/v1/internal/gateway-traffic', methods: { PUT: trafficHandler(agent) }, rejectsParams: 'nothing' },
   ]
 }
 
@@ -69,7 +72,7 @@ function trafficHandler(agent: AgentPort): Handler {
     const names = { type: 'structs.GatewayTrafficRequest', path: '' }
     const report = decodeBody(GatewayTrafficRequest, await request.body(MAX_TRAFFIC_BYTES), names)
     await agent.gatewayTraffic(report, request)
-    return EMPTY_ANSWER
+    return EMPTY_RESPONSE
   })
 }
 
@@ -88,8 +91,8 @@ function followHandler(context: RouteContext): Handler {
         ? FollowPrimaryBody.of()
         : decodeBody(FollowPrimaryBody, body, { type: 'structs.FollowPrimaryBody', path: '' })
     const args = FollowPrimaryRequest.of({ Datacenter: request.datacenter, ClusterID, Keep, PrimaryToken })
-    const followed = await context.endpoints.call(followPrimary, args, recovering(context, request, 'ofFiles'))
-    return jsonAnswer(FollowedPrimary.toJson(followed), request.pretty)
+    const followed = await context.endpoints.call(followPrimary, args, recoveryCallOptions(context, request, 'ofFiles'))
+    return jsonResponse(FollowedPrimary.toJson(followed), request.pretty)
   })
 }
 
@@ -97,7 +100,7 @@ function leaderHandler(context: RouteContext): Handler {
   return call(async (request) => {
     const args = DCSpecificRequest.of({ Datacenter: request.datacenter })
     const leader = await context.endpoints.call(status.leader, args, request)
-    return jsonAnswer(leader, request.pretty)
+    return jsonResponse(leader, request.pretty)
   })
 }
 
@@ -106,7 +109,7 @@ function readyHandler(context: RouteContext): Handler {
   return call(async (request) => {
     const leader = await context.endpoints.call(status.leader, DCSpecificRequest.of(), request)
     if (leader === '') throw apiError('NOT_READY', {})
-    return jsonAnswer({ Leader: leader }, request.pretty)
+    return jsonResponse({ Leader: leader }, request.pretty)
   })
 }
 
@@ -114,7 +117,7 @@ function peersHandler(context: RouteContext): Handler {
   return call(async (request) => {
     const args = DCSpecificRequest.of({ Datacenter: request.datacenter })
     const peers = await context.endpoints.call(status.peers, args, request)
-    return jsonAnswer(peers ?? [], request.pretty)
+    return jsonResponse(peers ?? [], request.pretty)
   })
 }
 

@@ -112,12 +112,12 @@ function instancesHandler(context: RouteContext, kind: { Connect?: boolean; Ingr
     },
     present: (reply, request) => {
       const passing = onlyPassing(request)
-      const isAfar = isTranslated(context, request.datacenter)
+      const translates = isTranslated(context, request.datacenter)
       const wanted = (nodes: readonly CheckServiceNode[]) =>
         passing ? nodes.filter((node) => node.Checks?.every((check) => check.Status === 'passing') ?? true) : nodes
       return asJsonList(
         () => wanted(reply.Nodes ?? []),
-        (instance) => CheckServiceNode.toJson(shownInstance(isAfar ? instanceOverWan(instance) : instance)),
+        (instance) => CheckServiceNode.toJson(shownInstance(translates ? instanceOverWan(instance) : instance)),
       )
     },
   })

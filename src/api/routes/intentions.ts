@@ -12,11 +12,11 @@ import {
 } from '#codec'
 import { intention as intentions } from '#endpoints'
 import { apiError } from '../errors.ts'
-import { jsonAnswer } from '../http/answer.ts'
+import { jsonResponse } from '../http/answer.ts'
 import { asJson, asJsonList } from '../http/read-plan.ts'
 import { type ApiRequest, decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { call, type Handler, type Route } from '../http/route.ts'
-import { overwrite } from './overwrite.ts'
+import { withCasParameter } from './overwrite.ts'
 import { nameOf, type RouteContext, readRoute } from './read-route.ts'
 
 const BODY = { type: 'structs.Intention', path: 'Intention' }
@@ -67,7 +67,7 @@ function apply(context: RouteContext, request: ApiRequest, Op: string, given: In
 /** Writes an intention. With `?cas=`, it is written only if it has that index in the primary. */
 async function write(context: RouteContext, request: ApiRequest, Op: string, given: Intention): Promise<string> {
   const { ID: IntentionID, SourceName, SourceDatacenter, DestinationName } = given
-  const { CAS, object } = await overwrite(request, given, {
+  const { CAS, object } = await withCasParameter(request, given, {
     what: `intention "${SourceName}" to "${DestinationName}"`,
     stored: async () => {
       const which =
@@ -96,7 +96,7 @@ function listHandler(context: RouteContext): Handler {
 function postHandler(context: RouteContext): Handler {
   return call(async (request) => {
     const id = await apply(context, request, 'create', await bodyOf(request))
-    return jsonAnswer({ ID: id }, request.pretty)
+    return jsonResponse({ ID: id }, request.pretty)
   })
 }
 
@@ -128,14 +128,14 @@ function putExact(context: RouteContext): Handler {
       throw apiError('BAD_PARAMETER', { text: 'SourceDatacenter and the parameter source-datacenter must be the same' })
     }
     await write(context, request, 'upsert', { ...given, ...pair })
-    return jsonAnswer(true, request.pretty)
+    return jsonResponse(true, request.pretty)
   })
 }
 
 function deleteExact(context: RouteContext): Handler {
   return call(async (request) => {
     await apply(context, request, 'delete', Intention.of(pairOf(request)))
-    return jsonAnswer(true, request.pretty)
+    return jsonResponse(true, request.pretty)
   })
 }
 
@@ -151,14 +151,14 @@ function getById(context: RouteContext): Handler {
 function putById(context: RouteContext): Handler {
   return call(async (request) => {
     const id = await write(context, request, 'update', { ...(await bodyOf(request)), ID: idOf(request) })
-    return jsonAnswer({ ID: id }, request.pretty)
+    return jsonResponse({ ID: id }, request.pretty)
   })
 }
 
 function deleteById(context: RouteContext): Handler {
   return call(async (request) => {
     await apply(context, request, 'delete', Intention.of({ ID: idOf(request) }))
-    return jsonAnswer(true, request.pretty)
+    return jsonResponse(true, request.pretty)
   })
 }
 
@@ -189,6 +189,6 @@ function checkHandler(context: RouteContext): Handler {
     const Check = { ...spaces, ...pairOf(request), SourceType: query.get('source-type') || 'consul' }
     const args = IntentionQueryRequest.of({ Datacenter: datacenter, Check })
     const { Allowed } = await context.endpoints.call(intentions.check, args, request)
-    return jsonAnswer({ Allowed }, pretty)
+    return jsonResponse({ Allowed }, pretty)
   })
 }

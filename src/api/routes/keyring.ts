@@ -9,7 +9,7 @@ import { KeyringRequest, KeyringResponse, string, struct } from '#codec'
 import { internal } from '#endpoints'
 import { errorList } from '../error-list.ts'
 import { apiError } from '../errors.ts'
-import { EMPTY_ANSWER, jsonAnswer } from '../http/answer.ts'
+import { EMPTY_RESPONSE, jsonResponse } from '../http/answer.ts'
 import { type ApiRequest, decodeBody, MAX_JSON_BODY_BYTES, parseBool } from '../http/request.ts'
 import { call, type Handler, type Route } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
@@ -25,7 +25,7 @@ export function keyringRoutes(context: RouteContext): Route[] {
     PUT: changeHandler(context, 'use'),
     DELETE: changeHandler(context, 'remove'),
   }
-  return [{ pattern: '/v1/operator/keyring', methods, refuses: 'nothing' }]
+  return [{ pattern: '/v1/operator/keyring', methods, rejectsParams: 'nothing' }]
 }
 
 function relayFactor(request: ApiRequest): number {
@@ -48,7 +48,7 @@ function localOnly(request: ApiRequest): boolean {
   throw apiError('BAD_PARAMETER', { text: `Error parsing local-only: invalid value ${JSON.stringify(text)}` })
 }
 
-async function ask(context: RouteContext, request: ApiRequest, Operation: string, Key: string) {
+async function runOperation(context: RouteContext, request: ApiRequest, Operation: string, Key: string) {
   const args = KeyringRequest.of({
     Operation,
     Key,
@@ -61,26 +61,26 @@ async function ask(context: RouteContext, request: ApiRequest, Operation: string
 
 function listHandler(context: RouteContext): Handler {
   return call(async (request) => {
-    const responses = await ask(context, request, 'list', '')
-    if (responses.length > 0 && responses.every((response) => response.Error !== '')) throw refused(responses)
+    const responses = await runOperation(context, request, 'list', '')
+    if (responses.length > 0 && responses.every((response) => response.Error !== '')) throw keyringError(responses)
     const shown = responses.map((response) =>
       KeyringResponse.toJson({ ...response, Keys: response.Keys ?? {}, PrimaryKeys: response.PrimaryKeys ?? {} }),
     )
-    return jsonAnswer(shown, request.pretty)
+    return jsonResponse(shown, request.pretty)
   })
 }
 
 function changeHandler(context: RouteContext, operation: string): Handler {
   return call(async (request) => {
     const { Key } = decodeBody(KeyBody, await request.body(MAX_JSON_BODY_BYTES), names)
-    const responses = await ask(context, request, operation, Key)
-    if (responses.some((response) => response.Error !== '')) throw refused(responses)
-    return EMPTY_ANSWER
+    const responses = await runOperation(context, request, operation, Key)
+    if (responses.some((response) => response.Error !== '')) throw keyringError(responses)
+    return EMPTY_RESPONSE
   })
 }
 
 /** Returns an error that lists every failed pool and node, in Consul's multi-error format. */
-function refused(responses: readonly KeyringResponse[]): Error {
+function keyringError(responses: readonly KeyringResponse[]): Error {
   const lines: string[] = []
   for (const { WAN, Datacenter, Error: error, Messages } of responses) {
     if (error === '') continue

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ask, serveApi, twoDatacenters } from '../fixture.ts'
+import { httpRequest, serveApi, twoDatacenters } from '../fixture.ts'
 
 test('an empty store has an empty list of keys; a prefix that nothing begins with is not found', async () => {
   const federation = await twoDatacenters()
@@ -11,7 +11,7 @@ test('an empty store has an empty list of keys; a prefix that nothing begins wit
   try {
     const { port } = server
     const get = async (path: string) => {
-      const { status, body } = await ask(port, 'GET', path)
+      const { status, body } = await httpRequest(port, 'GET', path)
       return `${status} ${body}`
     }
     assert.equal(await get('/v1/kv/?keys'), '200 []')

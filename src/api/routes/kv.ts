@@ -4,7 +4,7 @@
 import { DirEntry, KeyListRequest, KeyRequest, KVSRequest } from '#codec'
 import { kvs } from '#endpoints'
 import { apiError } from '../errors.ts'
-import { type Answer, jsonAnswer } from '../http/answer.ts'
+import { type ApiResponse, jsonResponse } from '../http/answer.ts'
 import { asJson, asJsonList, type Presented, type ReadTraits } from '../http/read-plan.ts'
 import { type ApiRequest, isSet, uintParameter } from '../http/request.ts'
 import { call, type Handler, type PlanRequest, type Route } from '../http/route.ts'
@@ -21,8 +21,8 @@ const RAW_HEADERS = [
 const NOT_FOUND: Presented = { kind: 'bare', status: 404, meta: true }
 const KV: ReadTraits = {}
 /** Prebuilt responses for writes. */
-const TRUE = jsonAnswer(true, false)
-const FALSE = jsonAnswer(false, false)
+const TRUE = jsonResponse(true, false)
+const FALSE = jsonResponse(false, false)
 
 export function kvRoutes(context: RouteContext): Route[] {
   const methods = { GET: getHandler(context), PUT: putHandler(context), DELETE: deleteHandler(context) }
@@ -100,7 +100,7 @@ function getKeys(context: RouteContext) {
 }
 
 /** @throws HanseError BAD_PARAMETER, naming the mutually exclusive parameters */
-function refuseConflict(query: URLSearchParams, names: readonly string[]): void {
+function rejectConflictingFlags(query: URLSearchParams, names: readonly string[]): void {
   const present = names.filter((name) => query.has(name)).sort()
   if (present.length < 2) return
   const shownPairs = new URLSearchParams(present.map((name): [string, string] => [name, query.get(name) ?? '']))
@@ -117,12 +117,12 @@ function putHandler(context: RouteContext): Handler {
       apiError('KV_BODY_TOO_LARGE', { size, limit: maxValueBytes }),
     )
     const entry = DirEntry.of({ Key, Value, Flags, ModifyIndex, Session })
-    return answerOf(request, operation, await apply(context, request, operation, entry))
+    return writeResponse(request, operation, await apply(context, request, operation, entry))
   })
 }
 
 function putParameters(query: URLSearchParams) {
-  refuseConflict(query, ['cas', 'acquire', 'release'])
+  rejectConflictingFlags(query, ['cas', 'acquire', 'release'])
   return {
     operation: putOperation(query),
     Flags: uintParameter(query, 'flags'),
@@ -152,12 +152,12 @@ function casOf(query: URLSearchParams): number {
 function deleteHandler(context: RouteContext): Handler {
   return call(async (request) => {
     const { query } = request
-    refuseConflict(query, ['cas', 'recurse'])
+    rejectConflictingFlags(query, ['cas', 'recurse'])
     const recurse = isSet(query, 'recurse')
     const operation = recurse ? 'delete-tree' : query.has('cas') ? 'delete-cas' : 'delete'
     const Key = recurse ? request.rest : keyOf(request)
     const entry = DirEntry.of({ Key, ModifyIndex: casOf(query) })
-    return answerOf(request, operation, await apply(context, request, operation, entry))
+    return writeResponse(request, operation, await apply(context, request, operation, entry))
   })
 }
 
@@ -169,7 +169,7 @@ function apply(context: RouteContext, request: ApiRequest, Op: string, DirEnt: D
 /** Unconditional operations, which succeed regardless of the reply's value. */
 const UNCONDITIONAL: ReadonlySet<string> = new Set(['set', 'delete', 'delete-tree'])
 
-function answerOf({ pretty }: ApiRequest, operation: string, met: boolean): Answer {
+function writeResponse({ pretty }: ApiRequest, operation: string, met: boolean): ApiResponse {
   const done = UNCONDITIONAL.has(operation) || met
-  return pretty ? jsonAnswer(done, true) : done ? TRUE : FALSE
+  return pretty ? jsonResponse(done, true) : done ? TRUE : FALSE
 }

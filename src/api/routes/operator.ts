@@ -19,7 +19,7 @@ import {
 } from '#codec'
 import { catalog, operator } from '#endpoints'
 import { apiError } from '../errors.ts'
-import { EMPTY_ANSWER, jsonAnswer } from '../http/answer.ts'
+import { EMPTY_RESPONSE, jsonResponse } from '../http/answer.ts'
 import { readOptions } from '../http/read-options.ts'
 import { metaFields, metaHeaders } from '../http/read-plan.ts'
 import { type ApiRequest, decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
@@ -45,34 +45,38 @@ const AUTOPILOT_DEFAULTS = {
 
 function withDefaults(json: unknown): unknown {
   const given = Object.entries(json ?? {}).filter(([, value]) => value !== null)
-  const said = new Set(given.map(([key]) => key.toLowerCase()))
-  const missing = Object.entries(AUTOPILOT_DEFAULTS).filter(([key]) => !said.has(key.toLowerCase()))
+  const provided = new Set(given.map(([key]) => key.toLowerCase()))
+  const missing = Object.entries(AUTOPILOT_DEFAULTS).filter(([key]) => !provided.has(key.toLowerCase()))
   return Object.fromEntries([...given, ...missing])
 }
 
 export function operatorRoutes(context: RouteContext): Route[] {
   const transfer = transferHandler(context)
   return [
-    { pattern: '/v1/operator/raft/configuration', methods: { GET: raftHandler(context) }, refuses: 'nothing' },
-    { pattern: '/v1/operator/raft/peer', methods: { DELETE: removeHandler(context) }, refuses: 'nothing' },
-    { pattern: '/v1/operator/raft/transfer-leader', methods: { POST: transfer, PUT: transfer }, refuses: 'nothing' },
+    { pattern: '/v1/operator/raft/configuration', methods: { GET: raftHandler(context) }, rejectsParams: 'nothing' },
+    { pattern: '/v1/operator/raft/peer', methods: { DELETE: removeHandler(context) }, rejectsParams: 'nothing' },
+    {
+      pattern: '/v1/operator/raft/transfer-leader',
+      methods: { POST: transfer, PUT: transfer },
+      rejectsParams: 'nothing',
+    },
     {
       pattern: '/v1/operator/autopilot/configuration',
       methods: { GET: configurationHandler(context), PUT: configureHandler(context) },
-      refuses: 'nothing',
+      rejectsParams: 'nothing',
     },
-    { pattern: '/v1/operator/autopilot/health', methods: { GET: healthHandler(context) }, refuses: 'nothing' },
-    { pattern: '/v1/operator/autopilot/state', methods: { GET: stateHandler(context) }, refuses: 'nothing' },
-    { pattern: '/v1/operator/usage', methods: { GET: usageHandler(context) }, refuses: 'nothing' },
+    { pattern: '/v1/operator/autopilot/health', methods: { GET: healthHandler(context) }, rejectsParams: 'nothing' },
+    { pattern: '/v1/operator/autopilot/state', methods: { GET: stateHandler(context) }, rejectsParams: 'nothing' },
+    { pattern: '/v1/operator/usage', methods: { GET: usageHandler(context) }, rejectsParams: 'nothing' },
   ]
 }
 
-const asked = (request: ApiRequest) => DCSpecificRequest.of({ Datacenter: request.datacenter })
+const requestArgs = (request: ApiRequest) => DCSpecificRequest.of({ Datacenter: request.datacenter })
 
 function raftHandler({ endpoints }: RouteContext): Handler {
   return call(async (request) => {
-    const reply = await endpoints.call(operator.raftGetConfiguration, asked(request), request)
-    return jsonAnswer(RaftConfigurationResponse.toJson(reply), request.pretty)
+    const reply = await endpoints.call(operator.raftGetConfiguration, requestArgs(request), request)
+    return jsonResponse(RaftConfigurationResponse.toJson(reply), request.pretty)
   })
 }
 
@@ -91,7 +95,7 @@ function usageHandler({ endpoints }: RouteContext): Handler {
     const Usage = Object.fromEntries(all.map(([datacenter, each]) => [datacenter, ServiceUsage.toJson(each)]))
     const facts = CountedUsage.of(replies[0])
     const asked = readOptions(request.query)
-    return jsonAnswer({ Usage, ...metaFields(facts, asked) }, request.pretty, metaHeaders(facts, asked))
+    return jsonResponse({ Usage, ...metaFields(facts, asked) }, request.pretty, metaHeaders(facts, asked))
   })
 }
 
@@ -109,7 +113,7 @@ function removeHandler({ endpoints }: RouteContext): Handler {
     }
     const args = RaftRemovePeerRequest.of({ Datacenter: request.datacenter, ID, Address })
     await endpoints.call(ID === '' ? operator.raftRemovePeerByAddress : operator.raftRemovePeerById, args, request)
-    return EMPTY_ANSWER
+    return EMPTY_RESPONSE
   })
 }
 
@@ -118,14 +122,14 @@ function transferHandler({ endpoints }: RouteContext): Handler {
     const ID = request.query.get('id') ?? ''
     const args = LeadershipTransferRequest.of({ Datacenter: request.datacenter, ID })
     await endpoints.call(operator.transferLeader, args, request)
-    return jsonAnswer({ Success: true }, request.pretty)
+    return jsonResponse({ Success: true }, request.pretty)
   })
 }
 
 function configurationHandler({ endpoints }: RouteContext): Handler {
   return call(async (request) => {
-    const reply = await endpoints.call(operator.autopilotGetConfiguration, asked(request), request)
-    return jsonAnswer(AutopilotConfig.toJson(reply), request.pretty)
+    const reply = await endpoints.call(operator.autopilotGetConfiguration, requestArgs(request), request)
+    return jsonResponse(AutopilotConfig.toJson(reply), request.pretty)
   })
 }
 
@@ -143,27 +147,31 @@ function configureHandler({ endpoints }: RouteContext): Handler {
       Config: { ...Config, ModifyIndex: Number(cas ?? 0) },
     })
     const done = await endpoints.call(operator.autopilotSetConfiguration, args, request)
-    return jsonAnswer(cas === null || done, request.pretty)
+    return jsonResponse(cas === null || done, request.pretty)
   })
 }
 
 function healthHandler({ endpoints }: RouteContext): Handler {
   return call(async (request) => {
-    const { Healthy, FailureTolerance, Servers } = await endpoints.call(operator.serverHealth, asked(request), request)
+    const { Healthy, FailureTolerance, Servers } = await endpoints.call(
+      operator.serverHealth,
+      requestArgs(request),
+      request,
+    )
     const shown = (server: AutopilotServerHealth) => ({
       ...server,
       SerfStatus: SERF_STATUS[server.SerfStatus] ?? 'none',
       LastContact: formatDuration(server.LastContact),
     })
-    const answer = jsonAnswer({ Healthy, FailureTolerance, Servers: (Servers ?? []).map(shown) }, request.pretty)
-    return Healthy ? answer : { ...answer, status: UNHEALTHY }
+    const response = jsonResponse({ Healthy, FailureTolerance, Servers: (Servers ?? []).map(shown) }, request.pretty)
+    return Healthy ? response : { ...response, status: UNHEALTHY }
   })
 }
 
 function stateHandler({ endpoints }: RouteContext): Handler {
   return call(async (request) => {
-    const reply = await endpoints.call(operator.autopilotState, asked(request), request)
-    return jsonAnswer(stateJson(reply), request.pretty)
+    const reply = await endpoints.call(operator.autopilotState, requestArgs(request), request)
+    return jsonResponse(stateJson(reply), request.pretty)
   })
 }
 

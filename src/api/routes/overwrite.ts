@@ -6,7 +6,7 @@
  * tokens and intentions.
  */
 import { HanseError } from '#base'
-import { refuseOvertaken } from '#endpoints'
+import { checkCasIndex } from '#endpoints'
 import { type ApiRequest, uintParameter } from '../http/request.ts'
 
 interface Versioned {
@@ -16,13 +16,13 @@ interface Versioned {
 const NOT_FOUND = 404
 
 /** Maps a 404 to null, because some reads report a missing object as an error. */
-function none(thrown: unknown): null {
+function nullIfNotFound(thrown: unknown): null {
   if (thrown instanceof HanseError && thrown.status === NOT_FOUND) return null
   throw thrown
 }
 
 /** The object to write, and whether the write is a check-and-set. */
-interface Overwrite<T> {
+interface CasWrite<T> {
   readonly CAS: boolean
   readonly object: T
 }
@@ -35,13 +35,13 @@ interface Overwrite<T> {
  * @param options.stored - reads the object from the datacenter where it is written
  * @throws HanseError BAD_NUMBER, CHANGED_MEANWHILE
  */
-export async function overwrite<T extends Versioned>(
+export async function withCasParameter<T extends Versioned>(
   { query }: ApiRequest,
   object: T,
   { what, stored }: { readonly what: string; readonly stored: () => Promise<Versioned | null> },
-): Promise<Overwrite<T>> {
+): Promise<CasWrite<T>> {
   if (!query.has('cas')) return { CAS: false, object }
   const ModifyIndex = Number(uintParameter(query, 'cas'))
-  refuseOvertaken(what, await stored().catch(none), ModifyIndex)
+  checkCasIndex(what, await stored().catch(nullIfNotFound), ModifyIndex)
   return { CAS: true, object: { ...object, ModifyIndex } }
 }

@@ -8,7 +8,7 @@ import { after, before, test } from 'node:test'
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import { Node, NodeService } from '#codec'
 import { DnsServer } from '../dns/server.ts'
-import { ask, emptyAgent, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
+import { emptyAgent, httpRequest, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
 import type { HttpServer } from '../http/server.ts'
 import { httpApi } from '../http-api.ts'
 
@@ -52,7 +52,7 @@ after(async () => {
 })
 
 async function json(method: string, path: string, body?: object): Promise<[status: number, value: unknown]> {
-  const reply = await ask(port, method, path, body === undefined ? {} : { body: JSON.stringify(body) })
+  const reply = await httpRequest(port, method, path, body === undefined ? {} : { body: JSON.stringify(body) })
   const text = reply.body.toString()
   return [reply.status, /^[[{]/.test(text) ? JSON.parse(text) : text]
 }

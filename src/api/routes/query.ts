@@ -13,7 +13,7 @@ import {
 } from '#codec'
 import { preparedQuery } from '#endpoints'
 import { apiError } from '../errors.ts'
-import { type Answer, EMPTY_ANSWER, errorAnswer, jsonAnswer } from '../http/answer.ts'
+import { type ApiResponse, EMPTY_RESPONSE, errorResponse, jsonResponse } from '../http/answer.ts'
 import { readOptions, sourceOf } from '../http/read-options.ts'
 import { ERROR_META, metaFields, metaHeaders } from '../http/read-plan.ts'
 import { type ApiRequest, decodeBody, MAX_JSON_BODY_BYTES, parseBool } from '../http/request.ts'
@@ -42,8 +42,8 @@ export function queryRoutes(context: RouteContext): Route[] {
 }
 
 /** Wraps a read so that its error responses also carry query metadata headers. */
-function readCall(run: (request: ApiRequest) => Promise<Answer>): CallHandler {
-  return call((request) => run(request).catch((thrown: unknown) => errorAnswer(thrown, ERROR_META)))
+function readCall(run: (request: ApiRequest) => Promise<ApiResponse>): CallHandler {
+  return call((request) => run(request).catch((thrown: unknown) => errorResponse(thrown, ERROR_META)))
 }
 
 const idOf = (request: ApiRequest): string => nameOf(request, 'Missing query ID')
@@ -56,41 +56,41 @@ async function queryIn(request: ApiRequest): Promise<PreparedQuery> {
   return decodeBody(PreparedQuery, body, { type: 'structs.PreparedQuery', path: 'PreparedQuery' })
 }
 
-async function create({ endpoints }: RouteContext, request: ApiRequest): Promise<Answer> {
+async function create({ endpoints }: RouteContext, request: ApiRequest): Promise<ApiResponse> {
   const Query = await queryIn(request)
   const args = PreparedQueryRequest.of({ Datacenter: request.datacenter, Op: 'create', Query })
-  return jsonAnswer({ ID: await endpoints.call(preparedQuery.apply, args, request) }, request.pretty)
+  return jsonResponse({ ID: await endpoints.call(preparedQuery.apply, args, request) }, request.pretty)
 }
 
 /** Updates a query. The ID in the path overrides any ID in the body. */
-async function update({ endpoints }: RouteContext, request: ApiRequest): Promise<Answer> {
+async function update({ endpoints }: RouteContext, request: ApiRequest): Promise<ApiResponse> {
   const Query = { ...(await queryIn(request)), ID: idOf(request) }
   await endpoints.call(
     preparedQuery.apply,
     PreparedQueryRequest.of({ Datacenter: request.datacenter, Op: 'update', Query }),
     request,
   )
-  return EMPTY_ANSWER
+  return EMPTY_RESPONSE
 }
 
-async function remove({ endpoints }: RouteContext, request: ApiRequest): Promise<Answer> {
+async function remove({ endpoints }: RouteContext, request: ApiRequest): Promise<ApiResponse> {
   const Query = PreparedQuery.of({ ID: idOf(request) })
   await endpoints.call(
     preparedQuery.apply,
     PreparedQueryRequest.of({ Datacenter: request.datacenter, Op: 'delete', Query }),
     request,
   )
-  return EMPTY_ANSWER
+  return EMPTY_RESPONSE
 }
 
-async function list({ endpoints }: RouteContext, request: ApiRequest): Promise<Answer> {
+async function list({ endpoints }: RouteContext, request: ApiRequest): Promise<ApiResponse> {
   const args = DCSpecificRequest.of(target(request))
   const reply = await endpoints.call(preparedQuery.list, args, request)
-  return jsonAnswer((reply.Queries ?? []).map(PreparedQuery.toJson), request.pretty, metaHeaders(reply, args))
+  return jsonResponse((reply.Queries ?? []).map(PreparedQuery.toJson), request.pretty, metaHeaders(reply, args))
 }
 
 /** `ID`, `ID-or-name/execute`, `ID-or-name/explain`. */
-async function readOne(context: RouteContext, request: ApiRequest): Promise<Answer> {
+async function readOne(context: RouteContext, request: ApiRequest): Promise<ApiResponse> {
   const [, QueryIDOrName, what] = /^(.+)\/(execute|explain)$/s.exec(request.rest) ?? []
   if (QueryIDOrName !== undefined) {
     const args = executeArgs(context, request, QueryIDOrName)
@@ -98,7 +98,7 @@ async function readOne(context: RouteContext, request: ApiRequest): Promise<Answ
   }
   const args = PreparedQuerySpecificRequest.of({ ...target(request), QueryID: idOf(request) })
   const reply = await context.endpoints.call(preparedQuery.get, args, request)
-  return jsonAnswer((reply.Queries ?? []).map(PreparedQuery.toJson), request.pretty, metaHeaders(reply, args))
+  return jsonResponse((reply.Queries ?? []).map(PreparedQuery.toJson), request.pretty, metaHeaders(reply, args))
 }
 
 /** @throws HanseError BAD_PARAMETER */
@@ -129,21 +129,25 @@ function callerOf(request: ApiRequest): string {
   return forwarded || request.remoteAddress.replace(/^::ffff:/, '')
 }
 
-async function execute(context: RouteContext, request: ApiRequest, args: PreparedQueryExecuteRequest): Promise<Answer> {
+async function execute(
+  context: RouteContext,
+  request: ApiRequest,
+  args: PreparedQueryExecuteRequest,
+): Promise<ApiResponse> {
   const reply = await context.endpoints.call(preparedQuery.execute, args, request)
   const nodes = reply.Nodes ?? []
   const instances = isTranslated(context, reply.Datacenter) ? nodes.map(instanceOverWan) : nodes
   const Nodes = instances.map((instance) => CheckServiceNode.toJson(instance))
   const found = { ...Object(PreparedQueryExecuteResponse.toJson({ ...reply, Nodes: null })), Nodes }
-  return jsonAnswer({ ...found, ...metaFields(reply, args) }, request.pretty, metaHeaders(reply, args))
+  return jsonResponse({ ...found, ...metaFields(reply, args) }, request.pretty, metaHeaders(reply, args))
 }
 
 async function explain(
   { endpoints }: RouteContext,
   request: ApiRequest,
   args: PreparedQueryExecuteRequest,
-): Promise<Answer> {
+): Promise<ApiResponse> {
   const reply = await endpoints.call(preparedQuery.explain, args, request)
   const Query = PreparedQuery.toJson(reply.Query)
-  return jsonAnswer({ Query, ...metaFields(reply, args) }, request.pretty, metaHeaders(reply, args))
+  return jsonResponse({ Query, ...metaFields(reply, args) }, request.pretty, metaHeaders(reply, args))
 }

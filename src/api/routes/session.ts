@@ -4,7 +4,7 @@
 import { type IndexedSessions, NodeSpecificRequest, Session, SessionRequest, SessionSpecificRequest } from '#codec'
 import { session } from '#endpoints'
 import { DEFAULT_LOCK_DELAY_NS } from '#state'
-import { jsonAnswer, textAnswer } from '../http/answer.ts'
+import { jsonResponse, textResponse } from '../http/answer.ts'
 import { asJsonList, type Presented } from '../http/read-plan.ts'
 import { type ApiRequest, decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { call, type Handler, type PlanRequest, type Route } from '../http/route.ts'
@@ -33,7 +33,7 @@ function createHandler(context: RouteContext): Handler {
       Op: 'create',
       Session: completed(context, await request.body(MAX_JSON_BODY_BYTES)),
     })
-    return jsonAnswer({ ID: await context.endpoints.call(session.apply, args, request) }, request.pretty)
+    return jsonResponse({ ID: await context.endpoints.call(session.apply, args, request) }, request.pretty)
   })
 }
 
@@ -46,17 +46,21 @@ function completed(context: RouteContext, body: Buffer): Session {
     NodeChecks: [SERF_HEALTH],
   })
   if (body.length === 0) return defaults
-  const said = new Set<string>()
+  const provided = new Set<string>()
   const note = (json: unknown) => {
-    for (const [name, value] of Object.entries(Object(json))) if (value !== null) said.add(name.toLowerCase())
+    for (const [name, value] of Object.entries(Object(json))) if (value !== null) provided.add(name.toLowerCase())
     return json
   }
   const given = decodeBody(Session, body, { type: 'api.SessionEntry', path: 'SessionEntry' }, note)
-  const named = said.has('nodechecks') ? given.NodeChecks : said.has('checks') ? given.Checks : defaults.NodeChecks
+  const named = provided.has('nodechecks')
+    ? given.NodeChecks
+    : provided.has('checks')
+      ? given.Checks
+      : defaults.NodeChecks
   return Session.of({
     Name: given.Name,
     Node: given.Node || defaults.Node,
-    LockDelay: said.has('lockdelay') ? given.LockDelay : defaults.LockDelay,
+    LockDelay: provided.has('lockdelay') ? given.LockDelay : defaults.LockDelay,
     Behavior: given.Behavior || defaults.Behavior,
     TTL: given.TTL,
     NodeChecks: named,
@@ -72,7 +76,7 @@ function destroyHandler(context: RouteContext): Handler {
   return call(async (request) => {
     const args = { Datacenter: request.datacenter, Op: 'destroy', Session: Session.of({ ID: idOf(request) }) }
     await context.endpoints.call(session.apply, SessionRequest.of(args), request)
-    return jsonAnswer(true, request.pretty)
+    return jsonResponse(true, request.pretty)
   })
 }
 
@@ -81,8 +85,8 @@ function renewHandler(context: RouteContext): Handler {
     const id = idOf(request)
     const args = SessionSpecificRequest.of(target(request))
     const { Sessions } = await context.endpoints.call(session.renew, args, request)
-    if (Sessions === null || Sessions.length === 0) return textAnswer(404, `Session id '${id}' not found`)
-    return jsonAnswer(Sessions.map(Session.toJson), request.pretty)
+    if (Sessions === null || Sessions.length === 0) return textResponse(404, `Session id '${id}' not found`)
+    return jsonResponse(Sessions.map(Session.toJson), request.pretty)
   })
 }
 

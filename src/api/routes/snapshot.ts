@@ -2,7 +2,7 @@
  * /v1/snapshot: saves and restores a datacenter's snapshot. Both directions stream, with no size limit on the request.
  */
 import { pipeline } from 'node:stream'
-import { bareAnswer, DEFAULT_POLICY_HEADER } from '../http/answer.ts'
+import { bodylessResponse, DEFAULT_POLICY_HEADER } from '../http/answer.ts'
 import { call, type Route, type StreamHandler } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 
@@ -33,7 +33,7 @@ export function snapshotRoutes({ endpoints: { snapshots, acl } }: RouteContext):
   }
   const restore = call(async (request) => {
     await snapshots.restore(request, request.stream())
-    return bareAnswer(200)
+    return bodylessResponse(200)
   })
   return [{ pattern: '/v1/snapshot', methods: { GET: save, PUT: restore } }]
 }

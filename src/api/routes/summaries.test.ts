@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ConnectProxyConfig, HealthCheck, Node, NodeService, Upstream } from '#codec'
-import { ask, serveApi, twoDatacenters } from '../fixture.ts'
+import { httpRequest, serveApi, twoDatacenters } from '../fixture.ts'
 
 test('services and nodes are summed up, of this datacenter and of another one', async (t) => {
   const all = await twoDatacenters()
@@ -27,7 +27,7 @@ test('services and nodes are summed up, of this datacenter and of another one', 
       tx.putCheck(HealthCheck.of({ Node: 'n1', CheckID: ServiceID, Status, ServiceID }))
     }
   })
-  const get = async (path: string) => JSON.parse((await ask(port, 'GET', path)).body.toString())
+  const get = async (path: string) => JSON.parse((await httpRequest(port, 'GET', path)).body.toString())
 
   const services: { Name: string }[] = await get('/v1/internal/summary/services?dc=dc2')
   assert.deepEqual(

@@ -3,12 +3,12 @@
  * and lists the connected proxies. Results are filtered by ACLs.
  */
 import { FEDERATION_STATUS, type FederationStatus } from '#client'
-import { ProxiesRequest, ProxyStatus, SilentServer } from '#codec'
+import { ProxiesRequest, ProxyStatus, UnresponsiveServer } from '#codec'
 import type { CallOptions } from '#endpoints'
-import { Asker, explainChain, gatherCall, gatherExplained, judgeCall } from '#troubleshoot'
+import { diagnoseCall, explainChain, gatherCall, gatherChainFacts, TroubleshootClient } from '#troubleshoot'
 import type { AgentPort } from '../agent-port.ts'
 import { apiError } from '../errors.ts'
-import { jsonAnswer } from '../http/answer.ts'
+import { jsonResponse } from '../http/answer.ts'
 import type { ApiRequest } from '../http/request.ts'
 import { call, type Handler, type Route } from '../http/route.ts'
 import { nameOf, type RouteContext } from './read-route.ts'
@@ -25,13 +25,13 @@ export function troubleshootRoutes(context: RouteContext, agent: AgentPort): Rou
 function proxiesHandler(agent: AgentPort): Handler {
   return call(async (request) => {
     const args = ProxiesRequest.of({ Datacenter: request.datacenter, Service: request.query.get('service') ?? '' })
-    const { Proxies, Servers, Silent } = await agent.followingProxies(args, request)
-    const answer = {
+    const { Proxies, Servers, Silent } = await agent.connectedProxies(args, request)
+    const response = {
       Proxies: (Proxies ?? []).map(ProxyStatus.toJson),
       Servers: Servers ?? [],
-      Silent: (Silent ?? []).map(SilentServer.toJson),
+      Silent: (Silent ?? []).map(UnresponsiveServer.toJson),
     }
-    return jsonAnswer(answer, request.pretty)
+    return jsonResponse(response, request.pretty)
   })
 }
 
@@ -42,7 +42,7 @@ function proxiesHandler(agent: AgentPort): Handler {
 function callHandler(context: RouteContext, agent: AgentPort): Handler {
   return call(async (request) => {
     const { query } = request
-    const question = {
+    const subject = {
       source: required(query, 'source'),
       destination: required(query, 'destination'),
       datacenter: request.datacenter || context.endpoints.datacenter,
@@ -53,22 +53,22 @@ function callHandler(context: RouteContext, agent: AgentPort): Handler {
         headers: headersIn(query.getAll('header')),
       },
     }
-    const facts = await gatherCall(question, await askerFor(context, agent, request), context.clock)
-    return jsonAnswer(judgeCall(facts), request.pretty)
+    const facts = await gatherCall(subject, await readerFor(context, agent, request), context.clock)
+    return jsonResponse(diagnoseCall(facts), request.pretty)
   })
 }
 
 /** Explains a service's discovery chain as it applies to `?source=`. */
 function chainHandler(context: RouteContext, agent: AgentPort): Handler {
   return call(async (request) => {
-    const question = {
+    const subject = {
       source: request.query.get('source') ?? '',
       destination: nameOf(request, 'Missing service name'),
       datacenter: request.datacenter || context.endpoints.datacenter,
       target: '',
     }
-    return jsonAnswer(
-      explainChain(await gatherExplained(await askerFor(context, agent, request), question)),
+    return jsonResponse(
+      explainChain(await gatherChainFacts(await readerFor(context, agent, request), subject)),
       request.pretty,
     )
   })
@@ -93,9 +93,9 @@ function headersIn(texts: readonly string[]): ReadonlyMap<string, readonly strin
   )
 }
 
-function askerFor({ endpoints }: RouteContext, agent: AgentPort, request: ApiRequest): Promise<Asker> {
-  return Asker.for(endpoints, request, {
-    proxies: (args, caller) => agent.followingProxies(args, caller),
+function readerFor({ endpoints }: RouteContext, agent: AgentPort, request: ApiRequest): Promise<TroubleshootClient> {
+  return TroubleshootClient.for(endpoints, request, {
+    proxies: (args, caller) => agent.connectedProxies(args, caller),
     deadGateways: async (datacenter, caller) => deadGateways(await statusOf(agent, datacenter, caller)),
   })
 }

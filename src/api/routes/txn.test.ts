@@ -5,7 +5,14 @@ import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { seededRandom } from '#base'
 import { HealthCheck, Node } from '#codec'
-import { ask, type HttpReply, type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
+import {
+  type HttpReply,
+  httpRequest,
+  type ServedApi,
+  serveApi,
+  type TwoDatacenters,
+  twoDatacenters,
+} from '../fixture.ts'
 
 let all: TwoDatacenters
 let server: ServedApi
@@ -25,7 +32,7 @@ after(async () => {
   await all.close()
 })
 
-const put = (path: string, body: string): Promise<HttpReply> => ask(port, 'PUT', path, { body })
+const put = (path: string, body: string): Promise<HttpReply> => httpRequest(port, 'PUT', path, { body })
 
 /** Bodies of transactions that are refused as a whole. */
 const REFUSED: readonly (readonly [body: string, status: number, text: string])[] = [
@@ -144,7 +151,7 @@ for (const [body, shown] of BODIES) {
     const made = await put('/v1/session/create', body)
     assert.equal(made.status, 200, made.body.toString())
     const { ID } = JSON.parse(made.body.toString())
-    const [session] = JSON.parse((await ask(port, 'GET', `/v1/session/info/${ID}`)).body.toString())
+    const [session] = JSON.parse((await httpRequest(port, 'GET', `/v1/session/info/${ID}`)).body.toString())
     assert.deepEqual(Object.fromEntries(Object.keys(shown).map((name) => [name, session[name]])), shown)
   })
 }
@@ -155,7 +162,7 @@ test('routes of a session without its ID, and bodies that are none, are refused'
     ['PUT', '/v1/session/renew/'],
     ['GET', '/v1/session/info/'],
   ] as const) {
-    const { status, body } = await ask(port, method, path)
+    const { status, body } = await httpRequest(port, method, path)
     assert.deepEqual([status, body.toString()], [400, 'Missing session'])
   }
   for (const body of ['[]', '{"Nope": 1}', '{"LockDelay": true}', '{"Checks": "a"}']) {

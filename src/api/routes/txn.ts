@@ -16,7 +16,7 @@ import {
 } from '#codec'
 import { endpointError, txn } from '#endpoints'
 import { apiError } from '../errors.ts'
-import { type Answer, jsonAnswer } from '../http/answer.ts'
+import { type ApiResponse, jsonResponse } from '../http/answer.ts'
 import { readOptions } from '../http/read-options.ts'
 import { call, type Route } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
@@ -33,7 +33,7 @@ export function txnRoutes(context: RouteContext, maxBytes: number): Route[] {
     const { datacenter: Datacenter, query, pretty } = request
     if (Ops.some(txn.isTxnWrite)) {
       const reply = await context.endpoints.call(txn.apply, TxnRequest.of({ Datacenter, Ops }), request)
-      return answer(reply.Errors, TxnResponse.toJson(reply), pretty)
+      return txnResponse(reply.Errors, TxnResponse.toJson(reply), pretty)
     }
     const { AllowStale, RequireConsistent, MaxStaleDuration } = readOptions(query)
     const args = TxnReadRequest.of({ Datacenter, Ops, AllowStale, RequireConsistent, MaxStaleDuration })
@@ -44,13 +44,18 @@ export function txnRoutes(context: RouteContext, maxBytes: number): Route[] {
       'X-Consul-Lastcontact',
       String(Math.round(reply.LastContact / NS_PER_MS)),
     ]
-    return answer(reply.Errors, TxnReadResponse.toJson(reply), pretty, facts)
+    return txnResponse(reply.Errors, TxnReadResponse.toJson(reply), pretty, facts)
   })
   return [{ pattern: '/v1/txn', methods: { PUT: put } }]
 }
 
-function answer(errors: readonly unknown[] | null, json: unknown, pretty: boolean, headers: string[] = []): Answer {
-  const made = jsonAnswer(json, pretty, headers)
+function txnResponse(
+  errors: readonly unknown[] | null,
+  json: unknown,
+  pretty: boolean,
+  headers: string[] = [],
+): ApiResponse {
+  const made = jsonResponse(json, pretty, headers)
   return errors === null || errors.length === 0 ? made : { ...made, status: CONFLICT }
 }
 

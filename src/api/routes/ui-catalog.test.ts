@@ -9,7 +9,7 @@ import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import { IntentionQueryRequest, Node, NodeInfo, NodeService, ServiceSpecificRequest, VirtualAddress } from '#codec'
 import { internal } from '#endpoints'
 import { entryFromValue, storedEntry } from '#mesh'
-import { ask, emptyAgent, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
+import { emptyAgent, httpRequest, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
 import type { HttpServer } from '../http/server.ts'
 import { httpApi } from '../http-api.ts'
 
@@ -86,7 +86,7 @@ test('answers to a web interface are as recorded, of the own datacenter and of a
     // The recording was made before there were gateways; here their config entries exist from the start.
     const expected = response.body.replaceAll(/("Name":"(?:api|redis|web)".*?"ConnectedWithGateway":)false/g, '$1true')
     for (const [index, port] of ports.entries()) {
-      const { status, body } = await ask(
+      const { status, body } = await httpRequest(
         port,
         request.method,
         `${request.path}${index === 0 ? '' : '?dc=dc1'}`,

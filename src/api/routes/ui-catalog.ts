@@ -15,8 +15,8 @@ import {
   ServiceDumpRequest,
   ServiceSpecificRequest,
 } from '#codec'
-import { internal, serviceBehind } from '#endpoints'
-import { jsonAnswer } from '../http/answer.ts'
+import { internal, logicalServiceName } from '#endpoints'
+import { jsonResponse } from '../http/answer.ts'
 import { asJson, asJsonList } from '../http/read-plan.ts'
 import { call, type Handler, type Route } from '../http/route.ts'
 import { nameOf, type RouteContext, readRoute } from './read-route.ts'
@@ -81,7 +81,7 @@ function nodeJson(info: NodeInfo): object {
 function overviewHandler({ endpoints }: RouteContext): Handler {
   return call(async (request) => {
     const args = DCSpecificRequest.of({ Datacenter: request.datacenter })
-    return jsonAnswer(
+    return jsonResponse(
       CatalogSummary.toJson(await endpoints.call(internal.catalogOverview, args, request)),
       request.pretty,
     )
@@ -99,7 +99,7 @@ function servicesOf({ Nodes, Gateways }: IndexedNodesWithGateways): readonly Gat
   const all = Nodes ?? []
   const sidecars = Map.groupBy(
     all.filter(({ Service }) => Service?.Kind === SIDECAR),
-    ({ Service }) => serviceBehind(Service),
+    ({ Service }) => logicalServiceName(Service),
   )
   const linked = new Set(Gateways?.map(({ Service }) => Service.Name))
   const byName = [...Map.groupBy(all, ({ Service }) => Service?.Service ?? '')].sort(([one], [other]) =>

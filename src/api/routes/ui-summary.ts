@@ -6,7 +6,7 @@ import type { CheckServiceNode } from '#codec'
 /** The service kind of sidecar proxies. */
 export const SIDECAR = 'connect-proxy'
 
-export interface Parts {
+export interface SummaryInputs {
   readonly instances: readonly CheckServiceNode[]
   /** The sidecars of these instances, whose checks are also counted. */
   readonly sidecars?: readonly CheckServiceNode[]
@@ -15,7 +15,7 @@ export interface Parts {
 }
 
 /** Builds a service summary, with the fields in Consul's order. */
-export function summarize(Name: string, { instances, sidecars = [], ingress = [] }: Parts): object {
+export function summarize(Name: string, { instances, sidecars = [], ingress = [] }: SummaryInputs): object {
   const all = [...instances, ...sidecars]
   // A node check appears with each instance on the node but is counted once.
   const checks = new Map(all.flatMap(({ Checks }) => Checks ?? []).map((one) => [`${one.Node} ${one.CheckID}`, one]))

@@ -7,7 +7,7 @@ import { after, before, test } from 'node:test'
 import { ConnectProxyConfig, HealthCheck, Node, NodeService, ServiceSpecificRequest, Upstream } from '#codec'
 import { internal } from '#endpoints'
 import { entryFromValue, storedEntry } from '#mesh'
-import { ask, type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
+import { httpRequest, type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
 
 interface Exchange {
   readonly request: { readonly method: string; readonly path: string }
@@ -60,7 +60,7 @@ after(async () => {
 test('the topology of a service is as recorded, and so is what is refused', async () => {
   assert.ok(exchanges.length >= 6)
   for (const { request, response } of exchanges) {
-    const { status, body } = await ask(port, request.method, request.path)
+    const { status, body } = await httpRequest(port, request.method, request.path)
     // The recorded servers deny what no intention allows, these allow it.
     const expected = response.body.replace('"DefaultAllow":false', '"DefaultAllow":true')
     assert.deepEqual([status, body.toString().trim()], [response.status, expected], request.path)

@@ -9,7 +9,7 @@ import {
   type ServiceTopology,
   Intention as Shown,
 } from '#codec'
-import { internal, serviceBehind } from '#endpoints'
+import { internal, logicalServiceName } from '#endpoints'
 import { apiError } from '../errors.ts'
 import { asJson } from '../http/read-plan.ts'
 import type { Handler, Route } from '../http/route.ts'
@@ -56,7 +56,7 @@ function neighbours(
   sources: ServiceTopology['UpstreamSources'] | undefined,
   decisions: ServiceTopology['UpstreamDecisions'] | undefined,
 ): readonly object[] {
-  const byName = Map.groupBy(instances ?? [], ({ Service }) => serviceBehind(Service))
+  const byName = Map.groupBy(instances ?? [], ({ Service }) => logicalServiceName(Service))
   return [...byName].map(([name, of]) => ({
     ...summarize(name, {
       instances: of.filter(({ Service }) => Service?.Kind !== SIDECAR),

@@ -7,7 +7,7 @@ import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import { type CannedAnswers, runCommand } from '../test-run.ts'
+import { type CannedResponses, runCommand } from '../test-run.ts'
 
 const text = readFileSync(new URL('../../../test/vectors/cli-acl.txt', import.meta.url), 'utf8')
 const recordings = [...text.matchAll(/^\$ consul (.*)\n([\s\S]*?)^\[rc (\d+)\]$/gm)].map(
@@ -94,7 +94,7 @@ const preview = {
 }
 const refused = (status: number, body: string) => ({ status, body })
 
-const ANSWERS: CannedAnswers = {
+const ANSWERS: CannedResponses = {
   'PUT /v1/acl/policy': { body: p1 },
   'GET /v1/acl/policies': { body: [...builtins, p1Stub] },
   'GET /v1/acl/policy/name/p1': { body: p1 },
@@ -231,13 +231,13 @@ test('an update reads what the primary has, and gives nothing back that somebody
   const role = `/v1/acl/role/${R1}`
   const without = { ...r1, ServiceIdentities: null, ...indexes(41) }
   const self = { Config: { Datacenter: 'dc2', PrimaryDatacenter: 'dc1', NodeName: 's1', Version: '1.21.0' } }
-  const answers: CannedAnswers = {
+  const answers: CannedResponses = {
     [`GET ${role}?dc=dc1`]: [{ body: r1 }, { body: without }],
     [`PUT ${role}?cas=37`]: refused(409, 'Cannot write role "r1" over index 37: it has index 41'),
     [`PUT ${role}?cas=41`]: { body: without },
   }
   // Without the right to read agents, the state of the replication says where the primary is.
-  const places: readonly CannedAnswers[] = [
+  const places: readonly CannedResponses[] = [
     { 'GET /v1/agent/self': { body: self } },
     { 'GET /v1/agent/self': refused(403, ''), 'GET /v1/acl/replication': { body: { SourceDatacenter: 'dc1' } } },
   ]

@@ -8,12 +8,12 @@ import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { readText } from '../input.ts'
-import { NOW, overwrite } from '../overwrite.ts'
-import { authMethodLines, authMethodListLines, FORMAT_FLAGS, show } from './text.ts'
+import { FRESH_READ, retryOnCasConflict } from '../overwrite.ts'
+import { authMethodLines, authMethodListLines, FORMAT_FLAGS, printFormatted } from './text.ts'
 
 const stubs = listOf(ACLAuthMethodListStub)
 const NAME: FlagSpecs = { name: { kind: 'string', value: 'name', help: 'Name of the auth method (required)' } }
-const WRITTEN: FlagSpecs = {
+const FIELD_FLAGS: FlagSpecs = {
   description: { kind: 'string', value: 'text', help: 'Description' },
   'display-name': { kind: 'string', value: 'text', help: 'Display name for user interfaces' },
   'max-token-ttl': { kind: 'string', value: 'duration', help: 'Lifetime of the tokens that a login creates' },
@@ -48,8 +48,8 @@ function write(agent: AgentApi, doing: string, path: string, body: object, query
   return agent.write(doing, 'PUT', { path, kind: ACLAuthMethod }, body, query)
 }
 
-const shown = (context: CommandContext, method: ACLAuthMethod) =>
-  show(context, ACLAuthMethod.toJson(method), () => authMethodLines(method, context.flags))
+const printMethod = (context: CommandContext, method: ACLAuthMethod) =>
+  printFormatted(context, ACLAuthMethod.toJson(method), () => authMethodLines(method, context.flags))
 
 /** Applies the flags, except -name, to the fields of an auth method. */
 type Edit = (fields: Readonly<Record<string, unknown>>) => object
@@ -102,7 +102,7 @@ export const create: Command = {
     ...API_FLAGS,
     ...FORMAT_FLAGS,
     ...NAME,
-    ...WRITTEN,
+    ...FIELD_FLAGS,
     type: { kind: 'string', value: 'type', help: 'Auth method type: kubernetes or jwt (required)' },
   },
   async run(context) {
@@ -111,7 +111,7 @@ export const create: Command = {
     if (Type === undefined) throw cliError('ARGUMENTS', { message: "Missing required '-type' flag" })
     const body = (await editOf(context))({ Name: nameOf(flags), Type })
     return withAgent(context, async (agent) =>
-      shown(context, await write(agent, 'Failed to create new auth method', '/v1/acl/auth-method', body)),
+      printMethod(context, await write(agent, 'Failed to create new auth method', '/v1/acl/auth-method', body)),
     )
   },
 }
@@ -123,7 +123,7 @@ export const update: Command = {
     ...API_FLAGS,
     ...FORMAT_FLAGS,
     ...NAME,
-    ...WRITTEN,
+    ...FIELD_FLAGS,
     'no-merge': { kind: 'bool', help: 'Clear the fields that you omit' },
   },
   async run(context) {
@@ -131,14 +131,14 @@ export const update: Command = {
     const name = nameOf(flags)
     const edit = await editOf(context)
     return withAgent(context, async (agent) => {
-      const written = await overwrite(async () => {
-        const before = await agent.get(`Error reading auth method "${name}"`, authMethodNamed(name), NOW)
+      const written = await retryOnCasConflict(async () => {
+        const before = await agent.get(`Error reading auth method "${name}"`, authMethodNamed(name), FRESH_READ)
         const { CreateIndex: _created, ModifyIndex: _modified, ...rest } = Object(ACLAuthMethod.toJson(before))
         const kept = flags.bool('no-merge') ? { Name: name, Type: before.Type } : rest
         const doing = `Error updating auth method "${name}"`
         return write(agent, doing, pathOf(name), edit(kept), { cas: before.ModifyIndex })
       })
-      return shown(context, written)
+      return printMethod(context, written)
     })
   },
 }
@@ -149,7 +149,7 @@ export const read: Command = {
   run: (context) =>
     withAgent(context, async (agent) => {
       const name = nameOf(context.flags)
-      return shown(context, await agent.get(`Error reading auth method "${name}"`, authMethodNamed(name)))
+      return printMethod(context, await agent.get(`Error reading auth method "${name}"`, authMethodNamed(name)))
     }),
 }
 
@@ -162,7 +162,7 @@ export const listAll: Command = {
         path: '/v1/acl/auth-methods',
         kind: stubs,
       })
-      return show(context, stubs.toJson(methods), () => authMethodListLines(methods, context.flags))
+      return printFormatted(context, stubs.toJson(methods), () => authMethodListLines(methods, context.flags))
     }),
 }
 

@@ -7,14 +7,14 @@ import { type AgentApi, withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { NOW, overwrite } from '../overwrite.ts'
-import { fullId } from './ids.ts'
-import { bindingRuleLines, bindingRuleListLines, FORMAT_FLAGS, show } from './text.ts'
+import { FRESH_READ, retryOnCasConflict } from '../overwrite.ts'
+import { expandIdPrefix } from './ids.ts'
+import { bindingRuleLines, bindingRuleListLines, FORMAT_FLAGS, printFormatted } from './text.ts'
 
 const ID: FlagSpecs = {
   id: { kind: 'string', value: 'id', help: 'ID or unique ID prefix of the binding rule (required)' },
 }
-const WRITTEN: FlagSpecs = {
+const FIELD_FLAGS: FlagSpecs = {
   description: { kind: 'string', value: 'text', help: 'Description' },
   selector: {
     kind: 'string',
@@ -34,7 +34,7 @@ const WRITTEN: FlagSpecs = {
 async function idOf(agent: AgentApi, flags: Flags): Promise<string> {
   const id = flags.string('id')
   if (id === undefined) throw cliError('ARGUMENTS', { message: 'Must specify the -id parameter' })
-  return fullId(agent, 'binding rule', id)
+  return expandIdPrefix(agent, 'binding rule', id)
 }
 
 const pathOf = (id: string) => `/v1/acl/binding-rule/${segment(id)}`
@@ -64,15 +64,15 @@ function write(
   return agent.write(doing, 'PUT', { path, kind: ACLBindingRule }, body, query)
 }
 
-const shown = (context: CommandContext, rule: ACLBindingRule) =>
-  show(context, ACLBindingRule.toJson(rule), () => bindingRuleLines(rule, context.flags))
+const printRule = (context: CommandContext, rule: ACLBindingRule) =>
+  printFormatted(context, ACLBindingRule.toJson(rule), () => bindingRuleLines(rule, context.flags))
 
 export const create: Command = {
   name: 'acl binding-rule create',
   flags: {
     ...API_FLAGS,
     ...FORMAT_FLAGS,
-    ...WRITTEN,
+    ...FIELD_FLAGS,
     method: { kind: 'string', value: 'name', help: 'Auth method that the rule belongs to (required)' },
   },
   run(context) {
@@ -81,7 +81,7 @@ export const create: Command = {
     if (AuthMethod === undefined) throw cliError('ARGUMENTS', { message: "Missing required '-method' flag" })
     const rule = written(flags, ACLBindingRule.of({ AuthMethod, BindType: 'service' }))
     return withAgent(context, async (agent) =>
-      shown(context, await write(agent, 'Failed to create new binding rule', '/v1/acl/binding-rule', rule)),
+      printRule(context, await write(agent, 'Failed to create new binding rule', '/v1/acl/binding-rule', rule)),
     )
   },
 }
@@ -93,20 +93,20 @@ export const update: Command = {
     ...API_FLAGS,
     ...FORMAT_FLAGS,
     ...ID,
-    ...WRITTEN,
+    ...FIELD_FLAGS,
     'no-merge': { kind: 'bool', help: 'Clear the fields that you omit' },
   },
   run: (context) =>
     withAgent(context, async (agent) => {
       const { flags } = context
       const id = await idOf(agent, flags)
-      const changed = await overwrite(async () => {
-        const before = await agent.get(`Error reading binding rule "${id}"`, ruleOf(id), NOW)
+      const changed = await retryOnCasConflict(async () => {
+        const before = await agent.get(`Error reading binding rule "${id}"`, ruleOf(id), FRESH_READ)
         const { ID: known, AuthMethod, ModifyIndex: cas } = before
         const base = flags.bool('no-merge') ? ACLBindingRule.of({ ID: known, AuthMethod }) : before
         return write(agent, `Error updating binding rule "${id}"`, pathOf(id), written(flags, base), { cas })
       })
-      return shown(context, changed)
+      return printRule(context, changed)
     }),
 }
 
@@ -116,7 +116,7 @@ export const read: Command = {
   run: (context) =>
     withAgent(context, async (agent) => {
       const id = await idOf(agent, context.flags)
-      return shown(context, await agent.get(`Error reading binding rule "${id}"`, ruleOf(id)))
+      return printRule(context, await agent.get(`Error reading binding rule "${id}"`, ruleOf(id)))
     }),
 }
 
@@ -133,7 +133,7 @@ export const listAll: Command = {
       const query = method === undefined ? {} : { authmethod: method }
       const doing = 'Failed to retrieve the binding rule list'
       const found = await agent.get(doing, BINDING_RULES, query)
-      return show(context, BINDING_RULES.kind.toJson(found), () => bindingRuleListLines(found, context.flags))
+      return printFormatted(context, BINDING_RULES.kind.toJson(found), () => bindingRuleListLines(found, context.flags))
     }),
 }
 

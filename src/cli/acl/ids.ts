@@ -1,7 +1,7 @@
 /**
  * Resolves ACL object IDs given on the command line: a unique ID prefix, or `anonymous` for the anonymous token.
  */
-import { listOf, type Question } from '#client'
+import { type ApiResource, listOf } from '#client'
 import { string, struct } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
 import { cliError } from '../errors.ts'
@@ -18,16 +18,16 @@ const LISTS = {
   policy: { path: '/v1/acl/policies', kind: byId },
   role: { path: '/v1/acl/roles', kind: byId },
   'binding rule': { path: '/v1/acl/binding-rules', kind: byId },
-} as const satisfies Readonly<Record<string, Question<readonly Item[]>>>
+} as const satisfies Readonly<Record<string, ApiResource<readonly Item[]>>>
 
 /**
  * Expands an ID prefix to the full ID.
  * @throws ARGUMENTS if the prefix matches no object or several objects; REQUEST_FAILED
  */
-export async function fullId(agent: AgentApi, what: keyof typeof LISTS, given: string): Promise<string> {
+export async function expandIdPrefix(agent: AgentApi, what: keyof typeof LISTS, given: string): Promise<string> {
   if (what === 'token' && given === 'anonymous') return ANONYMOUS_ACCESSOR
   if (given === '' || given.length >= UUID_CHARACTERS) return given
-  const objects: Question<readonly Item[]> = LISTS[what]
+  const objects: ApiResource<readonly Item[]> = LISTS[what]
   const found = await agent.get(`Error looking up the ${what}`, objects)
   const ids = found.map((item) => ('ID' in item ? item.ID : item.AccessorID)).filter((id) => id.startsWith(given))
   const [id] = ids
@@ -37,11 +37,11 @@ export async function fullId(agent: AgentApi, what: keyof typeof LISTS, given: s
   throw cliError('ARGUMENTS', { message: `Cannot find the ${what} "${given}": ${state}` })
 }
 
-/** Expands the ID prefix of each link to the full ID. @throws the errors of `fullId()` */
-export async function fullLinks<T extends { readonly ID: string }>(
+/** Expands the ID prefix of each link to the full ID. @throws the errors of `expandIdPrefix()` */
+export async function expandLinkIds<T extends { readonly ID: string }>(
   agent: AgentApi,
   what: 'policy' | 'role',
   links: readonly T[] | null,
 ): Promise<readonly T[]> {
-  return Promise.all((links ?? []).map(async (link) => ({ ...link, ID: await fullId(agent, what, link.ID) })))
+  return Promise.all((links ?? []).map(async (link) => ({ ...link, ID: await expandIdPrefix(agent, what, link.ID) })))
 }

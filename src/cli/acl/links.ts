@@ -5,7 +5,7 @@ import type { ACLRole, ACLToken } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
 import type { FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { fullLinks } from './ids.ts'
+import { expandLinkIds } from './ids.ts'
 
 export const LINK_FLAGS: FlagSpecs = {
   'policy-id': { kind: 'list', value: 'id', help: 'ID of a policy to link; repeatable' },
@@ -51,8 +51,8 @@ export function linksOf(flags: Flags, prefix = ''): Links {
 }
 
 /** Expands policy ID prefixes in the links to full IDs. @throws ARGUMENTS, REQUEST_FAILED */
-export async function completed(agent: AgentApi, links: Links): Promise<Links> {
-  return { ...links, Policies: await fullLinks(agent, 'policy', links.Policies) }
+export async function withFullPolicyIds(agent: AgentApi, links: Links): Promise<Links> {
+  return { ...links, Policies: await expandLinkIds(agent, 'policy', links.Policies) }
 }
 
 /**
@@ -61,7 +61,7 @@ export async function completed(agent: AgentApi, links: Links): Promise<Links> {
  * @param flags - the flags that grant permissions, listed in the error
  * @throws ARGUMENTS
  */
-export function requireSome(what: string, links: readonly (readonly unknown[] | null)[], flags: FlagSpecs): void {
+export function requireAnyLink(what: string, links: readonly (readonly unknown[] | null)[], flags: FlagSpecs): void {
   if (links.some((each) => each !== null && each.length > 0)) return
   const names = Object.keys(flags).filter((name) => name !== 'var')
   const message = `Cannot create a ${what} without any permissions: specify at least one of ${names.map((name) => `-${name}`).join(', ')}`
@@ -92,7 +92,7 @@ function byIdOrName(flags: Flags, what: string) {
   ]
 }
 
-export function joined(before: Links, more: Links): Links {
+export function mergeLinks(before: Links, more: Links): Links {
   return {
     Policies: [...(before.Policies ?? []), ...(more.Policies ?? [])],
     ServiceIdentities: [...(before.ServiceIdentities ?? []), ...(more.ServiceIdentities ?? [])],
@@ -102,7 +102,7 @@ export function joined(before: Links, more: Links): Links {
 }
 
 /** Replaces each kind of link for which `by` has at least one entry. The other kinds stay as in `before`. */
-export function replaced(before: Links, by: Links): Links {
+export function replaceLinks(before: Links, by: Links): Links {
   const some = <T>(list: readonly T[] | null, old: readonly T[] | null) =>
     list === null || list.length === 0 ? old : list
   return {

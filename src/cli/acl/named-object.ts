@@ -2,13 +2,13 @@
  * Code shared by the policy and role commands: lookup by ID, ID prefix or name, and the `read` and `delete`
  * subcommands.
  */
-import { type Query, type Question, segment } from '#client'
+import { type ApiResource, type Query, segment } from '#client'
 import type { Kind } from '#codec'
 import { type AgentApi, withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, FlagSpecs } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { fullId } from './ids.ts'
+import { expandIdPrefix } from './ids.ts'
 import { FORMAT_FLAGS } from './text.ts'
 
 /** Describes a type of ACL object that has both an ID and a name. */
@@ -16,12 +16,12 @@ export interface NamedObjects<T> {
   /** Also the path segment of this type in the HTTP API. */
   readonly noun: 'policy' | 'role'
   readonly kind: Kind<T>
-  readonly named: (name: string) => Question<T>
+  readonly named: (name: string) => ApiResource<T>
   /** Prints an object in the format that the flags select. @returns the exit code */
   readonly show: (context: CommandContext, object: T) => number
 }
 
-export const whichFlags = (noun: string): FlagSpecs => ({
+export const idOrNameFlags = (noun: string): FlagSpecs => ({
   id: { kind: 'string', value: 'id', help: `ID or unique ID prefix of the ${noun}` },
   name: { kind: 'string', value: 'name', help: `Name of the ${noun}` },
 })
@@ -42,7 +42,7 @@ export async function findObject<T>(
   const id = flags.string('id')
   const name = flags.string('name')
   if (id !== undefined) {
-    const full = await fullId(agent, noun, id)
+    const full = await expandIdPrefix(agent, noun, id)
     return agent.get(`${doing} "${full}"`, { path: `/v1/acl/${noun}/${segment(full)}`, kind }, query)
   }
   if (name === undefined) throw cliError('ARGUMENTS', { message: 'Must specify either the -id or -name parameters' })
@@ -53,7 +53,7 @@ export function readCommand<T>(objects: NamedObjects<T>): Command {
   const { noun, show } = objects
   return {
     name: `acl ${noun} read`,
-    flags: { ...API_FLAGS, ...FORMAT_FLAGS, ...whichFlags(noun) },
+    flags: { ...API_FLAGS, ...FORMAT_FLAGS, ...idOrNameFlags(noun) },
     run: (context) => withAgent(context, async (agent) => show(context, await findObject(objects, agent, context))),
   }
 }
@@ -62,13 +62,15 @@ export function deleteCommand<T extends { readonly ID: string }>(objects: NamedO
   const { noun } = objects
   return {
     name: `acl ${noun} delete`,
-    flags: { ...API_FLAGS, ...whichFlags(noun) },
+    flags: { ...API_FLAGS, ...idOrNameFlags(noun) },
     run: (context) =>
       withAgent(context, async (agent) => {
         const { flags, print } = context
         const given = flags.string('id')
         const id =
-          given === undefined ? (await findObject(objects, agent, context)).ID : await fullId(agent, noun, given)
+          given === undefined
+            ? (await findObject(objects, agent, context)).ID
+            : await expandIdPrefix(agent, noun, given)
         await agent.send(`Error deleting ${noun} "${id}"`, 'DELETE', `/v1/acl/${noun}/${segment(id)}`)
         print(`${noun === 'policy' ? 'Policy' : 'Role'} "${id}" deleted successfully`)
         return 0

@@ -8,12 +8,12 @@ import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, FlagSpecs } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { readText } from '../input.ts'
-import { inPrimary, overwrite } from '../overwrite.ts'
-import { deleteCommand, findObject, type NamedObjects, readCommand, whichFlags } from './named-object.ts'
-import { FORMAT_FLAGS, policyLines, policyListLines, show } from './text.ts'
+import { primaryReadQuery, retryOnCasConflict } from '../overwrite.ts'
+import { deleteCommand, findObject, idOrNameFlags, type NamedObjects, readCommand } from './named-object.ts'
+import { FORMAT_FLAGS, policyLines, policyListLines, printFormatted } from './text.ts'
 
 const stubs = listOf(ACLPolicyListStub)
-const WRITTEN: FlagSpecs = {
+const FIELD_FLAGS: FlagSpecs = {
   description: { kind: 'string', value: 'text', help: 'Description' },
   rules: {
     kind: 'string',
@@ -37,17 +37,17 @@ function write(agent: AgentApi, doing: string, path: string, policy: ACLPolicy, 
   return agent.write(doing, 'PUT', { path, kind: ACLPolicy }, body, query)
 }
 
-const shown = (context: CommandContext, policy: ACLPolicy) =>
-  show(context, ACLPolicy.toJson(policy), () => policyLines(policy, context.flags))
+const printPolicy = (context: CommandContext, policy: ACLPolicy) =>
+  printFormatted(context, ACLPolicy.toJson(policy), () => policyLines(policy, context.flags))
 
-const OBJECTS: NamedObjects<ACLPolicy> = { noun: 'policy', kind: ACLPolicy, named: policyNamed, show: shown }
+const OBJECTS: NamedObjects<ACLPolicy> = { noun: 'policy', kind: ACLPolicy, named: policyNamed, show: printPolicy }
 
 export const create: Command = {
   name: 'acl policy create',
   flags: {
     ...API_FLAGS,
     ...FORMAT_FLAGS,
-    ...WRITTEN,
+    ...FIELD_FLAGS,
     name: { kind: 'string', value: 'name', help: 'Name (required)' },
   },
   async run(context) {
@@ -62,7 +62,7 @@ export const create: Command = {
       Datacenters: datacenters.length === 0 ? null : datacenters,
     })
     return withAgent(context, async (agent) =>
-      shown(context, await write(agent, 'Failed to create new policy', '/v1/acl/policy', policy)),
+      printPolicy(context, await write(agent, 'Failed to create new policy', '/v1/acl/policy', policy)),
     )
   },
 }
@@ -73,17 +73,17 @@ export const update: Command = {
   flags: {
     ...API_FLAGS,
     ...FORMAT_FLAGS,
-    ...WRITTEN,
-    ...whichFlags('policy'),
+    ...FIELD_FLAGS,
+    ...idOrNameFlags('policy'),
     'no-merge': { kind: 'bool', help: 'Clear the fields that you omit' },
   },
   run: (context) =>
     withAgent(context, async (agent) => {
       const { flags } = context
-      const where = await inPrimary(agent)
+      const where = await primaryReadQuery(agent)
       const rules = flags.has('rules') ? await rulesOf(context) : undefined
       const datacenters = flags.list('valid-datacenter')
-      const written = await overwrite(async () => {
+      const written = await retryOnCasConflict(async () => {
         const before = await findObject(OBJECTS, agent, context, where)
         const { ID, ModifyIndex: cas } = before
         const base = flags.bool('no-merge') ? ACLPolicy.of({ ID, Name: before.Name }) : before
@@ -96,7 +96,7 @@ export const update: Command = {
         }
         return write(agent, `Error updating policy "${ID}"`, `/v1/acl/policy/${ID}`, policy, { cas })
       })
-      return shown(context, written)
+      return printPolicy(context, written)
     }),
 }
 
@@ -108,7 +108,7 @@ export const listAll: Command = {
   run: (context) =>
     withAgent(context, async (agent) => {
       const policies = await agent.get('Failed to retrieve the policy list', { path: '/v1/acl/policies', kind: stubs })
-      return show(context, stubs.toJson(policies), () => policyListLines(policies, context.flags))
+      return printFormatted(context, stubs.toJson(policies), () => policyListLines(policies, context.flags))
     }),
 }
 

@@ -7,10 +7,10 @@ import { type AgentApi, withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, FlagSpecs } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { inPrimary, overwrite } from '../overwrite.ts'
-import { completed, joined, LINK_FLAGS, linksOf, requireSome } from './links.ts'
-import { deleteCommand, findObject, type NamedObjects, readCommand, whichFlags } from './named-object.ts'
-import { FORMAT_FLAGS, roleLines, roleListLines, show } from './text.ts'
+import { primaryReadQuery, retryOnCasConflict } from '../overwrite.ts'
+import { LINK_FLAGS, linksOf, mergeLinks, requireAnyLink, withFullPolicyIds } from './links.ts'
+import { deleteCommand, findObject, idOrNameFlags, type NamedObjects, readCommand } from './named-object.ts'
+import { FORMAT_FLAGS, printFormatted, roleLines, roleListLines } from './text.ts'
 
 const roles = listOf(ACLRole)
 const DESCRIPTION: FlagSpecs = { description: { kind: 'string', value: 'text', help: 'Description' } }
@@ -21,10 +21,10 @@ function write(agent: AgentApi, doing: string, path: string, role: ACLRole, quer
   return agent.write(doing, 'PUT', { path, kind: ACLRole }, body, query)
 }
 
-const shown = (context: CommandContext, role: ACLRole) =>
-  show(context, ACLRole.toJson(role), () => roleLines(role, context.flags))
+const printRole = (context: CommandContext, role: ACLRole) =>
+  printFormatted(context, ACLRole.toJson(role), () => roleLines(role, context.flags))
 
-const OBJECTS: NamedObjects<ACLRole> = { noun: 'role', kind: ACLRole, named: roleNamed, show: shown }
+const OBJECTS: NamedObjects<ACLRole> = { noun: 'role', kind: ACLRole, named: roleNamed, show: printRole }
 
 export const create: Command = {
   name: 'acl role create',
@@ -40,11 +40,11 @@ export const create: Command = {
     const Name = flags.string('name')
     if (Name === undefined) throw cliError('ARGUMENTS', { message: "Missing require '-name' flag" })
     const links = linksOf(flags)
-    requireSome('role', Object.values(links), LINK_FLAGS)
+    requireAnyLink('role', Object.values(links), LINK_FLAGS)
     return withAgent(context, async (agent) => {
       const Description = flags.string('description') ?? ''
-      const role = ACLRole.of({ ...(await completed(agent, links)), Name, Description })
-      return shown(context, await write(agent, 'Failed to create new role', '/v1/acl/role', role))
+      const role = ACLRole.of({ ...(await withFullPolicyIds(agent, links)), Name, Description })
+      return printRole(context, await write(agent, 'Failed to create new role', '/v1/acl/role', role))
     })
   },
 }
@@ -57,24 +57,24 @@ export const update: Command = {
     ...FORMAT_FLAGS,
     ...LINK_FLAGS,
     ...DESCRIPTION,
-    ...whichFlags('role'),
+    ...idOrNameFlags('role'),
     'no-merge': { kind: 'bool', help: 'Clear the fields that you omit' },
   },
   run: (context) =>
     withAgent(context, async (agent) => {
       const { flags } = context
-      const where = await inPrimary(agent)
-      const written = await overwrite(async () => {
+      const where = await primaryReadQuery(agent)
+      const written = await retryOnCasConflict(async () => {
         const before = await findObject(OBJECTS, agent, context, where)
         const { ID, ModifyIndex: cas } = before
         const Name = flags.has('id') ? (flags.string('name') ?? before.Name) : before.Name
-        const more = await completed(agent, linksOf(flags))
-        const links = flags.bool('no-merge') ? more : joined(before, more)
+        const more = await withFullPolicyIds(agent, linksOf(flags))
+        const links = flags.bool('no-merge') ? more : mergeLinks(before, more)
         const Description = flags.string('description') ?? (flags.bool('no-merge') ? '' : before.Description)
         const role = ACLRole.of({ ID, ...links, Name, Description })
         return write(agent, `Error updating role "${ID}"`, `/v1/acl/role/${ID}`, role, { cas })
       })
-      return shown(context, written)
+      return printRole(context, written)
     }),
 }
 
@@ -86,7 +86,7 @@ export const listAll: Command = {
   run: (context) =>
     withAgent(context, async (agent) => {
       const found = await agent.get('Failed to retrieve the role list', { path: '/v1/acl/roles', kind: roles })
-      return show(context, roles.toJson(found), () => roleListLines(found, context.flags))
+      return printFormatted(context, roles.toJson(found), () => roleListLines(found, context.flags))
     }),
 }
 

@@ -8,7 +8,7 @@ import { API_FLAGS } from '../api-flags.ts'
 import type { Command, FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { variablesOf } from './links.ts'
-import { FORMAT_FLAGS, policyLines, show } from './text.ts'
+import { FORMAT_FLAGS, policyLines, printFormatted } from './text.ts'
 
 const Template = struct('TemplatedPolicy', {
   TemplateName: jsonName('TemplateName', string),
@@ -39,7 +39,7 @@ export const listAll: Command = {
     withAgent(context, async (agent) => {
       const doing = 'Failed to retrieve the templated policies list'
       const found = await agent.get(doing, { path: '/v1/acl/templated-policies', kind: templates })
-      return show(context, templates.toJson(found), () => [...Object.keys(found).sort(), ''])
+      return printFormatted(context, templates.toJson(found), () => [...Object.keys(found).sort(), ''])
     }),
 }
 
@@ -54,7 +54,7 @@ export const read: Command = {
       const template = await agent.get(doing, { path, kind: Template })
       const variable = VARIABLES.get(name)
       const use = `\tconsul acl token create -templated-policy ${name}`
-      return show(context, Template.toJson(template), () => [
+      return printFormatted(context, Template.toJson(template), () => [
         `Name:            ${template.TemplateName}`,
         `Description:     ${template.Description}`,
         variable === undefined ? 'Input variables: None' : 'Input variables:',
@@ -76,6 +76,6 @@ export const preview: Command = {
       const path = `/v1/acl/templated-policy/preview/${name}`
       const doing = 'Failed to generate the templated policy preview'
       const policy = await agent.write(doing, 'POST', { path, kind: ACLPolicy }, body)
-      return show(context, ACLPolicy.toJson(policy), () => policyLines(policy, context.flags))
+      return printFormatted(context, ACLPolicy.toJson(policy), () => policyLines(policy, context.flags))
     }),
 }

@@ -11,7 +11,11 @@ export const FORMAT_FLAGS: FlagSpecs = {
 }
 
 /** Prints a value as JSON if -format=json is set, otherwise as text lines. */
-export function show({ flags, print }: CommandContext, json: unknown, lines: () => readonly string[]): number {
+export function printFormatted(
+  { flags, print }: CommandContext,
+  json: unknown,
+  lines: () => readonly string[],
+): number {
   if (flags.choice('format', ['pretty', 'json']) === 'json') print(JSON.stringify(json, null, 4))
   else for (const line of lines()) print(line)
   return 0

@@ -8,20 +8,20 @@ import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { readText } from '../input.ts'
-import { inPrimary, NOW, overwrite } from '../overwrite.ts'
-import { fullId, fullLinks } from './ids.ts'
+import { FRESH_READ, primaryReadQuery, retryOnCasConflict } from '../overwrite.ts'
+import { expandIdPrefix, expandLinkIds } from './ids.ts'
 import {
-  completed,
-  joined,
   LINK_FLAGS,
   type Links,
   linksOf,
+  mergeLinks,
   ROLE_LINK_FLAGS,
-  replaced,
-  requireSome,
+  replaceLinks,
+  requireAnyLink,
   rolesOf,
+  withFullPolicyIds,
 } from './links.ts'
-import { expandedLines, FORMAT_FLAGS, show, tokenLines } from './text.ts'
+import { expandedLines, FORMAT_FLAGS, printFormatted, tokenLines } from './text.ts'
 
 const stubs = listOf(ACLTokenListStub)
 const DESCRIPTION: FlagSpecs = { description: { kind: 'string', value: 'text', help: 'Description' } }
@@ -41,7 +41,7 @@ const prefixed = (prefix: string, specs: FlagSpecs): FlagSpecs =>
 async function accessorOf(agent: AgentApi, flags: Flags): Promise<string> {
   const accessor = flags.string('accessor-id') ?? flags.string('id')
   if (accessor === undefined) throw cliError('ARGUMENTS', { message: 'Must specify the -accessor-id parameter' })
-  return fullId(agent, 'token', accessor)
+  return expandIdPrefix(agent, 'token', accessor)
 }
 
 const pathOf = (accessor: string) => `/v1/acl/token/${segment(accessor)}`
@@ -50,8 +50,8 @@ function write(agent: AgentApi, doing: string, path: string, body?: object, quer
   return agent.write(doing, 'PUT', { path, kind: ACLToken }, body, query)
 }
 
-const shown = (context: CommandContext, token: ACLToken) =>
-  show(context, ACLToken.toJson(token), () => tokenLines(token, context.flags))
+const printToken = (context: CommandContext, token: ACLToken) =>
+  printFormatted(context, ACLToken.toJson(token), () => tokenLines(token, context.flags))
 
 export const bootstrap: Command = {
   name: 'acl bootstrap',
@@ -64,7 +64,7 @@ export const bootstrap: Command = {
     const given = file === undefined ? '' : await readText(file === '-' ? file : `@${file}`, context)
     const body = given.trim() === '' ? undefined : { BootstrapSecret: given.trim() }
     return withAgent(context, async (agent) =>
-      shown(context, await write(agent, 'Failed ACL bootstrapping', '/v1/acl/bootstrap', body)),
+      printToken(context, await write(agent, 'Failed ACL bootstrapping', '/v1/acl/bootstrap', body)),
     )
   },
 }
@@ -85,10 +85,10 @@ export const create: Command = {
     withAgent(context, async (agent) => {
       const { flags } = context
       const [links, roles] = [linksOf(flags), rolesOf(flags)]
-      requireSome('token', [...Object.values(links), roles], LINKS)
+      requireAnyLink('token', [...Object.values(links), roles], LINKS)
       const token = ACLToken.of({
-        ...(await completed(agent, links)),
-        Roles: await fullLinks(agent, 'role', roles),
+        ...(await withFullPolicyIds(agent, links)),
+        Roles: await expandLinkIds(agent, 'role', roles),
         AccessorID: flags.string('accessor') ?? '',
         SecretID: flags.string('secret') ?? '',
         Description: flags.string('description') ?? '',
@@ -96,7 +96,7 @@ export const create: Command = {
       })
       const ttl = flags.string('expires-ttl')
       const body = { ...Object(bodyOf(token)), ...(ttl === undefined ? {} : { ExpirationTTL: ttl }) }
-      return shown(context, await write(agent, 'Failed to create new token', '/v1/acl/token', body))
+      return printToken(context, await write(agent, 'Failed to create new token', '/v1/acl/token', body))
     }),
 }
 
@@ -121,16 +121,16 @@ const MERGE_FLAGS: FlagSpecs = Object.fromEntries(
 )
 
 /** Computes a token's links after an update. */
-function changed(before: Links, flags: Flags): Links {
+function updatedLinks(before: Links, flags: Flags): Links {
   const given = linksOf(flags)
-  const [added, instead] = [joined(before, given), replaced(before, given)]
+  const [added, instead] = [mergeLinks(before, given), replaceLinks(before, given)]
   const links = {
     Policies: (flags.bool('merge-policies') ? added : instead).Policies,
     ServiceIdentities: (flags.bool('merge-service-identities') ? added : instead).ServiceIdentities,
     NodeIdentities: (flags.bool('merge-node-identities') ? added : instead).NodeIdentities,
     TemplatedPolicies: instead.TemplatedPolicies,
   }
-  return joined(links, linksOf(flags, 'append-'))
+  return mergeLinks(links, linksOf(flags, 'append-'))
 }
 
 function changedRoles(before: ACLToken['Roles'], flags: Flags): NonNullable<ACLToken['Roles']> {
@@ -158,19 +158,19 @@ export const update: Command = {
       const path = pathOf(accessor)
       const read = (where: Query) => agent.get(`Error reading token "${accessor}"`, { path, kind: ACLToken }, where)
       // A local token exists only in its own datacenter. Global tokens are read from the primary.
-      const where = (await read(NOW)).Local ? NOW : await inPrimary(agent)
-      const written = await overwrite(async () => {
+      const where = (await read(FRESH_READ)).Local ? FRESH_READ : await primaryReadQuery(agent)
+      const written = await retryOnCasConflict(async () => {
         const before = await read(where)
         const token = {
           ...before,
-          ...(await completed(agent, changed(before, flags))),
-          Roles: await fullLinks(agent, 'role', changedRoles(before.Roles, flags)),
+          ...(await withFullPolicyIds(agent, updatedLinks(before, flags))),
+          Roles: await expandLinkIds(agent, 'role', changedRoles(before.Roles, flags)),
           Description: flags.string('description') ?? before.Description,
         }
         const doing = `Failed to update token ${accessor}`
         return write(agent, doing, path, bodyOf(token), { cas: before.ModifyIndex })
       })
-      return shown(context, written)
+      return printToken(context, written)
     }),
 }
 
@@ -181,7 +181,7 @@ export const clone: Command = {
     withAgent(context, async (agent) => {
       const accessor = await accessorOf(agent, context.flags)
       const body = { Description: context.flags.string('description') ?? '' }
-      return shown(context, await write(agent, 'Error cloning token', `${pathOf(accessor)}/clone`, body))
+      return printToken(context, await write(agent, 'Error cloning token', `${pathOf(accessor)}/clone`, body))
     }),
 }
 
@@ -202,14 +202,14 @@ export const read: Command = {
     }
     return withAgent(context, async (agent) => {
       if (flags.bool('self')) {
-        return shown(context, await agent.get('Error reading token', OWN_TOKEN))
+        return printToken(context, await agent.get('Error reading token', OWN_TOKEN))
       }
       const accessor = await accessorOf(agent, flags)
       const doing = `Error reading token "${accessor}"`
       const path = pathOf(accessor)
-      if (!flags.bool('expanded')) return shown(context, await agent.get(doing, { path, kind: ACLToken }))
+      if (!flags.bool('expanded')) return printToken(context, await agent.get(doing, { path, kind: ACLToken }))
       const token = await agent.get(doing, { path, kind: ACLTokenExpanded }, { expanded: 'true' })
-      return show(context, ACLTokenExpanded.toJson(token), () => expandedLines(token, flags))
+      return printFormatted(context, ACLTokenExpanded.toJson(token), () => expandedLines(token, flags))
     })
   },
 }
@@ -220,7 +220,9 @@ export const listAll: Command = {
   run: (context) =>
     withAgent(context, async (agent) => {
       const tokens = await agent.get('Failed to retrieve the token list', { path: '/v1/acl/tokens', kind: stubs })
-      return show(context, stubs.toJson(tokens), () => tokens.flatMap((token) => tokenLines(token, context.flags)))
+      return printFormatted(context, stubs.toJson(tokens), () =>
+        tokens.flatMap((token) => tokenLines(token, context.flags)),
+      )
     }),
 }
 

@@ -9,7 +9,7 @@ import { API_FLAGS } from '../api-flags.ts'
 import { columns } from '../columns.ts'
 import type { Command, Flags } from '../command.ts'
 
-const DOING = 'Error listing nodes'
+const ERROR_PREFIX = 'Error listing nodes'
 const SHORT_ID_CHARACTERS = 8
 const NODES = { path: '/v1/catalog/nodes', kind: listOf(Node) } as const
 type ShownNode = Pick<Node, 'ID' | 'Node' | 'Address' | 'Datacenter' | 'TaggedAddresses' | 'Meta'>
@@ -19,11 +19,11 @@ export function nodeMetaQuery(flags: Flags): readonly string[] {
   return flags.pairs('node-meta').map(([key, value]) => `${key}:${value}`)
 }
 
-async function ask(agent: AgentApi, flags: Flags): Promise<readonly ShownNode[]> {
+async function fetchNodes(agent: AgentApi, flags: Flags): Promise<readonly ShownNode[]> {
   const query = { near: flags.string('near'), 'node-meta': nodeMetaQuery(flags), filter: flags.string('filter') }
   const service = flags.string('service')
-  if (service === undefined) return agent.get(DOING, NODES, query)
-  const instances = await agent.get(DOING, instancesOf(service), query)
+  if (service === undefined) return agent.get(ERROR_PREFIX, NODES, query)
+  const instances = await agent.get(ERROR_PREFIX, instancesOf(service), query)
   // List a node only once, even if it runs several instances.
   const nodes = new Map(instances.map((each) => [each.Node, { ...each, Meta: each.NodeMeta }] as const))
   return [...nodes.values()]
@@ -72,7 +72,7 @@ export const command: Command = {
   run(context) {
     const { flags, print, warn } = context
     return withAgent(context, async (agent) => {
-      const nodes = await ask(agent, flags)
+      const nodes = await fetchNodes(agent, flags)
       // Use standard error, because scripts treat empty standard output as "no nodes".
       if (nodes.length === 0) warn('No nodes match the given query - try expanding your search.')
       else print(flags.bool('detailed') ? detailed(nodes) : standard(nodes))

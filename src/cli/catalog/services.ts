@@ -10,7 +10,7 @@ import { columns } from '../columns.ts'
 import type { Command, Flags } from '../command.ts'
 import { nodeMetaQuery } from './nodes.ts'
 
-const DOING = 'Error listing services'
+const ERROR_PREFIX = 'Error listing services'
 const TAGS_GUTTER = 6
 const OneNode = pointer(NodeServices)
 
@@ -18,12 +18,12 @@ type TagsByName = ReadonlyMap<string, ReadonlySet<string>>
 
 async function ofDatacenter(agent: AgentApi, flags: Flags): Promise<TagsByName> {
   const query = { 'node-meta': nodeMetaQuery(flags) }
-  const services = await agent.get(DOING, SERVICES, query)
+  const services = await agent.get(ERROR_PREFIX, SERVICES, query)
   return new Map(Object.entries(services).map(([name, tags]) => [name, new Set(tags)]))
 }
 
 async function ofNode(agent: AgentApi, node: string): Promise<TagsByName> {
-  const found = await agent.get(DOING, { path: `/v1/catalog/node/${segment(node)}`, kind: OneNode })
+  const found = await agent.get(ERROR_PREFIX, { path: `/v1/catalog/node/${segment(node)}`, kind: OneNode })
   const services = new Map<string, Set<string>>()
   for (const { Service, Tags } of Object.values(found?.Services ?? {})) {
     services.set(Service, new Set([...(services.get(Service) ?? []), ...(Tags ?? [])]))

@@ -4,7 +4,7 @@
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext } from '../command.ts'
-import { readEntryText, wordOf } from '../entry-text.ts'
+import { entryStringField, readEntryText } from '../entry-text.ts'
 import { cliError } from '../errors.ts'
 import { CAS_FLAGS, casOf, ENTRY_FLAGS, type EntryName, entryNameOf, entryPath, nameInFile } from './entry-name.ts'
 
@@ -16,8 +16,8 @@ async function entryOf(context: CommandContext): Promise<EntryName> {
     throw cliError('ARGUMENTS', { message: "filename can't be used with kind or name" })
   }
   const entry = await readEntryText(file, 'Failed to decode config entry input', context)
-  const kind = wordOf(entry, 'Kind')
-  const name = nameInFile(kind, wordOf(entry, 'Name'))
+  const kind = entryStringField(entry, 'Kind')
+  const name = nameInFile(kind, entryStringField(entry, 'Name'))
   if (kind !== '' && name !== '') return { kind, name }
   throw cliError('ARGUMENTS', {
     message: `Cannot delete the config entry in "${file}": the file must specify a kind and a name`,

@@ -6,7 +6,7 @@ import type { FlagSpec, FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 
 /** Kinds that have only one entry, mapped to that entry's fixed name. */
-const NAMES_OF_ONE: Readonly<Record<string, string>> = { mesh: 'mesh' }
+const SINGLETON_NAMES: Readonly<Record<string, string>> = { mesh: 'mesh' }
 
 export interface EntryName {
   readonly kind: string
@@ -36,7 +36,7 @@ export const CAS_FLAGS: FlagSpecs = {
 /** Returns the kind and name given by the flags. @throws ARGUMENTS if either is missing */
 export function entryNameOf(flags: Flags): EntryName {
   const kind = kindOf(flags)
-  const name = flags.string('name') ?? NAMES_OF_ONE[kind] ?? ''
+  const name = flags.string('name') ?? SINGLETON_NAMES[kind] ?? ''
   if (name === '') throw cliError('ARGUMENTS', { message: 'Must specify the -name parameter' })
   return { kind, name }
 }
@@ -61,7 +61,7 @@ export function casOf(flags: Flags): { readonly cas: number | undefined } {
 
 /** Returns the name of an entry read from a file. A singleton kind may omit its name. */
 export function nameInFile(kind: string, name: string): string {
-  return name === '' ? (NAMES_OF_ONE[kind] ?? '') : name
+  return name === '' ? (SINGLETON_NAMES[kind] ?? '') : name
 }
 
 export const entryPath = ({ kind, name }: EntryName): string => `/v1/config/${segment(kind)}/${segment(name)}`

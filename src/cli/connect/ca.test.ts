@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
-import { type CannedAnswers, runCommand } from '../test-run.ts'
+import { type CannedResponses, runCommand } from '../test-run.ts'
 
 const PATH = '/v1/connect/ca/configuration'
 
@@ -31,7 +31,7 @@ test('connect ca get-config shows the configuration as recorded', async () => {
 })
 
 test('connect ca set-config sends the file, and that it is forced', async () => {
-  const answers: CannedAnswers = { [`PUT ${PATH}`]: { body: '' } }
+  const answers: CannedResponses = { [`PUT ${PATH}`]: { body: '' } }
   const hcl = 'Provider = "consul"\nConfig {\n  LeafCertTTL = "24h"\n}\n'
   const args = ['connect', 'ca', 'set-config', '-force-without-cross-signing', '-config-file', '-']
   const ran = await runCommand(args, { answers, stdin: Readable.from([hcl]) })

@@ -16,7 +16,7 @@ type Environment = CommandContext['env']
 const VERSION_BYTES = 4_096
 const SECRET_FILE_MODE = 0o600
 /** A tmpfs, so files in it never reach the disk. */
-const MEMORY_FOLDER = '/dev/shm'
+const TMPFS_DIRECTORY = '/dev/shm'
 const STDIN = 0
 
 /** The supported Envoy versions, formatted for error messages. */
@@ -27,12 +27,12 @@ export function findEnvoy({ flags, env }: Pick<CommandContext, 'flags' | 'env'>)
   const named = flags.string('envoy-binary')
   const places =
     named === undefined ? (env.PATH ?? '').split(delimiter).map((folder) => join(folder, 'envoy')) : [named]
-  const found = places.find(isProgram)
+  const found = places.find(isExecutable)
   if (found !== undefined) return found
   throw cliError('ENVOY_MISSING', { where: named ?? 'envoy', versions: supported() })
 }
 
-function isProgram(path: string): boolean {
+function isExecutable(path: string): boolean {
   try {
     accessSync(path, constants.X_OK)
     return true
@@ -52,7 +52,7 @@ function isOlder(version: string, than: string): boolean {
 /**
  * Checks the output of `envoy --version`. Versions newer than the supported ones are accepted. @throws ENVOY_VERSION
  */
-export async function checkEnvoy(program: string, { env, signal }: Pick<CommandContext, 'env' | 'signal'>) {
+export async function checkEnvoyVersion(program: string, { env, signal }: Pick<CommandContext, 'env' | 'signal'>) {
   const [stdout, stderr] = [new FirstBytes(VERSION_BYTES), new FirstBytes(VERSION_BYTES)]
   await runProgram({ words: [program, '--version'], env, stdout, stderr, signal, graceMs: 0 })
   signal.throwIfAborted()
@@ -75,9 +75,9 @@ const HOT_RESTART = /^--(restart-epoch|base-id|base-id-path|use-dynamic-base-id|
  * @param words - extra command-line arguments for Envoy
  * @throws FILE_UNWRITABLE
  */
-export function becomeEnvoy(program: string, bootstrap: string, words: readonly string[], env: Environment): never {
-  const file = namelessFile(bootstrap)
-  if (env.HANSE_STOP_WITH_STDIN === '1') endWithStdin(env)
+export function execEnvoy(program: string, bootstrap: string, words: readonly string[], env: Environment): never {
+  const file = writeUnlinkedFile(bootstrap)
+  if (env.HANSE_STOP_WITH_STDIN === '1') killOnStdinClose(env)
   closeSync(STDIN)
   // open() returns the lowest free descriptor, which is now standard input.
   const input = openSync(`/dev/fd/${file}`, 'r')
@@ -94,8 +94,8 @@ export function becomeEnvoy(program: string, bootstrap: string, words: readonly 
 }
 
 /** Writes text to an unlinked file, which cannot be opened by name. @returns the file descriptor */
-function namelessFile(text: string): number {
-  const path = join(existsSync(MEMORY_FOLDER) ? MEMORY_FOLDER : tmpdir(), `hanse-${uuid(systemRandom)}`)
+function writeUnlinkedFile(text: string): number {
+  const path = join(existsSync(TMPFS_DIRECTORY) ? TMPFS_DIRECTORY : tmpdir(), `hanse-${uuid(systemRandom)}`)
   try {
     const file = openSync(path, 'wx+', SECRET_FILE_MODE)
     unlinkSync(path)
@@ -108,7 +108,7 @@ function namelessFile(text: string): number {
 }
 
 /** Implements HANSE_STOP_WITH_STDIN for Envoy: a helper shell kills this process when standard input closes. */
-function endWithStdin({ PATH }: Environment): void {
+function killOnStdinClose({ PATH }: Environment): void {
   const script = 'cat > /dev/null; kill "$1"'
   const options = { detached: true, env: { PATH }, stdio: ['inherit', 'ignore', 'ignore'] } as const
   spawn('/bin/sh', ['-c', script, 'sh', String(process.pid)], { ...options, stdio: [...options.stdio] }).unref()

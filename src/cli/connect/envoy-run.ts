@@ -5,18 +5,18 @@ import { type HostPort, parseHostPort } from '#base'
 import { HttpClient, type HttpClientOptions } from '#client'
 import { FREEBIND_WAN } from '#mesh'
 import { gatewayDefinition } from '#proxy'
-import { bootstrapOf } from '#xds'
+import { buildBootstrap } from '#xds'
 import { AgentApi } from '../agent-api.ts'
 import { clientOptions } from '../api-flags.ts'
 import type { CommandContext, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { addressFlag, advertisedAddresses } from './addresses.ts'
-import { becomeEnvoy, checkEnvoy, findEnvoy } from './envoy-program.ts'
-import { findProxy, ProxyService, type Wanted } from './registered-proxy.ts'
+import { checkEnvoyVersion, execEnvoy, findEnvoy } from './envoy-program.ts'
+import { findProxy, type ProxySelector, ProxyService } from './registered-proxy.ts'
 import { envoyWanBind } from './wan-address.ts'
 import { xdsServer } from './xds-server.ts'
 
-const ADMIN: HostPort = { host: '127.0.0.1', port: 19_000 }
+const DEFAULT_ADMIN_ADDRESS: HostPort = { host: '127.0.0.1', port: 19_000 }
 const MAX_SOCKET_PATH_BYTES = 107
 const SOCKET_PATH_RULE = `an absolute path of at most ${MAX_SOCKET_PATH_BYTES} bytes`
 const METRICS_PATH = '/metrics'
@@ -24,7 +24,7 @@ const METRICS_PATH = '/metrics'
  * Gateways that accept traffic from outside the mesh. They get a readiness endpoint by default, for load balancer
  * health checks.
  */
-const ASKED_BY_BALANCERS: ReadonlySet<string> = new Set(['ingress-gateway', 'api-gateway'])
+const LOAD_BALANCED_GATEWAYS: ReadonlySet<string> = new Set(['ingress-gateway', 'api-gateway'])
 
 /** Prints the bootstrap configuration, or replaces this process with Envoy. @returns the exit status */
 export async function runEnvoy(context: CommandContext): Promise<number> {
@@ -34,7 +34,7 @@ export async function runEnvoy(context: CommandContext): Promise<number> {
   const isPrinted = flags.bool('bootstrap')
   // Check the Envoy binary first, so that a failure leaves no registration behind.
   const program = isPrinted ? '' : findEnvoy(context)
-  if (!isPrinted && !flags.bool('ignore-envoy-compatibility')) await checkEnvoy(program, context)
+  if (!isPrinted && !flags.bool('ignore-envoy-compatibility')) await checkEnvoyVersion(program, context)
   const http = clientOptions(context)
   const client = new HttpClient(http)
   let bootstrap: string
@@ -46,7 +46,7 @@ export async function runEnvoy(context: CommandContext): Promise<number> {
   } finally {
     client.close()
   }
-  if (!isPrinted) return becomeEnvoy(program, bootstrap, args, env)
+  if (!isPrinted) return execEnvoy(program, bootstrap, args, env)
   print(bootstrap)
   return 0
 }
@@ -79,7 +79,7 @@ export async function envoyBootstrap(
   settings: EnvoySettings,
 ): Promise<string> {
   const { Config, AccessLogs, DestinationServiceName } = proxy.Proxy
-  const bootstrap = bootstrapOf({
+  const bootstrap = buildBootstrap({
     ...settings,
     proxyId: proxy.ID,
     service: DestinationServiceName || proxy.Service,
@@ -145,13 +145,13 @@ function adminAddress(flags: Flags): HostPort | string {
     if (isSocketPath(path)) return path
     throw cliError('FLAG_VALUE', { flag, value, wanted: `unix:// and ${SOCKET_PATH_RULE}` })
   }
-  const { host, port } = addressFlag(flags, flag, ADMIN)
+  const { host, port } = addressFlag(flags, flag, DEFAULT_ADMIN_ADDRESS)
   // Envoy does not resolve host names in listener addresses.
-  return { host: host === 'localhost' ? ADMIN.host : host, port }
+  return { host: host === 'localhost' ? DEFAULT_ADMIN_ADDRESS.host : host, port }
 }
 
 /** Fetches the proxy's registration. With -no-central-config, returns a stub instead of querying the agent. */
-async function proxyOf(flags: Flags, agent: AgentApi, wanted: Wanted): Promise<ProxyService> {
+async function proxyOf(flags: Flags, agent: AgentApi, wanted: ProxySelector): Promise<ProxyService> {
   if (!flags.bool('no-central-config') || !('id' in wanted)) return findProxy(agent, wanted, flags.string('node-name'))
   return { ...ProxyService.zero(), ID: wanted.id, Service: wanted.id, Datacenter: flags.string('datacenter') ?? '' }
 }
@@ -163,7 +163,7 @@ function gatewayKind(flags: Flags): string | undefined {
 }
 
 /** @throws ARGUMENTS if no flag selects a proxy */
-function wantedProxy(flags: Flags, kind: string | undefined): Wanted {
+function wantedProxy(flags: Flags, kind: string | undefined): ProxySelector {
   const [id, service, sidecarFor] = ['proxy-id', 'service', 'sidecar-for'].map((name) => flags.string(name))
   if (id !== undefined) return { id }
   if (kind !== undefined) {
@@ -219,7 +219,7 @@ async function wanBindConfig(kind: string, lan: HostPort, wan: HostPort, flags: 
  * Returns the address of the readiness endpoint: from the flags or, for ingress and API gateways, the service address.
  */
 function readyAddress(flags: Flags, { Kind, Address, Port, TaggedAddresses }: ProxyService): HostPort | undefined {
-  const own = ASKED_BY_BALANCERS.has(Kind)
+  const own = LOAD_BALANCED_GATEWAYS.has(Kind)
   const host = flags.string('envoy-ready-bind-address') ?? (own ? Address || TaggedAddresses?.['lan']?.Address : '')
   const port = flags.number('envoy-ready-bind-port') ?? (own ? Port : 0)
   if (host && port > 0) return { host, port }

@@ -6,7 +6,7 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { type CannedAnswers, runCommand } from '../test-run.ts'
+import { type CannedResponses, runCommand } from '../test-run.ts'
 
 const SELF = {
   Config: {},
@@ -20,12 +20,12 @@ const proxy = (service: string) => ({
   Datacenter: 'dc1',
   Proxy: { DestinationServiceID: service, DestinationServiceName: service, Config: { envoy_stats_tags: ['a=b'] } },
 })
-const ANSWERS: CannedAnswers = {
+const ANSWERS: CannedResponses = {
   'GET /v1/agent/self': { body: SELF },
   'GET /v1/agent/services': { body: { 'web-sidecar-proxy': proxy('web') } },
   'GET /v1/agent/service/web-sidecar-proxy': { body: proxy('web') },
 }
-const bootstrap = (words: readonly string[], answers: CannedAnswers = {}, env = {}) =>
+const bootstrap = (words: readonly string[], answers: CannedResponses = {}, env = {}) =>
   runCommand(['connect', 'envoy', '-bootstrap', ...words], { answers: { ...ANSWERS, ...answers }, env })
 
 interface Printed {
@@ -153,7 +153,10 @@ test('an Envoy that is not there, or too old, is named with the versions that wo
     writeFileSync(old, '#!/bin/sh\necho "envoy  version: 0123abc/1.20.7/Clean/RELEASE/BoringSSL"\n')
     chmodSync(old, 0o755)
     const refused = await run()
-    assert.match(refused.stderr, /Envoy version 1\.20\.7 is not supported \(supported versions: .*1\.40\..*\nhint: .*-ignore-envoy-compatibility/)
+    assert.match(
+      refused.stderr,
+      /Envoy version 1\.20\.7 is not supported \(supported versions: .*1\.40\..*\nhint: .*-ignore-envoy-compatibility/,
+    )
     assert.deepEqual([missing.asked, refused.asked], [[], []])
   } finally {
     rmSync(folder, { recursive: true })

@@ -2,15 +2,15 @@
 import { aborted, formatHostPort, Metrics, systemClock, systemRandom } from '#base'
 import { LoginClient } from '#client'
 import { GatewayRegistration, gatewayFeed, MeshGateway, reportTraffic } from '#proxy'
-import { programClient } from '../api-flags.ts'
+import { longRunningClient } from '../api-flags.ts'
 import type { CommandContext } from '../command.ts'
 import { addressFlag, advertisedAddresses } from './addresses.ts'
-import { DRAIN_MS, logOf, stopped } from './proxy-run.ts'
+import { DEFAULT_DRAIN_TIMEOUT_MS, drainGracefully, proxyLogger } from './proxy-run.ts'
 import { isActiveAddress, needsWanListener } from './wan-address.ts'
 
 const DEFAULT_SERVICE = 'mesh-gateway'
 /** Timeout for the logout request at shutdown. */
-const LOGOUT_MS = 2_000
+const LOGOUT_TIMEOUT_MS = 2_000
 
 /** Runs the mesh gateway until it is stopped. @returns the exit status */
 export async function runGateway(context: CommandContext): Promise<number> {
@@ -20,9 +20,9 @@ export async function runGateway(context: CommandContext): Promise<number> {
   const further = !flags.has('bind-address') && needsWanListener(bind, wan) ? [wan] : []
   const [alsoAt, whenAvailable] =
     further.length > 0 && (await isActiveAddress(wan.host)) ? [further, []] : [[], further]
-  const log = logOf(context, 'gateway')
-  const client = programClient(context)
-  const drainMs = flags.durationMs('drain-timeout') ?? DRAIN_MS
+  const log = proxyLogger(context, 'gateway')
+  const client = longRunningClient(context)
+  const drainMs = flags.durationMs('drain-timeout') ?? DEFAULT_DRAIN_TIMEOUT_MS
   const service = flags.string('service') ?? DEFAULT_SERVICE
   const gateway = new MeshGateway({
     host: bind.host,
@@ -51,9 +51,9 @@ export async function runGateway(context: CommandContext): Promise<number> {
   await stopping
   log.info('stopping')
   await registration.stop()
-  await stopped(drainMs, (leftMs) => gateway.drain(leftMs))
+  await drainGracefully(drainMs, (leftMs) => gateway.drain(leftMs))
   await gateway.close()
-  if (client instanceof LoginClient) await client.logout(LOGOUT_MS)
+  if (client instanceof LoginClient) await client.logout(LOGOUT_TIMEOUT_MS)
   client.close()
   return 0
 }

@@ -33,7 +33,7 @@ const HAS_NO_IPV6 = 'test ! -e /proc/net/if_inet6 || { grep -qv " lo$" /proc/net
  * @returns whether IPv6 is redirected or blocked; undefined if no IPv6 rules were installed
  * @throws REDIRECT_FAILED
  */
-export async function installRules(
+export async function installRedirectRules(
   context: CommandContext,
   wanted: Redirection,
   { ipv6 }: { readonly ipv6: boolean },

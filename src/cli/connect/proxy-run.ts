@@ -6,9 +6,9 @@ import {
   type LogLevel,
   LogSink,
   messageOf,
-  outliveFailures,
   parseLogLevel,
   sleep,
+  surviveUncaughtErrors,
   systemClock,
 } from '#base'
 import { limitedLogger } from '#net'
@@ -17,9 +17,9 @@ import { cliError } from '../errors.ts'
 import { logOutput } from '../log-output.ts'
 
 /** Default for -drain-timeout: how long open connections may continue after the stop signal. */
-export const DRAIN_MS = 10_000
+export const DEFAULT_DRAIN_TIMEOUT_MS = 10_000
 /** Time for a proxy's deregistration to propagate to callers. The proxy still accepts connections during this delay. */
-const HEARD_MS = 1_000
+const PROPAGATION_DELAY_MS = 1_000
 
 function logLevel(flags: Flags): LogLevel {
   const text = flags.string('log-level') ?? 'info'
@@ -30,16 +30,16 @@ function logLevel(flags: Flags): LogLevel {
 }
 
 /** Creates a proxy's logger, which writes to standard output. @throws FLAG_VALUE */
-export function logOf({ flags, stdout }: CommandContext, component: string): Logger {
+export function proxyLogger({ flags, stdout }: CommandContext, component: string): Logger {
   const log = new LogSink({ level: logLevel(flags), write: logOutput(stdout) }).logger(component)
   const failures = limitedLogger(log)
-  outliveFailures((what, thrown) => failures.error(what, { error: messageOf(thrown) }), { holdsData: false })
+  surviveUncaughtErrors((what, thrown) => failures.error(what, { error: messageOf(thrown) }), { holdsData: false })
   return log
 }
 
 /** Waits for the deregistration to reach callers, then drains open connections. */
-export async function stopped(timeoutMs: number, drain: (timeoutMs: number) => Promise<void>): Promise<void> {
-  const heardMs = Math.min(HEARD_MS, timeoutMs)
+export async function drainGracefully(timeoutMs: number, drain: (timeoutMs: number) => Promise<void>): Promise<void> {
+  const heardMs = Math.min(PROPAGATION_DELAY_MS, timeoutMs)
   await sleep(systemClock, heardMs)
   await drain(timeoutMs - heardMs)
 }

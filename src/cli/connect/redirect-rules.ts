@@ -31,7 +31,7 @@ export interface FamilyRules {
 }
 
 /** The nftables table name and the prefix of the iptables chain names. */
-const OURS = 'hanse_redirect'
+const TABLE_NAME = 'hanse_redirect'
 const LOOPBACK = { ip: '127.0.0.0/8', ip6: '::1/128' } as const
 const DNS_PORT = 53
 const ESTABLISHED = {
@@ -48,7 +48,7 @@ export const NFT_WITHOUT_IPV6 = lines(nftDeletion('ip6'))
 
 /** Adds the table before deleting it, because nft fails to delete a table that does not exist. */
 function nftDeletion(family: FamilyRules['family']): readonly string[] {
-  return [`add table ${family} ${OURS}`, `delete table ${family} ${OURS}`]
+  return [`add table ${family} ${TABLE_NAME}`, `delete table ${family} ${TABLE_NAME}`]
 }
 
 function nftTable(wanted: Redirection, { family, action }: FamilyRules): readonly string[] {
@@ -78,7 +78,7 @@ function nftTable(wanted: Redirection, { family, action }: FamilyRules): readonl
     ? ['iifname "lo" accept', ...except('tcp dport', [...withoutInboundPorts, inboundPort])]
     : except('tcp dport', withoutInboundPorts)
   return [
-    `table ${family} ${OURS} {`,
+    `table ${family} ${TABLE_NAME} {`,
     ...chain('outbound', 'output', outbound, outboundPort),
     ...chain('inbound', isBlocked ? 'input' : 'prerouting', inbound, inboundPort),
     '}',
@@ -91,7 +91,7 @@ function nftTable(wanted: Redirection, { family, action }: FamilyRules): readonl
  */
 export function iptablesJumps(action: FamilyRules['action']): { table: string; jumps: readonly string[] } {
   const [table, inbound] = action === 'block' ? ['filter', 'INPUT'] : ['nat', 'PREROUTING']
-  return { table, jumps: [`OUTPUT -j ${OURS}_out`, `${inbound} -p tcp -j ${OURS}_in`] }
+  return { table, jumps: [`OUTPUT -j ${TABLE_NAME}_out`, `${inbound} -p tcp -j ${TABLE_NAME}_in`] }
 }
 
 /**
@@ -125,8 +125,8 @@ export function iptablesRules(wanted: Redirection, { family, action }: FamilyRul
   ]
   return lines([
     ...emptyChains(action),
-    ...outbound.map((rule) => `-A ${OURS}_out ${rule}`),
-    ...inbound.map((rule) => `-A ${OURS}_in ${rule}`),
+    ...outbound.map((rule) => `-A ${TABLE_NAME}_out ${rule}`),
+    ...inbound.map((rule) => `-A ${TABLE_NAME}_in ${rule}`),
     // Insert filter jumps first: a host firewall usually has ACCEPT rules, so a jump at the end of the chain would
     // never be reached.
     ...jumps.map((jump) => `${isBlocked ? '-I' : '-A'} ${jump}`),
@@ -139,7 +139,7 @@ export const iptablesWithout = (action: FamilyRules['action']): string => lines(
 
 /** Declaring a chain flushes it if it exists. */
 function emptyChains(action: FamilyRules['action']): readonly string[] {
-  return [`*${iptablesJumps(action).table}`, `:${OURS}_out - [0:0]`, `:${OURS}_in - [0:0]`]
+  return [`*${iptablesJumps(action).table}`, `:${TABLE_NAME}_out - [0:0]`, `:${TABLE_NAME}_in - [0:0]`]
 }
 
 function directNetworks({ withoutNetworks }: Redirection, family: FamilyRules['family']): readonly string[] {

@@ -7,9 +7,9 @@ import { type AgentApi, withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { installRules } from './packet-filter.ts'
+import { installRedirectRules } from './packet-filter.ts'
 import type { Redirection } from './redirect-rules.ts'
-import { checkPorts, findProxy, type ProxyService } from './registered-proxy.ts'
+import { exposedCheckPorts, findProxy, type ProxyService } from './registered-proxy.ts'
 
 export const OUTBOUND_PORT = 15_001
 const DNS_PORT = 53
@@ -37,7 +37,7 @@ const network = (flag: string, text: string): string => {
 }
 
 /** Ports taken from a proxy's registration. */
-interface Known {
+interface RegisteredPorts {
   readonly inboundPort?: number
   readonly outboundPort?: number
   /** Inbound ports that bypass the proxy: metrics, health checks and exposed paths. */
@@ -48,7 +48,7 @@ interface Known {
  * @param checks - listener ports of the application's exposed health checks
  * @throws PROXY_NOT_TRANSPARENT if the proxy has no outbound listener to accept redirected traffic
  */
-function knownOf({ ID, Port, Proxy: proxy }: ProxyService, checks: readonly number[]): Known {
+function registeredPorts({ ID, Port, Proxy: proxy }: ProxyService, checks: readonly number[]): RegisteredPorts {
   if (proxy.Mode !== 'transparent') throw cliError('PROXY_NOT_TRANSPARENT', { id: ID })
   const { bind_port: bound, envoy_prometheus_bind_addr: metrics, envoy_stats_bind_addr: stats } = proxy.Config ?? {}
   const shown = [metrics, stats].flatMap((text) => (typeof text === 'string' ? (parseHostPort(text)?.port ?? []) : []))
@@ -63,7 +63,7 @@ function knownOf({ ID, Port, Proxy: proxy }: ProxyService, checks: readonly numb
 }
 
 /** @throws ARGUMENTS, FLAG_VALUE */
-function redirectionOf(flags: Flags, known: Known): Redirection {
+function redirectionOf(flags: Flags, known: RegisteredPorts): Redirection {
   const each = <T>(name: string, read: (flag: string, text: string) => T) =>
     flags.list(name).flatMap((text) => text.split(',').map((word) => read(name, word.trim())))
   const [uid] = each('proxy-uid', user)
@@ -101,12 +101,12 @@ export async function redirectToProxy(
   node: string | undefined,
 ): Promise<void> {
   const proxy = await findProxy(agent, { id }, node)
-  await redirect(context, knownOf(proxy, await checkPorts(agent, proxy, node)))
+  await redirect(context, registeredPorts(proxy, await exposedCheckPorts(agent, proxy, node)))
 }
 
-async function redirect(context: CommandContext, known: Known): Promise<void> {
+async function redirect(context: CommandContext, known: RegisteredPorts): Promise<void> {
   const { flags, print, warn } = context
-  const ipv6 = await installRules(context, redirectionOf(flags, known), { ipv6: flags.bool('ipv6') })
+  const ipv6 = await installRedirectRules(context, redirectionOf(flags, known), { ipv6: flags.bool('ipv6') })
   if (ipv6 === 'block') warn('The kernel cannot redirect IPv6: TCP over IPv6 is blocked instead')
   print('Successfully applied traffic redirection rules')
 }

@@ -1,7 +1,7 @@
 /**
  * Looks up proxy registrations, either on the local agent or on a node in the catalog.
  */
-import { listOf, mapOf, type Question, segment } from '#client'
+import { type ApiResource, listOf, mapOf, segment } from '#client'
 import { ConnectProxyConfig, int, type Kind, map, ServiceAddress, string, struct } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
 import { cliError } from '../errors.ts'
@@ -46,26 +46,30 @@ export function sidecarsOf(
 }
 
 /** Selects a proxy by its ID, by the service that it is the sidecar for, or by gateway kind. */
-export type Wanted =
+export type ProxySelector =
   | { readonly id: string }
   | { readonly sidecarFor: string }
   | { readonly gateway: string; readonly service?: string }
 
-const DOING = 'Error looking up the proxy'
+const ERROR_PREFIX = 'Error looking up the proxy'
 
 /** Finds a proxy. @throws NO_SIDECAR, NO_GATEWAY, SEVERAL_PROXIES, REQUEST_FAILED */
-export async function findProxy(agent: AgentApi, wanted: Wanted, node: string | undefined): Promise<ProxyService> {
+export async function findProxy(
+  agent: AgentApi,
+  wanted: ProxySelector,
+  node: string | undefined,
+): Promise<ProxyService> {
   if (node !== undefined) return findOnNode(agent, wanted, node)
-  const id = 'id' in wanted ? wanted.id : choose(wanted, Object.entries(await agent.get(DOING, AGENT_SERVICES)))
-  return agent.get(DOING, { path: `/v1/agent/service/${segment(id)}`, kind: ProxyService })
+  const id = 'id' in wanted ? wanted.id : choose(wanted, Object.entries(await agent.get(ERROR_PREFIX, AGENT_SERVICES)))
+  return agent.get(ERROR_PREFIX, { path: `/v1/agent/service/${segment(id)}`, kind: ProxyService })
 }
 
-async function findOnNode(agent: AgentApi, wanted: Wanted, node: string): Promise<ProxyService> {
-  const question: Question<{ Node: { Datacenter: string }; Services: readonly ProxyService[] }> = {
+async function findOnNode(agent: AgentApi, wanted: ProxySelector, node: string): Promise<ProxyService> {
+  const question: ApiResource<{ Node: { Datacenter: string }; Services: readonly ProxyService[] }> = {
     path: `/v1/catalog/node-services/${segment(node)}`,
     kind: struct('NodeServices', { Node: struct('Node', { Datacenter: string }), Services: listOf(ProxyService) }),
   }
-  const { Node, Services } = await agent.get(DOING, question, { 'merge-central-config': true })
+  const { Node, Services } = await agent.get(ERROR_PREFIX, question, { 'merge-central-config': true })
   const id =
     'id' in wanted
       ? wanted.id
@@ -79,7 +83,7 @@ async function findOnNode(agent: AgentApi, wanted: Wanted, node: string): Promis
 }
 
 /** Returns the sidecar ports that expose the application's health checks to the agent. @throws REQUEST_FAILED */
-export async function checkPorts(
+export async function exposedCheckPorts(
   agent: AgentApi,
   { Proxy: { Expose, DestinationServiceID, DestinationServiceName } }: ProxyService,
   node: string | undefined,
@@ -97,7 +101,10 @@ export async function checkPorts(
   )
 }
 
-function choose(wanted: Exclude<Wanted, { id: string }>, registered: readonly (readonly [string, Registered])[]) {
+function choose(
+  wanted: Exclude<ProxySelector, { id: string }>,
+  registered: readonly (readonly [string, Registered])[],
+) {
   const [id, ...others] =
     'sidecarFor' in wanted
       ? sidecarsOf(wanted.sidecarFor, registered)

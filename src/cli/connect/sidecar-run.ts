@@ -1,11 +1,19 @@
 /** `hanse connect proxy -sidecar-for`: runs the sidecar of one service. */
 import { type Logger, Metrics, messageOf, sleep, systemClock, systemRandom } from '#base'
 import type { HttpClient } from '#client'
-import { followRuleset, GRACE_MS, type Grace, leaveAgent, readRuleset, Sidecar, unsupportedSettings } from '#proxy'
+import {
+  fetchSidecarConfig,
+  GRACE_MS,
+  type Grace,
+  leaveAgent,
+  Sidecar,
+  unsupportedSettings,
+  watchSidecarConfig,
+} from '#proxy'
 import { apiClient } from '../api-flags.ts'
 import type { CommandContext } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { DRAIN_MS, logOf, stopped } from './proxy-run.ts'
+import { DEFAULT_DRAIN_TIMEOUT_MS, drainGracefully, proxyLogger } from './proxy-run.ts'
 import { AGENT_SERVICES, sidecarsOf } from './registered-proxy.ts'
 
 const AGENT_RETRY_MS = 1_000
@@ -31,12 +39,12 @@ async function findSidecar(client: HttpClient, serviceId: string, log: Logger, s
 /** Runs the sidecar until it is stopped. @returns the exit status */
 export async function runSidecar(context: CommandContext): Promise<number> {
   const { flags, signal } = context
-  const drainMs = flags.durationMs('drain-timeout') ?? DRAIN_MS
+  const drainMs = flags.durationMs('drain-timeout') ?? DEFAULT_DRAIN_TIMEOUT_MS
   const graceMs: Grace = {
     refused: flags.durationMs('refused-grace') ?? GRACE_MS.refused,
     unreachable: flags.durationMs('unreachable-grace') ?? GRACE_MS.unreachable,
   }
-  const log = logOf(context, 'proxy')
+  const log = proxyLogger(context, 'proxy')
   const client = apiClient(context)
   const dependencies = { client, clock: systemClock, log }
   const sidecar = new Sidecar({ clock: systemClock, random: systemRandom, log, metrics: new Metrics() })
@@ -44,10 +52,10 @@ export async function runSidecar(context: CommandContext): Promise<number> {
   try {
     const proxyId = flags.string('proxy-id') ?? (await findSidecar(client, service ?? '', log, signal))
     if (flags.bool('check')) return await check(proxyId, client, context)
-    await followRuleset(proxyId, sidecar, { ...dependencies, random: systemRandom, graceMs, signal })
+    await watchSidecarConfig(proxyId, sidecar, { ...dependencies, random: systemRandom, graceMs, signal })
     log.info('stopping')
     await leaveAgent(proxyId, dependencies)
-    await stopped(drainMs, (leftMs) => sidecar.drain(leftMs))
+    await drainGracefully(drainMs, (leftMs) => sidecar.drain(leftMs))
   } finally {
     sidecar.close()
     client.close()
@@ -57,7 +65,7 @@ export async function runSidecar(context: CommandContext): Promise<number> {
 
 /** Prints the settings that the built-in sidecar ignores. @returns 1 if there are any */
 async function check(proxyId: string, client: HttpClient, { stdout }: CommandContext): Promise<number> {
-  const unsupported = unsupportedSettings(await readRuleset(proxyId, client))
+  const unsupported = unsupportedSettings(await fetchSidecarConfig(proxyId, client))
   for (const setting of unsupported) stdout.write(`No effect on the built-in sidecar: ${setting}\n`)
   if (unsupported.length === 0) stdout.write('The built-in sidecar supports all configured settings.\n')
   return unsupported.length === 0 ? 0 : 1

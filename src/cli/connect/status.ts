@@ -26,7 +26,7 @@ function rowOf({ Service, ID, Node, DataPlane, Version, Server, Since, Refusals 
   ]
 }
 
-function refusals({ Proxies }: ProxiesReply): readonly string[] {
+function nackLines({ Proxies }: ProxiesReply): readonly string[] {
   return (Proxies ?? []).flatMap(({ ID, Node, Refusals }) =>
     (Refusals ?? []).map(
       ({ Kind, Names, Reason }) =>
@@ -44,7 +44,7 @@ function pretty(found: ProxiesReply): string {
   const silent = (found.Silent ?? []).map(
     ({ Node, Reason }) => `Server ${Node} did not report its connected proxies: ${Reason}`,
   )
-  return [table, refusals(found).join('\n'), silent.join('\n')].filter((block) => block !== '').join('\n\n')
+  return [table, nackLines(found).join('\n'), silent.join('\n')].filter((block) => block !== '').join('\n\n')
 }
 
 export const command: Command = {
@@ -66,7 +66,7 @@ it keeps its previous configuration. The table then shows "refused" instead of "
         format === 'json' ? goJson(PROXIES.kind.toJson(found), { indent: JSON_INDENT }) : visibleText(pretty(found)),
       )
       const isWhole = (found.Silent ?? []).length === 0
-      return isWhole && refusals(found).length === 0 ? 0 : 1
+      return isWhole && nackLines(found).length === 0 ? 0 : 1
     })
   },
 }

@@ -5,7 +5,7 @@ import { type HostPort, parseHostPort } from '#base'
 import { AGENT_SELF, type AgentSelf, clientError, type HttpClientOptions } from '#client'
 import type { XdsServer } from '#xds'
 import type { AgentApi } from '../agent-api.ts'
-import { readCaDirectory, readTextFile, refuseEmptyCa } from '../api-flags.ts'
+import { readCaDirectory, readTextFile, rejectEmptyCa } from '../api-flags.ts'
 import type { CommandContext } from '../command.ts'
 import { cliError } from '../errors.ts'
 
@@ -48,7 +48,7 @@ function grpcRoots({ flags, env }: Pick<CommandContext, 'flags' | 'env'>): strin
   const file = flags.string('grpc-ca-file') ?? (env.CONSUL_GRPC_CACERT || undefined)
   const path = flags.string('grpc-ca-path') ?? (env.CONSUL_GRPC_CAPATH || undefined)
   const roots = file !== undefined ? readTextFile(file) : path !== undefined ? readCaDirectory(path) : undefined
-  refuseEmptyCa(roots, file ?? path)
+  rejectEmptyCa(roots, file ?? path)
   return roots
 }
 

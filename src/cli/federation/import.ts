@@ -27,7 +27,7 @@ const SECRET_MODE = 0o600
 const PUBLIC_MODE = 0o644
 /** `-config-dir` loads files in name order, so settings in files that sort after this one take precedence. */
 const SETTINGS_FILE = 'federation.json'
-const SAID: Readonly<Record<FileOutcome, string>> = { saved: 'Saved', kept: 'Kept', replaced: 'Replaced' }
+const OUTCOME_LABELS: Readonly<Record<FileOutcome, string>> = { saved: 'Saved', kept: 'Kept', replaced: 'Replaced' }
 
 /** @throws SECRET_KEY_INVALID, SECRET_OWN_DATACENTER, and the errors of `parseFederationSecret()` */
 function usableSecret(text: string, source: string, datacenter: string): FederationSecret {
@@ -81,7 +81,7 @@ async function configOf(directory: string): Promise<LoadedConfig['config'] | und
  * Returns a warning if the joining datacenter already has data. Only the server may open its store, so only the server
  * can report which objects would be lost.
  */
-async function ownDataNote(dataDir: string | undefined): Promise<string | undefined> {
+async function existingDataWarning(dataDir: string | undefined): Promise<string | undefined> {
   const { hasServerData } = await import('#agent')
   if (!dataDir || !hasServerData(dataDir)) return undefined
   return `The data directory "${dataDir}" already contains data. The intentions, other config entries, policies and roles created in this datacenter are kept, and replication from the primary does not start until you confirm it. Once the server is running, see \`hanse federation status\``
@@ -133,7 +133,7 @@ certificate expires. Delete the secret afterwards.`,
     const directory = resolve(flags.string('config-dir') ?? datacenter)
     const files = filesOf(secret, datacenter, flags)
     const outcomes = writeFileSet(files, { replace: flags.bool('force') })
-    for (const [index, { path }] of files.entries()) print(`==> ${SAID[outcomes[index] ?? 'saved']} ${path}`)
+    for (const [index, { path }] of files.entries()) print(`==> ${OUTCOME_LABELS[outcomes[index] ?? 'saved']} ${path}`)
     const config = await configOf(directory)
     const dataDir = config?.dataDir
     // If the settings file already existed, the datacenter may already be a secondary whose data is replicated.
@@ -141,7 +141,7 @@ certificate expires. Delete the secret afterwards.`,
     const warnings = [
       await unusedKeyWarning(dataDir, secret.gossipEncryptionKey),
       await unusedTokenWarning(config),
-      isNew ? await ownDataNote(dataDir) : undefined,
+      isNew ? await existingDataWarning(dataDir) : undefined,
     ]
     for (const warning of warnings) if (warning !== undefined) warn(warning)
     return 0

@@ -8,16 +8,16 @@ import { withAgent } from '../agent-api.ts'
 import { CLIENT_FLAGS } from '../api-flags.ts'
 import { columns } from '../columns.ts'
 import type { Command } from '../command.ts'
-import { lengthOf, seconds } from '../lengths.ts'
+import { formatSeconds, humanDuration } from '../lengths.ts'
 import { changesTable, trafficTable } from './history.ts'
 
-const DOING = 'Error querying federation status'
+const ERROR_PREFIX = 'Error querying federation status'
 const JSON_INDENT = '    '
-const NOTHING = '-'
+const EMPTY_CELL = '-'
 /** Leaf certificates are numerous and renew automatically, so the table shows only those that expire first. */
 const MAX_LEAFS_SHOWN = 3
 
-const orNothing = (text: string): string => (text === '' ? NOTHING : text)
+const orNothing = (text: string): string => (text === '' ? EMPTY_CELL : text)
 
 function gossip({ Gossip: { Alive, Failed, Left } }: DatacenterStatus): string {
   const parts = [`${Alive} alive`, ...(Failed > 0 ? [`${Failed} failed`] : []), ...(Left > 0 ? [`${Left} left`] : [])]
@@ -27,14 +27,16 @@ function gossip({ Gossip: { Alive, Failed, Left } }: DatacenterStatus): string {
 function rpc({ RPC, Local }: DatacenterStatus): string {
   if (Local) return 'local'
   if (RPC.OK) return 'ok'
-  return RPC.LastSuccessSeconds === null ? 'never worked' : `failing, worked ${seconds(RPC.LastSuccessSeconds)} ago`
+  return RPC.LastSuccessSeconds === null
+    ? 'never worked'
+    : `failing, worked ${formatSeconds(RPC.LastSuccessSeconds)} ago`
 }
 
 function replication({ Replication }: DatacenterStatus): string {
   const types = Object.values(Replication ?? {})
-  if (types.length === 0) return NOTHING
+  if (types.length === 0) return EMPTY_CELL
   const lag = Math.max(...types.map(({ LagSeconds }) => LagSeconds))
-  if (lag > 0) return `${seconds(lag)} behind`
+  if (lag > 0) return `${formatSeconds(lag)} behind`
   return types.every(({ Running }) => Running) ? 'ok' : 'stopped'
 }
 
@@ -74,18 +76,18 @@ function replications({ Datacenters }: FederationStatus): string {
       Running ? 'running' : 'stopped',
       String(Index),
       orNothing(LastSuccess),
-      seconds(LagSeconds),
+      formatSeconds(LagSeconds),
       // Hide an error that a later replication round has resolved.
-      Running && LagSeconds === 0 ? NOTHING : orNothing(LastError),
+      Running && LagSeconds === 0 ? EMPTY_CELL : orNothing(LastError),
     ]),
   )
   if (rows.length === 0) return ''
   return columns([['Replicated From', 'Type', 'State', 'Index', 'Last Success', 'Behind', 'Last Error'], ...rows])
 }
 
-function endsIn({ RemainingSeconds, State }: CertificateStatus): string {
-  if (State === 'expired') return `expired ${lengthOf(-RemainingSeconds)} ago`
-  return `${lengthOf(RemainingSeconds)}${State === 'soon' ? ' (soon)' : ''}`
+function expiryText({ RemainingSeconds, State }: CertificateStatus): string {
+  if (State === 'expired') return `expired ${humanDuration(-RemainingSeconds)} ago`
+  return `${humanDuration(RemainingSeconds)}${State === 'soon' ? ' (soon)' : ''}`
 }
 
 function certificates({ Certificates }: FederationStatus): string {
@@ -95,7 +97,7 @@ function certificates({ Certificates }: FederationStatus): string {
   const rows = shown.map((each) => [
     `${each.Kind}${each.Active ? '' : ' (not active)'}`,
     orNothing(each.Name),
-    endsIn(each),
+    expiryText(each),
     orNothing(each.NotAfter),
   ])
   const table = columns([['Certificate', 'Name', 'Ends In', 'Ends'], ...rows])
@@ -155,7 +157,7 @@ As seen by ${status.Node} in ${status.Datacenter}`
   return blocks.filter((block) => block !== '').join('\n\n')
 }
 
-function isSound(status: FederationStatus): boolean {
+function isHealthy(status: FederationStatus): boolean {
   return problemsOf(status).length === 0 && status.Datacenters.every(({ State }) => State === 'ok')
 }
 
@@ -172,9 +174,9 @@ a datacenter is degraded or unreachable, or if there is any problem.`,
     const { flags, print } = context
     const format = flags.choice('format', ['pretty', 'json'])
     return withAgent(context, async (agent) => {
-      const status = await agent.get(DOING, FEDERATION_STATUS)
+      const status = await agent.get(ERROR_PREFIX, FEDERATION_STATUS)
       print(format === 'json' ? goJson(FEDERATION_STATUS.kind.toJson(status), { indent: JSON_INDENT }) : pretty(status))
-      return isSound(status) ? 0 : 1
+      return isHealthy(status) ? 0 : 1
     })
   },
 }

@@ -5,9 +5,9 @@ import { IntentionCheckResponse } from '#codec'
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
-import { callQuery, requireCallerDatacenters } from './names.ts'
+import { callQuery, requireSourceDatacenterSupport } from './names.ts'
 
-const DOING = 'Error checking the connection'
+const ERROR_PREFIX = 'Error checking the connection'
 const CHECK = { path: '/v1/connect/intentions/check', kind: IntentionCheckResponse } as const
 
 export const command: Command = {
@@ -27,8 +27,8 @@ export const command: Command = {
     const query = callQuery(context)
     return withAgent(context, async (agent) => {
       const datacenter = context.flags.string('source-datacenter')
-      if (datacenter) await requireCallerDatacenters(agent, DOING, datacenter)
-      const { Allowed } = await agent.get(DOING, CHECK, query)
+      if (datacenter) await requireSourceDatacenterSupport(agent, ERROR_PREFIX, datacenter)
+      const { Allowed } = await agent.get(ERROR_PREFIX, CHECK, query)
       context.print(Allowed ? 'Allowed' : 'Denied')
       return Allowed ? 0 : 1
     })

@@ -8,8 +8,14 @@ import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, Flags } from '../command.ts'
 import { readEntryText } from '../entry-text.ts'
 import { cliError } from '../errors.ts'
-import { inPrimary } from '../overwrite.ts'
-import { EXACT_PATH, inWords, requireCallerDatacenters, SOURCE_DATACENTER, sourceAndDestination } from './names.ts'
+import { primaryReadQuery } from '../overwrite.ts'
+import {
+  EXACT_PATH,
+  formatIntention,
+  requireSourceDatacenterSupport,
+  SOURCE_DATACENTER,
+  sourceAndDestination,
+} from './names.ts'
 
 /** @throws ARGUMENTS if both -allow and -deny are set */
 function actionOf(flags: Flags): string {
@@ -69,7 +75,7 @@ async function replace(agent: AgentApi, doing: string, intention: Intention): Pr
   const known = await agent.get(
     `${doing}: failed to look up the intention to replace`,
     INTENTIONS,
-    await inPrimary(agent),
+    await primaryReadQuery(agent),
   )
   const old = known.find(
     (each) =>
@@ -108,12 +114,12 @@ export const command: Command = {
     const intentions = await intentionsOf(context)
     return withAgent(context, async (agent) => {
       for (const intention of intentions) {
-        const doing = `Error creating intention "${inWords(intention)}"`
+        const doing = `Error creating intention "${formatIntention(intention)}"`
         const { SourceDatacenter } = intention
-        if (SourceDatacenter !== '') await requireCallerDatacenters(agent, doing, SourceDatacenter)
+        if (SourceDatacenter !== '') await requireSourceDatacenterSupport(agent, doing, SourceDatacenter)
         const replaced = flags.bool('replace') && (await replace(agent, doing, intention))
         if (!replaced) await agent.send(doing, 'POST', INTENTIONS.path, { body: bodyOf(intention) })
-        print(`Created: ${inWords(intention)}`)
+        print(`Created: ${formatIntention(intention)}`)
       }
       return 0
     })

@@ -4,9 +4,9 @@
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
-import { findIntention, intentionPlace, SOURCE_DATACENTER } from './names.ts'
+import { findIntention, intentionLocation, SOURCE_DATACENTER } from './names.ts'
 
-const DOING = 'Error deleting the intention'
+const ERROR_PREFIX = 'Error deleting the intention'
 
 export const command: Command = {
   name: 'intention delete',
@@ -15,11 +15,11 @@ export const command: Command = {
   args: [1, 2],
   flags: { ...API_FLAGS, ...SOURCE_DATACENTER },
   run(context) {
-    const { path, query } = intentionPlace(context)
+    const { path, query } = intentionLocation(context)
     return withAgent(context, async (agent) => {
       // An agent without support for this flag would delete the intention that applies to all source datacenters.
-      if (context.flags.has('source-datacenter')) await findIntention(agent, DOING, context)
-      await agent.send(DOING, 'DELETE', path, { query })
+      if (context.flags.has('source-datacenter')) await findIntention(agent, ERROR_PREFIX, context)
+      await agent.send(ERROR_PREFIX, 'DELETE', path, { query })
       context.print('Intention deleted.')
       return 0
     })

@@ -8,14 +8,14 @@ import { columns } from '../columns.ts'
 import type { Command } from '../command.ts'
 import { decisionOf } from './names.ts'
 
-const DOING = 'Failed to retrieve the intentions list'
+const ERROR_PREFIX = 'Failed to retrieve the intentions list'
 
 export const command: Command = {
   name: 'intention list',
   flags: API_FLAGS,
   run(context) {
     return withAgent(context, async (agent) => {
-      const intentions = await agent.get(DOING, INTENTIONS)
+      const intentions = await agent.get(ERROR_PREFIX, INTENTIONS)
       if (intentions.length === 0) {
         context.warn('There are no intentions.')
         return 0

@@ -7,7 +7,7 @@ import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { inWords } from './names.ts'
+import { formatIntention } from './names.ts'
 
 const MATCHES = { path: '/v1/connect/intentions/match', kind: mapOf(listOf(Intention)) } as const
 
@@ -29,7 +29,7 @@ export const command: Command = {
     const query = { by: flags.bool('source') ? 'source' : 'destination', name }
     return withAgent(context, async (agent) => {
       const matches = await agent.get('Error matching the connection', MATCHES, query)
-      for (const intention of matches[name] ?? []) print(inWords(intention))
+      for (const intention of matches[name] ?? []) print(formatIntention(intention))
       return 0
     })
   },

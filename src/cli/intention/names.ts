@@ -31,7 +31,11 @@ export const SOURCE_DATACENTER = {
  * Verifies that the agent supports SourceDatacenter. Consul and earlier Hanse releases may ignore the field and apply
  * the request to callers from all datacenters.
  */
-export async function requireCallerDatacenters(agent: AgentApi, doing: string, datacenter: string): Promise<void> {
+export async function requireSourceDatacenterSupport(
+  agent: AgentApi,
+  doing: string,
+  datacenter: string,
+): Promise<void> {
   const filter = `SourceDatacenter == ${JSON.stringify(datacenter.toLowerCase())}`
   await agent.get(`${doing}: failed to verify that the agent supports source datacenters`, INTENTIONS, { filter })
 }
@@ -48,7 +52,7 @@ export function callQuery({ args, flags }: Named): Query {
  * Returns the API path and query of the intention identified by an ID, or by a source and destination. @throws
  * ARGUMENTS
  */
-export function intentionPlace({ args, flags }: Named): { readonly path: string; readonly query: Query } {
+export function intentionLocation({ args, flags }: Named): { readonly path: string; readonly query: Query } {
   const [id = ''] = args
   if (args.length === 1 && UUID.test(id)) return { path: `/v1/connect/intentions/${id.toLowerCase()}`, query: {} }
   if (args.length === 1) {
@@ -61,7 +65,7 @@ export function intentionPlace({ args, flags }: Named): { readonly path: string;
 
 /** Reads the intention that the arguments identify. @throws REQUEST_FAILED, also if it does not exist */
 export async function findIntention(agent: AgentApi, doing: string, named: Named): Promise<Intention> {
-  const { path, query } = intentionPlace(named)
+  const { path, query } = intentionLocation(named)
   const found = await agent.get(doing, { path, kind: MaybeIntention }, query)
   if (found === null) throw cliError('REQUEST_FAILED', { doing, reason: 'the response is not an intention', hint: '' })
   const asked = query['source-datacenter']
@@ -78,7 +82,7 @@ export function decisionOf({ Action, Permissions }: Pick<Intention, 'Action' | '
 }
 
 /** Formats an intention as "web => db (allow)" or "web of dc2 => db (allow)". */
-export function inWords(
+export function formatIntention(
   intention: Pick<Intention, 'SourceName' | 'SourceDatacenter' | 'DestinationName' | 'Action' | 'Permissions'>,
 ): string {
   const { SourceName, SourceDatacenter, DestinationName } = intention

@@ -3,7 +3,7 @@
  */
 import { systemClock } from '#base'
 import type { Command } from '../command.ts'
-import { CLUSTER_FLAGS, clusterTools, report } from '../k8s-flags.ts'
+import { CLUSTER_FLAGS, clusterTools, printFindings } from '../k8s-flags.ts'
 
 export const command: Command = {
   name: 'k8s check',
@@ -20,6 +20,6 @@ Suggests a fix for each problem.`,
     const tools = await clusterTools(context)
     const options = { pods: true }
     const findings = await clusterStatus(tools, context.flags.string('release'), systemClock.wallMs(), options)
-    return report(findings, context.print)
+    return printFindings(findings, context.print)
   },
 }

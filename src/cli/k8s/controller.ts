@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { LogSink, messageOf, outliveFailures, parseLogLevel, systemClock, systemRandom } from '#base'
+import { LogSink, messageOf, parseLogLevel, surviveUncaughtErrors, systemClock, systemRandom } from '#base'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { logOutput } from '../log-output.ts'
@@ -35,7 +35,7 @@ With several replicas, one is elected leader and the others stand by. The Helm c
     const { inClusterApi, readSettings, runController, SERVICE_ACCOUNT_FOLDER } = await import('#kubernetes')
     const settings = readSettings(required('config-file'))
     const log = new LogSink({ level, json: settings.logJson, write: logOutput(stdout) }).logger('controller')
-    outliveFailures((what, thrown) => log.error(what, { error: messageOf(thrown) }), { holdsData: true })
+    surviveUncaughtErrors((what, thrown) => log.error(what, { error: messageOf(thrown) }), { holdsData: true })
     const api = inClusterApi()
     const options = {
       settings,

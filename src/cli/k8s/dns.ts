@@ -11,7 +11,7 @@ take a minute to load the change, and serves stale answers only while no server 
 already handles the domain, or if NodeLocal DNSCache does not pass the queries to CoreDNS. \`hanse k8s uninstall\` reverts the change.`,
   flags: CLUSTER_FLAGS,
   async run(context) {
-    const { forwardNames } = await import('#kubernetes')
+    const { configureClusterDns: forwardNames } = await import('#kubernetes')
     const tools = await clusterTools(context)
     const { domain, address } = await forwardNames(context.flags.string('release'), tools)
     context.print(`Cluster DNS of ${tools.name} now forwards to ${address} for the domain "${domain}"`)

@@ -4,7 +4,7 @@
 import { systemClock, systemRandom } from '#base'
 import type { Command, CommandContext } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { CHART, CLUSTER_FLAGS, clusterTools } from '../k8s-flags.ts'
+import { BUNDLED_CHART_PATH, CLUSTER_FLAGS, clusterTools } from '../k8s-flags.ts'
 
 const { namespace, release } = CLUSTER_FLAGS
 
@@ -49,7 +49,7 @@ by the values files and \`-set\` flags. A datacenter that becomes a secondary ad
       primary: await sideOf(context, 'primary', 'dc1'),
       secondary: await sideOf(context, 'secondary', 'dc2'),
       release: flags.string('release') ?? 'consul',
-      chart: flags.string('chart') ?? CHART,
+      chart: flags.string('chart') ?? BUNDLED_CHART_PATH,
     }
     await federate(options, { clock: systemClock, random: systemRandom, signal, print })
     return 0

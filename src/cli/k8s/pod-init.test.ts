@@ -68,7 +68,10 @@ test('each service of a pod gets the token of its own account, and is waited for
   ]
   const ended = run(words, { env: {}, stdin: Readable.from([]), stdout, stderr, signal: context.signal })
   const [said] = await once(stderr, 'data')
-  assert.match(String(said), /no ACL token that is authorized for its service "shop-back": .*create a Secret "shop-back"/)
+  assert.match(
+    String(said),
+    /no ACL token that is authorized for its service "shop-back": .*create a Secret "shop-back"/,
+  )
   stderr.resume()
   writeFileSync(file('service-1'), tokenOf('shop-back'))
   assert.equal(await ended, 0)

@@ -9,7 +9,7 @@ import { existsSync, readdirSync } from 'node:fs'
 import { isIPv6 } from 'node:net'
 import { join } from 'node:path'
 import { Backoff, formatHostPort, HanseError, type HostPort, messageOf, systemClock, systemRandom } from '#base'
-import { HttpClient, type HttpClientOptions, listOf, type Question, segment, valuesOf } from '#client'
+import { type ApiResource, HttpClient, type HttpClientOptions, listOf, segment, watchValues } from '#client'
 import { int, map, string, struct } from '#codec'
 import { AgentApi } from '../agent-api.ts'
 import type { Command, CommandContext } from '../command.ts'
@@ -18,7 +18,7 @@ import { findProxy } from '../connect/registered-proxy.ts'
 import { cliError } from '../errors.ts'
 import { writeFileSet } from '../file-set.ts'
 import { PodLogins } from './pod-logins.ts'
-import { isLedToProxy } from './pod-redirection.ts'
+import { isRedirectedToProxy } from './pod-redirection.ts'
 
 /**
  * Backoff for retries. The pod cannot start without the servers, so it waits for as long as they are starting or being
@@ -31,14 +31,14 @@ const FILE_MODE = 0o440
 const READY_PORT = 20_600
 const ADMIN_PORT = 19_000
 
-interface Registered {
+interface RegisteredProxy {
   readonly ID: string
   readonly Kind: string
   readonly Address: string
   readonly Port: number
   readonly Proxy: { readonly DestinationServiceName: string }
 }
-const servicesOf = (node: string): Question<{ readonly Services: readonly Registered[] }> => ({
+const servicesOf = (node: string): ApiResource<{ readonly Services: readonly RegisteredProxy[] }> => ({
   path: `/v1/catalog/node-services/${segment(node)}`,
   kind: struct('NodeServices', {
     Services: listOf(
@@ -113,19 +113,19 @@ Envoy, and redirects the pod's traffic to Envoy. The admission webhook adds it t
     const pod = required(context, 'pod')
     const logins = loginsOf(context, http, pod)
     required(context, 'grpc-addr')
-    if (await isPrepared(context, folder, address)) {
+    if (await isInitialized(context, folder, address)) {
       context.print('The pod is already initialized')
       return 0
     }
-    const token = await persistently(context, () => logins.own())
+    const token = await retryUntilSuccess(context, () => logins.own())
     const client = new HttpClient(withToken(http, token))
     try {
-      const proxies = await persistently(context, () => registered(client, node, pod, context))
+      const proxies = await retryUntilSuccess(context, () => waitForProxies(client, node, pod, context))
       for (const [index, proxy] of proxies.entries()) {
         const service = proxy.Proxy.DestinationServiceName
-        const proxyToken = flags.bool('gateway') ? token : await persistently(context, () => logins.of(service))
+        const proxyToken = flags.bool('gateway') ? token : await retryUntilSuccess(context, () => logins.of(service))
         // Retry, because a failed init container would fail a Job permanently.
-        const bootstrap = await persistently(context, () =>
+        const bootstrap = await retryUntilSuccess(context, () =>
           fetchBootstrap(context, withToken(http, proxyToken), { proxy, node, index }),
         )
         const name = proxies.length === 1 ? 'envoy-bootstrap' : `envoy-bootstrap-${service}`
@@ -134,7 +134,7 @@ Envoy, and redirects the pod's traffic to Envoy. The admission webhook adds it t
       const redirector = flags.string('redirector')
       if (redirector !== undefined) {
         const at = formatHostPort(redirector, flags.number('redirector-port') ?? 0)
-        await persistently(context, () => askRedirector(at, pod, signal))
+        await retryUntilSuccess(context, () => requestRedirection(at, pod, signal))
       } else if (flags.has('proxy-uid')) {
         await redirectToProxy(context, new AgentApi(client, signal), proxies[0]?.ID ?? '', node)
       }
@@ -160,7 +160,7 @@ const withToken = (http: HttpClientOptions, token: string): HttpClientOptions =>
 async function fetchBootstrap(
   context: CommandContext,
   http: HttpClientOptions,
-  { proxy, node, index }: { readonly proxy: Registered; readonly node: string; readonly index: number },
+  { proxy, node, index }: { readonly proxy: RegisteredProxy; readonly node: string; readonly index: number },
 ): Promise<string> {
   const { flags, signal } = context
   // Imported on demand, so that `hanse -help` does not load the xDS code.
@@ -195,7 +195,7 @@ function write(path: string, text: string): void {
  * run could not repeat any step then: its requests would be redirected to Envoy, which starts only after this container
  * exits.
  */
-async function isPrepared(context: CommandContext, folder: string, address: string): Promise<boolean> {
+async function isInitialized(context: CommandContext, folder: string, address: string): Promise<boolean> {
   const { flags, signal } = context
   const redirector = flags.string('redirector')
   if (redirector === undefined && !flags.has('proxy-uid')) return false
@@ -208,12 +208,12 @@ async function isPrepared(context: CommandContext, folder: string, address: stri
   }
   // Probe both addresses, because the pod may exclude either from redirection.
   if (redirector !== undefined) called.push({ host: redirector, port: flags.number('redirector-port') ?? 0 })
-  for (const each of called) if (await persistently(context, () => isLedToProxy(each, signal))) return true
+  for (const each of called) if (await retryUntilSuccess(context, () => isRedirectedToProxy(each, signal))) return true
   return false
 }
 
 /** Asks the node's redirector to install this pod's redirection rules. @throws if the request fails */
-async function askRedirector(address: string, pod: string, signal: AbortSignal): Promise<void> {
+async function requestRedirection(address: string, pod: string, signal: AbortSignal): Promise<void> {
   const client = new HttpClient({ address, signal })
   try {
     await client.expect('POST', '/redirect', { query: { pod } })
@@ -226,7 +226,7 @@ async function askRedirector(address: string, pod: string, signal: AbortSignal):
  * Retries `work` with backoff until it succeeds, and logs the error whenever it changes. @throws the signal's abort
  * reason
  */
-async function persistently<T>({ signal, warn }: CommandContext, work: () => Promise<T>): Promise<T> {
+async function retryUntilSuccess<T>({ signal, warn }: CommandContext, work: () => Promise<T>): Promise<T> {
   const backoff = new Backoff(RETRY, { clock: systemClock, random: systemRandom })
   for (let last = ''; ; ) {
     try {
@@ -263,12 +263,12 @@ function loginsOf({ flags }: CommandContext, client: HttpClientOptions, pod: str
  * Waits until the controller has registered all of the pod's proxies, and returns them in the order of the pod's
  * services.
  */
-async function registered(
+async function waitForProxies(
   client: HttpClient,
   node: string,
   pod: string,
   { flags, signal }: CommandContext,
-): Promise<readonly Registered[]> {
+): Promise<readonly RegisteredProxy[]> {
   const [namespace = '', name = ''] = pod.split('/')
   const uid = flags.string('pod-uid')
   // Match the UID too, to ignore stale registrations of an earlier pod with the same name.
@@ -279,7 +279,7 @@ async function registered(
     ...(uid === undefined ? [] : [`Meta["pod-uid"] == "${uid}"`]),
   ]
   const filter = flags.bool('gateway') ? `ID == "${name}"` : own.join(' and ')
-  const answers = valuesOf(client, servicesOf(node), { query: { filter } }, { clock: systemClock, signal })
+  const answers = watchValues(client, servicesOf(node), { query: { filter } }, { clock: systemClock, signal })
   for await (const { Services } of answers) {
     // Proxy ports are assigned in service order, and the sidecar containers expect their readiness and admin ports in
     // the same order.

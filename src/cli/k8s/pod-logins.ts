@@ -5,11 +5,11 @@
  * the token of the pod's own ServiceAccount. Tokens for additional services come from Secrets that the user creates.
  */
 import { existsSync, readFileSync } from 'node:fs'
-import { HttpClient, type HttpClientOptions, LOGIN, listOf, type Question } from '#client'
+import { type ApiResource, HttpClient, type HttpClientOptions, LOGIN, listOf } from '#client'
 import { bool, struct } from '#codec'
 import { cliError } from '../errors.ts'
 
-const AUTHORIZE: Question<readonly { readonly Allow: boolean }[]> = {
+const AUTHORIZE: ApiResource<readonly { readonly Allow: boolean }[]> = {
   path: '/v1/internal/acl/authorize',
   kind: listOf(struct('Verdict', { Allow: bool })),
 }
@@ -52,7 +52,7 @@ export class PodLogins {
     const other = fileByService.get(service)
     const token = await this.#login(other !== undefined && existsSync(other) ? other : file)
     const body = [{ Resource: 'service', Segment: service, Access: 'write' }]
-    const [verdict] = await this.#asking(async (client) =>
+    const [verdict] = await this.#withClient(async (client) =>
       client.decode(AUTHORIZE, await client.expect('POST', AUTHORIZE.path, { body, token })),
     )
     if (verdict?.Allow !== true) throw cliError('SERVICE_NOT_OF_POD', { service })
@@ -66,14 +66,14 @@ export class PodLogins {
     const known = this.#tokens.get(BearerToken)
     if (known !== undefined) return known
     const body = { AuthMethod: method, BearerToken, Meta: meta }
-    const { SecretID } = await this.#asking(async (client) =>
+    const { SecretID } = await this.#withClient(async (client) =>
       client.decode(LOGIN, await client.expect('POST', LOGIN.path, { body })),
     )
     this.#tokens.set(BearerToken, SecretID)
     return SecretID
   }
 
-  async #asking<T>(ask: (client: HttpClient) => Promise<T>): Promise<T> {
+  async #withClient<T>(ask: (client: HttpClient) => Promise<T>): Promise<T> {
     const client = new HttpClient(this.#options.client)
     try {
       return await ask(client)

@@ -9,11 +9,11 @@ import { connect, createServer, type Socket } from 'node:net'
 import { type HostPort, sleep, systemClock } from '#base'
 import { OUTBOUND_PORT } from '../connect/redirect-traffic.ts'
 
-const CONNECT_MS = 5_000
+const CONNECT_TIMEOUT_MS = 5_000
 /**
  * Time allowed for the accept event. A redirected connection is already in the listen backlog when connect() completes.
  */
-const ACCEPT_MS = 100
+const ACCEPT_DELAY_MS = 100
 
 /**
  * Listens on the proxy's outbound port, connects to `called`, and checks whether the connection arrives at that
@@ -21,29 +21,29 @@ const ACCEPT_MS = 100
  *
  * @throws if the connection fails, which leaves the result unknown
  */
-export async function isLedToProxy(called: HostPort, signal: AbortSignal): Promise<boolean> {
+export async function isRedirectedToProxy(called: HostPort, signal: AbortSignal): Promise<boolean> {
   // IPv4 is always redirected. IPv6 is redirected only if the pod opts in.
   const addresses = await lookup(called.host, { all: true, order: 'ipv4first', hints: ADDRCONFIG })
   const { address: host = called.host, family } = addresses[0] ?? {}
   const outbound = { host: family === 6 ? '::1' : '127.0.0.1', port: OUTBOUND_PORT }
   const arrived: Socket[] = []
-  const standIn = createServer((socket) => arrived.push(socket.on('error', () => socket.destroy())))
+  const listener = createServer((socket) => arrived.push(socket.on('error', () => socket.destroy())))
   try {
-    await once(standIn.listen(outbound), 'listening')
+    await once(listener.listen(outbound), 'listening')
   } catch {
     // The port is in use, so the proxy is running and forwards connections.
     return false
   }
   const call = connect({ host, port: called.port }).on('error', () => call.destroy())
   try {
-    await once(call, 'connect', { signal: AbortSignal.any([signal, AbortSignal.timeout(CONNECT_MS)]) })
+    await once(call, 'connect', { signal: AbortSignal.any([signal, AbortSignal.timeout(CONNECT_TIMEOUT_MS)]) })
     const { localPort } = call
-    await sleep(systemClock, ACCEPT_MS, signal)
+    await sleep(systemClock, ACCEPT_DELAY_MS, signal)
     // Compare source ports. Mistaking another process's connection for the probe would start the pod without
     // redirection rules.
     return arrived.some(({ remotePort }) => remotePort === localPort)
   } finally {
     for (const socket of [call, ...arrived]) socket.destroy()
-    await once(standIn.close(), 'close')
+    await once(listener.close(), 'close')
   }
 }

@@ -3,7 +3,7 @@
  */
 import { systemClock } from '#base'
 import type { Command } from '../command.ts'
-import { CHART, CLUSTER_FLAGS, clusterTools, report } from '../k8s-flags.ts'
+import { BUNDLED_CHART_PATH, CLUSTER_FLAGS, clusterTools, printFindings } from '../k8s-flags.ts'
 
 export const command: Command = {
   name: 'k8s preflight',
@@ -21,10 +21,10 @@ encryption. Makes no changes. Exits with status 1 if it finds a problem.`,
     const { preflight } = await import('#kubernetes')
     const options = {
       release: flags.string('release') ?? 'consul',
-      chart: flags.string('chart') ?? CHART,
+      chart: flags.string('chart') ?? BUNDLED_CHART_PATH,
       valuesFiles: flags.list('f'),
     }
     const dependencies = { tools: await clusterTools(context), clock: systemClock }
-    return report(await preflight(options, dependencies, flags.bool('offline')), print)
+    return printFindings(await preflight(options, dependencies, flags.bool('offline')), print)
   },
 }

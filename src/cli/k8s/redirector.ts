@@ -2,7 +2,7 @@
  * `hanse k8s redirector`: a node agent that redirects pod traffic to sidecars, for clusters in which pods lack the
  * privileges to do so.
  */
-import { LogSink, messageOf, outliveFailures, parseLogLevel } from '#base'
+import { LogSink, messageOf, parseLogLevel, surviveUncaughtErrors } from '#base'
 import { type Command, parseFlags } from '../command.ts'
 import { command as redirectTraffic } from '../connect/redirect-traffic.ts'
 import { cliError } from '../errors.ts'
@@ -31,7 +31,7 @@ export const command: Command = {
     const level = parseLogLevel(flags.string('log-level') ?? 'info') ?? 'info'
     const { inClusterApi, podNetwork, runRedirector } = await import('#kubernetes')
     const log = new LogSink({ level, json: false, write: logOutput(stdout) }).logger('redirector')
-    outliveFailures((what, thrown) => log.error(what, { error: messageOf(thrown) }), { holdsData: false })
+    surviveUncaughtErrors((what, thrown) => log.error(what, { error: messageOf(thrown) }), { holdsData: false })
     const redirect = (namespace: string, words: readonly string[]) => {
       const parsed = parseFlags([`-netns=${namespace}`, ...words], redirectTraffic.flags, redirectTraffic)
       return redirectTraffic.run({ ...context, ...parsed, print: () => {} })

@@ -3,7 +3,7 @@
  */
 import { systemClock } from '#base'
 import type { Command } from '../command.ts'
-import { CLUSTER_FLAGS, clusterTools, report } from '../k8s-flags.ts'
+import { CLUSTER_FLAGS, clusterTools, printFindings } from '../k8s-flags.ts'
 
 export const command: Command = {
   name: 'k8s status',
@@ -17,6 +17,6 @@ federation problems reported by the servers, each with a suggested fix. Exits wi
     const { clusterStatus } = await import('#kubernetes')
     const tools = await clusterTools(context)
     const findings = await clusterStatus(tools, context.flags.string('release'), systemClock.wallMs())
-    return report(findings, context.print)
+    return printFindings(findings, context.print)
   },
 }

@@ -26,7 +26,7 @@ export const command: Command = {
   async run(context) {
     const { flags, args, print } = context
     const [pod = '', service = ''] = args
-    const { followPodCall } = await import('#kubernetes')
+    const { troubleshootPodCall: followPodCall } = await import('#kubernetes')
     const call = { pod, service, datacenter: flags.string('datacenter'), release: flags.string('release') }
     const answer = await followPodCall(call, await clusterTools(context))
     const found = CALL_DIAGNOSIS.kind.fromJson(JSON.parse(answer), '', { unknownKeys: 'skip' })

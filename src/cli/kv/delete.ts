@@ -5,7 +5,7 @@ import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { keyOf, kvPath, wasDone } from './entries.ts'
+import { keyOf, kvPath, wasApplied } from './entries.ts'
 
 export const command: Command = {
   name: 'kv delete',
@@ -34,7 +34,7 @@ export const command: Command = {
     }
     return withAgent(context, async (agent) => {
       const doing = recurse ? `Error! Did not delete prefix ${key}` : `Error deleting key ${key}`
-      const met = wasDone(await agent.send(doing, 'DELETE', kvPath(key), { query: { recurse, cas } }))
+      const met = wasApplied(await agent.send(doing, 'DELETE', kvPath(key), { query: { recurse, cas } }))
       if (met) print(recurse ? `Success! Deleted keys with prefix: ${key}` : `Success! Deleted key: ${key}`)
       else warn(`Error! Did not delete key ${key}: CAS failed`)
       return met ? 0 : 1

@@ -1,11 +1,11 @@
 /**
  * Helpers shared by the `hanse kv` commands: key paths, reading entries, and the result of a conditional write.
  */
-import { type ApiAnswer, listOf, type Query, type Question, segment } from '#client'
+import { type ApiResource, type ClientResponse, listOf, type Query, segment } from '#client'
 import { DirEntry } from '#codec'
 import type { AgentApi } from '../agent-api.ts'
 
-export const KV_DOING = 'Error querying Consul agent'
+export const KV_ERROR_PREFIX = 'Error querying Consul agent'
 
 /** Strips a leading slash, which users often type but keys never have. */
 export function keyOf(word: string): string {
@@ -20,14 +20,14 @@ export function kvPath(key: string): string {
 const Entries = listOf(DirEntry)
 
 /** Builds the request for a key's entry, or, with `recurse`, for all entries with that prefix. */
-export const entriesAt = (key: string): Question<readonly DirEntry[]> => ({ path: kvPath(key), kind: Entries })
+export const entriesAt = (key: string): ApiResource<readonly DirEntry[]> => ({ path: kvPath(key), kind: Entries })
 
 /** Reads a key's entry or all entries with a prefix. Returns an empty list if none exist. @throws REQUEST_FAILED */
 export async function findEntries(agent: AgentApi, key: string, query: Query): Promise<readonly DirEntry[]> {
-  return (await agent.find(KV_DOING, entriesAt(key), query)) ?? []
+  return (await agent.find(KV_ERROR_PREFIX, entriesAt(key), query)) ?? []
 }
 
 /** Whether a conditional write succeeded. The response body is `true` or `false`. */
-export function wasDone(answer: ApiAnswer): boolean {
+export function wasApplied(answer: ClientResponse): boolean {
   return answer.body.toString('utf8').trim() === 'true'
 }

@@ -7,7 +7,7 @@ import { type AgentApi, withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import { columns } from '../columns.ts'
 import type { Command, CommandContext } from '../command.ts'
-import { findEntries, KV_DOING, keyOf, kvPath } from './entries.ts'
+import { findEntries, KV_ERROR_PREFIX, keyOf, kvPath } from './entries.ts'
 
 const DETAIL_GUTTER = 6
 const Keys = listOf(string)
@@ -15,7 +15,7 @@ const NO_BYTES = Buffer.alloc(0)
 const NEWLINE = Buffer.of(10)
 
 async function printKeys(agent: AgentApi, key: string, query: Query, context: CommandContext): Promise<number> {
-  const keys = await agent.find(KV_DOING, { path: kvPath(key), kind: Keys }, query)
+  const keys = await agent.find(KV_ERROR_PREFIX, { path: kvPath(key), kind: Keys }, query)
   for (const each of keys ?? []) context.print(each)
   return 0
 }

@@ -7,9 +7,9 @@ import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { readInput } from '../input.ts'
-import { kvPath, wasDone } from './entries.ts'
+import { kvPath, wasApplied } from './entries.ts'
 
-const DOING = 'Error! Failed writing data'
+const ERROR_PREFIX = 'Error! Failed writing data'
 const BASE64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/
 const MAX_UINT64 = 2n ** 64n
 
@@ -97,12 +97,12 @@ export const command: Command = {
     const { flags, args, print, warn } = context
     const key = args[0] ?? ''
     const reason = key === '' ? 'the key is empty' : `Invalid key. Key must not begin with a '/': ${key}`
-    if (key === '' || key.startsWith('/')) throw cliError('REQUEST_FAILED', { doing: DOING, reason, hint: '' })
+    if (key === '' || key.startsWith('/')) throw cliError('REQUEST_FAILED', { doing: ERROR_PREFIX, reason, hint: '' })
     const condition = conditionOf(flags, key)
     const query = { ...condition.query, flags: flagsOf(flags) }
     const body = await readValue(context)
     return withAgent(context, async (agent) => {
-      const met = wasDone(await agent.send(DOING, 'PUT', kvPath(key), { query, body }))
+      const met = wasApplied(await agent.send(ERROR_PREFIX, 'PUT', kvPath(key), { query, body }))
       if (met) print(condition.done)
       else warn(condition.refused)
       return met ? 0 : 1

@@ -4,14 +4,14 @@
  */
 import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process'
 import type { Readable, Writable } from 'node:stream'
-import { endWithUs } from '#base'
+import { killGroupOnExit } from '#base'
 import type { CommandIo } from '../command.ts'
 
 /** The time between SIGTERM and SIGKILL. */
 const GRACE_MS = 5_000
 
 /** The child's exit result, with a description such as "exit status 1". */
-export interface Ended {
+export interface ChildExit {
   readonly ok: boolean
   readonly how: string
 }
@@ -25,14 +25,14 @@ export interface ChildOptions {
 export class LockedChild {
   readonly #process: ChildProcess
   readonly #grouped: boolean
-  readonly ended: Promise<Ended>
+  readonly ended: Promise<ChildExit>
 
   /** Never throws. If the child cannot be spawned, `ended` resolves with the error. */
   constructor({ words, shell, passStdin }: ChildOptions, io: CommandIo) {
     const [program = '', ...args] = shell ? [io.env.SHELL || '/bin/sh', '-c', words.join(' ')] : words
     // With -pass-stdin, stay in this process group: a terminal sends input only to the foreground group.
     this.#grouped = !passStdin
-    const stdio: StdioOptions = [passStdin ? ofProcess(io.stdin) : 'ignore', ofProcess(io.stdout), ofProcess(io.stderr)]
+    const stdio: StdioOptions = [passStdin ? stdioFor(io.stdin) : 'ignore', stdioFor(io.stdout), stdioFor(io.stderr)]
     const env = { ...io.env, CONSUL_LOCK_HELD: 'true' }
     this.#process = spawn(program, args, { stdio, env, detached: this.#grouped })
     this.#process.stdout?.pipe(io.stdout, { end: false })
@@ -42,7 +42,7 @@ export class LockedChild {
       // The child closed its input. Its exit status reports any real failure.
     })
     const { pid } = this.#process
-    const isOver = this.#grouped && pid !== undefined ? endWithUs(pid) : undefined
+    const isOver = this.#grouped && pid !== undefined ? killGroupOnExit(pid) : undefined
     this.ended = new Promise((resolve) => {
       this.#process.once('error', (error) => resolve({ ok: false, how: error.message }))
       this.#process.once('close', (code, signal) => {
@@ -72,6 +72,6 @@ export class LockedChild {
 }
 
 /** A stream that has a file descriptor is inherited directly. Any other stream needs a pipe. */
-function ofProcess(stream: Readable | Writable): 'pipe' | (Readable | Writable) {
+function stdioFor(stream: Readable | Writable): 'pipe' | (Readable | Writable) {
   return 'fd' in stream && typeof stream.fd === 'number' ? stream : 'pipe'
 }

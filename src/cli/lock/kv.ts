@@ -3,9 +3,9 @@
  */
 import { setTimeout as pause } from 'node:timers/promises'
 import { Backoff, type BackoffLimits, messageOf, systemClock, systemRandom } from '#base'
-import { type Ask, blockingAnswers, type HttpClient, type Query, segment } from '#client'
+import { blockingResponses, type HttpClient, type Query, type SendQuery, segment } from '#client'
 import { type DirEntry, string, struct } from '#codec'
-import { entriesAt, kvPath, wasDone } from '../kv/entries.ts'
+import { entriesAt, kvPath, wasApplied } from '../kv/entries.ts'
 
 /** Wait time of each blocking query. */
 const WAIT = '15s'
@@ -15,7 +15,7 @@ const CREATE_SESSION = { path: '/v1/session/create', kind: struct('Session', { I
 const NOT_FOUND = 404
 
 /** A key, or a key prefix if `recurse` is set. */
-export interface Watched {
+export interface WatchedKeys {
   readonly key: string
   readonly recurse: boolean
 }
@@ -28,28 +28,28 @@ export class LockKv {
     this.#client = client
   }
 
-  async read({ key, recurse }: Watched): Promise<readonly DirEntry[]> {
+  async read({ key, recurse }: WatchedKeys): Promise<readonly DirEntry[]> {
     return (await this.#client.find(entriesAt(key), { query: { recurse, consistent: true } })) ?? []
   }
 
   /** Yields the current entries, and again after each change (blocking queries). */
-  async *follow({ key, recurse }: Watched, signal: AbortSignal): AsyncGenerator<readonly DirEntry[]> {
-    const ask: Ask = (path, query) => this.#client.ask(path, { query, signal })
+  async *watch({ key, recurse }: WatchedKeys, signal: AbortSignal): AsyncGenerator<readonly DirEntry[]> {
+    const ask: SendQuery = (path, query) => this.#client.getAllowingNotFound(path, { query, signal })
     const question = entriesAt(key)
     const followed = { path: question.path, query: { recurse, consistent: true }, wait: WAIT }
-    for await (const { answer } of blockingAnswers(followed, { ask, clock: systemClock, signal })) {
-      yield this.#client.found(question, answer) ?? []
+    for await (const { response: answer } of blockingResponses(followed, { ask, clock: systemClock, signal })) {
+      yield this.#client.decodeIfFound(question, answer) ?? []
     }
   }
 
   /** @returns whether the query's condition (cas, acquire or release) was met */
   async put(key: string, query: Query, body: string | Buffer = ''): Promise<boolean> {
-    return wasDone(await this.#client.expect('PUT', kvPath(key), { query, body }))
+    return wasApplied(await this.#client.expect('PUT', kvPath(key), { query, body }))
   }
 
   /** Deletes an entry with check-and-set. */
   async remove({ Key, ModifyIndex }: DirEntry): Promise<boolean> {
-    return wasDone(await this.#client.expect('DELETE', kvPath(Key), { query: { cas: ModifyIndex } }))
+    return wasApplied(await this.#client.expect('DELETE', kvPath(Key), { query: { cas: ModifyIndex } }))
   }
 }
 
@@ -57,9 +57,9 @@ export class LockKv {
 export class LockSession {
   readonly id: string
   readonly #client: HttpClient
-  readonly #gone = new AbortController()
+  readonly #expired = new AbortController()
   readonly #timer: NodeJS.Timeout
-  #heardMs = systemClock.nowMs()
+  #renewedAtMs = systemClock.nowMs()
 
   private constructor(client: HttpClient, id: string) {
     this.#client = client
@@ -78,20 +78,21 @@ export class LockSession {
   }
 
   /** Aborted, with the reason, when the session has expired, or may have expired because renewals failed. */
-  get gone(): AbortSignal {
-    return this.#gone.signal
+  get expired(): AbortSignal {
+    return this.#expired.signal
   }
 
   async #renew(): Promise<void> {
     try {
       const path = `/v1/session/renew/${segment(this.id)}`
       const { status } = await this.#client.request('PUT', path, { timeoutMs: TTL_MS / 2 })
-      if (status === 200) this.#heardMs = systemClock.nowMs()
-      else if (status === NOT_FOUND) this.#gone.abort(new Error('the session has expired'))
+      if (status === 200) this.#renewedAtMs = systemClock.nowMs()
+      else if (status === NOT_FOUND) this.#expired.abort(new Error('the session has expired'))
     } catch {
       // Retry at the next interval, until the TTL has passed.
     }
-    if (systemClock.nowMs() - this.#heardMs > TTL_MS) this.#gone.abort(new Error('the session could not be renewed'))
+    if (systemClock.nowMs() - this.#renewedAtMs > TTL_MS)
+      this.#expired.abort(new Error('the session could not be renewed'))
   }
 
   async destroy(): Promise<void> {
@@ -103,13 +104,13 @@ export class LockSession {
 /**
  * Delay before retrying a lock that looked free but was not granted, because of its lock-delay or a faster contender.
  */
-const TRY_AGAIN_MS = 1_000
+const ACQUIRE_RETRY_MS = 1_000
 /** Delay between polls while the agent returns errors. Consul's CLI also uses one second. */
 const RETRY: BackoffLimits = { minMs: 1_000, maxMs: 1_000 }
 
 /** Waits before the next attempt to acquire a lock. */
-export function beforeNextTry(signal: AbortSignal): Promise<void> {
-  return pause(TRY_AGAIN_MS, undefined, { signal })
+export function waitBeforeRetry(signal: AbortSignal): Promise<void> {
+  return pause(ACQUIRE_RETRY_MS, undefined, { signal })
 }
 
 /**
@@ -120,13 +121,13 @@ export function beforeNextTry(signal: AbortSignal): Promise<void> {
  */
 export async function watchUntilLost(
   kv: LockKv,
-  watched: Watched & { isHeld(entries: readonly DirEntry[]): boolean },
+  watched: WatchedKeys & { isHeld(entries: readonly DirEntry[]): boolean },
   { retries, signal }: { readonly retries: number; readonly signal: AbortSignal },
 ): Promise<string> {
   const backoff = new Backoff(RETRY, { clock: systemClock, random: systemRandom })
   for (;;) {
     try {
-      for await (const entries of kv.follow(watched, signal)) {
+      for await (const entries of kv.watch(watched, signal)) {
         if (!watched.isHeld(entries)) return 'another client may hold it now'
         backoff.reset()
       }

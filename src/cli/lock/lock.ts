@@ -7,7 +7,7 @@ import { API_FLAGS, apiClient } from '../api-flags.ts'
 import type { Command, CommandContext } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { keyOf } from '../kv/entries.ts'
-import { type Ended, LockedChild } from './child.ts'
+import { type ChildExit, LockedChild } from './child.ts'
 import { LockKv, LockSession } from './kv.ts'
 import { type HeldLock, Mutex } from './mutex.ts'
 import { MAX_HOLDERS, Semaphore } from './semaphore.ts'
@@ -25,7 +25,7 @@ interface LockRequest {
 }
 
 /** @throws ARGUMENTS, FLAG_VALUE */
-function wantedOf({ flags, args: [prefix = '', ...words] }: CommandContext): LockRequest {
+function parseLockRequest({ flags, args: [prefix = '', ...words] }: CommandContext): LockRequest {
   const key = keyOf(prefix).replace(/\/+$/, '')
   if (key === '') throw cliError('ARGUMENTS', { message: 'The lock prefix must not be empty' })
   const holders = flags.number('n') ?? 1
@@ -69,7 +69,7 @@ receives SIGTERM, and SIGKILL five seconds later. All clients of a prefix must u
   },
   exits: { [CHILD_FAILED]: 'COMMAND failed and -child-exit-code is set' },
   async run(context) {
-    const wanted = wantedOf(context)
+    const wanted = parseLockRequest(context)
     const client = apiClient(context)
     try {
       return await runLocked(context, client, wanted)
@@ -83,11 +83,14 @@ async function runLocked(context: CommandContext, client: HttpClient, wanted: Lo
   const { signal } = context
   const { prefix, holders, name } = wanted
   const Behavior = holders === 1 ? 'release' : 'delete'
-  const session = await framed('Lock setup failed', LockSession.create(client, { Name: name, Behavior }, signal))
+  const session = await withErrorPrefix(
+    'Lock setup failed',
+    LockSession.create(client, { Name: name, Behavior }, signal),
+  )
   const kv = new LockKv(client)
   const held = holders === 1 ? new Mutex(kv, prefix, session.id) : new Semaphore(kv, prefix, session.id, holders)
   try {
-    if (!(await acquired(context, held, session, wanted))) return 1
+    if (!(await tryAcquire(context, held, session, wanted))) return 1
     return await runChild(context, held, session, wanted)
   } finally {
     // The lock is already released, so destroying the session does not impose a lock-delay on waiting clients.
@@ -95,7 +98,7 @@ async function runLocked(context: CommandContext, client: HttpClient, wanted: Lo
   }
 }
 
-async function framed<T>(doing: string, work: Promise<T>): Promise<T> {
+async function withErrorPrefix<T>(doing: string, work: Promise<T>): Promise<T> {
   try {
     return await work
   } catch (error) {
@@ -104,13 +107,13 @@ async function framed<T>(doing: string, work: Promise<T>): Promise<T> {
   }
 }
 
-async function acquired(
+async function tryAcquire(
   { signal, flags, print, warn }: CommandContext,
   held: HeldLock,
   session: LockSession,
   { timeoutMs }: LockRequest,
 ): Promise<boolean> {
-  const limits = [signal, session.gone, ...(timeoutMs > 0 ? [AbortSignal.timeout(timeoutMs)] : [])]
+  const limits = [signal, session.expired, ...(timeoutMs > 0 ? [AbortSignal.timeout(timeoutMs)] : [])]
   const given = AbortSignal.any(limits)
   if (flags.bool('verbose')) print('Attempting lock acquisition')
   try {
@@ -118,9 +121,9 @@ async function acquired(
     return true
   } catch (error) {
     await held.release().catch(() => undefined)
-    if (!given.aborted) return framed('Lock acquisition failed', Promise.reject(error))
+    if (!given.aborted) return withErrorPrefix('Lock acquisition failed', Promise.reject(error))
     warn(
-      session.gone.aborted
+      session.expired.aborted
         ? 'Lock acquisition failed: the session has expired'
         : 'Shutdown triggered or timeout during lock acquisition',
     )
@@ -142,7 +145,7 @@ async function runChild(
   const why = await Promise.race([
     child.ended,
     lost.then((reason) => `Lock lost, killing child: ${reason}`),
-    aborted(session.gone).then(() => `Lock lost, killing child: ${messageOf(session.gone.reason)}`),
+    aborted(session.expired).then(() => `Lock lost, killing child: ${messageOf(session.expired.reason)}`),
     aborted(signal).then(() => 'Shutdown triggered, killing child'),
   ])
   if (typeof why === 'string') {
@@ -155,7 +158,7 @@ async function runChild(
   return typeof why === 'string' ? 1 : statusOf(why, context)
 }
 
-function statusOf({ ok, how }: Ended, { flags, warn }: CommandContext): number {
+function statusOf({ ok, how }: ChildExit, { flags, warn }: CommandContext): number {
   if (ok) return 0
   warn(`Error running handler: ${how}`)
   return flags.bool('child-exit-code') ? CHILD_FAILED : 0

@@ -6,7 +6,7 @@
  */
 import type { DirEntry } from '#codec'
 import { cliError } from '../errors.ts'
-import { beforeNextTry, type LockKv, type Watched, watchUntilLost } from './kv.ts'
+import { type LockKv, type WatchedKeys, waitBeforeRetry, watchUntilLost } from './kv.ts'
 
 const LOCK_FLAGS = 0x2ddccbc058a50c18n
 
@@ -31,19 +31,19 @@ export class Mutex implements HeldLock {
     this.#session = session
   }
 
-  get #watched(): Watched {
+  get #watched(): WatchedKeys {
     return { key: this.#key, recurse: false }
   }
 
   async acquire(signal: AbortSignal): Promise<void> {
     for (;;) {
-      for await (const entries of this.#kv.follow(this.#watched, signal)) {
+      for await (const entries of this.#kv.watch(this.#watched, signal)) {
         const holder = this.#checked(entries)?.Session ?? ''
         if (holder === this.#session) return
         if (holder === '') break
       }
       if (await this.#kv.put(this.#key, { acquire: this.#session, flags: String(LOCK_FLAGS) })) return
-      await beforeNextTry(signal)
+      await waitBeforeRetry(signal)
     }
   }
 

@@ -5,7 +5,7 @@
 import { messageOf } from '#base'
 import type { DirEntry } from '#codec'
 import { cliError } from '../errors.ts'
-import { beforeNextTry, type LockKv, type Watched, watchUntilLost } from './kv.ts'
+import { type LockKv, type WatchedKeys, waitBeforeRetry, watchUntilLost } from './kv.ts'
 import type { HeldLock } from './mutex.ts'
 
 const SEMAPHORE_FLAGS = 0xe0f69a2baa414de0n
@@ -24,7 +24,7 @@ interface Slots {
 }
 
 /** The lock entry, and those of its holders that still have a session. */
-interface Look {
+interface SemaphoreState {
   readonly entry: DirEntry | undefined
   readonly slots: Slots
 }
@@ -56,7 +56,7 @@ export class Semaphore implements HeldLock {
     this.#limit = limit
   }
 
-  get #watched(): Watched {
+  get #watched(): WatchedKeys {
     return { key: this.#prefix, recurse: true }
   }
 
@@ -74,24 +74,24 @@ export class Semaphore implements HeldLock {
       throw cliError('LOCK_CONFLICT', { key: this.#ownKey, reason: 'failed to lock the contender key' })
     }
     for (;;) {
-      const { entry, slots } = await this.#free(signal)
+      const { entry, slots } = await this.#waitForFreeSlot(signal)
       const next = { Limit: this.#limit, Holders: [...slots.Holders, this.#session] }
       if (await this.#kv.put(this.#lockKey, { cas: entry?.ModifyIndex ?? 0, flags }, slotsText(next))) return
-      await beforeNextTry(signal)
+      await waitBeforeRetry(signal)
     }
   }
 
   /** Waits until a slot is free. @throws LOCK_CONFLICT; the signal's reason */
-  async #free(signal: AbortSignal): Promise<Look> {
-    for await (const entries of this.#kv.follow(this.#watched, signal)) {
-      const look = this.#look(entries)
+  async #waitForFreeSlot(signal: AbortSignal): Promise<SemaphoreState> {
+    for await (const entries of this.#kv.watch(this.#watched, signal)) {
+      const look = this.#stateOf(entries)
       if (look.slots.Holders.length < this.#limit) return look
     }
     throw signal.reason
   }
 
   /** Returns the slot holders that still have a session. @throws LOCK_CONFLICT */
-  #look(entries: readonly DirEntry[]): Look {
+  #stateOf(entries: readonly DirEntry[]): SemaphoreState {
     const entry = entries.find(({ Key }) => Key === this.#lockKey)
     const conflict = (reason: string) => cliError('LOCK_CONFLICT', { key: this.#lockKey, reason })
     if (entry === undefined) return { entry, slots: { Limit: this.#limit, Holders: [] } }
@@ -112,13 +112,13 @@ export class Semaphore implements HeldLock {
   lost(options: { readonly retries: number; readonly signal: AbortSignal }): Promise<string> {
     const isHeld = (entries: readonly DirEntry[]) =>
       entries.some(({ Key, Session }) => Key === this.#ownKey && Session === this.#session) &&
-      this.#look(entries).slots.Holders.includes(this.#session)
+      this.#stateOf(entries).slots.Holders.includes(this.#session)
     return watchUntilLost(this.#kv, { ...this.#watched, isHeld }, options)
   }
 
   async release(): Promise<void> {
     for (let tries = 0; tries < MAX_RELEASE_TRIES; tries++) {
-      const { entry, slots } = this.#look(await this.#kv.read(this.#watched))
+      const { entry, slots } = this.#stateOf(await this.#kv.read(this.#watched))
       if (entry === undefined) return
       const Holders = slots.Holders.filter((id) => id !== this.#session)
       const query = { cas: entry.ModifyIndex, flags: String(SEMAPHORE_FLAGS) }

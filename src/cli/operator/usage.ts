@@ -1,14 +1,14 @@
 /**
  * `hanse operator usage instances`: counts nodes, services and service instances.
  */
-import type { Question } from '#client'
+import type { ApiResource } from '#client'
 import { type ServiceUsage, Usage } from '#codec'
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import { columns } from '../columns.ts'
 import type { Command } from '../command.ts'
 
-const USAGE: Question<Usage> = { path: '/v1/operator/usage', kind: Usage }
+const USAGE: ApiResource<Usage> = { path: '/v1/operator/usage', kind: Usage }
 const GUTTER = 6
 
 type Row = readonly [datacenter: string, numbers: ServiceUsage]

@@ -6,8 +6,8 @@
 import { messageOf } from '#base'
 import { type SnapshotRecord, typeOf } from '#snapshot'
 import type { Command } from '../command.ts'
-import { writePart } from '../output.ts'
-import { checkedFile } from './file.ts'
+import { writeChunk } from '../output.ts'
+import { verifySnapshotFile } from './file.ts'
 
 export const command: Command = {
   name: 'snapshot decode',
@@ -21,7 +21,7 @@ export const command: Command = {
   flags: {},
   async run({ args, stdout, signal, warn }) {
     const [path = ''] = args
-    const meta = await checkedFile(path)
+    const meta = await verifySnapshotFile(path)
     // Imported lazily: this is server code that other commands do not need.
     const { RecordJson } = await import('#state')
     const json = new RecordJson()
@@ -37,10 +37,10 @@ export const command: Command = {
     const print = async (lines: readonly (readonly [type: string, data: string])[]) => {
       const text = lines.map(([type, data]) => `{"Data":${data},"Type":${JSON.stringify(type)}}\n`).join('')
       // Apply backpressure from a slow reader, so that records do not accumulate in memory.
-      await writePart(stdout, text, signal)
+      await writeChunk(stdout, text, signal)
     }
     await print([['SnapshotHeader', JSON.stringify(meta)]])
-    await checkedFile(path, (records) => print(records.map((record) => [typeOf(record.key), dataOf(record)])))
+    await verifySnapshotFile(path, (records) => print(records.map((record) => [typeOf(record.key), dataOf(record)])))
     if (unread === 0) return 0
     warn(`Records that this version of Hanse cannot read: ${unread}; see "Problem" in their data`)
     return 1

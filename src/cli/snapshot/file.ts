@@ -13,8 +13,8 @@ type OnRecords = (records: readonly SnapshotRecord[]) => Promise<void> | void
  *
  * @throws FILE_UNREADABLE, SNAPSHOT_NO_ARCHIVE, SNAPSHOT_DAMAGED, SNAPSHOT_FOREIGN, SNAPSHOT_NEWER
  */
-export function checkedFile(path: string, onRecords: OnRecords = () => {}): Promise<SnapshotMeta> {
-  return named(path, readArchive(createReadStream(path), { onState: (_, records) => onRecords(records) }))
+export function verifySnapshotFile(path: string, onRecords: OnRecords = () => {}): Promise<SnapshotMeta> {
+  return withFileErrors(path, readArchive(createReadStream(path), { onState: (_, records) => onRecords(records) }))
 }
 
 /**
@@ -22,14 +22,14 @@ export function checkedFile(path: string, onRecords: OnRecords = () => {}): Prom
  *
  * @throws FILE_UNREADABLE, SNAPSHOT_NO_ARCHIVE, SNAPSHOT_DAMAGED, SNAPSHOT_NEWER
  */
-export function checkedFileOfAny(path: string, onRecords: OnRecords = () => {}): Promise<ArchiveMeta> {
-  return named(
+export function verifyAnySnapshotFile(path: string, onRecords: OnRecords = () => {}): Promise<ArchiveMeta> {
+  return withFileErrors(
     path,
     checkArchive(createReadStream(path), (_, records) => onRecords(records)),
   )
 }
 
-async function named<T>(path: string, reading: Promise<T>): Promise<T> {
+async function withFileErrors<T>(path: string, reading: Promise<T>): Promise<T> {
   try {
     return await reading
   } catch (error) {

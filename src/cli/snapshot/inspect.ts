@@ -2,11 +2,11 @@
  * `hanse snapshot inspect`: summarizes the contents of a snapshot file, without a server.
  */
 import { goJson } from '#codec'
-import { type ArchiveMeta, isOwn, type Share, type Shares, Summary } from '#snapshot'
+import { type ArchiveMeta, isHanseSnapshot, type RecordGroup, type RecordGroups, Summary } from '#snapshot'
 import { columns } from '../columns.ts'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { checkedFileOfAny } from './file.ts'
+import { verifyAnySnapshotFile } from './file.ts'
 
 const DEFAULT_KV_DEPTH = 2
 /** Spaces between columns. */
@@ -40,10 +40,10 @@ export const command: Command = {
     const depth = flags.number('kvdepth') ?? DEFAULT_KV_DEPTH
     if (depth < 1) throw cliError('FLAG_VALUE', { flag: 'kvdepth', value: String(depth), wanted: 'a positive integer' })
     const summary = new Summary({ depth, prefix: flags.string('kvfilter') ?? '' })
-    const meta = await checkedFileOfAny(args[0] ?? '', (records) => {
+    const meta = await verifyAnySnapshotFile(args[0] ?? '', (records) => {
       for (const record of records) summary.add(record)
     })
-    const counted = isOwn(meta) ? summary : undefined
+    const counted = isHanseSnapshot(meta) ? summary : undefined
     print(format === 'json' ? json(meta, counted, details) : pretty(meta, counted, details))
     if (counted === undefined)
       warn('This snapshot was created by a Consul server: use `consul snapshot inspect` to count its records')
@@ -68,7 +68,7 @@ function pretty(meta: ArchiveMeta, summary: Summary | undefined, details: boolea
   return parts.map(indented).join('\n\n')
 }
 
-function table(title: string, shares: Shares): string {
+function table(title: string, shares: RecordGroups): string {
   const rows = shares.list().map(({ name, count, bytes }) => [name, String(count), sizeText(bytes)])
   const rule = [RULE, RULE, RULE]
   return columns([[title, 'Count', 'Size'], rule, ...rows, rule, ['Total', '', sizeText(shares.bytes)]], GUTTER)
@@ -85,8 +85,8 @@ function sizeText(bytes: number): string {
 function json(meta: ArchiveMeta, summary: Summary | undefined, details: boolean): string {
   if (summary === undefined) return goJson({ Meta: factsOf(meta) }, { indent: '   ' })
   const { types, keys } = summary
-  const stats = (shares: Shares) =>
-    shares.list().map(({ name, count, bytes }: Share) => ({ Name: name, Sum: bytes, Count: count }))
+  const stats = (shares: RecordGroups) =>
+    shares.list().map(({ name, count, bytes }: RecordGroup) => ({ Name: name, Sum: bytes, Count: count }))
   return goJson(
     {
       Meta: factsOf(meta),

@@ -7,7 +7,7 @@ import { createReadStream } from 'node:fs'
 import { withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command } from '../command.ts'
-import { checkedFileOfAny } from './file.ts'
+import { verifyAnySnapshotFile } from './file.ts'
 
 /** Time for the server to verify, store and load the snapshot. The largest snapshots take minutes. */
 const TIMEOUT_MS = 3_600_000
@@ -24,7 +24,7 @@ export const command: Command = {
   run(context) {
     return withAgent(context, async (agent) => {
       const [path = ''] = context.args
-      await checkedFileOfAny(path)
+      await verifyAnySnapshotFile(path)
       const body = createReadStream(path)
       await agent.send('Error restoring snapshot', 'PUT', '/v1/snapshot', { body, timeoutMs: TIMEOUT_MS })
       context.print('Restored snapshot')

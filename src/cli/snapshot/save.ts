@@ -16,7 +16,7 @@ import { cliError } from '../errors.ts'
 
 const OWNER_ONLY = 0o600
 const FILE_NAME_PARTS = ['version', 'dc', 'node', 'status'] as const
-const SAVING = 'Error saving snapshot'
+const ERROR_PREFIX = 'Error saving snapshot'
 
 export const command: Command = {
   name: 'snapshot save',
@@ -39,7 +39,7 @@ export const command: Command = {
       const parts = context.flags.string('append-filename')
       const [name = ''] = context.args
       const path = parts === undefined ? name : await longName(agent, name, parts)
-      const { index, body } = await agent.open(SAVING, '/v1/snapshot')
+      const { index, body } = await agent.open(ERROR_PREFIX, '/v1/snapshot')
       await saveChecked(path, body)
       context.print(`Saved and verified snapshot to index ${index}`)
       return 0
@@ -49,7 +49,7 @@ export const command: Command = {
 
 /** "backup.snap" → "backup-1.21.0-dc1-s1-leader.snap". @throws FLAG_VALUE */
 async function longName(agent: AgentApi, name: string, parts: string): Promise<string> {
-  const self = await agent.get(SAVING, AGENT_SELF)
+  const self = await agent.get(ERROR_PREFIX, AGENT_SELF)
   const known: Readonly<Record<string, string>> = {
     version: self.Config.Version,
     dc: self.Config.Datacenter,
@@ -81,7 +81,7 @@ async function saveChecked(path: string, body: AsyncIterable<Buffer>): Promise<v
     if (/^E[A-Z]+$/.test(code) && code !== 'ECONNRESET') {
       throw cliError('FILE_UNWRITABLE', { path, reason: messageOf(error) }, error)
     }
-    throw cliError('REQUEST_FAILED', { doing: SAVING, reason: messageOf(error), hint: '' }, error)
+    throw cliError('REQUEST_FAILED', { doing: ERROR_PREFIX, reason: messageOf(error), hint: '' }, error)
   }
 }
 

@@ -4,7 +4,7 @@
 import { CA_DAYS_DEFAULT, createCertificateAuthority } from '#codec'
 import type { Command } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { refuseExisting, writePair } from '../pem-files.ts'
+import { rejectExistingFiles, writePair } from '../pem-files.ts'
 
 const DOMAIN_DEFAULT = 'consul'
 
@@ -41,7 +41,7 @@ All datacenters of a federation need certificates from the same CA. Anyone who h
       })
     }
     const paths = { cert: `${domain}-agent-ca.pem`, key: `${domain}-agent-ca-key.pem` }
-    refuseExisting(paths)
+    rejectExistingFiles(paths)
     const pair = createCertificateAuthority({
       domain,
       days: flags.number('days') ?? CA_DAYS_DEFAULT,

@@ -11,7 +11,7 @@ import { CERTIFICATE_DAYS_DEFAULT, type CertificateOptions, createCertificate } 
 import { readTextFile } from '../api-flags.ts'
 import type { Command, FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { type PemPaths, refuseExisting, writePair } from '../pem-files.ts'
+import { type PemPaths, rejectExistingFiles, writePair } from '../pem-files.ts'
 import { checkFileName } from './ca-create.ts'
 
 const DATACENTER_DEFAULT = 'dc1'
@@ -127,7 +127,7 @@ export const command: Command = {
     const keyFile = flags.string('key') ?? `${domain}-agent-ca-key.pem`
     const ca = { certPem: readCa(caFile), keyPem: readCa(keyFile) }
     const paths = freePaths(`${datacenter}-${kind}-${domain}`)
-    refuseExisting(paths)
+    rejectExistingFiles(paths)
     const pair = createCertificate({
       ca,
       ...certificateContents({ kind, datacenter, node: flags.string('node') }, flags),

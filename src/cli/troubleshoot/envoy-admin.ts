@@ -67,12 +67,12 @@ export interface EnvoyUpstream {
 }
 
 /** The state read from Envoy's admin API. */
-export interface EnvoyFacts {
+export interface EnvoyAdminState {
   readonly upstreams: readonly EnvoyUpstream[]
   /** Number of healthy endpoints, by cluster name. */
   readonly healthy: ReadonlyMap<string, number>
   /** Certificate expiry times in RFC 3339 format. */
-  readonly certificateEnds: readonly string[]
+  readonly certificateExpiries: readonly string[]
   readonly refused: number
   readonly failedConnections: number
 }
@@ -80,10 +80,10 @@ export interface EnvoyFacts {
 /** The listener that receives all outbound traffic in transparent proxy mode. */
 const OUTBOUND = 'outbound_listener'
 /** Matches the listeners that do not belong to an upstream. */
-const OTHERS = /^(?:public_listener|outbound_listener|exposed_path_|envoy_|default|http:)/
+const NON_UPSTREAM_LISTENERS = /^(?:public_listener|outbound_listener|exposed_path_|envoy_|default|http:)/
 
 /** Queries Envoy's admin API. @throws ARGUMENTS if the address is missing; API_UNREACHABLE and other client errors */
-export async function askEnvoy({ flags, signal }: CommandContext): Promise<EnvoyFacts> {
+export async function queryEnvoyAdmin({ flags, signal }: CommandContext): Promise<EnvoyAdminState> {
   const address = flags.string('envoy-admin-endpoint')
   if (!address) {
     const message = 'The -envoy-admin-endpoint flag is required (usually 127.0.0.1:19000)'
@@ -107,7 +107,7 @@ export async function askEnvoy({ flags, signal }: CommandContext): Promise<Envoy
           host_statuses.filter(({ health_status }) => health_status.eds_health_status === 'HEALTHY').length,
         ]),
       ),
-      certificateEnds: certificates.certificates.flatMap(({ ca_cert, cert_chain }) =>
+      certificateExpiries: certificates.certificates.flatMap(({ ca_cert, cert_chain }) =>
         [...ca_cert, ...cert_chain].map(({ expiration_time }) => expiration_time),
       ),
       refused: sumOf('update_rejected'),
@@ -137,7 +137,7 @@ function upstreamsIn({ configs }: ReturnType<typeof CONFIG.kind.of>): readonly E
       // The filter chain of an upstream is repeated for each port that a destination has.
       return [...new Map(upstreams.map((each) => [JSON.stringify(each), each])).values()]
     }
-    if (OTHERS.test(name)) return []
+    if (NON_UPSTREAM_LISTENERS.test(name)) return []
     return [
       { id: name.replace(/:(?:[^:]*:\d+|\[[^\]]*\]:\d+|\/.*)$/, ''), ips: [], clusters: clustersIn(chains, routes) },
     ]

@@ -9,7 +9,7 @@ import { cliError } from '../errors.ts'
 const DEFAULT_PORTS = '8600,8500,8301,8302,8300'
 const MAX_PORT = 65_535
 /** Needed because a firewall that drops packets produces no error. */
-const SILENCE_MS = 5_000
+const CONNECT_TIMEOUT_MS = 5_000
 
 /** @throws FLAG_VALUE */
 function portsOf(text: string): readonly number[] {
@@ -22,7 +22,7 @@ function portsOf(text: string): readonly number[] {
 
 function isOpen(host: string, port: number, signal: AbortSignal): Promise<boolean> {
   return new Promise((resolve) => {
-    const socket = connect({ host, port, signal, timeout: SILENCE_MS })
+    const socket = connect({ host, port, signal, timeout: CONNECT_TIMEOUT_MS })
     const finish = (open: boolean) => {
       socket.destroy()
       resolve(open)

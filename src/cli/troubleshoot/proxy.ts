@@ -4,7 +4,7 @@
 import { systemClock, visibleText } from '#base'
 import type { Command, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { ADMIN_FLAGS, askEnvoy, type EnvoyFacts } from './envoy-admin.ts'
+import { ADMIN_FLAGS, type EnvoyAdminState, queryEnvoyAdmin } from './envoy-admin.ts'
 
 interface Finding {
   readonly isGood: boolean
@@ -14,9 +14,12 @@ interface Finding {
 
 const SEE_CALL = 'run hanse troubleshoot call SOURCE DESTINATION to find the cause'
 
-function findings(facts: EnvoyFacts, { id, ip }: { readonly id: string; readonly ip: string }): readonly Finding[] {
+function findings(
+  facts: EnvoyAdminState,
+  { id, ip }: { readonly id: string; readonly ip: string },
+): readonly Finding[] {
   const nowMs = systemClock.wallMs()
-  const ended = facts.certificateEnds.filter((end) => Date.parse(end) < nowMs)
+  const ended = facts.certificateExpiries.filter((end) => Date.parse(end) < nowMs)
   const own: Finding[] = [
     {
       isGood: ended.length === 0,
@@ -73,7 +76,7 @@ export const command: Command = {
   },
   async run(context) {
     const upstream = upstreamIn(context.flags)
-    const found = findings(await askEnvoy(context), upstream)
+    const found = findings(await queryEnvoyAdmin(context), upstream)
     const lines = found.flatMap(({ isGood, text, remedy }) =>
       isGood ? [`✓ ${text}`] : [`! ${text}`, ...(remedy === undefined ? [] : [`  -> ${remedy}`])],
     )

@@ -3,7 +3,7 @@
  */
 import { visibleText } from '#base'
 import type { Command } from '../command.ts'
-import { ADMIN_FLAGS, askEnvoy } from './envoy-admin.ts'
+import { ADMIN_FLAGS, queryEnvoyAdmin } from './envoy-admin.ts'
 
 export const command: Command = {
   name: 'troubleshoot upstreams',
@@ -11,7 +11,7 @@ export const command: Command = {
 in transparent proxy mode, an IP address as -upstream-ip.`,
   flags: ADMIN_FLAGS,
   async run(context) {
-    const { upstreams } = await askEnvoy(context)
+    const { upstreams } = await queryEnvoyAdmin(context)
     const named = upstreams.filter(({ id }) => id !== '')
     const caught = upstreams.filter(({ id }) => id === '')
     const lines = [

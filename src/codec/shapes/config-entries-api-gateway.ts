@@ -1,7 +1,7 @@
 /**
  * Config entry schemas for the API gateway: listeners, the routes bound to them, and certificates.
  */
-import { deeper, type Kind, setKey } from '../kind.ts'
+import { checkNestingDepth, type Kind, setKey } from '../kind.ts'
 import { pointer } from '../schema.ts'
 import { ServiceName } from './catalog-replies.ts'
 import { entryTail } from './config-entries-defaults.ts'
@@ -9,15 +9,15 @@ import { JwtRequirement } from './config-entries-intentions.ts'
 import {
   constant,
   durationNumber,
+  lenientBool,
+  lenientInt,
+  lenientTime,
+  lenientUint,
   list,
   map,
-  moment,
-  natural,
   omit,
   record,
   text,
-  truth,
-  whole,
 } from './config-entry-fields.ts'
 
 const Reference = record('ResourceReference', { Kind: text, Name: text, SectionName: text })
@@ -30,7 +30,7 @@ const Status = record('Status', {
       Reason: text,
       Message: text,
       Resource: omit(pointer(Reference)),
-      LastTransitionTime: omit(pointer(moment)),
+      LastTransitionTime: omit(pointer(lenientTime)),
     }),
   ),
 })
@@ -43,7 +43,7 @@ export const ApiGateway = record('APIGatewayConfigEntry', {
     record('APIGatewayListener', {
       Name: text,
       Hostname: text,
-      Port: whole,
+      Port: lenientInt,
       Protocol: text,
       TLS: record('APIGatewayTLSConfiguration', {
         Certificates: list(Reference),
@@ -75,7 +75,7 @@ const byServiceName: Kind<Readonly<Record<string, readonly Reference[] | null>> 
   },
   read: (reader, depth) => {
     if (reader.nil()) return null
-    deeper(reader, depth)
+    checkNestingDepth(reader, depth)
     const out: Record<string, readonly Reference[] | null> = {}
     for (let left = reader.mapHeader(); left > 0; left--) {
       const { Name } = ServiceName.read(reader, depth + 1)
@@ -103,10 +103,10 @@ const HttpFilters = record('HTTPFilters', {
   RetryFilter: omit(
     pointer(
       record('RetryFilter', {
-        NumRetries: natural,
+        NumRetries: lenientUint,
         RetryOn: list(text),
-        RetryOnStatusCodes: list(natural),
-        RetryOnConnectFailure: truth,
+        RetryOnStatusCodes: list(lenientUint),
+        RetryOnConnectFailure: lenientBool,
       }),
     ),
   ),
@@ -136,7 +136,7 @@ export const HttpRoute = record('HTTPRouteConfigEntry', {
       Services: list(
         record('HTTPService', {
           Name: text,
-          Weight: whole,
+          Weight: lenientInt,
           Filters: HttpFilters,
           ResponseFilters: HttpResponseFilters,
         }),

@@ -3,7 +3,7 @@
  *
  * Source: docs/protocol/rpc.md §4.
  */
-import { deeper, type Kind } from '../kind.ts'
+import { checkNestingDepth, type Kind } from '../kind.ts'
 import type { MsgpackReader } from '../msgpack-reader.ts'
 import { MsgpackWriter } from '../msgpack-writer.ts'
 
@@ -23,8 +23,8 @@ export function rawBody<T>(
       writer.raw(inner.finish())
     },
     read: (reader, depth) => {
-      deeper(reader, depth)
-      return read(reader.within(), depth + 1)
+      checkNestingDepth(reader, depth)
+      return read(reader.nestedReader(), depth + 1)
     },
     toJson: () => null,
     fromJson: zero,

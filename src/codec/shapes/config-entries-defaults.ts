@@ -3,48 +3,48 @@
  *
  * Fields are in the order of Consul's JSON.
  */
-import { withOlderForm } from '../older-form.ts'
+import { withLegacyForm } from '../older-form.ts'
 import { jsonOnly, pointer, wireOnly } from '../schema.ts'
 import {
   constant,
   durationNumber,
+  lenientBool,
+  lenientIndex,
+  lenientInt,
+  lenientUint,
+  lenientUint64,
   list,
   map,
-  natural,
-  natural64,
-  naturalIndex,
   omit,
   opaque,
   record,
   text,
-  truth,
-  whole,
 } from './config-entry-fields.ts'
 
 export const entryTail = {
   Meta: omit(map(text)),
-  Hash: omit(natural64),
-  CreateIndex: naturalIndex,
-  ModifyIndex: naturalIndex,
+  Hash: omit(lenientUint64),
+  CreateIndex: lenientIndex,
+  ModifyIndex: lenientIndex,
 }
 
 export const MeshGatewayMode = record('MeshGatewayConfig', { Mode: omit(text) })
 const ExposePaths = record('ExposePath', {
-  ListenerPort: omit(whole),
+  ListenerPort: omit(lenientInt),
   Path: omit(text),
-  LocalPathPort: omit(whole),
+  LocalPathPort: omit(lenientInt),
   Protocol: omit(text),
-  ParsedFromCheck: omit(truth),
+  ParsedFromCheck: omit(lenientBool),
 })
-export const ExposeSettings = record('ExposeConfig', { Checks: omit(truth), Paths: omit(list(ExposePaths)) })
+export const ExposeSettings = record('ExposeConfig', { Checks: omit(lenientBool), Paths: omit(list(ExposePaths)) })
 export const TransparentProxySettings = record('TransparentProxyConfig', {
-  OutboundListenerPort: omit(whole),
-  DialedDirectly: omit(truth),
+  OutboundListenerPort: omit(lenientInt),
+  DialedDirectly: omit(lenientBool),
 })
 /** Access log settings for proxies. */
 export const AccessLogs = record('AccessLogsConfig', {
-  Enabled: omit(truth),
-  DisableListenerLogs: omit(truth),
+  Enabled: omit(lenientBool),
+  DisableListenerLogs: omit(lenientBool),
   Type: omit(text),
   Path: omit(text),
   JSONFormat: omit(text),
@@ -54,7 +54,7 @@ export type AccessLogs = ReturnType<typeof AccessLogs.of>
 /** An Envoy extension. Its arguments are passed through unchanged. */
 export const EnvoyExtension = record('EnvoyExtension', {
   Name: text,
-  Required: truth,
+  Required: lenientBool,
   Arguments: opaque,
   ConsulVersion: text,
   EnvoyVersion: text,
@@ -87,16 +87,16 @@ export const ProxyDefaults = record('ProxyConfigEntry', {
 export type ProxyDefaults = ReturnType<typeof ProxyDefaults.of>
 
 export const UpstreamLimits = record('UpstreamLimits', {
-  MaxConnections: omit(pointer(whole)),
-  MaxPendingRequests: omit(pointer(whole)),
-  MaxConcurrentRequests: omit(pointer(whole)),
+  MaxConnections: omit(pointer(lenientInt)),
+  MaxPendingRequests: omit(pointer(lenientInt)),
+  MaxConcurrentRequests: omit(pointer(lenientInt)),
 })
 export const PassiveHealthCheck = record('PassiveHealthCheck', {
   Interval: omit(durationNumber),
   BaseEjectionTime: omit(pointer(durationNumber)),
-  MaxFailures: omit(natural),
-  EnforcingConsecutive5xx: omit(pointer(natural)),
-  MaxEjectionPercent: omit(pointer(natural)),
+  MaxFailures: omit(lenientUint),
+  EnforcingConsecutive5xx: omit(pointer(lenientUint)),
+  MaxEjectionPercent: omit(pointer(lenientUint)),
 })
 /** Proxy settings for an upstream: protocol, connection limits and outlier detection. */
 export const UpstreamConfig = record('UpstreamConfig', {
@@ -105,7 +105,7 @@ export const UpstreamConfig = record('UpstreamConfig', {
   EnvoyListenerJSON: omit(text),
   EnvoyClusterJSON: omit(text),
   Protocol: omit(text),
-  ConnectTimeoutMs: omit(whole),
+  ConnectTimeoutMs: omit(lenientInt),
   Limits: omit(pointer(UpstreamLimits)),
   PassiveHealthCheck: omit(pointer(PassiveHealthCheck)),
   MeshGateway: MeshGatewayMode,
@@ -116,18 +116,18 @@ const UpstreamConfiguration = record('UpstreamConfiguration', {
   Overrides: omit(list(UpstreamConfig)),
   Defaults: omit(pointer(UpstreamConfig)),
 })
-export const DestinationConfig = record('DestinationConfig', { Addresses: omit(list(text)), Port: omit(whole) })
+export const DestinationConfig = record('DestinationConfig', { Addresses: omit(list(text)), Port: omit(lenientInt) })
 const RouteRateLimits = record('InstanceLevelRouteRateLimits', {
   PathExact: omit(text),
   PathPrefix: omit(text),
   PathRegex: omit(text),
-  RequestsPerSecond: omit(whole),
-  RequestsMaxBurst: omit(whole),
+  RequestsPerSecond: omit(lenientInt),
+  RequestsMaxBurst: omit(lenientInt),
 })
 export const RateLimits = record('RateLimits', {
   InstanceLevel: record('InstanceLevelRateLimits', {
-    RequestsPerSecond: omit(whole),
-    RequestsMaxBurst: omit(whole),
+    RequestsPerSecond: omit(lenientInt),
+    RequestsMaxBurst: omit(lenientInt),
     Routes: omit(list(RouteRateLimits)),
   }),
 })
@@ -144,19 +144,19 @@ const serviceDefaults = record('ServiceConfigEntry', {
   ExternalSNI: omit(text),
   UpstreamConfig: omit(pointer(UpstreamConfiguration)),
   Destination: omit(pointer(DestinationConfig)),
-  MaxInboundConnections: omit(whole),
-  LocalConnectTimeoutMs: omit(whole),
-  LocalRequestTimeoutMs: omit(whole),
+  MaxInboundConnections: omit(lenientInt),
+  LocalConnectTimeoutMs: omit(lenientInt),
+  LocalRequestTimeoutMs: omit(lenientInt),
   BalanceInboundConnections: omit(text),
   RateLimits: omit(pointer(RateLimits)),
   EnvoyExtensions: omit(list(EnvoyExtension)),
   ...entryTail,
 })
-const serviceDefaultsBytes = withOlderForm(serviceDefaults, {
+const serviceDefaultsBytes = withLegacyForm(serviceDefaults, {
   // A Consul secondary datacenter does not replicate entries that have this field.
   field: 'RateLimits',
-  beside: 'RateLimitsOfInstances',
-  told: (value) => (value.RateLimits === null ? undefined : { ...value, RateLimits: null }),
+  fullField: 'RateLimitsOfInstances',
+  downgrade: (value) => (value.RateLimits === null ? undefined : { ...value, RateLimits: null }),
 })
 /** The `service-defaults` entry: a service's protocol, and settings for its proxies and its callers. */
 export const ServiceDefaults: typeof serviceDefaults = {
@@ -173,8 +173,8 @@ const DirectionalTls = record('MeshDirectionalTLSConfig', {
 })
 /** How proxies normalize requests before evaluating L7 rules. */
 export const RequestNormalization = record('RequestNormalizationMeshConfig', {
-  InsecureDisablePathNormalization: truth,
-  MergeSlashes: truth,
+  InsecureDisablePathNormalization: lenientBool,
+  MergeSlashes: lenientBool,
   PathWithEscapedSlashesAction: text,
   HeadersWithUnderscoresAction: text,
 })
@@ -183,8 +183,8 @@ export type RequestNormalization = ReturnType<typeof RequestNormalization.of>
 /** The `mesh` entry: mesh-wide settings. It has no name, and its kind appears only in JSON. */
 export const Mesh = record('MeshConfigEntry', {
   Kind: jsonOnly(constant('mesh')),
-  TransparentProxy: record('TransparentProxyMeshConfig', { MeshDestinationsOnly: truth }),
-  AllowEnablingPermissiveMutualTLS: omit(truth),
+  TransparentProxy: record('TransparentProxyMeshConfig', { MeshDestinationsOnly: lenientBool }),
+  AllowEnablingPermissiveMutualTLS: omit(lenientBool),
   TLS: omit(
     pointer(
       record('MeshTLSConfig', { Incoming: omit(pointer(DirectionalTls)), Outgoing: omit(pointer(DirectionalTls)) }),
@@ -193,15 +193,15 @@ export const Mesh = record('MeshConfigEntry', {
   HTTP: omit(
     pointer(
       record('MeshHTTPConfig', {
-        SanitizeXForwardedClientCert: truth,
+        SanitizeXForwardedClientCert: lenientBool,
         Incoming: omit(
           pointer(record('MeshDirectionalHTTPConfig', { RequestNormalization: omit(pointer(RequestNormalization)) })),
         ),
       }),
     ),
   ),
-  Peering: omit(pointer(record('PeeringMeshConfig', { PeerThroughMeshGateways: truth }))),
-  ValidateClusters: omit(truth),
+  Peering: omit(pointer(record('PeeringMeshConfig', { PeerThroughMeshGateways: lenientBool }))),
+  ValidateClusters: omit(lenientBool),
   ...entryTail,
 })
 export type Mesh = ReturnType<typeof Mesh.of>

@@ -12,28 +12,28 @@ import {
   constant,
   duration,
   durationNumber,
+  lenientBool,
+  lenientInt,
+  lenientUint,
   list,
   map,
-  natural,
   omit,
   record,
   text,
-  truth,
-  whole,
 } from './config-entry-fields.ts'
 
 const Sds = record('GatewayTLSSDSConfig', { ClusterName: omit(text), CertResource: omit(text) })
 const GatewayTls = record('GatewayTLSConfig', {
-  Enabled: truth,
+  Enabled: lenientBool,
   SDS: omit(pointer(Sds)),
   TLSMinVersion: omit(text),
   TLSMaxVersion: omit(text),
   CipherSuites: omit(list(text)),
 })
 const limits = {
-  MaxConnections: omit(natural),
-  MaxPendingRequests: omit(natural),
-  MaxConcurrentRequests: omit(natural),
+  MaxConnections: omit(lenientUint),
+  MaxPendingRequests: omit(lenientUint),
+  MaxConcurrentRequests: omit(lenientUint),
   PassiveHealthCheck: omit(pointer(PassiveHealthCheck)),
 }
 const IngressService = record('IngressService', {
@@ -46,7 +46,7 @@ const IngressService = record('IngressService', {
   Meta: omit(map(text)),
 })
 const IngressListener = record('IngressListener', {
-  Port: whole,
+  Port: lenientInt,
   Protocol: text,
   TLS: omit(pointer(GatewayTls)),
   Services: list(IngressService),
@@ -75,7 +75,7 @@ export const TerminatingGateway = record('TerminatingGatewayConfigEntry', {
       CertFile: omit(text),
       KeyFile: omit(text),
       SNI: omit(text),
-      DisableAutoHostRewrite: omit(truth),
+      DisableAutoHostRewrite: omit(lenientBool),
     }),
   ),
   ...entryTail,
@@ -107,8 +107,8 @@ export type ExportedServices = ReturnType<typeof ExportedServices.of>
 export const SamenessGroup = record('SamenessGroupConfigEntry', {
   Kind: jsonOnly(constant('sameness-group')),
   Name: text,
-  DefaultForFailover: omit(truth),
-  IncludeLocal: omit(truth),
+  DefaultForFailover: omit(lenientBool),
+  IncludeLocal: omit(lenientBool),
   Members: list(record('SamenessGroupMember', { Partition: omit(text), Peer: omit(text) })),
   ...entryTail,
 })
@@ -135,13 +135,13 @@ const JwksTls = record('JWKSTLSCertificate', {
 })
 const RemoteJwks = record('RemoteJWKS', {
   URI: omit(text),
-  RequestTimeoutMs: omit(whole),
+  RequestTimeoutMs: omit(lenientInt),
   CacheDuration: omit(durationNumber),
-  FetchAsynchronously: omit(truth),
+  FetchAsynchronously: omit(lenientBool),
   RetryPolicy: omit(
     pointer(
       record('JWKSRetryPolicy', {
-        NumRetries: omit(whole),
+        NumRetries: omit(lenientInt),
         RetryPolicyBackOff: omit(
           pointer(
             record('RetryPolicyBackOff', { BaseInterval: omit(durationNumber), MaxInterval: omit(durationNumber) }),
@@ -162,7 +162,7 @@ const RemoteJwks = record('RemoteJWKS', {
 })
 const Location = record('JWTLocation', {
   Header: omit(
-    pointer(record('JWTLocationHeader', { Name: omit(text), ValuePrefix: omit(text), Forward: omit(truth) })),
+    pointer(record('JWTLocationHeader', { Name: omit(text), ValuePrefix: omit(text), Forward: omit(lenientBool) })),
   ),
   QueryParam: omit(pointer(record('JWTLocationQueryParam', { Name: omit(text) }))),
   Cookie: omit(pointer(record('JWTLocationCookie', { Name: omit(text) }))),
@@ -183,10 +183,10 @@ export const JwtProvider = record('JWTProviderConfigEntry', {
   Audiences: omit(list(text)),
   Locations: omit(list(pointer(Location))),
   Forwarding: omit(
-    pointer(record('JWTForwardingConfig', { HeaderName: omit(text), PadForwardPayloadHeader: omit(truth) })),
+    pointer(record('JWTForwardingConfig', { HeaderName: omit(text), PadForwardPayloadHeader: omit(lenientBool) })),
   ),
-  ClockSkewSeconds: omit(whole),
-  CacheConfig: omit(pointer(record('JWTCacheConfig', { Size: omit(whole) }))),
+  ClockSkewSeconds: omit(lenientInt),
+  CacheConfig: omit(pointer(record('JWTCacheConfig', { Size: omit(lenientInt) }))),
   ...entryTail,
 })
 export type JwtProvider = ReturnType<typeof JwtProvider.of>

@@ -2,7 +2,7 @@
  * Schemas of intentions: the service-intentions config entry, and individual intentions as the API returns them.
  */
 import { foldCase } from '#base'
-import { withOlderForm, withoutDatacenters } from '../older-form.ts'
+import { withLegacyForm, withoutDatacenters } from '../older-form.ts'
 import {
   bool,
   bytes,
@@ -19,7 +19,7 @@ import {
 } from '../schema.ts'
 import { queryMeta, queryOptions } from './common.ts'
 import { entryTail } from './config-entries-defaults.ts'
-import { constant, list, map, moment, omit, record, text, truth, whole } from './config-entry-fields.ts'
+import { constant, lenientBool, lenientInt, lenientTime, list, map, omit, record, text } from './config-entry-fields.ts'
 
 const JwtClaim = record('IntentionJWTClaimVerification', { Path: omit(list(text)), Value: omit(text) })
 /** The JWTs that a request must carry: their providers and required claims. */
@@ -31,14 +31,14 @@ export const JwtRequirement = record('IntentionJWTRequirement', {
 export type JwtRequirement = ReturnType<typeof JwtRequirement.of>
 const HeaderPermission = record('IntentionHTTPHeaderPermission', {
   Name: text,
-  Present: omit(truth),
+  Present: omit(lenientBool),
   Exact: omit(text),
   Prefix: omit(text),
   Suffix: omit(text),
   Contains: omit(text),
   Regex: omit(text),
-  Invert: omit(truth),
-  IgnoreCase: omit(truth),
+  Invert: omit(lenientBool),
+  IgnoreCase: omit(lenientBool),
 })
 /** Selects the HTTP requests that a permission applies to. All conditions that are set must match. */
 export const HttpPermission = record('IntentionHTTPPermission', {
@@ -64,13 +64,13 @@ export const SourceIntention = record('SourceIntention', {
   Datacenter: wireOmitEmpty(omit(text)),
   Action: omit(text),
   Permissions: omit(list(pointer(IntentionPermission))),
-  Precedence: whole,
+  Precedence: lenientInt,
   LegacyID: omit(text),
   Type: text,
   Description: omit(text),
   LegacyMeta: omit(map(text)),
-  LegacyCreateTime: omit(pointer(moment)),
-  LegacyUpdateTime: omit(pointer(moment)),
+  LegacyCreateTime: omit(pointer(lenientTime)),
+  LegacyUpdateTime: omit(pointer(lenientTime)),
   Peer: omit(text),
   SamenessGroup: omit(text),
 })
@@ -94,10 +94,10 @@ const entry = record('ServiceIntentionsConfigEntry', {
   JWT: omit(pointer(JwtRequirement)),
   ...entryTail,
 })
-const entryBytes = withOlderForm(entry, {
+const entryBytes = withLegacyForm(entry, {
   field: 'Sources',
-  beside: 'SourcesWithDatacenters',
-  told(value) {
+  fullField: 'SourcesWithDatacenters',
+  downgrade(value) {
     const Sources = sourcesWithoutDatacenters(value.Sources)
     return Sources && { ...value, Sources }
   },
@@ -157,10 +157,10 @@ const intentionRequest = struct('IntentionRequest', {
  * Creates, updates or deletes an intention, depending on `Op`. A server that does not support caller datacenters would
  * apply the change to the all-datacenters intention, so it receives an invalid `Op` instead.
  */
-export const IntentionRequest = withOlderForm(intentionRequest, {
+export const IntentionRequest = withLegacyForm(intentionRequest, {
   field: 'Op',
-  beside: 'OpWithDatacenter',
-  told(value) {
+  fullField: 'OpWithDatacenter',
+  downgrade(value) {
     const { Op, Intention: about } = value
     return about && about.SourceDatacenter !== '' ? { ...value, Op: `${Op} of a caller's datacenter` } : undefined
   },
@@ -212,7 +212,7 @@ export const IntentionQueryRequest = struct('IntentionQueryRequest', {
 })
 export type IntentionQueryRequest = ReturnType<typeof IntentionQueryRequest.of>
 
-const olderIntentions = (intentions: readonly (Intention | null)[] | null) =>
+const legacyIntentions = (intentions: readonly (Intention | null)[] | null) =>
   withoutDatacenters(intentions, {
     datacenterOf: ({ SourceDatacenter }) => SourceDatacenter,
     callersOf: ({ SourcePeer, SourceName, DestinationName }) =>
@@ -220,32 +220,32 @@ const olderIntentions = (intentions: readonly (Intention | null)[] | null) =>
     denied: (intention) => ({ ...intention, SourceDatacenter: '', Action: 'deny', Permissions: null }),
   })
 
-const intentionsAnswer = struct('IndexedIntentions', {
+const intentionsResponse = struct('IndexedIntentions', {
   Intentions: plainList(pointer(Intention)),
   DataOrigin: string,
   ...queryMeta,
 })
 /** Response with a list of intentions. */
-export const IndexedIntentions = withOlderForm(intentionsAnswer, {
+export const IndexedIntentions = withLegacyForm(intentionsResponse, {
   field: 'Intentions',
-  beside: 'IntentionsWithDatacenters',
-  told(value) {
-    const Intentions = olderIntentions(value.Intentions)
+  fullField: 'IntentionsWithDatacenters',
+  downgrade(value) {
+    const Intentions = legacyIntentions(value.Intentions)
     return Intentions && { ...value, Intentions }
   },
 })
 export type IndexedIntentions = ReturnType<typeof IndexedIntentions.of>
 
-const matchesAnswer = struct('IndexedIntentionMatches', {
+const matchesResponse = struct('IndexedIntentionMatches', {
   Matches: plainList(plainList(pointer(Intention))),
   ...queryMeta,
 })
 /** Response with the matching intentions: one list per queried service. */
-export const IndexedIntentionMatches = withOlderForm(matchesAnswer, {
+export const IndexedIntentionMatches = withLegacyForm(matchesResponse, {
   field: 'Matches',
-  beside: 'MatchesWithDatacenters',
-  told(value) {
-    const told = value.Matches?.map(olderIntentions)
+  fullField: 'MatchesWithDatacenters',
+  downgrade(value) {
+    const told = value.Matches?.map(legacyIntentions)
     if (!told?.some((each) => each !== undefined)) return undefined
     return { ...value, Matches: told.map((each, at) => each ?? value.Matches?.[at] ?? null) }
   },

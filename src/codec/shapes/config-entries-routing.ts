@@ -8,13 +8,13 @@ import {
   duration,
   durationNumber,
   float32,
+  lenientBool,
+  lenientUint,
   list,
   map,
-  natural,
   omit,
   record,
   text,
-  truth,
 } from './config-entry-fields.ts'
 
 /** Headers to add, set or remove on a request or response. */
@@ -27,16 +27,16 @@ export type HeaderModifiers = ReturnType<typeof HeaderModifiers.of>
 
 const MatchHeader = record('ServiceRouteHTTPMatchHeader', {
   Name: text,
-  Present: omit(truth),
+  Present: omit(lenientBool),
   Exact: omit(text),
   Prefix: omit(text),
   Suffix: omit(text),
   Regex: omit(text),
-  Invert: omit(truth),
+  Invert: omit(lenientBool),
 })
 const MatchQuery = record('ServiceRouteHTTPMatchQueryParam', {
   Name: text,
-  Present: omit(truth),
+  Present: omit(lenientBool),
   Exact: omit(text),
   Regex: omit(text),
 })
@@ -45,7 +45,7 @@ export const RouteHttpMatch = record('ServiceRouteHTTPMatch', {
   PathExact: omit(text),
   PathPrefix: omit(text),
   PathRegex: omit(text),
-  CaseInsensitive: omit(truth),
+  CaseInsensitive: omit(lenientBool),
   Header: omit(list(MatchHeader)),
   QueryParam: omit(list(MatchQuery)),
   Methods: omit(list(text)),
@@ -61,10 +61,10 @@ export const RouteDestination = record('ServiceRouteDestination', {
   Namespace: omit(text),
   Partition: omit(text),
   PrefixRewrite: omit(text),
-  NumRetries: omit(natural),
-  RetryOnConnectFailure: omit(truth),
+  NumRetries: omit(lenientUint),
+  RetryOnConnectFailure: omit(lenientBool),
   RetryOn: omit(list(text)),
-  RetryOnStatusCodes: omit(list(natural)),
+  RetryOnStatusCodes: omit(list(lenientUint)),
   RequestHeaders: omit(pointer(HeaderModifiers)),
   ResponseHeaders: omit(pointer(HeaderModifiers)),
 })
@@ -106,7 +106,7 @@ export const ServiceSplitter = record('ServiceSplitterConfigEntry', {
 export type ServiceSplitter = ReturnType<typeof ServiceSplitter.of>
 
 /** A named subset of a service's instances, selected by a filter. */
-export const ResolverSubset = record('ServiceResolverSubset', { Filter: omit(text), OnlyPassing: omit(truth) })
+export const ResolverSubset = record('ServiceResolverSubset', { Filter: omit(text), OnlyPassing: omit(lenientBool) })
 export type ResolverSubset = ReturnType<typeof ResolverSubset.of>
 /** Redirects calls to another service, subset or datacenter. */
 export const ResolverRedirect = record('ServiceResolverRedirect', {
@@ -145,18 +145,18 @@ const HashPolicy = record('HashPolicy', {
   Field: omit(text),
   FieldValue: omit(text),
   CookieConfig: omit(
-    pointer(record('CookieConfig', { Session: omit(truth), TTL: omit(durationNumber), Path: omit(text) })),
+    pointer(record('CookieConfig', { Session: omit(lenientBool), TTL: omit(durationNumber), Path: omit(text) })),
   ),
-  SourceIP: omit(truth),
-  Terminal: omit(truth),
+  SourceIP: omit(lenientBool),
+  Terminal: omit(lenientBool),
 })
 /** The load-balancing policy across a service's instances. */
 export const LoadBalancer = record('LoadBalancer', {
   Policy: omit(text),
   RingHashConfig: omit(
-    pointer(record('RingHashConfig', { MinimumRingSize: omit(natural), MaximumRingSize: omit(natural) })),
+    pointer(record('RingHashConfig', { MinimumRingSize: omit(lenientUint), MaximumRingSize: omit(lenientUint) })),
   ),
-  LeastRequestConfig: omit(pointer(record('LeastRequestConfig', { ChoiceCount: omit(natural) }))),
+  LeastRequestConfig: omit(pointer(record('LeastRequestConfig', { ChoiceCount: omit(lenientUint) }))),
   HashPolicies: omit(list(HashPolicy)),
 })
 export type LoadBalancer = ReturnType<typeof LoadBalancer.of>

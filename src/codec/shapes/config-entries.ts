@@ -148,7 +148,7 @@ const entryOf = (kind: string): Kind<ConfigEntry | null> => ({
 /** Decodes an entry without its schema, so that an undecodable entry can still be identified. */
 function untypedEntry(reader: MsgpackReader): MsgpackValue {
   const Kind = reader.string()
-  const entry = (Kind === 'proxy-defaults' ? reader.within() : reader).value()
+  const entry = (Kind === 'proxy-defaults' ? reader.nestedReader() : reader).value()
   return { ...(isUntypedRecord(entry) ? entry : {}), Kind }
 }
 

@@ -33,10 +33,10 @@ function isLenient(options: JsonReadOptions): options is LenientReadOptions {
 }
 
 function lenient<T>(kind: Kind<T>, read: (json: unknown, path: string, options: JsonReadOptions) => T): Kind<T> {
-  return { ...kind, fromJson: (json, path, options) => (isNothing(json) ? kind.zero() : read(json, path, options)) }
+  return { ...kind, fromJson: (json, path, options) => (isNullish(json) ? kind.zero() : read(json, path, options)) }
 }
 
-function isNothing(json: unknown): json is null | undefined {
+function isNullish(json: unknown): json is null | undefined {
   return json === null || json === undefined
 }
 
@@ -66,7 +66,7 @@ export const text: Kind<string> = lenient(schema.string, (json, path, options) =
 const TRUE = new Set(['1', 't', 'T', 'TRUE', 'true', 'True'])
 const FALSE = new Set(['', '0', 'f', 'F', 'FALSE', 'false', 'False'])
 
-export const truth: Kind<boolean> = lenient(schema.bool, (json, path, options) => {
+export const lenientBool: Kind<boolean> = lenient(schema.bool, (json, path, options) => {
   if (typeof json === 'string') {
     if (!TRUE.has(json) && !FALSE.has(json)) unparsable(options, path, 'bool', 'ParseBool', json)
     return TRUE.has(json)
@@ -89,14 +89,14 @@ function readNumber(json: unknown, path: string, options: JsonReadOptions, type:
 }
 
 /** An integer. A fractional part is truncated. */
-export const whole: Kind<number> = lenient(schema.int, (json, path, options) => {
+export const lenientInt: Kind<number> = lenient(schema.int, (json, path, options) => {
   const number = Math.trunc(readNumber(json, path, options, 'int', 'ParseInt'))
   if (Number.isSafeInteger(number)) return number
   report(options, `cannot parse '${path}' as int: ${String(json)} is out of range`)
   return 0
 })
 
-export const natural: Kind<number> = lenient(schema.uint, (json, path, options) => {
+export const lenientUint: Kind<number> = lenient(schema.uint, (json, path, options) => {
   const number = Math.trunc(readNumber(json, path, options, 'uint', 'ParseUint'))
   if (Number.isSafeInteger(number) && number >= 0) return number
   report(options, `cannot parse '${path}', ${String(json)} overflows uint`)
@@ -104,11 +104,11 @@ export const natural: Kind<number> = lenient(schema.uint, (json, path, options) 
 })
 
 /** A write index, clamped at 2^53. */
-export const naturalIndex: Kind<number> = { ...natural, read: schema.capped.read }
+export const lenientIndex: Kind<number> = { ...lenientUint, read: schema.capped.read }
 
 /** Hashes use all 64 bits. */
-export const natural64: Kind<number | bigint> = lenient(schema.uint64, (json, path, options) =>
-  typeof json === 'bigint' && json >= 0n ? json : natural.fromJson(json, path, options),
+export const lenientUint64: Kind<number | bigint> = lenient(schema.uint64, (json, path, options) =>
+  typeof json === 'bigint' && json >= 0n ? json : lenientUint.fromJson(json, path, options),
 )
 
 /** 32-bit floats: five bytes on the wire, the shortest decimal in JSON. */
@@ -156,7 +156,7 @@ export const duration: Kind<Nanoseconds> = {
 /** Nanoseconds on the wire and in JSON, where Consul shows some durations as numbers. */
 export const durationNumber: Kind<Nanoseconds> = { ...lenient(schema.int64, readDuration), kindName: 'duration' }
 
-export const moment: Kind<string> = lenient(schema.time, (json, path, options) => {
+export const lenientTime: Kind<string> = lenient(schema.time, (json, path, options) => {
   try {
     return schema.time.fromJson(json, path, options)
   } catch {
@@ -198,7 +198,7 @@ function isObject(json: unknown): json is Readonly<Record<string, unknown>> {
 }
 
 /** Normalizes a key so that MeshGateway, meshGateway and mesh_gateway are equal. */
-const spelling = (key: string) => key.replaceAll('_', '').toLowerCase()
+const normalizeKey = (key: string) => key.replaceAll('_', '').toLowerCase()
 
 /** A struct that is decoded leniently from JSON. List the fields in JSON order. */
 export function record<F extends Readonly<Record<string, Kind<unknown>>>>(
@@ -209,11 +209,11 @@ export function record<F extends Readonly<Record<string, Kind<unknown>>>>(
   const byKey = new Map(
     Object.entries(base.fields)
       .filter(([, kind]) => kind.traits?.json !== false)
-      .map(([field, kind]) => [spelling(kind.traits?.jsonName ?? field), { field, kind }]),
+      .map(([field, kind]) => [normalizeKey(kind.traits?.jsonName ?? field), { field, kind }]),
   )
   const read: typeof base.fromJson = (json, path, options) => {
     const given = Array.isArray(json) && json.length === 1 ? json[0] : json
-    if (isNothing(given)) return base.zero()
+    if (isNullish(given)) return base.zero()
     if (!isObject(given)) {
       report(options, `'${path}' expected a map, got '${Array.isArray(given) ? 'slice' : typeof given}'`)
       return base.zero()
@@ -221,7 +221,7 @@ export function record<F extends Readonly<Record<string, Kind<unknown>>>>(
     const out: Record<string, unknown> = {}
     for (const [key, member] of Object.entries(given)) {
       const at = path === '' ? key : `${path}.${key}`
-      const found = byKey.get(spelling(key))
+      const found = byKey.get(normalizeKey(key))
       if (found) out[found.field] = found.kind.fromJson(member, at, options)
       else if (isLenient(options)) options.problems.unknown.push(at)
       else if (options.unknownKeys === 'refuse') throw codecError('JSON_UNKNOWN_FIELD', { field: key })
@@ -245,11 +245,11 @@ export const opaque: Kind<Readonly<Record<string, MsgpackValue>> | null> = lenie
 /** Drops nulls, because a nil inside an opaque map makes Consul 1.21 panic. Also converts integers to floats. */
 function withoutNull(json: unknown): unknown {
   if (typeof json === 'bigint') return Number(json)
-  if (Array.isArray(json)) return json.filter((item) => !isNothing(item)).map(withoutNull)
+  if (Array.isArray(json)) return json.filter((item) => !isNullish(item)).map(withoutNull)
   if (!isObject(json)) return json
   const out: Record<string, unknown> = {}
   for (const [key, member] of Object.entries(json)) {
-    if (!isNothing(member)) setKey(out, key, withoutNull(member))
+    if (!isNullish(member)) setKey(out, key, withoutNull(member))
   }
   return out
 }

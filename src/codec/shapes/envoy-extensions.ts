@@ -4,13 +4,23 @@
  * Source: HashiCorp's reference of each extension, under "Envoy extensions" of Consul's documentation.
  */
 import { any, pointer } from '../schema.ts'
-import { duration, list, map, natural, opaque, record, text, truth, whole } from './config-entry-fields.ts'
+import {
+  duration,
+  lenientBool,
+  lenientInt,
+  lenientUint,
+  list,
+  map,
+  opaque,
+  record,
+  text,
+} from './config-entry-fields.ts'
 
 const KeyValue = record('KeyValue', { Key: text, Value: text })
 const TextMatch = record('StringMatcher', {
   Contains: text,
   Exact: text,
-  IgnoreCase: truth,
+  IgnoreCase: lenientBool,
   Prefix: text,
   SafeRegex: text,
   Suffix: text,
@@ -29,7 +39,7 @@ const GrpcTarget = record('GrpcService', { Target: ExtensionTarget, Authority: t
 export type GrpcTarget = ReturnType<typeof GrpcTarget.of>
 const RetryPolicy = record('RetryPolicy', {
   RetryBackOff: pointer(record('RetryBackOff', { BaseInterval: duration, MaxInterval: duration })),
-  NumRetries: whole,
+  NumRetries: lenientInt,
 })
 /** The retry policy for an extension's failed calls. */
 export type ExtensionRetryPolicy = ReturnType<typeof RetryPolicy.of>
@@ -44,7 +54,7 @@ export const ExtAuthzArguments = record('ext-authz', {
   InsertOptions: record('InsertOptions', { Location: text, FilterName: text }),
   Config: record('ExtAuthzConfig', {
     BootstrapMetadataLabelsKey: text,
-    ClearRouteCache: truth,
+    ClearRouteCache: lenientBool,
     GrpcService: pointer(GrpcTarget),
     HttpService: pointer(
       record('HttpService', {
@@ -63,12 +73,16 @@ export const ExtAuthzArguments = record('ext-authz', {
         }),
       }),
     ),
-    IncludePeerCertificate: truth,
+    IncludePeerCertificate: lenientBool,
     MetadataContextNamespaces: list(text),
-    StatusOnError: whole,
+    StatusOnError: lenientInt,
     StatPrefix: text,
     WithRequestBody: pointer(
-      record('BufferSettings', { MaxRequestBytes: natural, AllowPartialMessage: truth, PackAsBytes: truth }),
+      record('BufferSettings', {
+        MaxRequestBytes: lenientUint,
+        AllowPartialMessage: lenientBool,
+        PackAsBytes: lenientBool,
+      }),
     ),
   }),
 })
@@ -77,11 +91,11 @@ export type ExtAuthzArguments = ReturnType<typeof ExtAuthzArguments.of>
 /** `builtin/http/localratelimit` */
 export const LocalRateLimitArguments = record('localratelimit', {
   ProxyType: text,
-  MaxTokens: pointer(natural),
-  TokensPerFill: pointer(natural),
-  FillInterval: pointer(natural),
-  FilterEnabled: pointer(natural),
-  FilterEnforced: pointer(natural),
+  MaxTokens: pointer(lenientUint),
+  TokensPerFill: pointer(lenientUint),
+  FillInterval: pointer(lenientUint),
+  FilterEnabled: pointer(lenientUint),
+  FilterEnforced: pointer(lenientUint),
 })
 export type LocalRateLimitArguments = ReturnType<typeof LocalRateLimitArguments.of>
 
@@ -116,7 +130,7 @@ export const LambdaArguments = record('lambda', {
   ProxyType: text,
   ARN: text,
   Region: text,
-  PayloadPassthrough: truth,
+  PayloadPassthrough: lenientBool,
   InvocationMode: text,
 })
 export type LambdaArguments = ReturnType<typeof LambdaArguments.of>
@@ -129,7 +143,7 @@ export const OtelAccessLoggingArguments = record('otel-access-logging', {
     LogName: text,
     GrpcService: pointer(GrpcTarget),
     BufferFlushInterval: duration,
-    BufferSizeBytes: whole,
+    BufferSizeBytes: lenientInt,
     FilterStateObjectsToLog: list(text),
     RetryPolicy: pointer(RetryPolicy),
     Body: any,
@@ -154,6 +168,6 @@ export type PropertyPatch = ReturnType<typeof PropertyPatch.of>
 /** `builtin/property-override` */
 export const PropertyOverrideArguments = record('property-override', {
   ProxyType: text,
-  Debug: truth,
+  Debug: lenientBool,
   Patches: list(PropertyPatch),
 })

@@ -154,7 +154,7 @@ export const EtcdMemberAdded = message({
   members: messages(3, EtcdMember),
 })
 
-export const EtcdNothing = message({})
+export const EtcdEmptyRequest = message({})
 /** The status of the contacted etcd member. */
 export const EtcdStatus = message({
   header: optional(1, EtcdHeader),
@@ -183,4 +183,4 @@ export const EtcdAlarmRequest = message({ action: count(1), member: uint64(2), a
 const EtcdAlarm = message({ member: uint64(1), alarm: count(2) })
 export const EtcdAlarms = message({ header: optional(1, EtcdHeader), alarms: messages(2, EtcdAlarm) })
 /** The response of calls that return no data. */
-export const EtcdDone = message({ header: optional(1, EtcdHeader) })
+export const EtcdEmptyReply = message({ header: optional(1, EtcdHeader) })

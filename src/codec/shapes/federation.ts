@@ -8,8 +8,8 @@ import { CheckServiceNode } from './catalog.ts'
 import { queryMeta, queryOptions, raftIndex } from './common.ts'
 
 /** A server that reports its datacenter's federation state. `ID` is its node ID. */
-export const SpeakingServer = struct('SpeakingServer', { ID: string, Name: string, Address: string })
-export type SpeakingServer = ReturnType<typeof SpeakingServer.of>
+export const ReportingServer = struct('SpeakingServer', { ID: string, Name: string, Address: string })
+export type ReportingServer = ReturnType<typeof ReportingServer.of>
 
 /** One datacenter's mesh gateways and services, which the primary distributes to all other datacenters. */
 export const FederationState = struct('FederationState', {
@@ -18,7 +18,7 @@ export const FederationState = struct('FederationState', {
   UpdatedAt: time,
   PrimaryModifyIndex: uint,
   /** Hanse extension: the reporting servers, which distinguish two datacenters with the same name. */
-  Servers: wireOnly(wireOmitEmpty(list(SpeakingServer))),
+  Servers: wireOnly(wireOmitEmpty(list(ReportingServer))),
   /**
    * Hanse extension: the datacenter's mesh services, for which every other datacenter allocates its own virtual IPs.
    */
@@ -30,8 +30,8 @@ export type FederationState = ReturnType<typeof FederationState.of>
 /**
  * Maps local policy and role IDs to the IDs of their copies in a primary. Objects with the same ID in both are omitted.
  */
-export const KeptCopies = struct('KeptCopies', { Policies: map(string), Roles: map(string) })
-export type KeptCopies = ReturnType<typeof KeptCopies.of>
+export const CopiedAclIds = struct('KeptCopies', { Policies: map(string), Roles: map(string) })
+export type CopiedAclIds = ReturnType<typeof CopiedAclIds.of>
 
 /**
  * The primary that a secondary replicates from. A rebuilt primary has the same name but a different cluster ID or
@@ -61,7 +61,7 @@ export const FollowedPrimary = struct('FollowedPrimary', {
    * Hanse extension: the objects copied from this datacenter to the offered primary, or to the followed primary if none
    * is offered. Null if unknown.
    */
-  Copies: wireOnly(pointer(KeptCopies)),
+  Copies: wireOnly(pointer(CopiedAclIds)),
   ...raftIndex,
 })
 export type FollowedPrimary = ReturnType<typeof FollowedPrimary.of>
@@ -70,8 +70,8 @@ export type FollowedPrimary = ReturnType<typeof FollowedPrimary.of>
  * Hanse extension: a fencing token for replication. A server writes this record before it starts replicating from the
  * primary. The previous replicator sees the change and stops writing.
  */
-export const CopyingTerm = struct('CopyingTerm', { Number: uint, ...raftIndex })
-export type CopyingTerm = ReturnType<typeof CopyingTerm.of>
+export const ReplicationTerm = struct('CopyingTerm', { Number: uint, ...raftIndex })
+export type ReplicationTerm = ReturnType<typeof ReplicationTerm.of>
 
 /** Confirms that a secondary should replicate from the rebuilt primary with this `ClusterID`. */
 export const FollowPrimaryRequest = struct('FollowPrimaryRequest', {

@@ -6,14 +6,14 @@ import { int, list, string, struct } from '../schema.ts'
 import { queryOptions } from './common.ts'
 
 /** An xDS update that Envoy rejected (NACK). `Kind` is secrets, clusters, endpoints, listeners or routes. */
-export const ProxyRefusal = struct('ProxyRefusal', {
+export const ProxyNack = struct('ProxyRefusal', {
   Kind: string,
   /** All resources in the rejected update. The reason identifies the offending one. */
   Names: list(string),
   /** Envoy's error message. */
   Reason: string,
 })
-export type ProxyRefusal = ReturnType<typeof ProxyRefusal.of>
+export type ProxyNack = ReturnType<typeof ProxyNack.of>
 
 /** Endpoint counts for one cluster, as sent to a proxy. */
 export const ProxyCluster = struct('ProxyCluster', { Name: string, Endpoints: int, Healthy: int })
@@ -47,7 +47,7 @@ export const ProxyStatus = struct('ProxyStatus', {
   /** When the proxy's certificate expires, in RFC 3339. Empty if it has none. */
   CertificateEnds: string,
   Upstreams: list(ProxyUpstream),
-  Refusals: list(ProxyRefusal),
+  Refusals: list(ProxyNack),
 })
 export type ProxyStatus = ReturnType<typeof ProxyStatus.of>
 
@@ -56,13 +56,13 @@ export const ProxiesRequest = struct('ProxiesRequest', { Datacenter: string, Ser
 export type ProxiesRequest = ReturnType<typeof ProxiesRequest.of>
 
 /** A server that did not report its connected proxies. */
-export const SilentServer = struct('SilentServer', { Node: string, Reason: string })
-export type SilentServer = ReturnType<typeof SilentServer.of>
+export const UnresponsiveServer = struct('SilentServer', { Node: string, Reason: string })
+export type UnresponsiveServer = ReturnType<typeof UnresponsiveServer.of>
 
 /** Response to ProxiesRequest, including the servers that responded and the servers that did not. */
 export const ProxiesReply = struct('ProxiesReply', {
   Proxies: list(ProxyStatus),
   Servers: list(string),
-  Silent: list(SilentServer),
+  Silent: list(UnresponsiveServer),
 })
 export type ProxiesReply = ReturnType<typeof ProxiesReply.of>

@@ -10,14 +10,14 @@ import { jsonOmitEmpty, type Kind, list, string, struct, withJson } from '../sch
 import { queryMeta, queryOptions, raftIndex, waitNs } from './common.ts'
 
 /** Numbers below this threshold are seconds; all others are nanoseconds. */
-const LEAST_NANOSECONDS = 1000
+const MIN_LOCK_DELAY_NS = 1000
 const NS_PER_SECOND = 1_000_000_000
 
 const lockDelay: Kind<number> = withJson(waitNs, {
   toJson: (value) => value,
   fromJson: (json, path, options) => {
     if (typeof json === 'number') {
-      const ns = json < LEAST_NANOSECONDS ? json * NS_PER_SECOND : json
+      const ns = json < MIN_LOCK_DELAY_NS ? json * NS_PER_SECOND : json
       return waitNs.fromJson(Math.round(ns), path, options)
     }
     if (json === null || json === '') return 0

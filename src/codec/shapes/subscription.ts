@@ -7,7 +7,7 @@
  *
  * Source: docs/protocol/rpc.md §12; test/vectors/grpc-subscribe.json.
  */
-import { anyMap } from '../protobuf-any.ts'
+import { structField } from '../protobuf-any.ts'
 import {
   count,
   encoded,
@@ -91,7 +91,7 @@ const ProxyMessage = message({
   DestinationServiceID: text(2),
   LocalServiceAddress: text(3),
   LocalServicePort: int32(4),
-  Config: anyMap(5),
+  Config: structField(5),
   MeshGateway: nested(7, MeshGatewayMessage),
   Expose: nested(8, Nothing),
   TransparentProxy: nested(10, Nothing),

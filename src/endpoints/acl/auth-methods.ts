@@ -10,7 +10,7 @@ import {
   aclError,
   checkLookupId,
   EXPIRATION_BOUNDS,
-  identityShape,
+  identitySchemaOf,
   prepareAuthMethod,
   prepareBindingRule,
   withoutMethodSecrets,
@@ -35,18 +35,18 @@ import {
 } from '#codec'
 import type { CallState } from '../grounds.ts'
 import { readOperation, writeOperation } from '../operation.ts'
-import { refuseOvertaken } from '../overtaken.ts'
-import { byName, methodName, requireAclRead, requireAclWrite, requireTokens, storedObjects } from './common.ts'
+import { checkCasIndex } from '../overtaken.ts'
+import { byName, methodName, requireAclRead, requireAclWrite, requireLocalTokens, storedObjects } from './common.ts'
 
 /** Tokens deleted per transaction when their auth method is deleted. */
-const DELETED_AT_A_TIME = 64
+const DELETE_BATCH_SIZE = 64
 
 export const authMethodRead = readOperation({
   name: 'ACL.AuthMethodRead',
   args: ACLAuthMethodGetRequest,
   reply: ACLAuthMethodResponse,
   scope: 'datacenter',
-  authorize: (_, rights, facts) => requireAclRead(rights, facts),
+  authorize: (_, permissions, facts) => requireAclRead(permissions, facts),
   query: (tx, { AuthMethodName }) =>
     ACLAuthMethodResponse.of({ AuthMethod: tx.aclAuthMethods.get(AuthMethodName) ?? null }),
   filter(reply, { allows }) {
@@ -61,7 +61,7 @@ export const authMethodList = readOperation({
   args: ACLAuthMethodListRequest,
   reply: ACLAuthMethodListResponse,
   scope: 'datacenter',
-  authorize: (_, rights, facts) => requireAclRead(rights, facts),
+  authorize: (_, permissions, facts) => requireAclRead(permissions, facts),
   query: (tx) =>
     ACLAuthMethodListResponse.of({
       AuthMethods: byName(tx.aclAuthMethods.all()).map((method) => ACLAuthMethodListStub.of(method)),
@@ -73,13 +73,13 @@ export const authMethodSet = writeOperation({
   args: ACLAuthMethodSetRequest,
   reply: ACLAuthMethod,
   scope: 'datacenter',
-  authorize: (_, rights, facts) => requireAclWrite(rights, facts),
+  authorize: (_, permissions, facts) => requireAclWrite(permissions, facts),
   async run(context, { AuthMethod, CAS }) {
-    requireTokens(context)
+    requireLocalTokens(context)
     const { state, datacenter, primaryDatacenter } = context
     const { value } = await state.write((tx) => {
       const before = tx.aclAuthMethods.get(AuthMethod.Name)
-      if (CAS) refuseOvertaken(`auth method "${AuthMethod.Name}"`, before, AuthMethod.ModifyIndex)
+      if (CAS) checkCasIndex(`auth method "${AuthMethod.Name}"`, before, AuthMethod.ModifyIndex)
       const primary = datacenter === primaryDatacenter
       // Keep the original spelling of the name, which binding rules and tokens refer to.
       const Name = before?.Name ?? AuthMethod.Name
@@ -97,9 +97,9 @@ export const authMethodDelete = writeOperation({
   args: ACLAuthMethodDeleteRequest,
   reply: bool,
   scope: 'datacenter',
-  authorize: (_, rights, facts) => requireAclWrite(rights, facts),
+  authorize: (_, permissions, facts) => requireAclWrite(permissions, facts),
   async run(context, { AuthMethodName }) {
-    requireTokens(context)
+    requireLocalTokens(context)
     const { state } = context
     // Another server may have just created the auth method.
     await state.consistent()
@@ -116,11 +116,11 @@ export const authMethodDelete = writeOperation({
 async function deleteTokens(state: CallState, method: string): Promise<void> {
   for (;;) {
     const { value: left } = await state.write((tx) => {
-      const some = tx.aclTokens.ofAuthMethod(method).slice(0, DELETED_AT_A_TIME)
+      const some = tx.aclTokens.ofAuthMethod(method).slice(0, DELETE_BATCH_SIZE)
       for (const { AccessorID } of some) tx.deleteAclToken(AccessorID)
       return some.length
     })
-    if (left < DELETED_AT_A_TIME) return
+    if (left < DELETE_BATCH_SIZE) return
   }
 }
 
@@ -129,7 +129,7 @@ export const bindingRuleRead = readOperation({
   args: ACLBindingRuleGetRequest,
   reply: ACLBindingRuleResponse,
   scope: 'datacenter',
-  authorize: (_, rights, facts) => requireAclRead(rights, facts),
+  authorize: (_, permissions, facts) => requireAclRead(permissions, facts),
   check: ({ BindingRuleID }) => checkLookupId('binding rule', BindingRuleID),
   query: (tx, { BindingRuleID }) =>
     ACLBindingRuleResponse.of({ BindingRule: tx.aclBindingRules.get(BindingRuleID) ?? null }),
@@ -141,7 +141,7 @@ export const bindingRuleList = readOperation({
   args: ACLBindingRuleListRequest,
   reply: ACLBindingRuleListResponse,
   scope: 'datacenter',
-  authorize: (_, rights, facts) => requireAclRead(rights, facts),
+  authorize: (_, permissions, facts) => requireAclRead(permissions, facts),
   query: (tx, { AuthMethod }) =>
     ACLBindingRuleListResponse.of({
       BindingRules:
@@ -155,16 +155,16 @@ export const bindingRuleSet = writeOperation({
   args: ACLBindingRuleSetRequest,
   reply: ACLBindingRule,
   scope: 'datacenter',
-  authorize: (_, rights, facts) => requireAclWrite(rights, facts),
+  authorize: (_, permissions, facts) => requireAclWrite(permissions, facts),
   async run(context, { BindingRule, CAS }) {
-    requireTokens(context)
+    requireLocalTokens(context)
     const { state, random } = context
     const { value } = await state.write((tx) => {
       const { ID, ModifyIndex } = BindingRule
-      if (CAS) refuseOvertaken(`binding rule "${ID}"`, tx.aclBindingRules.get(ID), ModifyIndex)
+      if (CAS) checkCasIndex(`binding rule "${ID}"`, tx.aclBindingRules.get(ID), ModifyIndex)
       const shapeOf = (name: string) => {
         const method = tx.aclAuthMethods.get(name)
-        return method && identityShape(method)
+        return method && identitySchemaOf(method)
       }
       const AuthMethod = methodName(tx, BindingRule.AuthMethod)
       const rule = prepareBindingRule({ ...BindingRule, AuthMethod }, shapeOf, storedObjects(tx), random)
@@ -180,9 +180,9 @@ export const bindingRuleDelete = writeOperation({
   args: ACLBindingRuleDeleteRequest,
   reply: bool,
   scope: 'datacenter',
-  authorize: (_, rights, facts) => requireAclWrite(rights, facts),
+  authorize: (_, permissions, facts) => requireAclWrite(permissions, facts),
   async run(context, { BindingRuleID }) {
-    requireTokens(context)
+    requireLocalTokens(context)
     checkLookupId('binding rule', BindingRuleID)
     const { value: deleted } = await context.state.write((tx) => tx.deleteAclBindingRule(BindingRuleID))
     if (!deleted) throw aclError('ACL_DELETE_NOT_FOUND', { kind: 'binding rule' })

@@ -26,14 +26,14 @@ import {
 } from '#codec'
 import type { State } from '#state'
 import { callOperation, writeOperation } from '../operation.ts'
-import { decisions } from './common.ts'
+import { evaluateAuthorizations } from './common.ts'
 
 export const bootstrapTokens = writeOperation({
   name: 'ACL.BootstrapTokens',
   args: ACLInitialTokenBootstrapRequest,
   reply: ACLToken,
   scope: 'datacenter',
-  anyone: 'no token exists before the bootstrap, and a second bootstrap is rejected',
+  publicReason: 'no token exists before the bootstrap, and a second bootstrap is rejected',
   async run({ state, acl, datacenter, primaryDatacenter, random, clock }, { BootstrapSecret }) {
     if (!acl.enabled) throw aclError('ACL_DISABLED', {})
     if (datacenter !== primaryDatacenter) throw aclError('BOOTSTRAP_NOT_PRIMARY', { primaryDatacenter })
@@ -69,10 +69,10 @@ export const authorize = callOperation({
   reply: list(ACLAuthorizationResponse),
   scope: 'datacenter',
   bearer: ({ Token }) => Token,
-  anyone: 'a token may query its own permissions',
-  async run({ rights, acl }, { Requests }) {
+  publicReason: 'a token may query its own permissions',
+  async run({ permissions, acl }, { Requests }) {
     if (!acl.enabled) throw aclError('ACL_DISABLED', {})
-    return decisions(rights.allows, Requests)
+    return evaluateAuthorizations(permissions.allows, Requests)
   },
 })
 
@@ -83,7 +83,7 @@ export const replicationStatus = callOperation({
   scope: 'datacenter',
   // Replication runs on the leader.
   onLeader: true,
-  anyone: 'reports replication progress but no replicated data',
+  publicReason: 'reports replication progress but no replicated data',
   run: async ({ acl }) => acl.replicationStatus(),
 })
 

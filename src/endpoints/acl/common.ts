@@ -9,25 +9,25 @@ import {
   type ACLPolicy,
   type ACLRole,
   ACLTokenGetRequest,
-  type KeptCopies,
+  type CopiedAclIds,
 } from '#codec'
 import type { ReadTx } from '#state'
-import { copiesTokens } from '../acl-port.ts'
+import { hasTokenReplication } from '../acl-port.ts'
 import { endpointError } from '../errors.ts'
 import type { CallContext } from '../operation.ts'
-import type { Facts, Rights } from '../rights.ts'
-import { linked } from '../token-resolver.ts'
+import type { AclPermissions, AuthorizationContext } from '../rights.ts'
+import { expandTokenLinks } from '../token-resolver.ts'
 
 /** Requires `acl:read`. @throws HanseError ACL_DISABLED, PERMISSION_DENIED */
-export function requireAclRead(rights: Rights, { acl }: Facts): void {
+export function requireAclRead(permissions: AclPermissions, { acl }: AuthorizationContext): void {
   if (!acl.enabled) throw aclError('ACL_DISABLED', {})
-  rights.need(rights.allows.aclRead(), 'acl:read')
+  permissions.need(permissions.allows.aclRead(), 'acl:read')
 }
 
 /** Requires `acl:write`. @throws HanseError ACL_DISABLED, PERMISSION_DENIED */
-export function requireAclWrite(rights: Rights, { acl }: Facts): void {
+export function requireAclWrite(permissions: AclPermissions, { acl }: AuthorizationContext): void {
   if (!acl.enabled) throw aclError('ACL_DISABLED', {})
-  rights.need(rights.allows.aclWrite(), 'acl:write')
+  permissions.need(permissions.allows.aclWrite(), 'acl:write')
 }
 
 /** Returns ACL lookups bound to the write transaction, so that validation and write are atomic. */
@@ -67,7 +67,7 @@ export function objectsForToken(tx: ReadTx, { datacenter, primaryDatacenter }: C
 
 function copyOf<T extends { readonly ID: string }>(
   own: T | undefined,
-  copies: KeptCopies['Policies'],
+  copies: CopiedAclIds['Policies'],
   byId: (id: string) => T | undefined,
 ): T | undefined {
   const id = own && copies?.[own.ID]
@@ -85,7 +85,7 @@ export const MAX_AUTHORIZATIONS = 64
 /**
  * Evaluates a batch of authorization checks. @throws HanseError PERMISSION_REFUSED, RESOURCE_UNKNOWN, ACCESS_UNKNOWN
  */
-export function decisions(
+export function evaluateAuthorizations(
   authorizer: Authorizer,
   requests: readonly ACLAuthorizationRequest[] | null,
 ): ACLAuthorizationResponse[] {
@@ -108,19 +108,19 @@ export function byName<T extends { readonly Name: string }>(items: readonly T[])
  * Requires support for local tokens, which logins create and which need token replication in a secondary. @throws
  * HanseError ACL_DISABLED, INVALID_REQUEST
  */
-export function requireTokens(context: CallContext): void {
+export function requireLocalTokens(context: CallContext): void {
   if (!context.acl.enabled) throw aclError('ACL_DISABLED', {})
-  if (keepsTokens(context)) return
+  if (supportsLocalTokens(context)) return
   throw endpointError('INVALID_REQUEST', { text: 'Token replication is required for auth methods to function' })
 }
 
 /** Returns whether local tokens and logins are supported: in the primary, or in a secondary with token replication. */
-export function keepsTokens({ datacenter, primaryDatacenter, acl }: CallContext): boolean {
-  return datacenter === primaryDatacenter || copiesTokens(acl)
+export function supportsLocalTokens({ datacenter, primaryDatacenter, acl }: CallContext): boolean {
+  return datacenter === primaryDatacenter || hasTokenReplication(acl)
 }
 
 /** A result that is computed for a single token, with its query metadata. */
-interface OwnAnswer<T> {
+interface PerTokenResult<T> {
   readonly value: T
   readonly Index: number
   readonly KnownLeader: true
@@ -130,13 +130,13 @@ interface OwnAnswer<T> {
  * Returns the policies and roles of the token with this secret. @throws HanseError ACL_NOT_FOUND, or the primary's
  * error
  */
-export async function linkedTo(
+export async function resolveTokenLinks(
   { state, clock, acl, datacenter, primaryDatacenter, readToken }: CallContext,
   secret: string,
-): Promise<OwnAnswer<{ readonly policies: readonly ACLPolicy[]; readonly roles: readonly ACLRole[] }>> {
+): Promise<PerTokenResult<{ readonly policies: readonly ACLPolicy[]; readonly roles: readonly ACLRole[] }>> {
   const { value, index } = state.read((tx) => {
     const token = tx.aclTokens.bySecret(secret)
-    return token === undefined || isExpired(token, clock.wallMs()) ? undefined : linked(tx, token)
+    return token === undefined || isExpired(token, clock.wallMs()) ? undefined : expandTokenLinks(tx, token)
   })
   const meta = { Index: Math.max(1, index), KnownLeader: true } as const
   if (datacenter === primaryDatacenter || !acl.enabled || acl.replicatesTokens) {
@@ -144,6 +144,6 @@ export async function linkedTo(
     return { value, ...meta }
   }
   // The token comes from the primary, and its policies may not have been replicated yet.
-  const told = await readToken(ACLTokenGetRequest.of({ TokenID: secret, TokenIDType: 'secret', Expanded: true }))
-  return { value: { policies: told.ExpandedPolicies ?? [], roles: told.ExpandedRoles ?? [] }, ...meta }
+  const remote = await readToken(ACLTokenGetRequest.of({ TokenID: secret, TokenIDType: 'secret', Expanded: true }))
+  return { value: { policies: remote.ExpandedPolicies ?? [], roles: remote.ExpandedRoles ?? [] }, ...meta }
 }

@@ -98,10 +98,10 @@ const REFUSED = /^refused .*Permission denied/
 const REFUSED_ERROR = { code: 'PERMISSION_REFUSED' }
 
 test('every operation says who may do it, or why everyone may', () => {
-  for (const { name, authorize, anyone, ...rest } of allOperations) {
+  for (const { name, authorize, publicReason, ...rest } of allOperations) {
     const filter = 'filter' in rest ? rest.filter : undefined
-    assert.ok(authorize !== undefined || filter !== undefined || anyone !== undefined, `${name} is open`)
-    if (anyone !== undefined) assert.equal(authorize ?? filter, undefined, `${name} is open and is not`)
+    assert.ok(authorize !== undefined || filter !== undefined || publicReason !== undefined, `${name} is open`)
+    if (publicReason !== undefined) assert.equal(authorize ?? filter, undefined, `${name} is open and is not`)
   }
 })
 
@@ -109,7 +109,7 @@ test('every operation says who may do it, or why everyone may', () => {
 const BY_ARGUMENTS =
   /^(?:ConfigEntry|Intention)\.|^(?:AutoEncrypt|ConnectCA)\.Sign$|^PreparedQuery\.(?:Apply|Explain|Get)$|^Internal\.GatewayIntentions$|^Hanse\.(?:Own)?Proxies$/
 
-const guarded = allOperations.filter(({ anyone, name }) => anyone === undefined && !BY_ARGUMENTS.test(name))
+const guarded = allOperations.filter(({ publicReason, name }) => publicReason === undefined && !BY_ARGUMENTS.test(name))
 
 for (const operation of guarded) {
   test(`${operation.name} refuses or shows nothing to nobody, a wrong and a too narrow token, and serves the right one`, async () => {
@@ -147,7 +147,7 @@ test('an event needs the right on the name that its receivers will read', async 
 })
 
 test('the operations that everyone may do are these', () => {
-  const open = allOperations.flatMap(({ name, anyone }) => (anyone === undefined ? [] : [name]))
+  const open = allOperations.flatMap(({ name, publicReason }) => (publicReason === undefined ? [] : [name]))
   const known = [
     'ACL.Authorize',
     'ACL.BootstrapTokens',

@@ -23,7 +23,7 @@ import * as catalog from '../catalog/catalog.ts'
 import { type Datacenter, type Federation, federation } from '../fixture.ts'
 import * as acl from './acl.ts'
 import { seedAcls } from './bootstrap.ts'
-import { LOGINS } from './login.ts'
+import { LOGIN_LIMITS } from './login.ts'
 
 const MANAGEMENT = 'aaaaaaaa-0000-4000-8000-00000000000a'
 const dependencies = { clock: systemClock, random: systemRandom }
@@ -201,7 +201,7 @@ test('an identity provider is asked about so many logins at a time, however many
   const full = Promise.withResolvers<void>()
   const asked = async () => {
     most = Math.max(most, ++asking)
-    if (asking === LOGINS.running) full.resolve()
+    if (asking === LOGIN_LIMITS.running) full.resolve()
     await full.promise
     asking--
   }
@@ -210,9 +210,11 @@ test('an identity provider is asked about so many logins at a time, however many
       const dc1 = all.of('dc1')
       const Config = { Host, CACert: ca.certPem, ServiceAccountJWT: 'aaa.bbb.ccc' }
       await method(dc1, { Type: 'kubernetes', Config }, `\${serviceaccount.name}`)
-      const tokens = await Promise.all(Array.from({ length: LOGINS.running + 20 }, () => login(dc1, 'ddd.eee.fff')))
+      const tokens = await Promise.all(
+        Array.from({ length: LOGIN_LIMITS.running + 20 }, () => login(dc1, 'ddd.eee.fff')),
+      )
       assert.equal(new Set(tokens.map(({ SecretID }) => SecretID)).size, tokens.length)
     }, asked),
   )
-  assert.equal(most, LOGINS.running)
+  assert.equal(most, LOGIN_LIMITS.running)
 })

@@ -20,15 +20,15 @@ import {
 import { type Clock, networkOf } from '#base'
 import { type ACLAuthMethod, ACLLoginRequest, ACLLogoutRequest, ACLToken, bool } from '#codec'
 import { writeOperation } from '../operation.ts'
-import { type TurnLimits, Turns } from '../turns.ts'
-import { objectsForToken, requireTokens } from './common.ts'
+import { FairSemaphore, type SemaphoreLimits } from '../turns.ts'
+import { objectsForToken, requireLocalTokens } from './common.ts'
 
 /** Limits on running and queued logins per auth method. */
-export const LOGINS: TurnLimits = { running: 64, waiting: 2048 }
+export const LOGIN_LIMITS: SemaphoreLimits = { running: 64, waiting: 2048 }
 
 interface ReadyMethod {
   readonly method: AuthMethod
-  readonly turns: Turns
+  readonly turns: FairSemaphore
 }
 
 /**
@@ -42,7 +42,7 @@ function readyMethod(stored: ACLAuthMethod, clock: Clock): ReadyMethod {
   if (known !== undefined) return known
   const refusal = () => aclError('LOGIN_UNAVAILABLE', { method: stored.Name, reason: 'too many logins are queued' })
   const method = authMethod(stored, { transport: httpsTransport, clock })
-  const made = { method, turns: new Turns(LOGINS, refusal) }
+  const made = { method, turns: new FairSemaphore(LOGIN_LIMITS, refusal) }
   ready.set(stored, made)
   return made
 }
@@ -52,16 +52,16 @@ export const login = writeOperation({
   args: ACLLoginRequest,
   reply: ACLToken,
   scope: 'datacenter',
-  anyone: 'a client that logs in has no token yet; the auth method authenticates it',
+  publicReason: 'a client that logs in has no token yet; the auth method authenticates it',
   async run(context, { Auth }) {
-    requireTokens(context)
+    requireLocalTokens(context)
     const { state, random, clock, datacenter, primaryDatacenter } = context
     const name = Auth?.AuthMethod ?? ''
     const method = state.read((tx) => tx.aclAuthMethods.get(name)).value
     if (Auth === null || method === undefined) throw aclError('AUTH_METHOD_NOT_FOUND', { name })
     const { method: through, turns } = readyMethod(method, clock)
-    const { shape } = through
-    const identity = await turns.take(networkOf(context.remoteAddress), () =>
+    const { schema: shape } = through
+    const identity = await turns.run(networkOf(context.remoteAddress), () =>
       through.login(Auth.BearerToken, context.signal()),
     )
     // The commit does not check binding rules that this server has not seen yet, so the token would permanently lack
@@ -96,9 +96,11 @@ export const logout = writeOperation({
   args: ACLLogoutRequest,
   reply: bool,
   scope: 'datacenter',
-  inPrimary: ({ Token }, { look }) => Token !== '' && look((tx) => tx.aclTokens.bySecret(Token))?.Local !== true,
-  missesRecord: ({ Token }, { look }) => Token !== '' && look((tx) => tx.aclTokens.bySecret(Token)) === undefined,
-  anyone: 'the holder of a token may delete it',
+  inPrimary: ({ Token }, { readState: look }) =>
+    Token !== '' && look((tx) => tx.aclTokens.bySecret(Token))?.Local !== true,
+  missesRecord: ({ Token }, { readState: look }) =>
+    Token !== '' && look((tx) => tx.aclTokens.bySecret(Token)) === undefined,
+  publicReason: 'the holder of a token may delete it',
   async run({ state, acl, clock }, { Token }) {
     if (!acl.enabled) throw aclError('ACL_DISABLED', {})
     await state.write((tx) => {

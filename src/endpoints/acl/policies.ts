@@ -18,8 +18,8 @@ import {
   string,
 } from '#codec'
 import { callOperation, readOperation, writeOperation } from '../operation.ts'
-import { refuseOvertaken } from '../overtaken.ts'
-import { byName, linkedTo, requireAclRead, requireAclWrite, storedObjects } from './common.ts'
+import { checkCasIndex } from '../overtaken.ts'
+import { byName, requireAclRead, requireAclWrite, resolveTokenLinks, storedObjects } from './common.ts'
 
 /** Reads a policy by ID or name. `Policy` is null if it does not exist. */
 export const policyRead = readOperation({
@@ -27,7 +27,7 @@ export const policyRead = readOperation({
   args: ACLPolicyGetRequest,
   reply: ACLPolicyResponse,
   scope: 'datacenter',
-  authorize: (_, rights, facts) => requireAclRead(rights, facts),
+  authorize: (_, permissions, facts) => requireAclRead(permissions, facts),
   check({ PolicyID, PolicyName }) {
     if (PolicyID !== '' || PolicyName === '') checkLookupId('policy', PolicyID)
   },
@@ -42,7 +42,7 @@ export const policyList = readOperation({
   args: ACLPolicyListRequest,
   reply: ACLPolicyListResponse,
   scope: 'datacenter',
-  authorize: (_, rights, facts) => requireAclRead(rights, facts),
+  authorize: (_, permissions, facts) => requireAclRead(permissions, facts),
   query: (tx) =>
     ACLPolicyListResponse.of({ Policies: byName(tx.aclPolicies.all()).map((policy) => ACLPolicyListStub.of(policy)) }),
 })
@@ -53,7 +53,7 @@ export const policyBatchRead = readOperation({
   args: ACLPolicyBatchGetRequest,
   reply: ACLPolicyBatchResponse,
   scope: 'datacenter',
-  authorize: (_, rights, facts) => requireAclRead(rights, facts),
+  authorize: (_, permissions, facts) => requireAclRead(permissions, facts),
   query: (tx, { PolicyIDs }) =>
     ACLPolicyBatchResponse.of({ Policies: (PolicyIDs ?? []).flatMap((id) => tx.aclPolicies.get(id) ?? []) }),
 })
@@ -67,9 +67,9 @@ export const policyResolve = callOperation({
   args: ACLPolicyBatchGetRequest,
   reply: ACLPolicyBatchResponse,
   scope: 'datacenter',
-  anyone: 'a token may read only the policies that it links to',
+  publicReason: 'a token may read only the policies that it links to',
   async run(context, { PolicyIDs, Token }) {
-    const { value, ...meta } = await linkedTo(context, Token)
+    const { value, ...meta } = await resolveTokenLinks(context, Token)
     return ACLPolicyBatchResponse.of({ ...meta, Policies: value.policies.filter(({ ID }) => PolicyIDs?.includes(ID)) })
   },
 })
@@ -80,10 +80,10 @@ export const policySet = writeOperation({
   args: ACLPolicySetRequest,
   reply: ACLPolicy,
   scope: 'primary',
-  authorize: (_, rights, facts) => requireAclWrite(rights, facts),
+  authorize: (_, permissions, facts) => requireAclWrite(permissions, facts),
   async run({ state, random }, { Policy, CAS }) {
     const { value } = await state.write((tx) => {
-      if (CAS) refuseOvertaken(`policy "${Policy.Name}"`, tx.aclPolicies.get(Policy.ID), Policy.ModifyIndex)
+      if (CAS) checkCasIndex(`policy "${Policy.Name}"`, tx.aclPolicies.get(Policy.ID), Policy.ModifyIndex)
       const policy = preparePolicy(Policy, storedObjects(tx), random)
       tx.putAclPolicy(policy)
       return policy
@@ -98,7 +98,7 @@ export const policyDelete = writeOperation({
   args: ACLPolicyDeleteRequest,
   reply: string,
   scope: 'primary',
-  authorize: (_, rights, facts) => requireAclWrite(rights, facts),
+  authorize: (_, permissions, facts) => requireAclWrite(permissions, facts),
   async run({ state }, { PolicyID }) {
     checkLookupId('policy', PolicyID)
     checkPolicyDelete(PolicyID)

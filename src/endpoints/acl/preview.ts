@@ -2,11 +2,11 @@
  * Hanse.ACLPreview: evaluates a policy, role or token before it is written. It uses the same authorizer as real
  * requests, so the two cannot disagree.
  */
-import { checkIdentities, compileAuthorizer, mergeRules, parseRules, policiesInForce } from '#acl'
+import { checkIdentities, compileAuthorizer, mergeRules, parseRules, policiesForDatacenter } from '#acl'
 import { ACLPreview, ACLPreviewRequest, ACLToken } from '#codec'
 import { callOperation } from '../operation.ts'
-import { linked } from '../token-resolver.ts'
-import { decisions, requireAclRead } from './common.ts'
+import { expandTokenLinks } from '../token-resolver.ts'
+import { evaluateAuthorizations, requireAclRead } from './common.ts'
 
 /** Evaluates this datacenter's policies and roles as they would apply in `Datacenter`. */
 export const preview = callOperation({
@@ -14,12 +14,12 @@ export const preview = callOperation({
   args: ACLPreviewRequest,
   reply: ACLPreview,
   scope: 'here',
-  authorize: (_, rights, facts) => requireAclRead(rights, facts),
+  authorize: (_, permissions, facts) => requireAclRead(permissions, facts),
   async run({ state, acl, datacenter }, { Datacenter, Rules, Holder, Requests }) {
     const token = Holder ?? ACLToken.of({})
     const holder = { ...token, ...checkIdentities(token, { kind: 'token', local: false }) }
-    const { policies } = state.read((tx) => linked(tx, holder)).value
-    const texts = [Rules, ...policiesInForce(policies, Datacenter || datacenter).map((policy) => policy.Rules)]
+    const { policies } = state.read((tx) => expandTokenLinks(tx, holder)).value
+    const texts = [Rules, ...policiesForDatacenter(policies, Datacenter || datacenter).map((policy) => policy.Rules)]
     const rules = texts.map(parseRules)
     const authorizer = compileAuthorizer(rules, { defaultPolicy: acl.defaultPolicy })
     const { scalars, named } = mergeRules(rules)
@@ -37,7 +37,7 @@ export const preview = callOperation({
           return { Resource: resource, Segment: name, IsPrefix: prefix, Access: policy, Intentions: intentions }
         }),
       ],
-      Requests: decisions(authorizer, Requests),
+      Requests: evaluateAuthorizations(authorizer, Requests),
     })
   },
 })

@@ -10,7 +10,7 @@ import type { State } from '#state'
 
 const REAP_INTERVAL_MS = 5_000
 /** Tokens deleted per transaction. */
-const REAPED_AT_A_TIME = 48
+const REAP_BATCH_SIZE = 48
 
 /** Deletes expired tokens every few seconds. @returns a function that stops the reaper */
 export function reapExpiredTokens(
@@ -22,7 +22,7 @@ export function reapExpiredTokens(
     try {
       await state.write((tx) => {
         const ended = tx.aclTokens.all().filter((token) => (primary || token.Local) && isExpired(token, clock.wallMs()))
-        for (const { AccessorID } of ended.slice(0, REAPED_AT_A_TIME)) tx.deleteAclToken(AccessorID)
+        for (const { AccessorID } of ended.slice(0, REAP_BATCH_SIZE)) tx.deleteAclToken(AccessorID)
       })
     } catch (error) {
       log.debug('failed to delete expired tokens', { error: messageOf(error) })

@@ -18,11 +18,11 @@ import {
 } from '#codec'
 import type { ReadTx } from '#state'
 import { callOperation, readOperation, writeOperation } from '../operation.ts'
-import { refuseOvertaken } from '../overtaken.ts'
-import { byName, linkedTo, requireAclRead, requireAclWrite, storedObjects } from './common.ts'
+import { checkCasIndex } from '../overtaken.ts'
+import { byName, requireAclRead, requireAclWrite, resolveTokenLinks, storedObjects } from './common.ts'
 
 /** Returns the role with the current names of its policies. */
-function shown(tx: ReadTx, role: ACLRole): ACLRole {
+function withCurrentLinks(tx: ReadTx, role: ACLRole): ACLRole {
   return { ...role, Policies: currentLinks(role.Policies, (id) => tx.aclPolicies.get(id)) }
 }
 
@@ -32,13 +32,13 @@ export const roleRead = readOperation({
   args: ACLRoleGetRequest,
   reply: ACLRoleResponse,
   scope: 'datacenter',
-  authorize: (_, rights, facts) => requireAclRead(rights, facts),
+  authorize: (_, permissions, facts) => requireAclRead(permissions, facts),
   check({ RoleID, RoleName }) {
     if (RoleID !== '' || RoleName === '') checkLookupId('role', RoleID)
   },
   query(tx, { RoleID, RoleName }) {
     const found = RoleID === '' ? tx.aclRoles.byName(RoleName) : tx.aclRoles.get(RoleID)
-    return ACLRoleResponse.of({ Role: found === undefined ? null : shown(tx, found) })
+    return ACLRoleResponse.of({ Role: found === undefined ? null : withCurrentLinks(tx, found) })
   },
 })
 
@@ -48,10 +48,10 @@ export const roleList = readOperation({
   args: ACLRoleListRequest,
   reply: ACLRoleListResponse,
   scope: 'datacenter',
-  authorize: (_, rights, facts) => requireAclRead(rights, facts),
+  authorize: (_, permissions, facts) => requireAclRead(permissions, facts),
   query(tx, { Policy }) {
     const roles = Policy === '' ? tx.aclRoles.all() : tx.aclRoles.ofPolicy(Policy)
-    return ACLRoleListResponse.of({ Roles: byName(roles).map((role) => shown(tx, role)) })
+    return ACLRoleListResponse.of({ Roles: byName(roles).map((role) => withCurrentLinks(tx, role)) })
   },
 })
 
@@ -61,10 +61,10 @@ export const roleBatchRead = readOperation({
   args: ACLRoleBatchGetRequest,
   reply: ACLRoleListResponse,
   scope: 'datacenter',
-  authorize: (_, rights, facts) => requireAclRead(rights, facts),
+  authorize: (_, permissions, facts) => requireAclRead(permissions, facts),
   query: (tx, { RoleIDs }) =>
     ACLRoleListResponse.of({
-      Roles: (RoleIDs ?? []).flatMap((id) => tx.aclRoles.get(id) ?? []).map((role) => shown(tx, role)),
+      Roles: (RoleIDs ?? []).flatMap((id) => tx.aclRoles.get(id) ?? []).map((role) => withCurrentLinks(tx, role)),
     }),
 })
 
@@ -74,9 +74,9 @@ export const roleResolve = callOperation({
   args: ACLRoleBatchGetRequest,
   reply: ACLRoleListResponse,
   scope: 'datacenter',
-  anyone: 'a token may read only the roles that it links to',
+  publicReason: 'a token may read only the roles that it links to',
   async run(context, { RoleIDs, Token }) {
-    const { value, ...meta } = await linkedTo(context, Token)
+    const { value, ...meta } = await resolveTokenLinks(context, Token)
     return ACLRoleListResponse.of({ ...meta, Roles: value.roles.filter(({ ID }) => RoleIDs?.includes(ID)) })
   },
 })
@@ -87,17 +87,17 @@ export const roleSet = writeOperation({
   args: ACLRoleSetRequest,
   reply: ACLRole,
   scope: 'primary',
-  authorize: (_, rights, facts) => requireAclWrite(rights, facts),
+  authorize: (_, permissions, facts) => requireAclWrite(permissions, facts),
   async run({ state, random }, { Role, CAS }) {
     const { value } = await state.write((tx) => {
-      if (CAS) refuseOvertaken(`role "${Role.Name}"`, tx.aclRoles.get(Role.ID), Role.ModifyIndex)
+      if (CAS) checkCasIndex(`role "${Role.Name}"`, tx.aclRoles.get(Role.ID), Role.ModifyIndex)
       const role = prepareRole(Role, storedObjects(tx), random)
       tx.putAclRole(role)
       return role
     })
     const read = state.read((tx) => {
       const role = tx.aclRoles.get(value.ID)
-      return role && shown(tx, role)
+      return role && withCurrentLinks(tx, role)
     })
     return read.value ?? value
   },
@@ -109,7 +109,7 @@ export const roleDelete = writeOperation({
   args: ACLRoleDeleteRequest,
   reply: string,
   scope: 'primary',
-  authorize: (_, rights, facts) => requireAclWrite(rights, facts),
+  authorize: (_, permissions, facts) => requireAclWrite(permissions, facts),
   async run({ state }, { RoleID }) {
     checkLookupId('role', RoleID)
     const { value } = await state.write((tx) => {

@@ -37,11 +37,14 @@ test('whoever asks first gets the bootstrap token, and nobody after that but wit
   let written = 0
   const dc1 = await guarded(context, '', () => written)
   const { SecretID } = await bootstrap(dc1)
-  assert.ok((await dc1.endpoints.rightsOf(SecretID)).allows.aclWrite())
+  assert.ok((await dc1.endpoints.permissionsOf(SecretID)).allows.aclWrite())
   await assert.rejects(bootstrap(dc1), { code: 'BOOTSTRAP_DONE' })
   written = dc1.state.read((tx) => tx.aclBootstrapIndex()).value ?? 0
   assert.notEqual((await bootstrap(dc1)).SecretID, SecretID)
-  assert.ok((await dc1.endpoints.rightsOf(SecretID)).allows.aclWrite(), 'the first one is good until it is deleted')
+  assert.ok(
+    (await dc1.endpoints.permissionsOf(SecretID)).allows.aclWrite(),
+    'the first one is good until it is deleted',
+  )
 })
 
 test('where the configuration names the first token nobody gets one by asking first', async (context) => {

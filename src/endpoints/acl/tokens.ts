@@ -33,17 +33,17 @@ import {
   string,
 } from '#codec'
 import type { ReadTx, WriteTx } from '#state'
-import { rootsIn } from '../ca/connect-ca.ts'
+import { readCARoots } from '../ca/connect-ca.ts'
 import { type CallContext, readOperation, writeOperation } from '../operation.ts'
-import { refuseOvertaken } from '../overtaken.ts'
-import type { Facts, FilteredReply, SharedRights } from '../rights.ts'
-import { linked } from '../token-resolver.ts'
-import { keepsTokens, methodName, objectsForToken, requireAclRead, requireAclWrite } from './common.ts'
+import { checkCasIndex } from '../overtaken.ts'
+import type { AuthorizationContext, FilteredReply, SharedPermissions } from '../rights.ts'
+import { expandTokenLinks } from '../token-resolver.ts'
+import { methodName, objectsForToken, requireAclRead, requireAclWrite, supportsLocalTokens } from './common.ts'
 
 const BY_SECRET = 'secret'
 
 /** Returns the token with the current names of its policies and roles. */
-function shown(tx: ReadTx, token: ACLToken): ACLToken {
+function withCurrentLinks(tx: ReadTx, token: ACLToken): ACLToken {
   return {
     ...token,
     Policies: currentLinks(token.Policies, (id) => tx.aclPolicies.get(id)),
@@ -55,13 +55,13 @@ function shown(tx: ReadTx, token: ACLToken): ACLToken {
  * Returns this datacenter's current identity (trust domain, data set, CA roots), for the secondaries that replicate
  * from it.
  */
-function sourceIn(tx: ReadTx): PrimaryRoots {
-  const { TrustDomain, DataSet, DataOrigin, Roots } = rootsIn(tx)
+function readSourceIdentity(tx: ReadTx): PrimaryRoots {
+  const { TrustDomain, DataSet, DataOrigin, Roots } = readCARoots(tx)
   return { TrustDomain, DataSet, DataOrigin, Roots: Roots?.map(({ ID, Active }) => ({ ID, Active })) ?? null }
 }
 
 /** Without token replication, token reads are forwarded to the primary. */
-const readsInPrimary = ({ acl }: Facts): boolean => acl.enabled && !acl.replicatesTokens
+const readsInPrimary = ({ acl }: AuthorizationContext): boolean => acl.enabled && !acl.replicatesTokens
 
 /**
  * Reads a token by accessor ID or by secret. Reading by secret requires no permission. @throws HanseError ACL_NOT_FOUND
@@ -74,8 +74,8 @@ export const tokenRead = readOperation({
   inPrimary: (_, facts) => readsInPrimary(facts),
   sourceOf: ({ SourceRoots }) => SourceRoots,
   bearer: ({ TokenIDType, Token }) => (TokenIDType === BY_SECRET ? '' : Token),
-  authorize(args, rights, facts) {
-    if (args.TokenIDType !== BY_SECRET) requireAclRead(rights, facts)
+  authorize(args, permissions, facts) {
+    if (args.TokenIDType !== BY_SECRET) requireAclRead(permissions, facts)
     else if (!facts.acl.enabled) throw aclError('ACL_DISABLED', {})
   },
   check(args) {
@@ -86,17 +86,21 @@ export const tokenRead = readOperation({
     if (found === undefined || isExpired(found, context.wallMs())) {
       throw aclError('ACL_NOT_FOUND', { subject: 'token does not exist' })
     }
-    const answer = { Token: shown(tx, found), SourceDatacenter: context.datacenter, SourceRoots: sourceIn(tx) }
-    if (!args.Expanded) return ACLTokenResponse.of(answer)
-    const { policies, roles } = linked(tx, found)
+    const result = {
+      Token: withCurrentLinks(tx, found),
+      SourceDatacenter: context.datacenter,
+      SourceRoots: readSourceIdentity(tx),
+    }
+    if (!args.Expanded) return ACLTokenResponse.of(result)
+    const { policies, roles } = expandTokenLinks(tx, found)
     return ACLTokenResponse.of({
-      ...answer,
+      ...result,
       ExpandedPolicies: policies.length === 0 ? null : policies,
       ExpandedRoles: roles.length === 0 ? null : roles,
     })
   },
-  filter(reply, rights, args) {
-    if (args.TokenIDType === BY_SECRET || reply.Token === null || rights.allows.aclWrite()) {
+  filter(reply, permissions, args) {
+    if (args.TokenIDType === BY_SECRET || reply.Token === null || permissions.allows.aclWrite()) {
       return { reply, filtered: false }
     }
     return { reply: { ...reply, Token: { ...reply.Token, SecretID: HIDDEN_SECRET }, Redacted: true }, filtered: false }
@@ -110,7 +114,7 @@ export const tokenList = readOperation({
   reply: ACLTokenListResponse,
   scope: 'datacenter',
   inPrimary: (_, facts) => readsInPrimary(facts),
-  authorize: (_, rights, facts) => requireAclRead(rights, facts),
+  authorize: (_, permissions, facts) => requireAclRead(permissions, facts),
   query(tx, given, context) {
     const args = { ...given, AuthMethod: methodName(tx, given.AuthMethod) }
     // Setting neither flag includes both local and global tokens.
@@ -119,9 +123,9 @@ export const tokenList = readOperation({
       .filter(({ Local }) => both || Local === args.IncludeLocal)
       .filter((token) => matches(token, args) && !isExpired(token, context.wallMs()))
       .sort((a, b) => (a.SecretID < b.SecretID ? -1 : 1))
-    return ACLTokenListResponse.of({ Tokens: tokens.map((token) => ACLTokenListStub.of(shown(tx, token))) })
+    return ACLTokenListResponse.of({ Tokens: tokens.map((token) => ACLTokenListStub.of(withCurrentLinks(tx, token))) })
   },
-  filter: (reply, rights) => withoutSecrets(reply, rights),
+  filter: (reply, permissions) => withoutSecrets(reply, permissions),
 })
 
 type TokenConditions = Pick<ACLTokenListRequest, 'Policy' | 'Role' | 'AuthMethod' | 'ServiceName'>
@@ -147,23 +151,23 @@ export const tokenBatchRead = readOperation({
   reply: ACLTokenBatchResponse,
   scope: 'datacenter',
   inPrimary: (_, facts) => readsInPrimary(facts),
-  authorize: (_, rights, facts) => requireAclRead(rights, facts),
+  authorize: (_, permissions, facts) => requireAclRead(permissions, facts),
   query(tx, args, context) {
     const found = (args.AccessorIDs ?? []).flatMap((accessor) => tx.aclTokens.get(accessor) ?? [])
     const living = found.filter((token) => !isExpired(token, context.wallMs()))
-    return ACLTokenBatchResponse.of({ Tokens: living.map((token) => shown(tx, token)) })
+    return ACLTokenBatchResponse.of({ Tokens: living.map((token) => withCurrentLinks(tx, token)) })
   },
-  filter(reply, rights) {
-    const kept = withoutSecrets(reply, rights)
+  filter(reply, permissions) {
+    const kept = withoutSecrets(reply, permissions)
     return { ...kept, reply: { ...kept.reply, Redacted: kept.reply !== reply } }
   },
 })
 
 function withoutSecrets<T extends { readonly SecretID: string }, R extends { readonly Tokens: readonly T[] | null }>(
   reply: R,
-  rights: SharedRights,
+  permissions: SharedPermissions,
 ): FilteredReply<R> {
-  if (rights.allows.aclWrite() || (reply.Tokens ?? []).length === 0) return { reply, filtered: false }
+  if (permissions.allows.aclWrite() || (reply.Tokens ?? []).length === 0) return { reply, filtered: false }
   const Tokens = reply.Tokens?.map((token) => ({ ...token, SecretID: HIDDEN_SECRET })) ?? null
   return { reply: { ...reply, Tokens }, filtered: false }
 }
@@ -175,12 +179,12 @@ export const tokenSet = writeOperation({
   reply: ACLToken,
   scope: 'datacenter',
   inPrimary: ({ ACLToken: token }) => !token.Local,
-  authorize: (_, rights, facts) => requireAclWrite(rights, facts),
+  authorize: (_, permissions, facts) => requireAclWrite(permissions, facts),
   run: (context, { ACLToken: given, Create, CAS }) =>
     write(context, (tx) => {
       const { AccessorID, ModifyIndex } = given
-      if (CAS) refuseOvertaken(`token "${AccessorID}"`, tx.aclTokens.get(AccessorID), ModifyIndex)
-      const dependencies = { ...modulesOf(context), stored: objectsForToken(tx, context) }
+      if (CAS) checkCasIndex(`token "${AccessorID}"`, tx.aclTokens.get(AccessorID), ModifyIndex)
+      const dependencies = { ...tokenDependencies(context), stored: objectsForToken(tx, context) }
       return Create || given.AccessorID === ''
         ? prepareNewToken(given, dependencies)
         : prepareChangedToken(given, dependencies)
@@ -195,18 +199,18 @@ export const tokenClone = writeOperation({
   scope: 'datacenter',
   inPrimary: ({ ACLToken: token }, facts) => isGlobal(token.AccessorID, facts),
   missesRecord: ({ ACLToken: token }, facts) => isMissing(token.AccessorID, facts),
-  authorize: (_, rights, facts) => requireAclWrite(rights, facts),
+  authorize: (_, permissions, facts) => requireAclWrite(permissions, facts),
   run: (context, { ACLToken: { AccessorID, Description } }) =>
     write(context, (tx) => {
       const source = tx.aclTokens.get(AccessorID)
       if (source === undefined || isExpired(source, context.wallMs())) throw aclError('ACL_NOT_FOUND', { subject: '' })
-      return prepareClone(source, Description, { ...modulesOf(context), stored: objectsForToken(tx, context) })
+      return prepareClone(source, Description, { ...tokenDependencies(context), stored: objectsForToken(tx, context) })
     }),
 })
 
-function modulesOf(context: CallContext) {
+function tokenDependencies(context: CallContext) {
   const { random, clock } = context
-  return { random, wallMs: clock.wallMs(), bounds: EXPIRATION_BOUNDS, localTokens: keepsTokens(context) }
+  return { random, wallMs: clock.wallMs(), bounds: EXPIRATION_BOUNDS, localTokens: supportsLocalTokens(context) }
 }
 
 async function write({ state }: CallContext, make: (tx: WriteTx) => ACLToken): Promise<ACLToken> {
@@ -219,17 +223,17 @@ async function write({ state }: CallContext, make: (tx: WriteTx) => ACLToken): P
   return (
     state.read((tx) => {
       const token = tx.aclTokens.get(value.AccessorID)
-      return token && shown(tx, token)
+      return token && withCurrentLinks(tx, token)
     }).value ?? value
   )
 }
 
 /** Returns whether a token is global. A token that is missing locally can only be a global token of the primary. */
-function isGlobal(accessor: string, { look }: Facts): boolean {
+function isGlobal(accessor: string, { readState: look }: AuthorizationContext): boolean {
   return look((tx) => tx.aclTokens.get(accessor))?.Local !== true
 }
 
-function isMissing(accessor: string, { look }: Facts): boolean {
+function isMissing(accessor: string, { readState: look }: AuthorizationContext): boolean {
   return look((tx) => tx.aclTokens.get(accessor)) === undefined
 }
 
@@ -240,10 +244,10 @@ export const tokenDelete = writeOperation({
   scope: 'datacenter',
   inPrimary: ({ TokenID }, facts) => isGlobal(TokenID, facts),
   missesRecord: ({ TokenID }, facts) => isMissing(TokenID, facts),
-  authorize: (_, rights, facts) => requireAclWrite(rights, facts),
-  async run({ state, rights }, { TokenID }) {
+  authorize: (_, permissions, facts) => requireAclWrite(permissions, facts),
+  async run({ state, permissions }, { TokenID }) {
     checkLookupId('token', TokenID)
-    checkTokenDelete(TokenID, rights.accessor)
+    checkTokenDelete(TokenID, permissions.accessor)
     const { value: deleted } = await state.write((tx) => tx.deleteAclToken(TokenID))
     if (!deleted) throw aclError('ACL_DELETE_NOT_FOUND', { kind: 'token' })
     return TokenID

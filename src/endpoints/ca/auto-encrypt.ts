@@ -10,21 +10,21 @@ import { csrIdentity } from '#ca'
 import { CASignRequest, SignedResponse } from '#codec'
 import { endpointError } from '../errors.ts'
 import { callOperation } from '../operation.ts'
-import { portOf, rootsIn } from './connect-ca.ts'
+import { readCARoots, requireCA } from './connect-ca.ts'
 
 export const sign = callOperation({
   name: 'AutoEncrypt.Sign',
   args: CASignRequest,
   reply: SignedResponse,
   scope: 'here',
-  beyondTables: true,
-  authorize({ CSR }, rights) {
+  hasExternalEffects: true,
+  authorize({ CSR }, permissions) {
     const { id } = csrIdentity(CSR)
     if (id.kind !== 'agent') {
       const text = 'Cannot sign CSR: auto_encrypt issues certificates only to client agents'
       throw endpointError('INVALID_REQUEST', { text })
     }
-    rights.need(rights.allows.nodeWrite(id.node), 'node:write', id.node)
+    permissions.need(permissions.allows.nodeWrite(id.node), 'node:write', id.node)
   },
   async run(context, { CSR, Datacenter }) {
     const { datacenter, ports, state } = context
@@ -33,10 +33,10 @@ export const sign = callOperation({
       const text = `Cannot sign CSR for an agent in datacenter "${Datacenter}": this server is in datacenter "${datacenter}"`
       throw endpointError('INVALID_REQUEST', { text })
     }
-    const IssuedCert = await portOf(context).sign(CSR)
+    const IssuedCert = await requireCA(context).sign(CSR)
     return SignedResponse.of({
       IssuedCert,
-      ConnectCARoots: state.read(rootsIn).value,
+      ConnectCARoots: state.read(readCARoots).value,
       ManualCARoots: ports.autoEncrypt.manualRoots(),
       VerifyServerHostname: ports.autoEncrypt.verifyServerHostname(),
     })

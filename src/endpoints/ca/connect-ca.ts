@@ -23,20 +23,20 @@ import type { ReadTx } from '#state'
 import { endpointError } from '../errors.ts'
 import { ANY_DATACENTER, type CallContext, callOperation, readOperation, writeOperation } from '../operation.ts'
 import type { CAPort } from '../ports.ts'
-import type { Rights } from '../rights.ts'
+import type { AclPermissions } from '../rights.ts'
 
-function requireOperatorWrite(rights: Rights): void {
-  rights.need(rights.allows.operatorWrite(), 'operator:write')
+function requireOperatorWrite(permissions: AclPermissions): void {
+  permissions.need(permissions.allows.operatorWrite(), 'operator:write')
 }
 
 /** Returns this datacenter's CA. @throws CONNECT_DISABLED */
-export function portOf({ ports }: CallContext): CAPort {
+export function requireCA({ ports }: CallContext): CAPort {
   if (!ports.ca) throw endpointError('CONNECT_DISABLED', {})
   return ports.ca
 }
 
 /** Returns the federation's trusted CA roots. The list is empty until this datacenter has received them. */
-export function rootsIn(tx: ReadTx): IndexedCARoots {
+export function readCARoots(tx: ReadTx): IndexedCARoots {
   const { ID = '', Origin = '' } = tx.dataSet() ?? {}
   const data = { DataSet: ID, DataOrigin: Origin === UNKNOWN_ORIGIN ? '' : Origin || ID }
   const stored = tx.caRoots()
@@ -57,8 +57,8 @@ export const roots = readOperation({
   args: DCSpecificRequest,
   reply: IndexedCARoots,
   scope: 'datacenter',
-  anyone: 'CA roots are public, and every client that verifies a certificate needs them',
-  query: rootsIn,
+  publicReason: 'CA roots are public, and every client that verifies a certificate needs them',
+  query: readCARoots,
 })
 
 export const configurationGet = callOperation({
@@ -67,9 +67,9 @@ export const configurationGet = callOperation({
   reply: CAConfiguration,
   scope: 'datacenter',
   // As in Consul, reading the configuration requires write permission.
-  authorize: (_, rights) => requireOperatorWrite(rights),
+  authorize: (_, permissions) => requireOperatorWrite(permissions),
   async run(context) {
-    portOf(context)
+    requireCA(context)
     const stored = context.state.read((tx) => tx.caRoots()).value
     if (!stored) return CAConfiguration.of()
     const { ClusterID, Configuration, CreateIndex, ModifyIndex } = stored
@@ -83,11 +83,11 @@ export const configurationSet = writeOperation({
   args: CARequest,
   reply: any,
   scope: 'datacenter',
-  beyondTables: true,
-  authorize: (_, rights) => requireOperatorWrite(rights),
+  hasExternalEffects: true,
+  authorize: (_, permissions) => requireOperatorWrite(permissions),
   async run(context, { Config }) {
     if (Config === null) throw endpointError('INVALID_REQUEST', { text: 'Must provide a CA configuration' })
-    await portOf(context).configure(Config)
+    await requireCA(context).configure(Config)
     return null
   },
 })
@@ -98,16 +98,16 @@ export const sign = callOperation({
   args: CASignRequest,
   reply: IssuedCert,
   scope: 'datacenter',
-  beyondTables: true,
-  authorize({ CSR }, rights) {
+  hasExternalEffects: true,
+  authorize({ CSR }, permissions) {
     const { id } = csrIdentity(CSR)
-    const { allows } = rights
-    if (id.kind === 'service') rights.need(allows.serviceWrite(id.service), 'service:write', id.service)
-    else if (id.kind === 'agent') rights.need(allows.nodeWrite(id.node), 'node:write', id.node)
-    else if (id.kind === 'mesh-gateway') rights.need(allows.meshWrite(), 'mesh:write')
-    else requireOperatorWrite(rights)
+    const { allows } = permissions
+    if (id.kind === 'service') permissions.need(allows.serviceWrite(id.service), 'service:write', id.service)
+    else if (id.kind === 'agent') permissions.need(allows.nodeWrite(id.node), 'node:write', id.node)
+    else if (id.kind === 'mesh-gateway') permissions.need(allows.meshWrite(), 'mesh:write')
+    else requireOperatorWrite(permissions)
   },
-  run: (context, { CSR }) => portOf(context).sign(CSR),
+  run: (context, { CSR }) => requireCA(context).sign(CSR),
 })
 
 /** Signs a secondary datacenter's intermediate CA. Only the primary can do this. */
@@ -116,8 +116,8 @@ export const signIntermediate = callOperation({
   args: CASignRequest,
   reply: string,
   scope: 'datacenter',
-  beyondTables: true,
+  hasExternalEffects: true,
   callers: () => ANY_DATACENTER,
-  authorize: (_, rights) => requireOperatorWrite(rights),
-  run: (context, { CSR }) => portOf(context).signIntermediate(CSR),
+  authorize: (_, permissions) => requireOperatorWrite(permissions),
+  run: (context, { CSR }) => requireCA(context).signIntermediate(CSR),
 })

@@ -18,8 +18,8 @@ import { newRegistrationProblem } from '#mesh'
 import type { WriteTx } from '#state'
 import { endpointError } from '../errors.ts'
 import { writeOperation } from '../operation.ts'
-import { requireRightsToDeregister, requireRightsToRegisterNode, SERF_HEALTH } from './registration-rights.ts'
-import { addressedInstance } from './virtual-addresses.ts'
+import { authorizeCatalogRegistration, authorizeDeregistration, SERF_HEALTH } from './registration-rights.ts'
+import { withAllocatedVirtualIps } from './virtual-addresses.ts'
 
 /** More checks would not fit in one transaction. */
 const MAX_CHECKS_PER_REQUEST = 60
@@ -34,21 +34,22 @@ export const register = writeOperation({
   args: RegisterRequest,
   reply: Empty,
   scope: 'datacenter',
-  authorize: (args, rights, { look }) => look((tx) => requireRightsToRegisterNode(rights, args, tx)),
+  authorize: (args, permissions, { readState: look }) =>
+    look((tx) => authorizeCatalogRegistration(permissions, args, tx)),
   async run(context, args) {
     checkNode(args)
     const service = args.Service === null ? undefined : completeService(args.Service)
     const checks = completeChecks(args)
     await context.state.write((tx) => {
-      requireRightsToRegisterNode(context.rights, args, tx)
+      authorizeCatalogRegistration(context.permissions, args, tx)
       const name = writeNode(tx, args, context.datacenter)
       if (service !== undefined) {
         const before = tx.services.get(name, service.ID)
-        refuseAnyAddress(service, before?.Address)
+        rejectUnspecifiedAddress(service, before?.Address)
         // Skip validation for the server's own agent, which syncs services that it has already accepted, possibly under
         // an earlier release.
         if (context.remoteAddress !== '') checkProxy(service, before, context.datacenter)
-        tx.putService(name, addressedInstance(tx, service))
+        tx.putService(name, withAllocatedVirtualIps(tx, service))
       }
       for (const check of checks) tx.putCheck({ ...check, Node: name })
     })
@@ -108,7 +109,7 @@ export function checkProxy(service: NodeService, before: NodeService | undefined
 /**
  * Rejects the unspecified address (0.0.0.0), which cannot be dialed, unless the service is already registered with it.
  */
-function refuseAnyAddress({ Address }: NodeService, before: string | undefined): void {
+function rejectUnspecifiedAddress({ Address }: NodeService, before: string | undefined): void {
   const isAny = ipToBytes(Address)?.every((byte) => byte === 0) === true
   if (isAny && Address !== before) throw invalid('Invalid service address')
 }
@@ -137,9 +138,9 @@ export function completeCheck(check: HealthCheck, node: string): HealthCheck {
 export function writeNode(tx: WriteTx, args: RegisterRequest, datacenter: string): string {
   const known = tx.nodes.get(args.Node)
   if (known !== undefined && args.SkipNodeUpdate) return known.Node
-  refuseTakenName(known, tx, args)
+  rejectNameConflict(known, tx, args)
   const renamed = args.ID === '' ? undefined : tx.nodes.byId(args.ID)
-  const moving = renamed !== undefined && renamed.Node !== args.Node ? takeAlong(tx, renamed.Node) : undefined
+  const moving = renamed !== undefined && renamed.Node !== args.Node ? entriesOfNode(tx, renamed.Node) : undefined
   tx.putNode(
     Node.of({
       ID: args.ID === '' ? (known?.ID ?? '') : args.ID.toLowerCase(),
@@ -157,12 +158,15 @@ export function writeNode(tx: WriteTx, args: RegisterRequest, datacenter: string
 }
 
 /** Returns a node's services and checks, so that they can be moved when the node is renamed. */
-function takeAlong(tx: WriteTx, node: string): { services: readonly NodeService[]; checks: readonly HealthCheck[] } {
+function entriesOfNode(
+  tx: WriteTx,
+  node: string,
+): { services: readonly NodeService[]; checks: readonly HealthCheck[] } {
   return { services: tx.services.ofNode(node), checks: tx.checks.ofNode(node) }
 }
 
 /** Rejects a node name that belongs to a live node with a different ID. */
-function refuseTakenName(known: Node | undefined, tx: WriteTx, args: RegisterRequest): void {
+function rejectNameConflict(known: Node | undefined, tx: WriteTx, args: RegisterRequest): void {
   if (known === undefined || known.ID === '' || args.ID === '' || known.ID === args.ID.toLowerCase()) return
   const alive = tx.checks.get(known.Node, SERF_HEALTH)
   if (alive === undefined || alive.Status === 'critical') return
@@ -177,11 +181,11 @@ export const deregister = writeOperation({
   args: DeregisterRequest,
   reply: Empty,
   scope: 'datacenter',
-  authorize: (args, rights, { look }) => look((tx) => requireRightsToDeregister(rights, args, tx)),
+  authorize: (args, permissions, { readState: look }) => look((tx) => authorizeDeregistration(permissions, args, tx)),
   async run(context, args) {
     if (args.Node === '') throw invalid('Must provide node')
     await context.state.write((tx) => {
-      requireRightsToDeregister(context.rights, args, tx)
+      authorizeDeregistration(context.permissions, args, tx)
       if (args.ServiceID !== '') tx.deleteService(args.Node, args.ServiceID)
       else if (args.CheckID !== '') tx.deleteCheck(args.Node, args.CheckID)
       else tx.deleteNode(args.Node)

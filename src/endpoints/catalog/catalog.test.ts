@@ -96,7 +96,10 @@ test('near sorts by distance, unknown places last, and neither index nor watch f
   assert.equal(await ids({ Source: proxy }), 'web1 web2 web3')
   const shared = health.serviceNodes.args.of({ ServiceName: 'web', Source: proxy })
   const plain = health.serviceNodes.args.of({ ServiceName: 'web' })
-  assert.equal(dc1.endpoints.live(health.serviceNodes, shared), dc1.endpoints.live(health.serviceNodes, plain))
+  assert.equal(
+    dc1.endpoints.cachedRead(health.serviceNodes, shared),
+    dc1.endpoints.cachedRead(health.serviceNodes, plain),
+  )
 })
 
 test('Coordinate.Update passes over a node that is not in the catalog and refuses what is no place', async () => {

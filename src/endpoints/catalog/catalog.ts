@@ -26,10 +26,10 @@ import { withCentralConfig } from '../config/central-config.ts'
 import { endpointError } from '../errors.ts'
 import { nodeFields, nodeServiceFields, serviceNodeFields } from '../filter-fields.ts'
 import { callOperation, readOperation, type SelectContext } from '../operation.ts'
-import { type FilteredReply, keep, type SharedRights } from '../rights.ts'
+import { type FilteredReply, filterVisible, type SharedPermissions } from '../rights.ts'
 import { filtered, hasMetadata, nearestFirst, tagTest } from '../selection.ts'
-import { anyReach, nodeReach, seesInstance, serviceReach } from '../visible.ts'
-import { gatewaysBefore } from './gateway-links.ts'
+import { anyReach, canReadInstance, nodeReach, serviceReach } from '../visible.ts'
+import { linkedGateways } from './gateway-links.ts'
 
 export { deregister, register } from './catalog-write.ts'
 export { gatewayServices } from './gateway-services.ts'
@@ -42,7 +42,7 @@ export const listDatacenters = callOperation({
   args: DatacentersRequest,
   reply: list(string),
   scope: 'here',
-  anyone: 'datacenter names reveal nothing about their contents',
+  publicReason: 'datacenter names reveal nothing about their contents',
   run: async ({ router }) => [...router.datacenters()],
 })
 
@@ -52,8 +52,8 @@ export const listNodes = readOperation({
   reply: IndexedNodes,
   scope: 'datacenter',
   query: (tx, args) => IndexedNodes.of({ Nodes: args.PeerName === '' ? tx.nodes.all() : [] }),
-  filter(reply, rights) {
-    const { items: Nodes, filtered } = keep(reply.Nodes, ({ Node }) => rights.allows.nodeRead(Node))
+  filter(reply, permissions) {
+    const { items: Nodes, filtered } = filterVisible(reply.Nodes, ({ Node }) => permissions.allows.nodeRead(Node))
     return { reply: { ...reply, Nodes }, filtered }
   },
   select(reply, args, context) {
@@ -85,11 +85,11 @@ export const listServices = readOperation({
 /** Returns the names and tags of the instances that pass ACL filtering and the request's filters. */
 function namesWithTags(
   args: Pick<DCSpecificRequest, 'NodeMetaFilters' | 'Filter'>,
-  { tx, rights }: SelectContext,
+  { tx, permissions }: SelectContext,
 ): ReadonlyMap<string, readonly string[]> {
   const instances = tx.services
     .all()
-    .filter(({ node, service }) => seesInstance(rights, node.Node, service.Service))
+    .filter(({ node, service }) => canReadInstance(permissions, node.Node, service.Service))
     .filter(({ node }) => hasMetadata(args.NodeMetaFilters, node.Meta))
   const tags = new Map<string, Set<string>>()
   for (const { ServiceName, ServiceTags } of filtered(instances.map(serviceNodeOf), args.Filter, serviceNodeFields)) {
@@ -107,7 +107,7 @@ export const serviceList = readOperation({
   scope: 'datacenter',
   query: (tx) => IndexedServiceList.of({ Services: [...tx.services.names().keys()].map((Name) => ({ Name })) }),
   filter(reply, { allows }) {
-    const { items: Services, filtered } = keep(reply.Services, ({ Name }) => allows.serviceRead(Name))
+    const { items: Services, filtered } = filterVisible(reply.Services, ({ Name }) => allows.serviceRead(Name))
     return { reply: { ...reply, Services }, filtered }
   },
 })
@@ -130,16 +130,16 @@ export const serviceNodes = readOperation({
       : instances
     return IndexedServiceNodes.of({ ServiceNodes: shown.map(serviceNodeOf) })
   },
-  filter(reply, rights, args) {
-    const { items: ServiceNodes, filtered } = keep(
+  filter(reply, permissions, args) {
+    const { items: ServiceNodes, filtered } = filterVisible(
       reply.ServiceNodes,
       (one) =>
-        seesInstance(rights, one.Node, one.ServiceName) &&
-        (!(args.Connect || args.Ingress) || rights.allows.serviceRead(args.ServiceName)),
+        canReadInstance(permissions, one.Node, one.ServiceName) &&
+        (!(args.Connect || args.Ingress) || permissions.allows.serviceRead(args.ServiceName)),
     )
     return { reply: { ...reply, ServiceNodes }, filtered }
   },
-  reach: (args, rights) => (args.ServiceName === '' ? anyReach(rights) : serviceReach(args, rights)),
+  reach: (args, permissions) => (args.ServiceName === '' ? anyReach(permissions) : serviceReach(args, permissions)),
   select(reply, args, context) {
     const hasTags = tagTest(args)
     const instances = (reply.ServiceNodes ?? [])
@@ -158,7 +158,7 @@ function instancesFor(
   // Cluster peering is not supported.
   if (args.PeerName !== '') return []
   const before = (kind: 'ingress-gateway' | 'terminating-gateway') => {
-    const gateways = gatewaysBefore(tx, kind, args.ServiceName)
+    const gateways = linkedGateways(tx, kind, args.ServiceName)
     return gateways.size === 0 ? [] : tx.services.ofKind(kind).filter(({ service }) => gateways.has(service.Service))
   }
   if (args.Ingress) return before('ingress-gateway')
@@ -210,13 +210,13 @@ export const nodeServices = readOperation({
     const Services = Object.fromEntries(found.services.map((service) => [service.ID, service]))
     return IndexedNodeServices.of({ NodeServices: NodeServices.of({ Node: found.node, Services }) })
   },
-  filter(reply, rights) {
+  filter(reply, permissions) {
     const found = reply.NodeServices
     if (found === null) return { reply, filtered: false }
-    if (!rights.allows.nodeRead(found.Node?.Node ?? ''))
+    if (!permissions.allows.nodeRead(found.Node?.Node ?? ''))
       return { reply: { ...reply, NodeServices: null }, filtered: true }
     const entries = Object.entries(found.Services ?? {})
-    const seen = entries.filter(([, { Service }]) => rights.allows.serviceRead(Service))
+    const seen = entries.filter(([, { Service }]) => permissions.allows.serviceRead(Service))
     const NodeServices = { ...found, Services: Object.fromEntries(seen) }
     return { reply: { ...reply, NodeServices }, filtered: seen.length < entries.length }
   },
@@ -256,14 +256,16 @@ export const nodeServiceList = readOperation({
 
 function visibleServiceList(
   reply: IndexedNodeServiceList,
-  rights: SharedRights,
+  permissions: SharedPermissions,
 ): FilteredReply<IndexedNodeServiceList> {
   const found = reply.NodeServices
   if (found.Node === null) return { reply, filtered: false }
-  if (!rights.allows.nodeRead(found.Node.Node)) {
+  if (!permissions.allows.nodeRead(found.Node.Node)) {
     return { reply: { ...reply, NodeServices: NodeServiceList.of() }, filtered: true }
   }
-  const { items: Services, filtered } = keep(found.Services, ({ Service }) => rights.allows.serviceRead(Service))
+  const { items: Services, filtered } = filterVisible(found.Services, ({ Service }) =>
+    permissions.allows.serviceRead(Service),
+  )
   return { reply: { ...reply, NodeServices: { ...found, Services } }, filtered }
 }
 

@@ -13,8 +13,8 @@ import {
 import { isValidCoordinate } from '#gossip'
 import { endpointError } from '../errors.ts'
 import { callOperation, readOperation, writeOperation } from '../operation.ts'
-import { keep } from '../rights.ts'
-import { placeOf } from './distances.ts'
+import { filterVisible } from '../rights.ts'
+import { toGossipCoordinate } from './distances.ts'
 
 /**
  * Stores a node's coordinate. Updates for nodes that are not in the catalog yet are dropped, since the node will send
@@ -25,9 +25,9 @@ export const update = writeOperation({
   args: CoordinateUpdateRequest,
   reply: Empty,
   scope: 'datacenter',
-  authorize: ({ Node }, rights) => rights.need(rights.allows.nodeWrite(Node), 'node:write', Node),
+  authorize: ({ Node }, permissions) => permissions.need(permissions.allows.nodeWrite(Node), 'node:write', Node),
   async run({ state }, { Node, Segment, Coord }) {
-    if (Coord === null || !isValidCoordinate(placeOf(Coord))) {
+    if (Coord === null || !isValidCoordinate(toGossipCoordinate(Coord))) {
       throw endpointError('INVALID_REQUEST', { text: 'incompatible coordinate' })
     }
     await state.write((tx) => {
@@ -45,7 +45,7 @@ export const listNodes = readOperation({
   scope: 'datacenter',
   query: (tx) => IndexedCoordinates.of({ Coordinates: tx.coordinates.all() }),
   filter(reply, { allows }) {
-    const { items: Coordinates, filtered } = keep(reply.Coordinates, ({ Node }) => allows.nodeRead(Node))
+    const { items: Coordinates, filtered } = filterVisible(reply.Coordinates, ({ Node }) => allows.nodeRead(Node))
     return { reply: { ...reply, Coordinates }, filtered }
   },
 })
@@ -59,7 +59,7 @@ export const node = readOperation({
   check(args) {
     if (args.Node === '') throw endpointError('INVALID_REQUEST', { text: 'Must provide node' })
   },
-  authorize: ({ Node }, rights) => rights.need(rights.allows.nodeRead(Node), 'node:read', Node),
+  authorize: ({ Node }, permissions) => permissions.need(permissions.allows.nodeRead(Node), 'node:read', Node),
   query: (tx, args) => IndexedCoordinates.of({ Coordinates: tx.coordinates.ofNode(args.Node) }),
 })
 
@@ -69,6 +69,6 @@ export const listDatacenters = callOperation({
   args: Empty,
   reply: list(DatacenterMap),
   scope: 'here',
-  anyone: 'every member of the WAN pool already knows the coordinates of the servers',
+  publicReason: 'every member of the WAN pool already knows the coordinates of the servers',
   run: async ({ router }) => [...router.datacenterMaps()],
 })

@@ -19,29 +19,29 @@ export type Distance = (node: string) => number
 export function distancesFrom(state: State, datacenter: string, source: QuerySource): Distance | undefined {
   if (source.Node === '' || source.DisableNode || (source.Datacenter !== '' && source.Datacenter !== datacenter))
     return undefined
-  const asker = source.Node.toLowerCase()
-  const places = state.read((tx) => {
+  const sourceNode = source.Node.toLowerCase()
+  const coordinates = state.read((tx) => {
     if (tx.coordinates.ofNode(source.Node).length === 0) return undefined
     return tx.coordinates.all()
   }).value
-  if (places === undefined) return undefined
+  if (coordinates === undefined) return undefined
 
-  const origins = places.filter(({ Node }) => Node.toLowerCase() === asker)
+  const origins = coordinates.filter(({ Node }) => Node.toLowerCase() === sourceNode)
   const distances = new Map<string, number>()
-  for (const place of places) {
+  for (const place of coordinates) {
     const away = Math.min(...origins.map((origin) => between(origin, place)))
     distances.set(place.Node, Math.min(away, distances.get(place.Node) ?? Number.POSITIVE_INFINITY))
   }
-  return (node) => (node.toLowerCase() === asker ? 0 : (distances.get(node) ?? Number.POSITIVE_INFINITY))
+  return (node) => (node.toLowerCase() === sourceNode ? 0 : (distances.get(node) ?? Number.POSITIVE_INFINITY))
 }
 
 /** Coordinates in different network segments are not comparable. */
 function between(a: NodeCoordinate, b: NodeCoordinate): number {
   if (a.Segment !== b.Segment || a.Coord === null || b.Coord === null) return Number.POSITIVE_INFINITY
-  return coordinateDistanceS(placeOf(a.Coord), placeOf(b.Coord))
+  return coordinateDistanceS(toGossipCoordinate(a.Coord), toGossipCoordinate(b.Coord))
 }
 
 /** Converts a stored coordinate to the type that the gossip layer uses. */
-export function placeOf(coordinate: CoordinateRecord): Coordinate {
+export function toGossipCoordinate(coordinate: CoordinateRecord): Coordinate {
   return { ...coordinate, Vec: coordinate.Vec ?? [] }
 }

@@ -16,10 +16,10 @@ import type { ReadTx, ServiceInstance } from '#state'
 import { endpointError } from '../errors.ts'
 import { checkServiceNodeFields, nodeInfoFields } from '../filter-fields.ts'
 import { readOperation } from '../operation.ts'
-import { keep } from '../rights.ts'
+import { filterVisible } from '../rights.ts'
 import { filtered, hasMetadata, nearestFirst } from '../selection.ts'
 import { nodeReach, visibleInstances, visibleNodeInfos } from '../visible.ts'
-import { allLinks, seesLink } from './gateway-links.ts'
+import { allGatewayLinks, canReadLink } from './gateway-links.ts'
 
 /**
  * Lists all instances, or the instances of one kind, with their checks. Other datacenters use this to discover mesh
@@ -32,11 +32,11 @@ export const serviceDump = readOperation({
   scope: 'datacenter',
   query(tx, args) {
     const Nodes = args.UseServiceKind ? instancesOfKind(tx, args.ServiceKind) : tx.allInstances()
-    return IndexedNodesWithGateways.of({ Nodes, Gateways: args.UseServiceKind ? [] : allLinks(tx) })
+    return IndexedNodesWithGateways.of({ Nodes, Gateways: args.UseServiceKind ? [] : allGatewayLinks(tx) })
   },
-  filter(reply, rights) {
-    const instances = visibleInstances(reply, rights)
-    const links = keep(reply.Gateways, (link) => seesLink(rights, link))
+  filter(reply, permissions) {
+    const instances = visibleInstances(reply, permissions)
+    const links = filterVisible(reply.Gateways, (link) => canReadLink(permissions, link))
     const filtered = instances.filtered || links.filtered
     return { reply: filtered ? { ...instances.reply, Gateways: links.items } : reply, filtered }
   },

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { Node, NodeService } from '#codec'
 import { entryFromValue, storedEntry } from '#mesh'
 import { federation } from '../fixture.ts'
-import { gatewaysBefore, linksOf } from './gateway-links.ts'
+import { gatewayLinks, linkedGateways } from './gateway-links.ts'
 
 const SERVICES = ['web', 'Api', 'db', 'consul']
 const ENTRIES = [
@@ -36,8 +36,8 @@ test('"*" means each ordinary service that speaks the listener\'s protocol, seen
 
   const before = (service: string) =>
     state.read((tx) => [
-      ...gatewaysBefore(tx, 'ingress-gateway', service),
-      ...gatewaysBefore(tx, 'terminating-gateway', service),
+      ...linkedGateways(tx, 'ingress-gateway', service),
+      ...linkedGateways(tx, 'terminating-gateway', service),
     ]).value
   assert.deepEqual(before('WEB'), ['http-gw', 'any-exit'])
   assert.deepEqual(before('api'), ['http-gw', 'any-exit'])
@@ -46,7 +46,8 @@ test('"*" means each ordinary service that speaks the listener\'s protocol, seen
   assert.deepEqual(before('web-proxy'), [])
   assert.deepEqual(before('consul'), [])
 
-  const behind = (gateway: string) => state.read((tx) => linksOf(tx, gateway).map(({ Service }) => Service.Name)).value
+  const behind = (gateway: string) =>
+    state.read((tx) => gatewayLinks(tx, gateway).map(({ Service }) => Service.Name)).value
   assert.deepEqual(['http-gw', 'tcp-gw', 'any-exit'].map(behind), [
     ['Api', 'web'],
     ['Gone', 'db'],

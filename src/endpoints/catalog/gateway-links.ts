@@ -13,36 +13,39 @@ import {
 import { serviceProtocol } from '#mesh'
 import type { ReadTx } from '#state'
 import { entrySource } from '../config/entry-source.ts'
-import type { SharedRights } from '../rights.ts'
+import type { SharedPermissions } from '../rights.ts'
 
-const ANY = '*'
+const WILDCARD = '*'
 /** The service of the servers, which the "*" wildcard does not match. */
-const SERVERS = 'consul'
+const SERVER_SERVICE_NAME = 'consul'
 
 /** The gateway kinds that have linked services. */
 const KINDS = ['ingress-gateway', 'terminating-gateway'] as const
 type GatewayKind = (typeof KINDS)[number]
 
 /** The services listed in the config entry of either gateway kind. */
-type Listed = readonly { readonly Name: string }[] | null
+type ListedServices = readonly { readonly Name: string }[] | null
 /** Returns whether a "*" wildcard at this position of the entry matches a service. */
-type Fits = (service: string) => boolean
+type WildcardFilter = (service: string) => boolean
 
 /** Returns a gateway's linked services, sorted by name, each with the port of its listener. */
-export function linksOf(tx: ReadTx, gateway: string): readonly GatewayService[] {
+export function gatewayLinks(tx: ReadTx, gateway: string): readonly GatewayService[] {
   const ingress = tx.configEntries.get('ingress-gateway', gateway)
   const terminating = tx.configEntries.get('terminating-gateway', gateway)
-  const links = [...(ingress ? ingressLinks(tx, ingress) : []), ...(terminating ? exitLinks(tx, terminating) : [])]
+  const links = [
+    ...(ingress ? ingressLinks(tx, ingress) : []),
+    ...(terminating ? terminatingLinks(tx, terminating) : []),
+  ]
   return links.sort((one, other) => compare(one.Service.Name, other.Service.Name) || one.Port - other.Port)
 }
 
-export function allLinks(tx: ReadTx): readonly GatewayService[] {
+export function allGatewayLinks(tx: ReadTx): readonly GatewayService[] {
   const names = KINDS.flatMap((kind) => tx.configEntries.ofKind(kind).map(({ Name }) => Name))
-  return [...new Set(names)].flatMap((name) => linksOf(tx, name))
+  return [...new Set(names)].flatMap((name) => gatewayLinks(tx, name))
 }
 
 /** Returns whether the token may read both ends of a gateway-service link. */
-export function seesLink({ allows }: SharedRights, { Gateway, Service }: GatewayService): boolean {
+export function canReadLink({ allows }: SharedPermissions, { Gateway, Service }: GatewayService): boolean {
   return allows.serviceRead(Gateway.Name) && allows.serviceRead(Service.Name)
 }
 
@@ -53,28 +56,30 @@ const compare = (one: string, other: string) => (one < other ? -1 : one > other 
  *
  * This runs for every query about a mesh service, so it avoids expanding each gateway's full service list.
  */
-export function gatewaysBefore(tx: ReadTx, kind: GatewayKind, service: string): ReadonlySet<string> {
+export function linkedGateways(tx: ReadTx, kind: GatewayKind, service: string): ReadonlySet<string> {
   const wanted = foldCase(service)
-  const leadsThere = (listed: Listed, fits: Fits = () => true) =>
-    listed?.some(({ Name }) => foldCase(Name) === wanted || (Name === ANY && isOrdinary(tx, wanted) && fits(wanted)))
+  const matches = (listed: ListedServices, fits: WildcardFilter = () => true) =>
+    listed?.some(
+      ({ Name }) => foldCase(Name) === wanted || (Name === WILDCARD && isTypicalService(tx, wanted) && fits(wanted)),
+    )
   const found =
     kind === 'terminating-gateway'
-      ? tx.configEntries.ofKind(kind).filter(({ Services }) => leadsThere(Services))
+      ? tx.configEntries.ofKind(kind).filter(({ Services }) => matches(Services))
       : tx.configEntries
           .ofKind(kind)
           .filter(({ Listeners }) =>
-            Listeners?.some(({ Services, Protocol }) => leadsThere(Services, speaks(tx, Protocol))),
+            Listeners?.some(({ Services, Protocol }) => matches(Services, protocolFilter(tx, Protocol))),
           )
   return new Set(found.map(({ Name }) => Name))
 }
 
 /** Returns whether "*" can match a service, which requires an instance that is not a proxy. */
-const isOrdinary = (tx: ReadTx, service: string): boolean =>
-  service !== SERVERS && tx.services.named(service).some(({ service: { Kind } }) => Kind === '')
+const isTypicalService = (tx: ReadTx, service: string): boolean =>
+  service !== SERVER_SERVICE_NAME && tx.services.named(service).some(({ service: { Kind } }) => Kind === '')
 
 /** Returns the filter for "*" on a listener with this protocol. */
-const speaks =
-  (tx: ReadTx, protocol: string): Fits =>
+const protocolFilter =
+  (tx: ReadTx, protocol: string): WildcardFilter =>
   (service) =>
     serviceProtocol(entrySource(tx), service) === protocol
 
@@ -84,42 +89,45 @@ const speaks =
  */
 export function instancesInMesh(tx: ReadTx, service: string): readonly CheckServiceNode[] {
   const own = tx.instances(service, { connect: true })
-  const gateways = instancesBefore(tx, 'terminating-gateway', service)
+  const gateways = linkedGatewayInstances(tx, 'terminating-gateway', service)
   return gateways.length === 0 ? own : [...own, ...gateways]
 }
 
 /** Returns the instances, with their checks, of the gateways of one kind that are linked to a service. */
-export function instancesBefore(tx: ReadTx, kind: GatewayKind, service: string): readonly CheckServiceNode[] {
-  const instances = [...gatewaysBefore(tx, kind, service)].flatMap((name) => tx.instances(name))
+export function linkedGatewayInstances(tx: ReadTx, kind: GatewayKind, service: string): readonly CheckServiceNode[] {
+  const instances = [...linkedGateways(tx, kind, service)].flatMap((name) => tx.instances(name))
   return instances.filter(({ Service }) => Service?.Kind === kind)
 }
 
 function ingressLinks(tx: ReadTx, { Name, Listeners, CreateIndex, ModifyIndex }: IngressGateway): GatewayService[] {
   return (Listeners ?? []).flatMap(({ Port, Protocol, Services }) =>
-    meant(tx, Services ?? [], speaks(tx, Protocol)).map(({ name, said, FromWildcard }) =>
+    expandServices(tx, Services ?? [], protocolFilter(tx, Protocol)).map(({ name, said: listedAs, FromWildcard }) =>
       GatewayService.of({
         ...{ Gateway: { Name }, Service: { Name: name }, GatewayKind: 'ingress-gateway', FromWildcard },
-        ...{ Port, Protocol, Hosts: said.Hosts, CreateIndex, ModifyIndex },
+        ...{ Port, Protocol, Hosts: listedAs.Hosts, CreateIndex, ModifyIndex },
       }),
     ),
   )
 }
 
-function exitLinks(tx: ReadTx, { Name, Services, CreateIndex, ModifyIndex }: TerminatingGateway): GatewayService[] {
+function terminatingLinks(
+  tx: ReadTx,
+  { Name, Services, CreateIndex, ModifyIndex }: TerminatingGateway,
+): GatewayService[] {
   const kindOf = (name: string) => {
     if (tx.configEntries.get('service-defaults', name)?.Destination) return 'destination'
     return tx.services.named(name).length > 0 ? 'service' : ''
   }
-  return meant(tx, Services ?? [], () => true).map(({ name, said, FromWildcard }) =>
+  return expandServices(tx, Services ?? [], () => true).map(({ name, said: listedAs, FromWildcard }) =>
     GatewayService.of({
       ...{ Gateway: { Name }, Service: { Name: name }, GatewayKind: 'terminating-gateway', FromWildcard },
-      ...{ CAFile: said.CAFile, CertFile: said.CertFile, KeyFile: said.KeyFile, SNI: said.SNI },
-      ...{ ServiceKind: kindOf(name), AutoHostRewrite: !said.DisableAutoHostRewrite, CreateIndex, ModifyIndex },
+      ...{ CAFile: listedAs.CAFile, CertFile: listedAs.CertFile, KeyFile: listedAs.KeyFile, SNI: listedAs.SNI },
+      ...{ ServiceKind: kindOf(name), AutoHostRewrite: !listedAs.DisableAutoHostRewrite, CreateIndex, ModifyIndex },
     }),
   )
 }
 
-interface Meant<T> {
+interface LinkedService<T> {
   readonly name: string
   /** The item of the config entry that matched, by name or as "*". */
   readonly said: T
@@ -130,15 +138,19 @@ interface Meant<T> {
  * Expands an entry's service list, without duplicates that differ only in case. "*" expands to all non-proxy services
  * in the catalog that pass the filter and are not listed by name.
  */
-function meant<T extends { readonly Name: string }>(tx: ReadTx, listed: readonly T[], fits: Fits): readonly Meant<T>[] {
+function expandServices<T extends { readonly Name: string }>(
+  tx: ReadTx,
+  listed: readonly T[],
+  fits: WildcardFilter,
+): readonly LinkedService<T>[] {
   const named = Map.groupBy(listed, ({ Name }) => foldCase(Name))
-  const others = () => ordinaryNames(tx).filter((name) => !named.has(foldCase(name)) && fits(name))
+  const others = () => typicalServiceNames(tx).filter((name) => !named.has(foldCase(name)) && fits(name))
   return [...named.values()]
     .flatMap((same) => same.slice(0, 1))
-    .flatMap((said): readonly Meant<T>[] =>
-      said.Name === ANY
-        ? others().map((name) => ({ name, said, FromWildcard: true }))
-        : [{ name: said.Name, said, FromWildcard: false }],
+    .flatMap((listedAs): readonly LinkedService<T>[] =>
+      listedAs.Name === WILDCARD
+        ? others().map((name) => ({ name, said: listedAs, FromWildcard: true }))
+        : [{ name: listedAs.Name, said: listedAs, FromWildcard: false }],
     )
 }
 
@@ -146,13 +158,13 @@ function meant<T extends { readonly Name: string }>(tx: ReadTx, listed: readonly
  * Returns the names of all non-proxy services. The name's case appears in the service's certificate, so the oldest
  * instance determines it.
  */
-function ordinaryNames(tx: ReadTx): readonly string[] {
+function typicalServiceNames(tx: ReadTx): readonly string[] {
   const oldest = new Map<string, NodeService>()
   for (const { service } of tx.services.ofKind('')) {
     const name = foldCase(service.Service)
     if (service.CreateIndex < (oldest.get(name)?.CreateIndex ?? Number.POSITIVE_INFINITY)) oldest.set(name, service)
   }
-  oldest.delete(SERVERS)
-  oldest.delete(ANY)
+  oldest.delete(SERVER_SERVICE_NAME)
+  oldest.delete(WILDCARD)
   return [...oldest.values()].map(({ Service }) => Service)
 }

@@ -20,11 +20,11 @@ import type { ReadTx } from '#state'
 import { entrySource } from '../config/entry-source.ts'
 import { endpointError } from '../errors.ts'
 import { readOperation } from '../operation.ts'
-import { keep } from '../rights.ts'
-import { requireServiceRead, seesInstance, visibleInstances } from '../visible.ts'
-import { instancesBefore, linksOf, seesLink } from './gateway-links.ts'
+import { filterVisible } from '../rights.ts'
+import { canReadInstance, requireServiceRead, visibleInstances } from '../visible.ts'
+import { canReadLink, gatewayLinks, linkedGatewayInstances } from './gateway-links.ts'
 
-function ofGateway(args: ServiceSpecificRequest): void {
+function requireGatewayName(args: ServiceSpecificRequest): void {
   if (args.ServiceName === '') throw endpointError('INVALID_REQUEST', { text: 'Must provide gateway name' })
 }
 
@@ -34,11 +34,11 @@ export const gatewayServices = readOperation({
   args: ServiceSpecificRequest,
   reply: IndexedGatewayServices,
   scope: 'datacenter',
-  check: ofGateway,
+  check: requireGatewayName,
   authorize: requireServiceRead,
-  query: (tx, { ServiceName }) => IndexedGatewayServices.of({ Services: linksOf(tx, ServiceName) }),
-  filter(reply, rights) {
-    const { items: Services, filtered } = keep(reply.Services, (link) => seesLink(rights, link))
+  query: (tx, { ServiceName }) => IndexedGatewayServices.of({ Services: gatewayLinks(tx, ServiceName) }),
+  filter(reply, permissions) {
+    const { items: Services, filtered } = filterVisible(reply.Services, (link) => canReadLink(permissions, link))
     return { reply: { ...reply, Services }, filtered }
   },
 })
@@ -49,17 +49,18 @@ export const gatewayServiceDump = readOperation({
   args: ServiceSpecificRequest,
   reply: IndexedServiceDump,
   scope: 'datacenter',
-  check: ofGateway,
+  check: requireGatewayName,
   authorize: requireServiceRead,
   query(tx, { ServiceName }) {
-    const Dump = linksOf(tx, ServiceName).flatMap((link) =>
+    const Dump = gatewayLinks(tx, ServiceName).flatMap((link) =>
       tx.instances(link.Service.Name).map((instance) => ServiceInfo.of({ ...instance, GatewayService: link })),
     )
     return IndexedServiceDump.of({ Dump: Dump.length === 0 ? null : Dump })
   },
-  filter(reply, rights) {
-    const sees = ({ Node, Service }: ServiceInfo) => seesInstance(rights, Node?.Node ?? '', Service?.Service ?? '')
-    const { items: Dump, filtered } = keep(reply.Dump, sees)
+  filter(reply, permissions) {
+    const sees = ({ Node, Service }: ServiceInfo) =>
+      canReadInstance(permissions, Node?.Node ?? '', Service?.Service ?? '')
+    const { items: Dump, filtered } = filterVisible(reply.Dump, sees)
     return { reply: { ...reply, Dump }, filtered }
   },
 })
@@ -75,11 +76,12 @@ export const gatewayIntentions = readOperation({
       throw endpointError('INVALID_REQUEST', { text: 'Expected 1 gateway name in the match' })
     }
   },
-  authorize({ Match }, rights) {
-    for (const { Name } of Match?.Entries ?? []) rights.need(rights.allows.serviceRead(Name), 'service:read', Name)
+  authorize({ Match }, permissions) {
+    for (const { Name } of Match?.Entries ?? [])
+      permissions.need(permissions.allows.serviceRead(Name), 'service:read', Name)
   },
   query(tx, { Match }) {
-    const behind = exits(linksOf(tx, Match?.Entries?.[0]?.Name ?? ''))
+    const behind = terminatedServiceNames(gatewayLinks(tx, Match?.Entries?.[0]?.Name ?? ''))
     const found = behind.flatMap((name) => matchIntentions(entrySource(tx), { by: 'destination', name }))
     // A wildcard intention matches every service but is listed only once.
     const keyOf = ({ SourcePeer, SourceName, SourceDatacenter, DestinationName }: Intention) =>
@@ -89,7 +91,7 @@ export const gatewayIntentions = readOperation({
   },
   filter(reply, { allows }) {
     const reads = (intention: Intention | null) => allows.intentionRead(intention?.DestinationName ?? '')
-    const { items: Intentions, filtered } = keep(reply.Intentions, reads)
+    const { items: Intentions, filtered } = filterVisible(reply.Intentions, reads)
     return { reply: { ...reply, Intentions }, filtered }
   },
 })
@@ -105,7 +107,7 @@ export const serviceGateways = readOperation({
   },
   authorize: requireServiceRead,
   query: (tx, { ServiceName }) =>
-    IndexedCheckServiceNodes.of({ Nodes: instancesBefore(tx, 'terminating-gateway', ServiceName) }),
+    IndexedCheckServiceNodes.of({ Nodes: linkedGatewayInstances(tx, 'terminating-gateway', ServiceName) }),
   filter: visibleInstances,
 })
 
@@ -122,13 +124,13 @@ export const intentionUpstreamsDestination = readOperation({
     return IndexedServiceList.of({ Services: callable.map((Name) => ({ Name })) })
   },
   filter(reply, { allows }) {
-    const { items: Services, filtered } = keep(reply.Services, ({ Name }) => allows.serviceRead(Name))
+    const { items: Services, filtered } = filterVisible(reply.Services, ({ Name }) => allows.serviceRead(Name))
     return { reply: { ...reply, Services }, filtered }
   },
 })
 
 /** Returns the distinct names of the services linked to terminating gateways. */
-function exits(links: readonly GatewayService[]): readonly string[] {
+function terminatedServiceNames(links: readonly GatewayService[]): readonly string[] {
   const names = links
     .filter(({ GatewayKind }) => GatewayKind === 'terminating-gateway')
     .map(({ Service }) => Service.Name)
@@ -136,6 +138,6 @@ function exits(links: readonly GatewayService[]): readonly string[] {
 }
 
 function destinations(tx: ReadTx): readonly string[] {
-  const links = tx.configEntries.ofKind('terminating-gateway').flatMap(({ Name }) => linksOf(tx, Name))
-  return exits(links.filter(({ ServiceKind }) => ServiceKind === 'destination')).toSorted()
+  const links = tx.configEntries.ofKind('terminating-gateway').flatMap(({ Name }) => gatewayLinks(tx, Name))
+  return terminatedServiceNames(links.filter(({ ServiceKind }) => ServiceKind === 'destination')).toSorted()
 }

@@ -17,7 +17,7 @@ import { checkServiceNodeFields, healthCheckFields } from '../filter-fields.ts'
 import { readOperation, type SelectContext } from '../operation.ts'
 import { filtered, hasMetadata, nearestFirst, tagTest } from '../selection.ts'
 import { anyReach, nodeReach, serviceReach, visibleChecks, visibleInstances } from '../visible.ts'
-import { instancesBefore, instancesInMesh } from './gateway-links.ts'
+import { instancesInMesh, linkedGatewayInstances } from './gateway-links.ts'
 
 /** Values of `HealthFilterType`. */
 const EXCLUDE_CRITICAL = 1
@@ -30,10 +30,10 @@ export const serviceNodes = readOperation({
   scope: 'datacenter',
   check: requireService,
   query: (tx, args) => IndexedCheckServiceNodes.of({ Nodes: instancesFor(tx, args) }),
-  filter(reply, rights, args) {
+  filter(reply, permissions, args) {
     // A sidecar or gateway reveals the service behind it, so the token must be able to read that service.
-    if (!(args.Connect || args.Ingress) || rights.allows.serviceRead(args.ServiceName))
-      return visibleInstances(reply, rights)
+    if (!(args.Connect || args.Ingress) || permissions.allows.serviceRead(args.ServiceName))
+      return visibleInstances(reply, permissions)
     return { reply: { ...reply, Nodes: [] }, filtered: true }
   },
   reach: serviceReach,
@@ -49,15 +49,15 @@ export const serviceNodes = readOperation({
   },
 })
 
-type InstanceQuestion = Pick<
+type InstanceQuery = Pick<
   ServiceSpecificRequest,
   'Ingress' | 'PeerName' | 'ServiceName' | 'Connect' | 'MergeCentralConfig'
 >
 
-function instancesFor(tx: ReadTx, args: InstanceQuestion): readonly CheckServiceNode[] {
+function instancesFor(tx: ReadTx, args: InstanceQuery): readonly CheckServiceNode[] {
   // Cluster peering is not supported.
   if (args.PeerName !== '') return []
-  if (args.Ingress) return instancesBefore(tx, 'ingress-gateway', args.ServiceName)
+  if (args.Ingress) return linkedGatewayInstances(tx, 'ingress-gateway', args.ServiceName)
   const instances = args.Connect ? instancesInMesh(tx, args.ServiceName) : tx.instances(args.ServiceName)
   if (!args.MergeCentralConfig) return instances
   return instances.map((instance) =>
@@ -81,7 +81,7 @@ export const serviceChecks = readOperation({
   query: (tx, { ServiceName }) => IndexedHealthChecks.of({ HealthChecks: tx.checks.ofService(ServiceName) }),
   filter: visibleChecks,
   reach: serviceReach,
-  select: wantedChecks,
+  select: selectChecks,
 })
 
 /** Lists all checks of a node and its services. */
@@ -111,12 +111,12 @@ export const checksInState = readOperation({
   query: (tx, { State }) => IndexedHealthChecks.of({ HealthChecks: tx.checks.inState(State) }),
   filter: visibleChecks,
   // Do not reveal whether checks hidden by ACLs are in this state.
-  reach: (_, rights) => anyReach(rights),
+  reach: (_, permissions) => anyReach(permissions),
   among: (tx) => void tx.checks.inState('any'),
-  select: wantedChecks,
+  select: selectChecks,
 })
 
-function wantedChecks(
+function selectChecks(
   reply: IndexedHealthChecks,
   args: Pick<ServiceSpecificRequest, 'NodeMetaFilters' | 'Filter' | 'Source'>,
   context: SelectContext,

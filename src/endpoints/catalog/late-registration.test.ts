@@ -17,7 +17,7 @@ test('a check that another server has just changed is written, though it seems t
   const inner = await openMemory()
   const first = await federation(['dc1'], { engine: inner })
   await register(first, { disk: 'critical', load: 'passing' })
-  const { engine, committing, letGo } = lagging(inner)
+  const { engine, committing, resume: letGo } = lagging(inner)
   const late = await federation(['dc1'], { engine })
   t.after(async () => {
     await Promise.all([first.close(), late.close()])

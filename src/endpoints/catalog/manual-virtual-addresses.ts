@@ -17,7 +17,7 @@ export const assignManualServiceVips = writeOperation({
   args: AssignServiceManualVIPsRequest,
   reply: AssignServiceManualVIPsResponse,
   scope: 'datacenter',
-  authorize: (_, rights) => rights.need(rights.allows.meshWrite(), 'mesh:write'),
+  authorize: (_, permissions) => permissions.need(permissions.allows.meshWrite(), 'mesh:write'),
   async run({ state }, { Service, ManualVIPs }) {
     const given = [...new Set(ManualVIPs)]
     if (given.length > MAX_ADDRESSES) {

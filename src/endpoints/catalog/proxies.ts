@@ -6,19 +6,19 @@
  * not respond.
  */
 import { foldCase, messageOf } from '#base'
-import { decode, encode, ProxiesReply, ProxiesRequest, ProxyStatus, type SilentServer } from '#codec'
+import { decode, encode, ProxiesReply, ProxiesRequest, ProxyStatus, type UnresponsiveServer } from '#codec'
 import type { ReadTx } from '#state'
 import { type CallContext, callOperation } from '../operation.ts'
-import type { DatacenterServer, FollowingProxy, ServersPort } from '../ports.ts'
-import type { Rights } from '../rights.ts'
-import { seesInstance } from '../visible.ts'
-import { serviceBehind } from './service-topology.ts'
+import type { ConnectedProxy, DatacenterServer, ServersPort } from '../ports.ts'
+import type { AclPermissions } from '../rights.ts'
+import { canReadInstance } from '../visible.ts'
+import { logicalServiceName } from './service-topology.ts'
 
 /** Envoy quotes the rejected configuration in its error, which can be long. */
 const MAX_REASON_CHARACTERS = 2_000
 
-function requireService({ Service }: ProxiesRequest, rights: Rights): void {
-  if (Service !== '') rights.need(rights.allows.serviceRead(Service), 'service:read', Service)
+function requireService({ Service }: ProxiesRequest, permissions: AclPermissions): void {
+  if (Service !== '') permissions.need(permissions.allows.serviceRead(Service), 'service:read', Service)
 }
 
 /** Lists the proxies connected to this server. */
@@ -43,33 +43,33 @@ export const listAll = callOperation({
     const { servers } = context.ports
     const own = ownProxies(context, args)
     if (!servers) return ProxiesReply.of({ Proxies: own })
-    const said = await Promise.all(
+    const results = await Promise.all(
       (await servers.list()).map((server) =>
-        servers.isOwn(server) ? { Node: server.name, proxies: own } : ask(servers, server, args),
+        servers.isOwn(server) ? { Node: server.name, proxies: own } : fetchServerProxies(servers, server, args),
       ),
     )
-    const answers = said.flatMap((each) => ('proxies' in each ? [each] : []))
-    const Proxies = answers.flatMap(({ Node, proxies }) => proxies.map((proxy) => ({ ...proxy, Server: Node })))
+    const successes = results.flatMap((each) => ('proxies' in each ? [each] : []))
+    const Proxies = successes.flatMap(({ Node, proxies }) => proxies.map((proxy) => ({ ...proxy, Server: Node })))
     return ProxiesReply.of({
       Proxies: Proxies.sort((one, other) => (`${one.Service} ${one.ID}` < `${other.Service} ${other.ID}` ? -1 : 1)),
-      Servers: answers.map(({ Node }) => Node),
-      Silent: said.flatMap((each) => ('proxies' in each ? [] : [each])),
+      Servers: successes.map(({ Node }) => Node),
+      Silent: results.flatMap((each) => ('proxies' in each ? [] : [each])),
     })
   },
 })
 
 /** The proxies connected to one server. */
-interface Answer {
+interface ServerProxies {
   readonly Node: string
   readonly proxies: readonly ProxyStatus[]
 }
 
 /** Fetches another server's proxies, or returns the reason for the failure. */
-async function ask(
+async function fetchServerProxies(
   servers: ServersPort,
   server: DatacenterServer,
   args: ProxiesRequest,
-): Promise<Answer | SilentServer> {
+): Promise<ServerProxies | UnresponsiveServer> {
   const Node = server.name
   if (server.status !== 'alive') return { Node, Reason: 'server is not alive' }
   try {
@@ -80,9 +80,9 @@ async function ask(
   }
 }
 
-function ownProxies({ ports, state, rights }: CallContext, { Service }: ProxiesRequest): readonly ProxyStatus[] {
-  const following = ports.proxies?.() ?? []
-  return state.read((tx) => following.flatMap((proxy) => visible(tx, proxy, Service, rights))).value
+function ownProxies({ ports, state, permissions }: CallContext, { Service }: ProxiesRequest): readonly ProxyStatus[] {
+  const connected = ports.proxies?.() ?? []
+  return state.read((tx) => connected.flatMap((proxy) => visible(tx, proxy, Service, permissions))).value
 }
 
 /**
@@ -91,13 +91,13 @@ function ownProxies({ ports, state, rights }: CallContext, { Service }: ProxiesR
  */
 function visible(
   tx: ReadTx,
-  { id: ID, node: Node, dataPlane: DataPlane, version: Version, sinceMs, refusals, told }: FollowingProxy,
+  { id: ID, node: Node, dataPlane: DataPlane, version: Version, sinceMs, refusals, told }: ConnectedProxy,
   wanted: string,
-  rights: Rights,
+  permissions: AclPermissions,
 ): readonly ProxyStatus[] {
   const registered = tx.services.get(Node, ID)
-  const Service = registered ? serviceBehind(registered) : ''
-  const isSeen = registered ? seesInstance(rights, Node, Service) : rights.allows.operatorRead()
+  const Service = registered ? logicalServiceName(registered) : ''
+  const isSeen = registered ? canReadInstance(permissions, Node, Service) : permissions.allows.operatorRead()
   if (!isSeen || (wanted !== '' && foldCase(Service) !== foldCase(wanted))) return []
   const { certificateEnds: CertificateEnds = '', upstreams: Upstreams = [] } = told() ?? {}
   const Refusals = refusals.map((each) => ({ ...each, Reason: each.Reason.slice(0, MAX_REASON_CHARACTERS) }))

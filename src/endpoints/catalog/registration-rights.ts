@@ -12,19 +12,19 @@ import { manageAll } from '#acl'
 import { foldCase } from '#base'
 import type { HealthCheck, Node, NodeService, RegisterRequest } from '#codec'
 import type { ReadTx } from '#state'
-import type { Rights } from '../rights.ts'
+import type { AclPermissions } from '../rights.ts'
 
 /** The default service name of mesh gateways. */
 const GATEWAY_SERVICE = 'mesh-gateway'
 /** ID of the check that reports whether a node's agent is alive. */
 export const SERF_HEALTH = 'serfHealth'
 /** Checks that always belong to the node, whichever service they name. */
-const CHECKS_OF_NODES: ReadonlySet<string> = new Set([SERF_HEALTH, '_node_maintenance'])
+const NODE_CHECK_IDS: ReadonlySet<string> = new Set([SERF_HEALTH, '_node_maintenance'])
 
 type ServiceRecord = Pick<NodeService, 'ID' | 'Kind' | 'Service' | 'Port' | 'Proxy'>
 type CheckRecord = Pick<HealthCheck, 'CheckID' | 'ServiceID' | 'ServiceName'>
 /** The node or service whose status and check output an alias check mirrors. */
-export interface Followed {
+export interface AliasTarget {
   readonly node: string
   /** The service name, or "" for the node itself. */
   readonly service: string
@@ -41,12 +41,12 @@ export interface NodeRecords {
 /** The services and checks to register on a node, with their IDs filled in. */
 export interface Registration {
   readonly services: readonly ServiceRecord[]
-  readonly checks: readonly (CheckRecord & { readonly follows?: Followed | undefined })[]
+  readonly checks: readonly (CheckRecord & { readonly follows?: AliasTarget | undefined })[]
   readonly held: NodeRecords
 }
 
 /** Returns a node's existing records in the catalog. */
-export function heldIn(tx: ReadTx, node: string): NodeRecords {
+export function catalogRecordsOf(tx: ReadTx, node: string): NodeRecords {
   const known = <T>(record: T | undefined): readonly T[] => (record === undefined ? [] : [record])
   return {
     node: tx.nodes.get(node)?.Node ?? node,
@@ -59,29 +59,30 @@ export function heldIn(tx: ReadTx, node: string): NodeRecords {
  * Requires `service:write`, which is needed to register a service or get its certificate. @throws HanseError
  * PERMISSION_DENIED
  */
-export function requireServiceWrite(rights: Rights, name: string): void {
-  rights.need(rights.allows.serviceWrite(name), 'service:write', name)
+export function requireServiceWrite(permissions: AclPermissions, name: string): void {
+  permissions.need(permissions.allows.serviceWrite(name), 'service:write', name)
 }
 
 /** Requires `node:write`. @throws HanseError PERMISSION_DENIED */
-export function requireNodeWrite(rights: Rights, name: string): void {
-  rights.need(rights.allows.nodeWrite(name), 'node:write', name)
+export function requireNodeWrite(permissions: AclPermissions, name: string): void {
+  permissions.need(permissions.allows.nodeWrite(name), 'node:write', name)
 }
 
 /** Requires permission to register all of these services and checks. @throws HanseError PERMISSION_DENIED */
-export function requireRightsToRegister(rights: Rights, registration: Registration): void {
-  requireRightsToServices(rights, registration)
-  requireRightsToChecks(rights, registration)
+export function authorizeRegistration(permissions: AclPermissions, registration: Registration): void {
+  authorizeServices(permissions, registration)
+  authorizeChecks(permissions, registration)
 }
 
-function requireRightsToServices(rights: Rights, { services, held }: Registration): void {
+function authorizeServices(permissions: AclPermissions, { services, held: existing }: Registration): void {
   for (const service of services) {
-    requireServiceWrite(rights, service.Service)
-    if (service.Proxy.DestinationServiceName !== '') requireServiceWrite(rights, service.Proxy.DestinationServiceName)
+    requireServiceWrite(permissions, service.Service)
+    if (service.Proxy.DestinationServiceName !== '')
+      requireServiceWrite(permissions, service.Proxy.DestinationServiceName)
     if (service.Kind === 'mesh-gateway' && service.Service !== GATEWAY_SERVICE) {
-      rights.need(rights.allows.meshWrite(), 'mesh:write')
+      permissions.need(permissions.allows.meshWrite(), 'mesh:write')
     }
-    for (const { Service } of held.services(service.ID)) requireServiceWrite(rights, Service)
+    for (const { Service } of existing.services(service.ID)) requireServiceWrite(permissions, Service)
   }
 }
 
@@ -89,22 +90,22 @@ function requireRightsToServices(rights: Rights, { services, held }: Registratio
  * Requires read permission on an alias check's target, because the alias exposes the target's status to anyone who can
  * read the alias.
  */
-function requireRightsToSee(rights: Rights, { node, service }: Followed): void {
-  if (service === '') rights.need(rights.allows.nodeRead(node), 'node:read', node)
-  else rights.need(rights.allows.serviceRead(service), 'service:read', service)
+function authorizeAlias(permissions: AclPermissions, { node, service }: AliasTarget): void {
+  if (service === '') permissions.need(permissions.allows.nodeRead(node), 'node:read', node)
+  else permissions.need(permissions.allows.serviceRead(service), 'service:read', service)
 }
 
-function requireRightsToChecks(rights: Rights, { services, checks, held }: Registration): void {
+function authorizeChecks(permissions: AclPermissions, { services, checks, held: existing }: Registration): void {
   const ownerOf = (check: CheckRecord): string => {
-    if (check.ServiceID === '' || CHECKS_OF_NODES.has(check.CheckID)) return ''
-    const service = services.find(({ ID }) => ID === check.ServiceID) ?? held.services(check.ServiceID)[0]
+    if (check.ServiceID === '' || NODE_CHECK_IDS.has(check.CheckID)) return ''
+    const service = services.find(({ ID }) => ID === check.ServiceID) ?? existing.services(check.ServiceID)[0]
     return service?.Service ?? check.ServiceName
   }
   for (const check of checks) {
-    if (check.follows) requireRightsToSee(rights, check.follows)
-    for (const owner of new Set([...held.checks(check.CheckID), check].map(ownerOf))) {
-      if (owner === '') requireNodeWrite(rights, held.node)
-      else requireServiceWrite(rights, owner)
+    if (check.follows) authorizeAlias(permissions, check.follows)
+    for (const owner of new Set([...existing.checks(check.CheckID), check].map(ownerOf))) {
+      if (owner === '') requireNodeWrite(permissions, existing.node)
+      else requireServiceWrite(permissions, owner)
     }
   }
 }
@@ -115,24 +116,24 @@ function requireRightsToChecks(rights: Rights, { services, checks, held }: Regis
  *
  * @throws HanseError PERMISSION_DENIED
  */
-export function requireRightsToRegisterNode(rights: Rights, args: RegisterRequest, tx: ReadTx): void {
-  if (rights.allows === manageAll) return
+export function authorizeCatalogRegistration(permissions: AclPermissions, args: RegisterRequest, tx: ReadTx): void {
+  if (permissions.allows === manageAll) return
   const services = args.Service === null ? [] : [{ ...args.Service, ID: args.Service.ID || args.Service.Service }]
   const checks = (args.Checks ?? []).concat(args.Check ?? [])
   const registration = {
     services,
     checks: checks.map((check) => ({ ...check, CheckID: check.CheckID || check.Name })),
-    held: heldIn(tx, args.Node),
+    held: catalogRecordsOf(tx, args.Node),
   }
-  requireRightsToServices(rights, registration)
+  authorizeServices(permissions, registration)
   const known = tx.nodes.get(args.Node)
   if (changesNode(args, known)) {
     const renamed = args.ID === '' ? undefined : tx.nodes.byId(args.ID)
     for (const name of new Set([args.Node, (known ?? renamed)?.Node, renamed?.Node])) {
-      if (name !== undefined) requireNodeWrite(rights, name)
+      if (name !== undefined) requireNodeWrite(permissions, name)
     }
   }
-  requireRightsToChecks(rights, registration)
+  authorizeChecks(permissions, registration)
 }
 
 /** Returns whether a registration would change its node. */
@@ -140,28 +141,28 @@ function changesNode(args: RegisterRequest, known: Node | undefined): boolean {
   if (known === undefined) return true
   if (args.SkipNodeUpdate) return false
   const { ID, Node: name, Address, TaggedAddresses, NodeMeta, Locality } = args
-  const said = [name, Address, TaggedAddresses, NodeMeta, Locality, foldCase(ID) || known.ID]
-  const holds = [known.Node, known.Address, known.TaggedAddresses, known.Meta, known.Locality, known.ID]
-  return JSON.stringify(said) !== JSON.stringify(holds)
+  const requested = [name, Address, TaggedAddresses, NodeMeta, Locality, foldCase(ID) || known.ID]
+  const current = [known.Node, known.Address, known.TaggedAddresses, known.Meta, known.Locality, known.ID]
+  return JSON.stringify(requested) !== JSON.stringify(current)
 }
 
 /**
  * Authorizes a catalog deregistration. `node:write` covers everything on the node, and `service:write` covers a service
  * and its checks. A missing entry has no owner, so it requires `node:write`.
  *
- * @param gone - the service or check to remove; the node itself if neither is set
+ * @param target - the service or check to remove; the node itself if neither is set
  * @throws HanseError PERMISSION_DENIED
  */
-export function requireRightsToDeregister(
-  rights: Rights,
-  gone: { readonly Node: string; readonly ServiceID?: string; readonly CheckID?: string },
+export function authorizeDeregistration(
+  permissions: AclPermissions,
+  target: { readonly Node: string; readonly ServiceID?: string; readonly CheckID?: string },
   tx: ReadTx,
 ): void {
-  const { ServiceID = '', CheckID = '' } = gone
-  const node = tx.nodes.get(gone.Node)?.Node ?? gone.Node
-  if (rights.allows.nodeWrite(node)) return
+  const { ServiceID = '', CheckID = '' } = target
+  const node = tx.nodes.get(target.Node)?.Node ?? target.Node
+  if (permissions.allows.nodeWrite(node)) return
   const id = ServiceID || (tx.checks.get(node, CheckID)?.ServiceID ?? '')
-  const service = id === '' || CHECKS_OF_NODES.has(CheckID) ? undefined : tx.services.get(node, id)
-  if (service === undefined) requireNodeWrite(rights, node)
-  else requireServiceWrite(rights, service.Service)
+  const service = id === '' || NODE_CHECK_IDS.has(CheckID) ? undefined : tx.services.get(node, id)
+  if (service === undefined) requireNodeWrite(permissions, node)
+  else requireServiceWrite(permissions, service.Service)
 }

@@ -19,8 +19,8 @@ import type { ReadTx } from '#state'
 import { entrySource } from '../config/entry-source.ts'
 import { endpointError } from '../errors.ts'
 import { type ReadContext, readOperation } from '../operation.ts'
-import { keep } from '../rights.ts'
-import { anyReach, requireServiceRead, seesCheckedInstance } from '../visible.ts'
+import { filterVisible } from '../rights.ts'
+import { anyReach, canReadCheckedInstance, requireServiceRead } from '../visible.ts'
 
 /** Marks an upstream or downstream as derived from a sidecar registration. */
 const REGISTERED = 'proxy-registration'
@@ -32,7 +32,7 @@ interface Pair {
 }
 
 /** Returns an instance's service name, or the destination service if the instance is a sidecar. */
-export function serviceBehind(service: NodeService | null): string {
+export function logicalServiceName(service: NodeService | null): string {
   return (service?.Kind === SIDECAR ? service.Proxy.DestinationServiceName : service?.Service) ?? ''
 }
 
@@ -49,12 +49,12 @@ export const serviceTopology = readOperation({
   authorize: requireServiceRead,
   query(tx, { ServiceName: name }, context) {
     const sidecars = tx.services.ofKind(SIDECAR).map(({ service }) => service)
-    const own = sidecars.filter((sidecar) => foldCase(serviceBehind(sidecar)) === foldCase(name))
+    const own = sidecars.filter((sidecar) => foldCase(logicalServiceName(sidecar)) === foldCase(name))
     const calling = sidecars.filter((sidecar) =>
-      calledBy(sidecar, context).some((one) => foldCase(one) === foldCase(name)),
+      localUpstreamsOf(sidecar, context).some((one) => foldCase(one) === foldCase(name)),
     )
-    const upstreams = distinct(own.flatMap((sidecar) => calledBy(sidecar, context)))
-    const downstreams = distinct(calling.map(serviceBehind))
+    const upstreams = distinct(own.flatMap((sidecar) => localUpstreamsOf(sidecar, context)))
+    const downstreams = distinct(calling.map(logicalServiceName))
     const decisions = (names: readonly string[], pair: (other: string) => Pair) =>
       Object.fromEntries(names.map((other) => [other, decision(tx, pair(other), context)]))
     return IndexedServiceTopology.of({
@@ -70,14 +70,14 @@ export const serviceTopology = readOperation({
       }),
     })
   },
-  filter(reply, rights) {
+  filter(reply, permissions) {
     const found = reply.ServiceTopology
     if (found === null) return { reply, filtered: false }
-    const sees = (instance: CheckServiceNode) => seesCheckedInstance(rights, instance)
-    const upstreams = keep(found.Upstreams, sees)
-    const downstreams = keep(found.Downstreams, sees)
+    const sees = (instance: CheckServiceNode) => canReadCheckedInstance(permissions, instance)
+    const upstreams = filterVisible(found.Upstreams, sees)
+    const downstreams = filterVisible(found.Downstreams, sees)
     const visible = <T>(byName: Readonly<Record<string, T>> | null) =>
-      Object.fromEntries(Object.entries(byName ?? {}).filter(([name]) => rights.allows.serviceRead(name)))
+      Object.fromEntries(Object.entries(byName ?? {}).filter(([name]) => permissions.allows.serviceRead(name)))
     const filtered = upstreams.filtered || downstreams.filtered
     const seen = ServiceTopology.of({
       ...found,
@@ -91,7 +91,7 @@ export const serviceTopology = readOperation({
     return { reply: { ...reply, ServiceTopology: seen, FilteredByACLs: filtered }, filtered }
   },
   // Do not reveal which services hidden by ACLs call this service.
-  reach: (_, rights) => anyReach(rights),
+  reach: (_, permissions) => anyReach(permissions),
   among: (tx) => void [tx.services.all(), tx.checks.inState('any')],
 })
 
@@ -106,17 +106,17 @@ export const intentionUpstreams = readOperation({
   query(tx, { ServiceName: source }, { datacenter, allowsWithoutIntention: defaultAllow }) {
     const isCallable = callableBy(entrySource(tx), { source, datacenter, defaultAllow, allowsRequests: true })
     const inMesh = tx.services.all().filter(({ service: { Kind, Connect } }) => Kind === SIDECAR || Connect.Native)
-    const callable = distinct(inMesh.map(({ service }) => serviceBehind(service))).filter(isCallable)
+    const callable = distinct(inMesh.map(({ service }) => logicalServiceName(service))).filter(isCallable)
     return IndexedServiceList.of({ Services: callable.map((Name) => ({ Name })) })
   },
   filter(reply, { allows }) {
-    const { items: Services, filtered } = keep(reply.Services, ({ Name }) => allows.serviceRead(Name))
+    const { items: Services, filtered } = filterVisible(reply.Services, ({ Name }) => allows.serviceRead(Name))
     return { reply: { ...reply, Services }, filtered }
   },
 })
 
 /** Returns a sidecar's upstream services in this datacenter. */
-function calledBy({ Proxy: { Upstreams } }: NodeService, { datacenter }: ReadContext): readonly string[] {
+function localUpstreamsOf({ Proxy: { Upstreams } }: NodeService, { datacenter }: ReadContext): readonly string[] {
   return (Upstreams ?? [])
     .filter(({ DestinationType }) => DestinationType === '' || DestinationType === 'service')
     .filter(({ Datacenter, DestinationPeer }) => DestinationPeer === '' && ['', datacenter].includes(Datacenter))

@@ -276,7 +276,7 @@ test('a subscription ends when its token does, though nothing else happens', asy
   await setImmediate()
   clock.advance(30_000)
   await ended
-  await assert.rejects(async () => endpoints.rightsOf(READER), { code: 'ACL_NOT_FOUND' })
+  await assert.rejects(async () => endpoints.permissionsOf(READER), { code: 'ACL_NOT_FOUND' })
 })
 
 test('damaged requests get a snapshot or a status, nothing else', async (context) => {

@@ -63,12 +63,12 @@ const STATUS_OF_CODE: ReadonlyMap<string, GrpcStatus> = new Map<
 ])
 
 /** Returns whether the error is an ACL denial, from this datacenter or from the target datacenter. */
-function isRefusal(error: unknown): boolean {
+function isPermissionDenied(error: unknown): boolean {
   return error instanceof HanseError && error.status === 403
 }
 
 function statusOf(error: unknown): GrpcStatus {
-  if (isRefusal(error)) return GRPC_STATUS.permissionDenied
+  if (isPermissionDenied(error)) return GRPC_STATUS.permissionDenied
   return STATUS_OF_CODE.get(codeOf(error) ?? '') ?? GRPC_STATUS.internal
 }
 
@@ -79,26 +79,28 @@ async function* subscription(
 ): AsyncGenerator<Buffer> {
   const caller = { signal, remoteAddress: remote.address }
   const args = readArgs(request)
-  const rightsKey = await ownRightsKey(endpoints, args)
-  let answer = await endpoints.call(serviceNodes, args, caller)
-  if (request.Index > 0) yield subscribeEvent({ Index: answer.Index, NewSnapshotToFollow: true })
-  let known = instancesOf(answer)
-  for (const instance of known.values()) yield eventOf(answer.Index, HEALTH_OP.register, instance)
-  yield subscribeEvent({ Index: answer.Index, EndOfSnapshot: true })
+  const rightsKey = await localPermissionsKey(endpoints, args)
+  let result = await endpoints.call(serviceNodes, args, caller)
+  if (request.Index > 0) yield subscribeEvent({ Index: result.Index, NewSnapshotToFollow: true })
+  let known = instancesOf(result)
+  for (const instance of known.values()) yield eventOf(result.Index, HEALTH_OP.register, instance)
+  yield subscribeEvent({ Index: result.Index, EndOfSnapshot: true })
 
   while (!signal.aborted) {
-    const asked = { ...args, MinQueryIndex: answer.Index, MaxQueryTime: RECHECK_NS }
-    const next = await sameRights(rightsKey, endpoints, args, () => nextAnswer(endpoints, asked, caller))
+    const blockingArgs = { ...args, MinQueryIndex: result.Index, MaxQueryTime: RECHECK_NS }
+    const next = await withUnchangedPermissions(rightsKey, endpoints, args, () =>
+      nextResult(endpoints, blockingArgs, caller),
+    )
     if (next === undefined) continue
     const now = instancesOf(next)
-    yield* updates(answer.Index, next.Index, changes(next.Index, known, now))
-    answer = next
+    yield* updates(result.Index, next.Index, changes(next.Index, known, now))
+    result = next
     known = now
   }
 }
 
 /** Blocks for the next result. Returns undefined if the token's permissions may have changed first. */
-async function nextAnswer(
+async function nextResult(
   endpoints: Endpoints,
   args: ServiceSpecificRequest,
   { signal, remoteAddress }: { readonly signal: AbortSignal; readonly remoteAddress: string },
@@ -107,7 +109,7 @@ async function nextAnswer(
   const end = () => wait.abort(signal.reason)
   signal.addEventListener('abort', end, { once: true })
   let stale = false
-  const unwatch = endpoints.onRightsChange(args.Token, () => {
+  const unwatch = endpoints.onPermissionsChange(args.Token, () => {
     stale = true
     wait.abort()
   })
@@ -122,45 +124,48 @@ async function nextAnswer(
   }
 }
 
-/** Returns the result of `ask`. @throws GrpcError `aborted` if the token's permissions changed in the meantime */
-async function sameRights<T>(
+/** Returns the result of `query`. @throws GrpcError `aborted` if the token's permissions changed in the meantime */
+async function withUnchangedPermissions<T>(
   key: string,
   endpoints: Endpoints,
   args: ServiceSpecificRequest,
-  ask: () => Promise<T>,
+  query: () => Promise<T>,
 ): Promise<T> {
   const changed = (cause?: unknown) =>
     new GrpcError(GRPC_STATUS.aborted, 'Subscription closed: the permissions of its token have changed', cause)
   try {
-    const given = await ask()
-    if ((await ownRightsKey(endpoints, args)) === key) return given
+    const given = await query()
+    if ((await localPermissionsKey(endpoints, args)) === key) return given
   } catch (error) {
-    throw isRefusal(error) ? changed(error) : error
+    throw isPermissionDenied(error) ? changed(error) : error
   }
   throw changed()
 }
 
 /** Returns a key that identifies the token's permissions, or a constant if another datacenter enforces them. */
-async function ownRightsKey(endpoints: Endpoints, { Datacenter, Token }: ServiceSpecificRequest): Promise<string> {
-  return Datacenter === '' || Datacenter === endpoints.datacenter ? (await endpoints.rightsOf(Token)).key : ''
+async function localPermissionsKey(
+  endpoints: Endpoints,
+  { Datacenter, Token }: ServiceSpecificRequest,
+): Promise<string> {
+  return Datacenter === '' || Datacenter === endpoints.datacenter ? (await endpoints.permissionsOf(Token)).key : ''
 }
 
 /** Converts a subscribe request to Health.ServiceNodes arguments. @throws GrpcError */
 function readArgs(request: SubscribeRequest): ServiceSpecificRequest {
   const { Topic, Token, Datacenter, WildcardSubject } = request
-  const refuse = (status: GrpcStatus, text: string) => new GrpcError(status, `Cannot subscribe to ${text}`)
+  const reject = (status: GrpcStatus, text: string) => new GrpcError(status, `Cannot subscribe to ${text}`)
   const topic = TOPIC_NAMES[Topic] ?? 'unknown'
   if (Topic !== TOPIC.serviceHealth && Topic !== TOPIC.serviceHealthConnect) {
     const status = Topic === 0 ? GRPC_STATUS.invalidArgument : GRPC_STATUS.unimplemented
-    throw refuse(status, `topic ${Topic} (${topic}): only ServiceHealth (1) and ServiceHealthConnect (2) are supported`)
+    throw reject(status, `topic ${Topic} (${topic}): only ServiceHealth (1) and ServiceHealthConnect (2) are supported`)
   }
   const { Key, Namespace, Partition, PeerName } = request.NamedSubject ?? request
   if (WildcardSubject || Key === '') {
-    throw refuse(GRPC_STATUS.invalidArgument, `topic ${topic}: a single service name is required`)
+    throw reject(GRPC_STATUS.invalidArgument, `topic ${topic}: a single service name is required`)
   }
   for (const [kind, name] of Object.entries({ namespace: Namespace, partition: Partition })) {
     if (name !== '' && name !== 'default') {
-      throw refuse(GRPC_STATUS.invalidArgument, `${kind} "${name}": only "default" is supported`)
+      throw reject(GRPC_STATUS.invalidArgument, `${kind} "${name}": only "default" is supported`)
     }
   }
   const Connect = Topic === TOPIC.serviceHealthConnect

@@ -9,14 +9,14 @@ import { callOperation } from '../operation.ts'
 const MESH_KINDS = ['api-gateway', 'connect-proxy', 'ingress-gateway', 'mesh-gateway', 'terminating-gateway']
 const NATIVE = 'connect-native'
 /** The servers' own catalog service, which is not billable. */
-const SERVERS = 'consul'
+const SERVER_SERVICE_NAME = 'consul'
 
 export const usage = callOperation({
   name: 'Operator.Usage',
   args: OperatorUsageRequest,
   reply: Usage,
   scope: 'datacenter',
-  authorize: (_, rights) => rights.need(rights.allows.operatorRead(), 'operator:read'),
+  authorize: (_, permissions) => permissions.need(permissions.allows.operatorRead(), 'operator:read'),
   run: async ({ state, datacenter }) =>
     Usage.of({ Usage: { [datacenter]: state.read(usageOf).value }, Index: state.index, KnownLeader: true }),
 })
@@ -29,7 +29,7 @@ export function usageOf(tx: ReadTx): ServiceUsage {
   for (const { Kind, Service, Connect } of instances) {
     const kind = Connect.Native ? NATIVE : Kind
     if (kind !== '') mesh.set(kind, (mesh.get(kind) ?? 0) + 1)
-    if (Kind === '' && Service !== SERVERS) billable++
+    if (Kind === '' && Service !== SERVER_SERVICE_NAME) billable++
   }
   return ServiceUsage.of({
     Services: new Set(instances.map(({ Service }) => Service)).size,

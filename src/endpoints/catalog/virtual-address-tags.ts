@@ -7,15 +7,16 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { NodeService } from '#codec'
 import type { ReadTx } from '#state'
-import { serviceBehind } from './service-topology.ts'
+import { logicalServiceName } from './service-topology.ts'
 
 const TAG = 'consul-virtual'
 
 /** Returns whether the instance accepts mesh traffic for a service: it is a sidecar or connect-native. */
-export const isCalledInMesh = ({ Kind, Connect }: NodeService): boolean => Kind === 'connect-proxy' || Connect.Native
+export const acceptsMeshTraffic = ({ Kind, Connect }: NodeService): boolean =>
+  Kind === 'connect-proxy' || Connect.Native
 
 /** Returns the instance with up-to-date virtual IP tags, or the same object if they are already current. */
-export function withVirtualAddresses(tx: ReadTx, service: NodeService): NodeService {
+export function withVirtualIpTags(tx: ReadTx, service: NodeService): NodeService {
   const shown = virtualTags(tx, service)
   if (shown === undefined) return service
   const TaggedAddresses = tagged([...registeredTags(service), ...shown])
@@ -23,7 +24,7 @@ export function withVirtualAddresses(tx: ReadTx, service: NodeService): NodeServ
 }
 
 /** Returns the instance as it was registered, without virtual IP tags. */
-export function withoutVirtualAddresses(service: NodeService): NodeService {
+export function withoutVirtualIpTags(service: NodeService): NodeService {
   return { ...service, TaggedAddresses: tagged(registeredTags(service)) }
 }
 
@@ -41,7 +42,7 @@ function virtualTags(tx: ReadTx, service: NodeService): readonly Tag[] | undefin
     const Address = tx.virtualAddresses.get(of)?.Address
     return Address === undefined ? [] : [[name, { Address, Port }]]
   }
-  if (isCalledInMesh(service)) return tag(TAG, serviceBehind(service), service.Port)
+  if (acceptsMeshTraffic(service)) return tag(TAG, logicalServiceName(service), service.Port)
   if (service.Kind !== 'terminating-gateway') return undefined
   const linked = tx.configEntries.get('terminating-gateway', service.Service)?.Services ?? []
   return linked.flatMap(({ Name }) => tag(`${TAG}:${Name}`, Name, 0))

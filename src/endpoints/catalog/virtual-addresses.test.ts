@@ -17,12 +17,12 @@ import {
 } from '#codec'
 import { eventually } from '../../../test/support/eventually.ts'
 import { federation } from '../fixture.ts'
-import { catalog, discoveryChain, internal, keepVirtualAddresses } from '../index.ts'
+import { catalog, discoveryChain, internal, reconcileVirtualIps } from '../index.ts'
 
 test('services of the mesh have an address each, until nothing of their name is left', async (context) => {
   const all = await federation(['dc1', 'dc2'])
   const { state, endpoints } = all.of('dc1')
-  const stop = keepVirtualAddresses(state, { clock: systemClock, log: silentLogger })
+  const stop = reconcileVirtualIps(state, { clock: systemClock, log: silentLogger })
   context.after(() => {
     stop()
     return all.close()
@@ -67,7 +67,7 @@ test('many services at once have different addresses', async (context) => {
   await state.write((tx) => {
     for (const Name of names) tx.putConfigEntry(ServiceDefaults.of({ Name }))
   })
-  const stop = keepVirtualAddresses(state, { clock: systemClock, log: silentLogger })
+  const stop = reconcileVirtualIps(state, { clock: systemClock, log: silentLogger })
   context.after(() => {
     stop()
     return all.close()
@@ -115,7 +115,7 @@ test('instances show their virtual addresses from their registration on, as reco
     const Services = names.map((Name) => ({ Name, ...plain }))
     return state.write((tx) => tx.putConfigEntry(TerminatingGateway.of({ Name: 'tg', Services })))
   }
-  const stop = keepVirtualAddresses(state, { clock: systemClock, log: silentLogger })
+  const stop = reconcileVirtualIps(state, { clock: systemClock, log: silentLogger })
   context.after(stop)
   await link('redis', 'web')
   await eventually('the gateway shows what is behind it', async () => {

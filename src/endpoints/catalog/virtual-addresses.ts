@@ -8,23 +8,23 @@
  */
 import { type Clock, foldCase, type Logger, messageOf, type Timer } from '#base'
 import { type NodeService, ServiceSpecificRequest, string, VirtualAddress } from '#codec'
-import { calledName, namedPorts, parseUpstreamId, upstreamId } from '#mesh'
+import { namedPorts, parseUpstreamId, servicePortName, upstreamId } from '#mesh'
 import type { ReadTx, ServiceInstance, State, Watch, WriteTx } from '#state'
 import { callOperation } from '../operation.ts'
 import { requireServiceRead } from '../visible.ts'
-import { linksOf } from './gateway-links.ts'
-import { serviceBehind } from './service-topology.ts'
-import { isCalledInMesh, withVirtualAddresses } from './virtual-address-tags.ts'
+import { gatewayLinks } from './gateway-links.ts'
+import { logicalServiceName } from './service-topology.ts'
+import { acceptsMeshTraffic, withVirtualIpTags } from './virtual-address-tags.ts'
 
-const FIRST = 0xf000_0001
-const LAST = 0xffff_fffd
+const FIRST_VIRTUAL_IP = 0xf000_0001
+const LAST_VIRTUAL_IP = 0xffff_fffd
 /** Maximum allocations, releases and instance updates per transaction. */
-const PER_COMMIT = 64
+const BATCH_SIZE = 64
 /** Debounce delay, so that a burst of catalog changes is reconciled once. */
-const SETTLE_MS = 1_000
+const DEBOUNCE_MS = 1_000
 const RETRY_MS = 5_000
 /** Config entry kinds that are named after a single service. */
-const ABOUT_SERVICES = [
+const PER_SERVICE_KINDS = [
   'service-defaults',
   'service-intentions',
   'service-resolver',
@@ -38,36 +38,39 @@ export const virtualIpForService = callOperation({
   args: ServiceSpecificRequest,
   reply: string,
   scope: 'datacenter',
-  authorize: (args, rights) =>
-    requireServiceRead({ ...args, ServiceName: parseUpstreamId(args.ServiceName, '').service }, rights),
+  authorize: (args, permissions) =>
+    requireServiceRead({ ...args, ServiceName: parseUpstreamId(args.ServiceName, '').service }, permissions),
   run: async ({ state }, { ServiceName }) =>
     state.read((tx) => tx.virtualAddresses.get(ServiceName)?.Address ?? '').value,
 })
 
-interface Due {
+interface PendingChanges {
   /** Names that need a virtual IP. */
   readonly missing: readonly string[]
   /** Names whose virtual IP can be released. */
   readonly unused: readonly string[]
   /** Instances whose virtual IP tags are out of date. */
-  readonly untold: readonly ServiceInstance[]
+  readonly staleTags: readonly ServiceInstance[]
 }
 
-function dueIn(tx: ReadTx, datacenter: string): Due {
+function pendingChanges(tx: ReadTx, datacenter: string): PendingChanges {
   const wanted = new Map(namesWithAddresses(tx, datacenter).map((name) => [foldCase(name), name]))
   const held = tx.virtualAddresses.all().map(({ Service }) => Service)
   const unused = held.filter((name) => !wanted.has(foldCase(name)) && tx.services.named(name).length === 0)
   for (const name of held) wanted.delete(foldCase(name))
-  const isUntold = (service: NodeService) => withVirtualAddresses(tx, service) !== service
+  const hasStaleTags = (service: NodeService) => withVirtualIpTags(tx, service) !== service
   // Usually no instance is out of date, so nodes are looked up only when needed.
-  const untold = tx.services.ofMesh().some(isUntold) ? tx.services.all().filter(({ service }) => isUntold(service)) : []
-  return { missing: [...wanted.values()], unused, untold }
+  const staleTags = tx.services.ofMesh().some(hasStaleTags)
+    ? tx.services.all().filter(({ service }) => hasStaleTags(service))
+    : []
+  return { missing: [...wanted.values()], unused, staleTags }
 }
 
-const isDue = ({ missing, unused, untold }: Due): boolean => missing.length + unused.length + untold.length > 0
+const hasChanges = ({ missing, unused, staleTags }: PendingChanges): boolean =>
+  missing.length + unused.length + staleTags.length > 0
 
 function namesWithAddresses(tx: ReadTx, here: string): readonly string[] {
-  const configured = ABOUT_SERVICES.flatMap((kind) => tx.configEntries.ofKind(kind).map(({ Name }) => Name))
+  const configured = PER_SERVICE_KINDS.flatMap((kind) => tx.configEntries.ofKind(kind).map(({ Name }) => Name))
   const elsewhere = tx.federationStates
     .all()
     .flatMap(({ Datacenter, Services }) =>
@@ -78,8 +81,8 @@ function namesWithAddresses(tx: ReadTx, here: string): readonly string[] {
 
 /** Returns the names reached through an instance: its service and the service's named ports. */
 function namesOf(service: NodeService): readonly string[] {
-  const name = serviceBehind(service)
-  return name === '' ? [] : [name, ...namedPorts(service).map(({ Name }) => calledName(name, Name))]
+  const name = logicalServiceName(service)
+  return name === '' ? [] : [name, ...namedPorts(service).map(({ Name }) => servicePortName(name, Name))]
 }
 
 /**
@@ -87,46 +90,46 @@ function namesOf(service: NodeService): readonly string[] {
  * services, and services behind terminating gateways.
  */
 export function servicesInMesh(tx: ReadTx): readonly string[] {
-  const called = tx.services.ofMesh().filter(isCalledInMesh).flatMap(namesOf)
-  const linked = tx.configEntries.ofKind('terminating-gateway').flatMap(({ Name }) => linksOf(tx, Name))
+  const called = tx.services.ofMesh().filter(acceptsMeshTraffic).flatMap(namesOf)
+  const linked = tx.configEntries.ofKind('terminating-gateway').flatMap(({ Name }) => gatewayLinks(tx, Name))
   return [...called, ...linked.map(({ Service }) => Service.Name)].filter((name) => name !== '')
 }
 
 /** Allocates and releases one batch of virtual IPs. @returns whether there was anything to do */
-export async function assignVirtualAddresses(state: State): Promise<boolean> {
-  return (await assignDue(state)) === undefined
+export async function assignVirtualIps(state: State): Promise<boolean> {
+  return (await applyPendingChanges(state)) === undefined
 }
 
 /** @returns the read's watch if there was nothing to do */
-async function assignDue(state: State): Promise<Watch | undefined> {
-  const look = () => state.read((tx) => dueIn(tx, state.datacenter))
+async function applyPendingChanges(state: State): Promise<Watch | undefined> {
+  const look = () => state.read((tx) => pendingChanges(tx, state.datacenter))
   const seen = look()
   // An address may only appear unused, because the commit does not validate the lists that were read.
   if (seen.value.unused.length > 0) await state.consistent()
   const { value: due, watch } = seen.watch.fired ? look() : seen
-  if (!isDue(due)) return watch
+  if (!hasChanges(due)) return watch
   await state.write((tx) => {
-    for (const name of due.unused.slice(0, PER_COMMIT)) tx.deleteVirtualAddress(name)
+    for (const name of due.unused.slice(0, BATCH_SIZE)) tx.deleteVirtualAddress(name)
     // A registration may have allocated the address in the meantime.
-    const missing = due.missing.slice(0, PER_COMMIT).filter((name) => tx.virtualAddresses.get(name) === undefined)
-    giveOut(tx, missing)
-    for (const { node, service } of due.untold.slice(0, PER_COMMIT)) {
+    const missing = due.missing.slice(0, BATCH_SIZE).filter((name) => tx.virtualAddresses.get(name) === undefined)
+    allocate(tx, missing)
+    for (const { node, service } of due.staleTags.slice(0, BATCH_SIZE)) {
       const known = tx.services.get(node.Node, service.ID)
-      if (known !== undefined) tx.putService(node.Node, withVirtualAddresses(tx, known))
+      if (known !== undefined) tx.putService(node.Node, withVirtualIpTags(tx, known))
     }
   })
   return undefined
 }
 
 /** Allocates any virtual IPs that an instance's service lacks, and returns the instance with its virtual IP tags. */
-export function addressedInstance(tx: WriteTx, service: NodeService): NodeService {
-  const names = isCalledInMesh(service) ? namesOf(service) : []
+export function withAllocatedVirtualIps(tx: WriteTx, service: NodeService): NodeService {
+  const names = acceptsMeshTraffic(service) ? namesOf(service) : []
   const missing = names.filter((name) => tx.virtualAddresses.get(name) === undefined)
-  if (missing.length > 0) giveOut(tx, missing)
-  return withVirtualAddresses(tx, service)
+  if (missing.length > 0) allocate(tx, missing)
+  return withVirtualIpTags(tx, service)
 }
 
-function giveOut(tx: WriteTx, names: readonly string[]): void {
+function allocate(tx: WriteTx, names: readonly string[]): void {
   const free = freeAddresses(new Set(tx.virtualAddresses.all().map(({ Address }) => Address)))
   for (const Service of names) {
     const { value: Address } = free.next()
@@ -135,7 +138,7 @@ function giveOut(tx: WriteTx, names: readonly string[]): void {
 }
 
 function* freeAddresses(used: ReadonlySet<string>): Generator<string, undefined> {
-  for (let number = FIRST; number <= LAST; number++) {
+  for (let number = FIRST_VIRTUAL_IP; number <= LAST_VIRTUAL_IP; number++) {
     const address = [24, 16, 8, 0].map((shift) => (number >>> shift) & 255).join('.')
     if (!used.has(address)) yield address
   }
@@ -146,7 +149,7 @@ function* freeAddresses(used: ReadonlySet<string>): Generator<string, undefined>
  * Leader task that reconciles virtual IPs with the catalog and the config entries. @returns a function that stops the
  * task
  */
-export function keepVirtualAddresses(
+export function reconcileVirtualIps(
   state: State,
   { clock, log }: { readonly clock: Clock; readonly log: Logger },
 ): () => void {
@@ -159,9 +162,9 @@ export function keepVirtualAddresses(
   const look = async () => {
     try {
       let watch: Watch | undefined
-      while (!isStopped && watch === undefined) watch = await assignDue(state)
-      if (watch?.fired) later(SETTLE_MS)
-      else if (watch) cancel = watch.onFire(() => later(SETTLE_MS))
+      while (!isStopped && watch === undefined) watch = await applyPendingChanges(state)
+      if (watch?.fired) later(DEBOUNCE_MS)
+      else if (watch) cancel = watch.onFire(() => later(DEBOUNCE_MS))
       if (isStopped) cancel()
     } catch (error) {
       log.warn('failed to allocate virtual IPs, retrying', { error: messageOf(error) })

@@ -15,7 +15,7 @@ import {
 import { entryFromValue } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
 import { type Datacenter, type FederationOptions, federation } from '../fixture.ts'
-import { catalog, keepVirtualAddresses } from '../index.ts'
+import { catalog, reconcileVirtualIps } from '../index.ts'
 
 const TOKEN = 'aaaaaaaa-0000-4000-8000-00000000000a'
 const OF_OTHERS = 'bbbbbbbb-0000-4000-8000-00000000000b'
@@ -24,7 +24,7 @@ const OF_OTHERS = 'bbbbbbbb-0000-4000-8000-00000000000b'
 async function datacenter(options: FederationOptions, run: (dc1: Datacenter) => Promise<void>): Promise<void> {
   const all = await federation(['dc1'], options)
   const dc1 = all.of('dc1')
-  const stop = keepVirtualAddresses(dc1.state, { clock: systemClock, log: silentLogger })
+  const stop = reconcileVirtualIps(dc1.state, { clock: systemClock, log: silentLogger })
   try {
     await dc1.state.write((tx) => {
       tx.putNode(Node.of({ Node: 'n1', Address: '10.0.0.1' }))

@@ -8,7 +8,7 @@ import { callableBy, parseUpstreamId } from '#mesh'
 import type { ReadTx } from '#state'
 import { entrySource } from '../config/entry-source.ts'
 import { readOperation } from '../operation.ts'
-import { keep } from '../rights.ts'
+import { filterVisible } from '../rights.ts'
 import { requireServiceRead } from '../visible.ts'
 
 /** Default mesh gateway mode for implicit upstreams in other datacenters. Servers reach each other the same way. */
@@ -31,15 +31,15 @@ export const virtualUpstreams = readOperation({
       const { service: Service, port: Port, datacenter: Datacenter } = parseUpstreamId(id, datacenter)
       const isItself = Datacenter === datacenter && foldCase(Service) === foldCase(source)
       if (isItself || !isCallable(Service)) return []
-      const said = settings(Service)
+      const config = settings(Service)
       // External destinations have no named ports.
-      if (Port !== '' && said.Destination !== null) return []
-      return [VirtualUpstream.of({ Service, Port, Datacenter, Address, Manual, CreateIndex, ...said })]
+      if (Port !== '' && config.Destination !== null) return []
+      return [VirtualUpstream.of({ Service, Port, Datacenter, Address, Manual, CreateIndex, ...config })]
     })
     return IndexedVirtualUpstreams.of({ Upstreams })
   },
   filter(reply, { allows }) {
-    const { items: Upstreams, filtered } = keep(reply.Upstreams, ({ Service }) => allows.serviceRead(Service))
+    const { items: Upstreams, filtered } = filterVisible(reply.Upstreams, ({ Service }) => allows.serviceRead(Service))
     return { reply: { ...reply, Upstreams }, filtered }
   },
 })

@@ -14,20 +14,23 @@ import type { CallerDatacenters, FederatedServer, Ports } from '../ports.ts'
 const describe = ({ node, datacenter, isHanse, build }: FederatedServer): string =>
   `"${node}" in "${datacenter}" (${isHanse ? 'an earlier release' : `Consul ${build}`})`
 
-function refuse(callers: string, { unaware, unheard }: CallerDatacenters): void {
+function rejectIfUnsupported(callers: string, { unaware, unheard }: CallerDatacenters): void {
   const silent = unheard.map((datacenter) => `the servers of "${datacenter}" (not seen yet)`)
   const servers = [...unaware.map(describe), ...silent]
   if (servers.length > 0) throw endpointError('CALLER_DATACENTER_UNKNOWN', { callers, servers })
 }
 
-const inWords = (name: string, datacenter: string): string => `"${name}" in datacenter "${datacenter}"`
+const describeSource = (name: string, datacenter: string): string => `"${name}" in datacenter "${datacenter}"`
 
 /** Returns the entry's sources that specify a datacenter. */
 function callersIn(entry: ServiceIntentions | undefined): ReadonlyMap<string, string> {
   const sources = (entry?.Sources ?? []).filter((source) => source !== null)
   const named = sources.filter(({ Datacenter }) => Datacenter !== '')
   return new Map(
-    named.map(({ Name, Datacenter }) => [JSON.stringify([foldCase(Name), Datacenter]), inWords(Name, Datacenter)]),
+    named.map(({ Name, Datacenter }) => [
+      JSON.stringify([foldCase(Name), Datacenter]),
+      describeSource(Name, Datacenter),
+    ]),
   )
 }
 
@@ -47,14 +50,14 @@ export function requireEnforceable(
   const known = callersIn(before?.Kind === 'service-intentions' ? before : undefined)
   const added = [...callersIn(entry)].find(([key]) => !known.has(key))
   if (added === undefined) return
-  refuse(added[1], callerDatacenters(tx.federationStates.all().map(({ Datacenter }) => Datacenter)))
+  rejectIfUnsupported(added[1], callerDatacenters(tx.federationStates.all().map(({ Datacenter }) => Datacenter)))
 }
 
 /**
  * Refuses to forward a change to a primary that would misinterpret its source datacenter. @throws HanseError
  * CALLER_DATACENTER_UNKNOWN
  */
-export function requireReadable(
+export function requirePrimarySupport(
   { callerDatacenters }: Ports,
   primary: string,
   about: ConfigEntry | Intention | null,
@@ -63,11 +66,11 @@ export function requireReadable(
   const callers = 'Kind' in about ? entryCallers(about) : intentionCallers(about)
   if (callers === undefined) return
   const { unaware, unheard } = callerDatacenters([primary])
-  refuse(callers, { unaware: unaware.filter(({ datacenter }) => datacenter === primary), unheard })
+  rejectIfUnsupported(callers, { unaware: unaware.filter(({ datacenter }) => datacenter === primary), unheard })
 }
 
 const entryCallers = (entry: ConfigEntry): string | undefined =>
   entry.Kind === 'service-intentions' ? [...callersIn(entry).values()][0] : undefined
 
 const intentionCallers = ({ SourceName, SourceDatacenter }: Intention): string | undefined =>
-  SourceDatacenter === '' ? undefined : inWords(SourceName, SourceDatacenter)
+  SourceDatacenter === '' ? undefined : describeSource(SourceName, SourceDatacenter)

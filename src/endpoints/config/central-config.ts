@@ -59,14 +59,14 @@ function merged(own: ConnectProxyConfig, central: Central): ConnectProxyConfig {
 
 /** Fills in the upstream settings that config entries specify and the registration does not. */
 function withUpstreamConfig(upstream: Upstream, central: Central): Upstream {
-  const said = central.UpstreamConfigs?.find(
+  const defaults = central.UpstreamConfigs?.find(
     ({ Upstream: { ServiceName, Peer } }) =>
       ServiceName.Name === upstream.DestinationName &&
       ServiceName.Name !== ANY_UPSTREAM &&
       Peer === upstream.DestinationPeer,
   )
-  if (said === undefined || !isService(upstream)) return upstream
-  const { mesh_gateway: gateway, ...rest } = said.Config ?? {}
+  if (defaults === undefined || !isService(upstream)) return upstream
+  const { mesh_gateway: gateway, ...rest } = defaults.Config ?? {}
   const Config = { ...rest, ...upstream.Config }
   return {
     ...upstream,

@@ -2,41 +2,41 @@
  * ACL checks for reading and writing config entries, by entry kind.
  */
 import { type ConfigEntry, type ConfigEntryKind, configEntryName } from '#codec'
-import { type EntryRight, entryKind } from '#mesh'
-import type { Rights, SharedRights } from '../rights.ts'
+import { type EntryAclResource, entryKind } from '#mesh'
+import type { AclPermissions, SharedPermissions } from '../rights.ts'
 
-const READ: Readonly<Record<EntryRight, (name: string, { allows }: SharedRights) => boolean>> = {
+const READ: Readonly<Record<EntryAclResource, (name: string, { allows }: SharedPermissions) => boolean>> = {
   service: (name, { allows }) => allows.serviceRead(name),
   intention: (name, { allows }) => allows.intentionRead(name),
   mesh: (_, { allows }) => allows.meshRead(),
 }
-const WRITE: Readonly<Record<EntryRight, (name: string, { allows }: SharedRights) => boolean>> = {
+const WRITE: Readonly<Record<EntryAclResource, (name: string, { allows }: SharedPermissions) => boolean>> = {
   service: (name, { allows }) => allows.serviceWrite(name),
   intention: (name, { allows }) => allows.intentionWrite(name),
   mesh: (_, { allows }) => allows.meshWrite(),
 }
 
 /** Returns whether the token may read an entry. List results omit the entries that it may not read. */
-export function maySee(kind: ConfigEntryKind, name: string, rights: SharedRights): boolean {
+export function canReadEntry(kind: ConfigEntryKind, name: string, permissions: SharedPermissions): boolean {
   const { read } = entryKind(kind)
-  return read === 'anyone' || READ[read](name, rights)
+  return read === 'anyone' || READ[read](name, permissions)
 }
 
 /** Requires read permission on an entry. @throws HanseError PERMISSION_DENIED */
-export function requireRead(kind: ConfigEntryKind, name: string, rights: Rights): void {
+export function requireRead(kind: ConfigEntryKind, name: string, permissions: AclPermissions): void {
   const { read } = entryKind(kind)
-  if (read !== 'anyone') rights.need(READ[read](name, rights), `${read}:read`, read === 'mesh' ? '' : name)
+  if (read !== 'anyone') permissions.need(READ[read](name, permissions), `${read}:read`, read === 'mesh' ? '' : name)
 }
 
 /**
  * Requires write permission on an entry and read permission on the services that it routes to. @throws HanseError
  * PERMISSION_DENIED
  */
-export function requireWrite(entry: ConfigEntry, rights: Rights): void {
-  const { write, leadsTo } = entryKind(entry.Kind)
+export function requireWrite(entry: ConfigEntry, permissions: AclPermissions): void {
+  const { write, referencedServices: leadsTo } = entryKind(entry.Kind)
   const name = configEntryName(entry)
-  rights.need(WRITE[write](name, rights), `${write}:write`, write === 'mesh' ? '' : name)
+  permissions.need(WRITE[write](name, permissions), `${write}:write`, write === 'mesh' ? '' : name)
   for (const other of new Set(leadsTo?.(entry))) {
-    if (other && other !== name) rights.need(rights.allows.serviceRead(other), 'service:read', other)
+    if (other && other !== name) permissions.need(permissions.allows.serviceRead(other), 'service:read', other)
   }
 }

@@ -32,8 +32,8 @@ import {
   SourceIntention,
 } from '#codec'
 import { type Datacenter, type Federation, federation } from '../fixture.ts'
-import { allOperations, configEntry, discoveryChain, intention, Rights } from '../index.ts'
-import { maySee, requireRead, requireWrite } from './config-entry-rights.ts'
+import { AclPermissions, allOperations, configEntry, discoveryChain, intention } from '../index.ts'
+import { canReadEntry, requireRead, requireWrite } from './config-entry-rights.ts'
 
 let all: Federation
 let dc1: Datacenter
@@ -274,9 +274,9 @@ test('a chain is compiled for the datacenter that is asked, or the one that it i
   await assert.rejects(ask(dc1, { Name: '' }), /Must provide service name/)
 })
 
-function rightsOf(rules: string): Rights {
+function rightsOf(rules: string): AclPermissions {
   const authorizer = compileAuthorizer([parseRules(rules)], { defaultPolicy: 'deny' })
-  return new Rights('a', authorizer, rules, true)
+  return new AclPermissions('a', authorizer, rules, true)
 }
 
 test('service rights open the entries of a service, mesh rights those for all, and leading to others needs to see them', () => {
@@ -284,8 +284,8 @@ test('service rights open the entries of a service, mesh rights those for all, a
   requireWrite(web(), service)
   requireRead('service-defaults', 'web', service)
   requireRead('proxy-defaults', 'global', service)
-  assert.equal(maySee('service-defaults', 'api', service), false)
-  assert.equal(maySee('service-intentions', 'web', service), true)
+  assert.equal(canReadEntry('service-defaults', 'api', service), false)
+  assert.equal(canReadEntry('service-intentions', 'web', service), true)
   assert.throws(() => requireRead('service-defaults', 'api', service), /lacks permission 'service:read' on "api"/)
   assert.throws(() => requireWrite(ProxyDefaults.of({ Name: 'global' }), service), /lacks permission 'mesh:write'/)
   assert.throws(() => requireWrite(ServiceIntentions.of({ Name: 'web' }), service), /'intention:write' on "web"/)

@@ -26,10 +26,10 @@ import { encodedAs, META_FIELDS } from '../encoded-body.ts'
 import { endpointError } from '../errors.ts'
 import { configEntryFields } from '../filter-fields.ts'
 import { type CallContext, readOperation, writeOperation } from '../operation.ts'
-import { keep } from '../rights.ts'
+import { filterVisible } from '../rights.ts'
 import { bindApiGateways } from './api-gateway-bindings.ts'
-import { requireEnforceable, requireReadable } from './caller-datacenters.ts'
-import { maySee, requireRead, requireWrite } from './config-entry-rights.ts'
+import { requireEnforceable, requirePrimarySupport } from './caller-datacenters.ts'
+import { canReadEntry, requireRead, requireWrite } from './config-entry-rights.ts'
 import { entrySource, entrySourceForWrites } from './entry-source.ts'
 import { checkSubsets } from './subset-checks.ts'
 
@@ -67,8 +67,8 @@ export const apply = writeOperation({
   args: request,
   reply: bool,
   scope: 'primary',
-  authorize: (args, rights) => requireWrite(entryOf(args), rights),
-  checkSent: ({ Entry }, datacenter, ports) => requireReadable(ports, datacenter, Entry),
+  authorize: (args, permissions) => requireWrite(entryOf(args), permissions),
+  checkSent: ({ Entry }, datacenter, ports) => requirePrimarySupport(ports, datacenter, Entry),
   async run(context, args) {
     const given = entryOf(args)
     if (args.Op === 'delete' || args.Op === 'delete-cas') return remove(context, given, args.Op === 'delete-cas')
@@ -121,7 +121,7 @@ export const destroy = writeOperation({
   args: request,
   reply: ConfigEntryDeleteResponse,
   scope: 'primary',
-  authorize: (args, rights) => requireWrite(entryOf(args), rights),
+  authorize: (args, permissions) => requireWrite(entryOf(args), permissions),
   async run(context, args) {
     return { Deleted: await remove(context, entryOf(args), args.Op === 'delete-cas') }
   },
@@ -133,7 +133,7 @@ export const get = readOperation({
   reply: encodedAs(ConfigEntryResponse, { Entry: true, ...META_FIELDS }),
   scope: 'datacenter',
   check: ({ Kind }) => void kindOf(Kind),
-  authorize: ({ Kind, Name }, rights) => requireRead(kindOf(Kind), Name, rights),
+  authorize: ({ Kind, Name }, permissions) => requireRead(kindOf(Kind), Name, permissions),
   query: (tx, { Kind, Name }) => {
     const Entry = tx.configEntries.get(kindOf(Kind), Name) ?? null
     return { ...ConfigEntryResponse.zero(), Entry }
@@ -149,11 +149,13 @@ export const list = readOperation({
   query: (tx, { Kind }) => {
     return { ...IndexedConfigEntries.zero(), Kind, Entries: tx.configEntries.ofKind(kindOf(Kind)) }
   },
-  filter(reply, rights) {
-    const { items, filtered } = keep(reply.Entries, (entry) => maySee(entry.Kind, configEntryName(entry), rights))
+  filter(reply, permissions) {
+    const { items, filtered } = filterVisible(reply.Entries, (entry) =>
+      canReadEntry(entry.Kind, configEntryName(entry), permissions),
+    )
     return { reply: { ...reply, Entries: items }, filtered }
   },
-  select: (reply, { Filter }) => ({ ...reply, Entries: narrowed(reply.Entries ?? [], Filter) }),
+  select: (reply, { Filter }) => ({ ...reply, Entries: applyFilter(reply.Entries ?? [], Filter) }),
 })
 
 /**
@@ -170,18 +172,20 @@ export const listAll = readOperation({
     const Entries = tx.configEntries.all().filter(({ Kind }) => known.has(Kind))
     return { ...IndexedGenericConfigEntries.zero(), Entries }
   },
-  filter(reply, rights) {
-    const { items, filtered } = keep(reply.Entries, (entry) => maySee(entry.Kind, configEntryName(entry), rights))
+  filter(reply, permissions) {
+    const { items, filtered } = filterVisible(reply.Entries, (entry) =>
+      canReadEntry(entry.Kind, configEntryName(entry), permissions),
+    )
     return { reply: { ...reply, Entries: items ?? [] }, filtered }
   },
-  select: (reply, { Filter }) => ({ ...reply, Entries: narrowed(reply.Entries, Filter) }),
+  select: (reply, { Filter }) => ({ ...reply, Entries: applyFilter(reply.Entries, Filter) }),
 })
 
 /** @throws HanseError FILTER_INVALID, with Consul's text */
-function narrowed(entries: readonly ConfigEntry[], filter: string): readonly ConfigEntry[] {
+function applyFilter(entries: readonly ConfigEntry[], filter: string): readonly ConfigEntry[] {
   if (filter === '') return entries
-  const holds = compileFilter(filter, configEntryFields)
-  return entries.filter((entry) => holds({ ...entry, Name: configEntryName(entry) }))
+  const matches = compileFilter(filter, configEntryFields)
+  return entries.filter((entry) => matches({ ...entry, Name: configEntryName(entry) }))
 }
 
 /** Returns the merged defaults for a service and its upstreams. */
@@ -204,7 +208,7 @@ export const resolveServiceConfig = readOperation({
     ...META_FIELDS,
   }),
   scope: 'datacenter',
-  authorize: ({ Name }, rights) => rights.need(rights.allows.serviceRead(Name), 'service:read', Name),
+  authorize: ({ Name }, permissions) => permissions.need(permissions.allows.serviceRead(Name), 'service:read', Name),
   query: (tx, { Name, Mode, MeshGateway, UpstreamServiceNames }) =>
     resolve(entrySource(tx), {
       service: Name,

@@ -39,10 +39,10 @@ import type { WriteTx } from '#state'
 import { endpointError } from '../errors.ts'
 import { intentionFields } from '../filter-fields.ts'
 import { callOperation, readOperation, writeOperation } from '../operation.ts'
-import { refuseOvertaken } from '../overtaken.ts'
-import { keep, type Rights, type SharedRights } from '../rights.ts'
+import { checkCasIndex } from '../overtaken.ts'
+import { type AclPermissions, filterVisible, type SharedPermissions } from '../rights.ts'
 import { filtered } from '../selection.ts'
-import { requireEnforceable, requireReadable } from './caller-datacenters.ts'
+import { requireEnforceable, requirePrimarySupport } from './caller-datacenters.ts'
 import { entrySource, entrySourceForWrites } from './entry-source.ts'
 
 /** Tells secondaries that intentions are stored in config entries, so there are no legacy intentions to replicate. */
@@ -70,16 +70,16 @@ export const apply = writeOperation({
   args: IntentionRequest,
   reply: string,
   scope: 'primary',
-  authorize: (args, rights, { look }) => look((tx) => requireWrite(rights, args, entrySource(tx))),
-  checkSent: ({ Intention: given }, datacenter, ports) => requireReadable(ports, datacenter, given),
-  async run({ state, datacenter, clock, random, rights, ports }, args) {
+  authorize: (args, permissions, { readState: look }) => look((tx) => requireWrite(permissions, args, entrySource(tx))),
+  checkSent: ({ Intention: given }, datacenter, ports) => requirePrimarySupport(ports, datacenter, given),
+  async run({ state, datacenter, clock, random, permissions, ports }, args) {
     const given = intentionOf(args)
     const issue = { id: given.ID === '' ? uuid(random) : given.ID, now: new Date(clock.wallMs()).toISOString() }
     const { value } = await state.write((tx) => {
       const entries = entrySourceForWrites(tx)
       // Authorize again: the ID may refer to an intention that this server had not seen when the request arrived.
-      requireWrite(rights, args, entries)
-      if (args.CAS) refuseChanged(entries, given)
+      requireWrite(permissions, args, entries)
+      if (args.CAS) checkIntentionIndex(entries, given)
       const change = changeOf(entries, args.Op, given, issue)
       if (change === undefined) return ''
       const stored = commit(tx, entries, change, datacenter)
@@ -95,17 +95,17 @@ const sourceOf = (given: Pick<Intention, 'SourceName' | 'SourceDatacenter'>): In
   datacenter: given.SourceDatacenter,
 })
 
-function refuseChanged(entries: EntrySource, given: Intention): void {
+function checkIntentionIndex(entries: EntrySource, given: Intention): void {
   const { ID, SourceName, DestinationName, ModifyIndex } = given
   const stored = ID === '' ? exactIntention(entries, sourceOf(given), DestinationName) : intentionById(entries, ID)
-  refuseOvertaken(`intention "${SourceName}" to "${DestinationName}"`, stored, ModifyIndex)
+  checkCasIndex(`intention "${SourceName}" to "${DestinationName}"`, stored, ModifyIndex)
 }
 
 /**
  * Requires write permission on both the requested destination and the intention's current destination. @throws
  * HanseError PERMISSION_REFUSED
  */
-function requireWrite({ allows }: Rights, args: IntentionRequest, entries: EntrySource): void {
+function requireWrite({ allows }: AclPermissions, args: IntentionRequest, entries: EntrySource): void {
   const { ID, DestinationName } = intentionOf(args)
   const held = ID === '' ? undefined : intentionById(entries, ID)?.DestinationName
   const allowed = [held ?? '', DestinationName].every((name) => name === '' || allows.intentionWrite(name))
@@ -173,10 +173,10 @@ export const get = readOperation({
       throw endpointError('INTENTION_ID_INVALID', {})
     }
   },
-  authorize({ IntentionID, Exact }, rights, { look }) {
+  authorize({ IntentionID, Exact }, permissions, { readState: look }) {
     const found = IntentionID === '' ? undefined : look((tx) => intentionById(entrySource(tx), IntentionID))
     const name = found?.DestinationName ?? Exact?.DestinationName
-    if (name !== undefined) requireRead(name, rights)
+    if (name !== undefined) requireRead(name, permissions)
   },
   query(tx, { IntentionID, Exact }) {
     const entries = entrySource(tx)
@@ -192,12 +192,12 @@ export const get = readOperation({
 
 const UUID_CHARACTERS = 36
 
-function requireRead(name: string, rights: Rights): void {
-  rights.need(rights.allows.intentionRead(name), 'intention:read', name)
+function requireRead(name: string, permissions: AclPermissions): void {
+  permissions.need(permissions.allows.intentionRead(name), 'intention:read', name)
 }
 
 const isVisible =
-  ({ allows }: SharedRights) =>
+  ({ allows }: SharedPermissions) =>
   (intention: Intention | null): boolean =>
     intention !== null &&
     (allows.intentionRead(intention.DestinationName) || allows.intentionRead(intention.SourceName))
@@ -214,8 +214,8 @@ export const list = readOperation({
     const Intentions = Legacy ? [] : listIntentions(entrySource(tx))
     return IndexedIntentions.of({ Intentions, DataOrigin: DATA_ORIGIN })
   },
-  filter(reply, rights) {
-    const { items, filtered: left } = keep(reply.Intentions, isVisible(rights))
+  filter(reply, permissions) {
+    const { items, filtered: left } = filterVisible(reply.Intentions, isVisible(permissions))
     return { reply: { ...reply, Intentions: items }, filtered: left }
   },
   select: (reply, { Filter }) => ({ ...reply, Intentions: filtered(reply.Intentions ?? [], Filter, intentionFields) }),
@@ -233,8 +233,8 @@ export const match = readOperation({
       throw invalid("'by' parameter must be one of 'source' or 'destination'")
     }
   },
-  authorize({ Match }, rights) {
-    for (const { Name } of Match?.Entries ?? []) requireRead(Name, rights)
+  authorize({ Match }, permissions) {
+    for (const { Name } of Match?.Entries ?? []) requireRead(Name, permissions)
   },
   query(tx, { Match }) {
     const entries = entrySource(tx)
@@ -252,21 +252,21 @@ export const check = callOperation({
   args: IntentionQueryRequest,
   reply: IntentionCheckResponse,
   scope: 'datacenter',
-  authorize({ Check }, rights) {
+  authorize({ Check }, permissions) {
     const name = Check?.DestinationName ?? ''
-    rights.need(rights.allows.serviceRead(name), 'service:read', name)
+    permissions.need(permissions.allows.serviceRead(name), 'service:read', name)
   },
-  async run({ state, rights, acl, datacenter: here }, { Check }) {
+  async run({ state, permissions, acl, datacenter: here }, { Check }) {
     if (Check === null) throw invalid('must specify Check')
     const { SourceType, SourceName: source, DestinationName: destination } = Check
     if (SourceType !== '' && SourceType !== 'consul') {
       throw invalid(`unsupported SourceType: ${JSON.stringify(SourceType)}`)
     }
     const { intentionPolicy } = acl
-    const defaultAllow = intentionPolicy ? intentionPolicy === 'allow' : rights.allows.intentionDefaultAllow()
+    const defaultAllow = intentionPolicy ? intentionPolicy === 'allow' : permissions.allows.intentionDefaultAllow()
     const datacenter = Check.SourceDatacenter || here
-    const question = { source, datacenter, destination, defaultAllow }
-    const { value } = state.read((tx) => checkIntention(entrySource(tx), question))
+    const query = { source, datacenter, destination, defaultAllow }
+    const { value } = state.read((tx) => checkIntention(entrySource(tx), query))
     return { Allowed: value.allowed }
   },
 })

@@ -7,12 +7,12 @@ import { stateError, type WriteTx } from '#state'
 import { MAX_KEY_BYTES as MAX_STORE_KEY_BYTES, MAX_TRANSACTION_BYTES } from '#store'
 import { endpointError } from '../errors.ts'
 import { readOperation, writeOperation } from '../operation.ts'
-import { type Facts, keep, type Rights } from '../rights.ts'
+import { type AclPermissions, type AuthorizationContext, filterVisible } from '../rights.ts'
 
 /** Default of `limits.kv_max_value_size`, in bytes. */
 export const DEFAULT_MAX_VALUE_BYTES = 512 * 1024
 /** Upper bound of that limit: a value, its key and their metadata must fit in one store transaction. */
-export const MOST_VALUE_BYTES = MAX_TRANSACTION_BYTES - 4 * MAX_STORE_KEY_BYTES
+export const MAX_CONFIGURABLE_VALUE_BYTES = MAX_TRANSACTION_BYTES - 4 * MAX_STORE_KEY_BYTES
 /** Maximum key length in bytes. It leaves room for the table name, which prefixes the key in the store. */
 const MAX_KEY_BYTES = MAX_STORE_KEY_BYTES - 64
 
@@ -66,16 +66,16 @@ export const apply = writeOperation({
   args: KVSRequest,
   reply: bool,
   scope: 'datacenter',
-  authorize({ Op, DirEnt: { Key } }, rights) {
+  authorize({ Op, DirEnt: { Key } }, permissions) {
     // Deleting a prefix requires write permission on every key under it.
-    if (Op === 'delete-tree') rights.need(rights.allows.keyWritePrefix(Key), 'key:write', Key)
-    else rights.need(rights.allows.keyWrite(Key), 'key:write', Key)
+    if (Op === 'delete-tree') permissions.need(permissions.allows.keyWritePrefix(Key), 'key:write', Key)
+    else permissions.need(permissions.allows.keyWrite(Key), 'key:write', Key)
   },
   async run({ state, maxValueBytes }, { Op, DirEnt }) {
     const work = kvWrite(Op)
     if (work === undefined) throw invalid(`Invalid KVS operation "${Op}"`)
     checkEntry(Op, DirEnt, maxValueBytes)
-    if (isOfTree(Op)) await state.consistent()
+    if (isPrefixOp(Op)) await state.consistent()
     try {
       return (await state.write((tx) => work(tx, DirEnt))).value
     } catch (error) {
@@ -88,7 +88,7 @@ export const apply = writeOperation({
  * Returns whether an `Op` lists the keys under a prefix. The commit cannot check keys that this server has not seen, so
  * a write with such an `Op` must catch up with the store first.
  */
-export function isOfTree(op: string): boolean {
+export function isPrefixOp(op: string): boolean {
   return op === 'delete-tree' || op === 'get-tree'
 }
 
@@ -124,7 +124,7 @@ export const get = readOperation({
   args: KeyRequest,
   reply: IndexedDirEntries,
   scope: 'datacenter',
-  authorize: ({ Key }, rights) => rights.need(rights.allows.keyRead(Key), 'key:read', Key),
+  authorize: ({ Key }, permissions) => permissions.need(permissions.allows.keyRead(Key), 'key:read', Key),
   query(tx, { Key }) {
     const entry = tx.kv.get(Key)
     return IndexedDirEntries.of({ Entries: entry === undefined ? null : [entry] })
@@ -141,12 +141,12 @@ export const list = readOperation({
     const entries = tx.kv.list(Key)
     return IndexedDirEntries.of({ Entries: entries.length === 0 ? null : entries })
   },
-  authorize: ({ Key }, rights, facts) => requireKeyList(Key, rights, facts),
+  authorize: ({ Key }, permissions, facts) => requireKeyList(Key, permissions, facts),
   filter(reply, { allows }) {
-    const { items, filtered } = keep(reply.Entries, ({ Key }) => allows.keyRead(Key))
+    const { items, filtered } = filterVisible(reply.Entries, ({ Key }) => allows.keyRead(Key))
     return { reply: { ...reply, Entries: items?.length === 0 ? null : items }, filtered }
   },
-  reach: ({ Key }, { allows }) => allows.keyReach(Key),
+  reach: ({ Key }, { allows }) => allows.keyReadCoverage(Key),
   among: (tx) => tx.kv.dependOnAll(),
 })
 
@@ -160,18 +160,18 @@ export const listKeys = readOperation({
     const keys = tx.kv.keys(Prefix)
     return IndexedKeyList.of({ Keys: keys.length === 0 ? null : cutAt(keys, Prefix.length, Seperator) })
   },
-  authorize: ({ Prefix }, rights, facts) => requireKeyList(Prefix, rights, facts),
+  authorize: ({ Prefix }, permissions, facts) => requireKeyList(Prefix, permissions, facts),
   filter(reply, { allows }) {
-    const { items, filtered } = keep(reply.Keys, (key) => allows.keyRead(key))
+    const { items, filtered } = filterVisible(reply.Keys, (key) => allows.keyRead(key))
     return { reply: { ...reply, Keys: items?.length === 0 ? null : items }, filtered }
   },
-  reach: ({ Prefix }, { allows }) => allows.keyReach(Prefix),
+  reach: ({ Prefix }, { allows }) => allows.keyReadCoverage(Prefix),
   among: (tx) => tx.kv.dependOnAll(),
 })
 
 /** Requires `key:list` if `acl.enable_key_list_policy` is set. */
-function requireKeyList(prefix: string, rights: Rights, { acl }: Facts): void {
-  if (acl.keyListPolicy) rights.need(rights.allows.keyList(prefix), 'key:list', prefix)
+function requireKeyList(prefix: string, permissions: AclPermissions, { acl }: AuthorizationContext): void {
+  if (acl.keyListPolicy) permissions.need(permissions.allows.keyList(prefix), 'key:list', prefix)
 }
 
 function cutAt(keys: readonly string[], from: number, separator: string): readonly string[] {

@@ -183,7 +183,7 @@ test('a lock-delay holds at every server and over a change of leader, for its fu
   await one.write((tx) => tx.putSession(session(ID, { LockDelay: 15e9 })))
   assert.equal((await lock(one, ID)).value, true)
   const first = leader(t, one)
-  await two.write((tx) => tx.endSession(ID))
+  await two.write((tx) => tx.invalidateSession(ID))
   assert.equal((await lock(one, NEXT)).value, false)
   await first.run(14_500)
   assert.equal((await lock(two, NEXT)).value, false)

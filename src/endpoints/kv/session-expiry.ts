@@ -14,7 +14,7 @@
 import { type Clock, type Logger, messageOf, parseDuration, type Timer } from '#base'
 import type { Session } from '#codec'
 import { checksOfSession, isStoreOutage, type ReadTx, type State, type WriteTx } from '#state'
-import { Deadlines, type Timed } from '../deadlines.ts'
+import { Deadlines, type ExpiringItem } from '../deadlines.ts'
 
 const TICK_MS = 250
 /** Tick interval while there are no TTLs or lock-delays. A new one is noticed at most this late. */
@@ -65,7 +65,7 @@ export function expireSessions(
         const { value: ended } = await state.write((tx) => endSession(tx, key, version))
         if (ended) log.info('Session expired: it was not renewed within its TTL', { session: key })
       }
-      await attempt(key, end, () => ttls.putOff(due, clock.nowMs() + RETRY_MS))
+      await attempt(key, end, () => ttls.postpone(due, clock.nowMs() + RETRY_MS))
     }
     const over = delays.due(lockDelays(state), clock.nowMs()).slice(0, MAX_PER_TICK)
     if (over.length > 0 && !stopped) await state.write((tx) => over.map((delay) => removeDelay(tx, delay)))
@@ -93,7 +93,7 @@ export function expireSessions(
   }
 }
 
-function sessionsWithTtl(state: State): readonly Timed[] {
+function sessionsWithTtl(state: State): readonly ExpiringItem[] {
   return state.read((tx) =>
     tx.sessions.renewals().map(({ ID, TTL, ModifyIndex }) => ({
       key: ID,
@@ -103,7 +103,7 @@ function sessionsWithTtl(state: State): readonly Timed[] {
   ).value
 }
 
-function lockDelays(state: State): readonly Timed[] {
+function lockDelays(state: State): readonly ExpiringItem[] {
   return state.read((tx) =>
     tx.lockDelays
       .all()
@@ -116,15 +116,15 @@ function lockDelays(state: State): readonly Timed[] {
  * always completed.
  */
 function endSession(tx: WriteTx, id: string, version: number): boolean {
-  return (tx.resumed || tx.sessions.renewal(id)?.ModifyIndex === version) && tx.endSession(id)
+  return (tx.resumed || tx.sessions.renewal(id)?.ModifyIndex === version) && tx.invalidateSession(id)
 }
 
-function removeDelay(tx: WriteTx, { key, version }: Timed): boolean {
+function removeDelay(tx: WriteTx, { key, version }: ExpiringItem): boolean {
   return tx.lockDelays.get(key)?.ModifyIndex === version && tx.deleteLockDelay(key)
 }
 
 /** Returns the reason why a session is no longer valid, if any. */
-function brokenBy(tx: ReadTx, session: Session): string | undefined {
+function invalidationReason(tx: ReadTx, session: Session): string | undefined {
   if (tx.nodes.get(session.Node) === undefined) return `node "${session.Node}" does not exist`
   for (const id of checksOfSession(session)) {
     const check = tx.checks.get(session.Node, id)
@@ -138,7 +138,7 @@ type Attempt = (session: string, change: () => Promise<void>) => Promise<void>
 
 async function repairSessions(state: State, log: Logger, attempt: Attempt): Promise<void> {
   const { broken, unknown } = state.read((tx) => ({
-    broken: tx.sessions.all().filter((session) => brokenBy(tx, session) !== undefined),
+    broken: tx.sessions.all().filter((session) => invalidationReason(tx, session) !== undefined),
     unknown: tx.sessions.holders().filter((id) => tx.sessions.get(id) === undefined),
   })).value
   for (const { ID } of broken) {
@@ -147,8 +147,9 @@ async function repairSessions(state: State, log: Logger, attempt: Attempt): Prom
         const session = tx.sessions.get(ID)
         const because =
           session &&
-          (brokenBy(tx, session) ?? (tx.resumed ? 'its node or check was missing or critical a moment ago' : undefined))
-        if (because !== undefined) tx.endSession(ID)
+          (invalidationReason(tx, session) ??
+            (tx.resumed ? 'its node or check was missing or critical a moment ago' : undefined))
+        if (because !== undefined) tx.invalidateSession(ID)
         return because
       })
       if (reason !== undefined) log.warn('Invalidated a session whose node or check is gone', { session: ID, reason })

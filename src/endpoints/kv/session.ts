@@ -17,7 +17,7 @@ import {
 import { stateError } from '#state'
 import { endpointError } from '../errors.ts'
 import { readOperation, writeOperation } from '../operation.ts'
-import { type FilteredReply, keep, type Rights, type SharedRights } from '../rights.ts'
+import { type AclPermissions, type FilteredReply, filterVisible, type SharedPermissions } from '../rights.ts'
 
 /** Bounds of a session TTL, which always elapses in full. The lower bound is the default of `session_ttl_min`. */
 export const DEFAULT_MIN_TTL_MS = 10_000
@@ -39,17 +39,17 @@ export const apply = writeOperation({
   args: SessionRequest,
   reply: string,
   scope: 'datacenter',
-  authorize({ Op, Session: { Node } }, rights) {
+  authorize({ Op, Session: { Node } }, permissions) {
     // A destroy is authorized inside its transaction, where the session's node is looked up.
-    if (Op !== 'destroy') requireWrite(rights, Node)
+    if (Op !== 'destroy') requireWrite(permissions, Node)
   },
   async run(context, { Op, Session: session }) {
     if (Op === 'destroy') {
       if (session.ID === '') throw invalid('Must provide ID')
       await context.state.write((tx) => {
         const known = tx.sessions.get(session.ID)
-        if (known !== undefined) requireWrite(context.rights, known.Node)
-        tx.endSession(session.ID)
+        if (known !== undefined) requireWrite(context.permissions, known.Node)
+        tx.invalidateSession(session.ID)
       })
       return ''
     }
@@ -58,16 +58,16 @@ export const apply = writeOperation({
     try {
       await context.state.write((tx) => tx.putSession(made))
     } catch (error) {
-      throw stateError.is(error, ...NOT_MADE) ? invalid(`apply failed: ${error.message}`) : error
+      throw stateError.is(error, ...CREATE_ERROR_CODES) ? invalid(`apply failed: ${error.message}`) : error
     }
     return made.ID
   },
 })
 
-const NOT_MADE = ['STATE_MISSING_NODE', 'STATE_MISSING_CHECK', 'STATE_CHECK_CRITICAL'] as const
+const CREATE_ERROR_CODES = ['STATE_MISSING_NODE', 'STATE_MISSING_CHECK', 'STATE_CHECK_CRITICAL'] as const
 
-function requireWrite(rights: Rights, node: string): void {
-  rights.need(rights.allows.sessionWrite(node), 'session:write', node)
+function requireWrite(permissions: AclPermissions, node: string): void {
+  permissions.need(permissions.allows.sessionWrite(node), 'session:write', node)
 }
 
 function complete(session: Session, minTtlMs: number): Session {
@@ -111,21 +111,21 @@ export const renew = writeOperation({
   args: SessionSpecificRequest,
   reply: IndexedSessions,
   scope: 'datacenter',
-  anyone: 'authorized inside the transaction, where the node of the session is looked up',
+  publicReason: 'authorized inside the transaction, where the node of the session is looked up',
   bearer: ({ Token }) => Token,
-  async run({ state, rights }, args) {
+  async run({ state, permissions }, args) {
     if (idOf(args) === '') throw invalid('Must provide SessionID')
     const { value, index } = await state.write((tx) => {
       const known = tx.sessions.get(idOf(args))
-      if (known !== undefined) requireWrite(rights, known.Node)
+      if (known !== undefined) requireWrite(permissions, known.Node)
       return tx.renewSession(idOf(args))
     })
     return { ...replyOf(value === undefined ? [] : [value]), Index: value?.ModifyIndex ?? index }
   },
 })
 
-function visible(reply: IndexedSessions, { allows }: SharedRights): FilteredReply<IndexedSessions> {
-  const { items, filtered } = keep(reply.Sessions, ({ Node }) => allows.sessionRead(Node))
+function visible(reply: IndexedSessions, { allows }: SharedPermissions): FilteredReply<IndexedSessions> {
+  const { items, filtered } = filterVisible(reply.Sessions, ({ Node }) => allows.sessionRead(Node))
   return { reply: filtered ? replyOf(items ?? []) : reply, filtered }
 }
 
@@ -159,5 +159,5 @@ export const nodeSessions = readOperation({
   scope: 'datacenter',
   query: (tx, { Node }) => replyOf(tx.sessions.ofNode(Node)),
   filter: visible,
-  reach: ({ Node }, { allows }) => allows.reach('session', Node),
+  reach: ({ Node }, { allows }) => allows.readCoverage('session', Node),
 })

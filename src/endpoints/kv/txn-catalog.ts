@@ -6,13 +6,13 @@ import { RegisterRequest, type TxnCheckOp, type TxnNodeOp, type TxnServiceOp, ty
 import type { ReadTx, WriteTx } from '#state'
 import { checkNode, checkProxy, completeCheck, completeService, writeNode } from '../catalog/catalog-write.ts'
 import {
-  heldIn,
+  authorizeDeregistration,
+  authorizeRegistration,
+  catalogRecordsOf,
   requireNodeWrite,
-  requireRightsToDeregister,
-  requireRightsToRegister,
 } from '../catalog/registration-rights.ts'
-import { addressedInstance } from '../catalog/virtual-addresses.ts'
-import { failed, type Parts, type Performed, unknownVerb } from './txn-parts.ts'
+import { withAllocatedVirtualIps } from '../catalog/virtual-addresses.ts'
+import { type TxnContext, type TxnOpResults, txnOpError, unknownVerb } from './txn-parts.ts'
 
 /** Write verbs for nodes, services and checks. */
 const WRITES: ReadonlySet<string> = new Set(['set', 'cas', 'delete', 'delete-cas'])
@@ -24,9 +24,9 @@ export function writesCatalog({ Verb }: { readonly Verb: string }): boolean {
 
 /** @throws HanseError if a check-and-set index differs from the stored index; 0 means that the record must not exist */
 function checkIndex(verb: string, known: number | undefined, given: number, what: string): void {
-  if (verb === 'cas' && (known ?? 0) !== given) throw failed(`failed to set ${what}, index is stale`)
+  if (verb === 'cas' && (known ?? 0) !== given) throw txnOpError(`failed to set ${what}, index is stale`)
   if (verb === 'delete-cas' && known !== undefined && known !== given) {
-    throw failed(`failed to delete ${what}, index is stale`)
+    throw txnOpError(`failed to delete ${what}, index is stale`)
   }
 }
 
@@ -38,21 +38,21 @@ function findNode(tx: ReadTx, { Node }: TxnNodeOp) {
 }
 
 /** Reads a node. The transaction fails if the node does not exist. */
-export function readNode(tx: ReadTx, op: TxnNodeOp, { rights }: Parts): Performed {
+export function readNode(tx: ReadTx, op: TxnNodeOp, { permissions }: TxnContext): TxnOpResults {
   if (op.Verb !== 'get') throw unknownVerb('Node', op.Verb)
   const { name, known } = findNode(tx, op)
-  rights.need(rights.allows.nodeRead(name), 'node:read', name)
-  if (known === undefined) throw failed(`node ${JSON.stringify(name)} doesn't exist`)
+  permissions.need(permissions.allows.nodeRead(name), 'node:read', name)
+  if (known === undefined) throw txnOpError(`node ${JSON.stringify(name)} doesn't exist`)
   return [{ Node: known }]
 }
 
 /** Writes or deletes a node, with check-and-set if the verb requires it. */
-export function writeNodeOp(tx: WriteTx, op: TxnNodeOp, { rights, datacenter }: Parts): Performed {
+export function writeNodeOp(tx: WriteTx, op: TxnNodeOp, { permissions, datacenter }: TxnContext): TxnOpResults {
   const { name, known } = findNode(tx, op)
   for (const each of new Set([name, op.Node.Node, known?.Node ?? ''])) {
-    if (each !== '') requireNodeWrite(rights, each)
+    if (each !== '') requireNodeWrite(permissions, each)
   }
-  if (name === '') throw failed('Must provide node')
+  if (name === '') throw txnOpError('Must provide node')
   checkIndex(op.Verb, known?.ModifyIndex, op.Node.ModifyIndex, `node ${JSON.stringify(name)}`)
   if (op.Verb.startsWith('delete')) {
     tx.deleteNode(name)
@@ -70,25 +70,25 @@ const serviceName = (op: TxnServiceOp): string =>
   `service ${JSON.stringify(serviceIdOf(op))} on node ${JSON.stringify(op.Node)}`
 
 /** Reads a service instance. The transaction fails if the instance does not exist. */
-export function readService(tx: ReadTx, op: TxnServiceOp, { rights }: Parts): Performed {
+export function readService(tx: ReadTx, op: TxnServiceOp, { permissions }: TxnContext): TxnOpResults {
   if (op.Verb !== 'get') throw unknownVerb('Service', op.Verb)
   const known = tx.services.get(op.Node, serviceIdOf(op))
   const named = known?.Service ?? op.Service.Service
-  rights.need(rights.allows.serviceRead(named), 'service:read', named)
-  if (known === undefined) throw failed(`${serviceName(op)} doesn't exist`)
+  permissions.need(permissions.allows.serviceRead(named), 'service:read', named)
+  if (known === undefined) throw txnOpError(`${serviceName(op)} doesn't exist`)
   return [{ Service: known }]
 }
 
 /** Writes or deletes a service instance, with check-and-set if the verb requires it. */
-export function writeService(tx: WriteTx, op: TxnServiceOp, { rights, datacenter }: Parts): Performed {
-  if (op.Node === '') throw failed('Must provide node')
+export function writeService(tx: WriteTx, op: TxnServiceOp, { permissions, datacenter }: TxnContext): TxnOpResults {
+  if (op.Node === '') throw txnOpError('Must provide node')
   const id = serviceIdOf(op)
   const known = tx.services.get(op.Node, id)
   const deletes = op.Verb.startsWith('delete')
-  if (deletes) requireRightsToDeregister(rights, { Node: op.Node, ServiceID: id }, tx)
+  if (deletes) authorizeDeregistration(permissions, { Node: op.Node, ServiceID: id }, tx)
   else {
     const services = [{ ...op.Service, ID: id }]
-    requireRightsToRegister(rights, { services, checks: [], held: heldIn(tx, op.Node) })
+    authorizeRegistration(permissions, { services, checks: [], held: catalogRecordsOf(tx, op.Node) })
   }
   checkIndex(op.Verb, known?.ModifyIndex, op.Service.ModifyIndex, serviceName(op))
   if (deletes) {
@@ -97,7 +97,7 @@ export function writeService(tx: WriteTx, op: TxnServiceOp, { rights, datacenter
   }
   const service = completeService(op.Service)
   checkProxy(service, known, datacenter)
-  tx.putService(op.Node, addressedInstance(tx, service))
+  tx.putService(op.Node, withAllocatedVirtualIps(tx, service))
   const written = tx.services.get(op.Node, id)
   return written === undefined ? [] : [{ Service: written }]
 }
@@ -113,26 +113,26 @@ function serviceOfCheck(tx: ReadTx, op: TxnCheckOp): string {
 }
 
 /** Reads a health check. The transaction fails if the check does not exist. */
-export function readCheck(tx: ReadTx, op: TxnCheckOp, { rights }: Parts): Performed {
+export function readCheck(tx: ReadTx, op: TxnCheckOp, { permissions }: TxnContext): TxnOpResults {
   if (op.Verb !== 'get') throw unknownVerb('Check', op.Verb)
   const service = serviceOfCheck(tx, op)
-  if (service === '') rights.need(rights.allows.nodeRead(op.Check.Node), 'node:read', op.Check.Node)
-  else rights.need(rights.allows.serviceRead(service), 'service:read', service)
+  if (service === '') permissions.need(permissions.allows.nodeRead(op.Check.Node), 'node:read', op.Check.Node)
+  else permissions.need(permissions.allows.serviceRead(service), 'service:read', service)
   const known = tx.checks.get(op.Check.Node, checkIdOf(op))
-  if (known === undefined) throw failed(`${checkName(op)} doesn't exist`)
+  if (known === undefined) throw txnOpError(`${checkName(op)} doesn't exist`)
   return [{ Check: known }]
 }
 
 /** Writes or deletes a health check, with check-and-set if the verb requires it. */
-export function writeCheck(tx: WriteTx, op: TxnCheckOp, { rights }: Parts): Performed {
+export function writeCheck(tx: WriteTx, op: TxnCheckOp, { permissions }: TxnContext): TxnOpResults {
   const { Node, ModifyIndex } = op.Check
-  if (Node === '') throw failed('Must provide node')
+  if (Node === '') throw txnOpError('Must provide node')
   const deletes = op.Verb.startsWith('delete')
   const id = checkIdOf(op)
-  if (deletes) requireRightsToDeregister(rights, { Node, CheckID: id }, tx)
+  if (deletes) authorizeDeregistration(permissions, { Node, CheckID: id }, tx)
   else {
     const checks = [{ ...op.Check, CheckID: id }]
-    requireRightsToRegister(rights, { services: [], checks, held: heldIn(tx, Node) })
+    authorizeRegistration(permissions, { services: [], checks, held: catalogRecordsOf(tx, Node) })
   }
   checkIndex(op.Verb, tx.checks.get(Node, id)?.ModifyIndex, ModifyIndex, checkName(op))
   if (deletes) {
@@ -145,11 +145,15 @@ export function writeCheck(tx: WriteTx, op: TxnCheckOp, { rights }: Parts): Perf
 }
 
 /** Destroys a session. `delete` is the only session verb. */
-export function writeSession(tx: WriteTx, { Verb, Session: { ID } }: TxnSessionOp, { rights }: Parts): Performed {
+export function writeSession(
+  tx: WriteTx,
+  { Verb, Session: { ID } }: TxnSessionOp,
+  { permissions }: TxnContext,
+): TxnOpResults {
   if (Verb !== 'delete') throw unknownVerb('Session', Verb)
   const known = tx.sessions.get(ID)
   if (known === undefined) return []
-  rights.need(rights.allows.sessionWrite(known.Node), 'session:write', known.Node)
-  tx.endSession(ID)
+  permissions.need(permissions.allows.sessionWrite(known.Node), 'session:write', known.Node)
+  tx.invalidateSession(ID)
   return []
 }

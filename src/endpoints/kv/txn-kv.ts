@@ -7,32 +7,33 @@
 import type { DirEntry, TxnKVOp } from '#codec'
 import type { ReadTx, WriteTx } from '#state'
 import { checkEntry, kvWrite } from './kvs.ts'
-import { failed, type Parts, type Performed, unknownVerb } from './txn-parts.ts'
+import { type TxnContext, type TxnOpResults, txnOpError, unknownVerb } from './txn-parts.ts'
 
-type Read = (tx: ReadTx, entry: DirEntry, parts: Parts) => readonly DirEntry[]
+type Read = (tx: ReadTx, entry: DirEntry, txnContext: TxnContext) => readonly DirEntry[]
 
 const withoutValue = (entry: DirEntry): DirEntry => ({ ...entry, Value: null })
 
 const READS: Readonly<Record<string, Read>> = {
-  get: (tx, { Key }) => [there(tx, Key, (name) => `key ${name} doesn't exist`)],
+  get: (tx, { Key }) => [requireKey(tx, Key, (name) => `key ${name} doesn't exist`)],
   'get-or-empty': (tx, { Key }) => [tx.kv.get(Key) ?? { ...EMPTY, Key }],
-  'get-tree': (tx, { Key }, { rights }) => tx.kv.list(Key).filter((entry) => rights.allows.keyRead(entry.Key)),
+  'get-tree': (tx, { Key }, { permissions }) =>
+    tx.kv.list(Key).filter((entry) => permissions.allows.keyRead(entry.Key)),
   'check-index': (tx, { Key, ModifyIndex }) => {
-    const known = there(tx, Key, (name) => `failed index check for key ${name}, key doesn't exist`)
+    const known = requireKey(tx, Key, (name) => `failed index check for key ${name}, key doesn't exist`)
     if (known.ModifyIndex === ModifyIndex) return [withoutValue(known)]
-    throw failed(
+    throw txnOpError(
       `failed index check for key ${quoted(Key)}, current modify index ${known.ModifyIndex} != ${ModifyIndex}`,
     )
   },
   'check-session': (tx, { Key, Session }) => {
-    const known = there(tx, Key, (name) => `failed session check for key ${name}, key doesn't exist`)
+    const known = requireKey(tx, Key, (name) => `failed session check for key ${name}, key doesn't exist`)
     if (known.Session === Session) return [withoutValue(known)]
-    throw failed(
+    throw txnOpError(
       `failed session check for key ${quoted(Key)}, current session ${quoted(known.Session)} != ${quoted(Session)}`,
     )
   },
   'check-not-exists': (tx, { Key }) => {
-    if (tx.kv.get(Key) !== undefined) throw failed(`key ${quoted(Key)} exists`)
+    if (tx.kv.get(Key) !== undefined) throw txnOpError(`key ${quoted(Key)} exists`)
     return []
   },
 }
@@ -43,14 +44,14 @@ function quoted(text: string): string {
   return JSON.stringify(text)
 }
 
-function there(tx: ReadTx, key: string, missing: (name: string) => string): DirEntry {
+function requireKey(tx: ReadTx, key: string, missing: (name: string) => string): DirEntry {
   const known = tx.kv.get(key)
-  if (known === undefined) throw failed(missing(quoted(key)))
+  if (known === undefined) throw txnOpError(missing(quoted(key)))
   return known
 }
 
 /** Error messages for conditional writes whose condition was not met. */
-const REFUSALS: Readonly<Record<string, (tx: ReadTx, key: string) => string>> = {
+const CONDITION_ERRORS: Readonly<Record<string, (tx: ReadTx, key: string) => string>> = {
   cas: (_, key) => `failed to set key ${quoted(key)}, index is stale`,
   'delete-cas': (_, key) => `failed to delete key ${quoted(key)}, index is stale`,
   lock: (tx, key) =>
@@ -64,13 +65,13 @@ export function writesKv({ Verb }: TxnKVOp): boolean {
 }
 
 /** Reads or checks a key, or reads all keys under a prefix. @throws HanseError if the operation is denied or fails */
-export function readKv(tx: ReadTx, { Verb, DirEnt }: TxnKVOp, parts: Parts): Performed {
+export function readKv(tx: ReadTx, { Verb, DirEnt }: TxnKVOp, txnContext: TxnContext): TxnOpResults {
   const read = Object.hasOwn(READS, Verb) ? READS[Verb] : undefined
   if (read === undefined) throw unknownVerb('KV', Verb)
-  const { allows } = parts.rights
-  if (Verb !== 'get-tree') parts.rights.need(allows.keyRead(DirEnt.Key), 'key:read', DirEnt.Key)
-  else if (parts.acl.keyListPolicy) parts.rights.need(allows.keyList(DirEnt.Key), 'key:list', DirEnt.Key)
-  return read(tx, DirEnt, parts).map((KV) => ({ KV }))
+  const { allows } = txnContext.permissions
+  if (Verb !== 'get-tree') txnContext.permissions.need(allows.keyRead(DirEnt.Key), 'key:read', DirEnt.Key)
+  else if (txnContext.acl.keyListPolicy) txnContext.permissions.need(allows.keyList(DirEnt.Key), 'key:list', DirEnt.Key)
+  return read(tx, DirEnt, txnContext).map((KV) => ({ KV }))
 }
 
 /**
@@ -78,15 +79,19 @@ export function readKv(tx: ReadTx, { Verb, DirEnt }: TxnKVOp, parts: Parts): Per
  *
  * @throws HanseError if the operation is denied or fails
  */
-export function writeKv(tx: WriteTx, { Verb, DirEnt }: TxnKVOp, { rights, maxValueBytes }: Parts): Performed {
+export function writeKv(
+  tx: WriteTx,
+  { Verb, DirEnt }: TxnKVOp,
+  { permissions, maxValueBytes }: TxnContext,
+): TxnOpResults {
   const { Key } = DirEnt
   // Deleting a prefix requires write permission on every key under it.
-  if (Verb === 'delete-tree') rights.need(rights.allows.keyWritePrefix(Key), 'key:write', Key)
-  else rights.need(rights.allows.keyWrite(Key), 'key:write', Key)
+  if (Verb === 'delete-tree') permissions.need(permissions.allows.keyWritePrefix(Key), 'key:write', Key)
+  else permissions.need(permissions.allows.keyWrite(Key), 'key:write', Key)
   checkEntry(Verb, DirEnt, maxValueBytes)
   const met = kvWrite(Verb)?.(tx, DirEnt)
-  const refusal = Object.hasOwn(REFUSALS, Verb) ? REFUSALS[Verb] : undefined
-  if (!met && refusal !== undefined) throw failed(refusal(tx, Key))
+  const conditionError = Object.hasOwn(CONDITION_ERRORS, Verb) ? CONDITION_ERRORS[Verb] : undefined
+  if (!met && conditionError !== undefined) throw txnOpError(conditionError(tx, Key))
   const left = Verb === 'delete-tree' ? undefined : tx.kv.get(Key)
   return left === undefined ? [] : [{ KV: withoutValue(left) }]
 }

@@ -9,9 +9,9 @@ import { HanseError, messageOf } from '#base'
 import { type TxnError, type TxnOp, TxnReadRequest, TxnReadResponse, TxnRequest, TxnResponse, TxnResult } from '#codec'
 import type { ReadTx, WriteTx } from '#state'
 import { endpointError } from '../errors.ts'
-import { catchUp, contactOf, freshEnough, stamped } from '../freshness.ts'
+import { catchUp, freshEnough, leaderContactOf, withLeaderContact } from '../freshness.ts'
 import { type CallContext, callOperation, writeOperation } from '../operation.ts'
-import { isOfTree } from './kvs.ts'
+import { isPrefixOp } from './kvs.ts'
 import {
   readCheck,
   readNode,
@@ -23,12 +23,12 @@ import {
   writesCatalog,
 } from './txn-catalog.ts'
 import { readKv, writeKv, writesKv } from './txn-kv.ts'
-import { failed, type Parts, type Performed } from './txn-parts.ts'
+import { type TxnContext, type TxnOpResults, txnOpError } from './txn-parts.ts'
 
 /** Maximum operations per transaction. */
 export const MAX_TXN_OPERATIONS = 128
 
-const EACH_DECIDES = 'each operation in the transaction is authorized separately'
+const AUTHORIZED_PER_OPERATION = 'each operation in the transaction is authorized separately'
 
 /** Returns whether an operation is a write. A transaction without writes is read-only. */
 export function isTxnWrite({ KV, Node, Service, Check, Session }: TxnOp): boolean {
@@ -38,28 +38,32 @@ export function isTxnWrite({ KV, Node, Service, Check, Session }: TxnOp): boolea
   return op !== null && writesCatalog(op)
 }
 
-function readOne(tx: ReadTx, { KV, Node, Service, Check, Session, Intention }: TxnOp, parts: Parts): Performed {
-  if (KV !== null) return readKv(tx, KV, parts)
-  if (Node !== null) return readNode(tx, Node, parts)
-  if (Service !== null) return readService(tx, Service, parts)
-  if (Check !== null) return readCheck(tx, Check, parts)
-  if (Session !== null) throw failed('sessions cannot be deleted in a read-only transaction')
-  if (Intention !== null) throw failed('transactions do not support intentions')
+function readOne(
+  tx: ReadTx,
+  { KV, Node, Service, Check, Session, Intention }: TxnOp,
+  txnContext: TxnContext,
+): TxnOpResults {
+  if (KV !== null) return readKv(tx, KV, txnContext)
+  if (Node !== null) return readNode(tx, Node, txnContext)
+  if (Service !== null) return readService(tx, Service, txnContext)
+  if (Check !== null) return readCheck(tx, Check, txnContext)
+  if (Session !== null) throw txnOpError('sessions cannot be deleted in a read-only transaction')
+  if (Intention !== null) throw txnOpError('transactions do not support intentions')
   return []
 }
 
-function writeOne(tx: WriteTx, op: TxnOp, parts: Parts): Performed {
+function writeOne(tx: WriteTx, op: TxnOp, txnContext: TxnContext): TxnOpResults {
   const { KV, Node, Service, Check, Session } = op
-  if (!isTxnWrite(op)) return readOne(tx, op, parts)
-  if (KV !== null) return writeKv(tx, KV, parts)
-  if (Node !== null) return writeNodeOp(tx, Node, parts)
-  if (Service !== null) return writeService(tx, Service, parts)
-  if (Check !== null) return writeCheck(tx, Check, parts)
-  return Session === null ? [] : writeSession(tx, Session, parts)
+  if (!isTxnWrite(op)) return readOne(tx, op, txnContext)
+  if (KV !== null) return writeKv(tx, KV, txnContext)
+  if (Node !== null) return writeNodeOp(tx, Node, txnContext)
+  if (Service !== null) return writeService(tx, Service, txnContext)
+  if (Check !== null) return writeCheck(tx, Check, txnContext)
+  return Session === null ? [] : writeSession(tx, Session, txnContext)
 }
 
 /** Thrown to abort a transaction in which an operation failed. */
-class Refused extends Error {
+class TxnAborted extends Error {
   readonly errors: readonly TxnError[]
 
   constructor(errors: readonly TxnError[]) {
@@ -71,7 +75,7 @@ class Refused extends Error {
 const isDenial = (error: HanseError): boolean => aclError.is(error, 'PERMISSION_DENIED')
 
 /** Runs every operation. @throws Refused with all errors, or with only the ACL denials if there are any */
-function runAll(ops: readonly TxnOp[], run: (op: TxnOp) => Performed): readonly TxnResult[] {
+function runAll(ops: readonly TxnOp[], run: (op: TxnOp) => TxnOpResults): readonly TxnResult[] {
   const results: TxnResult[] = []
   const errors: { readonly error: HanseError; readonly OpIndex: number }[] = []
   for (const [OpIndex, op] of ops.entries()) {
@@ -83,8 +87,8 @@ function runAll(ops: readonly TxnOp[], run: (op: TxnOp) => Performed): readonly 
     }
   }
   if (errors.length === 0) return results
-  const told = errors.some(({ error }) => isDenial(error)) ? errors.filter(({ error }) => isDenial(error)) : errors
-  throw new Refused(told.map(({ error, OpIndex }) => ({ OpIndex, What: messageOf(error) })))
+  const reported = errors.some(({ error }) => isDenial(error)) ? errors.filter(({ error }) => isDenial(error)) : errors
+  throw new TxnAborted(reported.map(({ error, OpIndex }) => ({ OpIndex, What: messageOf(error) })))
 }
 
 function opsOf({ Ops }: { readonly Ops: readonly TxnOp[] | null }): readonly TxnOp[] {
@@ -96,11 +100,12 @@ function opsOf({ Ops }: { readonly Ops: readonly TxnOp[] | null }): readonly Txn
 }
 
 /** A lone session delete need not be atomic with anything else, so it may span several commits, as in Session.Apply. */
-const endsOneSession = ([first, second]: readonly TxnOp[]): boolean => first?.Session != null && second === undefined
+const isSingleSessionDelete = ([first, second]: readonly TxnOp[]): boolean =>
+  first?.Session != null && second === undefined
 
-const partsOf = ({ datacenter, rights, acl, maxValueBytes }: CallContext): Parts => ({
+const txnContextOf = ({ datacenter, permissions, acl, maxValueBytes }: CallContext): TxnContext => ({
   datacenter,
-  rights,
+  permissions,
   acl,
   maxValueBytes,
 })
@@ -120,21 +125,21 @@ export const apply = writeOperation({
   args: TxnRequest,
   reply: TxnResponse,
   scope: 'datacenter',
-  anyone: EACH_DECIDES,
+  publicReason: AUTHORIZED_PER_OPERATION,
   bearer: ({ Token }) => Token,
   async run(context, args) {
     const ops = opsOf(args)
-    const parts = partsOf(context)
-    if (ops.some(({ KV }) => KV !== null && isOfTree(KV.Verb))) await context.state.consistent()
+    const txnContext = txnContextOf(context)
+    if (ops.some(({ KV }) => KV !== null && isPrefixOp(KV.Verb))) await context.state.consistent()
     try {
       const work = (tx: WriteTx) => ({
         pending: tx.pendingIndex,
-        results: runAll(ops, (op) => writeOne(tx, op, parts)),
+        results: runAll(ops, (op) => writeOne(tx, op, txnContext)),
       })
-      const { value, index } = await context.state.write(work, { whole: !endsOneSession(ops) })
+      const { value, index } = await context.state.write(work, { whole: !isSingleSessionDelete(ops) })
       return TxnResponse.of({ Results: value.results.map((each) => committed(each, value.pending, index)) })
     } catch (error) {
-      if (error instanceof Refused) return TxnResponse.of({ Errors: error.errors })
+      if (error instanceof TxnAborted) return TxnResponse.of({ Errors: error.errors })
       throw error
     }
   },
@@ -146,21 +151,24 @@ export const read = callOperation({
   args: TxnReadRequest,
   reply: TxnReadResponse,
   scope: 'datacenter',
-  anyone: EACH_DECIDES,
+  publicReason: AUTHORIZED_PER_OPERATION,
   bearer: ({ Token }) => Token,
   async run(context, args) {
     const ops = opsOf(args)
-    let parts = partsOf(context)
+    let txnContext = txnContextOf(context)
     const { freshness } = context.ports
     if (!freshEnough(freshness, args)) {
       await catchUp({ ...context, freshness }, args)
-      parts = partsOf({ ...context, rights: await context.rightsNow() })
+      txnContext = txnContextOf({ ...context, permissions: await context.currentPermissions() })
     }
     try {
-      const { value } = context.state.read((tx) => runAll(ops, (op) => readOne(tx, op, parts)))
-      return stamped(TxnReadResponse.of({ Results: value, Index: 1, KnownLeader: true }), contactOf(freshness))
+      const { value } = context.state.read((tx) => runAll(ops, (op) => readOne(tx, op, txnContext)))
+      return withLeaderContact(
+        TxnReadResponse.of({ Results: value, Index: 1, KnownLeader: true }),
+        leaderContactOf(freshness),
+      )
     } catch (error) {
-      if (error instanceof Refused) return TxnReadResponse.of({ Errors: error.errors })
+      if (error instanceof TxnAborted) return TxnReadResponse.of({ Errors: error.errors })
       throw error
     }
   },

@@ -10,9 +10,9 @@
  * choose to follow it.
  */
 import { isRootCertificate } from '#ca'
-import { type FollowedPrimary, type KeptCopies, type PrimaryRoots, UNKNOWN_ORIGIN } from '#codec'
+import { type CopiedAclIds, type FollowedPrimary, type PrimaryRoots, UNKNOWN_ORIGIN } from '#codec'
 import type { ReadTx } from '#state'
-import { amountOf, ownData } from './own-data.ts'
+import { ownData, summarizeOwnData } from './own-data.ts'
 
 /** Extracts the cluster ID from the trust domain "<cluster ID>.consul". It is empty while the primary has no CA. */
 function clusterIdOf({ TrustDomain }: Pick<PrimaryRoots, 'TrustDomain'>): string {
@@ -20,34 +20,34 @@ function clusterIdOf({ TrustDomain }: Pick<PrimaryRoots, 'TrustDomain'>): string
 }
 
 /** The identity of a primary and its data. */
-export type PrimaryMarks = Pick<FollowedPrimary, 'ClusterID' | 'DataSet' | 'DataOrigin'>
+export type PrimaryFingerprint = Pick<FollowedPrimary, 'ClusterID' | 'DataSet' | 'DataOrigin'>
 
 /** Extracts a primary's identity from its response. */
-export function knownBy(roots: PrimaryRoots): PrimaryMarks {
+export function primaryFingerprintOf(roots: PrimaryRoots): PrimaryFingerprint {
   return { ClusterID: clusterIdOf(roots), DataSet: roots.DataSet, DataOrigin: roots.DataOrigin }
 }
 
 /** Returns whether a primary matches the recorded primary. Data origins are compared only if both are known. */
-export function mayBe(found: PrimaryMarks, clusterId: string, origin: string): boolean {
-  const isUntold = found.DataOrigin === '' || origin === '' || origin === UNKNOWN_ORIGIN
-  return found.ClusterID === clusterId && (isUntold || found.DataOrigin === origin)
+export function matchesPrimary(found: PrimaryFingerprint, clusterId: string, origin: string): boolean {
+  const isOriginUnknown = found.DataOrigin === '' || origin === '' || origin === UNKNOWN_ORIGIN
+  return found.ClusterID === clusterId && (isOriginUnknown || found.DataOrigin === origin)
 }
 
 /**
  * Returns whether the recorded primary has been replicated from, as opposed to only offered. A primary without a CA has
  * no cluster ID.
  */
-export function wasCopied({ ClusterID, DataOrigin }: FollowedPrimary): boolean {
+export function wasReplicated({ ClusterID, DataOrigin }: FollowedPrimary): boolean {
   return ClusterID !== '' || DataOrigin !== ''
 }
 
 /**
  * The recorded identity when no primary counts as replicated from, so that any primary needs an operator's decision.
  */
-export const NONE_COPIED: PrimaryMarks = { ClusterID: '', DataSet: '', DataOrigin: '' }
+export const NO_REPLICATED_PRIMARY: PrimaryFingerprint = { ClusterID: '', DataSet: '', DataOrigin: '' }
 
 /** Returns whether `follow-primary -keep` has replaced any local policy or role with a copy. */
-export function namesCopies(copies: KeptCopies | null): boolean {
+export function hasKeptCopies(copies: CopiedAclIds | null): boolean {
   return Object.keys({ ...copies?.Policies, ...copies?.Roles }).length > 0
 }
 
@@ -55,7 +55,7 @@ export function namesCopies(copies: KeptCopies | null): boolean {
  * Returns whether any policy or role coexists with its copy, which is the case between `follow-primary -keep` and the
  * first replication round.
  */
-export function isBesideCopies(tx: ReadTx, { Copies }: FollowedPrimary): boolean {
+export function coexistsWithCopies(tx: ReadTx, { Copies }: FollowedPrimary): boolean {
   return (
     Object.entries(Copies?.Policies ?? {}).some((ids) => ids.every((id) => tx.aclPolicies.get(id))) ||
     Object.entries(Copies?.Roles ?? {}).some((ids) => ids.every((id) => tx.aclRoles.get(id)))
@@ -66,23 +66,23 @@ export function isBesideCopies(tx: ReadTx, { Copies }: FollowedPrimary): boolean
  * Returns whether the responding primary is the one previously replicated from. @param known - the stored record of
  * that primary
  */
-export function isCopiedPrimary(tx: ReadTx, known: FollowedPrimary, roots: PrimaryRoots): boolean {
+export function isReplicatedPrimary(tx: ReadTx, known: FollowedPrimary, roots: PrimaryRoots): boolean {
   if (known.ClusterID !== '' && known.ClusterID !== clusterIdOf(roots)) return false
   const { DataSet, DataOrigin, Roots } = roots
   const isKnown = (data: string) => data !== '' && (data === known.DataSet || data === known.DataOrigin)
   if (known.DataOrigin === '' || isKnown(DataSet)) return true
   // Only the origin is known right after an operator's decision, or for a primary without a CA.
   if ((known.DataSet === '' || known.ClusterID === '') && isKnown(DataOrigin)) return true
-  const isUntold = DataOrigin === '' || (known.DataSet === '' && known.DataOrigin === UNKNOWN_ORIGIN)
-  if (!isUntold && !isKnown(DataOrigin)) return false
+  const isOriginUnknown = DataOrigin === '' || (known.DataSet === '' && known.DataOrigin === UNKNOWN_ORIGIN)
+  if (!isOriginUnknown && !isKnown(DataOrigin)) return false
   // A snapshot was restored into a new data set. Its origin is not secret, and earlier releases report none, so the
   // proof is that the active root is one that the primary had before. Inactive roots prove nothing, because their
   // certificates are public, and a snapshot without the active root's key is not treated as earlier data
   // (state/restore.ts). Earlier releases do not check for that key, so for them any root is equally good evidence, and
   // the active root may have just been rotated.
   const before = tx.caRoots()?.Roots ?? []
-  const tells = (root: { readonly Active: boolean }) => root.Active || DataSet === ''
-  return before.length === 0 || before.some(({ ID }) => Roots?.some((root) => tells(root) && root.ID === ID))
+  const isProof = (root: { readonly Active: boolean }) => root.Active || DataSet === ''
+  return before.length === 0 || before.some(({ ID }) => Roots?.some((root) => isProof(root) && root.ID === ID))
 }
 
 /**
@@ -102,23 +102,23 @@ export function knownPrimary(tx: ReadTx, datacenter: string): FollowedPrimary | 
  * Returns whether to replicate from the responding primary without an operator's decision: it is the same primary as
  * before, or no data would be lost.
  */
-export function isFollowed(tx: ReadTx, datacenter: string, roots: PrimaryRoots): boolean {
+export function isTrustedPrimary(tx: ReadTx, datacenter: string, roots: PrimaryRoots): boolean {
   const known = knownPrimary(tx, datacenter)
-  if (known !== undefined && wasCopied(known)) return isCopiedPrimary(tx, known, roots)
-  return amountAtStake(tx, datacenter, clusterIdOf(roots)) === ''
+  if (known !== undefined && wasReplicated(known)) return isReplicatedPrimary(tx, known, roots)
+  return describeDataAtRisk(tx, datacenter, clusterIdOf(roots)) === ''
 }
 
 /**
  * Describes the local data that a first primary would replace. Empty if all local data were replicated from some
  * primary.
  */
-export function amountAtStake(tx: ReadTx, datacenter: string, found: string): string {
-  return hasCopies(tx, datacenter, found) ? '' : amountOf(ownData(tx))
+export function describeDataAtRisk(tx: ReadTx, datacenter: string, found: string): string {
+  return hasReplicatedData(tx, datacenter, found) ? '' : summarizeOwnData(ownData(tx))
 }
 
-function hasCopies(tx: ReadTx, datacenter: string, found: string): boolean {
+function hasReplicatedData(tx: ReadTx, datacenter: string, found: string): boolean {
   const followed = followedIn(tx)
-  if (followed) return followed.Datacenter !== '' && (wasCopied(followed) || followed.Offered === '')
+  if (followed) return followed.Datacenter !== '' && (wasReplicated(followed) || followed.Offered === '')
   // The data come from an earlier release, which did not record the primary. A former primary has the same cluster ID
   // but signs with its own root.
   if (signsWithRoot(tx)) return false

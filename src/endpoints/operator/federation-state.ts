@@ -13,13 +13,13 @@ import {
   FederationStateRequest,
   FederationStateResponse,
   IndexedFederationStates,
-  type SpeakingServer,
+  type ReportingServer,
   ZERO_TIME,
 } from '#codec'
 import { endpointError } from '../errors.ts'
 import { ANY_DATACENTER, type ReadContext, readOperation, writeOperation } from '../operation.ts'
-import { keep, type Rights } from '../rights.ts'
-import { seesCheckedInstance } from '../visible.ts'
+import { type AclPermissions, filterVisible } from '../rights.ts'
+import { canReadCheckedInstance } from '../visible.ts'
 
 /** Writes or deletes one datacenter's federation state in the primary. */
 export const apply = writeOperation({
@@ -29,7 +29,7 @@ export const apply = writeOperation({
   scope: 'primary',
   // A datacenter may write only its own state.
   callers: ({ State }) => State?.Datacenter || ANY_DATACENTER,
-  authorize: (_, rights) => rights.need(rights.allows.operatorWrite(), 'operator:write'),
+  authorize: (_, permissions) => permissions.need(permissions.allows.operatorWrite(), 'operator:write'),
   async run(context, { Op, State }) {
     if (State === null || State.Datacenter === '') throw invalid('Must provide a federation state with a datacenter')
     if (Op === 'delete') {
@@ -40,7 +40,7 @@ export const apply = writeOperation({
     const alive = context.router.aliveServers(State.Datacenter)
     const UpdatedAt = State.UpdatedAt === ZERO_TIME ? new Date(context.clock.wallMs()).toISOString() : State.UpdatedAt
     await context.state.write((tx) => {
-      refuseNamesake(tx.federationStates.get(State.Datacenter)?.Servers ?? [], State, alive)
+      rejectDuplicateDatacenter(tx.federationStates.get(State.Datacenter)?.Servers ?? [], State, alive)
       tx.putFederationState({ ...State, UpdatedAt, PrimaryModifyIndex: 0 })
     })
     return true
@@ -53,8 +53,8 @@ export const apply = writeOperation({
  *
  * @throws DATACENTER_NAME_TAKEN, naming the servers of both
  */
-function refuseNamesake(
-  holders: readonly SpeakingServer[],
+function rejectDuplicateDatacenter(
+  holders: readonly ReportingServer[],
   { Datacenter, Servers }: FederationState,
   alive: readonly string[],
 ): void {
@@ -63,14 +63,14 @@ function refuseNamesake(
   if (claimants.some(({ ID }) => known.has(ID))) return
   const living = holders.filter(({ ID }) => alive.includes(ID))
   if (living.length === 0) return
-  const names = (servers: readonly SpeakingServer[]) =>
+  const names = (servers: readonly ReportingServer[]) =>
     servers.map(({ Name, Address }) => `"${Name}" at ${Address}`).join(', ') || 'unidentified servers'
   const facts = { datacenter: Datacenter, holder: names(living), refused: names(claimants) }
   throw endpointError('DATACENTER_NAME_TAKEN', facts)
 }
 
-function requireOperatorRead(rights: Rights): void {
-  rights.need(rights.allows.operatorRead(), 'operator:read')
+function requireOperatorRead(permissions: AclPermissions): void {
+  permissions.need(permissions.allows.operatorRead(), 'operator:read')
 }
 
 function invalid(text: string): Error {
@@ -87,10 +87,10 @@ export const get = readOperation({
     get: (args) => args.TargetDatacenter,
     with: (args, TargetDatacenter) => ({ ...args, TargetDatacenter }),
   },
-  authorize: (_, rights) => requireOperatorRead(rights),
+  authorize: (_, permissions) => requireOperatorRead(permissions),
   query(tx, args, context) {
     const state = tx.federationStates.get(args.Datacenter)
-    return FederationStateResponse.of({ State: state === undefined ? null : asSeenHere(state, context) })
+    return FederationStateResponse.of({ State: state === undefined ? null : withPrimaryIndex(state, context) })
   },
 })
 
@@ -100,9 +100,9 @@ export const list = readOperation({
   args: DCSpecificRequest,
   reply: IndexedFederationStates,
   scope: 'datacenter',
-  authorize: (_, rights) => requireOperatorRead(rights),
+  authorize: (_, permissions) => requireOperatorRead(permissions),
   query(tx, _args, context) {
-    const States = tx.federationStates.all().map((state) => asSeenHere(state, context))
+    const States = tx.federationStates.all().map((state) => withPrimaryIndex(state, context))
     return IndexedFederationStates.of({ States })
   },
 })
@@ -120,10 +120,10 @@ export const listMeshGateways = readOperation({
     const DatacenterNodes = Object.fromEntries(having.map((state) => [state.Datacenter, state.MeshGateways]))
     return DatacenterIndexedCheckServiceNodes.of({ DatacenterNodes })
   },
-  filter(reply, rights) {
+  filter(reply, permissions) {
     let filtered = false
     const entries = Object.entries(reply.DatacenterNodes ?? {}).flatMap(([datacenter, gateways]) => {
-      const seen = keep(gateways, (gateway) => seesCheckedInstance(rights, gateway))
+      const seen = filterVisible(gateways, (gateway) => canReadCheckedInstance(permissions, gateway))
       filtered ||= seen.filtered
       return seen.items === null || seen.items.length === 0 ? [] : [[datacenter, seen.items] as const]
     })
@@ -132,6 +132,6 @@ export const listMeshGateways = readOperation({
 })
 
 /** Fills in `PrimaryModifyIndex` in the primary. It equals the state's own index, which is unknown until the commit. */
-function asSeenHere(state: FederationState, { datacenter, primaryDatacenter }: ReadContext): FederationState {
+function withPrimaryIndex(state: FederationState, { datacenter, primaryDatacenter }: ReadContext): FederationState {
   return datacenter === primaryDatacenter ? { ...state, PrimaryModifyIndex: state.ModifyIndex } : state
 }

@@ -12,19 +12,19 @@
  */
 import { builtinPolicyById } from '#acl'
 import { messageOf } from '#base'
-import { DCSpecificRequest, FollowedPrimary, FollowPrimaryRequest, KeptCopies, ZERO_TIME } from '#codec'
+import { CopiedAclIds, DCSpecificRequest, FollowedPrimary, FollowPrimaryRequest, ZERO_TIME } from '#codec'
 import type { ReadTx } from '#state'
 import { roots } from '../ca/connect-ca.ts'
 import { endpointError } from '../errors.ts'
 import { writeOperation } from '../operation.ts'
-import { knownBy, mayBe, NONE_COPIED, namesCopies } from './copied-primary.ts'
-import { asking, keepOwnData } from './keep-own-data.ts'
-import { getCopies, linkToCopies, renewalOf } from './kept-copies.ts'
+import { hasKeptCopies, matchesPrimary, NO_REPLICATED_PRIMARY, primaryFingerprintOf } from './copied-primary.ts'
+import { migrateOwnData, primaryCaller } from './keep-own-data.ts'
+import { fetchKeptCopies, linkToCopies, prepareCopyRefresh } from './kept-copies.ts'
 import { losesDenial } from './lost-denials.ts'
 import { ownData } from './own-data.ts'
 
 /** Maximum tokens listed in one log line. */
-const MAX_NAMED = 16
+const MAX_LOGGED_TOKENS = 16
 
 /**
  * Follows the primary with this cluster ID, which must be the offered primary. With `Keep`, this datacenter's own data
@@ -35,10 +35,10 @@ export const followPrimary = writeOperation({
   args: FollowPrimaryRequest,
   reply: FollowedPrimary,
   scope: 'datacenter',
-  authorize: (_, rights) => rights.need(rights.allows.operatorWrite(), 'operator:write'),
+  authorize: (_, permissions) => permissions.need(permissions.allows.operatorWrite(), 'operator:write'),
   async run(context, { ClusterID, Keep, Token, PrimaryToken }) {
     const { state, log, primaryDatacenter: primary } = context
-    const tokenThere = PrimaryToken || Token
+    const primaryToken = PrimaryToken || Token
     const refused = (error: unknown): never => {
       if (!endpointError.is(error, 'REMOTE_REFUSED')) throw error
       throw endpointError('PRIMARY_REFUSES', { primary, reason: messageOf(error) }, error)
@@ -53,42 +53,42 @@ export const followPrimary = writeOperation({
       if (before.OfferedDataOrigin !== origin) throw endpointError('PRIMARY_CHANGED', { primary })
       return before
     }
-    const note = (Copies: KeptCopies | null) =>
+    const note = (Copies: CopiedAclIds | null) =>
       state.write((tx) => {
         const before = offered(tx)
         // Tokens may link, now or shortly, to copies that another attempt recorded and this record omits. The previous
         // primary would delete those copies if it came back, so following it must also require a decision.
-        tx.putFollowedPrimary({ ...before, ...(namesCopies(before.Copies) && NONE_COPIED), Copies })
+        tx.putFollowedPrimary({ ...before, ...(hasKeptCopies(before.Copies) && NO_REPLICATED_PRIMARY), Copies })
       })
     // Yet another primary may have appeared and not been recorded. Do not write to it, or treat the objects that it
     // lacks as deleted.
     const requireOffered = async () => {
-      const found = knownBy(await asking(context, '')(roots, DCSpecificRequest.of()))
-      if (!mayBe(found, ClusterID, origin ?? '')) throw endpointError('PRIMARY_CHANGED', { primary })
+      const found = primaryFingerprintOf(await primaryCaller(context, '')(roots, DCSpecificRequest.of()))
+      if (!matchesPrimary(found, ClusterID, origin ?? '')) throw endpointError('PRIMARY_CHANGED', { primary })
     }
     // Another server may have just run an attempt or created a token.
     await state.consistent()
     let copies = state.read(offered).value.Copies
-    const isAsked = Keep || context.acl.enabled
-    if (isAsked) await requireOffered()
+    const needsPrimary = Keep || context.acl.enabled
+    if (needsPrimary) await requireOffered()
     if (Keep) {
       await note(null)
-      const kept = await keepOwnData(context, state.read(ownData).value, tokenThere).catch(refused)
+      const kept = await migrateOwnData(context, state.read(ownData).value, primaryToken).catch(refused)
       copies = kept.copies
       await note(copies)
       // Report conflicts only after everything else is in the primary. The error advises following without -keep, which
       // then loses nothing else.
-      if (kept.others.length > 0) throw endpointError('PRIMARY_HAS_OTHERS', { primary, names: kept.others })
+      if (kept.conflicts.length > 0) throw endpointError('PRIMARY_HAS_OTHERS', { primary, names: kept.conflicts })
     } else if (copies === null && state.read(needsOwnData).value) {
       // An incomplete set of copies could grant a token a permission without its deny rule. Repeating the command
       // proceeds without copies.
-      await note(KeptCopies.of())
+      await note(CopiedAclIds.of())
       throw endpointError('KEEP_UNFINISHED', { primary })
     }
-    copies ??= KeptCopies.of()
-    const there = await getCopies(context, copies, tokenThere).catch(refused)
-    if (isAsked) await requireOffered()
-    const renew = state.read((tx) => renewalOf(tx, copies, there)).value
+    copies ??= CopiedAclIds.of()
+    const there = await fetchKeptCopies(context, copies, primaryToken).catch(refused)
+    if (needsPrimary) await requireOffered()
+    const renew = state.read((tx) => prepareCopyRefresh(tx, copies, there)).value
     const { decided, deleted } = await linkToCopies(state, {
       datacenter: context.datacenter,
       copies,
@@ -101,13 +101,13 @@ export const followPrimary = writeOperation({
         const followed = { ...before, ClusterID, DataSet: '', DataOrigin: before.OfferedDataOrigin, ...nothing }
         // Tokens written before the first replication round are also linked to the copies (acl/common.ts).
         tx.putFollowedPrimary({ ...followed, Copies: copies })
-        return { before, followed: { ...followed, Copies: KeptCopies.of() } }
+        return { before, followed: { ...followed, Copies: CopiedAclIds.of() } }
       },
     })
     const { before, followed } = decided
     const { Datacenter } = followed
     if (deleted.length > 0) {
-      const accessors = deleted.slice(0, MAX_NAMED).join()
+      const accessors = deleted.slice(0, MAX_LOGGED_TOKENS).join()
       log.warn('deleted tokens that would have lost a deny rule', { tokens: deleted.length, accessors })
     }
     log.warn('now replicating from a different primary', { Datacenter, before: before.ClusterID, now: ClusterID })

@@ -3,24 +3,24 @@
  */
 import { foldCase } from '#base'
 
-export interface Named {
+export interface NamedAclObject {
   readonly ID: string
   readonly Name: string
 }
 
-interface Hashed extends Named {
+interface Hashed extends NamedAclObject {
   readonly Hash: Uint8Array | null
 }
 
 /** An index of the primary's policies or roles. Names are case-insensitive. */
-export interface Indexed<S> {
+export interface ObjectIndex<S> {
   /** The objects that existed before any copies were written. */
   readonly byId: ReadonlyMap<string, S>
   /** Includes the copies written since. */
   readonly byName: Map<string, S>
 }
 
-export function indexed<S extends Named>(objects: readonly S[] | null): Indexed<S> {
+export function indexObjects<S extends NamedAclObject>(objects: readonly S[] | null): ObjectIndex<S> {
   return {
     byId: new Map(objects?.map((object) => [object.ID, object])),
     byName: new Map(objects?.map((object) => [foldCase(object.Name), object])),
@@ -28,9 +28,9 @@ export function indexed<S extends Named>(objects: readonly S[] | null): Indexed<
 }
 
 /** Options for copying a policy or role to the primary. */
-interface JoiningObjects<T, S> {
+interface CopyOptions<T, S> {
   readonly datacenter: string
-  readonly all: Indexed<S>
+  readonly all: ObjectIndex<S>
   /** The object as it should be in the primary, without an ID. */
   readonly made: T
   readonly hashOf: (object: T) => Buffer
@@ -43,7 +43,7 @@ interface JoiningObjects<T, S> {
    * Whether it is linked from an object that the primary does not have yet, which must not gain permissions in other
    * datacenters.
    */
-  readonly isLinkedAnew: boolean
+  readonly isNewlyLinked: boolean
   /**
    * Returns the object that the primary's same-named object would hash as if it had our rules but applied in other
    * datacenters.
@@ -53,7 +53,7 @@ interface JoiningObjects<T, S> {
 }
 
 /** The primary's counterpart of a local policy or role. */
-interface There {
+interface PrimaryCopy {
   readonly id: string
   /** Whether holders of the local object keep the same permissions. */
   readonly isSame: boolean
@@ -64,10 +64,10 @@ interface There {
  * even if its rules are equal, because it applies in datacenters where our tokens have no permissions. The copy's name
  * then gets the datacenter as a suffix.
  */
-export async function inPrimary<T extends Named, S extends Hashed>(
+export async function findOrCreateInPrimary<T extends NamedAclObject, S extends Hashed>(
   own: T,
-  { datacenter, all, made, hashOf, isBound, alike, write, isLinkedAnew }: JoiningObjects<T, S>,
-): Promise<There> {
+  { datacenter, all, made, hashOf, isBound, alike, write, isNewlyLinked }: CopyOptions<T, S>,
+): Promise<PrimaryCopy> {
   const isHash = (hash: Uint8Array | null, object: T) => hash !== null && hashOf(object).equals(hash)
   // An object replicated from a former primary, where it may have been changed or renamed since. Local tokens keep
   // linking to it.
@@ -83,7 +83,7 @@ export async function inPrimary<T extends Named, S extends Hashed>(
       return { id: written.ID, isSame }
     }
     if (isHash(namesake.Hash, ours)) return { id: namesake.ID, isSame }
-    if (namesake === known && !isLinkedAnew) return { id: known.ID, isSame }
+    if (namesake === known && !isNewlyLinked) return { id: known.ID, isSame }
     if (namesake !== known && at === 0 && isBound && !isHash(namesake.Hash, alike(namesake))) isSame = false
   }
 }

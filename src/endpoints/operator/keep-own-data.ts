@@ -31,8 +31,8 @@ import {
   type ConfigEntry,
   ConfigEntryQuery,
   ConfigEntryRequest,
+  type CopiedAclIds,
   configEntryName,
-  type KeptCopies,
 } from '#codec'
 import { entryHash } from '#mesh'
 import { policyList, policySet } from '../acl/policies.ts'
@@ -41,17 +41,17 @@ import { tokenBatchRead, tokenList, tokenSet } from '../acl/tokens.ts'
 import { apply, get } from '../config/config-entry.ts'
 import { endpointError } from '../errors.ts'
 import type { CallContext, WireCall } from '../operation.ts'
-import { type Indexed, indexed, inPrimary, type Named } from './in-primary.ts'
+import { findOrCreateInPrimary, indexObjects, type NamedAclObject, type ObjectIndex } from './in-primary.ts'
 import type { OwnData } from './own-data.ts'
 
-const ASK_TIMEOUT_MS = 10_000
+const RPC_TIMEOUT_MS = 10_000
 /** Tokens that expire sooner are not copied, because the primary rejects tokens that live for less than a minute. */
-const LEAST_LIFE_MS = 120_000
+const MIN_REMAINING_TTL_MS = 120_000
 /** Maximum check-and-set attempts for a token that is being changed concurrently. */
 const MAX_ATTEMPTS = 8
 
 /** Makes an RPC call to the primary. */
-type Ask = <A extends object, R>(wire: WireCall<A, R>, args: A) => Promise<R>
+type CallPrimary = <A extends object, R>(wire: WireCall<A, R>, args: A) => Promise<R>
 
 /** Maps local policy or role IDs to their IDs in the primary. */
 type Ids = ReadonlyMap<string, string>
@@ -61,10 +61,10 @@ interface Links {
   readonly roles: Ids
 }
 
-export interface Kept {
-  readonly copies: KeptCopies
+export interface MigrationResult {
+  readonly copies: CopiedAclIds
   /** The objects that conflict with a same-named object in the primary, or that the primary rejected. */
-  readonly others: readonly string[]
+  readonly conflicts: readonly string[]
 }
 
 /**
@@ -72,24 +72,26 @@ export interface Kept {
  *
  * @throws if the primary rejects the whole request; some objects may have been written by then
  */
-export async function keepOwnData(context: CallContext, own: OwnData, Token: string): Promise<Kept> {
+export async function migrateOwnData(context: CallContext, own: OwnData, Token: string): Promise<MigrationResult> {
   const { datacenter } = context
-  const ask = asking(context, Token)
-  const others = await keepEntries(ask, own.entries)
+  const callPrimary = primaryCaller(context, Token)
+  const conflicts = await migrateEntries(callPrimary, own.entries)
   const links = { policies: new Map<string, string>(), roles: new Map<string, string>() }
   const rules = context.state.read((tx) => tx.aclBindingRules.all()).value
   const isBound = (type: BindType, name: string) =>
-    rules.some(({ BindType, BindName }) => BindType === type && mayMake(BindName, name))
-  const isNeeded = (type: BindType, objects: readonly Named[]) =>
+    rules.some(({ BindType, BindName }) => BindType === type && canExpandTo(BindName, name))
+  const isNeeded = (type: BindType, objects: readonly NamedAclObject[]) =>
     objects.length > 0 || rules.some(({ BindType }) => BindType === type)
   // Logins bound to a role also get the primary's version of the role's policies.
   const ofBoundRoles = new Set(
     own.roles.flatMap(({ Name, Policies }) => (isBound('role', Name) ? (Policies ?? []).map(({ ID }) => ID) : [])),
   )
 
-  const living = own.tokens.filter((token) => !isExpired(token, context.wallMs() + LEAST_LIFE_MS))
+  const living = own.tokens.filter((token) => !isExpired(token, context.wallMs() + MIN_REMAINING_TTL_MS))
   const tokens =
-    living.length === 0 ? [] : ((await ask(tokenList, ACLTokenListRequest.of({ IncludeGlobal: true }))).Tokens ?? [])
+    living.length === 0
+      ? []
+      : ((await callPrimary(tokenList, ACLTokenListRequest.of({ IncludeGlobal: true }))).Tokens ?? [])
   const known = new Map(tokens.map((token) => [token.AccessorID, token]))
   // A setup may fix the accessor ID but let each datacenter generate its own secret.
   const isSame = (token: ACLToken) => {
@@ -103,46 +105,48 @@ export async function keepOwnData(context: CallContext, own: OwnData, Token: str
   const joiningRoles = idsOf(joining.map(({ Roles }) => Roles))
 
   const ownPolicies = [...own.policies, ...copiesOfBuiltin(own, datacenter)]
-  const policies = indexed(
-    isNeeded('policy', ownPolicies) ? (await ask(policyList, ACLPolicyListRequest.of())).Policies : [],
+  const policies = indexObjects(
+    isNeeded('policy', ownPolicies) ? (await callPrimary(policyList, ACLPolicyListRequest.of())).Policies : [],
   )
   for (const policy of ownPolicies) {
-    const isInForce = isHere(policy, datacenter)
-    const there = await inPrimary(policy, {
+    const appliesHere = appliesIn(policy, datacenter)
+    const there = await findOrCreateInPrimary(policy, {
       datacenter,
       all: policies,
-      made: { ...policy, ID: '', Datacenters: isInForce ? [datacenter] : policy.Datacenters },
+      made: { ...policy, ID: '', Datacenters: appliesHere ? [datacenter] : policy.Datacenters },
       hashOf: policyHash,
       isBound: isBound('policy', policy.Name) || ofBoundRoles.has(policy.ID),
-      isLinkedAnew: joiningPolicies.has(policy.ID),
+      isNewlyLinked: joiningPolicies.has(policy.ID),
       alike: (namesake) =>
-        isHere(namesake, datacenter) === isInForce ? { ...policy, Datacenters: namesake.Datacenters } : policy,
-      write: (Policy) => ask(policySet, ACLPolicySetRequest.of({ Policy })),
+        appliesIn(namesake, datacenter) === appliesHere ? { ...policy, Datacenters: namesake.Datacenters } : policy,
+      write: (Policy) => callPrimary(policySet, ACLPolicySetRequest.of({ Policy })),
     })
-    if (!there.isSame) others.push(`policy "${policy.Name}"`)
+    if (!there.isSame) conflicts.push(`policy "${policy.Name}"`)
     // A policy scoped to other datacenters granted nothing here, so links to it are dropped.
-    if (isInForce) links.policies.set(policy.ID, there.id)
+    if (appliesHere) links.policies.set(policy.ID, there.id)
   }
   const namesakes = new Map(own.policies.map(({ ID, Name }) => [ID, policies.byName.get(foldCase(Name))?.ID ?? '']))
-  const roles = indexed(isNeeded('role', own.roles) ? (await ask(roleList, ACLRoleListRequest.of())).Roles : [])
+  const roles = indexObjects(
+    isNeeded('role', own.roles) ? (await callPrimary(roleList, ACLRoleListRequest.of())).Roles : [],
+  )
   for (const role of own.roles) {
-    const there = await inPrimary(role, {
+    const there = await findOrCreateInPrimary(role, {
       datacenter,
       all: roles,
       made: { ...linked(role, links, datacenter), ID: '' },
       hashOf: roleHash,
       isBound: isBound('role', role.Name),
-      isLinkedAnew: joiningRoles.has(role.ID),
+      isNewlyLinked: joiningRoles.has(role.ID),
       alike: () => ({ ...role, Policies: linksTo(role.Policies, namesakes) }),
-      write: (Role) => ask(roleSet, ACLRoleSetRequest.of({ Role })),
+      write: (Role) => callPrimary(roleSet, ACLRoleSetRequest.of({ Role })),
     })
-    if (!there.isSame) others.push(`role "${role.Name}"`)
+    if (!there.isSame) conflicts.push(`role "${role.Name}"`)
     links.roles.set(role.ID, there.id)
   }
   // A login bound to a name that does not exist locally gets nothing now, but would get the primary's object of that
   // name.
   const copied = new Set([...links.policies.values(), ...links.roles.values()])
-  const isGained = (type: BindType, { ID, Name }: Named, here: Named | undefined) =>
+  const isGained = (type: BindType, { ID, Name }: NamedAclObject, here: NamedAclObject | undefined) =>
     here === undefined && !copied.has(ID) && isBound(type, Name)
   const gained = context.state.read((tx) => ({
     policies: [...policies.byId.values()].filter((one) => isGained('policy', one, tx.aclPolicies.byName(one.Name))),
@@ -153,35 +157,38 @@ export async function keepOwnData(context: CallContext, own: OwnData, Token: str
     const given = { ...linked(token, links, datacenter), Roles: linksTo(token.Roles, links.roles) }
     const there = known.get(token.AccessorID)
     if (there === undefined) {
-      const reason = await refusalOf(ask, ask(tokenSet, ACLTokenSetRequest.of({ Create: true, ACLToken: given })))
-      if (reason !== undefined) others.push(`token "${token.AccessorID}" (${reason})`)
+      const reason = await rejectionOf(
+        callPrimary,
+        callPrimary(tokenSet, ACLTokenSetRequest.of({ Create: true, ACLToken: given })),
+      )
+      if (reason !== undefined) conflicts.push(`token "${token.AccessorID}" (${reason})`)
     } else if (token.AccessorID === ANONYMOUS_ACCESSOR) {
-      await addToAnonymous(ask, given)
+      await addToAnonymous(callPrimary, given)
     } else if (!isSame(given)) {
-      others.push(`token "${token.AccessorID}"`)
+      conflicts.push(`token "${token.AccessorID}"`)
     }
   }
   // Append these last: a bind name variable may match more names than the error lists, and the objects at risk must be
   // among those listed.
-  others.push(
+  conflicts.push(
     ...gained.policies.map(({ Name }) => `policy "${Name}"`),
     ...gained.roles.map(({ Name }) => `role "${Name}"`),
   )
   const copies = { Policies: replacing(links.policies, policies), Roles: replacing(links.roles, roles) }
-  return { copies, others }
+  return { copies, conflicts }
 }
 
 /**
  * Merges this datacenter's anonymous token into the primary's. Its permissions are scoped to this datacenter, so they
  * can be added. Uses check-and-set, because a permission may be revoked or another datacenter may join concurrently.
  */
-async function addToAnonymous(ask: Ask, given: ACLToken): Promise<void> {
+async function addToAnonymous(callPrimary: CallPrimary, given: ACLToken): Promise<void> {
   for (let attempts = 1; ; attempts++) {
     const asked = ACLTokenBatchGetRequest.of({ AccessorIDs: [ANONYMOUS_ACCESSOR] })
-    const there = (await ask(tokenBatchRead, asked)).Tokens?.[0]
+    const there = (await callPrimary(tokenBatchRead, asked)).Tokens?.[0]
     if (there === undefined) throw aclError('ACL_NOT_FOUND', { subject: 'anonymous token' })
     try {
-      await ask(tokenSet, ACLTokenSetRequest.of({ ACLToken: withLinksOf(there, given), CAS: true }))
+      await callPrimary(tokenSet, ACLTokenSetRequest.of({ ACLToken: withLinksOf(there, given), CAS: true }))
       return
     } catch (error) {
       if (attempts === MAX_ATTEMPTS || !endpointError.is(error, 'REMOTE_CHANGED')) throw error
@@ -190,7 +197,7 @@ async function addToAnonymous(ask: Ask, given: ACLToken): Promise<void> {
 }
 
 /** Returns whether a binding rule's name template can expand to this name, for any values of its variables. */
-function mayMake(bindName: string, name: string): boolean {
+function canExpandTo(bindName: string, name: string): boolean {
   const [start = '', ...more] = foldCase(bindName).split(/\$\{[^}]*\}/)
   const end = more.at(-1)
   const folded = foldCase(name)
@@ -198,24 +205,27 @@ function mayMake(bindName: string, name: string): boolean {
 }
 
 /** Returns a function that calls the primary with the operator's token. */
-export function asking({ ask, primaryDatacenter: datacenter }: CallContext, Token: string): Ask {
+export function primaryCaller(
+  { callRemote: callPrimary, primaryDatacenter: datacenter }: CallContext,
+  Token: string,
+): CallPrimary {
   // Use consistent reads: a server cut off from its store would respond from memory, without the copies written since.
   const how = { Token, Datacenter: datacenter, RequireConsistent: true }
-  return (wire, args) => ask(wire, { ...args, ...how }, { datacenter, timeoutMs: ASK_TIMEOUT_MS })
+  return (wire, args) => callPrimary(wire, { ...args, ...how }, { datacenter, timeoutMs: RPC_TIMEOUT_MS })
 }
 
 /**
  * Returns the reason why the primary rejected one object, so that the other objects can still be copied. @throws errors
  * that are not about the object
  */
-async function refusalOf(ask: Ask, writing: Promise<unknown>): Promise<string | undefined> {
+async function rejectionOf(callPrimary: CallPrimary, writing: Promise<unknown>): Promise<string | undefined> {
   try {
     await writing
     return undefined
   } catch (error) {
     if (!endpointError.is(error, 'REMOTE_ERROR')) throw error
     // Check that the primary can reach its store. If it cannot, the error is not about the object.
-    await ask(get, ConfigEntryQuery.of({ Kind: 'mesh', Name: 'mesh', RequireConsistent: true }))
+    await callPrimary(get, ConfigEntryQuery.of({ Kind: 'mesh', Name: 'mesh', RequireConsistent: true }))
     return messageOf(error)
   }
 }
@@ -251,7 +261,7 @@ function copiesOfBuiltin({ roles, tokens }: OwnData, datacenter: string): readon
  * Returns the copies that replace local objects. Objects that are built in or have the same ID in the primary survive
  * replication and are excluded.
  */
-function replacing(ids: Ids, { byId }: Indexed<Named>): Readonly<Record<string, string>> {
+function replacing(ids: Ids, { byId }: ObjectIndex<NamedAclObject>): Readonly<Record<string, string>> {
   return Object.fromEntries([...ids].filter(([id]) => !byId.has(id) && builtinPolicyById(id) === undefined))
 }
 
@@ -261,23 +271,23 @@ function replacing(ids: Ids, { byId }: Indexed<Named>): Readonly<Record<string, 
  *
  * @returns the entries that conflict or were rejected
  */
-async function keepEntries(ask: Ask, entries: readonly ConfigEntry[]): Promise<string[]> {
+async function migrateEntries(callPrimary: CallPrimary, entries: readonly ConfigEntry[]): Promise<string[]> {
   const isIntention = ({ Kind }: ConfigEntry) => Kind === 'service-intentions'
   const isForAll = (entry: ConfigEntry) => isIntention(entry) && configEntryName(entry) === '*'
-  const others = await keepInAnyOrder(
-    ask,
+  const conflicts = await migrateInAnyOrder(
+    callPrimary,
     entries.filter((entry) => !isIntention(entry)),
   )
-  const exceptions = await keepInAnyOrder(
-    ask,
+  const exceptions = await migrateInAnyOrder(
+    callPrimary,
     entries.filter((entry) => isIntention(entry) && !isForAll(entry)),
   )
   const forAll = entries.filter(isForAll)
   const left =
     exceptions.length === 0 || forAll.every(isDenial)
-      ? await keepInAnyOrder(ask, forAll)
+      ? await migrateInAnyOrder(callPrimary, forAll)
       : forAll.map(() => 'service-intentions "*" (its exceptions could not be copied)')
-  return [...others, ...exceptions, ...left]
+  return [...conflicts, ...exceptions, ...left]
 }
 
 /** Returns whether an entry consists only of deny intentions. */
@@ -286,8 +296,8 @@ function isDenial(entry: ConfigEntry): boolean {
 }
 
 /** Entries may depend on each other, so rejected entries are retried as long as each pass writes at least one. */
-async function keepInAnyOrder(ask: Ask, entries: readonly ConfigEntry[]): Promise<string[]> {
-  const others: string[] = []
+async function migrateInAnyOrder(callPrimary: CallPrimary, entries: readonly ConfigEntry[]): Promise<string[]> {
+  const conflicts: string[] = []
   let left = entries
   while (left.length > 0) {
     const refused: ConfigEntry[] = []
@@ -296,9 +306,9 @@ async function keepInAnyOrder(ask: Ask, entries: readonly ConfigEntry[]): Promis
       const [{ Kind }, Name] = [Entry, configEntryName(Entry)]
       const given = { ...ConfigEntryRequest.zero(), Kind, Op: 'upsert-cas', Entry: { ...Entry, ModifyIndex: 0 } }
       let isWritten = false
-      const reason = await refusalOf(
-        ask,
-        ask(apply, given).then((written) => {
+      const reason = await rejectionOf(
+        callPrimary,
+        callPrimary(apply, given).then((written) => {
           isWritten = written
         }),
       )
@@ -306,14 +316,14 @@ async function keepInAnyOrder(ask: Ask, entries: readonly ConfigEntry[]): Promis
         refused.push(Entry)
         reasons.push(`${Kind} "${Name}" (${reason})`)
       } else if (!isWritten) {
-        const there = (await ask(get, ConfigEntryQuery.of({ Kind, Name }))).Entry
-        if (there === null || entryHash(there) !== entryHash(Entry)) others.push(`${Kind} "${Name}"`)
+        const there = (await callPrimary(get, ConfigEntryQuery.of({ Kind, Name }))).Entry
+        if (there === null || entryHash(there) !== entryHash(Entry)) conflicts.push(`${Kind} "${Name}"`)
       }
     }
-    if (refused.length === left.length) return [...others, ...reasons]
+    if (refused.length === left.length) return [...conflicts, ...reasons]
     left = refused
   }
-  return others
+  return conflicts
 }
 
 /**
@@ -325,11 +335,11 @@ function linksTo(links: ACLToken['Policies'], ids: Ids): ACLToken['Policies'] {
   return links?.map(({ ID, Name }) => ({ ID: target(ID) ?? '', Name })).filter(({ ID }) => ID !== '') ?? null
 }
 
-interface InForce {
+interface DatacenterScoped {
   readonly Datacenters: readonly string[] | null
 }
 
-function isHere({ Datacenters }: InForce, datacenter: string): boolean {
+function appliesIn({ Datacenters }: DatacenterScoped, datacenter: string): boolean {
   return !Datacenters?.length || Datacenters.includes(datacenter)
 }
 
@@ -341,8 +351,8 @@ function linked<T extends Pick<ACLRole, 'Policies' | 'ServiceIdentities' | 'Node
   { policies }: Links,
   datacenter: string,
 ): T {
-  const here = <L extends InForce>(links: readonly L[] | null) =>
-    links?.filter((link) => isHere(link, datacenter)).map((link) => ({ ...link, Datacenters: [datacenter] })) ?? null
+  const here = <L extends DatacenterScoped>(links: readonly L[] | null) =>
+    links?.filter((link) => appliesIn(link, datacenter)).map((link) => ({ ...link, Datacenters: [datacenter] })) ?? null
   return {
     ...object,
     Policies: linksTo(object.Policies, policies),

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Metrics, silentLogger, systemClock } from '#base'
-import { ACLPolicy, ACLToken, FollowedPrimary, KeptCopies } from '#codec'
+import { ACLPolicy, ACLToken, CopiedAclIds, FollowedPrimary } from '#codec'
 import { State } from '#state'
 import { openMemory } from '#store'
 import { federation } from '../datacenters-fixture.ts'
@@ -32,7 +32,7 @@ test('tokens are linked to more policies than a transaction can look at', async 
       tx.putAclToken(ACLToken.of({ AccessorID: id(token), SecretID: id(token), Local: true, Policies }))
     })
   }
-  const copies = KeptCopies.of({ Policies: Object.fromEntries(all.map((n) => [id(n), copyOf(n)])) })
+  const copies = CopiedAclIds.of({ Policies: Object.fromEntries(all.map((n) => [id(n), copyOf(n)])) })
   const there = { policies: new Map(policies.map((policy) => [policy.ID, policy])), roles: new Map() }
   const acl = { ...one.of('dc1').endpoints.acl, enabled: true }
   try {
@@ -68,7 +68,7 @@ test('a token that another server commits just before the decision is linked, to
     )
     await linkToCopies(state, {
       datacenter: 'dc2',
-      copies: KeptCopies.of({ Policies: { [id(1)]: id(2) } }),
+      copies: CopiedAclIds.of({ Policies: { [id(1)]: id(2) } }),
       losesDenial: () => false,
       check: () => {},
       decide(tx) {

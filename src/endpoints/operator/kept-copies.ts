@@ -2,24 +2,24 @@
  * Fetches the primary's copies of this datacenter's own policies and roles (keep-own-data.ts) and relinks tokens to
  * them. The copies replace the originals once the primary is followed.
  */
-import { builtinPolicyById, policiesInForce, policyHash, roleHash, tokenHash } from '#acl'
+import { builtinPolicyById, policiesForDatacenter, policyHash, roleHash, tokenHash } from '#acl'
 import { messageOf } from '#base'
-import { ACLPolicyBatchGetRequest, ACLRoleBatchGetRequest, type ACLToken, type KeptCopies } from '#codec'
+import { ACLPolicyBatchGetRequest, ACLRoleBatchGetRequest, type ACLToken, type CopiedAclIds } from '#codec'
 import type { ReadTx, WriteTx } from '#state'
-import { readInParts } from '../acl/batch-reads.ts'
+import { readInBatches } from '../acl/batch-reads.ts'
 import { policyBatchRead } from '../acl/policies.ts'
 import { roleBatchRead } from '../acl/roles.ts'
 import { endpointError } from '../errors.ts'
 import type { CallState } from '../grounds.ts'
 import type { CallContext } from '../operation.ts'
-import { namesCopies } from './copied-primary.ts'
-import { asking } from './keep-own-data.ts'
-import { type InPrimary, relinked } from './lost-denials.ts'
+import { hasKeptCopies } from './copied-primary.ts'
+import { primaryCaller } from './keep-own-data.ts'
+import { type PrimaryAclObjects, relinked } from './lost-denials.ts'
 
 /** Tokens relinked per transaction. The batch is small because descriptions can be long. */
 const TOKENS_PER_COMMIT = 8
 /** The primary's indexes are meaningless in this datacenter. */
-const ANEW = { CreateIndex: 0, ModifyIndex: 0 }
+const RESET_INDEXES = { CreateIndex: 0, ModifyIndex: 0 }
 
 const idsOf = (links: ACLToken['Policies']) => (links ?? []).map(({ ID }) => ID)
 
@@ -30,35 +30,35 @@ const idsOf = (links: ACLToken['Policies']) => (links ?? []).map(({ ID }) => ID)
  * @returns the primary's version of every object that local tokens link to, or undefined if no available token may read
  *   them
  */
-export async function getCopies(
+export async function fetchKeptCopies(
   context: CallContext,
-  copies: KeptCopies,
+  copies: CopiedAclIds,
   Token: string,
-): Promise<InPrimary | undefined> {
-  let refusal: unknown
+): Promise<PrimaryAclObjects | undefined> {
+  let denial: unknown
   // Without -keep, the operator's token may be valid only in this datacenter. The replication token sees everything
   // that will be replicated.
   for (const token of [Token, context.acl.replicationToken()]) {
     try {
-      return await getCopiesWith(token, context, copies)
+      return await fetchCopiesWith(token, context, copies)
     } catch (error) {
       if (!endpointError.is(error, 'REMOTE_REFUSED')) return withoutAccessControl(error, copies)
-      refusal ??= error
+      denial ??= error
     }
   }
-  if (namesCopies(copies)) throw refusal
+  if (hasKeptCopies(copies)) throw denial
   return undefined
 }
 
 /** Treats a primary with ACLs disabled as having no policies. @throws any other error */
-function withoutAccessControl(error: unknown, copies: KeptCopies): InPrimary {
-  if (namesCopies(copies) || !/ACL support disabled/.test(messageOf(error))) throw error
+function withoutAccessControl(error: unknown, copies: CopiedAclIds): PrimaryAclObjects {
+  if (hasKeptCopies(copies) || !/ACL support disabled/.test(messageOf(error))) throw error
   return { policies: new Map(), roles: new Map() }
 }
 
-async function getCopiesWith(Token: string, context: CallContext, copies: KeptCopies): Promise<InPrimary> {
+async function fetchCopiesWith(Token: string, context: CallContext, copies: CopiedAclIds): Promise<PrimaryAclObjects> {
   const { state, acl } = context
-  const ask = asking(context, Token)
+  const callPrimary = primaryCaller(context, Token)
   // Logins keep creating tokens in the meantime, and those may link to any policy or role.
   const own = state.read((tx) => {
     if (!acl.enabled) return { policies: [], roles: [] }
@@ -70,8 +70,8 @@ async function getCopiesWith(Token: string, context: CallContext, copies: KeptCo
     }
   }).value
   const roleCopies = new Set(Object.values(copies.Roles ?? {}))
-  const roles = await readInParts([...roleCopies, ...own.roles], async (RoleIDs) => {
-    return (await ask(roleBatchRead, ACLRoleBatchGetRequest.of({ RoleIDs }))).Roles
+  const roles = await readInBatches([...roleCopies, ...own.roles], async (RoleIDs) => {
+    return (await callPrimary(roleBatchRead, ACLRoleBatchGetRequest.of({ RoleIDs }))).Roles
   })
   const ofCopies = roles.filter(({ ID }) => roleCopies.has(ID))
   const policyCopies = new Set([
@@ -79,21 +79,22 @@ async function getCopiesWith(Token: string, context: CallContext, copies: KeptCo
     ...ofCopies.flatMap(({ Policies }) => idsOf(Policies)),
   ])
   const wanted = [...policyCopies, ...own.policies, ...roles.flatMap(({ Policies }) => idsOf(Policies))]
-  const policies = await readInParts(
+  const policies = await readInBatches(
     wanted.filter((id) => builtinPolicyById(id) === undefined),
-    async (PolicyIDs) => (await ask(policyBatchRead, ACLPolicyBatchGetRequest.of({ PolicyIDs }))).Policies,
+    async (PolicyIDs) => (await callPrimary(policyBatchRead, ACLPolicyBatchGetRequest.of({ PolicyIDs }))).Policies,
   )
   // Objects in use stay unchanged until the atomic switch to the new primary. An earlier attempt may have left
   // different copies.
   const inUse = state.read((tx) => idsInUse(tx, roleCopies)).value
   for (const policy of policies.filter(({ ID }) => policyCopies.has(ID))) {
     await state.write((tx) => {
-      if (!inUse.has(policy.ID) || tx.aclPolicies.get(policy.ID) === undefined) tx.putAclPolicy({ ...policy, ...ANEW })
+      if (!inUse.has(policy.ID) || tx.aclPolicies.get(policy.ID) === undefined)
+        tx.putAclPolicy({ ...policy, ...RESET_INDEXES })
     })
   }
   for (const role of ofCopies) {
     await state.write((tx) => {
-      if (!inUse.has(role.ID) || tx.aclRoles.get(role.ID) === undefined) tx.putAclRole({ ...role, ...ANEW })
+      if (!inUse.has(role.ID) || tx.aclRoles.get(role.ID) === undefined) tx.putAclRole({ ...role, ...RESET_INDEXES })
     })
   }
   return {
@@ -107,24 +108,28 @@ async function getCopiesWith(Token: string, context: CallContext, copies: KeptCo
  * decision's transaction: by then no remaining token loses a deny rule through the update, and from then on new tokens
  * get these copies.
  */
-export function renewalOf(tx: ReadTx, copies: KeptCopies, there: InPrimary | undefined): (tx: WriteTx) => void {
+export function prepareCopyRefresh(
+  tx: ReadTx,
+  copies: CopiedAclIds,
+  primaryObjects: PrimaryAclObjects | undefined,
+): (tx: WriteTx) => void {
   const outdated = <T>(
-    ids: KeptCopies['Policies'],
+    ids: CopiedAclIds['Policies'],
     now: ReadonlyMap<string, T> | undefined,
     isHere: (one: T) => boolean,
   ) =>
     Object.values(ids ?? {})
       .flatMap((id) => now?.get(id) ?? [])
       .filter((one) => !isHere(one))
-  const policies = outdated(copies.Policies, there?.policies, (policy) =>
+  const policies = outdated(copies.Policies, primaryObjects?.policies, (policy) =>
     policyHash(tx.aclPolicies.get(policy.ID) ?? policy).equals(policyHash(policy)),
   )
-  const roles = outdated(copies.Roles, there?.roles, (role) =>
+  const roles = outdated(copies.Roles, primaryObjects?.roles, (role) =>
     roleHash(tx.aclRoles.get(role.ID) ?? role).equals(roleHash(role)),
   )
   return (deciding) => {
-    for (const policy of policies) deciding.putAclPolicy({ ...policy, ...ANEW })
-    for (const role of roles) deciding.putAclRole({ ...role, ...ANEW })
+    for (const policy of policies) deciding.putAclPolicy({ ...policy, ...RESET_INDEXES })
+    for (const role of roles) deciding.putAclRole({ ...role, ...RESET_INDEXES })
   }
 }
 
@@ -141,7 +146,7 @@ function idsInUse(tx: ReadTx, roleCopies: ReadonlySet<string>): ReadonlySet<stri
 /** Options for relinking tokens as part of the decision to follow a primary. */
 interface Decision<T> {
   readonly datacenter: string
-  readonly copies: KeptCopies
+  readonly copies: CopiedAclIds
   /** Returns whether a token would lose a deny rule with its new links, in which case it is deleted. */
   readonly losesDenial: (tx: ReadTx, token: ACLToken) => boolean
   /** Called in each transaction. @throws if the decision no longer applies */
@@ -194,7 +199,7 @@ export async function linkToCopies<T extends object>(
       // or deleted since.
       const rulesOf = (id: string) => {
         const policy = tx.aclPolicies.get(id)
-        return policy && policiesInForce([policy], datacenter)[0]?.Rules
+        return policy && policiesForDatacenter([policy], datacenter)[0]?.Rules
       }
       const Policies = role.Policies?.map((link) => {
         const copy = policies.get(link.ID) ?? link.ID

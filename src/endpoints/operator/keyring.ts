@@ -20,11 +20,11 @@ const WIRE = { name: 'Internal.KeyringOperation', args: KeyringRequest, reply: K
 export const keyringOperation = callOperation({
   ...WIRE,
   scope: 'here',
-  beyondTables: true,
+  hasExternalEffects: true,
   callers: ({ Forwarded }) => (Forwarded ? ANY_DATACENTER : undefined),
-  authorize({ Operation }, rights) {
-    if (Operation === 'list') rights.need(rights.allows.keyringRead(), 'keyring:read')
-    else rights.need(rights.allows.keyringWrite(), 'keyring:write')
+  authorize({ Operation }, permissions) {
+    if (Operation === 'list') permissions.need(permissions.allows.keyringRead(), 'keyring:read')
+    else permissions.need(permissions.allows.keyringWrite(), 'keyring:write')
   },
   async run(context, args) {
     check(args)
@@ -33,7 +33,7 @@ export const keyringOperation = callOperation({
     const tasks = [
       ...(here || wan === undefined ? [] : [runPool(context, wan, args, true)]),
       runPool(context, lan, args, false),
-      ...(here ? [] : others(context).map((datacenter) => askOther(context, datacenter, args))),
+      ...(here ? [] : otherDatacenters(context).map((datacenter) => forwardTo(context, datacenter, args))),
     ]
     return KeyringResponses.of({ Responses: (await Promise.all(tasks)).flat(), KnownLeader: true })
   },
@@ -51,7 +51,7 @@ function check({ Operation, LocalOnly, RelayFactor }: KeyringRequest): void {
   }
 }
 
-const others = ({ router, datacenter }: CallContext): readonly string[] =>
+const otherDatacenters = ({ router, datacenter }: CallContext): readonly string[] =>
   router.datacenters().filter((name) => name !== datacenter)
 
 async function runPool(
@@ -86,14 +86,14 @@ function operate(keys: KeyOperations, { Operation, Key, RelayFactor }: KeyringRe
   return keys.list(options)
 }
 
-async function askOther(
+async function forwardTo(
   context: CallContext,
   datacenter: string,
   args: KeyringRequest,
 ): Promise<readonly KeyringResponse[]> {
   try {
     const to = { datacenter, timeoutMs: OTHER_DATACENTER_TIMEOUT_MS }
-    const reply = await context.ask(WIRE, { ...args, Datacenter: '', Forwarded: true }, to)
+    const reply = await context.callRemote(WIRE, { ...args, Datacenter: '', Forwarded: true }, to)
     return reply.Responses ?? []
   } catch (error) {
     return [failure(datacenter, false, error)]

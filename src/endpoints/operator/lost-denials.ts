@@ -9,14 +9,14 @@ import {
   expandToken,
   type LinkedObjects,
   parseRules,
-  policiesInForce,
+  policiesForDatacenter,
 } from '#acl'
 import type { ACLPolicy, ACLRole, ACLToken } from '#codec'
 import type { ReadTx } from '#state'
 import type { CallContext } from '../operation.ts'
 
 /** The primary's policies and roles, by ID. */
-export interface InPrimary {
+export interface PrimaryAclObjects {
   readonly policies: ReadonlyMap<string, ACLPolicy>
   readonly roles: ReadonlyMap<string, ACLRole>
 }
@@ -30,23 +30,23 @@ export function relinked(links: ACLToken['Policies'], copies: ReadonlyMap<string
  * Returns a predicate that tests whether a token would lose a deny rule.
  *
  * @param copies - maps policies and roles to their replacements
- * @param there - the primary's version of every object that tokens link to; undefined if they cannot be read, in which
+ * @param primaryObjects - the primary's version of every object that tokens link to; undefined if they cannot be read, in which
  *   case any of them may exist there
  */
 export function losesDenial(
   { acl, datacenter }: Pick<CallContext, 'acl' | 'datacenter'>,
   copies: ReadonlyMap<string, string>,
-  there: InPrimary | undefined,
+  primaryObjects: PrimaryAclObjects | undefined,
 ): (tx: ReadTx, token: ACLToken) => boolean {
   // Memoized, because logins create many tokens with the same links.
   const known = new Map<string, boolean>()
   const rulesOf = (token: ACLToken, stored: LinkedObjects) =>
-    new Set(policiesInForce(expandToken(token, stored).policies, datacenter).map(({ Rules }) => Rules))
+    new Set(policiesForDatacenter(expandToken(token, stored).policies, datacenter).map(({ Rules }) => Rules))
   const ofCopies = new Set(copies.values())
   const later = (id: string) => copies.get(id) ?? id
   const inPrimary: LinkedObjects = {
-    policy: (id) => there?.policies.get(later(id)) ?? builtinPolicyById(id),
-    role: (id) => there?.roles.get(later(id)),
+    policy: (id) => primaryObjects?.policies.get(later(id)) ?? builtinPolicyById(id),
+    role: (id) => primaryObjects?.roles.get(later(id)),
   }
   const isLosing = (tx: ReadTx, token: ACLToken): boolean => {
     const here: LinkedObjects = {
@@ -57,8 +57,8 @@ export function losesDenial(
     // Until the first replication round, the token uses local objects: the copies as an earlier attempt stored them,
     // and as the decision refreshes them.
     const renewed: LinkedObjects = {
-      policy: (id) => (ofCopies.has(id) ? there?.policies.get(id) : undefined) ?? here.policy(id),
-      role: (id) => (ofCopies.has(id) ? there?.roles.get(id) : undefined) ?? here.role(id),
+      policy: (id) => (ofCopies.has(id) ? primaryObjects?.policies.get(id) : undefined) ?? here.policy(id),
+      role: (id) => (ofCopies.has(id) ? primaryObjects?.roles.get(id) : undefined) ?? here.role(id),
     }
     const linked = { ...token, Policies: relinked(token.Policies, copies), Roles: relinked(token.Roles, copies) }
     const after = rulesOf(token, inPrimary)
@@ -73,14 +73,16 @@ export function losesDenial(
     }
     if (isLost(rulesOf(linked, here)) || isLost(rulesOf(linked, renewed))) return true
     // Anything that several policies allow is allowed by one of them alone, so testing each singly is enough.
-    return isLost(after) || (there === undefined && [...before].some((rules) => isLost(new Set([...after, rules]))))
+    return (
+      isLost(after) || (primaryObjects === undefined && [...before].some((rules) => isLost(new Set([...after, rules]))))
+    )
   }
   return (tx, token) => {
     if (!acl.enabled || !token.Local) return false
     const { Policies, Roles, ServiceIdentities, NodeIdentities, TemplatedPolicies } = token
-    const rights = JSON.stringify([Policies, Roles, ServiceIdentities, NodeIdentities, TemplatedPolicies])
-    const answer = known.get(rights) ?? isLosing(tx, token)
-    known.set(rights, answer)
-    return answer
+    const permissions = JSON.stringify([Policies, Roles, ServiceIdentities, NodeIdentities, TemplatedPolicies])
+    const result = known.get(permissions) ?? isLosing(tx, token)
+    known.set(permissions, result)
+    return result
   }
 }

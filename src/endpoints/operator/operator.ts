@@ -27,19 +27,21 @@ import type { State } from '#state'
 import { endpointError } from '../errors.ts'
 import { type CallContext, callOperation, writeOperation } from '../operation.ts'
 import type { DatacenterServer, Ports, ServersPort } from '../ports.ts'
-import type { Rights } from '../rights.ts'
+import type { AclPermissions } from '../rights.ts'
 
 export { usage } from '../catalog/usage.ts'
 
 /** How long a server that stepped down, or was asked to, stays out of leader elections. */
 export const STAND_DOWN_MS = 5_000
 /** How long the target server has to acquire leadership. */
-const TAKE_LIMIT_MS = 4_000
-const TAKE_LOOK_MS = 50
+const TRANSFER_TIMEOUT_MS = 4_000
+const TRANSFER_POLL_MS = 50
 const SERF_STATUS = { none: 0, alive: 1, leaving: 2, left: 3, failed: 4 } as const
 
-const requireRead = (rights: Rights) => rights.need(rights.allows.operatorRead(), 'operator:read')
-const requireWrite = (rights: Rights) => rights.need(rights.allows.operatorWrite(), 'operator:write')
+const requireRead = (permissions: AclPermissions) =>
+  permissions.need(permissions.allows.operatorRead(), 'operator:read')
+const requireWrite = (permissions: AclPermissions) =>
+  permissions.need(permissions.allows.operatorWrite(), 'operator:write')
 
 /** @throws NO_CLUSTER_LEADER */
 function serversOf({ ports }: { readonly ports: Pick<Ports, 'servers'> }): ServersPort {
@@ -92,7 +94,7 @@ export const raftGetConfiguration = callOperation({
   args: DCSpecificRequest,
   reply: RaftConfigurationResponse,
   scope: 'datacenter',
-  authorize: (_, rights) => requireRead(rights),
+  authorize: (_, permissions) => requireRead(permissions),
   async run(context) {
     const { servers } = await healthOf(serversOf(context))
     return RaftConfigurationResponse.of({
@@ -132,8 +134,8 @@ export const raftRemovePeerByAddress = writeOperation({
   args: RaftRemovePeerRequest,
   reply: Empty,
   scope: 'datacenter',
-  beyondTables: true,
-  authorize: (_, rights) => requireWrite(rights),
+  hasExternalEffects: true,
+  authorize: (_, permissions) => requireWrite(permissions),
   run: (context, { Address }) => removePeer(context, 'address', Address, (server) => server.address),
 })
 
@@ -142,8 +144,8 @@ export const raftRemovePeerById = writeOperation({
   args: RaftRemovePeerRequest,
   reply: Empty,
   scope: 'datacenter',
-  beyondTables: true,
-  authorize: (_, rights) => requireWrite(rights),
+  hasExternalEffects: true,
+  authorize: (_, permissions) => requireWrite(permissions),
   run: (context, { ID }) => removePeer(context, 'id', ID, (server) => server.id),
 })
 
@@ -153,9 +155,9 @@ export const transferLeader = writeOperation({
   args: LeadershipTransferRequest,
   reply: Empty,
   scope: 'datacenter',
-  beyondTables: true,
+  hasExternalEffects: true,
   onLeader: true,
-  authorize: (_, rights) => requireWrite(rights),
+  authorize: (_, permissions) => requireWrite(permissions),
   async run(context, { ID, Token }) {
     const port = serversOf(context)
     const others = (await port.list()).filter((server) => !server.leader && server.status === 'alive')
@@ -165,12 +167,12 @@ export const transferLeader = writeOperation({
     const holdOff = async (HoldOffMs: number) => {
       const body = encode(StandDownRequest, StandDownRequest.of({ HoldOffMs, Token }))
       // A server that does not respond may acquire leadership, in which case the call fails with LEAD_NOT_TAKEN.
-      const told = rest.map((server) => port.call(server, standDown.name, body).catch(() => undefined))
-      await Promise.all(told)
+      const calls = rest.map((server) => port.call(server, standDown.name, body).catch(() => undefined))
+      await Promise.all(calls)
       await port.standDown(HoldOffMs)
     }
     await holdOff(STAND_DOWN_MS)
-    const taken = await isTaken(context, port, target)
+    const taken = await waitForLeader(context, port, target)
     await holdOff(0)
     if (!taken) {
       throw endpointError('LEAD_NOT_TAKEN', { node: target?.name ?? others.map(({ name }) => name).join(', ') })
@@ -180,11 +182,11 @@ export const transferLeader = writeOperation({
 })
 
 /** Waits until the target server is the leader. */
-async function isTaken({ clock }: CallContext, port: ServersPort, target?: DatacenterServer): Promise<boolean> {
-  for (const deadline = clock.nowMs() + TAKE_LIMIT_MS; clock.nowMs() < deadline; ) {
+async function waitForLeader({ clock }: CallContext, port: ServersPort, target?: DatacenterServer): Promise<boolean> {
+  for (const deadline = clock.nowMs() + TRANSFER_TIMEOUT_MS; clock.nowMs() < deadline; ) {
     const leader = (await port.list()).find((server) => server.leader)
     if (leader && (!target || leader.id === target.id)) return true
-    await sleep(clock, TAKE_LOOK_MS)
+    await sleep(clock, TRANSFER_POLL_MS)
   }
   return false
 }
@@ -196,7 +198,7 @@ export const standDown = writeOperation({
   reply: Empty,
   scope: 'here',
   callers: (_, { datacenter }) => datacenter,
-  authorize: (_, rights) => requireWrite(rights),
+  authorize: (_, permissions) => requireWrite(permissions),
   async run(context, { HoldOffMs }) {
     await serversOf(context).standDown(Math.min(HoldOffMs, STAND_DOWN_MS))
     return Empty.of()
@@ -219,7 +221,7 @@ export const autopilotGetConfiguration = callOperation({
   args: DCSpecificRequest,
   reply: AutopilotConfig,
   scope: 'datacenter',
-  authorize: (_, rights) => requireRead(rights),
+  authorize: (_, permissions) => requireRead(permissions),
   run: async (context) => autopilotConfigOf(context),
 })
 
@@ -229,7 +231,7 @@ export const autopilotSetConfiguration = writeOperation({
   args: AutopilotSetConfigRequest,
   reply: bool,
   scope: 'datacenter',
-  authorize: (_, rights) => requireWrite(rights),
+  authorize: (_, permissions) => requireWrite(permissions),
   async run({ state }, { CAS, Config }) {
     const { value } = await state.write((tx) => {
       if (CAS && (tx.autopilotConfig()?.ModifyIndex ?? 0) !== Config.ModifyIndex) return false
@@ -247,7 +249,7 @@ export const serverHealth = callOperation({
   args: DCSpecificRequest,
   reply: AutopilotHealthReply,
   scope: 'datacenter',
-  authorize: (_, rights) => requireRead(rights),
+  authorize: (_, permissions) => requireRead(permissions),
   async run(context) {
     const { servers, healthy, failureTolerance } = await healthOf(serversOf(context))
     return AutopilotHealthReply.of({
@@ -278,7 +280,7 @@ export const autopilotState = callOperation({
   args: DCSpecificRequest,
   reply: AutopilotState,
   scope: 'datacenter',
-  authorize: (_, rights) => requireRead(rights),
+  authorize: (_, permissions) => requireRead(permissions),
   async run(context) {
     const { servers, healthy, failureTolerance } = await healthOf(serversOf(context))
     const states = servers.map(({ server, ...stats }): [string, AutopilotServerState] => [

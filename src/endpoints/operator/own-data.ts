@@ -15,27 +15,27 @@ export interface OwnData {
   readonly tokens: readonly ACLToken[]
 }
 
-function grantsPart(token: ACLToken): boolean {
+function isNonManagementToken(token: ACLToken): boolean {
   const { Policies, Roles, ServiceIdentities, NodeIdentities, TemplatedPolicies } = token
   if (Policies?.some(({ ID }) => ID === GLOBAL_MANAGEMENT_ID)) return false
   return [Policies, Roles, ServiceIdentities, NodeIdentities, TemplatedPolicies].some((links) => links?.length)
 }
 
 /** Kinds that are local to a datacenter, or that servers derive from other entries. */
-const NOT_OWN: ReadonlySet<string> = new Set(['exported-services', 'bound-api-gateway'])
+const EXCLUDED_KINDS: ReadonlySet<string> = new Set(['exported-services', 'bound-api-gateway'])
 
 /** Reads all objects that are neither built in nor local to this datacenter. */
 export function ownData(tx: ReadTx): OwnData {
   return {
-    entries: tx.configEntries.all().filter(({ Kind }) => !NOT_OWN.has(Kind)),
+    entries: tx.configEntries.all().filter(({ Kind }) => !EXCLUDED_KINDS.has(Kind)),
     policies: tx.aclPolicies.all().filter(({ ID }) => builtinPolicyById(ID) === undefined),
     roles: tx.aclRoles.all(),
-    tokens: tx.aclTokens.all().filter((token) => !token.Local && grantsPart(token)),
+    tokens: tx.aclTokens.all().filter((token) => !token.Local && isNonManagementToken(token)),
   }
 }
 
 /** Summarizes the data, for example "2 services with intentions, 1 policy". Empty if there is none. */
-export function amountOf({ entries, policies, roles, tokens }: OwnData): string {
+export function summarizeOwnData({ entries, policies, roles, tokens }: OwnData): string {
   const intentions = entries.filter(({ Kind }) => Kind === 'service-intentions').length
   const count = (amount: number, one: string, many: string) =>
     amount === 0 ? [] : [`${amount} ${amount === 1 ? one : many}`]

@@ -20,7 +20,7 @@ export const exportedPeeredServices = readOperation({
   args: DCSpecificRequest,
   reply: IndexedExportedServiceList,
   scope: 'datacenter',
-  anyone: NO_PEERS,
+  publicReason: NO_PEERS,
   query: () => IndexedExportedServiceList.of({ Services: {} }),
 })
 
@@ -30,7 +30,7 @@ export const exportedServicesForPeer = readOperation({
   args: ServiceDumpRequest,
   reply: IndexedServiceList,
   scope: 'datacenter',
-  anyone: NO_PEERS,
+  publicReason: NO_PEERS,
   check({ PeerName }) {
     if (PeerName === '') throw endpointError('INVALID_REQUEST', { text: 'must provide PeerName' })
   },
@@ -43,6 +43,6 @@ export const peeredUpstreams = readOperation({
   args: PartitionSpecificRequest,
   reply: IndexedPeeredServiceList,
   scope: 'datacenter',
-  anyone: NO_PEERS,
+  publicReason: NO_PEERS,
   query: () => IndexedPeeredServiceList.of({ Services: [] }),
 })

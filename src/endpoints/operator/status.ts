@@ -9,7 +9,7 @@ export const ping = callOperation({
   args: EmptyReadRequest,
   reply: Empty,
   scope: 'here',
-  anyone: 'reveals only that the server is up',
+  publicReason: 'reveals only that the server is up',
   run: async () => Empty.of(),
 })
 
@@ -19,7 +19,7 @@ export const leader = callOperation({
   args: DCSpecificRequest,
   reply: string,
   scope: 'datacenter',
-  anyone: 'every client needs to know the servers',
+  publicReason: 'every client needs to know the servers',
   run: async ({ ports }) => ports.leaderAddress(),
 })
 
@@ -29,7 +29,7 @@ export const peers = callOperation({
   args: DCSpecificRequest,
   reply: list(string),
   scope: 'datacenter',
-  anyone: 'every client needs to know the servers',
+  publicReason: 'every client needs to know the servers',
   run: async ({ ports }) => [...ports.peers()],
 })
 
@@ -40,7 +40,7 @@ export const raftStats = callOperation({
   reply: RaftStats,
   scope: 'here',
   callers: (_, { datacenter }) => datacenter,
-  anyone: 'every server needs to know the progress of the other servers',
+  publicReason: 'every server needs to know the progress of the other servers',
   run: async ({ ports, state }) =>
     ports.servers?.ownStats() ?? RaftStats.of({ LastContact: '0', LastTerm: 1, LastIndex: state.index }),
 })
@@ -52,6 +52,6 @@ export const dataSet = callOperation({
   reply: DataSet,
   scope: 'here',
   callers: (_, { datacenter }) => datacenter,
-  anyone: 'a random ID, with which the servers of a datacenter detect that they do not share a store',
+  publicReason: 'a random ID, with which the servers of a datacenter detect that they do not share a store',
   run: async ({ state }) => state.read((tx) => tx.dataSet()).value ?? DataSet.of(),
 })

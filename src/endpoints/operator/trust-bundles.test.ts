@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from '#base'
-import { REPEATED_MS, TrustBundles } from './trust-bundles.ts'
+import { REPEAT_DELAY_MS, TrustBundles } from './trust-bundles.ts'
 
 test('TrustBundles answers each question at once, and one that comes again after a time', async () => {
   const clock = new ManualClock()
@@ -14,7 +14,7 @@ test('TrustBundles answers each question at once, and one that comes again after
   const again = ask('mesh-gateway')
   const later = new Promise((resolve) => setImmediate(resolve, 'later'))
   assert.equal(await Promise.race([again, later]), 'later')
-  clock.advance(REPEATED_MS)
+  clock.advance(REPEAT_DELAY_MS)
   assert.equal((await again).done, false)
   const cancelled = ask('web')
   ended.abort()

@@ -10,14 +10,14 @@ import type { GrpcCall } from '#net'
 
 export const TRUST_BUNDLES_PATH = '/hashicorp.consul.internal.peering.PeeringService/TrustBundleListByService'
 /** Delay before responding to a repeated request. */
-export const REPEATED_MS = 15_000
+export const REPEAT_DELAY_MS = 15_000
 /** Requests remembered per connection. At the limit the set is cleared, and requests are served immediately again. */
 const MAX_REMEMBERED = 4096
 
 /** Serves the trust bundle requests of one connection. */
 export class TrustBundles {
   readonly #clock: Clock
-  readonly #answered = new Set<string>()
+  readonly #served = new Set<string>()
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -25,10 +25,10 @@ export class TrustBundles {
 
   /** Responds with an empty list, which encodes as zero bytes. */
   async *serve({ message, signal }: Pick<GrpcCall, 'message' | 'signal'>): AsyncGenerator<Buffer> {
-    const question = message.toString('base64')
-    if (this.#answered.has(question)) await sleep(this.#clock, REPEATED_MS, signal)
-    if (this.#answered.size >= MAX_REMEMBERED) this.#answered.clear()
-    this.#answered.add(question)
+    const request = message.toString('base64')
+    if (this.#served.has(request)) await sleep(this.#clock, REPEAT_DELAY_MS, signal)
+    if (this.#served.size >= MAX_REMEMBERED) this.#served.clear()
+    this.#served.add(request)
     yield Buffer.alloc(0)
   }
 }

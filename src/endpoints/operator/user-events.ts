@@ -21,7 +21,7 @@ export const eventFire = callOperation({
   args: EventFireRequest,
   reply: QueryMeta,
   scope: 'datacenter',
-  beyondTables: true,
+  hasExternalEffects: true,
   authorize({ Name, Payload }, { allows }) {
     const mayFire = [Name, ...namesWithin(Payload)].every((name) => allows.eventWrite(name))
     if (!mayFire) throw aclError('PERMISSION_REFUSED', { reason: '' })

@@ -12,7 +12,7 @@ import { encode, PreparedQuery, PreparedQueryRequest, string } from '#codec'
 import { hasName, type WriteTx } from '#state'
 import { endpointError } from '../errors.ts'
 import { writeOperation } from '../operation.ts'
-import type { Rights } from '../rights.ts'
+import type { AclPermissions } from '../rights.ts'
 import { isQueryId, MAX_QUERY_NAME } from './query-lookup.ts'
 import { checkTemplate } from './query-template.ts'
 
@@ -25,8 +25,8 @@ function invalid(text: string): Error {
   return endpointError('INVALID_REQUEST', { text })
 }
 
-function requireWrite(rights: Rights, query: PreparedQuery): void {
-  if (hasName(query)) rights.need(rights.allows.queryWrite(query.Name), 'query:write', query.Name)
+function requireWrite(permissions: AclPermissions, query: PreparedQuery): void {
+  if (hasName(query)) permissions.need(permissions.allows.queryWrite(query.Name), 'query:write', query.Name)
 }
 
 export const apply = writeOperation({
@@ -34,11 +34,11 @@ export const apply = writeOperation({
   args: PreparedQueryRequest,
   reply: string,
   scope: 'datacenter',
-  authorize({ Op, Query }, rights) {
+  authorize({ Op, Query }, permissions) {
     // The stored query behind an ID is authorized inside the transaction that changes it.
-    if (Op !== 'delete' && Query !== null) requireWrite(rights, Query)
+    if (Op !== 'delete' && Query !== null) requireWrite(permissions, Query)
   },
-  async run({ state, random, rights }, { Op, Query }) {
+  async run({ state, random, permissions }, { Op, Query }) {
     if (Query === null) throw invalid('Must provide a query')
     if (Op !== 'create' && Op !== 'update' && Op !== 'delete') throw invalid(`Invalid prepared query operation "${Op}"`)
     if (Op === 'create' && Query.ID !== '') throw invalid('ID must be empty when creating a new prepared query')
@@ -46,11 +46,11 @@ export const apply = writeOperation({
     if (Op !== 'delete') checkQuery(query)
     await state.write((tx) => {
       const known = Op === 'create' ? undefined : tx.preparedQueries.get(query.ID)
-      if (known !== undefined) requireWrite(rights, known)
+      if (known !== undefined) requireWrite(permissions, known)
       else if (Op !== 'create') throw invalid(`Cannot modify non-existent prepared query: '${query.ID}'`)
       if (Op === 'delete') tx.deletePreparedQuery(query.ID)
       else {
-        if (!hasName(query) && query.Session !== known?.Session) requireSessionWrite(tx, rights, query)
+        if (!hasName(query) && query.Session !== known?.Session) requireSessionWrite(tx, permissions, query)
         tx.putPreparedQuery(query)
       }
     })
@@ -59,9 +59,9 @@ export const apply = writeOperation({
 })
 
 /** An unnamed query needs no `query:write`, so binding it to a session requires write permission on that session. */
-function requireSessionWrite(tx: WriteTx, rights: Rights, { Session }: PreparedQuery): void {
+function requireSessionWrite(tx: WriteTx, permissions: AclPermissions, { Session }: PreparedQuery): void {
   const node = tx.sessions.get(Session)?.Node
-  if (node !== undefined) rights.need(rights.allows.sessionWrite(node), 'session:write', node)
+  if (node !== undefined) permissions.need(permissions.allows.sessionWrite(node), 'session:write', node)
 }
 
 function bad(problem: string): Error {

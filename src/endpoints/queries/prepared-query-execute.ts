@@ -19,9 +19,9 @@ import {
 } from '#codec'
 import type { ReadTx } from '#state'
 import { instancesInMesh } from '../catalog/gateway-links.ts'
-import { catchUp, contactOf, freshEnough, stamped } from '../freshness.ts'
+import { catchUp, freshEnough, leaderContactOf, withLeaderContact } from '../freshness.ts'
 import { type CallContext, callOperation, type ReadArgs, type WireCall } from '../operation.ts'
-import type { Rights } from '../rights.ts'
+import type { AclPermissions } from '../rights.ts'
 import { hasMetadata } from '../selection.ts'
 import { visibleInstances } from '../visible.ts'
 import { findQuery } from './query-lookup.ts'
@@ -40,19 +40,19 @@ export const execute = callOperation({
   args: PreparedQueryExecuteRequest,
   reply: PreparedQueryExecuteResponse,
   scope: 'datacenter',
-  anyone: 'results are filtered by the ACLs of a token',
+  publicReason: 'results are filtered by the ACLs of a token',
   bearer: ({ Token }) => Token,
   async run(context, args) {
-    const own = await rightsWhenFresh(context, args)
+    const own = await permissionsWhenFresh(context, args)
     const { query, near } = context.state.read((tx) => {
       const found = findQuery(tx, args.QueryIDOrName)
       return { query: found, near: nearTo(tx, found.Service.Near, args) }
     }).value
-    const rights = query.Token === '' ? own : await context.rightsOf(query.Token)
-    const asked = { ...args, Query: query }
-    const reply = found(context, asked, rights, near)
+    const permissions = query.Token === '' ? own : await context.permissionsOf(query.Token)
+    const request = { ...args, Query: query }
+    const reply = found(context, request, permissions, near)
     if (reply.Nodes?.length) return reply
-    return elsewhere(context, { ...asked, Token: query.Token || args.Token }, reply)
+    return failOver(context, { ...request, Token: query.Token || args.Token }, reply)
   },
 })
 
@@ -65,20 +65,20 @@ export const executeRemote = callOperation({
   args: PreparedQueryExecuteRemoteRequest,
   reply: PreparedQueryExecuteResponse,
   scope: 'datacenter',
-  anyone: 'results are filtered by the ACLs of a token',
+  publicReason: 'results are filtered by the ACLs of a token',
   bearer: ({ Query, Token }) => Query.Token || Token,
   async run(context, args) {
-    return found(context, args, await rightsWhenFresh(context, args), undefined)
+    return found(context, args, await permissionsWhenFresh(context, args), undefined)
   },
 })
 
 /** Waits until local state satisfies the consistency mode. @returns the token's permissions at that point */
-async function rightsWhenFresh(context: CallContext, args: ReadArgs): Promise<Rights> {
-  const { state, clock, ports, rights } = context
+async function permissionsWhenFresh(context: CallContext, args: ReadArgs): Promise<AclPermissions> {
+  const { state, clock, ports, permissions } = context
   const { freshness } = ports
-  if (freshEnough(freshness, args)) return rights
+  if (freshEnough(freshness, args)) return permissions
   await catchUp({ state, clock, freshness }, args)
-  return context.rightsNow()
+  return context.currentPermissions()
 }
 
 type QueryToRun = Pick<PreparedQueryExecuteRemoteRequest, 'Query' | 'Limit' | 'Connect' | 'Token'>
@@ -87,7 +87,7 @@ type QueryToRun = Pick<PreparedQueryExecuteRemoteRequest, 'Query' | 'Limit' | 'C
 function found(
   context: CallContext,
   { Query, Limit, Connect }: QueryToRun,
-  rights: Rights,
+  permissions: AclPermissions,
   near: QuerySource | undefined,
 ): PreparedQueryExecuteResponse {
   const { Service, DNS } = Query
@@ -96,9 +96,9 @@ function found(
     isConnect ? instancesInMesh(tx, Service.Service) : tx.instances(Service.Service),
   )
   // A sidecar reveals its destination, so the token must be able to read that service.
-  const maySee = !isConnect || rights.allows.serviceRead(Service.Service)
-  const seen = maySee ? visibleInstances({ Nodes: value }, rights) : { reply: { Nodes: [] }, filtered: true }
-  const fits = seen.reply.Nodes?.filter((instance) => isWanted(instance, Service)) ?? []
+  const maySee = !isConnect || permissions.allows.serviceRead(Service.Service)
+  const seen = maySee ? visibleInstances({ Nodes: value }, permissions) : { reply: { Nodes: [] }, filtered: true }
+  const fits = seen.reply.Nodes?.filter((instance) => matchesQuery(instance, Service)) ?? []
   const distanceS = near && context.distancesFrom(near)
   const mixed = shuffled(fits, context.random)
   const sorted = distanceS ? mixed.sort((a, b) => order(distanceS(nodeOf(a)), distanceS(nodeOf(b)))) : mixed
@@ -109,16 +109,16 @@ function found(
     Datacenter: context.datacenter,
     Index: index,
     KnownLeader: true,
-    ResultsFilteredByACLs: seen.filtered && rights.authenticated,
+    ResultsFilteredByACLs: seen.filtered && permissions.authenticated,
   })
-  return stamped(reply, contactOf(context.ports.freshness))
+  return withLeaderContact(reply, leaderContactOf(context.ports.freshness))
 }
 
 const nodeOf = ({ Node }: CheckServiceNode): string => Node?.Node ?? ''
 /** Compares distances, treating two infinite distances as equal. */
 const order = (a: number, b: number): number => (a === b ? 0 : a - b)
 
-function isWanted({ Node, Service, Checks }: CheckServiceNode, query: ServiceQuery): boolean {
+function matchesQuery({ Node, Service, Checks }: CheckServiceNode, query: ServiceQuery): boolean {
   const isHealthy = (Checks ?? []).every(
     ({ CheckID, Status }) =>
       query.IgnoreCheckIDs?.includes(CheckID) || Status === 'passing' || (Status === 'warning' && !query.OnlyPassing),
@@ -160,7 +160,7 @@ function nodeAt(tx: ReadTx, address: string): string {
 }
 
 /** Returns the failover datacenters: the nearest N, then the listed ones, without duplicates or unknown names. */
-function othersOf({ Failover }: ServiceQuery, { router, datacenter }: CallContext): readonly string[] {
+function failoverDatacenters({ Failover }: ServiceQuery, { router, datacenter }: CallContext): readonly string[] {
   const known = router.datacenters().filter((name) => name !== datacenter)
   const named = [...(Failover.Datacenters ?? []), ...(Failover.Targets ?? []).map((target) => target.Datacenter)]
   const wanted = [...known.slice(0, Math.max(0, Failover.NearestN)), ...named.map((name) => name.toLowerCase())]
@@ -168,29 +168,29 @@ function othersOf({ Failover }: ServiceQuery, { router, datacenter }: CallContex
 }
 
 /** Returns the reply of the first failover datacenter that has instances, or else the last empty reply. */
-async function elsewhere(
+async function failOver(
   context: CallContext,
-  asked: QueryToRun & ReadArgs,
+  request: QueryToRun & ReadArgs,
   here: PreparedQueryExecuteResponse,
 ): Promise<PreparedQueryExecuteResponse> {
-  const Query: PreparedQuery = { ...asked.Query, Token: '' }
+  const Query: PreparedQuery = { ...request.Query, Token: '' }
   let Failovers = 0
   let last = here
-  for (const datacenter of othersOf(Query.Service, context)) {
+  for (const datacenter of failoverDatacenters(Query.Service, context)) {
     if (context.signal()?.aborted) break
     Failovers++
     const args = PreparedQueryExecuteRemoteRequest.of({
       Datacenter: datacenter,
       Query,
-      Limit: asked.Limit,
-      Connect: asked.Connect,
-      Token: asked.Token,
-      AllowStale: asked.AllowStale,
-      RequireConsistent: asked.RequireConsistent,
-      MaxStaleDuration: asked.MaxStaleDuration,
+      Limit: request.Limit,
+      Connect: request.Connect,
+      Token: request.Token,
+      AllowStale: request.AllowStale,
+      RequireConsistent: request.RequireConsistent,
+      MaxStaleDuration: request.MaxStaleDuration,
     })
     try {
-      const reply = await context.ask(REMOTE, args, { datacenter, timeoutMs: FAILOVER_TIMEOUT_MS })
+      const reply = await context.callRemote(REMOTE, args, { datacenter, timeoutMs: FAILOVER_TIMEOUT_MS })
       if (reply.Nodes?.length) return { ...reply, Failovers }
       last = reply
     } catch (error) {

@@ -13,11 +13,11 @@ import {
 import { hasName } from '#state'
 import { endpointError } from '../errors.ts'
 import { readOperation } from '../operation.ts'
-import { keep, type Rights, type SharedRights } from '../rights.ts'
+import { type AclPermissions, filterVisible, type SharedPermissions } from '../rights.ts'
 import { HIDDEN_TOKEN } from './prepared-query-apply.ts'
 import { findQuery } from './query-lookup.ts'
 
-function withoutToken(query: PreparedQuery, { allows }: SharedRights): PreparedQuery {
+function withoutToken(query: PreparedQuery, { allows }: SharedPermissions): PreparedQuery {
   return query.Token === '' || allows.aclWrite() ? query : { ...query, Token: HIDDEN_TOKEN }
 }
 
@@ -25,8 +25,8 @@ function withoutToken(query: PreparedQuery, { allows }: SharedRights): PreparedQ
  * Requires `query:read` for a named query. An unnamed query is readable by any client that knows its ID. @throws
  * HanseError PERMISSION_DENIED
  */
-function requireRead(rights: Rights, query: PreparedQuery | undefined): void {
-  if (query && hasName(query)) rights.need(rights.allows.queryRead(query.Name), 'query:read', query.Name)
+function requireRead(permissions: AclPermissions, query: PreparedQuery | undefined): void {
+  if (query && hasName(query)) permissions.need(permissions.allows.queryRead(query.Name), 'query:read', query.Name)
 }
 
 export const get = readOperation({
@@ -34,9 +34,9 @@ export const get = readOperation({
   args: PreparedQuerySpecificRequest,
   reply: IndexedPreparedQueries,
   scope: 'datacenter',
-  authorize: ({ QueryID }, rights, { look }) =>
+  authorize: ({ QueryID }, permissions, { readState: look }) =>
     requireRead(
-      rights,
+      permissions,
       look((tx) => tx.preparedQueries.get(QueryID)),
     ),
   query(tx, { QueryID }) {
@@ -44,8 +44,8 @@ export const get = readOperation({
     if (query === undefined) throw endpointError('QUERY_NOT_FOUND', {})
     return IndexedPreparedQueries.of({ Queries: [query] })
   },
-  filter: (reply, rights) => ({
-    reply: { ...reply, Queries: reply.Queries?.map((query) => withoutToken(query, rights)) ?? null },
+  filter: (reply, permissions) => ({
+    reply: { ...reply, Queries: reply.Queries?.map((query) => withoutToken(query, permissions)) ?? null },
     filtered: false,
   }),
 })
@@ -56,10 +56,12 @@ export const list = readOperation({
   reply: IndexedPreparedQueries,
   scope: 'datacenter',
   query: (tx) => IndexedPreparedQueries.of({ Queries: tx.preparedQueries.all() }),
-  filter(reply, rights) {
-    const { allows } = rights
-    const seen = keep(reply.Queries, (query) => (hasName(query) ? allows.queryRead(query.Name) : allows.aclWrite()))
-    const Queries = seen.items?.map((query) => withoutToken(query, rights)) ?? null
+  filter(reply, permissions) {
+    const { allows } = permissions
+    const seen = filterVisible(reply.Queries, (query) =>
+      hasName(query) ? allows.queryRead(query.Name) : allows.aclWrite(),
+    )
+    const Queries = seen.items?.map((query) => withoutToken(query, permissions)) ?? null
     return { reply: { ...reply, Queries }, filtered: seen.filtered }
   },
 })
@@ -70,11 +72,14 @@ export const explain = readOperation({
   args: PreparedQueryExecuteRequest,
   reply: PreparedQueryExplainResponse,
   scope: 'datacenter',
-  authorize: ({ QueryIDOrName }, rights, { look }) =>
+  authorize: ({ QueryIDOrName }, permissions, { readState: look }) =>
     requireRead(
-      rights,
+      permissions,
       look((tx) => findQuery(tx, QueryIDOrName)),
     ),
   query: (tx, { QueryIDOrName }) => PreparedQueryExplainResponse.of({ Query: findQuery(tx, QueryIDOrName) }),
-  filter: (reply, rights) => ({ reply: { ...reply, Query: withoutToken(reply.Query, rights) }, filtered: false }),
+  filter: (reply, permissions) => ({
+    reply: { ...reply, Query: withoutToken(reply.Query, permissions) },
+    filtered: false,
+  }),
 })

@@ -120,7 +120,7 @@ test('a query without a name is made by who may write its session, changed by wh
   const query = await apply('create', { Session: ID }, SESSIONS)
   await apply('update', { ID: query, Session: ID, Service: { Service: 'web', OnlyPassing: true } }, '')
   assert.deepEqual(idsOf(await execute(query)), ['web1'])
-  await state.write((tx) => tx.endSession(ID))
+  await state.write((tx) => tx.invalidateSession(ID))
   await assert.rejects(execute(query), { code: 'QUERY_NOT_FOUND', status: 404, message: 'Query not found' })
 })
 

@@ -4,7 +4,7 @@
  *
  * Source: the public reference of /v1/query, "Prepared Query Templates".
  */
-import { compileGroups, type Json, type PreparedQuery, RegexProblem, ServiceQuery } from '#codec'
+import { compileGroups, type Json, type PreparedQuery, RegexCompileError, ServiceQuery } from '#codec'
 import { endpointError } from '../errors.ts'
 
 export const TEMPLATE_TYPE = 'name_prefix_match'
@@ -35,9 +35,9 @@ export function checkTemplate({ Name, Template, Service }: PreparedQuery): void 
   if (Template.Type !== TEMPLATE_TYPE) throw bad(`unknown Template.Type "${Template.Type}"`)
   groupsOf(Template.Regexp)
   let expressions = 0
-  filledIn(Service, (expression) => {
+  interpolate(Service, (expression) => {
     if (++expressions > MAX_EXPRESSIONS) throw bad(`it has more than ${MAX_EXPRESSIONS} expressions`)
-    return meaningOf(expression, { full: Name, prefix: Name, groups: [] })
+    return evaluate(expression, { full: Name, prefix: Name, groups: [] })
   })
 }
 
@@ -50,7 +50,7 @@ export function renderTemplate(query: PreparedQuery, name: string): PreparedQuer
   const { Regexp, RemoveEmptyTags } = query.Template
   const groups = Regexp === '' ? [] : (groupsOf(Regexp)(name) ?? [])
   const found = { full: name, prefix: name.slice(0, query.Name.length), groups }
-  const service = filledIn(query.Service, (expression) => meaningOf(expression, found))
+  const service = interpolate(query.Service, (expression) => evaluate(expression, found))
   const Tags = RemoveEmptyTags ? (service.Tags?.filter((tag) => tag !== '') ?? null) : service.Tags
   return { ...query, Service: { ...service, Tags } }
 }
@@ -70,13 +70,13 @@ function groupsOf(pattern: string): ReturnType<typeof compileGroups> {
     compiled.set(pattern, made)
     return made
   } catch (error) {
-    if (error instanceof RegexProblem) throw bad(`Regexp: ${error.message}`)
+    if (error instanceof RegexCompileError) throw bad(`Regexp: ${error.message}`)
     throw error
   }
 }
 
 /** @throws HanseError INVALID_REQUEST */
-function meaningOf(expression: string, { full, prefix, groups }: TemplateMatch): string {
+function evaluate(expression: string, { full, prefix, groups }: TemplateMatch): string {
   switch (expression.trim()) {
     case 'name.full':
       return full
@@ -97,7 +97,7 @@ function meaningOf(expression: string, { full, prefix, groups }: TemplateMatch):
 }
 
 /** Interpolates the expressions in all strings of the `Service` block. */
-function filledIn(service: ServiceQuery, value: (expression: string) => string): ServiceQuery {
+function interpolate(service: ServiceQuery, value: (expression: string) => string): ServiceQuery {
   const fill = (json: Json): Json => {
     if (typeof json === 'string') {
       return json.replace(EXPRESSION, (text, expression?: string) => {

@@ -18,7 +18,7 @@ export interface SavedSnapshot {
 }
 
 /** Matches ACL errors from other datacenters. */
-const REFUSED = /^Permission denied|ACL not found/
+const ACL_ERROR_PATTERN = /^Permission denied|ACL not found/
 
 /**
  * Requests a snapshot from another datacenter, or restores `archive` there, in which case the returned archive is
@@ -26,7 +26,7 @@ const REFUSED = /^Permission denied|ACL not found/
  *
  * @throws REMOTE_ERROR, REMOTE_REFUSED with that datacenter's text; errors from Router.open()
  */
-export async function askSnapshot(
+export async function requestRemoteSnapshot(
   router: Pick<Router, 'open'>,
   request: SnapshotRequest,
   signal: AbortSignal | undefined,
@@ -38,14 +38,15 @@ export async function askSnapshot(
   signal?.addEventListener('abort', abort, { once: true })
   if (signal?.aborted) abort()
   // A failure while sending the archive shows up in the reply, or as a missing reply.
-  const asked = encode(SnapshotRequest, request)
+  const encoded = encode(SnapshotRequest, request)
   // Consul servers treat a half-close after a request without an archive as a disconnect, and truncate some responses.
-  const written = archive === undefined ? writeHeader(stream, asked) : writeWithHeader(stream, asked, archive)
+  const written = archive === undefined ? writeHeader(stream, encoded) : writeWithHeader(stream, encoded, archive)
   const writing = written.catch((error: unknown) => error)
   try {
     const { header, rest } = await readHeader(stream)
     const { Error: error, Index } = decode(SnapshotResponse, header)
-    if (error !== '') throw endpointError(REFUSED.test(error) ? 'REMOTE_REFUSED' : 'REMOTE_ERROR', { text: error })
+    if (error !== '')
+      throw endpointError(ACL_ERROR_PATTERN.test(error) ? 'REMOTE_REFUSED' : 'REMOTE_ERROR', { text: error })
     const saved = Readable.from(rest, { objectMode: false })
     saved.once('close', () => {
       signal?.removeEventListener('abort', abort)
@@ -57,11 +58,11 @@ export async function askSnapshot(
     stream.destroy()
     signal?.removeEventListener('abort', abort)
     const failure = await writing
-    throw failure instanceof Error && isSilence(error) ? failure : error
+    throw failure instanceof Error && isMissingReply(error) ? failure : error
   }
 }
 
 /** Returns whether the reply never arrived, in which case the write error is more informative. */
-function isSilence(error: unknown): boolean {
+function isMissingReply(error: unknown): boolean {
   return /stream ended in its first value|premature close|aborted/i.test(messageOf(error))
 }

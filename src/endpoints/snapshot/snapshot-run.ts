@@ -5,10 +5,10 @@ import type { Clock } from '#base'
 import type { Spool } from '#snapshot'
 
 /** A transfer is aborted after this long without progress. */
-export const IDLE_MS = 60_000
+export const SNAPSHOT_IDLE_TIMEOUT_MS = 60_000
 
 /** A snapshot that is being saved or restored. `end()` must always be called. */
-export class Run {
+export class SnapshotRun {
   readonly spool: Spool
   readonly #onEnd: () => void
   #ended = false
@@ -29,12 +29,16 @@ export class Run {
 }
 
 /** Passes chunks through, and calls `onIdle` if the producer or the consumer stalls. */
-export async function* watched<T>(clock: Clock, chunks: AsyncIterable<T>, onIdle: () => void): AsyncGenerator<T> {
-  let timer = clock.after(IDLE_MS, onIdle)
+export async function* withIdleTimeout<T>(
+  clock: Clock,
+  chunks: AsyncIterable<T>,
+  onIdle: () => void,
+): AsyncGenerator<T> {
+  let timer = clock.after(SNAPSHOT_IDLE_TIMEOUT_MS, onIdle)
   try {
     for await (const chunk of chunks) {
       timer.cancel()
-      timer = clock.after(IDLE_MS, onIdle)
+      timer = clock.after(SNAPSHOT_IDLE_TIMEOUT_MS, onIdle)
       yield chunk
     }
   } finally {

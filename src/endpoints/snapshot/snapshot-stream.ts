@@ -18,14 +18,14 @@ export async function serveSnapshot(snapshots: Snapshots, stream: Duplex, log: L
   stream.once('close', () => gone.abort(new Error('the client disconnected')))
   try {
     const { header, rest } = await readHeader(stream)
-    await answer(snapshots, stream, decode(SnapshotRequest, header), rest, gone.signal)
+    await respond(snapshots, stream, decode(SnapshotRequest, header), rest, gone.signal)
   } catch (error) {
     log.debug('snapshot call failed', { error: messageOf(error) })
     stream.destroy()
   }
 }
 
-async function answer(
+async function respond(
   snapshots: Snapshots,
   stream: Duplex,
   { Op, Datacenter, Token }: SnapshotRequest,

@@ -13,10 +13,10 @@ import { encodeRecords, metaOf, readArchive, type SnapshotMeta, type SnapshotRec
 import { eventually } from '../../../test/support/eventually.ts'
 import { seedAcls } from '../acl/bootstrap.ts'
 import { type Federation, federation } from '../fixture.ts'
-import { askSnapshot } from './snapshot-call.ts'
-import { IDLE_MS } from './snapshot-run.ts'
+import { requestRemoteSnapshot } from './snapshot-call.ts'
+import { SNAPSHOT_IDLE_TIMEOUT_MS } from './snapshot-run.ts'
 import { serveSnapshot } from './snapshot-stream.ts'
-import { MAX_SNAPSHOTS } from './snapshots.ts'
+import { MAX_CONCURRENT_SNAPSHOTS } from './snapshots.ts'
 
 const RIGHT = 'aaaaaaaa-0000-4000-8000-00000000000a'
 const NARROW = 'bbbbbbbb-0000-4000-8000-00000000000b'
@@ -82,9 +82,9 @@ test('a snapshot holds tokens with their secrets, and a restore makes those good
   await state.write((tx) => tx.putAclToken(ACLToken.of({ AccessorID: gone, SecretID: gone })))
   const { bytes } = await saved('dc1')
   await state.write((tx) => tx.deleteAclToken(gone))
-  await assert.rejects(async () => endpoints.rightsOf(gone), { code: 'ACL_NOT_FOUND' })
+  await assert.rejects(async () => endpoints.permissionsOf(gone), { code: 'ACL_NOT_FOUND' })
   await endpoints.snapshots.restore(options(), Readable.from([bytes]))
-  assert.equal((await endpoints.rightsOf(gone)).accessor, gone)
+  assert.equal((await endpoints.permissionsOf(gone)).accessor, gone)
 })
 
 test('who may not manage ACLs may neither save nor restore', async () => {
@@ -154,7 +154,11 @@ test('who asks for a snapshot keeps its half of the stream open until the answer
     ended = true
   })
   const router = { open: async () => ours }
-  const asked = askSnapshot(router, SnapshotRequest.of({ Datacenter: 'dc1', Op: SNAPSHOT_OP.save }), undefined)
+  const asked = requestRemoteSnapshot(
+    router,
+    SnapshotRequest.of({ Datacenter: 'dc1', Op: SNAPSHOT_OP.save }),
+    undefined,
+  )
   const { header } = await readHeader(theirs)
   assert.equal(decode(SnapshotRequest, header).Op, SNAPSHOT_OP.save)
   dropRest(theirs)
@@ -166,16 +170,16 @@ test('who asks for a snapshot keeps its half of the stream open until the answer
   await answering
 })
 
-test('no more snapshots than MAX_SNAPSHOTS are at work, and each that ends makes room', async () => {
+test('no more snapshots than MAX_CONCURRENT_SNAPSHOTS are at work, and each that ends makes room', async () => {
   const { snapshots } = world.of('dc1').endpoints
-  const stuck = Array.from({ length: MAX_SNAPSHOTS }, () => new Readable({ read() {} }))
+  const stuck = Array.from({ length: MAX_CONCURRENT_SNAPSHOTS }, () => new Readable({ read() {} }))
   for (const source of stuck) source.on('error', () => {})
   const running = stuck.map((source) => snapshots.restore(options(), source))
   await new Promise((resolve) => setImmediate(resolve))
   await assert.rejects(snapshots.save(options()), { code: 'SNAPSHOT_BUSY', status: 429 })
   for (const source of stuck) source.destroy(new Error('the sender has gone'))
   for (const each of await Promise.allSettled(running)) assert.equal(each.status, 'rejected')
-  for (let round = 0; round < MAX_SNAPSHOTS + 2; round++) {
+  for (let round = 0; round < MAX_CONCURRENT_SNAPSHOTS + 2; round++) {
     const { archive } = await snapshots.save(options())
     archive.destroy()
     await new Promise((resolve) => setTimeout(resolve, 5))
@@ -193,7 +197,7 @@ test('a sender that stands still is given up', async () => {
   })
   // The file on disk is opened first.
   await eventually('it is given up', () => {
-    clock.advance(IDLE_MS)
+    clock.advance(SNAPSHOT_IDLE_TIMEOUT_MS)
     return over
   })
   await refused

@@ -22,12 +22,12 @@ import {
 } from '#snapshot'
 import { RecordCheck, SCHEMA, type State } from '#state'
 import type { Router } from '../ports.ts'
-import type { Rights } from '../rights.ts'
-import { askSnapshot, type SavedSnapshot } from './snapshot-call.ts'
-import { Run, watched } from './snapshot-run.ts'
+import type { AclPermissions } from '../rights.ts'
+import { requestRemoteSnapshot, type SavedSnapshot } from './snapshot-call.ts'
+import { SnapshotRun, withIdleTimeout } from './snapshot-run.ts'
 
 /** Maximum concurrent saves and restores. */
-export const MAX_SNAPSHOTS = 2
+export const MAX_CONCURRENT_SNAPSHOTS = 2
 
 export interface SnapshotsDependencies {
   readonly datacenter: string
@@ -39,7 +39,7 @@ export interface SnapshotsDependencies {
   /** Directory for the spool files. */
   readonly directory: string | undefined
   /** Resolves a token's permissions after catching up with the store. @throws HanseError ACL_NOT_FOUND */
-  readonly rightsOf: (token: string) => Promise<Rights>
+  readonly permissionsOf: (token: string) => Promise<AclPermissions>
   /** Returns the token to forward to another datacenter. */
   readonly forwarded: (token: string) => string
 }
@@ -67,8 +67,8 @@ export class Snapshots {
    *   REMOTE_ERROR, NO_PATH_TO_DATACENTER and others
    */
   async save(options: SnapshotOptions): Promise<SavedSnapshot> {
-    const elsewhere = this.#elsewhere(options, SNAPSHOT_OP.save)
-    if (elsewhere !== undefined) return askSnapshot(this.#dependencies.router, elsewhere, options.signal)
+    const remote = this.#remoteRequest(options, SNAPSHOT_OP.save)
+    if (remote !== undefined) return requestRemoteSnapshot(this.#dependencies.router, remote, options.signal)
     await this.#authorize(options)
     const run = await this.#begin()
     try {
@@ -80,12 +80,12 @@ export class Snapshots {
         const bytes = encodeRecords(records)
         if (spool.bytes + bytes.length > MAX_STATE_BYTES) throw tooLarge()
         sum.update(bytes)
-        spool.writeNow(bytes)
+        spool.appendSync(bytes)
         Records += records.length
       })
       const facts = { Index: index, Size: spool.bytes, Schema: schema, Datacenter: datacenter, Records }
       const wallMs = clock.wallMs()
-      const chunks = () => watched(clock, spool.read(), () => archive.destroy(idle('reader')))
+      const chunks = () => withIdleTimeout(clock, spool.read(), () => archive.destroy(idle('reader')))
       const archive = writeArchive(metaOf(facts, wallMs), { chunks, sum: sum.digest('hex') }, wallMs, run.end)
       log.info('snapshot saved', { index, records: Records, bytes: spool.bytes })
       return { index, archive }
@@ -102,16 +102,16 @@ export class Snapshots {
    *   where the outcome is unknown
    */
   async restore(options: SnapshotOptions, archive: AsyncIterable<Uint8Array>): Promise<void> {
-    const elsewhere = this.#elsewhere(options, SNAPSHOT_OP.restore)
-    if (elsewhere !== undefined) {
-      await askSnapshot(this.#dependencies.router, elsewhere, options.signal, archive)
+    const remote = this.#remoteRequest(options, SNAPSHOT_OP.restore)
+    if (remote !== undefined) {
+      await requestRemoteSnapshot(this.#dependencies.router, remote, options.signal, archive)
       return
     }
     await this.#authorize(options)
     const run = await this.#begin()
     try {
       const { state, log, metrics } = this.#dependencies
-      const meta = await this.#gather(run, archive)
+      const meta = await this.#spoolAndVerify(run, archive)
       // The token may have lost its permission during the upload.
       await this.#authorize(options)
       await state.restore(recordsOf(run.spool), meta.Index)
@@ -122,12 +122,12 @@ export class Snapshots {
     }
   }
 
-  async #gather({ spool }: Run, archive: AsyncIterable<Uint8Array>): Promise<SnapshotMeta> {
+  async #spoolAndVerify({ spool }: SnapshotRun, archive: AsyncIterable<Uint8Array>): Promise<SnapshotMeta> {
     const { datacenter, clock } = this.#dependencies
     const check = new RecordCheck()
     const gaveUp = Promise.withResolvers<never>()
     const reading = readArchive(
-      watched(clock, archive, () => gaveUp.reject(idle('sender'))),
+      withIdleTimeout(clock, archive, () => gaveUp.reject(idle('sender'))),
       {
         onMeta: ({ Datacenter, Schema }) => {
           if (Schema > SCHEMA) throw snapshotError('SNAPSHOT_NEWER', { what: 'schema', found: Schema, known: SCHEMA })
@@ -146,23 +146,24 @@ export class Snapshots {
   }
 
   /** Returns the request to forward, or undefined if the target is this datacenter. */
-  #elsewhere({ datacenter, token }: SnapshotOptions, Op: number): SnapshotRequest | undefined {
+  #remoteRequest({ datacenter, token }: SnapshotOptions, Op: number): SnapshotRequest | undefined {
     if (datacenter === '' || datacenter === this.#dependencies.datacenter) return undefined
     return SnapshotRequest.of({ Datacenter: datacenter, Op, Token: this.#dependencies.forwarded(token) })
   }
 
   async #authorize({ token }: SnapshotOptions): Promise<void> {
-    const rights = await this.#dependencies.rightsOf(token)
-    rights.need(rights.allows.snapshot(), 'acl:write')
+    const permissions = await this.#dependencies.permissionsOf(token)
+    permissions.need(permissions.allows.snapshot(), 'acl:write')
   }
 
   /** @throws SNAPSHOT_BUSY, SNAPSHOT_NO_SPACE */
-  async #begin(): Promise<Run> {
-    if (this.#running >= MAX_SNAPSHOTS) throw snapshotError('SNAPSHOT_BUSY', { limit: MAX_SNAPSHOTS })
+  async #begin(): Promise<SnapshotRun> {
+    if (this.#running >= MAX_CONCURRENT_SNAPSHOTS)
+      throw snapshotError('SNAPSHOT_BUSY', { limit: MAX_CONCURRENT_SNAPSHOTS })
     this.#running++
     try {
       const spool = await Spool.open(this.#dependencies.directory ?? tmpdir())
-      return new Run(spool, () => {
+      return new SnapshotRun(spool, () => {
         this.#running--
       })
     } catch (error) {

@@ -8,9 +8,9 @@
  */
 import type { Duplex } from 'node:stream'
 import { formatHostPort, type Random } from '#base'
-import { dialTls, isOwnLimit, netError, type TlsIdentity } from '#net'
+import { dialTls, isLocalLimitError, netError, type TlsIdentity } from '#net'
 import type { GatewayLocator } from './gateway-locator.ts'
-import { isSilent, type Reachability } from './reachability.ts'
+import { isConnectFailure, type Reachability } from './reachability.ts'
 
 /** Maximum number of gateways that one dial tries. */
 export const MAX_GATEWAYS_TRIED = 4
@@ -41,7 +41,7 @@ interface ConnectOptions {
 }
 
 /** The router's view of other datacenters. */
-export interface Elsewhere {
+export interface RemoteDatacenterView {
   /** Whether this is the only live server in its datacenter, so that its failure is the datacenter's failure. */
   isOnly(server: RemoteServer): boolean
   /**
@@ -54,7 +54,7 @@ export interface Elsewhere {
 export class RemoteDialer {
   readonly #options: { readonly domain: string; readonly primaryDatacenter: string }
   readonly #dependencies: DialerDependencies
-  #elsewhere: Elsewhere = { isOnly: () => true, isConnected: () => false }
+  #remote: RemoteDatacenterView = { isOnly: () => true, isConnected: () => false }
 
   constructor(options: { domain: string; primaryDatacenter: string }, dependencies: DialerDependencies) {
     this.#options = options
@@ -62,8 +62,8 @@ export class RemoteDialer {
   }
 
   /** Called once the router exists; gossip dials before that. */
-  connect(elsewhere: Elsewhere): void {
-    this.#elsewhere = elsewhere
+  connect(remote: RemoteDatacenterView): void {
+    this.#remote = remote
   }
 
   serverName({ datacenter, node }: RemoteServer): string {
@@ -89,19 +89,19 @@ export class RemoteDialer {
       tried.push(address)
       try {
         const stream = await this.#connect(server, { host, port }, { alpn, identity: own, halfOpen, signal })
-        reachability.gatewayAnswered(server.datacenter, address)
+        reachability.gatewaySucceeded(server.datacenter, address)
         return stream
       } catch (error) {
         // An abort or a local limit is not a failure of the gateway or the datacenter.
-        if (signal?.aborted || isOwnLimit(error)) throw error
+        if (signal?.aborted || isLocalLimitError(error)) throw error
         // If only one of several servers is down, the gateway itself may be healthy.
-        if (isSilent(error) || this.#elsewhere.isOnly(server))
-          reachability.gatewayRefused(server.datacenter, address, error)
+        if (isConnectFailure(error) || this.#remote.isOnly(server))
+          reachability.gatewayFailed(server.datacenter, address, error)
         last = error
       }
     }
     const failure = this.unreachable(server.datacenter, tried, last instanceof Error ? last.message : '', last)
-    if (this.#elsewhere.isOnly(server) && !this.#elsewhere.isConnected(server.datacenter)) {
+    if (this.#remote.isOnly(server) && !this.#remote.isConnected(server.datacenter)) {
       reachability.failed(server.datacenter, last ?? failure)
     }
     throw failure
@@ -123,9 +123,9 @@ export class RemoteDialer {
         const server = { datacenter, node: '*' }
         const stream = await this.#connect(server, { host, port }, { alpn: PING_ALPN, identity: own, signal })
         stream.destroy()
-        reachability.gatewayAnswered(datacenter, address)
+        reachability.gatewaySucceeded(datacenter, address)
       } catch (error) {
-        if (!signal.aborted && !isOwnLimit(error)) reachability.gatewayRefused(datacenter, address, error)
+        if (!signal.aborted && !isLocalLimitError(error)) reachability.gatewayFailed(datacenter, address, error)
       }
     }
   }

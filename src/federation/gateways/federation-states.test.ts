@@ -7,7 +7,7 @@ import { ManualClock, Metrics, silentLogger, systemRandom } from '#base'
 import { FederationState, Node, NodeService, ServiceConnect } from '#codec'
 import { State } from '#state'
 import { openMemory } from '#store'
-import { compareFederationStates, FederationStateAntiEntropy, TELL_AGAIN_MS } from './federation-states.ts'
+import { compareFederationStates, FederationStateAntiEntropy, REPUBLISH_INTERVAL_MS } from './federation-states.ts'
 
 const remote = (datacenter: string, index: number) => FederationState.of({ Datacenter: datacenter, ModifyIndex: index })
 const copy = (datacenter: string, primaryIndex: number) =>
@@ -50,7 +50,7 @@ test('a primary is told again when no copy follows of what it was told, and no m
   const minutesPass = async (minutes: number) => {
     for (let step = 0; step < 10 * minutes; step++) {
       await new Promise(setImmediate)
-      dependencies.clock.advance(TELL_AGAIN_MS / 10)
+      dependencies.clock.advance(REPUBLISH_INTERVAL_MS / 10)
     }
     await new Promise(setImmediate)
   }

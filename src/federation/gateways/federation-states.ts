@@ -18,22 +18,22 @@ import {
   sleep,
   untilAborted,
 } from '#base'
-import { CheckServiceNode, FederationState, type FederationStateRequest, type SpeakingServer } from '#codec'
+import { CheckServiceNode, FederationState, type FederationStateRequest, type ReportingServer } from '#codec'
 import { servicesInMesh } from '#endpoints'
 import type { ReadTx, State, Watch, WriteTx } from '#state'
 import { LastingFailure } from '../replication/lasting-failure.ts'
-import { changes, writeCopies } from '../replication/replicated-writes.ts'
-import { type Difference, type ReplicatedType, textIn } from '../replication/replication.ts'
+import { changes, writeReplicas } from '../replication/replicated-writes.ts'
+import { type ReplicatedType, type ReplicationDiff, stringField } from '../replication/replication.ts'
 
 /** Short, because other datacenters need this state to reach us: a recovered primary is updated within seconds. */
 const RETRY: BackoffLimits = { minMs: 250, maxMs: 5_000 }
 /** Debounce: a burst of changes, such as a gateway and its check registering, is published once. */
-const SETTLE_MS = 25
+const DEBOUNCE_MS = 25
 /**
  * Republish after this long if the write has not been replicated back: the primary may have lost it, for example in a
  * restore.
  */
-export const TELL_AGAIN_MS = 60_000
+export const REPUBLISH_INTERVAL_MS = 60_000
 /** Federation states written per transaction. */
 const STATES_PER_COMMIT = 64
 
@@ -58,7 +58,7 @@ function catalogServices(tx: ReadTx): readonly string[] {
 }
 
 /** Returns the part of a state that is compared: nodes, services and checks, without indexes. */
-function essence(gateways: readonly CheckServiceNode[] | null): string {
+function comparableForm(gateways: readonly CheckServiceNode[] | null): string {
   return JSON.stringify((gateways ?? []).map(CheckServiceNode.toJson), (key, value: unknown) =>
     key === 'CreateIndex' || key === 'ModifyIndex' ? undefined : value,
   )
@@ -67,7 +67,7 @@ function essence(gateways: readonly CheckServiceNode[] | null): string {
 export interface AntiEntropyDependencies {
   readonly state: State
   /** The live servers of this datacenter. */
-  readonly servers: () => readonly SpeakingServer[]
+  readonly servers: () => readonly ReportingServer[]
   /** Writes the state to the primary. */
   readonly apply: (request: Pick<FederationStateRequest, 'Op' | 'State'>) => Promise<void>
   readonly clock: Clock
@@ -85,7 +85,7 @@ export class FederationStateAntiEntropy {
    * The services last published, since a Consul primary does not store them, and the index of the local replica before
    * that write.
    */
-  #told: { readonly services: string; readonly before: number | undefined } | undefined
+  #published: { readonly services: string; readonly before: number | undefined } | undefined
 
   constructor(datacenter: string, dependencies: AntiEntropyDependencies) {
     this.#datacenter = datacenter
@@ -119,16 +119,16 @@ export class FederationStateAntiEntropy {
       }))
       const services = value.services.join()
       const copied = value.stored?.ModifyIndex
-      const arrived = this.#told?.before === copied ? undefined : this.#told?.services
+      const arrived = this.#published?.before === copied ? undefined : this.#published?.services
       const knownServices = value.stored?.Services?.join() ?? arrived ?? ''
       const same =
         value.stored !== undefined &&
-        essence(value.stored.MeshGateways) === essence(value.ours) &&
+        comparableForm(value.stored.MeshGateways) === comparableForm(value.ours) &&
         knownServices === services
       try {
         if (same) {
           await this.#untilFired(watch, signal)
-          await sleep(clock, SETTLE_MS, signal)
+          await sleep(clock, DEBOUNCE_MS, signal)
           continue
         }
         await apply({
@@ -141,13 +141,13 @@ export class FederationStateAntiEntropy {
             UpdatedAt: new Date(clock.wallMs()).toISOString(),
           }),
         })
-        this.#told = { services, before: copied }
+        this.#published = { services, before: copied }
         backoff.reset()
         failure.succeeded()
         log.debug('published the mesh gateways to the primary', { gateways: value.ours.length })
         // Nothing to publish until the write is replicated back or the catalog changes again.
-        await this.#untilFired(watch, signal, TELL_AGAIN_MS)
-        await sleep(clock, SETTLE_MS, signal)
+        await this.#untilFired(watch, signal, REPUBLISH_INTERVAL_MS)
+        await sleep(clock, DEBOUNCE_MS, signal)
       } catch (error) {
         if (signal.aborted) return
         log[failure.failed()]('failed to publish the mesh gateways to the primary', { error: messageOf(error) })
@@ -157,10 +157,10 @@ export class FederationStateAntiEntropy {
   }
 
   /** @throws the signal's reason */
-  async #untilFired(watch: Watch, signal: AbortSignal, atMostMs?: number): Promise<void> {
+  async #untilFired(watch: Watch, signal: AbortSignal, timeoutMs?: number): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>()
     const cancel = watch.onFire(resolve)
-    const timer = atMostMs === undefined ? undefined : this.#dependencies.clock.after(atMostMs, resolve)
+    const timer = timeoutMs === undefined ? undefined : this.#dependencies.clock.after(timeoutMs, resolve)
     try {
       await untilAborted(promise, signal)
     } finally {
@@ -174,7 +174,7 @@ export class FederationStateAntiEntropy {
 export function compareFederationStates(
   local: readonly FederationState[],
   remote: readonly FederationState[],
-): Difference<FederationState> {
+): ReplicationDiff<FederationState> {
   const theirs = new Set(remote.map((state) => state.Datacenter))
   const copied = new Map(local.map((state) => [state.Datacenter, state.PrimaryModifyIndex]))
   return {
@@ -192,14 +192,14 @@ export function replicatedFederationStates(
     name: 'federation-state',
     list,
     local: () => state.read((tx) => tx.federationStates.all()).value,
-    keyOf: (record) => textIn(record, 'Datacenter'),
+    keyOf: (record) => stringField(record, 'Datacenter'),
     compare: compareFederationStates,
     apply: async ({ deletions, upserts }, round) => {
       const remove = (tx: WriteTx, { Datacenter }: FederationState) => tx.deleteFederationState(Datacenter)
       const put = (tx: WriteTx, entry: FederationState) =>
         tx.putFederationState({ ...entry, PrimaryModifyIndex: entry.ModifyIndex, CreateIndex: 0, ModifyIndex: 0 })
-      await writeCopies(state, changes(deletions, remove), STATES_PER_COMMIT, round)
-      await writeCopies(state, changes(upserts, put), STATES_PER_COMMIT, round)
+      await writeReplicas(state, changes(deletions, remove), STATES_PER_COMMIT, round)
+      await writeReplicas(state, changes(upserts, put), STATES_PER_COMMIT, round)
     },
   }
 }

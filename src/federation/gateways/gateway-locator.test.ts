@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, seededRandom } from '#base'
 import { CheckServiceNode, FederationState, HealthCheck, Node, NodeService } from '#codec'
-import { type Gateway, GatewayLocator, MAX_PUSHED } from './gateway-locator.ts'
+import { type Gateway, GatewayLocator, MAX_PUSHED_GATEWAYS } from './gateway-locator.ts'
 import { Reachability } from './reachability.ts'
 
 interface GatewayFacts {
@@ -125,17 +125,17 @@ test('false addresses, however many are pushed, never displace a way that works,
     gateway({ wan: `10.${i >> 16}.${(i >> 8) & 255}.${i & 255}:1` }),
   )
   secondary.setPushed(told)
-  assert.equal(secondary.of('dc1').length, MAX_PUSHED + 1)
+  assert.equal(secondary.of('dc1').length, MAX_PUSHED_GATEWAYS + 1)
   const reachability = new Reachability(new ManualClock())
   const first = (count: number) =>
     show(secondary.candidates('dc1', random(), (at) => reachability.route('dc1', at))).slice(0, count)
   assert.ok(first(2).includes('configured 198.51.100.9:443'))
-  reachability.gatewayAnswered('dc1', '198.51.100.9:443')
+  reachability.gatewaySucceeded('dc1', '198.51.100.9:443')
   assert.deepEqual(first(1), ['configured 198.51.100.9:443'])
   secondary.setPushed(told.slice(100))
   assert.deepEqual(first(1), ['configured 198.51.100.9:443'])
   const refused = new Error('closed during the TLS handshake')
-  reachability.gatewayRefused('dc1', '198.51.100.9:443', refused)
+  reachability.gatewayFailed('dc1', '198.51.100.9:443', refused)
   assert.match(first(1)[0] ?? '', /^pushed /)
 })
 

@@ -10,7 +10,7 @@
  */
 import { formatHostPort, type Random, shuffled } from '#base'
 import type { CheckServiceNode, FederationState } from '#codec'
-import { byOutcome, type RouteOutcome } from './gateway-order.ts'
+import { type RouteOutcome, sortByOutcome } from './gateway-order.ts'
 
 export interface Gateway {
   readonly host: string
@@ -26,7 +26,7 @@ export interface LocatorOptions {
 }
 
 /** Maximum number of pushed gateways; the rest are ignored. */
-export const MAX_PUSHED = 64
+export const MAX_PUSHED_GATEWAYS = 64
 
 /** Consecutive replication failures after which the leader dials the primary's gateways directly. */
 export const FAILURES_BEFORE_DIRECT = 3
@@ -100,7 +100,7 @@ export class GatewayLocator {
 
   /** Sets the gateways that the primary pushed. */
   setPushed(gateways: readonly CheckServiceNode[]): void {
-    this.#pushed = distinct(gatewayAddresses(gateways, 'wan', 'pushed')).slice(0, MAX_PUSHED)
+    this.#pushed = distinct(gatewayAddresses(gateways, 'wan', 'pushed')).slice(0, MAX_PUSHED_GATEWAYS)
   }
 
   replicationSucceeded(): void {
@@ -138,12 +138,12 @@ export class GatewayLocator {
     random: Random,
     outcomeOf: (address: string) => RouteOutcome | undefined = () => undefined,
   ): readonly Gateway[] {
-    const local = byOutcome(shuffled(this.local(), random), outcomeOf)
+    const local = sortByOutcome(shuffled(this.local(), random), outcomeOf)
     const { datacenter: own, primaryDatacenter } = this.#options
     if (own === primaryDatacenter || datacenter !== primaryDatacenter) return local
-    const primary = byOutcome(shuffled(this.of(datacenter), random), outcomeOf)
-    const refuses = ({ host, port }: Gateway) => outcomeOf(formatHostPort(host, port))?.answered === false
+    const primary = sortByOutcome(shuffled(this.of(datacenter), random), outcomeOf)
+    const hasFailed = ({ host, port }: Gateway) => outcomeOf(formatHostPort(host, port))?.answered === false
     const all = distinct(this.dialsThroughLocal ? [...local, ...primary] : [...primary, ...local])
-    return [...all.filter((gateway) => !refuses(gateway)), ...byOutcome(all.filter(refuses), outcomeOf)]
+    return [...all.filter((gateway) => !hasFailed(gateway)), ...sortByOutcome(all.filter(hasFailed), outcomeOf)]
   }
 }

@@ -22,7 +22,7 @@ interface Candidate {
 }
 
 /** Alternates between sources: the first gateway of each, then the second of each, and so on. */
-function inTurns<G extends Candidate>(gateways: readonly G[]): readonly G[] {
+function interleaveBySource<G extends Candidate>(gateways: readonly G[]): readonly G[] {
   const turns = new Map<string, number>()
   const placed = gateways.map((gateway) => {
     const turn = turns.get(gateway.source) ?? 0
@@ -33,7 +33,7 @@ function inTurns<G extends Candidate>(gateways: readonly G[]): readonly G[] {
 }
 
 /** Sorts gateways: working ones first, then untried ones, then failed ones with the oldest failure first. */
-export function byOutcome<G extends Candidate>(
+export function sortByOutcome<G extends Candidate>(
   gateways: readonly G[],
   outcomeOf: (address: string) => RouteOutcome | undefined,
 ): readonly G[] {
@@ -41,7 +41,7 @@ export function byOutcome<G extends Candidate>(
   const refused = known.filter(({ outcome }) => outcome?.answered === false)
   return [
     ...known.filter(({ outcome }) => outcome?.answered === true).map(({ gateway }) => gateway),
-    ...inTurns(known.filter(({ outcome }) => outcome === undefined).map(({ gateway }) => gateway)),
+    ...interleaveBySource(known.filter(({ outcome }) => outcome === undefined).map(({ gateway }) => gateway)),
     ...refused.sort((a, b) => (a.outcome?.atMs ?? 0) - (b.outcome?.atMs ?? 0)).map(({ gateway }) => gateway),
   ]
 }

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, Metrics } from '#base'
 import { GatewayTrafficRequest } from '#codec'
-import { GatewayTraffic, SILENT_MS } from './gateway-traffic.ts'
+import { GatewayTraffic, REPORT_TTL_MS } from './gateway-traffic.ts'
 
 const clock = new ManualClock()
 const metrics = new Metrics()
@@ -30,7 +30,7 @@ test('rates are of what came since the last report, of all gateways together, an
   await clock.advance(5_000)
   report('10.0.0.1:8443', [1, 5_000, 0])
   assert.equal(traffic.status.dc2?.SentPerSecond, 1_000)
-  await clock.advance(SILENT_MS - 1_000)
+  await clock.advance(REPORT_TTL_MS - 1_000)
   assert.equal(traffic.status.dc2?.Connections, 1, 'the other gateway is silent')
   await clock.advance(2_000)
   assert.deepEqual(traffic.status, {})

@@ -6,21 +6,21 @@
  */
 import type { Clock, Metrics } from '#base'
 import { Empty, GatewayTrafficRequest, NodeService } from '#codec'
-import { type CallOperation, requireRightsToRegister } from '#endpoints'
+import { authorizeRegistration, type CallOperation } from '#endpoints'
 import type { TrafficStatus } from '../status/status.ts'
 
 /** A report expires after three missed intervals: the gateway has stopped, or reports to another server. */
-export const SILENT_MS = 15_000
+export const REPORT_TTL_MS = 15_000
 /** Maximum number of gateways tracked; the least recently reporting one is evicted. */
 const MAX_GATEWAYS = 1_024
 
 /** A token that may fire this event may report traffic. */
 const TRAFFIC_EVENT = 'mesh-gateway-traffic'
 
-const NOTHING = { Connections: 0, BytesSent: 0, BytesReceived: 0 }
+const NO_TRAFFIC = { Connections: 0, BytesSent: 0, BytesReceived: 0 }
 
 /** Maximum combined length of a gateway's service and address; longer keys are truncated. */
-const MAX_NAME = 400
+const MAX_KEY_LENGTH = 400
 
 interface Report {
   readonly atMs: number
@@ -41,16 +41,16 @@ export class GatewayTraffic {
   readonly #reports = new Map<string, Report>()
 
   /** Datacenters that have a gauge, which must be reset to 0 when their reports stop. */
-  readonly #told = new Set<string>()
+  readonly #gauged = new Set<string>()
 
   constructor(dependencies: TrafficDependencies) {
     this.#dependencies = dependencies
   }
 
-  /** Traffic by datacenter, excluding reports older than SILENT_MS. */
+  /** Traffic by datacenter, excluding reports older than REPORT_TTL_MS. */
   get status(): Readonly<Record<string, TrafficStatus>> {
     const sums = new Map<string, TrafficStatus>()
-    const sinceMs = this.#dependencies.clock.nowMs() - SILENT_MS
+    const sinceMs = this.#dependencies.clock.nowMs() - REPORT_TTL_MS
     for (const [gateway, { atMs, rates }] of this.#reports) {
       if (atMs < sinceMs) this.#reports.delete(gateway)
       else for (const [datacenter, rate] of rates) sums.set(datacenter, added(sums.get(datacenter), rate))
@@ -61,15 +61,15 @@ export class GatewayTraffic {
   /** Records a report of totals since the gateway started. A decrease means that it has restarted. */
   report({ Service, Address, Passed }: GatewayTrafficRequest): void {
     const { clock, metrics, datacenters } = this.#dependencies
-    const gateway = `${Service} ${Address}`.slice(0, MAX_NAME)
+    const gateway = `${Service} ${Address}`.slice(0, MAX_KEY_LENGTH)
     const before = this.#reports.get(gateway)
     const atMs = clock.nowMs()
     const seconds = before === undefined ? 0 : (atMs - before.atMs) / 1_000
     const rates = new Map<string, TrafficStatus>()
     const passed = new Map<string, { BytesSent: number; BytesReceived: number }>()
     for (const datacenter of datacenters()) {
-      const now = (Passed !== null && Object.hasOwn(Passed, datacenter) && Passed[datacenter]) || NOTHING
-      const last = before?.passed.get(datacenter) ?? NOTHING
+      const now = (Passed !== null && Object.hasOwn(Passed, datacenter) && Passed[datacenter]) || NO_TRAFFIC
+      const last = before?.passed.get(datacenter) ?? NO_TRAFFIC
       const since = (total: number, old: number) => (total >= old ? total - old : total)
       const [sent, received] = [since(now.BytesSent, last.BytesSent), since(now.BytesReceived, last.BytesReceived)]
       const perSecond = (bytes: number) => (seconds > 0 ? Math.round(bytes / seconds) : 0)
@@ -94,8 +94,8 @@ export class GatewayTraffic {
   /** Updates the gauges, also when gateways have stopped reporting. */
   measure(): void {
     const { status } = this
-    for (const datacenter of Object.keys(status)) this.#told.add(datacenter)
-    for (const datacenter of this.#told) {
+    for (const datacenter of Object.keys(status)) this.#gauged.add(datacenter)
+    for (const datacenter of this.#gauged) {
       this.#dependencies.metrics.gauge('hanse.federation.connections', status[datacenter]?.Connections ?? 0, {
         datacenter,
       })
@@ -125,7 +125,7 @@ export function trafficOperation(traffic: GatewayTraffic): TrafficOperation {
     authorize: ({ Service }, rights) => {
       if (rights.allows.eventWrite(TRAFFIC_EVENT)) return
       const services = [NodeService.of({ Kind: 'mesh-gateway', ID: Service, Service })]
-      requireRightsToRegister(rights, {
+      authorizeRegistration(rights, {
         services,
         checks: [],
         held: { node: '', services: () => [], checks: () => [] },

@@ -7,7 +7,7 @@ import { ManualClock, Metrics, silentLogger } from '#base'
 import { FederationState } from '#codec'
 import { State } from '#state'
 import { openMemory } from '#store'
-import { FORGET_MS, forgetGoneDatacenters, LOOK_MS } from './gone-datacenters.ts'
+import { DATACENTER_RETENTION_MS, POOL_POLL_INTERVAL_MS, startDatacenterReaper } from './gone-datacenters.ts'
 
 test('a datacenter that left is forgotten, one that was not found since the start only after days', async (context) => {
   const clock = new ManualClock()
@@ -18,7 +18,7 @@ test('a datacenter that left is forgotten, one that was not found since the star
   })
   let there = ['dc1', 'leaves']
   const forgotten = new Set<string>()
-  const stop = forgetGoneDatacenters({
+  const stop = startDatacenterReaper({
     state,
     datacenters: () => there,
     remove: async ({ Datacenter }) => void forgotten.add(Datacenter),
@@ -31,7 +31,7 @@ test('a datacenter that left is forgotten, one that was not found since the star
     await engine.close()
   })
   const pass = async (ms: number) => {
-    for (let passed = 0; passed < ms; passed += LOOK_MS) clock.advance(LOOK_MS)
+    for (let passed = 0; passed < ms; passed += POOL_POLL_INTERVAL_MS) clock.advance(POOL_POLL_INTERVAL_MS)
     await new Promise((resolve) => setImmediate(resolve))
   }
   await pass(2 * 3_600_000)
@@ -39,6 +39,6 @@ test('a datacenter that left is forgotten, one that was not found since the star
   there = ['dc1']
   await pass(3_600_000)
   assert.deepEqual([...forgotten], ['leaves'])
-  await pass(FORGET_MS)
+  await pass(DATACENTER_RETENTION_MS)
   assert.deepEqual([...forgotten], ['leaves', 'silent'])
 })

@@ -2,7 +2,7 @@
  * In the primary, deletes the federation states of decommissioned datacenters.
  *
  * A datacenter is gone once it has left the WAN pool, or gossip has reaped it after a long failure. A datacenter that
- * has not been seen since this server became leader is retained for FORGET_MS, because its stored gateways are the only
+ * has not been seen since this server became leader is retained for DATACENTER_RETENTION_MS, because its stored gateways are the only
  * way to find it.
  */
 import { type Clock, type Logger, messageOf } from '#base'
@@ -10,13 +10,13 @@ import type { FederationState } from '#codec'
 import type { State } from '#state'
 
 /** How often the WAN pool is polled. */
-export const LOOK_MS = 60_000
+export const POOL_POLL_INTERVAL_MS = 60_000
 /** Number of polls between cleanup rounds. */
-const LOOKS_PER_ROUND = 60
+const POLLS_PER_CLEANUP = 60
 /** A datacenter that has not been seen for this long is also gone. Gossip reaps failed members after the same time. */
-export const FORGET_MS = 72 * 3_600_000
+export const DATACENTER_RETENTION_MS = 72 * 3_600_000
 
-export interface GoneDependencies {
+export interface DatacenterReaperDependencies {
   readonly state: State
   /** The datacenters in the WAN pool, including this one. */
   readonly datacenters: () => readonly string[]
@@ -29,15 +29,21 @@ export interface GoneDependencies {
  * Starts the cleanup; runs on the primary's leader.
  * @returns a function that stops it
  */
-export function forgetGoneDatacenters({ state, datacenters, remove, clock, log }: GoneDependencies): () => void {
-  const met = new Set<string>()
+export function startDatacenterReaper({
+  state,
+  datacenters,
+  remove,
+  clock,
+  log,
+}: DatacenterReaperDependencies): () => void {
+  const seen = new Set<string>()
   const sinceMs = clock.nowMs()
-  let looks = 0
+  let polls = 0
   const forget = async (known: ReadonlySet<string>) => {
-    const isOver = clock.nowMs() - sinceMs >= FORGET_MS
+    const isOver = clock.nowMs() - sinceMs >= DATACENTER_RETENTION_MS
     for (const entry of state.read((tx) => tx.federationStates.all()).value) {
       const { Datacenter: datacenter } = entry
-      if (known.has(datacenter) || !(isOver || met.has(datacenter))) continue
+      if (known.has(datacenter) || !(isOver || seen.has(datacenter))) continue
       try {
         await remove(entry)
         log.info('deleted the federation state of a departed datacenter', { datacenter })
@@ -47,10 +53,10 @@ export function forgetGoneDatacenters({ state, datacenters, remove, clock, log }
       }
     }
   }
-  const timer = clock.every(LOOK_MS, () => {
+  const timer = clock.every(POOL_POLL_INTERVAL_MS, () => {
     const known = new Set(datacenters())
-    for (const datacenter of known) met.add(datacenter)
-    if (++looks % LOOKS_PER_ROUND === 0) void forget(known)
+    for (const datacenter of known) seen.add(datacenter)
+    if (++polls % POLLS_PER_CLEANUP === 0) void forget(known)
   })
   return () => timer.cancel()
 }

@@ -43,7 +43,7 @@ export function primaryGatewaysOperation(
     reply: Empty,
     scope: 'here',
     callers: (_, { primaryDatacenter }) => primaryDatacenter,
-    anyone: "the primary's servers have no token here and are authenticated by their certificate",
+    publicReason: "the primary's servers have no token here and are authenticated by their certificate",
     run: async ({ primaryDatacenter, datacenter }, args) => {
       if (args.PrimaryDatacenter === primaryDatacenter && datacenter !== primaryDatacenter) {
         locator.setPushed(args.MeshGateways ?? [])
@@ -109,7 +109,7 @@ export class PrimaryGatewaysPusher {
   async #push(datacenter: string, signal: AbortSignal): Promise<void> {
     const { state, router, log } = this.#dependencies
     const backoff = new Backoff(RETRY, this.#dependencies)
-    const told = new Set<string>()
+    const pushed = new Set<string>()
     while (!signal.aborted) {
       const gateways = state.read(catalogGateways).value
       if (gateways.length === 0) return
@@ -117,17 +117,17 @@ export class PrimaryGatewaysPusher {
         PrimaryGatewaysRequest,
         PrimaryGatewaysRequest.of({ PrimaryDatacenter: this.#datacenter, MeshGateways: gateways }),
       )
-      const untold = router
+      const pending = router
         .servers(datacenter)
-        .filter(({ node, status, isHanse }) => isHanse && status === 'alive' && !told.has(node))
+        .filter(({ node, status, isHanse }) => isHanse && status === 'alive' && !pushed.has(node))
       await Promise.all(
-        untold.map(async ({ node }) => {
+        pending.map(async ({ node }) => {
           try {
             const call = { method: METHOD, body, timeoutMs: PUSH_TIMEOUT_MS, own: true }
             await router.forward({ datacenter, node, signal, ...call })
-            told.add(node)
+            pushed.add(node)
           } catch (error) {
-            if (netError.is(error, 'RPC_REMOTE')) told.add(node)
+            if (netError.is(error, 'RPC_REMOTE')) pushed.add(node)
             else log.trace('failed to push the mesh gateways to a secondary', { node, error: messageOf(error) })
           }
         }),
@@ -136,7 +136,7 @@ export class PrimaryGatewaysPusher {
       if (signal.aborted || !router.datacenters().includes(datacenter)) return
       const ours = all.filter(({ isHanse }) => isHanse)
       if (all.length > 0 && ours.length === 0) return
-      if (told.size > 0 && ours.every(({ node, status }) => status !== 'alive' || told.has(node))) return
+      if (pushed.size > 0 && ours.every(({ node, status }) => status !== 'alive' || pushed.has(node))) return
       await backoff.pause(signal)
     }
   }

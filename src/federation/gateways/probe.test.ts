@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, seededRandom } from '#base'
-import { Probe } from './probe.ts'
+import { DatacenterProbe } from './probe.ts'
 import { Reachability } from './reachability.ts'
 
 /** A probe of one datacenter, whose answers the test chooses. */
@@ -22,7 +22,13 @@ function probed() {
       return Buffer.alloc(0)
     },
   }
-  const probe = new Probe({ router, reachability, clock, random: seededRandom(1), retryFailed: async () => {} })
+  const probe = new DatacenterProbe({
+    router,
+    reachability,
+    clock,
+    random: seededRandom(1),
+    retryFailed: async () => {},
+  })
   probe.start()
   /** Moves the clock in small steps, so that what each ping starts has happened before the next is due. */
   const advance = async (ms: number) => {
@@ -59,18 +65,18 @@ test('Probe pauses longer after each failure, at most a second, and begins anew 
   await advance(10_000)
   assert.ok(state.pings >= 11 && state.pings <= 17, `${state.pings} pings`)
   state.answers = true
-  probe.now('dc2')
+  probe.pingNow('dc2')
   await advance(10)
   assert.equal(reachability.path('dc2')?.reachable, true)
   probe.stop()
 })
 
-test('reopen() lets calls try again at once, and leaves the datacenter unreachable until one has worked', () => {
+test('resetCircuit() lets calls try again at once, and leaves the datacenter unreachable until one has worked', () => {
   const clock = new ManualClock()
   const reachability = new Reachability(clock)
   reachability.failed('dc2', new Error('connection refused'))
   assert.equal(reachability.circuitOpen('dc2'), true)
-  reachability.reopen('dc2')
+  reachability.resetCircuit('dc2')
   assert.equal(reachability.circuitOpen('dc2'), false)
   assert.equal(reachability.path('dc2')?.reachable, false)
 })

@@ -18,14 +18,14 @@ export interface ProbedRouter {
   forward(...request: Parameters<WanRouter['forward']>): Promise<unknown>
 }
 
-const ANSWERING_MS = 5_000
+const PING_INTERVAL_MS = 5_000
 /** Calls fail fast while a datacenter is unreachable, so its recovery must be detected within a second. */
-const SILENT: BackoffLimits = { minMs: 50, maxMs: 1_000 }
+const UNREACHABLE_BACKOFF: BackoffLimits = { minMs: 50, maxMs: 1_000 }
 /** Scheduler interval. A ping that is due sooner gets its own timer. */
 const TICK_MS = 1_000
 const PING_TIMEOUT_MS = 3_000
 
-export interface ProbeDependencies {
+export interface DatacenterProbeDependencies {
   readonly router: ProbedRouter
   readonly reachability: Reachability
   readonly clock: Clock
@@ -34,21 +34,21 @@ export interface ProbeDependencies {
   readonly retryFailed: (datacenter: string, signal: AbortSignal) => Promise<void>
 }
 
-export class Probe {
+export class DatacenterProbe {
   readonly #router: ProbedRouter
   readonly #reachability: Reachability
   readonly #clock: Clock
   readonly #random: Random
-  readonly #retryFailed: ProbeDependencies['retryFailed']
+  readonly #retryFailed: DatacenterProbeDependencies['retryFailed']
   readonly #retrying = new Set<string>()
   readonly #stop = new AbortController()
   /** When each datacenter's next ping is due, on the monotonic clock. */
   readonly #due = new Map<string, number>()
   readonly #running = new Set<string>()
   /** The backoff for each unreachable datacenter. */
-  readonly #silent = new Map<string, Backoff>()
+  readonly #backoffs = new Map<string, Backoff>()
 
-  constructor(dependencies: ProbeDependencies) {
+  constructor(dependencies: DatacenterProbeDependencies) {
     this.#router = dependencies.router
     this.#retryFailed = dependencies.retryFailed
     this.#reachability = dependencies.reachability
@@ -70,8 +70,8 @@ export class Probe {
   }
 
   /** Pings a datacenter immediately, after a gossip event or a gateway change. */
-  now(datacenter: string): void {
-    this.#silent.delete(datacenter)
+  pingNow(datacenter: string): void {
+    this.#backoffs.delete(datacenter)
     this.#due.set(datacenter, 0)
     this.#tick()
   }
@@ -91,7 +91,7 @@ export class Probe {
     for (const known of this.#due.keys()) {
       if (names.has(known)) continue
       this.#due.delete(known)
-      this.#silent.delete(known)
+      this.#backoffs.delete(known)
     }
     for (const name of names) {
       if (this.#running.has(name) || (this.#due.get(name) ?? 0) > this.#clock.nowMs()) continue
@@ -99,8 +99,8 @@ export class Probe {
       void this.#ping(name).finally(() => {
         this.#running.delete(name)
         if (this.#reachability.path(name)?.reachable) {
-          this.#silent.delete(name)
-          this.#due.set(name, this.#clock.nowMs() + ANSWERING_MS)
+          this.#backoffs.delete(name)
+          this.#due.set(name, this.#clock.nowMs() + PING_INTERVAL_MS)
           this.#retryGateways(name)
         } else this.#failed(name)
       })
@@ -115,8 +115,9 @@ export class Probe {
   }
 
   #failed(datacenter: string): void {
-    const backoff = this.#silent.get(datacenter) ?? new Backoff(SILENT, { clock: this.#clock, random: this.#random })
-    this.#silent.set(datacenter, backoff)
+    const backoff =
+      this.#backoffs.get(datacenter) ?? new Backoff(UNREACHABLE_BACKOFF, { clock: this.#clock, random: this.#random })
+    this.#backoffs.set(datacenter, backoff)
     const delayMs = backoff.nextMs()
     this.#due.set(datacenter, this.#clock.nowMs() + delayMs)
     if (delayMs < TICK_MS) this.#clock.after(delayMs, () => this.#tick())

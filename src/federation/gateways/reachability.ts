@@ -15,7 +15,7 @@ export const CIRCUIT_OPEN_MS = 5_000
 /** Maximum number of datacenters or gateways tracked; the oldest record is evicted. */
 export const MAX_RECORDS = 4_096
 /** How long a gateway that failed to reach a datacenter is deprioritized. */
-export const REFUSAL_MEMORY_MS = 60_000
+export const GATEWAY_FAILURE_TTL_MS = 60_000
 
 /** The reachability state of one datacenter. */
 export interface DatacenterPath {
@@ -53,7 +53,7 @@ function gatewayOf(error: unknown): string {
 }
 
 /** Whether a dial failed before a TCP connection was established. */
-export function isSilent(error: unknown): boolean {
+export function isConnectFailure(error: unknown): boolean {
   if (netError.is(error, 'DIAL_TIMEOUT')) return error.facts.step === 'connection request'
   return netError.is(error, 'DIAL_REFUSED', 'DIAL_UNREACHABLE')
 }
@@ -92,7 +92,7 @@ export class Reachability {
   /** The result of the last dial to a datacenter through a gateway address. Failures expire. */
   route(datacenter: string, address: string): (RouteOutcome & { readonly error: string }) | undefined {
     const route = this.#routes.get(routeKey(datacenter, address))
-    const old = route?.answered === false && this.#clock.nowMs() - route.atMs > REFUSAL_MEMORY_MS
+    const old = route?.answered === false && this.#clock.nowMs() - route.atMs > GATEWAY_FAILURE_TTL_MS
     return old ? undefined : route
   }
 
@@ -108,7 +108,7 @@ export class Reachability {
       sinceWallMs: before?.reachable ? before.sinceWallMs : this.#clock.wallMs(),
       reachable: true,
     })
-    if (!before?.reachable) this.#tell(datacenter, true)
+    if (!before?.reachable) this.#notify(datacenter, true)
   }
 
   failed(datacenter: string, error: unknown): void {
@@ -123,18 +123,18 @@ export class Reachability {
       sinceWallMs: down ? before.sinceWallMs : this.#clock.wallMs(),
       reachable: false,
     })
-    if (before?.reachable) this.#tell(datacenter, false)
+    if (before?.reachable) this.#notify(datacenter, false)
   }
 
-  gatewayAnswered(datacenter: string, address: string): void {
+  gatewaySucceeded(datacenter: string, address: string): void {
     this.#gateways.delete(address)
     remember(this.#routes, routeKey(datacenter, address), { answered: true, atMs: this.#clock.nowMs(), error: '' })
   }
 
   /** Records a failed dial through a gateway, caused by either the gateway or the servers behind it. */
-  gatewayRefused(datacenter: string, address: string, error: unknown): void {
+  gatewayFailed(datacenter: string, address: string, error: unknown): void {
     const text = messageOf(error)
-    if (isSilent(error)) {
+    if (isConnectFailure(error)) {
       remember(this.#gateways, address, { error: text, code: codeOf(error) ?? '', wallMs: this.#clock.wallMs() })
     } else this.#gateways.delete(address)
     remember(this.#routes, routeKey(datacenter, address), { answered: false, atMs: this.#clock.nowMs(), error: text })
@@ -151,7 +151,7 @@ export class Reachability {
   }
 
   /** Closes the circuit breaker, since failures of the old gateways do not apply to new ones. */
-  reopen(datacenter: string): void {
+  resetCircuit(datacenter: string): void {
     const path = this.#paths.get(datacenter)
     if (path && !path.reachable) this.#paths.set(datacenter, { ...path, lastFailureMs: undefined })
   }
@@ -162,7 +162,7 @@ export class Reachability {
     return last === undefined ? Number.POSITIVE_INFINITY : this.#clock.nowMs() - last
   }
 
-  #tell(datacenter: string, reachable: boolean): void {
+  #notify(datacenter: string, reachable: boolean): void {
     for (const listener of [...this.#listeners]) listener(datacenter, reachable)
   }
 }

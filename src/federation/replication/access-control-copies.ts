@@ -22,18 +22,18 @@ import {
   readRoles,
   type TokenSource,
 } from './primary-access-control.ts'
-import { changes, writeCopies } from './replicated-writes.ts'
-import { type Difference, type Round, textIn } from './replication.ts'
+import { changes, writeReplicas } from './replicated-writes.ts'
+import { type ReplicationDiff, type ReplicationRound, stringField } from './replication.ts'
 
 /** Objects per transaction when atomicity is not required. Each object uses a few of the transaction's keys. */
 const OBJECTS_PER_COMMIT = 16
 /** Maximum number of objects in one atomic change, which is close to the store's limit. */
-export const OBJECTS_AT_ONCE = 900
+export const MAX_ATOMIC_OBJECTS = 900
 /**
  * Maximum number of attempts to read a consistent snapshot. After that an inconsistent one is used: otherwise a primary
  * whose policies change constantly would never have its revocations replicated.
  */
-const MAX_LOOKS = 5
+const MAX_SNAPSHOT_ATTEMPTS = 5
 
 interface Hashed {
   readonly Hash: Uint8Array | null
@@ -52,13 +52,13 @@ export function sameHash(left: Hashed, right: Hashed): boolean {
  * fields, so it cannot distinguish a description from rules, a node from a service, or a link to a deleted object from
  * no link. So all listed fields are compared too.
  */
-function isSame(own: Hashed & Partial<Shown>, theirs: Hashed & Partial<Shown>): boolean {
-  return sameHash(own, theirs) && shown(own) === shown(theirs)
+function isSame(own: Hashed & Partial<ListedFields>, theirs: Hashed & Partial<ListedFields>): boolean {
+  return sameHash(own, theirs) && listedFields(own) === listedFields(theirs)
 }
 
-type Shown = Linking & Identified & Pick<ACLPolicy, 'Name' | 'Description' | 'Datacenters'>
+type ListedFields = Linking & Identified & Pick<ACLPolicy, 'Name' | 'Description' | 'Datacenters'>
 
-function shown(object: Partial<Shown>): string {
+function listedFields(object: Partial<ListedFields>): string {
   const { Name, Description, Datacenters, ServiceIdentities, NodeIdentities, TemplatedPolicies } = object
   // Compare links by ID only, since their names are resolved at read time.
   const links = [object.Policies, object.Roles].map((some) => some?.map(({ ID }) => ID))
@@ -77,12 +77,12 @@ export function sameToken(own: ListedToken, theirs: ListedToken): boolean {
   return Date.parse(own.CreateTime) === Date.parse(theirs.CreateTime) && isSame(own, theirs)
 }
 
-export function heldTokens(state: State): readonly ACLToken[] {
+export function storedGlobalTokens(state: State): readonly ACLToken[] {
   return state.read((tx) => tx.aclTokens.all().filter(({ Local }) => !Local)).value
 }
 
 /** The diff between the local objects of one kind and the primary's. */
-interface Differing<L, T> {
+interface ObjectDiff<L, T> {
   readonly gone: readonly T[]
   /** Objects that exist locally with different contents. */
   readonly changed: readonly L[]
@@ -90,27 +90,27 @@ interface Differing<L, T> {
 }
 
 /** A list from the primary, plus the keys of records that exist there but could not be decoded. */
-interface Seen<T> {
+interface RemoteList<T> {
   readonly items: readonly T[]
   readonly unreadable: ReadonlySet<string>
 }
 
 interface Links {
-  readonly policies: Seen<ACLPolicyListStub>
-  readonly roles: Seen<ACLRole>
+  readonly policies: RemoteList<ACLPolicyListStub>
+  readonly roles: RemoteList<ACLRole>
 }
 
-export interface AccessControlDependencies extends PrimaryDependencies {
+export interface AclReplicaWriterDependencies extends PrimaryDependencies {
   readonly state: State
   readonly tokens: TokenSource
 }
 
-export class AccessControlCopies {
-  readonly #dependencies: AccessControlDependencies
+export class AclReplicaWriter {
+  readonly #dependencies: AclReplicaWriterDependencies
   /** Resolves when no write is in progress. */
-  #turn: Promise<void> = Promise.resolve()
+  #lock: Promise<void> = Promise.resolve()
 
-  constructor(dependencies: AccessControlDependencies) {
+  constructor(dependencies: AclReplicaWriterDependencies) {
     this.#dependencies = dependencies
   }
 
@@ -118,20 +118,20 @@ export class AccessControlCopies {
    * Replicates all ACL objects that differ.
    * @param isNeeded - checked after acquiring the lock; whether there is still a difference
    */
-  copyAll(round: Round, isNeeded: () => boolean): Promise<void> {
-    return this.inTurn(round, async () => {
-      if (isNeeded()) await this.#copyAll(round)
+  replicateAll(round: ReplicationRound, isNeeded: () => boolean): Promise<void> {
+    return this.withLock(round, async () => {
+      if (isNeeded()) await this.#replicateAll(round)
     })
   }
 
   /** Replicates the tokens that differ. Falls back to all ACL objects if their linked policies or roles differ too. */
-  copyTokens({ deletions, upserts }: Difference<ListedToken>, round: Round): Promise<void> {
-    return this.inTurn(round, async () => {
+  replicateTokens({ deletions, upserts }: ReplicationDiff<ListedToken>, round: ReplicationRound): Promise<void> {
+    return this.withLock(round, async () => {
       // Delete first, so that revocations apply even if the primary redacts secrets and the upserts fail.
       const isDone =
-        (await this.#copyTokens({ deletions, upserts: [] }, round)) &&
-        (await this.#copyTokens({ deletions: [], upserts }, round))
-      if (!isDone) await this.#copyAll(round)
+        (await this.#replicateTokens({ deletions, upserts: [] }, round)) &&
+        (await this.#replicateTokens({ deletions: [], upserts }, round))
+      if (!isDone) await this.#replicateAll(round)
     })
   }
 
@@ -140,15 +140,15 @@ export class AccessControlCopies {
    * since been reverted in the primary, and the revert would never be replicated.
    */
   async untilWritten(signal: AbortSignal): Promise<void> {
-    await this.#turn
+    await this.#lock
     signal.throwIfAborted()
   }
 
   /** Runs `copy` with exclusive write access to the replicated ACL objects. */
-  async inTurn(round: Round, copy: () => Promise<void>): Promise<void> {
-    const before = this.#turn
+  async withLock(round: ReplicationRound, copy: () => Promise<void>): Promise<void> {
+    const before = this.#lock
     const { promise, resolve } = Promise.withResolvers<void>()
-    this.#turn = promise
+    this.#lock = promise
     try {
       await before
       round.signal.throwIfAborted()
@@ -159,9 +159,12 @@ export class AccessControlCopies {
   }
 
   /** @returns false if more than these tokens has changed */
-  async #copyTokens({ deletions, upserts }: Difference<ListedToken>, round: Round): Promise<boolean> {
+  async #replicateTokens(
+    { deletions, upserts }: ReplicationDiff<ListedToken>,
+    round: ReplicationRound,
+  ): Promise<boolean> {
     const { state, tokens } = this.#dependencies
-    const here = indexed(heldTokens(state), 'AccessorID')
+    const here = indexed(storedGlobalTokens(state), 'AccessorID')
     const isHere = (token: ListedToken) => {
       const own = here.get(token.AccessorID)
       return own !== undefined && sameToken(own, token)
@@ -181,11 +184,12 @@ export class AccessControlCopies {
       this.#hasLinksOf(wanted, round),
     ])
     // New tokens that have changed since the list are picked up by the next round.
-    if (isCurrent === false || details.overtaken.some((accessor) => here.has(accessor)) || back.length > 0) return false
+    if (isCurrent === false || details.staleIds.some((accessor) => here.has(accessor)) || back.length > 0) return false
     await round.confirmPrimary()
-    const found = isCurrent === undefined ? details.found.map((token) => this.#withoutPart(token)) : details.found
+    const found =
+      isCurrent === undefined ? details.found.map((token) => this.#restrictIfLinksMissing(token)) : details.found
     const all = [...this.#deletedTokens(gone), ...this.#putTokens(found, round)]
-    await writeCopies(state, all, OBJECTS_PER_COMMIT, round)
+    await writeReplicas(state, all, OBJECTS_PER_COMMIT, round)
     return true
   }
 
@@ -194,7 +198,7 @@ export class AccessControlCopies {
    * be replicated. The token is then resolved in the primary, and while the primary is down it allows nothing that a
    * missing policy might deny. Its hash is cleared, so that it is replicated again once the links arrive.
    */
-  #withoutPart(token: ACLToken): ACLToken {
+  #restrictIfLinksMissing(token: ACLToken): ACLToken {
     const { Policies, Roles } = this.#dependencies.state.read((tx) => {
       const roles = (token.Roles ?? []).map((link) => ({ link, role: tx.aclRoles.get(link.ID) }))
       const policies = [token, ...roles.flatMap(({ role }) => role ?? [])].flatMap((holder) => holder.Policies ?? [])
@@ -213,7 +217,7 @@ export class AccessControlCopies {
    *
    * @returns undefined if the primary denies access to them
    */
-  async #hasLinksOf(holders: readonly Linking[], round: Round): Promise<boolean | undefined> {
+  async #hasLinksOf(holders: readonly Linking[], round: ReplicationRound): Promise<boolean | undefined> {
     const { state } = this.#dependencies
     const roleIds = new Set(holders.flatMap(({ Roles }) => Roles ?? []).map(({ ID }) => ID))
     const own = state.read((tx) => [...roleIds].flatMap((ID) => tx.aclRoles.get(ID) ?? [])).value
@@ -238,17 +242,17 @@ export class AccessControlCopies {
     }
   }
 
-  async #copyAll(round: Round): Promise<void> {
+  async #replicateAll(round: ReplicationRound): Promise<void> {
     const { state } = this.#dependencies
-    const { policies, roles, tokens, rules, secrets } = await this.#look(round)
+    const { policies, roles, tokens, rules, secrets } = await this.#readSnapshot(round)
     const rulesById = indexed(rules, 'ID')
     const secretsById = indexed(secrets, 'AccessorID')
     const putPolicies = (some: readonly ACLPolicyListStub[]) =>
       changes(
         some.flatMap(({ ID }) => rulesById.get(ID) ?? []),
-        (tx, policy) => tx.putAclPolicy(asCopy(policy)),
+        (tx, policy) => tx.putAclPolicy(asReplica(policy)),
       )
-    const putRoles = (some: readonly ACLRole[]) => changes(some, (tx, role) => tx.putAclRole(asCopy(role)))
+    const putRoles = (some: readonly ACLRole[]) => changes(some, (tx, role) => tx.putAclRole(asReplica(role)))
     const putTokens = (some: readonly ListedToken[]) =>
       this.#putTokens(
         some.flatMap(({ AccessorID }) => secretsById.get(AccessorID) ?? []),
@@ -271,48 +275,48 @@ export class AccessControlCopies {
     const newTokens = putTokens(tokens.added)
     await round.confirmPrimary()
     const all = [...deletedTokens, ...newLinks, ...changed, ...newTokens]
-    if (all.length <= OBJECTS_PER_COMMIT) return writeCopies(state, all, OBJECTS_PER_COMMIT, round)
-    await writeCopies(state, [...deletedTokens, ...newLinks], OBJECTS_PER_COMMIT, round)
-    await writeCopies(state, changed, OBJECTS_AT_ONCE, round)
-    await writeCopies(state, newTokens, OBJECTS_PER_COMMIT, round)
+    if (all.length <= OBJECTS_PER_COMMIT) return writeReplicas(state, all, OBJECTS_PER_COMMIT, round)
+    await writeReplicas(state, [...deletedTokens, ...newLinks], OBJECTS_PER_COMMIT, round)
+    await writeReplicas(state, changed, MAX_ATOMIC_OBJECTS, round)
+    await writeReplicas(state, newTokens, OBJECTS_PER_COMMIT, round)
   }
 
   /** Fetches everything that differs from the primary, retrying until the responses form a consistent snapshot. */
-  async #look(round: Round) {
+  async #readSnapshot(round: ReplicationRound) {
     const { state, tokens: source } = this.#dependencies
     let before = await this.#links(round)
-    for (let looks = 1; ; looks++) {
-      const there = await seen('AccessorID', round, async (asked) => (await source.list(0, asked)).items)
+    for (let attempts = 1; ; attempts++) {
+      const there = await listRemote('AccessorID', round, async (subRound) => (await source.list(0, subRound)).items)
       const own = state.read((tx) => ({ policies: tx.aclPolicies.all(), roles: tx.aclRoles.all() })).value
-      const policies = differing(own.policies, before.policies, 'ID', samePolicy)
-      const roles = differing(own.roles, before.roles, 'ID', sameRole)
-      const tokens = differing(heldTokens(state), there, 'AccessorID', sameToken)
+      const policies = diffObjects(own.policies, before.policies, 'ID', samePolicy)
+      const roles = diffObjects(own.roles, before.roles, 'ID', sameRole)
+      const tokens = diffObjects(storedGlobalTokens(state), there, 'AccessorID', sameToken)
       const [rules, secrets, after] = await Promise.all([
         detailsOf<ACLPolicyListStub, ACLPolicy>(
           [...policies.added, ...policies.changed],
           'ID',
-          (ids, asked) => readPolicies(this.#dependencies, ids, asked),
+          (ids, subRound) => readPolicies(this.#dependencies, ids, subRound),
           round,
         ),
         this.#secretsOf([...tokens.added, ...tokens.changed], round),
         this.#links(round),
       ])
       const isNew = new Set(tokens.added.map(({ AccessorID }) => AccessorID))
-      const isOneMoment =
-        rules.overtaken.length === 0 &&
-        secrets.overtaken.every((accessor) => isNew.has(accessor)) &&
+      const isConsistent =
+        rules.staleIds.length === 0 &&
+        secrets.staleIds.every((accessor) => isNew.has(accessor)) &&
         isUnchanged(before, after)
       const all = { policies, roles, tokens }
-      if (isOneMoment) return { ...all, rules: rules.found, secrets: secrets.found }
-      if (looks === MAX_LOOKS) return { ...all, rules: rules.latest, secrets: secrets.latest }
+      if (isConsistent) return { ...all, rules: rules.found, secrets: secrets.found }
+      if (attempts === MAX_SNAPSHOT_ATTEMPTS) return { ...all, rules: rules.latest, secrets: secrets.latest }
       before = after
     }
   }
 
-  async #links(round: Round): Promise<Links> {
+  async #links(round: ReplicationRound): Promise<Links> {
     const [policies, roles] = await Promise.all([
-      seen('ID', round, async (asked) => (await listPolicies(this.#dependencies, 0, asked)).items),
-      seen('ID', round, async (asked) => (await listRoles(this.#dependencies, 0, asked)).items),
+      listRemote('ID', round, async (subRound) => (await listPolicies(this.#dependencies, 0, subRound)).items),
+      listRemote('ID', round, async (subRound) => (await listRoles(this.#dependencies, 0, subRound)).items),
     ])
     return { policies, roles }
   }
@@ -321,21 +325,21 @@ export class AccessControlCopies {
    * Policies and roles are replicated even if the primary redacts token secrets; the token replicator reports that
    * error.
    */
-  async #secretsOf(wanted: readonly ListedToken[], round: Round): Promise<Details<ACLToken>> {
+  async #secretsOf(wanted: readonly ListedToken[], round: ReplicationRound): Promise<Details<ACLToken>> {
     try {
       return await detailsOf(wanted, 'AccessorID', this.#dependencies.tokens.read, round)
     } catch (error) {
       if (!federationError.is(error, 'REPLICATION_TOKEN_TOO_WEAK')) throw error
-      return { found: [], overtaken: [], latest: [] }
+      return { found: [], staleIds: [], latest: [] }
     }
   }
 
-  #putTokens(tokens: readonly ACLToken[], round: Round) {
+  #putTokens(tokens: readonly ACLToken[], round: ReplicationRound) {
     const isTaken = (tx: ReadTx, { AccessorID }: ACLToken) => tx.aclTokens.get(AccessorID)?.Local === true
     const taken = this.#dependencies.state.read((tx) => tokens.filter((token) => isTaken(tx, token))).value
     for (const token of taken) round.onUnreadable(token, federationError('ACCESSOR_TAKEN_HERE', {}))
     return changes(tokens, (tx, token) => {
-      if (!isTaken(tx, token)) tx.putAclToken(asCopy(token))
+      if (!isTaken(tx, token)) tx.putAclToken(asReplica(token))
     })
   }
 
@@ -346,29 +350,33 @@ export class AccessControlCopies {
   }
 }
 
-async function seen<T>(id: string, round: Round, list: (asked: Round) => Promise<readonly T[]>): Promise<Seen<T>> {
+async function listRemote<T>(
+  id: string,
+  round: ReplicationRound,
+  list: (subRound: ReplicationRound) => Promise<readonly T[]>,
+): Promise<RemoteList<T>> {
   const unreadable = new Set<string>()
-  const items = await list({ ...round, onUnreadable: (record) => unreadable.add(textIn(record, id)) })
+  const items = await list({ ...round, onUnreadable: (record) => unreadable.add(stringField(record, id)) })
   return { items, unreadable }
 }
 
-function differing<L, T extends L>(
+function diffObjects<L, T extends L>(
   own: readonly T[],
-  { items, unreadable }: Seen<L>,
+  { items, unreadable }: RemoteList<L>,
   id: string,
   isSame: (own: T, theirs: L) => boolean,
-): Differing<L, T> {
+): ObjectDiff<L, T> {
   const here = indexed(own, id)
-  const there = new Set([...items.map((one) => textIn(one, id)), ...unreadable])
+  const there = new Set([...items.map((one) => stringField(one, id)), ...unreadable])
   const isChanged = (one: L) => {
-    const known = here.get(textIn(one, id))
+    const known = here.get(stringField(one, id))
     return known !== undefined && !isSame(known, one)
   }
   return {
     // An undecodable record without a key could be any local record, so delete nothing.
-    gone: unreadable.has('') ? [] : own.filter((one) => !there.has(textIn(one, id))),
+    gone: unreadable.has('') ? [] : own.filter((one) => !there.has(stringField(one, id))),
     changed: items.filter(isChanged),
-    added: items.filter((one) => !here.has(textIn(one, id))),
+    added: items.filter((one) => !here.has(stringField(one, id))),
   }
 }
 
@@ -386,10 +394,10 @@ function isEqual<L, T>(own: L | undefined, theirs: T | undefined, isSame: (own: 
 }
 
 function indexed<T>(all: readonly T[], id: string): ReadonlyMap<string, T> {
-  return new Map(all.map((one) => [textIn(one, id), one]))
+  return new Map(all.map((one) => [stringField(one, id), one]))
 }
 
 /** Returns a record without the primary's indexes, because the local commit sets them. */
-export function asCopy<T extends object>(record: T): T {
+export function asReplica<T extends object>(record: T): T {
   return { ...record, CreateIndex: 0, ModifyIndex: 0 }
 }

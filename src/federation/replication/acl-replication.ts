@@ -20,12 +20,12 @@ import {
 import { acl, type Endpoints } from '#endpoints'
 import type { State } from '#state'
 import {
-  type AccessControlCopies,
-  heldTokens,
+  type AclReplicaWriter,
   sameHash,
   samePolicy,
   sameRole,
   sameToken,
+  storedGlobalTokens,
 } from './access-control-copies.ts'
 import {
   type ListedToken,
@@ -35,17 +35,17 @@ import {
   type TokenSource,
 } from './primary-access-control.ts'
 import {
-  type Copied,
-  type Difference,
-  type Listed,
   listed,
+  type PrimaryList,
+  type ReplicatedRecord,
   type ReplicatedType,
+  type ReplicationDiff,
+  type ReplicationRound,
   type ReplicationStatus,
-  type Round,
-  textIn,
+  stringField,
 } from './replication.ts'
 
-interface Hashed extends Copied {
+interface Hashed extends ReplicatedRecord {
   readonly Hash: Buffer | Uint8Array | null
 }
 
@@ -60,7 +60,7 @@ export function compareByHash<T extends Hashed>(
   idOf: (item: T) => string,
   lastIndex: number,
   isSame: (own: T, theirs: T) => boolean = sameHash,
-): Difference<T> {
+): ReplicationDiff<T> {
   const theirs = new Set(remote.map(idOf))
   const ours = new Map(local.map((item) => [idOf(item), item]))
   return {
@@ -73,8 +73,8 @@ export function compareByHash<T extends Hashed>(
 }
 
 /** Whether a diff has already been applied, which can happen because all ACL types are replicated together. */
-function isCopied<T, L extends T>(
-  { deletions, upserts }: Difference<T>,
+function isApplied<T, L extends T>(
+  { deletions, upserts }: ReplicationDiff<T>,
   local: readonly L[],
   idOf: (item: T) => string,
   isSame: (own: T, theirs: T) => boolean,
@@ -89,7 +89,7 @@ function isCopied<T, L extends T>(
 
 export interface AclReplicationDependencies extends PrimaryDependencies {
   readonly state: State
-  readonly copies: AccessControlCopies
+  readonly copies: AclReplicaWriter
 }
 
 const idOf = ({ ID }: { readonly ID: string }) => ID
@@ -109,7 +109,7 @@ export function replicatedRoles(dependencies: AclReplicationDependencies): Repli
 
 /** Policies or roles: the object types that tokens link to. */
 interface LinkedType<T> {
-  readonly list: (primary: PrimaryDependencies, minIndex: number, round: Round) => Promise<Listed<T>>
+  readonly list: (primary: PrimaryDependencies, minIndex: number, round: ReplicationRound) => Promise<PrimaryList<T>>
   readonly local: () => readonly T[]
   readonly isSame: (own: T, theirs: T) => boolean
 }
@@ -125,9 +125,9 @@ function replicatedLinks<T extends Hashed & { readonly ID: string }>(
     list: (minIndex, round) => list(dependencies, minIndex, round),
     local,
     untilWritten: (signal) => copies.untilWritten(signal),
-    keyOf: (record) => textIn(record, 'ID'),
+    keyOf: (record) => stringField(record, 'ID'),
     compare: (ours, remote, lastIndex) => compareByHash(ours, remote, idOf, lastIndex, isSame),
-    apply: (difference, round) => copies.copyAll(round, () => !isCopied(difference, local(), idOf, isSame)),
+    apply: (difference, round) => copies.replicateAll(round, () => !isApplied(difference, local(), idOf, isSame)),
   }
 }
 
@@ -140,11 +140,11 @@ export function replicatedTokens(
   return {
     name,
     list: source.list,
-    local: () => heldTokens(state),
+    local: () => storedGlobalTokens(state),
     untilWritten: (signal) => copies.untilWritten(signal),
-    keyOf: (record) => textIn(record, 'AccessorID'),
+    keyOf: (record) => stringField(record, 'AccessorID'),
     compare: (local, remote, lastIndex) => compareByHash(local, remote, accessorOf, lastIndex, sameToken),
-    apply: (difference, round) => copies.copyTokens(difference, round),
+    apply: (difference, round) => copies.replicateTokens(difference, round),
   }
 }
 
@@ -153,25 +153,25 @@ export function replicatedTokens(
  * deleted, because leftovers from earlier replication or locally created ones would never be revoked. Such tokens are
  * resolved in the primary instead.
  *
- * @param asking - builds the query options, without a token: anyone may read the anonymous token
+ * @param queryOptions - builds the query options, without a token: anyone may read the anonymous token
  */
-export function anonymousToken(
+export function anonymousTokenSource(
   endpoints: Endpoints,
-  asking: (minIndex: number) => Partial<QueryOptions> & { readonly Datacenter: string },
+  queryOptions: (minIndex: number) => Partial<QueryOptions> & { readonly Datacenter: string },
 ): TokenSource {
-  const ask = async (minIndex: number, round: Parameters<TokenSource['list']>[1]) => {
-    const args = ACLTokenGetRequest.of({ ...asking(minIndex), TokenID: ANONYMOUS_SECRET, TokenIDType: 'secret' })
+  const fetchToken = async (minIndex: number, round: Parameters<TokenSource['list']>[1]) => {
+    const args = ACLTokenGetRequest.of({ ...queryOptions(minIndex), TokenID: ANONYMOUS_SECRET, TokenIDType: 'secret' })
     const reply = await endpoints.call(acl.tokenRead, args, round)
     if (reply.Token === null) throw aclError('ACL_NOT_FOUND', { subject: 'anonymous token' })
     return { reply, token: reply.Token }
   }
   return {
     async list(minIndex, round) {
-      const { reply, token } = await ask(minIndex, round)
+      const { reply, token } = await fetchToken(minIndex, round)
       return listed(reply, [token])
     },
     async read(accessors, round) {
-      const { token } = await ask(0, round)
+      const { token } = await fetchToken(0, round)
       return accessors.includes(token.AccessorID) ? [token] : []
     },
   }

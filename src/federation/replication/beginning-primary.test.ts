@@ -9,7 +9,7 @@ import { FederationState, ServiceDefaults } from '#codec'
 import { StoredRoots } from '#state'
 import { eventually } from '../../../test/support/eventually.ts'
 import { type Datacenter, type Federation, federation } from '../../endpoints/datacenters-fixture.ts'
-import { copiesInto } from './copies-fixture.ts'
+import { createReplicators } from './copies-fixture.ts'
 import { PrimaryIdentity } from './primary-identity.ts'
 import type { Replicators } from './replicators.ts'
 
@@ -26,7 +26,7 @@ beforeEach(async () => {
   dc2 = both.of('dc2')
   const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, metrics: new Metrics() }
   identity = new PrimaryIdentity('dc1', { ...dependencies, state: dc2.state })
-  copies = copiesInto(dc2.state, dependencies)
+  copies = createReplicators(dc2.state, dependencies)
   await write(dc1, 'of-primary')
 })
 afterEach(async () => {
@@ -50,10 +50,10 @@ test('own data of a datacenter without connect stays until somebody has decided'
   await write(dc2, 'own')
   copies.start(dc2.endpoints)
   await eventually('it is refused', () => assert.match(error(), /made by itself: 1 other config entry$/))
-  assert.equal(identity.stranger, undefined, 'there is nothing to decide for')
+  assert.equal(identity.unacceptedPrimary, undefined, 'there is nothing to decide for')
   await getAuthority()
   copies.wake()
-  await eventually('it can be decided', () => assert.equal(identity.stranger?.Offered, CLUSTER))
+  await eventually('it can be decided', () => assert.equal(identity.unacceptedPrimary?.Offered, CLUSTER))
   assert.deepEqual(entries(), ['own'])
 })
 

@@ -11,20 +11,20 @@ import { isDeepStrictEqual } from 'node:util'
 import { foldCase } from '#base'
 import { type ConfigEntry, configEntryName } from '#codec'
 import type { State } from '#state'
-import { changes, writeCopies } from './replicated-writes.ts'
-import { type Difference, type ReplicatedType, textIn } from './replication.ts'
+import { changes, writeReplicas } from './replicated-writes.ts'
+import { type ReplicatedType, type ReplicationDiff, stringField } from './replication.ts'
 
 /** Entries per transaction. Each entry uses a few of the transaction's keys. */
 export const ENTRIES_PER_COMMIT = 24
 /** Maximum number of intention entries in one atomic change. */
-const INTENTIONS_AT_ONCE = 512
+const MAX_ATOMIC_INTENTIONS = 512
 
-const isCopied = ({ Kind }: ConfigEntry): boolean => Kind !== 'exported-services'
+const isReplicated = ({ Kind }: ConfigEntry): boolean => Kind !== 'exported-services'
 
 /** Returns "kind/name"; empty if the record lacks either. */
 function keyOf(entry: unknown): string {
-  const kind = textIn(entry, 'Kind')
-  const name = kind === 'mesh' ? kind : foldCase(textIn(entry, 'Name'))
+  const kind = stringField(entry, 'Kind')
+  const name = kind === 'mesh' ? kind : foldCase(stringField(entry, 'Name'))
   return kind === '' || name === '' ? '' : `${kind}/${name}`
 }
 
@@ -33,9 +33,9 @@ function keyOf(entry: unknown): string {
  * release of this server did not support.
  */
 function isSame(ours: ConfigEntry, theirs: ConfigEntry): boolean {
-  const said = (entry: ConfigEntry) => ({ ...entry, Hash: 0, CreateIndex: 0, ModifyIndex: 0 })
+  const contentOf = (entry: ConfigEntry) => ({ ...entry, Hash: 0, CreateIndex: 0, ModifyIndex: 0 })
   const isSameHash = BigInt(ours.Hash) !== 0n && BigInt(ours.Hash) === BigInt(theirs.Hash)
-  return isSameHash && isDeepStrictEqual(said(ours), said(theirs))
+  return isSameHash && isDeepStrictEqual(contentOf(ours), contentOf(theirs))
 }
 
 /**
@@ -47,13 +47,13 @@ export function compareConfigEntries(
   local: readonly ConfigEntry[],
   remote: readonly ConfigEntry[],
   lastIndex: number,
-): Difference<ConfigEntry> {
+): ReplicationDiff<ConfigEntry> {
   const theirs = new Set(remote.map(keyOf))
   const ours = new Map(local.map((entry) => [keyOf(entry), entry]))
   return {
-    deletions: local.filter((entry) => isCopied(entry) && !theirs.has(keyOf(entry))),
+    deletions: local.filter((entry) => isReplicated(entry) && !theirs.has(keyOf(entry))),
     upserts: remote.filter((entry) => {
-      if (!isCopied(entry)) return false
+      if (!isReplicated(entry)) return false
       const own = ours.get(keyOf(entry))
       return own === undefined || (entry.ModifyIndex > lastIndex && !isSame(own, entry))
     }),
@@ -81,10 +81,10 @@ export function replicatedConfigEntries(
       // both.
       const intentions = [...put(coming.intentions.sort(wildcardLast)), ...removed(going.intentions)]
       const all = [...put(coming.others), ...intentions, ...removed(going.others)]
-      if (all.length <= ENTRIES_PER_COMMIT) return writeCopies(state, all, ENTRIES_PER_COMMIT, round)
-      await writeCopies(state, put(coming.others), ENTRIES_PER_COMMIT, round)
-      await writeCopies(state, intentions, INTENTIONS_AT_ONCE, round)
-      await writeCopies(state, removed(going.others), ENTRIES_PER_COMMIT, round)
+      if (all.length <= ENTRIES_PER_COMMIT) return writeReplicas(state, all, ENTRIES_PER_COMMIT, round)
+      await writeReplicas(state, put(coming.others), ENTRIES_PER_COMMIT, round)
+      await writeReplicas(state, intentions, MAX_ATOMIC_INTENTIONS, round)
+      await writeReplicas(state, removed(going.others), ENTRIES_PER_COMMIT, round)
     },
   }
 }

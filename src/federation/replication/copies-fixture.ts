@@ -16,11 +16,11 @@ import { Replicators, type ReplicatorsDependencies } from './replicators.ts'
 /** Dependencies shared by all components in these tests. */
 export const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, metrics: new Metrics() }
 
-type CopyingParts = Pick<ReplicatorsDependencies, 'clock' | 'random' | 'log' | 'metrics'> &
+type ReplicationDependencies = Pick<ReplicatorsDependencies, 'clock' | 'random' | 'log' | 'metrics'> &
   Partial<Pick<ReplicatorsDependencies, 'locator'>>
 
 /** Creates the replicators for a datacenter; call start() to run them. */
-export const copiesInto = (state: State, parts: CopyingParts, primary = 'dc1'): Replicators =>
+export const createReplicators = (state: State, parts: ReplicationDependencies, primary = 'dc1'): Replicators =>
   new Replicators(primary, {
     locator: { replicationSucceeded: () => {}, replicationFailed: () => {} },
     ...parts,
@@ -30,14 +30,14 @@ export const copiesInto = (state: State, parts: CopyingParts, primary = 'dc1'): 
   })
 
 /** ACL settings for a secondary that replicates tokens with the given replication token. */
-export const copyingTokens = (replicationToken: string): Partial<AclPort> => ({
+export const tokenReplicationAcl = (replicationToken: string): Partial<AclPort> => ({
   enabled: true,
   defaultPolicy: 'deny',
   replicatesTokens: true,
   replicationToken: () => replicationToken,
 })
 
-export interface CopyingPair {
+export interface ReplicatingPair {
   readonly both: Federation
   readonly dc1: Datacenter
   readonly dc2: Datacenter
@@ -49,14 +49,14 @@ export interface CopyingPair {
 }
 
 /** Creates dc1 and dc2, one of which replicates the other. */
-export async function copyingPair(
+export async function replicatingPair(
   options: FederationOptions = {},
   primary: 'dc1' | 'dc2' = 'dc1',
-): Promise<CopyingPair> {
+): Promise<ReplicatingPair> {
   const both = await federation(primary === 'dc1' ? ['dc1', 'dc2'] : ['dc2', 'dc1'], options)
   const [dc1, dc2] = [both.of('dc1'), both.of('dc2')]
   const { state } = primary === 'dc1' ? dc2 : dc1
-  const copies = copiesInto(state, dependencies, primary)
+  const copies = createReplicators(state, dependencies, primary)
   return {
     ...{ both, dc1, dc2, copies },
     identity: new PrimaryIdentity(primary, { ...dependencies, state }),

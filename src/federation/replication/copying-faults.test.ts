@@ -22,8 +22,8 @@ import { eventually } from '../../../test/support/eventually.ts'
 import { federation } from '../../endpoints/datacenters-fixture.ts'
 import { primaryAuthority } from '../primary-authority.ts'
 import { replicatedConfigEntries } from './config-entries.ts'
-import { copiesInto } from './copies-fixture.ts'
-import { CopyingTerm } from './copying-term.ts'
+import { createReplicators } from './copies-fixture.ts'
+import { ReplicationTerm } from './copying-term.ts'
 import { PrimaryIdentity } from './primary-identity.ts'
 import { Replicator } from './replication.ts'
 import { Replicators } from './replicators.ts'
@@ -70,7 +70,7 @@ const ACL = {
 async function primaryAndCopies(context: TestContext, replicationToken = ACL.replicationToken) {
   const both = await federation(['dc1', 'dc2'], { acl: { ...ACL, replicationToken } })
   const [dc1, dc2] = [both.of('dc1'), both.of('dc2')]
-  const copies = copiesInto(dc2.state, base())
+  const copies = createReplicators(dc2.state, base())
   context.after(async () => {
     copies.stop()
     await both.close()
@@ -116,7 +116,7 @@ test('a token that was deleted stays deleted where a server answers that is cut 
   const copyEngine = await openMemory()
   const copy = await open(copyEngine, 'dc2')
   const secondary = endpointsOf(copy, { ...places, datacenter: 'dc2', primaryDatacenter: 'dc1', forward })
-  const copies = copiesInto(copy, base())
+  const copies = createReplicators(copy, base())
   context.after(async () => {
     copies.stop()
     for (const state of [near, cut, copy]) await state.close()
@@ -130,7 +130,7 @@ test('a token that was deleted stays deleted where a server answers that is cut 
   const isHere = (secret: string) => copy.read((tx) => tx.aclTokens.bySecret(secret)).value !== undefined
   await eventually('the token is copied', () => isHere(LEAVER))
   // Without the primary, known tokens stay valid for a time, but not deleted ones.
-  assert.ok(await secondary.rightsOf(LEAVER))
+  assert.ok(await secondary.permissionsOf(LEAVER))
 
   far.cutOff()
   await near.write((tx) => [tx.deleteAclToken(LEAVER), tx.putAclToken(tokenOf(NEWCOMER))])
@@ -140,11 +140,11 @@ test('a token that was deleted stays deleted where a server answers that is cut 
     Object.values(copies.status).every(({ lastError }) => /cluster leader/.test(lastError)),
   )
   assert.deepEqual([isHere(LEAVER), isHere(NEWCOMER)], [false, true])
-  await assert.rejects(async () => secondary.rightsOf(LEAVER), { code: 'TOKEN_NOT_CHECKED' })
+  await assert.rejects(async () => secondary.permissionsOf(LEAVER), { code: 'TOKEN_NOT_CHECKED' })
 
   answering = servers.near
   copies.wake()
-  await assert.rejects(async () => secondary.rightsOf(LEAVER), { code: 'ACL_NOT_FOUND' })
+  await assert.rejects(async () => secondary.permissionsOf(LEAVER), { code: 'ACL_NOT_FOUND' })
 })
 
 test('a token of the secondary alone keeps no others from being copied, whatever its accessor is', async (context) => {
@@ -173,17 +173,17 @@ test('a token that was made anew with another secret is copied, and the old secr
   await make(LEAVER)
   copies.start(dc2.endpoints)
   await eventually('the token is copied', () => here()?.SecretID === LEAVER)
-  assert.ok(await dc2.endpoints.rightsOf(LEAVER))
+  assert.ok(await dc2.endpoints.permissionsOf(LEAVER))
 
   copies.stop()
   await dc1.endpoints.call(acl.tokenDelete, ACLTokenDeleteRequest.of({ TokenID: LEAVER, Token: MANAGEMENT }))
   await make(NEWCOMER)
   copies.start(dc2.endpoints)
   await eventually('its new secret is copied', () => here()?.SecretID === NEWCOMER)
-  await assert.rejects(async () => dc2.endpoints.rightsOf(LEAVER), { code: 'ACL_NOT_FOUND' })
+  await assert.rejects(async () => dc2.endpoints.permissionsOf(LEAVER), { code: 'ACL_NOT_FOUND' })
 
   const index = here()?.ModifyIndex
-  assert.equal(await copies.copyNow('acl-tokens'), true)
+  assert.equal(await copies.replicateNow('acl-tokens'), true)
   assert.equal(here()?.ModifyIndex, index, 'what is the same is not written again')
 })
 
@@ -196,7 +196,7 @@ function copier(state: State, primary: { index: number; readonly items: readonly
     if (primary.index > minIndex) return { ...primary, isCurrent: true }
     return new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)))
   })
-  const term = new CopyingTerm(state)
+  const term = new ReplicationTerm(state)
   return new Replicator(type, { ...base(), confirmPrimary: async () => {}, term, onRound: () => {} })
 }
 
@@ -279,7 +279,7 @@ test('a server that leads no more brings nothing back that was deleted since', a
   next.start()
   await eventually('the next leader has copied', () => here() === 'http')
   Object.assign(primary, { index: 105, items: [] })
-  next.again()
+  next.resync()
   await eventually('it was deleted', () => here() === undefined)
   letGo()
   await eventually(

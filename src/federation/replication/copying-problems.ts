@@ -3,15 +3,15 @@
  */
 import type { Clock } from '#base'
 import type { FollowedPrimary } from '#codec'
-import { amountOf, ownData, wasCopied } from '#endpoints'
+import { ownData, summarizeOwnData, wasReplicated } from '#endpoints'
 import type { State } from '#state'
 import {
   type DiagnosisContext,
-  diagnoseNotCopied,
-  diagnoseOwnData,
+  diagnoseLocalData,
   diagnoseReplaced,
+  diagnoseReplicationFailure,
   diagnoseUnreadable,
-  hasBegunAnew,
+  wasReinitialized,
 } from '../status/problem-texts.ts'
 import type { FederationProblem, ReplicationTypeStatus } from '../status/status.ts'
 import type { PrimaryIdentity } from './primary-identity.ts'
@@ -20,30 +20,30 @@ import type { ReplicationStatus } from './replication.ts'
 /** Shorter failures are not reported: the primary may just be electing a leader. */
 const FAILING_AFTER_MS = 3_000
 
-export interface CopyingDependencies {
+export interface ReplicationProblemsDependencies {
   readonly state: State
   /** Returns the status of each replicated type; empty in the primary. */
   readonly replication: () => Readonly<Record<string, ReplicationStatus>>
-  readonly identity: Pick<PrimaryIdentity, 'stranger'>
+  readonly identity: Pick<PrimaryIdentity, 'unacceptedPrimary'>
   readonly clock: Clock
 }
 
-export class CopyingProblems {
+export class ReplicationProblems {
   readonly #options: DiagnosisContext
-  readonly #dependencies: CopyingDependencies
+  readonly #dependencies: ReplicationProblemsDependencies
   readonly #startedWallMs: number
 
-  constructor(options: DiagnosisContext, dependencies: CopyingDependencies) {
+  constructor(options: DiagnosisContext, dependencies: ReplicationProblemsDependencies) {
     this.#options = options
     this.#dependencies = dependencies
     this.#startedWallMs = dependencies.clock.wallMs()
   }
 
-  /** @param isReached - whether the primary is reachable */
-  status(isReached: boolean): Readonly<Record<string, ReplicationTypeStatus>> {
+  /** @param isReachable - whether the primary is reachable */
+  status(isReachable: boolean): Readonly<Record<string, ReplicationTypeStatus>> {
     const now = this.#dependencies.clock.wallMs()
     const types = Object.entries(this.#dependencies.replication()).map(([name, type]) => {
-      const works = isReached && type.lastSuccessWallMs !== undefined && type.failingSinceWallMs === undefined
+      const works = isReachable && type.lastSuccessWallMs !== undefined && type.failingSinceWallMs === undefined
       const behindMs = works ? 0 : now - (type.lastSuccessWallMs ?? this.#startedWallMs)
       const status: ReplicationTypeStatus = {
         Running: type.running,
@@ -59,13 +59,13 @@ export class CopyingProblems {
   }
 
   /** Briefly explains why replication is stalled although the primary is reachable; undefined if it is not stalled. */
-  inShort(): string | undefined {
+  summary(): string | undefined {
     const { primaryDatacenter } = this.#options
-    const { stranger } = this.#dependencies.identity
-    if (stranger && !wasCopied(stranger))
+    const { unacceptedPrimary: stranger } = this.#dependencies.identity
+    if (stranger && !wasReplicated(stranger))
       return `replication from primary "${primaryDatacenter}" has not started, because it would delete local data`
     if (stranger) {
-      const by = hasBegunAnew(stranger) ? 'a cluster with different data' : 'another cluster'
+      const by = wasReinitialized(stranger) ? 'a cluster with different data' : 'another cluster'
       return `primary "${primaryDatacenter}" replaced by ${by}, seen ${stranger.OfferedAt}`
     }
     const failing = Object.keys(this.#failing())
@@ -75,25 +75,25 @@ export class CopyingProblems {
 
   /**
    * Lists the problems of replication itself.
-   * @param isReached - whether the primary is reachable; if not, failures are expected and not listed
+   * @param isReachable - whether the primary is reachable; if not, failures are expected and not listed
    */
-  list(isReached: boolean): readonly FederationProblem[] {
-    const { stranger } = this.#dependencies.identity
-    const failing = stranger || !isReached ? {} : this.#failing()
+  list(isReachable: boolean): readonly FederationProblem[] {
+    const { unacceptedPrimary: stranger } = this.#dependencies.identity
+    const failing = stranger || !isReachable ? {} : this.#failing()
     const unreadable = Object.entries(this.#dependencies.replication()).flatMap(([type, status]) =>
       status.unreadable.map((record) => `${type} ${record}`),
     )
     return [
       ...(stranger ? [this.#notFollowed(stranger)] : []),
-      ...(Object.keys(failing).length > 0 ? [diagnoseNotCopied(failing, this.#options)] : []),
+      ...(Object.keys(failing).length > 0 ? [diagnoseReplicationFailure(failing, this.#options)] : []),
       ...(unreadable.length > 0 ? [diagnoseUnreadable(unreadable, this.#options)] : []),
     ]
   }
 
   /** Explains why replication is paused until an operator decides. */
   #notFollowed(stranger: FollowedPrimary): FederationProblem {
-    if (wasCopied(stranger)) return diagnoseReplaced(stranger, this.#options)
-    return diagnoseOwnData(stranger, amountOf(this.#dependencies.state.read(ownData).value), this.#options)
+    if (wasReplicated(stranger)) return diagnoseReplaced(stranger, this.#options)
+    return diagnoseLocalData(stranger, summarizeOwnData(this.#dependencies.state.read(ownData).value), this.#options)
   }
 
   /** Maps each failing type to its last error. */

@@ -7,7 +7,7 @@
  */
 import type { State } from '#state'
 
-export class CopyingTerm {
+export class ReplicationTerm {
   readonly #state: Pick<State, 'write'>
   #begun: Promise<number> | undefined
   #since = 0
@@ -18,7 +18,7 @@ export class CopyingTerm {
 
   /**
    * Begins a term unless one is active.
-   * @returns the value of copyingSince() during this term
+   * @returns the value of replicationTermIndex() during this term
    */
   begin(): Promise<number> {
     this.#begun ??= this.#begin()
@@ -27,7 +27,7 @@ export class CopyingTerm {
 
   async #begin(): Promise<number> {
     try {
-      this.#since = (await this.#state.write((tx) => tx.beginCopying())).index
+      this.#since = (await this.#state.write((tx) => tx.beginReplicationTerm())).index
       return this.#since
     } catch (error) {
       this.#begun = undefined

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from '#base'
-import { LastingFailure, UNSEEN_MS } from './lasting-failure.ts'
+import { LastingFailure, WARN_AFTER_MS } from './lasting-failure.ts'
 
 test('LastingFailure warns once a failure has lasted, and again only after a success', () => {
   const clock = new ManualClock()
@@ -11,7 +11,10 @@ test('LastingFailure warns once a failure has lasted, and again only after a suc
     clock.advance(ms)
     return failure.failed()
   }
-  assert.deepEqual([after(0), after(UNSEEN_MS - 1), after(1), after(UNSEEN_MS)], ['debug', 'debug', 'warn', 'debug'])
+  assert.deepEqual(
+    [after(0), after(WARN_AFTER_MS - 1), after(1), after(WARN_AFTER_MS)],
+    ['debug', 'debug', 'warn', 'debug'],
+  )
   failure.succeeded()
-  assert.deepEqual([after(UNSEEN_MS), after(UNSEEN_MS)], ['debug', 'warn'])
+  assert.deepEqual([after(WARN_AFTER_MS), after(WARN_AFTER_MS)], ['debug', 'warn'])
 })

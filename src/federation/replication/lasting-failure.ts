@@ -5,13 +5,13 @@
 import type { Clock } from '#base'
 
 /** How long attempts may fail without a warning. */
-export const UNSEEN_MS = 10_000
+export const WARN_AFTER_MS = 10_000
 
 export class LastingFailure {
   readonly #clock: Pick<Clock, 'nowMs'>
   /** Time of the first failure since the last success, on the monotonic clock. */
   #sinceMs: number | undefined
-  #isTold = false
+  #hasWarned = false
 
   constructor(clock: Pick<Clock, 'nowMs'>) {
     this.#clock = clock
@@ -24,13 +24,13 @@ export class LastingFailure {
   failed(): 'debug' | 'warn' {
     const nowMs = this.#clock.nowMs()
     this.#sinceMs ??= nowMs
-    if (this.#isTold || nowMs - this.#sinceMs < UNSEEN_MS) return 'debug'
-    this.#isTold = true
+    if (this.#hasWarned || nowMs - this.#sinceMs < WARN_AFTER_MS) return 'debug'
+    this.#hasWarned = true
     return 'warn'
   }
 
   succeeded(): void {
     this.#sinceMs = undefined
-    this.#isTold = false
+    this.#hasWarned = false
   }
 }

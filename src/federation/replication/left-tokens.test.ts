@@ -11,7 +11,7 @@ import { acl, followPrimary, seedAcls } from '#endpoints'
 import { StoredRoots } from '#state'
 import { eventually } from '../../../test/support/eventually.ts'
 import { type Datacenter, type Federation, federation } from '../../endpoints/datacenters-fixture.ts'
-import { copiesInto } from './copies-fixture.ts'
+import { createReplicators } from './copies-fixture.ts'
 import type { Replicators } from './replicators.ts'
 
 const MANAGEMENT = '00000000-0000-0000-0000-00000000bbbb'
@@ -47,14 +47,14 @@ before(async () => {
   await dc1.state.write((tx) => void tx.putCaRoots(StoredRoots.of({ ClusterID: CLUSTER })))
   await put(dc1, { AccessorID: KNOWN })
   await put(dc2, { AccessorID: KNOWN }, { AccessorID: GONE }, { AccessorID: LOCAL, Local: true })
-  copies = copiesInto(dc2.state, dependencies)
+  copies = createReplicators(dc2.state, dependencies)
 })
 after(async () => {
   copies.stop()
   await all.close()
 })
 
-const reads = async (token: string) => (await dc2.endpoints.rightsOf(token)).allows.keyRead('k')
+const reads = async (token: string) => (await dc2.endpoints.permissionsOf(token)).allows.keyRead('k')
 const tokensHere = () => dc2.state.read((tx) => tx.aclTokens.all().map(({ AccessorID }) => AccessorID)).value
 
 test('they stay good while the primary has not been reached, and until somebody has decided for it', async () => {

@@ -12,8 +12,8 @@ import { seedAcls } from '#endpoints'
 import type { ReadTx, WriteTx } from '#state'
 import { eventually } from '../../../test/support/eventually.ts'
 import { federation } from '../../endpoints/datacenters-fixture.ts'
-import { allowed, id, maker, POLICIES, ROLES, rulesOf } from '../chance-fixture.ts'
-import { copiesInto } from './copies-fixture.ts'
+import { allowed, id, POLICIES, ROLES, randomAclGenerator, rulesOf } from '../chance-fixture.ts'
+import { createReplicators } from './copies-fixture.ts'
 
 const MANAGEMENT = '00000000-0000-0000-0000-00000000bbbb'
 const acl = {
@@ -30,8 +30,8 @@ for (const seed of [1, 2, 3]) {
   test(`rights are copied as of one moment, seed ${seed}`, async () => {
     const both = await federation(['dc1', 'dc2'], { acl })
     const [dc1, dc2] = [both.of('dc1'), both.of('dc2')]
-    const copies = copiesInto(dc2.state, dependencies)
-    const make = maker(seed)
+    const copies = createReplicators(dc2.state, dependencies)
+    const make = randomAclGenerator(seed)
     const local = Array.from({ length: LOCAL }, (_, n) => make.token(TOKENS + n, true))
     const rightsIn = (tx: ReadTx, token: ACLToken | undefined) =>
       token === undefined ? NO_TOKEN : [...allowed(compileAuthorizer(rulesOf(tx, token), acl))].join()

@@ -8,12 +8,12 @@ import { afterEach, beforeEach, test } from 'node:test'
 import { ANONYMOUS_ACCESSOR, ANONYMOUS_SECRET, policyHash, roleHash, tokenHash } from '#acl'
 import { Metrics, silentLogger, systemClock, systemRandom } from '#base'
 import { ACLPolicy, ACLPolicyListRequest, ACLRole, ACLToken, decode } from '#codec'
-import { acl, connectCa, type Rights, seedAcls } from '#endpoints'
+import { type AclPermissions, acl, connectCa, seedAcls } from '#endpoints'
 import type { WriteTx } from '#state'
-import type { Content } from '#store'
+import type { KeyValueRecord } from '#store'
 import { eventually } from '../../../test/support/eventually.ts'
 import { type Datacenter, type Federation, federation } from '../../endpoints/datacenters-fixture.ts'
-import { copiesInto } from './copies-fixture.ts'
+import { createReplicators } from './copies-fixture.ts'
 import type { Replicators } from './replicators.ts'
 
 const MANAGEMENT = '00000000-0000-0000-0000-00000000bbbb'
@@ -56,7 +56,7 @@ async function begin(acls: object = rules): Promise<void> {
   dc2 = both.of('dc2')
   await seedAcls(dc1.state, dependencies, { primary: true, initialManagement: MANAGEMENT })
   await seedAcls(dc2.state, dependencies, { primary: false, initialManagement: '' })
-  copies = copiesInto(dc2.state, dependencies)
+  copies = createReplicators(dc2.state, dependencies)
   const handle = dc1.endpoints.handle.bind(dc1.endpoints)
   dc1.endpoints.handle = async (method, ...rest) => {
     const answer = await handle(method, ...rest)
@@ -75,10 +75,10 @@ afterEach(async () => {
   await both.close()
 })
 
-const mayRead = async (secret: string, key: string) => (await dc2.endpoints.rightsOf(secret)).allows.keyRead(key)
+const mayRead = async (secret: string, key: string) => (await dc2.endpoints.permissionsOf(secret)).allows.keyRead(key)
 const isCopied = async () => {
   for (const type of Object.keys(copies.status)) {
-    await eventually(`${type} is copied`, () => copies.copyNow(type))
+    await eventually(`${type} is copied`, () => copies.replicateNow(type))
   }
 }
 /** The primary goes when the secondary has asked for everything, and was answered everything but `method`. */
@@ -181,7 +181,7 @@ test('what becomes the right of a service instead of a node of the same name is 
   await isCopied()
   await put({ ServiceIdentities: [{ ServiceName: 'web', Datacenters: ['dc2'] }] })
   await isCopied()
-  const { allows } = await dc2.endpoints.rightsOf(GLOBAL)
+  const { allows } = await dc2.endpoints.permissionsOf(GLOBAL)
   assert.deepEqual([allows.nodeWrite('web'), allows.serviceWrite('web')], [false, true])
   assert.equal(dc2.state.read((tx) => tx.aclRoles.get(ROLE)?.NodeIdentities).value, null)
 })
@@ -194,7 +194,7 @@ test('a token gets the denial that comes back to it with a snapshot of the prima
     putToken(tx, GLOBAL, [ALLOWING, DENYING])
     putToken(tx, SUCCESSOR, [ALLOWING], { Roles: linksTo([ROLE]) })
   })
-  const snapshot: (readonly Content[])[] = []
+  const snapshot: (readonly KeyValueRecord[])[] = []
   const { index } = await dc1.state.dump((records) => void snapshot.push(records))
   await dc1.state.write((tx) => tx.deleteAclPolicy(DENYING))
   copies.start(dc2.endpoints)
@@ -240,7 +240,7 @@ test('who shows no token is allowed nothing in part, where no policies are copie
     putToken(tx, ANONYMOUS_ACCESSOR, [READ_ONLY, DENYING], { SecretID: ANONYMOUS_SECRET })
   })
   copies.start(dc2.endpoints)
-  await eventually('it is copied', () => copies.copyNow('acl-anonymous'))
+  await eventually('it is copied', () => copies.replicateNow('acl-anonymous'))
   both.silent.add('dc1')
   assert.deepEqual([await mayRead('', 'a'), await mayRead('', 'secret/x')], [false, false])
   both.silent.clear()
@@ -267,7 +267,7 @@ test('of more policies than can go at one moment, those go first that deny nothi
   const seen = new Set<string>()
   const look = () => {
     const { watch } = dc2.state.read((tx) => tx.aclPolicies.all())
-    const { allows } = dc2.endpoints.rightsOf(LOCAL) as Rights
+    const { allows } = dc2.endpoints.permissionsOf(LOCAL) as AclPermissions
     seen.add([allows.keyRead('a'), allows.keyRead('secret/x')].join())
     watch.onFire(look)
   }

@@ -19,7 +19,7 @@ import { acl, configEntry, seedAcls } from '#endpoints'
 import type { ReadTx } from '#state'
 import { eventually } from '../../../test/support/eventually.ts'
 import { type Datacenter, type Federation, federation } from '../../endpoints/datacenters-fixture.ts'
-import { COPY_WAIT_MS, copyNowOperation, untilCopied } from './own-writes.ts'
+import { REPLICATION_WAIT_MS, replicateNowOperation, untilReplicated } from './own-writes.ts'
 import { PrimaryIdentity } from './primary-identity.ts'
 import { Replicators } from './replicators.ts'
 
@@ -50,11 +50,11 @@ after(async () => {
   await both.close()
 })
 
-/** Waits as the answer to a write does; `copyNow` stands for the leader's reply. */
-async function arrived(method: string, copyNow = (type: string) => copies.copyNow(type)): Promise<void> {
+/** Waits as the answer to a write does; `replicateNow` stands for the leader's reply. */
+async function arrived(method: string, copyNow = (type: string) => copies.replicateNow(type)): Promise<void> {
   const { endpoints, state } = dc2
-  const operation = copyNowOperation(copyNow)
-  await untilCopied(method, { endpoints, state, operation, clock: systemClock, log: silentLogger })
+  const operation = replicateNowOperation(copyNow)
+  await untilReplicated(method, { endpoints, state, operation, clock: systemClock, log: silentLogger })
 }
 
 const here = <T>(query: (tx: ReadTx) => T): T => dc2.state.read(query).value
@@ -116,7 +116,7 @@ test('a copy that does not come keeps no answer waiting for long', async () => {
   const startedMs = performance.now()
   await arrived('ConfigEntry.Apply', () => new Promise(() => {}))
   const tookMs = performance.now() - startedMs
-  assert.ok(tookMs >= COPY_WAIT_MS - 50, `${tookMs} ms`)
+  assert.ok(tookMs >= REPLICATION_WAIT_MS - 50, `${tookMs} ms`)
   await arrived('ConfigEntry.Apply', () => Promise.reject(new Error('no leader')))
   await arrived('KVS.Apply', () => assert.fail('it is not written in the primary'))
 })

@@ -11,10 +11,10 @@ import type { CallOperation, Endpoints } from '#endpoints'
 import type { State } from '#state'
 
 /** Maximum time that a response waits for its write to be replicated. */
-export const COPY_WAIT_MS = 3_000
+export const REPLICATION_WAIT_MS = 3_000
 
 /** The replicated type that each operation changes. */
-const SHOWN_BY: Readonly<Record<string, string>> = {
+const REPLICATED_TYPE_BY_METHOD: Readonly<Record<string, string>> = {
   'ACL.PolicySet': 'acl-policies',
   'ACL.PolicyDelete': 'acl-policies',
   'ACL.RoleSet': 'acl-roles',
@@ -35,7 +35,9 @@ type CopyNowRequest = ReturnType<typeof CopyNowRequest.of>
  * Creates the Hanse.CopyNow operation, which the leader serves. Consul has no equivalent.
  * @param copyNow - runs a new round and returns whether it succeeded
  */
-export function copyNowOperation(copyNow: (type: string) => Promise<boolean>): CallOperation<CopyNowRequest, boolean> {
+export function replicateNowOperation(
+  copyNow: (type: string) => Promise<boolean>,
+): CallOperation<CopyNowRequest, boolean> {
   return {
     name: 'Hanse.CopyNow',
     access: 'call',
@@ -44,22 +46,22 @@ export function copyNowOperation(copyNow: (type: string) => Promise<boolean>): C
     scope: 'here',
     onLeader: true,
     callers: (_, { datacenter }) => datacenter,
-    anyone: 'only triggers a replication round that would run a moment later anyway',
+    publicReason: 'only triggers a replication round that would run a moment later anyway',
     run: (_, { Type }) => copyNow(Type),
   }
 }
 
-export interface OwnWritesDependencies {
+export interface ReadYourWritesDependencies {
   readonly endpoints: Endpoints
-  readonly operation: ReturnType<typeof copyNowOperation>
+  readonly operation: ReturnType<typeof replicateNowOperation>
   readonly state: Pick<State, 'consistent'>
   readonly clock: Clock
   readonly log: Logger
 }
 
-/** Waits, for at most COPY_WAIT_MS, until a write made in the primary is visible on this server. */
-export async function untilCopied(method: string, dependencies: OwnWritesDependencies): Promise<void> {
-  const Type = SHOWN_BY[method]
+/** Waits, for at most REPLICATION_WAIT_MS, until a write made in the primary is visible on this server. */
+export async function untilReplicated(method: string, dependencies: ReadYourWritesDependencies): Promise<void> {
+  const Type = REPLICATED_TYPE_BY_METHOD[method]
   if (Type === undefined) return
   const { endpoints, operation, state, clock, log } = dependencies
   const end = new AbortController()
@@ -68,7 +70,7 @@ export async function untilCopied(method: string, dependencies: OwnWritesDepende
     // The leader may be another server, so wait for its writes to arrive here.
     if (worked) await state.consistent()
   }
-  const late = sleep(clock, COPY_WAIT_MS, end.signal).catch(() => {})
+  const late = sleep(clock, REPLICATION_WAIT_MS, end.signal).catch(() => {})
   const done = copied().catch((error: unknown) => {
     log.debug('failed to wait for a write to be replicated', { method, error: messageOf(error) })
   })

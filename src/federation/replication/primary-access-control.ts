@@ -19,9 +19,9 @@ import {
   type ACLTokenListStub,
   type QueryOptions,
 } from '#codec'
-import { acl, type Endpoints, readInParts } from '#endpoints'
+import { acl, type Endpoints, readInBatches } from '#endpoints'
 import { federationError } from '../errors.ts'
-import { type Listed, listed, type Round, textIn } from './replication.ts'
+import { listed, type PrimaryList, type ReplicationRound, stringField } from './replication.ts'
 
 /** The token fields in a list response. */
 export type ListedToken = Pick<
@@ -40,9 +40,9 @@ export type ListedToken = Pick<
 
 /** The source of the tokens that a secondary replicates. */
 export interface TokenSource {
-  list(minIndex: number, round: Round): Promise<Listed<ListedToken>>
+  list(minIndex: number, round: ReplicationRound): Promise<PrimaryList<ListedToken>>
   /** Returns those of the tokens that exist, including their secrets. */
-  read(accessors: readonly string[], round: Round): Promise<readonly ACLToken[]>
+  read(accessors: readonly string[], round: ReplicationRound): Promise<readonly ACLToken[]>
 }
 
 export interface PrimaryDependencies {
@@ -52,57 +52,57 @@ export interface PrimaryDependencies {
 }
 
 export async function listPolicies(
-  { endpoints, asking }: PrimaryDependencies,
+  { endpoints, asking: queryOptions }: PrimaryDependencies,
   minIndex: number,
-  round: Round,
-): Promise<Listed<ACLPolicyListStub>> {
-  const reply = await endpoints.call(acl.policyList, ACLPolicyListRequest.of(asking(minIndex)), round)
+  round: ReplicationRound,
+): Promise<PrimaryList<ACLPolicyListStub>> {
+  const reply = await endpoints.call(acl.policyList, ACLPolicyListRequest.of(queryOptions(minIndex)), round)
   return listed(reply, reply.Policies)
 }
 
 export async function listRoles(
-  { endpoints, asking }: PrimaryDependencies,
+  { endpoints, asking: queryOptions }: PrimaryDependencies,
   minIndex: number,
-  round: Round,
-): Promise<Listed<ACLRole>> {
-  const reply = await endpoints.call(acl.roleList, ACLRoleListRequest.of(asking(minIndex)), round)
+  round: ReplicationRound,
+): Promise<PrimaryList<ACLRole>> {
+  const reply = await endpoints.call(acl.roleList, ACLRoleListRequest.of(queryOptions(minIndex)), round)
   return listed(reply, reply.Roles)
 }
 
 /** Reads policies including their rules, which lists omit. */
 export function readPolicies(
-  { endpoints, asking }: PrimaryDependencies,
+  { endpoints, asking: queryOptions }: PrimaryDependencies,
   ids: readonly string[],
-  round: Round,
+  round: ReplicationRound,
 ): Promise<readonly ACLPolicy[]> {
-  return readInParts(ids, async (PolicyIDs) => {
-    const args = ACLPolicyBatchGetRequest.of({ ...asking(0), PolicyIDs })
+  return readInBatches(ids, async (PolicyIDs) => {
+    const args = ACLPolicyBatchGetRequest.of({ ...queryOptions(0), PolicyIDs })
     return (await endpoints.call(acl.policyBatchRead, args, round)).Policies
   })
 }
 
 export function readRoles(
-  { endpoints, asking }: PrimaryDependencies,
+  { endpoints, asking: queryOptions }: PrimaryDependencies,
   ids: readonly string[],
-  round: Round,
+  round: ReplicationRound,
 ): Promise<readonly ACLRole[]> {
-  return readInParts(ids, async (RoleIDs) => {
-    const args = ACLRoleBatchGetRequest.of({ ...asking(0), RoleIDs })
+  return readInBatches(ids, async (RoleIDs) => {
+    const args = ACLRoleBatchGetRequest.of({ ...queryOptions(0), RoleIDs })
     return (await endpoints.call(acl.roleBatchRead, args, round)).Roles
   })
 }
 
 /** A token source for all global tokens. */
-export function globalTokens({ endpoints, asking }: PrimaryDependencies): TokenSource {
+export function globalTokens({ endpoints, asking: queryOptions }: PrimaryDependencies): TokenSource {
   return {
     async list(minIndex, round) {
-      const args = ACLTokenListRequest.of({ ...asking(minIndex), IncludeGlobal: true })
+      const args = ACLTokenListRequest.of({ ...queryOptions(minIndex), IncludeGlobal: true })
       const reply = await endpoints.call(acl.tokenList, args, round)
       return listed(reply, reply.Tokens)
     },
     read: (accessors, round) =>
-      readInParts(accessors, async (AccessorIDs) => {
-        const args = ACLTokenBatchGetRequest.of({ ...asking(0), AccessorIDs })
+      readInBatches(accessors, async (AccessorIDs) => {
+        const args = ACLTokenBatchGetRequest.of({ ...queryOptions(0), AccessorIDs })
         const { Tokens, Redacted } = await endpoints.call(acl.tokenBatchRead, args, round)
         if (Redacted || Tokens?.some(({ SecretID }) => SecretID === HIDDEN_SECRET)) {
           throw federationError('REPLICATION_TOKEN_TOO_WEAK', {})
@@ -117,7 +117,7 @@ export interface Details<T> {
   /** Objects that are unchanged since they were listed. */
   readonly found: readonly T[]
   /** IDs of the objects that were changed or deleted since they were listed. */
-  readonly overtaken: readonly string[]
+  readonly staleIds: readonly string[]
   /** The current version of every object that still exists. */
   readonly latest: readonly T[]
 }
@@ -129,19 +129,19 @@ export interface Details<T> {
 export async function detailsOf<L extends { readonly ModifyIndex: number }, T extends { readonly ModifyIndex: number }>(
   wanted: readonly L[],
   id: string,
-  read: (ids: readonly string[], round: Round) => Promise<readonly T[]>,
-  round: Round,
+  read: (ids: readonly string[], round: ReplicationRound) => Promise<readonly T[]>,
+  round: ReplicationRound,
 ): Promise<Details<T>> {
   const unreadable = new Set<string>()
   const onUnreadable = (record: unknown, error: unknown) => {
-    unreadable.add(textIn(record, id))
+    unreadable.add(stringField(record, id))
     round.onUnreadable(record, error)
   }
-  const left = new Map(wanted.map((one) => [textIn(one, id), one.ModifyIndex]))
+  const left = new Map(wanted.map((one) => [stringField(one, id), one.ModifyIndex]))
   const latest = left.size === 0 ? [] : await read([...left.keys()], { ...round, onUnreadable })
-  const found = latest.filter((one) => left.get(textIn(one, id)) === one.ModifyIndex)
-  for (const one of found) left.delete(textIn(one, id))
+  const found = latest.filter((one) => left.get(stringField(one, id)) === one.ModifyIndex)
+  for (const one of found) left.delete(stringField(one, id))
   // Undecodable records do not count as changed. One without a key could be any of them.
-  const overtaken = unreadable.has('') ? [] : [...left.keys()].filter((key) => !unreadable.has(key))
-  return { found, overtaken, latest }
+  const staleIds = unreadable.has('') ? [] : [...left.keys()].filter((key) => !unreadable.has(key))
+  return { found, staleIds, latest }
 }

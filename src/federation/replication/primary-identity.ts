@@ -15,19 +15,19 @@
  * operator's decision ensures that they retain their deny rules.
  */
 import { type Clock, type Logger, messageOf } from '#base'
-import { DCSpecificRequest, FollowedPrimary, KeptCopies, type PrimaryRoots, UNKNOWN_ORIGIN, ZERO_TIME } from '#codec'
+import { CopiedAclIds, DCSpecificRequest, FollowedPrimary, type PrimaryRoots, UNKNOWN_ORIGIN, ZERO_TIME } from '#codec'
 import {
-  amountAtStake,
+  coexistsWithCopies,
   connectCa,
+  describeDataAtRisk,
   type Endpoints,
-  isBesideCopies,
-  isCopiedPrimary,
-  knownBy,
+  isReplicatedPrimary,
   knownPrimary,
-  mayBe,
-  NONE_COPIED,
-  type PrimaryMarks,
-  wasCopied,
+  matchesPrimary,
+  NO_REPLICATED_PRIMARY,
+  type PrimaryFingerprint,
+  primaryFingerprintOf,
+  wasReplicated,
 } from '#endpoints'
 import type { ReadTx, State } from '#state'
 import { federationError } from '../errors.ts'
@@ -38,10 +38,10 @@ export interface PrimaryIdentityDependencies {
   readonly log: Logger
 }
 
-type Change = PrimaryMarks & Pick<FollowedPrimary, 'Offered' | 'OfferedDataOrigin' | 'OfferedAt'>
+type Change = PrimaryFingerprint & Pick<FollowedPrimary, 'Offered' | 'OfferedDataOrigin' | 'OfferedAt'>
 const NOT_OFFERED = { Offered: '', OfferedDataOrigin: '', OfferedAt: ZERO_TIME }
 
-function isSame(one: PrimaryMarks, other: PrimaryMarks): boolean {
+function isSame(one: PrimaryFingerprint, other: PrimaryFingerprint): boolean {
   return one.ClusterID === other.ClusterID && one.DataSet === other.DataSet && one.DataOrigin === other.DataOrigin
 }
 
@@ -56,7 +56,7 @@ export class PrimaryIdentity {
   }
 
   /** A cluster with the primary's name that is waiting for an operator to accept it, if any. */
-  get stranger(): FollowedPrimary | undefined {
+  get unacceptedPrimary(): FollowedPrimary | undefined {
     const known = this.#known()
     return known !== undefined && known.Offered !== '' ? known : undefined
   }
@@ -76,22 +76,22 @@ export class PrimaryIdentity {
    */
   async check(roots: PrimaryRoots): Promise<void> {
     const { state, log } = this.#dependencies
-    const found = knownBy(roots)
+    const found = primaryFingerprintOf(roots)
     const known = this.#known()
-    if (known === undefined || !wasCopied(known)) {
+    if (known === undefined || !wasReplicated(known)) {
       // Retry on conflict: another server may have seen a different cluster, or an operator may have decided
       // concurrently.
-      return (await this.#meet(found, known)) ? undefined : this.check(roots)
+      return (await this.#checkFirstPrimary(found, known)) ? undefined : this.check(roots)
     }
-    const isCopied = state.read((tx) => isCopiedPrimary(tx, known, roots)).value
+    const isCopied = state.read((tx) => isReplicatedPrimary(tx, known, roots)).value
     // The recorded copies are in the offered primary or, while none is offered, in the followed one.
     const hasGotCopies =
       known.Offered === ''
-        ? isCopied && mayBe(found, known.ClusterID, known.DataOrigin)
-        : !isCopied && mayBe(found, known.Offered, known.OfferedDataOrigin)
+        ? isCopied && matchesPrimary(found, known.ClusterID, known.DataOrigin)
+        : !isCopied && matchesPrimary(found, known.Offered, known.OfferedDataOrigin)
     // An operator cannot accept a primary that has no cluster ID.
-    if (!hasGotCopies && found.ClusterID !== '' && state.read((tx) => isBesideCopies(tx, known)).value) {
-      await this.#write({ ...NONE_COPIED, ...this.#offerOf(found) }, known)
+    if (!hasGotCopies && found.ClusterID !== '' && state.read((tx) => coexistsWithCopies(tx, known)).value) {
+      await this.#write({ ...NO_REPLICATED_PRIMARY, ...this.#offerOf(found) }, known)
       return this.check(roots)
     }
     if (!isCopied) {
@@ -108,13 +108,13 @@ export class PrimaryIdentity {
   }
 
   /** Records a different primary for an operator to accept. */
-  async #offer(found: PrimaryMarks, known: FollowedPrimary | undefined): Promise<void> {
+  async #offer(found: PrimaryFingerprint, known: FollowedPrimary | undefined): Promise<void> {
     const { ClusterID, DataSet, DataOrigin, Offered, OfferedDataOrigin } = known ?? FollowedPrimary.of()
-    if (found.ClusterID === '' || mayBe(found, Offered, OfferedDataOrigin)) return
+    if (found.ClusterID === '' || matchesPrimary(found, Offered, OfferedDataOrigin)) return
     await this.#write({ ClusterID, DataSet, DataOrigin, ...this.#offerOf(found) }, known)
   }
 
-  #offerOf({ ClusterID, DataOrigin }: PrimaryMarks): Omit<Change, keyof PrimaryMarks> {
+  #offerOf({ ClusterID, DataOrigin }: PrimaryFingerprint): Omit<Change, keyof PrimaryFingerprint> {
     const OfferedAt = new Date(this.#dependencies.clock.wallMs()).toISOString()
     return { Offered: ClusterID, OfferedDataOrigin: DataOrigin, OfferedAt }
   }
@@ -125,8 +125,10 @@ export class PrimaryIdentity {
    * @returns false if the record was changed concurrently
    * @throws OWN_DATA if replication would replace locally created data
    */
-  async #meet(found: PrimaryMarks, known: FollowedPrimary | undefined): Promise<boolean> {
-    const amount = this.#dependencies.state.read((tx) => amountAtStake(tx, this.#datacenter, found.ClusterID)).value
+  async #checkFirstPrimary(found: PrimaryFingerprint, known: FollowedPrimary | undefined): Promise<boolean> {
+    const amount = this.#dependencies.state.read((tx) =>
+      describeDataAtRisk(tx, this.#datacenter, found.ClusterID),
+    ).value
     if (amount === '') {
       // A new primary has no CA yet, and one with connect disabled never does. Data replicated from either must not
       // count as local.
@@ -168,7 +170,7 @@ export class PrimaryIdentity {
     // A previously offered cluster may have received copies then, and may have come back. The record of the followed
     // cluster's copies is retained, because this write happens before the first replication deletes the originals.
     const kept = change.Offered === '' ? known?.Copies : undefined
-    const Copies = known?.Offered ? null : (kept ?? KeptCopies.of())
+    const Copies = known?.Offered ? null : (kept ?? CopiedAclIds.of())
     const record = FollowedPrimary.of({ Datacenter: this.#datacenter, EndIsNoted: true, Copies, ...change })
     const { value } = await this.#dependencies.state.write((tx) => {
       if (knownPrimary(tx, this.#datacenter)?.ModifyIndex !== known?.ModifyIndex) return false

@@ -7,10 +7,10 @@ import type { codecError } from '#codec'
 import type { State, stateError, WriteTx } from '#state'
 import { storeError } from '#store'
 import { federationError } from '../errors.ts'
-import type { Copied, Round } from './replication.ts'
+import type { ReplicatedRecord, ReplicationRound } from './replication.ts'
 
 /** Error codes caused by a single record rather than by the store. */
-const OF_THE_RECORD: ReadonlySet<string> = new Set<
+const RECORD_ERROR_CODES: ReadonlySet<string> = new Set<
   ErrorCode<typeof stateError | typeof storeError | typeof codecError>
 >([
   'STATE_KEY_INVALID',
@@ -23,20 +23,20 @@ const OF_THE_RECORD: ReadonlySet<string> = new Set<
 ])
 
 /** Fallback batch size when larger transactions keep conflicting with other servers' writes. */
-const FEW = 16
+const CONTENDED_BATCH_SIZE = 16
 
 /** One record to write or delete. */
-export interface CopyChange {
+export interface ReplicaChange {
   /** The primary's version, or the local version for a deletion. */
-  readonly record: Copied
+  readonly record: ReplicatedRecord
   readonly write: (tx: WriteTx) => void
 }
 
 /** Creates one change per record. */
-export function changes<T extends Copied>(
+export function changes<T extends ReplicatedRecord>(
   records: readonly T[],
   write: (tx: WriteTx, record: T) => void,
-): CopyChange[] {
+): ReplicaChange[] {
   return records.map((record) => ({ record, write: (tx) => write(tx, record) }))
 }
 
@@ -47,27 +47,27 @@ export function changes<T extends Copied>(
  * @throws REPLICATED_ELSEWHERE if another server has taken over replication since the round began; PRIMARY_REPLACED if
  *   a different primary has been detected since; the abort reason of the round; store errors
  */
-export async function writeCopies(
+export async function writeReplicas(
   state: State,
-  all: readonly CopyChange[],
+  all: readonly ReplicaChange[],
   perCommit: number,
-  round: Round,
+  round: ReplicationRound,
 ): Promise<void> {
   for (let from = 0; from < all.length; from += perCommit) {
     const some = all.slice(from, from + perCommit)
     try {
       await state.write((tx) => {
         round.signal.throwIfAborted()
-        if (tx.copyingSince() !== round.since) throw federationError('REPLICATED_ELSEWHERE', {})
+        if (tx.replicationTermIndex() !== round.since) throw federationError('REPLICATED_ELSEWHERE', {})
         requireNoOtherPrimary(tx)
         for (const { write } of some) write(tx)
       })
     } catch (error) {
       const [only] = some
-      const isContended = some.length > FEW && storeError.is(error, 'STORE_CONTENDED')
-      if (!isContended && !OF_THE_RECORD.has(codeOf(error) ?? '')) throw error
+      const isContended = some.length > CONTENDED_BATCH_SIZE && storeError.is(error, 'STORE_CONTENDED')
+      if (!isContended && !RECORD_ERROR_CODES.has(codeOf(error) ?? '')) throw error
       if (some.length === 1) round.onUnreadable(only?.record, error)
-      else await writeCopies(state, some, isContended ? FEW : Math.ceil(some.length / 2), round)
+      else await writeReplicas(state, some, isContended ? CONTENDED_BATCH_SIZE : Math.ceil(some.length / 2), round)
     }
   }
 }

@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, Metrics, seededRandom, silentLogger } from '#base'
-import { type Copied, RETRY, type ReplicatedType, Replicator, ROUND_INTERVAL_MS } from './replication.ts'
+import { RETRY, type ReplicatedRecord, type ReplicatedType, Replicator, ROUND_INTERVAL_MS } from './replication.ts'
 
-interface Thing extends Copied {
+interface Thing extends ReplicatedRecord {
   readonly name: string
 }
 
@@ -204,25 +204,25 @@ test('a record that is refused here is named until it is written, or deleted in 
   fixture.replicator.stop()
 })
 
-test('copyNow() ends the wait for a change, and tells all who ask whether the next round worked', async () => {
+test('replicateNow() ends the wait for a change, and tells all who ask whether the next round worked', async () => {
   const fixture = new Fixture()
   fixture.replicator.start()
   await fixture.answer(() => ({ index: 1, items: ['a'] }))
   fixture.clock.advance(ROUND_INTERVAL_MS)
   await fixture.settle()
   fixture.take()
-  const both = Promise.all([fixture.replicator.copyNow(), fixture.replicator.copyNow()])
+  const both = Promise.all([fixture.replicator.replicateNow(), fixture.replicator.replicateNow()])
   await fixture.settle()
   await fixture.answer(() => ({ index: 2, items: ['a', 'b'] }))
   assert.deepEqual(await both, [true, true])
   assert.deepEqual(fixture.take(), ['list above 0', 'compare from 0', 'apply -[] +[b]', 'worked'])
   fixture.clock.advance(ROUND_INTERVAL_MS)
-  const failing = fixture.replicator.copyNow()
+  const failing = fixture.replicator.replicateNow()
   await fixture.answer(() => {
     throw new Error('ACL not found')
   })
   assert.equal(await failing, false)
-  assert.equal(await fixture.replicator.copyNow(), false, 'nobody waits for what fails anyway')
+  assert.equal(await fixture.replicator.replicateNow(), false, 'nobody waits for what fails anyway')
   fixture.replicator.stop()
 })
 

@@ -24,15 +24,15 @@ import {
 } from '#base'
 import type { QueryMeta } from '#codec'
 import { federationError } from '../errors.ts'
-import type { CopyingTerm } from './copying-term.ts'
+import type { ReplicationTerm } from './copying-term.ts'
 import { LastingFailure } from './lasting-failure.ts'
 
-export interface Difference<T> {
+export interface ReplicationDiff<T> {
   readonly deletions: readonly T[]
   readonly upserts: readonly T[]
 }
 
-export interface Round {
+export interface ReplicationRound {
   readonly signal: AbortSignal
   /** Marks the calls as internal, so that client requests cannot starve them. */
   readonly internal: true
@@ -44,12 +44,12 @@ export interface Round {
   readonly onUnreadable: (record: unknown, error: unknown) => void
 }
 
-export interface Copied {
+export interface ReplicatedRecord {
   readonly ModifyIndex: number
 }
 
 /** The primary's records of one type, and their index. */
-export interface Listed<T> {
+export interface PrimaryList<T> {
   readonly index: number
   readonly items: readonly T[]
   /** Whether the responding server is connected to its store. */
@@ -61,16 +61,16 @@ export const MAX_STALE_MS = 5_000
 const NS_PER_MS = 1e6
 
 /** Converts a list response. Consul servers respond however stale their data is, and only report its age. */
-export function listed<T>(reply: QueryMeta, items: readonly T[] | null): Listed<T> {
+export function listed<T>(reply: QueryMeta, items: readonly T[] | null): PrimaryList<T> {
   const isCurrent = reply.KnownLeader && reply.LastContact <= MAX_STALE_MS * NS_PER_MS
   return { index: reply.Index, items: items ?? [], isCurrent }
 }
 
 /** Defines how one type of record is listed, diffed and written. */
-export interface ReplicatedType<T extends Copied> {
+export interface ReplicatedType<T extends ReplicatedRecord> {
   readonly name: string
   /** Lists the primary's records, blocking until the index exceeds `minIndex`. With 0, it must be a consistent read. */
-  list(minIndex: number, round: Round): Promise<Listed<T>>
+  list(minIndex: number, round: ReplicationRound): Promise<PrimaryList<T>>
   local(): readonly T[]
   /**
    * For types that other replicators also write: resolves when all pending writes that may predate a list received now
@@ -80,12 +80,12 @@ export interface ReplicatedType<T extends Copied> {
   /** Returns a record's key, even if the record was only partly decoded. */
   keyOf(record: unknown): string
   /** @param lastIndex - the index of the last successful round; 0 for a full resync */
-  compare(local: readonly T[], remote: readonly T[], lastIndex: number): Difference<T>
-  apply(difference: Difference<T>, round: Round): Promise<void>
+  compare(local: readonly T[], remote: readonly T[], lastIndex: number): ReplicationDiff<T>
+  apply(difference: ReplicationDiff<T>, round: ReplicationRound): Promise<void>
 }
 
 /** Returns a record's string field; empty if it is missing. */
-export function textIn(record: unknown, field: string): string {
+export function stringField(record: unknown, field: string): string {
   const value: unknown = typeof record === 'object' && record !== null ? Reflect.get(record, field) : undefined
   return typeof value === 'string' ? value : ''
 }
@@ -109,7 +109,7 @@ export const ROUND_INTERVAL_MS = 200
 /** Short, because replicas are stale until the next attempt: a recovered primary is retried within seconds. */
 export const RETRY: BackoffLimits = { minMs: 250, maxMs: 5_000 }
 /** Maximum number of unreadable records listed by name; the rest are only counted. */
-const MAX_NAMED = 8
+const MAX_LISTED_UNREADABLE = 8
 /** Maximum number of callers waiting for one round; further calls return immediately. */
 const MAX_WAITING = 4_096
 
@@ -124,17 +124,17 @@ export interface ReplicatorDependencies {
    * @throws if it is a different cluster, or does not identify itself
    */
   readonly confirmPrimary: (signal: AbortSignal) => Promise<void>
-  readonly term: Pick<CopyingTerm, 'begin' | 'end'>
+  readonly term: Pick<ReplicationTerm, 'begin' | 'end'>
   /** Called after each round, with the error if the round failed. */
   readonly onRound: (error?: unknown) => void
 }
 
 /** Replicates one type of record in a loop. */
-export class Replicator<T extends Copied> {
+export class Replicator<T extends ReplicatedRecord> {
   readonly #type: ReplicatedType<T>
   readonly #dependencies: ReplicatorDependencies
   readonly #stop = new AbortController()
-  #anew = new AbortController()
+  #resync = new AbortController()
   readonly #pause: Pause
   /** Callbacks waiting for the result of the next round. */
   #waiting: ((worked: boolean) => void)[] = []
@@ -149,7 +149,7 @@ export class Replicator<T extends Copied> {
    * Records that the store rejected, by key, with the reason. An entry is removed once the record is written or
    * deleted.
    */
-  readonly #refused = new Map<string, string>()
+  readonly #rejected = new Map<string, string>()
   #status: ReplicationStatus = {
     running: false,
     index: 0,
@@ -182,7 +182,7 @@ export class Replicator<T extends Copied> {
   stop(): void {
     this.#stop.abort(new Error('replication was stopped'))
     this.#status = { ...this.#status, running: false }
-    this.#tellWaiting(this.#waiting.splice(0), false)
+    this.#notifyWaiting(this.#waiting.splice(0), false)
   }
 
   /** Cuts the retry backoff short, because the primary has just become reachable. */
@@ -191,8 +191,8 @@ export class Replicator<T extends Copied> {
   }
 
   /** Forces a full resync, e.g. after a restore that may have undone the last round's writes. */
-  again(): void {
-    this.#anew.abort(new Error('a full resync was requested'))
+  resync(): void {
+    this.#resync.abort(new Error('a full resync was requested'))
     this.#pause.end()
   }
 
@@ -200,19 +200,19 @@ export class Replicator<T extends Copied> {
    * Replicates everything that the primary has right now.
    * @returns whether that succeeded; false immediately while replication is failing
    */
-  copyNow(): Promise<boolean> {
+  replicateNow(): Promise<boolean> {
     const { running, failingSinceWallMs } = this.#status
     if (!running || failingSinceWallMs !== undefined || this.#waiting.length >= MAX_WAITING)
       return Promise.resolve(false)
     const { promise, resolve } = Promise.withResolvers<boolean>()
     this.#waiting.push(resolve)
     // Never abort a round that is writing, or a stream of callers could prevent all rounds from finishing.
-    if (this.#isIdle) this.#anew.abort(new Error('an immediate round was requested'))
+    if (this.#isIdle) this.#resync.abort(new Error('an immediate round was requested'))
     return promise
   }
 
-  #tellWaiting(waiting: readonly ((worked: boolean) => void)[], worked: boolean): void {
-    for (const tell of waiting) tell(worked)
+  #notifyWaiting(waiting: readonly ((worked: boolean) => void)[], worked: boolean): void {
+    for (const notify of waiting) notify(worked)
   }
 
   async #run(): Promise<void> {
@@ -222,33 +222,33 @@ export class Replicator<T extends Copied> {
     const backoff = new Backoff(RETRY, this.#dependencies)
     const failure = new LastingFailure(clock)
     while (!signal.aborted) {
-      this.#anew = new AbortController()
-      const anew = this.#anew.signal
+      this.#resync = new AbortController()
+      const resyncSignal = this.#resync.signal
       const waiting = this.#waiting.splice(0)
       if (waiting.length > 0) lastIndex = 0
       try {
-        const { index, changed } = await this.#round(lastIndex, AbortSignal.any([signal, anew]))
-        lastIndex = anew.aborted ? 0 : index
+        const { index, changed } = await this.#round(lastIndex, AbortSignal.any([signal, resyncSignal]))
+        lastIndex = resyncSignal.aborted ? 0 : index
         backoff.reset()
         failure.succeeded()
         this.#status = { ...this.#status, index, lastSuccessWallMs: clock.wallMs(), failingSinceWallMs: undefined }
-        this.#tellWaiting(waiting, true)
+        this.#notifyWaiting(waiting, true)
         metrics.gauge(`consul.leader.replication.${this.#type.name}.index`, index)
         metrics.gauge(`consul.leader.replication.${this.#type.name}.status`, 1)
         if (changed > 0) log.debug('replicated', { type: this.#type.name, changed, index })
         onRound()
         await this.#pause.wait(ROUND_INTERVAL_MS, signal)
-        if (anew.aborted) lastIndex = 0
+        if (resyncSignal.aborted) lastIndex = 0
       } catch (error) {
-        if (signal.aborted) return this.#tellWaiting(waiting, false)
+        if (signal.aborted) return this.#notifyWaiting(waiting, false)
         lastIndex = 0
-        if (anew.aborted) {
+        if (resyncSignal.aborted) {
           this.#waiting.unshift(...waiting)
           continue
         }
         this.#isConfirmed = false
         this.#failed(error)
-        this.#tellWaiting([...waiting, ...this.#waiting.splice(0)], false)
+        this.#notifyWaiting([...waiting, ...this.#waiting.splice(0)], false)
         log[failure.failed()]('replication failed', { type: this.#type.name, error: messageOf(error) })
         onRound(error)
         await this.#pause.wait(backoff.nextMs(), signal)
@@ -290,9 +290,9 @@ export class Replicator<T extends Copied> {
     const changed = kept.length + upserts.length
     if (changed > 0) {
       await round.confirmPrimary()
-      for (const record of upserts) this.#refused.delete(type.keyOf(record))
+      for (const record of upserts) this.#rejected.delete(type.keyOf(record))
       const onUnreadable = (record: unknown, error: unknown) => {
-        this.#refused.set(type.keyOf(record), messageOf(error))
+        this.#rejected.set(type.keyOf(record), messageOf(error))
       }
       try {
         await type.apply({ deletions: kept, upserts }, { ...round, onUnreadable })
@@ -301,13 +301,13 @@ export class Replicator<T extends Copied> {
         throw error
       }
     }
-    const theirs = new Set(this.#refused.size === 0 ? [] : items.map(type.keyOf))
-    for (const key of this.#refused.keys()) if (!theirs.has(key)) this.#refused.delete(key)
-    this.#tell(new Map([...this.#refused, ...unreadable]))
+    const theirs = new Set(this.#rejected.size === 0 ? [] : items.map(type.keyOf))
+    for (const key of this.#rejected.keys()) if (!theirs.has(key)) this.#rejected.delete(key)
+    this.#reportUnreadable(new Map([...this.#rejected, ...unreadable]))
     return { index, changed }
   }
 
-  async #list(lastIndex: number, round: Round): Promise<Listed<T>> {
+  async #list(lastIndex: number, round: ReplicationRound): Promise<PrimaryList<T>> {
     this.#isIdle = lastIndex > 0
     try {
       return await this.#type.list(lastIndex, round)
@@ -316,9 +316,9 @@ export class Replicator<T extends Copied> {
     }
   }
 
-  #tell(unreadable: ReadonlyMap<string, string>): void {
+  #reportUnreadable(unreadable: ReadonlyMap<string, string>): void {
     const all = [...unreadable].map(([key, reason]) => `"${key}": ${reason}`)
-    const named = all.slice(0, MAX_NAMED)
+    const named = all.slice(0, MAX_LISTED_UNREADABLE)
     if (all.length > named.length) named.push(`and ${all.length - named.length} more`)
     const before = this.#status.unreadable
     this.#status = { ...this.#status, unreadable: named }

@@ -17,22 +17,22 @@ import type { State } from '#state'
 import { federationError } from '../errors.ts'
 import { replicatedFederationStates } from '../gateways/federation-states.ts'
 import type { GatewayLocator } from '../gateways/gateway-locator.ts'
-import { AccessControlCopies } from './access-control-copies.ts'
+import { AclReplicaWriter } from './access-control-copies.ts'
 import {
   aclReplicationStatus,
-  anonymousToken,
+  anonymousTokenSource,
   replicatedPolicies,
   replicatedRoles,
   replicatedTokens,
 } from './acl-replication.ts'
 import { replicatedConfigEntries } from './config-entries.ts'
-import { CopyingTerm } from './copying-term.ts'
+import { ReplicationTerm } from './copying-term.ts'
 import { globalTokens } from './primary-access-control.ts'
 import type { PrimaryIdentity } from './primary-identity.ts'
 import {
-  type Copied,
   listed,
   MAX_STALE_MS,
+  type ReplicatedRecord,
   type ReplicatedType,
   type ReplicationStatus,
   Replicator,
@@ -46,7 +46,10 @@ const NS_PER_MS = 1e6
  */
 const LIST_WAIT_MS = 60_000
 
-type RunningReplicator = Pick<Replicator<Copied>, 'name' | 'status' | 'stop' | 'wake' | 'again' | 'copyNow'>
+type RunningReplicator = Pick<
+  Replicator<ReplicatedRecord>,
+  'name' | 'status' | 'stop' | 'wake' | 'resync' | 'replicateNow'
+>
 
 export interface ReplicatorsDependencies {
   readonly state: State
@@ -64,9 +67,9 @@ export class Replicators {
   readonly #primaryDatacenter: string
   readonly #dependencies: ReplicatorsDependencies
   readonly #replicators: RunningReplicator[] = []
-  #told: Readonly<Record<string, ReplicationStatus>> = {}
+  #leaderStatus: Readonly<Record<string, ReplicationStatus>> = {}
   #audit: TokenAudit | undefined
-  #forget = () => {}
+  #unsubscribe = () => {}
   #term = 0
 
   constructor(primaryDatacenter: string, dependencies: ReplicatorsDependencies) {
@@ -98,20 +101,20 @@ export class Replicators {
             MaxQueryTime: LIST_WAIT_MS * NS_PER_MS,
           }),
     })
-    const asking = (minIndex: number) => ({ Token: replicationToken(endpoints.acl), ...waiting(minIndex) })
-    const term = new CopyingTerm(state)
-    const replicate = <T extends Copied>(type: ReplicatedType<T>, audit?: TokenAudit) =>
+    const queryOptions = (minIndex: number) => ({ Token: replicationToken(endpoints.acl), ...waiting(minIndex) })
+    const term = new ReplicationTerm(state)
+    const replicate = <T extends ReplicatedRecord>(type: ReplicatedType<T>, audit?: TokenAudit) =>
       this.#replicate(type, term, endpoints, audit)
     replicate(
       replicatedFederationStates(state, async (minIndex, round) => {
         requireFederationStates()
-        const reply = await endpoints.call(federationState.list, DCSpecificRequest.of(asking(minIndex)), round)
+        const reply = await endpoints.call(federationState.list, DCSpecificRequest.of(queryOptions(minIndex)), round)
         return listed(reply, reply.States)
       }),
     )
     replicate(
       replicatedConfigEntries(state, async (minIndex, round) => {
-        const args = ConfigEntryListAllRequest.of({ ...asking(minIndex), Kinds: CONFIG_ENTRY_KINDS })
+        const args = ConfigEntryListAllRequest.of({ ...queryOptions(minIndex), Kinds: CONFIG_ENTRY_KINDS })
         const reply = await endpoints.call(configEntry.listAll, args, round)
         // Records filtered out by ACLs would be mistaken for deleted ones.
         if (reply.ResultsFilteredByACLs) throw federationError('REPLICATION_FILTERED', { type: 'config entries' })
@@ -120,18 +123,20 @@ export class Replicators {
     )
     const forgetRestores = state.onRestored(() => {
       term.end()
-      this.again()
+      this.resync()
     })
     const forgetPrimary = this.#onFollowed()
-    this.#forget = () => {
+    this.#unsubscribe = () => {
       forgetRestores()
       forgetPrimary()
     }
     if (!endpoints.acl.enabled) return
     const { replicatesTokens } = endpoints.acl
-    const tokens = replicatesTokens ? globalTokens({ endpoints, asking }) : anonymousToken(endpoints, waiting)
-    const copies = new AccessControlCopies({ state, endpoints, asking, tokens })
-    const dependencies = { state, endpoints, asking, copies }
+    const tokens = replicatesTokens
+      ? globalTokens({ endpoints, asking: queryOptions })
+      : anonymousTokenSource(endpoints, waiting)
+    const copies = new AclReplicaWriter({ state, endpoints, asking: queryOptions, tokens })
+    const dependencies = { state, endpoints, asking: queryOptions, copies }
     const audit = new TokenAudit({
       ...{ state, endpoints, copies, term, clock },
       primaryDatacenter: this.#primaryDatacenter,
@@ -151,7 +156,7 @@ export class Replicators {
     const follow = () => {
       const { value, watch } = this.#dependencies.state.read((tx) => tx.followedPrimary()?.Offered)
       // A list read before the decision lacks the local data that the decision copied to the primary.
-      if (value === '' && offered) this.again()
+      if (value === '' && offered) this.resync()
       offered = value
       cancel = watch.onFire(follow)
     }
@@ -160,7 +165,7 @@ export class Replicators {
   }
 
   stop(): void {
-    this.#forget()
+    this.#unsubscribe()
     this.#audit?.cancel()
     for (const replicator of this.#replicators.splice(0)) replicator.stop()
   }
@@ -171,22 +176,22 @@ export class Replicators {
   }
 
   /** Forces a full resync, after a restore or after a token change that may alter what is visible. */
-  again(): void {
+  resync(): void {
     this.#audit?.cancel()
-    for (const replicator of this.#replicators) replicator.again()
+    for (const replicator of this.#replicators) replicator.resync()
   }
 
   /**
    * Replicates everything of one type that the primary has right now.
    * @returns whether that succeeded
    */
-  async copyNow(type: string): Promise<boolean> {
-    return (await this.#replicators.find(({ name }) => name === type)?.copyNow()) ?? false
+  async replicateNow(type: string): Promise<boolean> {
+    return (await this.#replicators.find(({ name }) => name === type)?.replicateNow()) ?? false
   }
 
   /** The status by type. On a follower, this is the status last fetched from the leader. */
   get status(): Readonly<Record<string, ReplicationStatus>> {
-    if (this.#replicators.length === 0) return this.#told
+    if (this.#replicators.length === 0) return this.#leaderStatus
     return Object.fromEntries(this.#replicators.map((each) => [each.name, each.status]))
   }
 
@@ -200,7 +205,7 @@ export class Replicators {
       scope: 'here',
       onLeader: true,
       callers: (_, { datacenter }) => datacenter,
-      anyone: 'only reports replication progress, not the replicated data',
+      publicReason: 'only reports replication progress, not the replicated data',
       run: async () => {
         const types = Object.entries(this.status).map(([name, type]) => [
           name,
@@ -220,11 +225,11 @@ export class Replicators {
   }
 
   /** Fetches the status from the leader, unless this server is the leader. Failures are ignored. */
-  async learn(endpoints: Endpoints): Promise<void> {
+  async fetchLeaderStatus(endpoints: Endpoints): Promise<void> {
     if (this.#replicators.length > 0) return
     try {
       const { Types } = await endpoints.call(this.operation, ReplicationStatusRequest.of(), { internal: true })
-      this.#told = Object.fromEntries(
+      this.#leaderStatus = Object.fromEntries(
         Object.entries(Types ?? {}).map(([name, type]) => [
           name,
           {
@@ -250,9 +255,9 @@ export class Replicators {
     return aclReplicationStatus(this.#primaryDatacenter, new Map(Object.entries(this.status)))
   }
 
-  #replicate<T extends Copied>(
+  #replicate<T extends ReplicatedRecord>(
     type: ReplicatedType<T>,
-    term: CopyingTerm,
+    term: ReplicationTerm,
     endpoints: Endpoints,
     audit: TokenAudit | undefined,
   ): void {

@@ -10,7 +10,7 @@ import { followPrimary, seedAcls } from '#endpoints'
 import { StoredRoots, type WriteTx } from '#state'
 import { eventually } from '../../../test/support/eventually.ts'
 import { federation } from '../../endpoints/datacenters-fixture.ts'
-import { copiesInto, copyingTokens, dependencies } from './copies-fixture.ts'
+import { createReplicators, dependencies, tokenReplicationAcl } from './copies-fixture.ts'
 
 const id = (n: number) => `aaaaaaaa-0000-4000-8000-${String(n).padStart(12, '0')}`
 const [MANAGEMENT, REPLICATION, SERVICE, OTHER, LOCAL, POLICY, ROLE] = [id(1), id(2), id(3), id(4), id(5), id(6), id(7)]
@@ -27,7 +27,7 @@ const role = (Policies: ACLRole['Policies']) => ACLRole.of({ ID: ROLE, Name: 'r'
 async function replicated(context: TestContext) {
   let replicationToken = REPLICATION
   const all = await federation(['dc1', 'dc2'], {
-    acl: { ...copyingTokens(''), replicationToken: () => replicationToken },
+    acl: { ...tokenReplicationAcl(''), replicationToken: () => replicationToken },
   })
   const [dc1, dc2] = [all.of('dc1'), all.of('dc2')]
   const inPrimary = (write: (tx: WriteTx) => unknown) => dc1.state.write((tx) => void write(tx))
@@ -49,7 +49,7 @@ async function replicated(context: TestContext) {
       if (message === 'token audit failed') audits.failed++
     },
   }
-  const copies = copiesInto(dc2.state, { ...dependencies, clock, log })
+  const copies = createReplicators(dc2.state, { ...dependencies, clock, log })
   context.after(async () => {
     copies.stop()
     await all.close()
@@ -65,10 +65,10 @@ async function replicated(context: TestContext) {
   await dc2.state.write((tx) => void tx.putAclToken(token(LOCAL, { Local: true, Policies: link(POLICY) })))
   return {
     ...{ all, dc2, clock, copies, audits, inPrimary, until, has },
-    reads: async (secret: string) => (await dc2.endpoints.rightsOf(secret)).allows.keyRead('k'),
+    reads: async (secret: string) => (await dc2.endpoints.permissionsOf(secret)).allows.keyRead('k'),
     useToken(secret: string) {
       replicationToken = secret
-      copies.again()
+      copies.resync()
     },
   }
 }

@@ -18,17 +18,17 @@ import { netError } from '#net'
 import type { State } from '#state'
 import { federationError } from '../errors.ts'
 import {
-  type AccessControlCopies,
-  asCopy,
-  heldTokens,
-  OBJECTS_AT_ONCE,
+  type AclReplicaWriter,
+  asReplica,
+  MAX_ATOMIC_OBJECTS,
   samePolicy,
   sameRole,
   sameToken,
+  storedGlobalTokens,
 } from './access-control-copies.ts'
-import type { CopyingTerm } from './copying-term.ts'
-import { changes, writeCopies } from './replicated-writes.ts'
-import type { Round } from './replication.ts'
+import type { ReplicationTerm } from './copying-term.ts'
+import { changes, writeReplicas } from './replicated-writes.ts'
+import type { ReplicationRound } from './replication.ts'
 
 /** Concurrent reads, and deletions per transaction. */
 const BATCH_SIZE = 16
@@ -56,8 +56,8 @@ export interface TokenAuditDependencies {
   readonly primaryDatacenter: string
   readonly state: State
   readonly endpoints: Endpoints
-  readonly copies: Pick<AccessControlCopies, 'inTurn'>
-  readonly term: Pick<CopyingTerm, 'begin' | 'end'>
+  readonly copies: Pick<AclReplicaWriter, 'withLock'>
+  readonly term: Pick<ReplicationTerm, 'begin' | 'end'>
   /** @throws if the primary is not the replicated cluster, or is unreachable */
   readonly confirmPrimary: (signal: AbortSignal) => Promise<void>
   readonly clock: Clock
@@ -96,14 +96,14 @@ export class TokenAudit {
     let since: number | undefined
     try {
       since = await term.begin()
-      const round: Round = {
+      const round: ReplicationRound = {
         signal,
         internal: true,
         since,
         confirmPrimary: () => confirmPrimary(signal),
         onUnreadable: (_, error) => log.debug('token audit skipped an ACL object', { error: messageOf(error) }),
       }
-      await copies.inTurn(round, () => this.#audit(round))
+      await copies.withLock(round, () => this.#audit(round))
     } catch (error) {
       if (federationError.is(error, 'REPLICATED_ELSEWHERE')) term.end(since)
       log.debug('token audit failed', { error: messageOf(error) })
@@ -114,11 +114,11 @@ export class TokenAudit {
     }
   }
 
-  async #audit(round: Round): Promise<void> {
+  async #audit(round: ReplicationRound): Promise<void> {
     const { state, endpoints } = this.#dependencies
     // Verify the primary first, because the requests carry secrets.
     await round.confirmPrimary()
-    const held = heldTokens(state)
+    const held = storedGlobalTokens(state)
     if (!(await this.#wereReplicated(held, round))) return
     const replicationToken = endpoints.acl.replicationToken()
     const isReplicationToken = ({ SecretID }: ACLToken) => Number(SecretID === replicationToken)
@@ -142,7 +142,7 @@ export class TokenAudit {
    * between `follow-primary` and the first replication, when the operator still needs a token to set the new
    * replication token.
    */
-  async #wereReplicated(held: readonly ACLToken[], round: Round): Promise<boolean> {
+  async #wereReplicated(held: readonly ACLToken[], round: ReplicationRound): Promise<boolean> {
     const ours = held.find(({ AccessorID }) => AccessorID === ANONYMOUS_ACCESSOR)
     if (ours === undefined) return false
     const theirs = await this.#read(ours, round)
@@ -150,7 +150,7 @@ export class TokenAudit {
   }
 
   /** @returns the primary's version of the tokens that are still valid */
-  async #deleteRevoked(tokens: readonly ACLToken[], round: Round): Promise<ExpandedToken[]> {
+  async #deleteRevoked(tokens: readonly ACLToken[], round: ReplicationRound): Promise<ExpandedToken[]> {
     const { state, log } = this.#dependencies
     const valid: ExpandedToken[] = []
     const failures: unknown[] = []
@@ -175,7 +175,7 @@ export class TokenAudit {
       const deletions = changes(revoked, (tx, { AccessorID }) => {
         if (tx.aclTokens.get(AccessorID)?.Local === false) tx.deleteAclToken(AccessorID)
       })
-      await writeCopies(state, deletions, BATCH_SIZE, round)
+      await writeReplicas(state, deletions, BATCH_SIZE, round)
       for (const { AccessorID: accessor } of revoked) {
         log.info('deleted a token that the primary revoked while ACL replication is failing', { accessor })
       }
@@ -184,7 +184,7 @@ export class TokenAudit {
     return valid
   }
 
-  async #read(own: ACLToken, round: Round): Promise<ExpandedToken | 'revoked' | 'unreadable'> {
+  async #read(own: ACLToken, round: ReplicationRound): Promise<ExpandedToken | 'revoked' | 'unreadable'> {
     const { endpoints, primaryDatacenter: Datacenter } = this.#dependencies
     round.signal.throwIfAborted()
     this.#reads++
@@ -211,7 +211,7 @@ export class TokenAudit {
   }
 
   /** Writes the tokens, policies and roles that differ, in one transaction where they fit. */
-  async #update(valid: readonly ExpandedToken[], round: Round): Promise<void> {
+  async #update(valid: readonly ExpandedToken[], round: ReplicationRound): Promise<void> {
     const { state, log } = this.#dependencies
     const differs = <T>(own: T | undefined, theirs: T, isSame: (own: T, theirs: T) => boolean) =>
       own === undefined || !isSame(own, theirs)
@@ -229,16 +229,16 @@ export class TokenAudit {
         .filter((token) => differs(tx.aclTokens.get(token.AccessorID), token, sameToken)),
     })).value
     const updates = [
-      ...changes(policies, (tx, policy) => tx.putAclPolicy(asCopy(policy))),
-      ...changes(roles, (tx, role) => tx.putAclRole(asCopy(role))),
+      ...changes(policies, (tx, policy) => tx.putAclPolicy(asReplica(policy))),
+      ...changes(roles, (tx, role) => tx.putAclRole(asReplica(role))),
       ...changes(tokens, (tx, token) => {
-        if (tx.aclTokens.get(token.AccessorID)?.Local === false) tx.putAclToken(asCopy(token))
+        if (tx.aclTokens.get(token.AccessorID)?.Local === false) tx.putAclToken(asReplica(token))
       }),
     ].sort((one, other) => one.record.ModifyIndex - other.record.ModifyIndex)
     updates.push(...changes(deleted, (tx, { ID }) => tx.deleteAclPolicy(ID)))
     if (updates.length === 0) return
     await round.confirmPrimary()
-    await writeCopies(state, updates, OBJECTS_AT_ONCE, round)
+    await writeReplicas(state, updates, MAX_ATOMIC_OBJECTS, round)
     log.debug('token audit updated ACL objects', { count: updates.length })
   }
 }

@@ -3,7 +3,7 @@
  * because afterwards the only symptom is a refused connection.
  */
 import { messageOf, parseHostPort } from '#base'
-import { certificateFacts, certificatesFromPem, privateKeyFromPem } from '#codec'
+import { certificatesFromPem, privateKeyFromPem, summarizeCertificate } from '#codec'
 import { parseGossipKey } from '#gossip'
 import type { FederationSecret } from './secret.ts'
 
@@ -34,7 +34,7 @@ export function secretFlaws(secret: FederationSecret, nowMs: number): readonly S
 function authorityFlaw(caCert: string, nowMs: number): string | undefined {
   try {
     for (const certificate of certificatesFromPem(caCert, 'caCert')) {
-      const { isCa, notAfterMs } = certificateFacts(certificate)
+      const { isCa, notAfterMs } = summarizeCertificate(certificate)
       if (!isCa) return 'it is not a CA certificate'
       if (notAfterMs <= nowMs) return `it expired at ${new Date(notAfterMs).toISOString()}`
     }

@@ -89,10 +89,10 @@ test('a datacenter tells of its own gateways and certificates, and the primary o
 test('a bounded number of changes is kept, renewed certificates for the shortest time', () => {
   const dependencies = { clock: new ManualClock(), metrics: new Metrics(), log: silentLogger, datacenters: () => [] }
   const history = new FederationHistory(dependencies)
-  history.look(view([datacenter('dc1', '', NEVER)]))
-  history.look(view([datacenter('dc1', '2026-12-21T09:30:00.000Z', 'refused')], [certificate('leaf', 'web', '0')]))
+  history.record(view([datacenter('dc1', '', NEVER)]))
+  history.record(view([datacenter('dc1', '2026-12-21T09:30:00.000Z', 'refused')], [certificate('leaf', 'web', '0')]))
   for (let at = 1; at <= 2 * MAX_CHANGES; at++) {
-    history.look(
+    history.record(
       view([datacenter('dc1', '2026-12-21T09:30:00.000Z', 'refused')], [certificate('leaf', 'web', `${at}`)]),
     )
   }

@@ -44,7 +44,7 @@ export function changesBetween(
       ? []
       : [
           ...leftDatacenters(before, after, change),
-          ...gatelinkChanges(before, after, change),
+          ...gatewayChanges(before, after, change),
           ...certificateChanges(before, after, change),
         ]),
   ].sort((one, other) => (one.At < other.At ? -1 : 1))
@@ -73,7 +73,7 @@ function leftDatacenters(before: FederationView, after: FederationView, change: 
   return gone.map(({ Name }) => change('DATACENTER_LEFT', `The datacenter "${Name}" has left`))
 }
 
-function gatelinkChanges(before: FederationView, after: FederationView, change: Make): FederationChange[] {
+function gatewayChanges(before: FederationView, after: FederationView, change: Make): FederationChange[] {
   const addresses = ({ Datacenters }: FederationView) =>
     Datacenters.flatMap(({ Local, Gateways }) => (Local ? Gateways.map(({ Address }) => Address) : []))
   const [old, current] = [addresses(before), addresses(after)]

@@ -7,9 +7,9 @@ import type { CertificateExpiry } from '#ca'
 import { type GossipPool, MISMATCH_INTERVAL_MS, type MismatchEvent } from '#gossip'
 import type { Gateway, GatewayLocator } from '../gateways/gateway-locator.ts'
 import type { DatacenterPath, Reachability } from '../gateways/reachability.ts'
-import { type CopyingDependencies, CopyingProblems } from '../replication/copying-problems.ts'
+import { ReplicationProblems, type ReplicationProblemsDependencies } from '../replication/copying-problems.ts'
 import type { WanRouter } from '../wan/router.ts'
-import { asServer, unawareOfCallerDatacenters } from '../wan/servers.ts'
+import { asServer, serversWithoutCallerDatacenters } from '../wan/servers.ts'
 import { callerProblems } from './callers.ts'
 import { certificateProblems, certificateStatus } from './certificates.ts'
 import {
@@ -26,19 +26,19 @@ import type { DatacenterState, DatacenterStatus, FederationProblem, FederationVi
  * A mismatch is considered resolved if gossip has not reported it again for this long. Gossip reports each one once per
  * interval.
  */
-export const MISMATCH_MEMORY_MS = 2.5 * MISMATCH_INTERVAL_MS
+export const MISMATCH_TTL_MS = 2.5 * MISMATCH_INTERVAL_MS
 /** Maximum number of distinct mismatches tracked. */
 const MAX_MISMATCHES = 64
 /** A problem is logged again after this long. */
-const LOG_AGAIN_MS = 300_000
+const LOG_REPEAT_MS = 300_000
 /** Shorter outages are not logged, because starting gateways cause them. */
 const LOG_AFTER_MS = 3_000
 /** Grace period for a datacenter that has just joined the WAN pool. Consul polls for changes every 30 s. */
-const JOINING_MS = 60_000
+const JOIN_GRACE_MS = 60_000
 /** Problems that are expected until a datacenter's gateways are known and have discovered its servers. */
 const JOINING_PROBLEMS = new Set(['GATEWAY_MISSING', 'GATEWAY_UNREACHABLE', 'GATEWAY_WRONG', 'DATACENTER_SILENT'])
 /** How long a server with this datacenter's name may be in the WAN pool but not in the LAN pool. */
-const STRANGER_MS = 3_000
+const WAN_ONLY_GRACE_MS = 3_000
 
 export interface DiagnosticsOptions extends DiagnosisContext {
   readonly nodeName: string
@@ -46,7 +46,7 @@ export interface DiagnosticsOptions extends DiagnosisContext {
   readonly acls: boolean
 }
 
-export interface DiagnosticsDependencies extends CopyingDependencies {
+export interface DiagnosticsDependencies extends ReplicationProblemsDependencies {
   readonly wan: GossipPool | undefined
   readonly lan: GossipPool
   readonly router: WanRouter
@@ -55,7 +55,7 @@ export interface DiagnosticsDependencies extends CopyingDependencies {
   /** Sorted by expiry, earliest first. */
   readonly certificates: () => readonly CertificateExpiry[]
   /** Called with the view after each check. */
-  readonly onLook: (view: FederationView) => void
+  readonly onCheck: (view: FederationView) => void
   readonly clock: Clock
   readonly log: Logger
   readonly metrics: Metrics
@@ -69,8 +69,8 @@ export class Diagnostics {
   readonly #mismatches = new Map<string, { readonly event: MismatchEvent; readonly seenMs: number }>()
   readonly #logged = new Map<string, number>()
   readonly #startedWallMs: number
-  readonly #copies: CopyingProblems
-  #strangeSinceMs: number | undefined
+  readonly #replication: ReplicationProblems
+  #wanOnlySinceMs: number | undefined
   /** The datacenters with a gauge. */
   #measured: readonly string[] = []
   readonly #cancel: (() => void)[] = []
@@ -79,7 +79,7 @@ export class Diagnostics {
     this.#options = options
     this.#dependencies = dependencies
     this.#startedWallMs = dependencies.clock.wallMs()
-    this.#copies = new CopyingProblems(options, dependencies)
+    this.#replication = new ReplicationProblems(options, dependencies)
   }
 
   start(): void {
@@ -87,14 +87,14 @@ export class Diagnostics {
       if (!pool) continue
       this.#cancel.push(
         pool.on((event) => {
-          if (event.type === 'mismatch') this.#saw(event)
+          if (event.type === 'mismatch') this.#recordMismatch(event)
         }),
       )
     }
-    const timer = this.#dependencies.clock.every(2_000, () => this.#look())
+    const timer = this.#dependencies.clock.every(2_000, () => this.#check())
     this.#cancel.push(
       () => timer.cancel(),
-      this.#dependencies.reachability.onChange(() => this.#look()),
+      this.#dependencies.reachability.onChange(() => this.#check()),
     )
   }
 
@@ -118,7 +118,7 @@ export class Diagnostics {
       Problems: [
         ...this.#generalProblems(),
         ...sidecarProblems(this.#dependencies.state),
-        ...callerProblems(this.#dependencies.state, unawareOfCallerDatacenters(wan?.members() ?? [])),
+        ...callerProblems(this.#dependencies.state, serversWithoutCallerDatacenters(wan?.members() ?? [])),
         ...certificateProblems(certificates, this.#options),
       ],
     }
@@ -128,11 +128,11 @@ export class Diagnostics {
   degraded(): string | undefined {
     const { datacenter, primaryDatacenter } = this.#options
     if (datacenter === primaryDatacenter) return undefined
-    const way = this.#dependencies.reachability.path(primaryDatacenter)
-    const why = this.#copies.inShort()
-    if (why !== undefined && (way?.reachable || this.#dependencies.identity.stranger)) return why
-    if (way === undefined || way.reachable) return undefined
-    return `primary "${primaryDatacenter}" unreachable since ${stamp(way.sinceWallMs)}`
+    const path = this.#dependencies.reachability.path(primaryDatacenter)
+    const why = this.#replication.summary()
+    if (why !== undefined && (path?.reachable || this.#dependencies.identity.unacceptedPrimary)) return why
+    if (path === undefined || path.reachable) return undefined
+    return `primary "${primaryDatacenter}" unreachable since ${stamp(path.sinceWallMs)}`
   }
 
   /** Updates the gauges for problems and reachability and, in a secondary, for replication lag. */
@@ -147,7 +147,10 @@ export class Diagnostics {
       metrics.gauge('hanse.federation.reachable', RPC.OK ? 1 : 0, { datacenter: Name })
     this.#measured = others.map(({ Name }) => Name)
     if (datacenter === primaryDatacenter) return
-    metrics.gauge('hanse.federation.primary_replaced', this.#dependencies.identity.stranger === undefined ? 0 : 1)
+    metrics.gauge(
+      'hanse.federation.primary_replaced',
+      this.#dependencies.identity.unacceptedPrimary === undefined ? 0 : 1,
+    )
     metrics.gauge('hanse.federation.degraded', this.degraded() === undefined ? 0 : 1)
     const primary = status.Datacenters.find(({ Name }) => Name === primaryDatacenter)
     for (const [type, { LagSeconds }] of Object.entries(primary?.Replication ?? {})) {
@@ -155,44 +158,44 @@ export class Diagnostics {
     }
   }
 
-  #saw(event: MismatchEvent): void {
+  #recordMismatch(event: MismatchEvent): void {
     const key = `${event.kind} ${event.node ?? ''} ${event.address ?? ''}`
     this.#mismatches.delete(key)
     this.#mismatches.set(key, { event, seenMs: this.#dependencies.clock.nowMs() })
     const oldest = this.#mismatches.size > MAX_MISMATCHES ? this.#mismatches.keys().next() : undefined
     if (oldest && !oldest.done) this.#mismatches.delete(oldest.value)
-    this.#look()
+    this.#check()
   }
 
   #generalProblems(): readonly FederationProblem[] {
     const now = this.#dependencies.clock.nowMs()
     const problems = new Map<string, FederationProblem>()
     for (const [key, { event, seenMs }] of this.#mismatches) {
-      if (now - seenMs > MISMATCH_MEMORY_MS) this.#mismatches.delete(key)
+      if (now - seenMs > MISMATCH_TTL_MS) this.#mismatches.delete(key)
       else {
         const problem = diagnoseMismatch(event, this.#options)
         problems.set(problem.Code, problem)
       }
     }
-    const twin = this.#twin()
+    const twin = this.#duplicateNameProblem()
     if (twin) problems.set(twin.Code, twin)
     return [...problems.values()]
   }
 
   /** Detects a duplicate datacenter name: a WAN member claims to be in this datacenter but is not in the LAN pool. */
-  #twin(): FederationProblem | undefined {
+  #duplicateNameProblem(): FederationProblem | undefined {
     const { datacenter } = this.#options
     const ours = new Set(this.#dependencies.lan.members().map((member) => member.tags.id))
-    const strangers = (this.#dependencies.wan?.members() ?? []).filter((member) => {
+    const wanOnly = (this.#dependencies.wan?.members() ?? []).filter((member) => {
       const server = member.status === 'alive' ? asServer(member) : undefined
       return server?.datacenter === datacenter && !ours.has(server.nodeId)
     })
     const nowMs = this.#dependencies.clock.nowMs()
-    if (strangers.length === 0) this.#strangeSinceMs = undefined
-    else this.#strangeSinceMs ??= nowMs
+    if (wanOnly.length === 0) this.#wanOnlySinceMs = undefined
+    else this.#wanOnlySinceMs ??= nowMs
     // A local server may join the WAN pool slightly before it appears in the LAN pool.
-    if (this.#strangeSinceMs === undefined || nowMs - this.#strangeSinceMs < STRANGER_MS) return undefined
-    const names = strangers
+    if (this.#wanOnlySinceMs === undefined || nowMs - this.#wanOnlySinceMs < WAN_ONLY_GRACE_MS) return undefined
+    const names = wanOnly
       .map((member) => `"${member.name}" at ${formatHostPort(member.address, member.port)}`)
       .join(', ')
     return {
@@ -206,15 +209,15 @@ export class Diagnostics {
     const { locator, reachability, router } = this.#dependencies
     const { datacenter, primaryDatacenter } = this.#options
     const local = name === datacenter
-    const way = reachability.path(name)
+    const path = reachability.path(name)
     const gossip = this.#gossip(name)
     const gateways = (local ? locator.local() : locator.of(name)).map((gateway) => this.#gateway(name, gateway))
-    const rpcOk = local || (way?.reachable ?? false)
+    const rpcOk = local || (path?.reachable ?? false)
     const silentMs = reachability.silentMs(name)
-    const failure = way && !way.reachable ? this.#failure(name, way) : undefined
-    const copies = !local && name === primaryDatacenter ? this.#copies.status(rpcOk) : null
+    const failure = path && !path.reachable ? this.#failure(name, path) : undefined
+    const copies = !local && name === primaryDatacenter ? this.#replication.status(rpcOk) : null
     const known = local || router.servers(name).length > 0
-    const copying = copies === null ? [] : this.#copies.list(rpcOk)
+    const copying = copies === null ? [] : this.#replication.list(rpcOk)
     const lagging = copies !== null && Object.values(copies).some((type) => type.LastSuccess === '')
     const state: DatacenterState = !rpcOk
       ? 'unreachable'
@@ -226,18 +229,18 @@ export class Diagnostics {
       Primary: name === primaryDatacenter,
       Local: local,
       State: state,
-      Since: local ? stamp(this.#startedWallMs) : stamp(way?.sinceWallMs),
+      Since: local ? stamp(this.#startedWallMs) : stamp(path?.sinceWallMs),
       Gateways: gateways,
       Gossip: gossip,
       RPC: {
         OK: rpcOk,
         LastSuccessSeconds: local ? 0 : Number.isFinite(silentMs) ? Math.round(silentMs / 100) / 10 : null,
-        LastError: way?.reachable ? '' : (way?.lastError ?? ''),
-        Since: local ? stamp(this.#startedWallMs) : stamp(way?.sinceWallMs),
+        LastError: path?.reachable ? '' : (path?.lastError ?? ''),
+        Since: local ? stamp(this.#startedWallMs) : stamp(path?.sinceWallMs),
       },
       Replication: copies,
       Problems: [
-        ...(failure ? [failure] : this.#silent(name, known, way !== undefined)),
+        ...(failure ? [failure] : this.#unknownDatacenterProblems(name, known, path !== undefined)),
         ...(local ? [] : this.#accessControl(name)),
         ...(rpcOk ? this.#deadServers(name) : []),
         ...copying,
@@ -276,7 +279,7 @@ export class Diagnostics {
   }
 
   /** Reports a primary that is not in the WAN pool and has never been dialed, which no other problem would explain. */
-  #silent(name: string, known: boolean, dialled: boolean): readonly FederationProblem[] {
+  #unknownDatacenterProblems(name: string, known: boolean, dialled: boolean): readonly FederationProblem[] {
     if (known || dialled) return []
     return [
       {
@@ -316,12 +319,12 @@ export class Diagnostics {
   #isJoining(datacenter: string, { Code }: FederationProblem): boolean {
     const hasAnswered = this.#dependencies.reachability.path(datacenter)?.lastSuccessMs !== undefined
     const mayJoin = datacenter !== this.#options.primaryDatacenter && !hasAnswered && JOINING_PROBLEMS.has(Code)
-    return mayJoin && this.#sinceMs(datacenter) < JOINING_MS
+    return mayJoin && this.#sinceMs(datacenter) < JOIN_GRACE_MS
   }
 
-  #look(): void {
+  #check(): void {
     const status = this.status()
-    this.#dependencies.onLook(status)
+    this.#dependencies.onCheck(status)
     this.#measure(status)
     const now = this.#dependencies.clock.nowMs()
     const lasting = status.Datacenters.filter(({ Name }) => this.#sinceMs(Name) >= LOG_AFTER_MS).flatMap(
@@ -332,7 +335,7 @@ export class Diagnostics {
     for (const { problem, level } of [...general, ...lasting]) {
       const key = `${level} ${problem.Code} ${problem.Message.slice(0, 120)}`
       const last = this.#logged.get(key)
-      if (last !== undefined && now - last < LOG_AGAIN_MS) continue
+      if (last !== undefined && now - last < LOG_REPEAT_MS) continue
       if (this.#logged.size > MAX_MISMATCHES) this.#logged.clear()
       this.#logged.set(key, now)
       this.#dependencies.log[level](problem.Message, { code: problem.Code, remedy: problem.Hint })

@@ -32,7 +32,7 @@ export class FederationHistory {
   }
 
   /** Records the changes since the previous view. */
-  look(view: FederationView): void {
+  record(view: FederationView): void {
     this.#changes.push(...changesBetween(this.#last, view, this.#clock.wallMs()))
     this.#last = view
     this.traffic.measure()
@@ -57,13 +57,13 @@ export class FederationHistory {
       scope: 'here',
       onLeader: true,
       callers: (_, { datacenter }) => datacenter,
-      anyone: 'returns changes and traffic to other servers, which authorize their own clients',
+      publicReason: 'returns changes and traffic to other servers, which authorize their own clients',
       run: async () => this.own,
     }
   }
 
   /** Fetches the leader's history, falling back to this server's own. */
-  async ask(endpoints: Endpoints): Promise<HistoryReply> {
+  async fetchFromLeader(endpoints: Endpoints): Promise<HistoryReply> {
     try {
       return await endpoints.call(this.operation, ReplicationStatusRequest.of(), { internal: true })
     } catch (error) {

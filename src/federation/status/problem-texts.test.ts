@@ -9,8 +9,8 @@ import {
   type DiagnosisContext,
   diagnoseDial,
   diagnoseMismatch,
-  diagnoseNotCopied,
   diagnoseReplaced,
+  diagnoseReplicationFailure,
 } from './problem-texts.ts'
 
 const SECONDARY: DiagnosisContext = { datacenter: 'dc2', primaryDatacenter: 'dc1', domain: 'consul' }
@@ -81,19 +81,22 @@ test('diagnoseDial() without any gateway to dial says how to start one', () => {
   assert.match(problem.Hint, /-gateway=mesh -register -expose-servers/)
 })
 
-test('diagnoseNotCopied() says each reason once, and that the replication token is to be changed where it is refused', () => {
+test('diagnoseReplicationFailure() says each reason once, and that the replication token is to be changed where it is refused', () => {
   const refused = { 'acl-policies': 'ACL not found', 'acl-roles': 'ACL not found', 'config-entries': 'EOF' }
-  const { Message, Hint } = diagnoseNotCopied(refused, SECONDARY)
+  const { Message, Hint } = diagnoseReplicationFailure(refused, SECONDARY)
   assert.match(Message, /"dc1".*"dc2": acl-policies, acl-roles: ACL not found; config-entries: EOF$/)
   assert.match(Hint, /hanse acl set-agent-token replication TOKEN/)
-  assert.doesNotMatch(diagnoseNotCopied({ 'config-entries': 'EOF' }, SECONDARY).Hint, /token/)
+  assert.doesNotMatch(diagnoseReplicationFailure({ 'config-entries': 'EOF' }, SECONDARY).Hint, /token/)
 })
 
-test('diagnoseNotCopied() warns about revocations where ACLs or intentions are not replicated', () => {
-  const messageOf = (type: string) => diagnoseNotCopied({ [type]: 'EOF' }, SECONDARY).Message
+test('diagnoseReplicationFailure() warns about revocations where ACLs or intentions are not replicated', () => {
+  const messageOf = (type: string) => diagnoseReplicationFailure({ [type]: 'EOF' }, SECONDARY).Message
   for (const type of ['acl-tokens', 'config-entries']) assert.match(messageOf(type), /revocations do not arrive/)
   assert.doesNotMatch(messageOf('federation-states'), /revocations/)
-  const both = diagnoseNotCopied({ 'acl-tokens': 'ACL not found', 'config-entries': 'ACL not found' }, SECONDARY)
+  const both = diagnoseReplicationFailure(
+    { 'acl-tokens': 'ACL not found', 'config-entries': 'ACL not found' },
+    SECONDARY,
+  )
   assert.match(both.Message, /revocations do not arrive for intentions and ACLs/)
 })
 

@@ -6,7 +6,7 @@
 import type { FollowedPrimary } from '#codec'
 import type { MismatchEvent } from '#gossip'
 import { netError } from '#net'
-import { AS_OPERATOR, LOSING_TOKENS } from '../errors.ts'
+import { OPERATOR_TOKEN_NOTE, TOKEN_DELETION_NOTE } from '../errors.ts'
 import type { FederationProblem } from './status.ts'
 
 /** The local settings that the messages refer to. */
@@ -22,7 +22,7 @@ function datacenterOf(node: string | undefined): string | undefined {
   return node === undefined || dot < 0 ? undefined : node.slice(dot + 1)
 }
 
-function whom(event: MismatchEvent, context: DiagnosisContext): string {
+function describePeer(event: MismatchEvent, context: DiagnosisContext): string {
   const other =
     datacenterOf(event.node) ??
     (context.datacenter === context.primaryDatacenter ? undefined : context.primaryDatacenter)
@@ -33,7 +33,7 @@ function whom(event: MismatchEvent, context: DiagnosisContext): string {
 /** Explains a configuration mismatch that gossip detected. */
 export function diagnoseMismatch(event: MismatchEvent, context: DiagnosisContext): FederationProblem {
   const own = `datacenter "${context.datacenter}"`
-  const other = whom(event, context)
+  const other = describePeer(event, context)
   switch (event.kind) {
     case 'encryption-key':
       return {
@@ -110,23 +110,23 @@ export function diagnoseAccessControl(datacenter: string, here: boolean, context
 /**
  * Whether a replaced primary differs only in its data, not in its cluster ID. A primary without a CA has no cluster ID.
  */
-export function hasBegunAnew({ ClusterID, Offered }: Pick<FollowedPrimary, 'ClusterID' | 'Offered'>): boolean {
+export function wasReinitialized({ ClusterID, Offered }: Pick<FollowedPrimary, 'ClusterID' | 'Offered'>): boolean {
   return ClusterID === '' || ClusterID === Offered
 }
 
 /** Explains that the primary is not the cluster that was replicated. */
 export function diagnoseReplaced(
-  stranger: FollowedPrimary,
+  unacceptedPrimary: FollowedPrimary,
   { datacenter, primaryDatacenter }: DiagnosisContext,
 ): FederationProblem {
-  const { ClusterID, Offered, OfferedAt } = stranger
-  const [now, before] = hasBegunAnew(stranger)
+  const { ClusterID, Offered, OfferedAt } = unacceptedPrimary
+  const [now, before] = wasReinitialized(unacceptedPrimary)
     ? [' with a reinitialized data store', 'its previous data']
     : ['', `cluster "${ClusterID}"`]
   return {
     Code: 'PRIMARY_REPLACED',
     Message: `Primary datacenter "${primaryDatacenter}" has been cluster "${Offered}"${now} since ${OfferedAt}; datacenter "${datacenter}" replicated ${before}, so it retains its data and has stopped replicating`,
-    Hint: `restore the primary from its snapshot; or, to accept the new primary (its data replaces the local data, and ${LOSING_TOKENS}): hanse federation follow-primary ${Offered} ${AS_OPERATOR}`,
+    Hint: `restore the primary from its snapshot; or, to accept the new primary (its data replaces the local data, and ${TOKEN_DELETION_NOTE}): hanse federation follow-primary ${Offered} ${OPERATOR_TOKEN_NOTE}`,
   }
 }
 
@@ -134,7 +134,7 @@ export function diagnoseReplaced(
  * Explains that replication has not started because the datacenter has its own data.
  * @param amount - a description of that data
  */
-export function diagnoseOwnData(
+export function diagnoseLocalData(
   { Offered }: FollowedPrimary,
   amount: string,
   { datacenter, primaryDatacenter }: DiagnosisContext,
@@ -142,7 +142,7 @@ export function diagnoseOwnData(
   return {
     Code: 'OWN_DATA',
     Message: `Replication from primary datacenter "${primaryDatacenter}" has not started, because it would delete data created in datacenter "${datacenter}": ${amount}`,
-    Hint: `to keep the data, run in this datacenter: hanse federation follow-primary -keep ${Offered}; to discard it (${LOSING_TOKENS}): hanse federation follow-primary ${Offered} ${AS_OPERATOR}`,
+    Hint: `to keep the data, run in this datacenter: hanse federation follow-primary -keep ${Offered}; to discard it (${TOKEN_DELETION_NOTE}): hanse federation follow-primary ${Offered} ${OPERATOR_TOKEN_NOTE}`,
   }
 }
 
@@ -150,7 +150,7 @@ export function diagnoseOwnData(
  * Explains that replication is failing although the primary is reachable.
  * @param reasons - the error of each replicated type
  */
-export function diagnoseNotCopied(
+export function diagnoseReplicationFailure(
   reasons: Readonly<Record<string, string>>,
   { datacenter, primaryDatacenter }: DiagnosisContext,
 ): FederationProblem {

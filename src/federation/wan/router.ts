@@ -13,7 +13,7 @@ import { type Clock, formatHostPort, HanseError, type Metrics, type Random, shuf
 import { type DatacenterMap, EmptyReadRequest, encode, NodeCoordinate } from '#codec'
 import type { ForwardRequest, Router, StreamRequest } from '#endpoints'
 import { coordinateDistanceS, type GossipPool, type Member } from '#gossip'
-import { isOwnLimit, netError, type RpcConnectionPool } from '#net'
+import { isLocalLimitError, netError, type RpcConnectionPool } from '#net'
 import type { RemoteDialer } from '../gateways/dialer.ts'
 import type { GatewayLocator } from '../gateways/gateway-locator.ts'
 import type { Reachability } from '../gateways/reachability.ts'
@@ -25,8 +25,8 @@ export const MAX_SERVERS_TRIED = 3
 /** How long calls stick to the server that last responded, before a new one is picked to rebalance the load. */
 export const REBALANCE_MS = 120_000
 
-const LOST_PING_MS = 3_000
-const NOBODY: readonly Member[] = []
+const LOST_PING_TIMEOUT_MS = 3_000
+const NO_MEMBERS: readonly Member[] = []
 const PING = encode(EmptyReadRequest, EmptyReadRequest.of())
 
 /** A probe bypasses the circuit breaker. `node` pins the call to one server. */
@@ -51,7 +51,7 @@ export class WanRouter implements Router {
   /** The server that last responded in each datacenter, for at most REBALANCE_MS. */
   readonly #preferred = new Map<string, { readonly node: string; readonly sinceMs: number }>()
   /** The member list from which the next two fields were derived. */
-  #members: readonly Member[] = NOBODY
+  #members: readonly Member[] = NO_MEMBERS
   #servers: readonly ServerMember[] = []
   #byDatacenter: ReadonlyMap<string, readonly ServerMember[]> = new Map()
 
@@ -67,7 +67,7 @@ export class WanRouter implements Router {
 
   /** The WAN pool's servers in one or all datacenters, excluding those that have left. */
   servers(datacenter?: string): readonly ServerMember[] {
-    const members = this.#dependencies.wan?.members() ?? NOBODY
+    const members = this.#dependencies.wan?.members() ?? NO_MEMBERS
     if (members !== this.#members) {
       // Memoized, because every call needs this list and a large federation has thousands of servers.
       this.#members = members
@@ -83,7 +83,7 @@ export class WanRouter implements Router {
    */
   async lost({ datacenter, node }: Pick<ServerMember, 'datacenter' | 'node'>): Promise<void> {
     if (this.#preferred.get(datacenter)?.node === node) this.#preferred.delete(datacenter)
-    const ping = { method: 'Status.Ping', body: PING, timeoutMs: LOST_PING_MS, probe: true, own: true }
+    const ping = { method: 'Status.Ping', body: PING, timeoutMs: LOST_PING_TIMEOUT_MS, probe: true, own: true }
     await this.forward({ datacenter, node, ...ping }).catch(() => undefined)
   }
 
@@ -127,25 +127,25 @@ export class WanRouter implements Router {
           own: request.own ?? false,
           ...(request.signal ? { signal: request.signal } : {}),
         })
-        this.#answered(datacenter, server.node)
+        this.#recordSuccess(datacenter, server.node)
         return reply
       } catch (error) {
         if (request.signal?.aborted) throw error
         // The server did respond, with its own error or with an oversized reply.
         if (netError.is(error, 'RPC_REMOTE', 'RPC_TOO_LARGE')) {
-          this.#answered(datacenter, server.node)
+          this.#recordSuccess(datacenter, server.node)
           throw error
         }
-        last = rootOf(error)
+        last = rootCause(error)
         if (this.#preferred.get(datacenter)?.node === server.node) this.#preferred.delete(datacenter)
         // A timed-out ping may mean a half-open connection, so make the next call dial a new one.
         if (request.probe && netError.is(error, 'RPC_TIMEOUT')) pool.drop({ datacenter, node: server.node })
-        if (!mayGoOn(error, request, servers.length)) break
+        if (!mayRetry(error, request, servers.length)) break
       }
     }
     // The connection was closed locally, for a reason that is already recorded.
     if (netError.is(last, 'RPC_POOL_CLOSED')) throw this.#unreachable(datacenter)
-    if (isOwnLimit(last)) throw last
+    if (isLocalLimitError(last)) throw last
     // A datacenter is not unreachable just because one of several servers failed, or one call was slow while others
     // succeeded.
     const isSlowCall = netError.is(last, 'RPC_TIMEOUT') && (reachability.path(datacenter)?.lastSuccessMs ?? 0) > begunMs
@@ -162,8 +162,8 @@ export class WanRouter implements Router {
       try {
         return await dialer.dial({ datacenter, node }, protocol, signal, true)
       } catch (error) {
-        if (signal?.aborted || isOwnLimit(error)) throw error
-        last = rootOf(error)
+        if (signal?.aborted || isLocalLimitError(error)) throw error
+        last = rootCause(error)
       }
     }
     if (!pool.isConnected(datacenter)) reachability.failed(datacenter, last)
@@ -174,8 +174,8 @@ export class WanRouter implements Router {
    * Returns the servers to try, in order.
    * @throws NO_PATH_TO_DATACENTER, REMOTE_DC_UNREACHABLE
    */
-  #serversOf(asked: Pick<ProbeRequest, 'datacenter' | 'probe' | 'node'>): readonly ServerMember[] {
-    const { datacenter, probe, node } = asked
+  #serversOf(request: Pick<ProbeRequest, 'datacenter' | 'probe' | 'node'>): readonly ServerMember[] {
+    const { datacenter, probe, node } = request
     const { reachability, metrics, locator } = this.#dependencies
     const servers = this.#inOrder(datacenter)
     if (servers.length === 0 && !(datacenter === this.primaryDatacenter && locator.of(datacenter).length > 0)) {
@@ -193,7 +193,7 @@ export class WanRouter implements Router {
     return servers.slice(0, MAX_SERVERS_TRIED)
   }
 
-  #answered(datacenter: string, node: string): void {
+  #recordSuccess(datacenter: string, node: string): void {
     const known = this.#preferred.get(datacenter)
     if (known?.node !== node) this.#preferred.set(datacenter, { node, sinceMs: this.#dependencies.clock.nowMs() })
     this.#dependencies.reachability.succeeded(datacenter)
@@ -239,13 +239,13 @@ export class WanRouter implements Router {
 }
 
 /** Whether to retry: only if the call was not executed, or is idempotent. */
-function mayGoOn(error: unknown, { repeatable, probe }: ProbeRequest, servers: number): boolean {
+function mayRetry(error: unknown, { repeatable, probe }: ProbeRequest, servers: number): boolean {
   if (error instanceof HanseError && error.mayRepeat) return servers > 1
   if (netError.is(error, 'RPC_TIMEOUT')) return probe === true
   return repeatable === true || probe === true
 }
 
 /** Unwraps the last gateway's error from the error that summarizes a dial. */
-function rootOf(error: unknown): unknown {
+function rootCause(error: unknown): unknown {
   return netError.is(error, 'REMOTE_DC_UNREACHABLE') && error instanceof Error && error.cause ? error.cause : error
 }

@@ -8,7 +8,7 @@
 import { createHash } from 'node:crypto'
 import { CONSUL_VERSION, PROTOCOL_VERSION } from '#base'
 import { certificatesFromPem } from '#codec'
-import { AUTHORITIES_TAG, type GossipEvent, type Member, type MemberEvent } from '#gossip'
+import { type GossipEvent, type Member, type MemberEvent, TRUSTED_CAS_TAG } from '#gossip'
 
 /** Suffix of the `build` tag, where Consul puts its commit hash. */
 const HANSE_BUILD = ':hanse'
@@ -71,7 +71,7 @@ export function serverTags(options: ServerTagOptions, wanJoinPort?: number): Rec
   if (wanJoinPort !== undefined) tags.wan_join_port = String(wanJoinPort)
   if (options.schema !== undefined) tags[SCHEMA_TAG] = String(options.schema)
   const authorities = authoritiesOf(options.caPem ?? '')
-  if (authorities !== undefined) tags[AUTHORITIES_TAG] = authorities
+  if (authorities !== undefined) tags[TRUSTED_CAS_TAG] = authorities
   return tags
 }
 
@@ -166,7 +166,7 @@ export function asServer(member: Member): ServerMember | undefined {
  * Lists the servers that do not support datacenter-scoped intention sources. Failed servers are included, since they
  * may recover.
  */
-export function unawareOfCallerDatacenters(members: readonly Member[]): readonly ServerMember[] {
+export function serversWithoutCallerDatacenters(members: readonly Member[]): readonly ServerMember[] {
   const servers = members.flatMap((member) =>
     member.status === 'left' || member.status === 'none' ? [] : (asServer(member) ?? []),
   )
@@ -175,7 +175,10 @@ export function unawareOfCallerDatacenters(members: readonly Member[]): readonly
 }
 
 /** Returns the datacenters that have no server in the member list yet, as after startup. */
-export function unheardDatacenters(members: readonly Member[], datacenters: readonly string[]): readonly string[] {
+export function datacentersWithoutServers(
+  members: readonly Member[],
+  datacenters: readonly string[],
+): readonly string[] {
   const heard = new Set(members.map((member) => asServer(member)?.datacenter))
   return [...new Set(datacenters)].filter((name) => !heard.has(name))
 }

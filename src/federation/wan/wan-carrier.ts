@@ -26,7 +26,7 @@ export const RETRY_AFTER_MS = 500
 /** Backpressure limit: packets are dropped while a connection's write buffer is larger than this. */
 export const MAX_BUFFERED_BYTES = 1024 * 1024
 
-interface Lane {
+interface PacketConnection {
   readonly datacenter: string
   stream: Duplex | undefined
   dialing: boolean
@@ -44,7 +44,7 @@ export interface CarrierDependencies {
 
 export class GatewayWanCarrier implements WanCarrier {
   readonly #dependencies: CarrierDependencies
-  readonly #lanes = new Map<string, Lane>()
+  readonly #lanes = new Map<string, PacketConnection>()
   readonly #sweep: { cancel(): void }
   readonly #closing = new AbortController()
 
@@ -104,7 +104,7 @@ export class GatewayWanCarrier implements WanCarrier {
     this.#lanes.clear()
   }
 
-  async #open(lane: Lane, node: string, datacenter: string): Promise<void> {
+  async #open(lane: PacketConnection, node: string, datacenter: string): Promise<void> {
     const { dialer, clock, log } = this.#dependencies
     lane.dialing = true
     try {

@@ -13,13 +13,13 @@ import type { GossipPool, Member } from '#gossip'
 import { asServer, concernsServers } from './servers.ts'
 
 /** Debounce, so that servers that start together are handled in one pass. */
-const SETTLE_MS = 200
+const DEBOUNCE_MS = 200
 /** Interval between passes while nothing changes. */
 const INTERVAL_MS = 10_000
 /** Delay after a failed join. */
 const RETRY_MS = 3_000
 /** Maximum number of servers joined in one pass. */
-const MAX_AT_A_TIME = 8
+const MAX_JOINS_PER_PASS = 8
 
 export interface WanFloodDependencies {
   readonly lan: Pick<GossipPool, 'members' | 'on' | 'localName'>
@@ -59,7 +59,7 @@ export class WanFlood {
   #timer: Timer | undefined
   #cancel: () => void = () => {}
   #stopped = false
-  #looks = 0
+  #passes = 0
 
   constructor(datacenter: string, dependencies: WanFloodDependencies) {
     this.#datacenter = datacenter
@@ -69,9 +69,9 @@ export class WanFlood {
   start(): void {
     this.#cancel = this.#dependencies.lan.on((event) => {
       const isNews = event.type === 'member-join' || event.type === 'member-update'
-      if (isNews && concernsServers(event)) this.#schedule(SETTLE_MS)
+      if (isNews && concernsServers(event)) this.#schedule(DEBOUNCE_MS)
     })
-    this.#schedule(SETTLE_MS)
+    this.#schedule(DEBOUNCE_MS)
   }
 
   stop(): void {
@@ -82,12 +82,15 @@ export class WanFlood {
 
   #schedule(delayMs: number): void {
     this.#timer?.cancel()
-    if (!this.#stopped) this.#timer = this.#dependencies.clock.after(delayMs, () => void this.#look())
+    if (!this.#stopped) this.#timer = this.#dependencies.clock.after(delayMs, () => void this.#flood())
   }
 
-  async #look(): Promise<void> {
+  async #flood(): Promise<void> {
     const { lan, wan, log } = this.#dependencies
-    const missing = missingInWan(this.#datacenter, lan.localName, lan.members(), wan.members()).slice(0, MAX_AT_A_TIME)
+    const missing = missingInWan(this.#datacenter, lan.localName, lan.members(), wan.members()).slice(
+      0,
+      MAX_JOINS_PER_PASS,
+    )
     let failed = false
     for (const address of missing) {
       if (this.#stopped) return
@@ -103,15 +106,15 @@ export class WanFlood {
         })
       }
     }
-    if (missing.length === 0) await this.#compare()
+    if (missing.length === 0) await this.#syncWithSibling()
     this.#schedule(failed ? RETRY_MS : INTERVAL_MS)
   }
 
   /** Rejoining an existing member triggers a push/pull of the member lists. */
-  async #compare(): Promise<void> {
+  async #syncWithSibling(): Promise<void> {
     const { lan, wan, log } = this.#dependencies
     const all = siblings(this.#datacenter, lan.localName, lan.members())
-    const sibling = all[this.#looks++ % Math.max(1, all.length)]
+    const sibling = all[this.#passes++ % Math.max(1, all.length)]
     if (sibling === undefined) return
     try {
       const { joined, errors } = await wan.join([sibling.address], { ignoreOld: true })

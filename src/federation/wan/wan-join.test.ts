@@ -55,7 +55,7 @@ test('WanJoin joins once more when told to, though a server of the primary is in
   join.start()
   await advance(2_000)
   assert.equal(state.targets.length, 1)
-  join.again()
+  join.rejoin()
   await advance(5_000)
   assert.equal(state.targets.length, 2)
   join.stop()

@@ -15,7 +15,7 @@ import { LastingFailure } from '../replication/lasting-failure.ts'
 /** Fast at first, for a gateway that starts together with this server; every few seconds during a long outage. */
 const RETRY: BackoffLimits = { minMs: 100, maxMs: 5_000 }
 /** How often a joined secondary checks that it is still joined. */
-const WATCH_MS = 1_000
+const CHECK_INTERVAL_MS = 1_000
 /** A TEST-NET address that is never dialed, because the carrier routes by name. */
 const PLACEHOLDER_ADDRESS = '192.0.2.2:8302'
 
@@ -35,7 +35,7 @@ export class WanJoin {
   readonly #stop = new AbortController()
   readonly #pause: Pause
   /** Forces a join even though one of the datacenter's servers is alive in the pool. */
-  #again = false
+  #forceJoin = false
   /** Why the last attempt failed; empty once joined. */
   lastError = ''
 
@@ -59,8 +59,8 @@ export class WanJoin {
   }
 
   /** Forces another join, because the primary may have lost its member list. */
-  again(): void {
-    this.#again = true
+  rejoin(): void {
+    this.#forceJoin = true
     this.#pause.end()
   }
 
@@ -70,23 +70,23 @@ export class WanJoin {
     const backoff = new Backoff(RETRY, this.#dependencies)
     const failure = new LastingFailure(clock)
     while (!signal.aborted) {
-      if (joined() && !this.#again) {
+      if (joined() && !this.#forceJoin) {
         backoff.reset()
         failure.succeeded()
         this.lastError = ''
-        await this.#pause.wait(WATCH_MS, signal)
+        await this.#pause.wait(CHECK_INTERVAL_MS, signal)
         continue
       }
       try {
         const result = await wan.join([`*.${this.#datacenter}/${PLACEHOLDER_ADDRESS}`], { ignoreOld: true })
         if (result.joined > 0) {
-          this.#again = false
+          this.#forceJoin = false
           log.info('joined the WAN pool', { datacenter: this.#datacenter })
         } else this.lastError = result.errors.join('; ')
       } catch (error) {
         this.lastError = messageOf(error)
       }
-      if (joined() && !this.#again) continue
+      if (joined() && !this.#forceJoin) continue
       log[failure.failed()]('failed to join the WAN pool; retrying', {
         datacenter: this.#datacenter,
         error: this.lastError,

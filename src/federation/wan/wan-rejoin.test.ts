@@ -27,12 +27,12 @@ test('WanRejoin joins each known datacenter until a server of it is in the pool,
     }
     return [...new Set(asked)].sort()
   }
-  rejoin.follow(['dc2', 'dc3'])
+  rejoin.setDatacenters(['dc2', 'dc3'])
   assert.deepEqual(await advance(6_000), ['*.dc2', '*.dc3'])
   members = [{ tags: { dc: 'dc2' } }]
   await advance(6_000)
   assert.deepEqual(await advance(10_000), ['*.dc3'])
-  rejoin.follow(['dc2'])
+  rejoin.setDatacenters(['dc2'])
   assert.deepEqual(await advance(10_000), [])
   rejoin.stop()
 })
@@ -50,7 +50,7 @@ test('WanRejoin reads a thousand datacenters only when a member of the pool has 
   const members = names.map(tags)
   const wan = { members: () => members, join: async () => assert.fail('none is missing') }
   const rejoin = new WanRejoin({ wan, clock, random: seededRandom(1), log: silentLogger })
-  for (let change = 0; change < 3; change++) rejoin.follow(names)
+  for (let change = 0; change < 3; change++) rejoin.setDatacenters(names)
   clock.advance(60_000)
   await new Promise((resolve) => setImmediate(resolve))
   assert.equal(reads, names.length)
@@ -68,13 +68,13 @@ test('WanRejoin leaves a new datacenter to gossip at first, and does not join a 
   }
   const dependencies = { wan: { members: () => members, join }, clock, random: seededRandom(1), log: silentLogger }
   const rejoin = new WanRejoin(dependencies)
-  rejoin.follow(['dc2', 'dc3'])
+  rejoin.setDatacenters(['dc2', 'dc3'])
   clock.advance(4_000)
   assert.equal(asked.size, 0)
   clock.advance(2_000)
   assert.equal(asked.size, 1)
   members = [tags('dc1')]
-  rejoin.follow(Array.from({ length: 1_000 }, (_, index) => `far${index}`))
+  rejoin.setDatacenters(Array.from({ length: 1_000 }, (_, index) => `far${index}`))
   assert.equal(asked.size, 17)
   rejoin.stop()
 })
@@ -89,7 +89,7 @@ test('WanRejoin asks one datacenter where it is not alone, and more only while n
   }
   const wan = { members: () => members, join }
   const rejoin = new WanRejoin({ wan, clock, random: seededRandom(1), log: silentLogger })
-  rejoin.follow(Array.from({ length: 1_000 }, (_, index) => `far${index}`))
+  rejoin.setDatacenters(Array.from({ length: 1_000 }, (_, index) => `far${index}`))
   clock.advance(4_000)
   const counts = Array.from({ length: 6 }, () => {
     clock.advance(1_000)

@@ -10,14 +10,14 @@ import type { GossipPool, Member } from '#gossip'
 import { WanJoin } from './wan-join.ts'
 
 /** How often to check for missing datacenters. */
-const WATCH_MS = 1_000
+const CHECK_INTERVAL_MS = 1_000
 /**
  * Time allowed for gossip to announce a new datacenter. Without it, a thousand datacenters could all join the new one
  * at once.
  */
-const GOSSIP_MS = 5_000
+const GOSSIP_GRACE_MS = 5_000
 /** Maximum number of joins started per check. */
-const MAX_AT_A_TIME = 16
+const MAX_JOINS_PER_CHECK = 16
 
 export interface WanRejoinDependencies {
   /** `members()` returns the same array until a member changes. */
@@ -36,28 +36,28 @@ export class WanRejoin {
   #missing: ReadonlyMap<string, number> = new Map()
   readonly #watch: Timer
   #datacenters: ReadonlySet<string> = new Set()
-  /** The member list at the last check, and the one from which `#there` was derived. */
-  #looked: readonly Pick<Member, 'tags'>[] = []
+  /** The member list at the last check, and the one from which `#present` was derived. */
+  #checkedMembers: readonly Pick<Member, 'tags'>[] = []
   #members: readonly Pick<Member, 'tags'>[] = []
-  #there: ReadonlySet<string | undefined> = new Set()
+  #present: ReadonlySet<string | undefined> = new Set()
 
   constructor(dependencies: WanRejoinDependencies) {
     this.#dependencies = dependencies
-    this.#watch = dependencies.clock.every(WATCH_MS, () => {
-      if (this.#missing.size > 0 || dependencies.wan.members() !== this.#looked) this.#look()
+    this.#watch = dependencies.clock.every(CHECK_INTERVAL_MS, () => {
+      if (this.#missing.size > 0 || dependencies.wan.members() !== this.#checkedMembers) this.#check()
     })
   }
 
   /** Sets the datacenters to join. One that has a member in the pool, even a member that has left, is skipped. */
-  follow(datacenters: readonly string[]): void {
+  setDatacenters(datacenters: readonly string[]): void {
     this.#datacenters = new Set(datacenters)
-    this.#look()
+    this.#check()
   }
 
-  #look(): void {
-    this.#looked = this.#dependencies.wan.members()
+  #check(): void {
+    this.#checkedMembers = this.#dependencies.wan.members()
     for (const [name, join] of this.#joins) {
-      if (this.#datacenters.has(name) && !this.#isThere(name)) continue
+      if (this.#datacenters.has(name) && !this.#isPresent(name)) continue
       join.stop()
       this.#joins.delete(name)
     }
@@ -67,11 +67,11 @@ export class WanRejoin {
     const isAlone = this.#inPool().size <= 1
     // One successful join usually reveals all other datacenters, and each transfers the whole pool, so start more only
     // while earlier ones are unanswered.
-    let left = isAlone ? MAX_AT_A_TIME : Math.min(MAX_AT_A_TIME, 1 + this.#joins.size)
+    let left = isAlone ? MAX_JOINS_PER_CHECK : Math.min(MAX_JOINS_PER_CHECK, 1 + this.#joins.size)
     for (const name of this.#datacenters) {
-      if (this.#joins.has(name) || this.#isThere(name)) continue
+      if (this.#joins.has(name) || this.#isPresent(name)) continue
       const sinceMs = this.#missing.get(name) ?? nowMs
-      const isDue = isAlone || nowMs - sinceMs >= GOSSIP_MS
+      const isDue = isAlone || nowMs - sinceMs >= GOSSIP_GRACE_MS
       if (isDue && left-- > 0) this.#join(name)
       else missing.set(name, sinceMs)
     }
@@ -79,12 +79,12 @@ export class WanRejoin {
   }
 
   #join(name: string): void {
-    const join = new WanJoin(name, { ...this.#dependencies, joined: () => this.#isThere(name) })
+    const join = new WanJoin(name, { ...this.#dependencies, joined: () => this.#isPresent(name) })
     this.#joins.set(name, join)
     join.start()
   }
 
-  #isThere(datacenter: string): boolean {
+  #isPresent(datacenter: string): boolean {
     return this.#inPool().has(datacenter)
   }
 
@@ -93,9 +93,9 @@ export class WanRejoin {
     const members = this.#dependencies.wan.members()
     if (members !== this.#members) {
       this.#members = members
-      this.#there = new Set(members.map(({ tags }) => tags.dc))
+      this.#present = new Set(members.map(({ tags }) => tags.dc))
     }
-    return this.#there
+    return this.#present
   }
 
   /** Retries all missing datacenters immediately, because gateways have changed. */
@@ -106,6 +106,6 @@ export class WanRejoin {
   stop(): void {
     this.#watch.cancel()
     this.#datacenters = new Set()
-    this.#look()
+    this.#check()
   }
 }

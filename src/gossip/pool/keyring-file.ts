@@ -26,7 +26,7 @@ export async function hasOtherGossipKeys(dataDir: string, keyBase64: string): Pr
   const key = parseGossipKey(keyBase64)
   for (const pool of ['lan', 'wan'] as const) {
     const path = keyringPathIn(dataDir, pool)
-    const text = await readIfThere(path)
+    const text = await readIfExists(path)
     if (text !== undefined && !new Keyring(parseKeyringFile(text, path)).has(key.base64)) return true
   }
   return false
@@ -43,7 +43,7 @@ export async function loadKeyring(
   path: string | undefined,
   configured: readonly string[] | undefined,
 ): Promise<Keyring | undefined> {
-  const text = path === undefined ? undefined : await readIfThere(path)
+  const text = path === undefined ? undefined : await readIfExists(path)
   if (path !== undefined && text !== undefined) return new Keyring(parseKeyringFile(text, path))
   if (!configured || configured.length === 0) return undefined
   const keyring = new Keyring(configured.map(parseGossipKey))
@@ -55,7 +55,7 @@ export async function loadKeyring(
   return keyring
 }
 
-async function readIfThere(path: string): Promise<string | undefined> {
+async function readIfExists(path: string): Promise<string | undefined> {
   try {
     return await readFile(path, 'utf8')
   } catch (thrown) {

@@ -10,7 +10,7 @@ import { formatHostPort, HanseError, messageOf, type Random } from '#base'
 import type { JoinResult, KeyringResult, Member, QueryOptions } from '../api.ts'
 import { gossipError } from '../errors.ts'
 import type { Coordinate } from '../serf/coordinates.ts'
-import { encodeKeyRequest, type KeyOperation, summarizeKeyAnswers } from '../serf/key-queries.ts'
+import { encodeKeyRequest, type KeyOperation, summarizeKeyResponses } from '../serf/key-queries.ts'
 import type { QueryOutcome } from '../serf/queries.ts'
 import { Serf, type SerfOptions } from '../serf/serf.ts'
 import { encodeTags, MAX_META_BYTES } from '../serf/serf-messages.ts'
@@ -102,14 +102,16 @@ export class PoolCore {
         this.#receive(input.bytes, { name: '', address: input.address, port: input.port })
         return
       case 'request':
-        this.#tolerant(input.address, () => swim.pushPull.answer(input.stream, input.message, input.address))
+        this.#dropOnInvalid(input.address, () =>
+          swim.pushPull.handleInbound(input.stream, input.message, input.address),
+        )
         return
       case 'badRequest':
         this.#reportProblem(input.problem, input.address)
-        swim.pushPull.refuse(input.stream, input.error)
+        swim.pushPull.rejectStream(input.stream, input.error)
         return
       case 'answered':
-        this.#tolerant('', () => swim.exchanges.close(input.exchange, { message: input.message }))
+        this.#dropOnInvalid('', () => swim.exchanges.close(input.exchange, { message: input.message }))
         return
       case 'failed': {
         const { error, problem } = input
@@ -122,7 +124,7 @@ export class PoolCore {
 
   #receive(bytes: Buffer, from: Destination): void {
     const { layers } = this.#options
-    this.#tolerant(from.address, () => {
+    this.#dropOnInvalid(from.address, () => {
       try {
         this.#serf.swim.receive(openPacket(bytes, layers), from)
       } catch (thrown) {
@@ -134,7 +136,7 @@ export class PoolCore {
   }
 
   /** Drops and counts invalid messages. Other errors are bugs, and propagate. */
-  #tolerant(address: string, task: () => void): void {
+  #dropOnInvalid(address: string, task: () => void): void {
     try {
       task()
     } catch (thrown) {
@@ -162,11 +164,11 @@ export class PoolCore {
     }
     const errors: string[] = []
     let joined = 0
-    let isNews = !this.#hasJoined
+    let needsBroadcast = !this.#hasJoined
     const next = (index: number) => {
       const target = targets[index]
       if (!target) {
-        if (joined > 0 && isNews) {
+        if (joined > 0 && needsBroadcast) {
           this.#hasJoined = true
           this.#serf.members.broadcastJoin()
         }
@@ -177,7 +179,7 @@ export class PoolCore {
       this.#serf.swim.pushPull.exchange(target, { join: true, ignoreOldEvents: ignoreOld }, (error) => {
         if (error === undefined) {
           joined++
-          isNews ||= !wasMember
+          needsBroadcast ||= !wasMember
         } else errors.push(`Failed to join ${formatHostPort(target.address, target.port)}: ${error}`)
         next(index + 1)
       })
@@ -256,7 +258,7 @@ export class PoolCore {
 
   /** @throws HanseError GOSSIP_QUERY_TOO_LARGE */
   query(name: string, payload: Buffer, options: QueryOptions, done: (outcome: QueryOutcome) => void): void {
-    this.#serf.queries.ask(name, payload, options, done)
+    this.#serf.queries.send(name, payload, options, done)
   }
 
   /** @throws HanseError GOSSIP_QUERY_TOO_LARGE */
@@ -268,8 +270,8 @@ export class PoolCore {
   keys(operation: KeyOperation, key: Buffer, relayFactor: number, done: (result: KeyringResult) => void): void {
     const numNodes = this.#serf.swim.context.nodes.liveCount()
     const options = { relayFactor, enough: numNodes }
-    this.#serf.queries.ask(`_serf_${operation}`, encodeKeyRequest(key), options, ({ responses }) =>
-      done(summarizeKeyAnswers(responses, numNodes)),
+    this.#serf.queries.send(`_serf_${operation}`, encodeKeyRequest(key), options, ({ responses }) =>
+      done(summarizeKeyResponses(responses, numNodes)),
     )
   }
 

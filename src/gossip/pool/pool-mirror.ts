@@ -79,18 +79,18 @@ export class PoolMirror implements GossipPool {
   }
 
   emit(event: CoreEvent): void {
-    const shown = this.#shown(event)
+    const shown = this.#toPublicEvent(event)
     for (const listener of this.#listeners) listener(shown)
   }
 
   /** Converts an event from the thread: byte arrays become Buffers, and queries get a `respond` function. */
-  #shown(event: CoreEvent): GossipEvent {
+  #toPublicEvent(event: CoreEvent): GossipEvent {
     if (event.type === 'user') return { ...event, payload: toBuffer(event.payload) }
     if (event.type !== 'query') return event
     const { type, name, payload, ltime, from, id } = event
-    const respond = (answer: Buffer) => {
+    const respond = (response: Buffer) => {
       // The thread drops late or oversized responses, and there is no caller to report that to.
-      this.#call({ op: 'respond', query: id, payload: ownBytes(answer) }).catch(() => {})
+      this.#call({ op: 'respond', query: id, payload: ownBytes(response) }).catch(() => {})
     }
     return { type, name, payload: toBuffer(payload), ltime, from, respond }
   }
@@ -100,34 +100,34 @@ export class PoolMirror implements GossipPool {
     return () => this.#listeners.delete(listener)
   }
 
-  async #ask<Op extends keyof PoolReplies>(request: PoolRequest & { op: Op }, op: Op): Promise<PoolReplies[Op]> {
+  async #request<Op extends keyof PoolReplies>(request: PoolRequest & { op: Op }, op: Op): Promise<PoolReplies[Op]> {
     const reply = await this.#call(request)
     if (!isReplyTo(reply, op)) throw new TypeError(`gossip thread replied with ${reply.op} to ${op}`)
     return reply.value
   }
 
   join(addresses: readonly string[], options?: { ignoreOld?: boolean }): Promise<JoinResult> {
-    return this.#ask({ op: 'join', addresses, ignoreOld: options?.ignoreOld ?? false }, 'join')
+    return this.#request({ op: 'join', addresses, ignoreOld: options?.ignoreOld ?? false }, 'join')
   }
 
   async leave(): Promise<void> {
-    await this.#ask({ op: 'leave' }, 'leave')
+    await this.#request({ op: 'leave' }, 'leave')
   }
 
   async forceLeave(name: string, options?: { prune?: boolean }): Promise<void> {
-    await this.#ask({ op: 'forceLeave', name, prune: options?.prune ?? false }, 'forceLeave')
+    await this.#request({ op: 'forceLeave', name, prune: options?.prune ?? false }, 'forceLeave')
   }
 
   async setTags(tags: Readonly<Record<string, string>>): Promise<void> {
-    await this.#ask({ op: 'setTags', tags }, 'setTags')
+    await this.#request({ op: 'setTags', tags }, 'setTags')
   }
 
   async userEvent(name: string, payload: Buffer, coalesce: boolean): Promise<void> {
-    await this.#ask({ op: 'userEvent', name, payload: ownBytes(payload), coalesce }, 'userEvent')
+    await this.#request({ op: 'userEvent', name, payload: ownBytes(payload), coalesce }, 'userEvent')
   }
 
   async query(name: string, payload: Buffer, options: QueryOptions = {}): Promise<QueryResult> {
-    const { acks, responses } = await this.#ask({ op: 'query', name, payload: ownBytes(payload), options }, 'query')
+    const { acks, responses } = await this.#request({ op: 'query', name, payload: ownBytes(payload), options }, 'query')
     return { acks, responses: responses.map(({ from, payload }) => ({ from, payload: toBuffer(payload) })) }
   }
 
@@ -137,7 +137,7 @@ export class PoolMirror implements GossipPool {
     options: { relayFactor?: number } = {},
   ): Promise<KeyringResult> {
     if (operation !== 'list-keys') parseGossipKey(key)
-    return this.#ask({ op: 'keys', operation, key, relayFactor: options.relayFactor ?? 0 }, 'keys')
+    return this.#request({ op: 'keys', operation, key, relayFactor: options.relayFactor ?? 0 }, 'keys')
   }
 
   coordinate(): Coordinate {
@@ -149,7 +149,7 @@ export class PoolMirror implements GossipPool {
   }
 
   stats(): Promise<Readonly<Record<string, string>>> {
-    return this.#ask({ op: 'stats' }, 'stats')
+    return this.#request({ op: 'stats' }, 'stats')
   }
 }
 

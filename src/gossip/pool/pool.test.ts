@@ -35,7 +35,7 @@ test('a pool has its next tick also after one that has failed', async (context) 
       post: () => {
         throw new Error('nothing is taken')
       },
-      locate: () => {},
+      onCoordinate: () => {},
       count: () => {},
       saveKeyring: () => {},
     },

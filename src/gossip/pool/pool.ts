@@ -7,7 +7,7 @@
 import type { Duplex } from 'node:stream'
 import {
   type Clock,
-  FairPlaces,
+  FairSlots,
   formatHostPort,
   messageOf,
   networkOf,
@@ -39,10 +39,10 @@ export const MAX_INCOMING_STREAMS = 128
 export const MAX_INCOMING_BYTES = 64 * 1024 * 1024
 
 /** Number of previously known members that are tried concurrently at startup. */
-const REJOINS_AT_ONCE = 8
+const REJOIN_CONCURRENCY = 8
 
 /** Maximum number of bytes drained from a stream whose message was rejected before it was complete. */
-const MAX_UNREAD_REST_BYTES = 1024 * 1024
+const MAX_DRAIN_BYTES = 1024 * 1024
 
 export interface PoolDependencies {
   readonly clock: Clock
@@ -56,7 +56,7 @@ export interface PoolDependencies {
   }
   post(message: FromThread): void
   /** Called after every acknowledged probe, for both the member and this node. */
-  locate(node: string, coordinate: Coordinate): void
+  onCoordinate(node: string, coordinate: Coordinate): void
   count(metric: string, by: number): void
   saveKeyring(keysBase64: readonly string[]): void
 }
@@ -70,7 +70,7 @@ export class Pool {
   readonly #defaultPort: number
   readonly #dependencies: PoolDependencies
   readonly #streams = new Map<number, Duplex>()
-  readonly #places = new FairPlaces<Duplex>(MAX_INCOMING_STREAMS)
+  readonly #slots = new FairSlots<Duplex>(MAX_INCOMING_STREAMS)
   readonly #buffered = new SharedBytes<Duplex>(MAX_INCOMING_BYTES)
   #nextStream = 1
   #timer: Timer | undefined
@@ -104,7 +104,7 @@ export class Pool {
   /** Executes the core's effects. The thread survives an exception, so the next tick is scheduled even then. */
   #run(work: (nowMs: number) => readonly Effect[]): void {
     try {
-      for (const effect of work(this.#dependencies.clock.nowMs())) this.#carryOut(effect)
+      for (const effect of work(this.#dependencies.clock.nowMs())) this.#execute(effect)
     } finally {
       this.#schedule()
     }
@@ -122,8 +122,8 @@ export class Pool {
     })
   }
 
-  #carryOut(effect: Effect): void {
-    const { post, locate, count, knownMembers, saveKeyring } = this.#dependencies
+  #execute(effect: Effect): void {
+    const { post, onCoordinate, count, knownMembers, saveKeyring } = this.#dependencies
     switch (effect.kind) {
       case 'send':
         this.#send(effect.to, effect.bytes)
@@ -131,13 +131,13 @@ export class Pool {
       case 'exchange':
         return void this.#exchange(effect)
       case 'answer':
-        this.#answer(effect.stream, effect.bytes)
+        this.#respond(effect.stream, effect.bytes)
         return
       case 'members':
         post({ ...effect, pool: this.name })
         return
       case 'coordinate':
-        locate(effect.node, effect.coordinate)
+        onCoordinate(effect.node, effect.coordinate)
         return
       case 'event':
         post({ kind: 'event', pool: this.name, event: effect.event })
@@ -196,36 +196,36 @@ export class Pool {
     this.#streams.set(id, stream)
     stream.on('close', () => {
       this.#streams.delete(id)
-      this.#places.leave(from, stream)
+      this.#slots.leave(from, stream)
     })
-    this.#refuse(this.#places.take(from, stream))
+    this.#evict(this.#slots.take(from, stream))
     const outcome = await readMessage(stream, {
       layers: this.#layers,
       writer: 'initiator',
       timeoutMs: this.#tcpTimeoutMs,
       clock: this.#dependencies.clock,
-      onBuffered: (bytes) => this.#refuse(this.#buffered.hold(stream, bytes)),
+      onBuffered: (bytes) => this.#evict(this.#buffered.hold(stream, bytes)),
     })
     this.#buffered.hold(stream, 0)
     if (this.#stopped) return
     if ('message' in outcome) this.step({ kind: 'request', stream: id, message: outcome.message, address })
     else if (stream.writable && !stream.readableEnded)
       this.step({ kind: 'badRequest', stream: id, address, ...outcome })
-    else this.#answer(id, undefined)
+    else this.#respond(id, undefined)
   }
 
-  #refuse(stream: Duplex | undefined): void {
+  #evict(stream: Duplex | undefined): void {
     if (stream === undefined) return
     stream.destroy()
     this.#dependencies.count('hanse.gossip.streams_refused', 1)
   }
 
-  #answer(id: number, bytes: Buffer | undefined): void {
+  #respond(id: number, bytes: Buffer | undefined): void {
     const stream = this.#streams.get(id)
     if (!stream) return
     stream.on('error', () => {})
     // Continue reading, to detect the peer's close, and because the peer may write everything before it reads.
-    let leftBytes = MAX_UNREAD_REST_BYTES
+    let leftBytes = MAX_DRAIN_BYTES
     stream.on('data', (chunk: Buffer) => {
       leftBytes -= chunk.length
       if (leftBytes < 0) stream.destroy()
@@ -257,7 +257,7 @@ export class Pool {
         const { name, payload, options } = request
         return {
           op: 'query',
-          value: await this.#ask((core, done) => core.query(name, Buffer.from(payload), options, done)),
+          value: await this.#callCore((core, done) => core.query(name, Buffer.from(payload), options, done)),
         }
       }
       case 'respond':
@@ -266,14 +266,14 @@ export class Pool {
       case 'keys': {
         const { operation, relayFactor } = request
         const key = Buffer.from(request.key, 'base64')
-        return { op: 'keys', value: await this.#ask((core, done) => core.keys(operation, key, relayFactor, done)) }
+        return { op: 'keys', value: await this.#callCore((core, done) => core.keys(operation, key, relayFactor, done)) }
       }
       case 'stats':
         return { op: 'stats', value: this.core.stats() }
     }
   }
 
-  #ask<T>(start: (core: PoolCore, done: (value: T) => void) => void): Promise<T> {
+  #callCore<T>(start: (core: PoolCore, done: (value: T) => void) => void): Promise<T> {
     return new Promise((resolve, reject) => {
       try {
         this.#act((core) => start(core, resolve))
@@ -284,7 +284,7 @@ export class Pool {
   }
 
   #wait(start: (core: PoolCore, done: () => void) => void): Promise<void> {
-    return this.#ask<void>((core, done) => start(core, () => done()))
+    return this.#callCore<void>((core, done) => start(core, () => done()))
   }
 
   async join(addresses: readonly string[], ignoreOld: boolean): Promise<JoinResult> {
@@ -297,7 +297,7 @@ export class Pool {
         errors.push(`Failed to resolve ${text}: ${networkErrorText(thrown)}`)
       }
     }
-    const result = await this.#ask<JoinResult>((core, done) => core.join(targets, ignoreOld, done))
+    const result = await this.#callCore<JoinResult>((core, done) => core.join(targets, ignoreOld, done))
     return { joined: result.joined, errors: [...errors, ...result.errors] }
   }
 
@@ -318,7 +318,7 @@ export class Pool {
         this.#dependencies.post({ kind: 'log', pool: this.name, level: 'info', message, fields })
       }
     }
-    await Promise.all(Array.from({ length: REJOINS_AT_ONCE }, tryOn))
+    await Promise.all(Array.from({ length: REJOIN_CONCURRENCY }, tryOn))
   }
 
   async stop(): Promise<void> {

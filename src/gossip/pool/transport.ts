@@ -46,7 +46,7 @@ export class Transport {
     tcp.on('error', () => {})
     tcp.on('connection', (socket) => {
       if (allowed?.(socket.remoteAddress ?? '') === false) return void socket.destroy()
-      this.#keep(socket)
+      this.#track(socket)
       handlers.stream(socket, formatHostPort(socket.remoteAddress ?? '', socket.remotePort ?? 0))
     })
   }
@@ -79,11 +79,11 @@ export class Transport {
   /** Opens a TCP connection. The caller enforces the timeout by destroying the socket. */
   dial(address: string, port: number): Socket {
     const socket = connect({ host: address, port })
-    this.#keep(socket)
+    this.#track(socket)
     return socket
   }
 
-  #keep(socket: Socket): void {
+  #track(socket: Socket): void {
     this.#sockets.add(socket)
     socket.setNoDelay(true)
     socket.on('error', () => {})

@@ -6,7 +6,7 @@
 import { decode } from '#codec'
 import type { KeyringResult } from '../api.ts'
 import type { Keyring, KeyringChange } from '../wire/keyring.ts'
-import type { QueryAnswer } from './queries.ts'
+import type { SerfQueryReply } from './queries.ts'
 import { encodeSerf, KeyRequest, KeyResponse, SERF_MESSAGE } from './serf-messages.ts'
 
 /** The keyring operations, named as in Serf's internal queries. */
@@ -22,7 +22,7 @@ export function encodeKeyRequest(key: Buffer): Buffer {
   return encodeSerf(SERF_MESSAGE.keyRequest, KeyRequest, { Key: key })
 }
 
-const encodeAnswer = (answer: KeyResponse): Buffer => encodeSerf(SERF_MESSAGE.keyResponse, KeyResponse, answer)
+const encodeResponse = (response: KeyResponse): Buffer => encodeSerf(SERF_MESSAGE.keyResponse, KeyResponse, response)
 
 function change(keyring: Keyring, operation: KeyOperation, key: Buffer): KeyringChange {
   if (operation === 'install-key') return keyring.install(key)
@@ -31,17 +31,17 @@ function change(keyring: Keyring, operation: KeyOperation, key: Buffer): Keyring
 }
 
 /** Encodes the key list, primary key first, truncated until the response fits. */
-function listAnswer(keyring: Keyring | undefined, fits: (answer: Buffer) => boolean): Buffer {
-  if (!keyring) return encodeAnswer({ Result: false, Message: TEXT_EMPTY_KEYRING, Keys: null, PrimaryKey: '' })
+function listResponse(keyring: Keyring | undefined, fits: (response: Buffer) => boolean): Buffer {
+  if (!keyring) return encodeResponse({ Result: false, Message: TEXT_EMPTY_KEYRING, Keys: null, PrimaryKey: '' })
   const keys = keyring.keys.map((key) => key.base64)
   for (let shown = keys.length; shown > 0; shown--) {
     const Message =
       shown === keys.length ? '' : `truncated key list response, showing first ${shown} of ${keys.length} keys`
     const Keys = keys.slice(0, shown)
-    const answer = encodeAnswer({ Result: true, Message, Keys, PrimaryKey: keyring.primary.base64 })
-    if (fits(answer)) return answer
+    const response = encodeResponse({ Result: true, Message, Keys, PrimaryKey: keyring.primary.base64 })
+    if (fits(response)) return response
   }
-  return encodeAnswer({ Result: false, Message: 'key list response does not fit', Keys: null, PrimaryKey: '' })
+  return encodeResponse({ Result: false, Message: 'key list response does not fit', Keys: null, PrimaryKey: '' })
 }
 
 /**
@@ -49,14 +49,14 @@ function listAnswer(keyring: Keyring | undefined, fits: (answer: Buffer) => bool
  *
  * @param onChange - called when the keyring has changed, so that it can be saved
  */
-export function answerKeyQuery(
+export function handleKeyQuery(
   operation: KeyOperation,
   payload: Buffer,
   keyring: Keyring | undefined,
-  dependencies: { fits: (answer: Buffer) => boolean; onChange: () => void },
+  dependencies: { fits: (response: Buffer) => boolean; onChange: () => void },
 ): Buffer {
-  if (operation === 'list-keys') return listAnswer(keyring, dependencies.fits)
-  const failed = (Message: string) => encodeAnswer({ Result: false, Message, Keys: null, PrimaryKey: '' })
+  if (operation === 'list-keys') return listResponse(keyring, dependencies.fits)
+  const failed = (Message: string) => encodeResponse({ Result: false, Message, Keys: null, PrimaryKey: '' })
   if (!keyring) return failed(TEXT_NO_KEYRING)
   if (payload[0] !== SERF_MESSAGE.keyRequest) return failed('not a key request')
   let key: Buffer
@@ -68,10 +68,10 @@ export function answerKeyQuery(
   const result = change(keyring, operation, key)
   if (!result.ok) return failed(result.error)
   dependencies.onChange()
-  return encodeAnswer({ Result: true, Message: '', Keys: null, PrimaryKey: '' })
+  return encodeResponse({ Result: true, Message: '', Keys: null, PrimaryKey: '' })
 }
 
-function readAnswer(payload: Buffer): KeyResponse | undefined {
+function decodeResponse(payload: Buffer): KeyResponse | undefined {
   if (payload[0] !== SERF_MESSAGE.keyResponse) return undefined
   try {
     return decode(KeyResponse, payload.subarray(1))
@@ -80,22 +80,22 @@ function readAnswer(payload: Buffer): KeyResponse | undefined {
   }
 }
 
-export function summarizeKeyAnswers(answers: readonly QueryAnswer[], numNodes: number): KeyringResult {
+export function summarizeKeyResponses(responses: readonly SerfQueryReply[], numNodes: number): KeyringResult {
   const messages: Record<string, string> = {}
   const keys: Record<string, number> = {}
   const primaryKeys: Record<string, number> = {}
   let succeeded = 0
-  for (const { from, payload } of answers) {
-    const answer = readAnswer(payload)
-    if (!answer) {
+  for (const { from, payload } of responses) {
+    const response = decodeResponse(payload)
+    if (!response) {
       messages[from] = 'Failed to decode the response'
       continue
     }
-    if (answer.Result) succeeded++
-    if (answer.Message !== '') messages[from] = answer.Message
-    for (const key of answer.Keys ?? []) keys[key] = (keys[key] ?? 0) + 1
-    if (answer.PrimaryKey !== '') primaryKeys[answer.PrimaryKey] = (primaryKeys[answer.PrimaryKey] ?? 0) + 1
+    if (response.Result) succeeded++
+    if (response.Message !== '') messages[from] = response.Message
+    for (const key of response.Keys ?? []) keys[key] = (keys[key] ?? 0) + 1
+    if (response.PrimaryKey !== '') primaryKeys[response.PrimaryKey] = (primaryKeys[response.PrimaryKey] ?? 0) + 1
   }
-  const result = { messages, keys, primaryKeys, numNodes, numResponses: answers.length }
+  const result = { messages, keys, primaryKeys, numNodes, numResponses: responses.length }
   return succeeded < numNodes ? { ...result, error: `${succeeded}/${numNodes} nodes reported success` } : result
 }

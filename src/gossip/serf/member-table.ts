@@ -121,7 +121,7 @@ export class MemberTable {
     this.#setStatus(member, 'alive')
     member.goneMs = 0
     if (!known) this.#applyBuffered(member)
-    this.#copy(member, node)
+    this.#updateFrom(member, node)
     this.#members.set(node.name, member)
     this.#context.runtime.count('consul.serf.member.join')
     this.#context.runtime.log('info', 'EventMemberJoin', { member: node.name, address: node.address })
@@ -140,7 +140,7 @@ export class MemberTable {
     if (intent.kind === 'leave') this.#setStatus(member, 'leaving')
   }
 
-  #copy(member: SerfMember, node: NodeRecord): void {
+  #updateFrom(member: SerfMember, node: NodeRecord): void {
     member.address = node.address
     member.port = node.port
     member.versions = node.versions
@@ -158,13 +158,13 @@ export class MemberTable {
   nodeGone(node: NodeRecord): void {
     const member = this.#members.get(node.name)
     if (!member) return
-    const onPurpose = member.status === 'leaving' || node.state === 'left'
+    const isGraceful = member.status === 'leaving' || node.state === 'left'
     if (member.status !== 'leaving' && member.status !== 'alive') return
-    this.#setStatus(member, onPurpose ? 'left' : 'failed')
+    this.#setStatus(member, isGraceful ? 'left' : 'failed')
     member.goneMs = this.#context.runtime.nowMs
-    this.#context.runtime.count(onPurpose ? 'consul.serf.member.left' : 'consul.serf.member.failed')
-    this.#context.runtime.log('info', onPurpose ? 'EventMemberLeave' : 'EventMemberFailed', { member: node.name })
-    this.#announce(onPurpose ? 'member-leave' : 'member-failed', member)
+    this.#context.runtime.count(isGraceful ? 'consul.serf.member.left' : 'consul.serf.member.failed')
+    this.#context.runtime.log('info', isGraceful ? 'EventMemberLeave' : 'EventMemberFailed', { member: node.name })
+    this.#announce(isGraceful ? 'member-leave' : 'member-failed', member)
   }
 
   /**
@@ -172,7 +172,7 @@ export class MemberTable {
    * a delayed one from before a restart, with a Lamport time that the rejoin did not exceed, and no message would ever
    * undo it.
    */
-  nodeAnswered(node: NodeRecord): void {
+  nodeAcked(node: NodeRecord): void {
     const member = this.#members.get(node.name)
     if (member?.status !== 'leaving' || this.#context.runtime.nowMs - member.leavingMs < MAX_LEAVING_MS) return
     this.#setStatus(member, 'alive')
@@ -182,7 +182,7 @@ export class MemberTable {
   nodeUpdated(node: NodeRecord): void {
     const member = this.#members.get(node.name)
     if (!member) return
-    this.#copy(member, node)
+    this.#updateFrom(member, node)
     this.#context.runtime.count('consul.serf.member.update')
     this.#announce('member-update', member)
   }
@@ -274,9 +274,9 @@ export class MemberTable {
     const { runtime, timing, name } = this.#context
     for (const member of this.#gone) {
       if (member.name === name) continue
-      const patienceMs = member.status === 'failed' ? timing.reconnectTimeoutMs : timing.tombstoneTimeoutMs
+      const timeoutMs = member.status === 'failed' ? timing.reconnectTimeoutMs : timing.tombstoneTimeoutMs
       const own = parseDuration(member.tags[RECONNECT_TIMEOUT_TAG] ?? '')
-      if (runtime.nowMs - member.goneMs > (own === undefined ? patienceMs : own / 1e6)) this.#erase(member)
+      if (runtime.nowMs - member.goneMs > (own === undefined ? timeoutMs : own / 1e6)) this.#erase(member)
     }
     for (const [node, intent] of this.#intents) {
       if (runtime.nowMs - intent.atMs > timing.recentIntentMs) this.#intents.delete(node)

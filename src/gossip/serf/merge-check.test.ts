@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isServer, refusal } from './merge-check.ts'
+import { findMergeRejection, isServer } from './merge-check.ts'
 
 const server = {
   role: 'consul',
@@ -35,31 +35,31 @@ test('isServer() takes the tags of a server and refuses each broken one', () => 
   for (const tags of broken) assert.equal(isServer({ ...server, ...tags }), false, JSON.stringify(tags))
 })
 
-test('refusal() LAN: another datacenter, our node ID under another name, one ID for two names', () => {
-  assert.equal(refusal(us, [node('a', { dc: 'dc1', id: 'b' })]), undefined)
-  assert.equal(refusal(us, [node('x', { dc: 'dc2' })])?.reason, "Member 'x' part of wrong datacenter 'dc2'")
-  assert.equal(refusal(us, [node('x', {})])?.kind, 'wrong-datacenter')
-  assert.equal(refusal(us, [node('x', { dc: 'dc1', id: 'aaaa' })])?.kind, 'node-id')
-  assert.equal(refusal(us, [node('s1', { dc: 'dc1', id: 'aaaa' })]), undefined)
+test('findMergeRejection() LAN: another datacenter, our node ID under another name, one ID for two names', () => {
+  assert.equal(findMergeRejection(us, [node('a', { dc: 'dc1', id: 'b' })]), undefined)
+  assert.equal(findMergeRejection(us, [node('x', { dc: 'dc2' })])?.reason, "Member 'x' part of wrong datacenter 'dc2'")
+  assert.equal(findMergeRejection(us, [node('x', {})])?.kind, 'wrong-datacenter')
+  assert.equal(findMergeRejection(us, [node('x', { dc: 'dc1', id: 'aaaa' })])?.kind, 'node-id')
+  assert.equal(findMergeRejection(us, [node('s1', { dc: 'dc1', id: 'aaaa' })]), undefined)
   const twins = [node('x', { dc: 'dc1', id: 'c' }), node('y', { dc: 'dc1', id: 'C' })]
-  assert.equal(refusal(us, twins)?.reason, "Member 'y' has conflicting node ID 'C' with member 'x'")
+  assert.equal(findMergeRejection(us, twins)?.reason, "Member 'y' has conflicting node ID 'C' with member 'x'")
   const known = (id: string, except: string) => (id === 'd' && except !== 'z' ? 'z' : undefined)
-  assert.equal(refusal(us, [node('y', { dc: 'dc1', id: 'D' })], known)?.kind, 'node-id')
-  assert.equal(refusal(us, [node('z', { dc: 'dc1', id: 'D' })], known), undefined)
+  assert.equal(findMergeRejection(us, [node('y', { dc: 'dc1', id: 'D' })], known)?.kind, 'node-id')
+  assert.equal(findMergeRejection(us, [node('z', { dc: 'dc1', id: 'D' })], known), undefined)
 })
 
-test('refusal() LAN: who trusts none of our CAs; in doubt nobody is refused', () => {
+test('findMergeRejection() LAN: who trusts none of our CAs; in doubt nobody is refused', () => {
   const ours = { ...us, authorities: 'one,two' }
   const trusting = (ca: string) => [node('x', { dc: 'dc1', id: 'b', ca })]
-  assert.equal(refusal(ours, trusting('three,two')), undefined)
-  assert.equal(refusal(ours, [node('x', { dc: 'dc1', id: 'b' })]), undefined)
-  assert.equal(refusal(us, trusting('three')), undefined)
-  const { kind, reason } = refusal(ours, trusting('three,four')) ?? {}
+  assert.equal(findMergeRejection(ours, trusting('three,two')), undefined)
+  assert.equal(findMergeRejection(ours, [node('x', { dc: 'dc1', id: 'b' })]), undefined)
+  assert.equal(findMergeRejection(us, trusting('three')), undefined)
+  const { kind, reason } = findMergeRejection(ours, trusting('three,four')) ?? {}
   assert.deepEqual([kind, reason], ['another-ca', "Member 'x' trusts another CA than 's1'"])
 })
 
-test('refusal() WAN: only servers, of any datacenter', () => {
+test('findMergeRejection() WAN: only servers, of any datacenter', () => {
   const wan = { ...us, pool: 'wan' } as const
-  assert.equal(refusal(wan, [node('s1.dc2', server)]), undefined)
-  assert.equal(refusal(wan, [node('c.dc2', { role: 'node' })])?.reason, "Member 'c.dc2' is not a server")
+  assert.equal(findMergeRejection(wan, [node('s1.dc2', server)]), undefined)
+  assert.equal(findMergeRejection(wan, [node('c.dc2', { role: 'node' })])?.reason, "Member 'c.dc2' is not a server")
 })

@@ -15,7 +15,7 @@ export interface CheckedNode {
   readonly tags: Readonly<Record<string, string>>
 }
 
-export interface Refusal {
+export interface MergeRejection {
   readonly kind: MismatchKind
   readonly node: CheckedNode
   /** The error shown to the joining node. */
@@ -32,7 +32,7 @@ export interface PoolIdentity {
 }
 
 /** Tag with the comma-separated key hashes of a server's trusted CAs. Consul ignores it. */
-export const AUTHORITIES_TAG = 'ca'
+export const TRUSTED_CAS_TAG = 'ca'
 
 const INTEGER = /^[+-]?\d+$/
 const OPTIONAL_INTEGERS = /^(expect|wan_join_port|raft_vsn|ft_.*|sl_.*)$/
@@ -49,7 +49,7 @@ export function isServer(tags: Readonly<Record<string, string>>): boolean {
 }
 
 /** Whether two CA tags have a CA in common. An absent tag matches all. */
-function shareAuthority(a: string | undefined, b: string | undefined): boolean {
+function shareCa(a: string | undefined, b: string | undefined): boolean {
   if (a === undefined || b === undefined) return true
   const known = new Set(a.split(','))
   return b.split(',').some((authority) => known.has(authority))
@@ -63,11 +63,11 @@ const sameId = (a: string | undefined, b: string | undefined): boolean =>
  *
  * @param known - finds a member with a different name that already has this node ID
  */
-export function refusal(
+export function findMergeRejection(
   us: PoolIdentity,
   nodes: readonly CheckedNode[],
   known: (nodeId: string, exceptName: string) => string | undefined = () => undefined,
-): Refusal | undefined {
+): MergeRejection | undefined {
   if (us.pool === 'wan') {
     const other = nodes.find((node) => !isServer(node.tags))
     return other && { kind: 'not-a-server', node: other, reason: `Member '${other.name}' is not a server` }
@@ -79,7 +79,7 @@ export function refusal(
       const reason = `Member '${node.name}' part of wrong datacenter '${datacenter}'`
       return { kind: 'wrong-datacenter', node, reason }
     }
-    if (!shareAuthority(us.authorities, node.tags[AUTHORITIES_TAG])) {
+    if (!shareCa(us.authorities, node.tags[TRUSTED_CAS_TAG])) {
       const reason = `Member '${node.name}' trusts another CA than '${us.localName}'`
       return { kind: 'another-ca', node, reason }
     }

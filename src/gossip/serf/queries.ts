@@ -42,16 +42,16 @@ const RELAY_VERSION = 5
 const INTERNAL_PREFIX = '_serf_'
 const NO_BYTES = Buffer.alloc(0)
 
-export interface QueryAnswer {
+export interface SerfQueryReply {
   readonly from: string
   readonly payload: Buffer
 }
 export interface QueryOutcome {
   readonly acks: readonly string[]
-  readonly responses: readonly QueryAnswer[]
+  readonly responses: readonly SerfQueryReply[]
 }
 
-interface QueryUnderWay {
+interface PendingQuery {
   readonly id: number
   readonly acks: Set<string>
   readonly responses: Map<string, Buffer>
@@ -67,7 +67,7 @@ interface Incoming {
 export interface QueriesDependencies {
   tags(): Readonly<Record<string, string>>
   /** Handles an internal query; undefined means no response. */
-  answerInternal(name: string, payload: Buffer, fits: (answer: Buffer) => boolean): Buffer | undefined
+  handleInternal(name: string, payload: Buffer, fits: (answer: Buffer) => boolean): Buffer | undefined
 }
 
 export class Queries {
@@ -75,7 +75,7 @@ export class Queries {
   readonly #context: SerfContext
   readonly #dependencies: QueriesDependencies
   readonly #slots: { ltime: number; ids: Set<number> }[] = []
-  readonly #asked = new Map<string, QueryUnderWay>()
+  readonly #pending = new Map<string, PendingQuery>()
   readonly #incoming = new Map<number, Incoming>()
   #nextIncoming = 1
 
@@ -96,7 +96,7 @@ export class Queries {
    * @param enough - stop waiting once this many members have responded
    * @throws HanseError GOSSIP_QUERY_TOO_LARGE
    */
-  ask(
+  send(
     name: string,
     payload: Buffer,
     options: QueryOptions & { enough?: number },
@@ -104,28 +104,28 @@ export class Queries {
   ): void {
     const { runtime, queryClock, queries } = this.#context
     const timeoutMs = options.timeoutMs ?? this.defaultTimeoutMs()
-    const message = this.#question(name, payload, options, timeoutMs)
+    const message = this.#buildQuery(name, payload, options, timeoutMs)
     const encoded = encodeSerf(SERF_MESSAGE.query, SerfQuery, message)
-    if (encoded.length > MAX_QUERY_BYTES || this.#asked.size >= MAX_OPEN_QUERIES) {
+    if (encoded.length > MAX_QUERY_BYTES || this.#pending.size >= MAX_OPEN_QUERIES) {
       throw gossipError('GOSSIP_QUERY_TOO_LARGE', { limit: MAX_QUERY_BYTES })
     }
     queryClock.increment()
     const key = `${message.LTime}/${message.ID}`
     const finish = () => {
-      if (!this.#asked.delete(key)) return
+      if (!this.#pending.delete(key)) return
       expiry.cancel()
-      const responses = [...asked.responses].map(([from, answer]) => ({ from, payload: answer }))
-      done({ acks: [...asked.acks], responses })
+      const responses = [...pending.responses].map(([from, answer]) => ({ from, payload: answer }))
+      done({ acks: [...pending.acks], responses })
     }
     const expiry = runtime.after(timeoutMs, finish)
     const enough = options.enough ?? Number.POSITIVE_INFINITY
-    const asked: QueryUnderWay = { id: message.ID, acks: new Set(), responses: new Map(), finish, enough }
-    this.#asked.set(key, asked)
+    const pending: PendingQuery = { id: message.ID, acks: new Set(), responses: new Map(), finish, enough }
+    this.#pending.set(key, pending)
     this.receive(message)
     queries.add({ message: encoded })
   }
 
-  #question(name: string, payload: Buffer, options: QueryOptions, timeoutMs: number): SerfQuery {
+  #buildQuery(name: string, payload: Buffer, options: QueryOptions, timeoutMs: number): SerfQuery {
     const { queryClock, runtime, swim } = this.#context
     const filters = Object.entries(options.filterTags ?? {}).map(([tag, expression]) => tagFilter(tag, expression))
     if (options.filterNodes && options.filterNodes.length > 0) filters.push(nodeFilter(options.filterNodes))
@@ -150,13 +150,13 @@ export class Queries {
     queryClock.witness(message.LTime)
     if (message.LTime < this.minTime || message.LTime < queryClock.time - QUERY_BUFFER_SLOTS) return false
     if (!this.#remember(message.LTime, message.ID)) return false
-    const passOn = (message.Flags & QUERY_FLAG_NO_BROADCAST) === 0
-    if (!filtersMatch(message.Filters ?? [], { name, tags: this.#dependencies.tags() })) return passOn
+    const rebroadcast = (message.Flags & QUERY_FLAG_NO_BROADCAST) === 0
+    if (!filtersMatch(message.Filters ?? [], { name, tags: this.#dependencies.tags() })) return rebroadcast
     runtime.count('consul.serf.queries')
     if ((message.Flags & QUERY_FLAG_ACK) !== 0) this.#reply(message, QUERY_FLAG_ACK, null)
-    if (message.Name.startsWith(INTERNAL_PREFIX)) this.#answerInternal(message)
+    if (message.Name.startsWith(INTERNAL_PREFIX)) this.#handleInternal(message)
     else this.#deliver(message)
-    return passOn
+    return rebroadcast
   }
 
   #remember(ltime: number, id: number): boolean {
@@ -171,10 +171,10 @@ export class Queries {
     return true
   }
 
-  #answerInternal(message: SerfQuery): void {
+  #handleInternal(message: SerfQuery): void {
     const payload = message.Payload ?? NO_BYTES
     const fits = (answer: Buffer) => this.#response(message, 0, answer).length <= MAX_QUERY_RESPONSE_BYTES
-    const answer = this.#dependencies.answerInternal(message.Name.slice(INTERNAL_PREFIX.length), payload, fits)
+    const answer = this.#dependencies.handleInternal(message.Name.slice(INTERNAL_PREFIX.length), payload, fits)
     if (answer) this.#reply(message, 0, answer)
   }
 
@@ -245,13 +245,13 @@ export class Queries {
 
   /** Handles a response to a local query. */
   response(message: SerfQueryResponse): void {
-    const asked = this.#asked.get(`${message.LTime}/${message.ID}`)
-    if (!asked) return
-    if ((message.Flags & QUERY_FLAG_ACK) !== 0) asked.acks.add(message.From)
-    else if (!asked.responses.has(message.From)) {
-      asked.responses.set(message.From, Buffer.from(message.Payload ?? NO_BYTES))
+    const pending = this.#pending.get(`${message.LTime}/${message.ID}`)
+    if (!pending) return
+    if ((message.Flags & QUERY_FLAG_ACK) !== 0) pending.acks.add(message.From)
+    else if (!pending.responses.has(message.From)) {
+      pending.responses.set(message.From, Buffer.from(message.Payload ?? NO_BYTES))
     }
     // Finish in a later step, because the local response arrives while the query is still being sent.
-    if (asked.responses.size >= asked.enough) this.#context.runtime.after(0, asked.finish)
+    if (pending.responses.size >= pending.enough) this.#context.runtime.after(0, pending.finish)
   }
 }

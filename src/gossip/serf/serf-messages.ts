@@ -9,7 +9,7 @@ import {
   compileRegex,
   decode,
   encode,
-  FilterWork,
+  FilterBudget,
   float,
   type Infer,
   int,
@@ -22,7 +22,7 @@ import {
   struct,
   uint,
 } from '#codec'
-import { keptBytes } from '../swim/kept-bytes.ts'
+import { internBytes } from '../swim/kept-bytes.ts'
 import { port } from '../swim/messages.ts'
 import type { Coordinate } from './coordinates.ts'
 
@@ -153,7 +153,7 @@ const tagsByMeta = new WeakMap<Buffer, Readonly<Record<string, string>>>()
 export function tagsOf(meta: Buffer): Readonly<Record<string, string>> {
   const known = tagsByMeta.get(meta)
   if (known) return known
-  const kept = keptBytes(meta)
+  const kept = internBytes(meta)
   const tags = tagsByMeta.get(kept) ?? decodeTags(kept)
   tagsByMeta.set(kept, tags)
   return tags
@@ -201,7 +201,7 @@ export function filtersMatch(
   filters: readonly (Buffer | null)[],
   node: { readonly name: string; readonly tags: Readonly<Record<string, string>> },
 ): boolean {
-  const work = new FilterWork(MAX_FILTER_STEPS)
+  const work = new FilterBudget(MAX_FILTER_STEPS)
   return filters.every((filter) => {
     try {
       if (filter?.[0] === FILTER_NODE) return (decode(NodeFilter, filter.subarray(1)) ?? []).includes(node.name)

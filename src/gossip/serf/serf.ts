@@ -18,10 +18,10 @@ import type { NodeRecord } from '../swim/node-table.ts'
 import { Swim } from '../swim/swim.ts'
 import type { NodeClaim, SwimDelegate, SwimOptions } from '../swim/swim-context.ts'
 import { CoordinateClient, isValidCoordinate } from './coordinates.ts'
-import { answerKeyQuery, isKeyOperation } from './key-queries.ts'
+import { handleKeyQuery, isKeyOperation } from './key-queries.ts'
 import { LamportClock } from './lamport.ts'
 import { MemberTable } from './member-table.ts'
-import { type CheckedNode, type PoolIdentity, type Refusal, refusal } from './merge-check.ts'
+import { type CheckedNode, findMergeRejection, type MergeRejection, type PoolIdentity } from './merge-check.ts'
 import { Queries } from './queries.ts'
 import type { SerfContext, SerfState } from './serf-context.ts'
 import {
@@ -88,7 +88,7 @@ export class Serf implements SwimDelegate {
     this.events = new UserEvents(this.context)
     this.queries = new Queries(this.context, {
       tags: () => this.tags,
-      answerInternal: (name, payload, fits) => this.#answerInternal(name, payload, fits),
+      handleInternal: (name, payload, fits) => this.#handleInternal(name, payload, fits),
     })
     this.coordinates = new CoordinateClient(dependencies.runtime.random)
     this.mismatches = new Mismatches(dependencies.runtime)
@@ -114,20 +114,20 @@ export class Serf implements SwimDelegate {
 
   // Pool admission.
 
-  refuseAlive(claim: NodeClaim): string | undefined {
+  rejectAlive(claim: NodeClaim): string | undefined {
     const node = checkedNode(claim.name, claim.address, claim.port, claim.meta)
     if (node.name === this.context.name) {
       this.#checkOwnName(node, claim.incarnation)
       return undefined
     }
-    return this.#report(this.#outside(claim, node) ?? this.#refusal([node]))
+    return this.#report(this.#checkAllowedNetworks(claim, node) ?? this.#checkMerge([node]))
   }
 
   /**
    * Applied only to single nodes, not to a whole push/pull: one member outside the allowed networks must not block a
    * join with peers that know it.
    */
-  #outside({ address }: NodeClaim, node: CheckedNode): Refusal | undefined {
+  #checkAllowedNetworks({ address }: NodeClaim, node: CheckedNode): MergeRejection | undefined {
     const { allowed, identity } = this.#options
     if (allowed === undefined || allowed(address)) return undefined
     const setting = `serf_${identity.pool}_allowed_cidrs`
@@ -135,20 +135,20 @@ export class Serf implements SwimDelegate {
     return { kind: 'address-not-allowed', node, reason }
   }
 
-  refuseMerge(nodes: readonly PushNodeState[]): string | undefined {
+  rejectMerge(nodes: readonly PushNodeState[]): string | undefined {
     const checked = nodes
       .filter((node) => node.State !== LEFT_STATE && node.Name !== this.context.name)
       .map(({ Name, Addr, Port, Meta }) => checkedNode(Name, bytesToIp(Addr ?? NO_BYTES) ?? '', Port, Meta ?? NO_BYTES))
-    return this.#report(this.#refusal(checked))
+    return this.#report(this.#checkMerge(checked))
   }
 
-  #refusal(nodes: readonly CheckedNode[]): Refusal | undefined {
-    return refusal(this.#options.identity, nodes, (id, except) => this.members.holderOfId(id, except))
+  #checkMerge(nodes: readonly CheckedNode[]): MergeRejection | undefined {
+    return findMergeRejection(this.#options.identity, nodes, (id, except) => this.members.holderOfId(id, except))
   }
 
-  #report(refused: Refusal | undefined): string | undefined {
-    if (!refused) return undefined
-    const { kind, node, reason } = refused
+  #report(rejection: MergeRejection | undefined): string | undefined {
+    if (!rejection) return undefined
+    const { kind, node, reason } = rejection
     this.mismatches.report({ kind, node: node.name, address: node.address, detail: reason })
     return reason
   }
@@ -181,10 +181,10 @@ export class Serf implements SwimDelegate {
   /** @param holder - "ip:port" of the node that retains the name; undefined for this node */
   #reportName(node: CheckedNode, holder?: string): void {
     const wan = this.context.pool === 'wan'
-    const places = `the node at ${holder ?? 'this address'} keeps the name, and the node at ${node.address} is rejected`
+    const outcome = `the node at ${holder ?? 'this address'} keeps the name, and the node at ${node.address} is rejected`
     const detail = wan
       ? `Another server is named '${node.name}': either two datacenters or two servers in one datacenter have the same name`
-      : `Another node is named '${node.name}': ${places}`
+      : `Another node is named '${node.name}': ${outcome}`
     const kind = wan ? 'datacenter-name' : 'node-id'
     this.mismatches.report({ kind, node: node.name, address: node.address, detail })
   }
@@ -266,20 +266,20 @@ export class Serf implements SwimDelegate {
     this.events.replay(state.Events ?? [])
   }
 
-  #answerInternal(name: string, payload: Buffer, fits: (answer: Buffer) => boolean): Buffer | undefined {
+  #handleInternal(name: string, payload: Buffer, fits: (answer: Buffer) => boolean): Buffer | undefined {
     if (isKeyOperation(name)) {
       const keyring = this.#options.layers.keyring
       const onChange = () => {
         const keysBase64 = keyring?.keys.map((key) => key.base64) ?? []
         this.#runtime.emit({ kind: 'saveKeyring', keysBase64 })
       }
-      return answerKeyQuery(name, payload, keyring, { fits, onChange })
+      return handleKeyQuery(name, payload, keyring, { fits, onChange })
     }
     if (name !== 'conflict') return undefined
-    const asked = payload.toString('utf8')
+    const queriedName = payload.toString('utf8')
     // A conflict query about this node's own name is for other nodes to decide.
-    if (asked === this.context.name) return undefined
-    const record = this.members.record(asked)
+    if (queriedName === this.context.name) return undefined
+    const record = this.members.record(queriedName)
     if (!record) return Buffer.from([SERF_MESSAGE.conflictResponse, 0xc0])
     return encodeSerf(SERF_MESSAGE.conflictResponse, SerfMemberRecord, record)
   }
@@ -292,7 +292,7 @@ export class Serf implements SwimDelegate {
   }
 
   pingDone(node: NodeRecord, rttMs: number, payload: Buffer): void {
-    this.members.nodeAnswered(node)
+    this.members.nodeAcked(node)
     const coordinate = decodeAckPayload(payload)
     if (!coordinate || !isValidCoordinate(coordinate)) return
     if (!this.coordinates.update(node.name, coordinate, rttMs / 1000)) return

@@ -68,7 +68,7 @@ export class BroadcastQueue {
     let freeBytes = budgetBytes
     for (const list of this.#lists) {
       while (freeBytes > overheadBytes && picked.length < maxMessages) {
-        const item = list[endOf(list, freeBytes - overheadBytes) - 1]
+        const item = list[upperBound(list, freeBytes - overheadBytes) - 1]
         if (!item) break
         freeBytes -= item.message.length + overheadBytes
         picked.push(item)
@@ -98,14 +98,14 @@ export class BroadcastQueue {
   #insert(item: Queued): void {
     while (this.#lists.length <= item.transmits) this.#lists.push([])
     const list = this.#lists[item.transmits]!
-    list.splice(endOf(list, item.message.length, item.id), 0, item)
+    list.splice(upperBound(list, item.message.length, item.id), 0, item)
     this.#length++
     if (item.name !== undefined) this.#named.set(item.name, item)
   }
 
   #remove(item: Queued): void {
     const list = this.#lists[item.transmits]!
-    const index = endOf(list, item.message.length, item.id) - 1
+    const index = upperBound(list, item.message.length, item.id) - 1
     if (list[index] === item) {
       list.splice(index, 1)
       this.#length--
@@ -115,7 +115,7 @@ export class BroadcastQueue {
 }
 
 /** Binary search for the position after the last item whose (length, ID) is at most (`bytes`, `id`). */
-function endOf(list: readonly Queued[], bytes: number, id = Number.POSITIVE_INFINITY): number {
+function upperBound(list: readonly Queued[], bytes: number, id = Number.POSITIVE_INFINITY): number {
   let low = 0
   let high = list.length
   while (low < high) {

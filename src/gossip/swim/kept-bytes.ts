@@ -6,21 +6,21 @@
  */
 
 /** Maximum number of interned values. When it is reached the table is cleared, so equal bytes may be stored twice. */
-const MAX_REMEMBERED = 16_384
+const MAX_INTERNED_VALUES = 16_384
 /** The maximum size of valid tags. Longer data from peers, including rejected ones, must not be retained. */
-const MAX_REMEMBERED_BYTES = 512
+const MAX_INTERNED_BYTES = 512
 
-const remembered = new Map<string, Buffer>()
+const interned = new Map<string, Buffer>()
 
 /** Returns the interned copy of these bytes, which must not be modified. */
-export function keptBytes(bytes: Uint8Array): Buffer {
-  if (bytes.length > MAX_REMEMBERED_BYTES) return copyOf(bytes)
+export function internBytes(bytes: Uint8Array): Buffer {
+  if (bytes.length > MAX_INTERNED_BYTES) return copyOf(bytes)
   const key = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1')
-  const known = remembered.get(key)
+  const known = interned.get(key)
   if (known) return known
   const copy = copyOf(bytes)
-  if (remembered.size >= MAX_REMEMBERED) remembered.clear()
-  remembered.set(key, copy)
+  if (interned.size >= MAX_INTERNED_VALUES) interned.clear()
+  interned.set(key, copy)
   return copy
 }
 

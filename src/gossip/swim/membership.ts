@@ -8,7 +8,7 @@
  * Source: SWIM (Das et al., 2002) §4.2; docs/protocol/gossip.md §8.
  */
 import { bytesToIp, ipToBytes } from '#base'
-import { keptBytes } from './kept-bytes.ts'
+import { internBytes } from './kept-bytes.ts'
 import {
   Alive,
   Dead,
@@ -49,8 +49,8 @@ export class Membership {
     if (me) this.#broadcastAlive(me)
   }
 
-  /** @param isNews - whether to rebroadcast the message */
-  alive(message: Alive, isNews = true): void {
+  /** @param rebroadcast - whether to rebroadcast the message */
+  alive(message: Alive, rebroadcast = true): void {
     const address = bytesToIp(message.Addr ?? EMPTY)
     if (address === undefined) return
     const claim: NodeClaim = {
@@ -62,7 +62,7 @@ export class Membership {
       incarnation: message.Incarnation,
     }
     const node = this.#alive(claim, false)
-    if (node && isNews) this.#broadcastAlive(node)
+    if (node && rebroadcast) this.#broadcastAlive(node)
   }
 
   /** @returns the node if the claim was accepted */
@@ -74,7 +74,7 @@ export class Membership {
     const known = this.#context.nodes.get(claim.name)
     // Fast path: skip the admission check if nothing has changed, as in most alive messages.
     const isOther = known?.address !== claim.address || !known.meta.equals(claim.meta)
-    if (!ours && isOther && delegate.refuseAlive(claim) !== undefined) return undefined
+    if (!ours && isOther && delegate.rejectAlive(claim) !== undefined) return undefined
     const node = known ?? this.#addUnknown(claim)
     if (!node) return undefined
     const moved = node.address !== claim.address || node.port !== claim.port
@@ -103,8 +103,8 @@ export class Membership {
     const changed = moved || !node.meta.equals(claim.meta)
     node.address = claim.address
     node.port = claim.port
-    node.meta = keptBytes(claim.meta)
-    node.versions = keptBytes(claim.versions)
+    node.meta = internBytes(claim.meta)
+    node.versions = internBytes(claim.versions)
     node.incarnation = claim.incarnation
     this.#setState(node, 'alive')
     if (wasGone) delegate.joined(node)
@@ -196,13 +196,13 @@ export class Membership {
   /**
    * Merges the node states of a push/pull. A dead node is only marked as suspect, since that state may be stale.
    *
-   * @param areNews - whether to rebroadcast alive nodes
+   * @param rebroadcast - whether to rebroadcast alive nodes
    */
-  mergeStates(entries: readonly PushNodeState[], areNews: boolean): void {
+  mergeStates(entries: readonly PushNodeState[], rebroadcast: boolean): void {
     for (const entry of entries) {
       const { Name: Node, Incarnation } = entry
       const state = NODE_STATES[entry.State]
-      if (state === 'alive') this.alive({ ...entry, Node }, areNews)
+      if (state === 'alive') this.alive({ ...entry, Node }, rebroadcast)
       else if (state === 'left') this.dead({ Incarnation, Node, From: Node })
       else if (state !== undefined) this.suspect({ Incarnation, Node, From: this.#context.name })
     }

@@ -22,7 +22,7 @@ import type { SwimContext } from './swim-context.ts'
 const USER_HEADER_BYTES = 1
 
 /** Maximum number of members that get a message directly, one packet each. Larger pools rely on gossip for the rest. */
-export const MAX_TOLD_DIRECTLY = 64
+export const MAX_DIRECT_RECIPIENTS = 64
 
 /** Frames a user message for a packet. */
 export function frameUserMessage(bytes: Uint8Array): Buffer {
@@ -62,7 +62,7 @@ export class PacketSender {
   }
 
   /**
-   * Sends a message directly to every live member, up to MAX_TOLD_DIRECTLY.
+   * Sends a message directly to every live member, up to MAX_DIRECT_RECIPIENTS.
    *
    * Used for a node's final message: a broadcast goes to only a few random nodes, some of them dead, and a node that
    * has left cannot retransmit it.
@@ -70,7 +70,7 @@ export class PacketSender {
   sendToAll(message: Buffer): void {
     const { nodes, name } = this.#context
     const others = nodes.all().filter((node) => node.name !== name && !isGone(node))
-    for (const node of others.slice(0, MAX_TOLD_DIRECTLY)) this.send(node, message, { crc: true })
+    for (const node of others.slice(0, MAX_DIRECT_RECIPIENTS)) this.send(node, message, { crc: true })
   }
 
   #budgetBytes(): number {

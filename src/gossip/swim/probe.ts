@@ -38,7 +38,7 @@ interface Probe {
   readonly endMs: number
   expectedNacks: number
   nacks: number
-  streamAnswered: boolean
+  streamAcked: boolean
   over: boolean
   /** The timeouts that fire if no ack arrives. */
   deadlines: readonly Deadline[]
@@ -93,7 +93,7 @@ export class Prober {
       endMs: runtime.nowMs + intervalMs,
       expectedNacks: 0,
       nacks: 0,
-      streamAnswered: false,
+      streamAcked: false,
       over: false,
       deadlines: [],
     }
@@ -106,7 +106,7 @@ export class Prober {
     })
     this.#sendPing(probe)
     probe.deadlines = [
-      runtime.after(timing.probeTimeoutMs, () => this.#askOthers(probe)),
+      runtime.after(timing.probeTimeoutMs, () => this.#probeIndirectly(probe)),
       runtime.deadlines.schedule(probe.endMs, () => this.#end(probe)),
     ]
   }
@@ -132,7 +132,7 @@ export class Prober {
     if (rttMs <= timing.probeTimeoutMs) delegate.pingDone(probe.node, rttMs, payload)
   }
 
-  #askOthers(probe: Probe): void {
+  #probeIndirectly(probe: Probe): void {
     if (probe.over) return
     const { nodes, name, timing, delegate } = this.#context
     const { node, seqNo } = probe
@@ -161,7 +161,7 @@ export class Prober {
     const ping = encodeMessage(MESSAGE.ping, Ping, { SeqNo: probe.seqNo, Node: probe.node.name, ...this.#source() })
     const bytes = sealStream(ping, layers, runtime.random, 'initiator')
     this.#exchanges.open(probe.node, bytes, Math.max(1, probe.endMs - runtime.nowMs), (result) => {
-      if (result.message?.kind === 'ackResp' && result.message.ack.SeqNo === probe.seqNo) probe.streamAnswered = true
+      if (result.message?.kind === 'ackResp' && result.message.ack.SeqNo === probe.seqNo) probe.streamAcked = true
     })
   }
 
@@ -170,7 +170,7 @@ export class Prober {
     const { runtime, awareness, name } = this.#context
     this.#finish(probe)
     const { node } = probe
-    if (probe.streamAnswered) {
+    if (probe.streamAcked) {
       awareness.apply(-1)
       runtime.log('warn', 'was able to connect to node over TCP but UDP probes failed, network may be misconfigured', {
         node: node.name,
@@ -191,7 +191,7 @@ export class Prober {
   }
 
   /** Acks a ping at the source address in the message, or else at the packet's source address. */
-  answerPing(ping: Ping, from: Destination): void {
+  handlePing(ping: Ping, from: Destination): void {
     const { name, delegate, runtime } = this.#context
     if (ping.Node !== '' && ping.Node !== name) {
       runtime.log('debug', 'got ping for unexpected node', { node: ping.Node, from: from.address })
@@ -207,24 +207,24 @@ export class Prober {
     const address = bytesToIp(request.Target ?? NO_BYTES)
     if (address === undefined || this.#waiting.size >= MAX_WAITING_ACKS) return
     const seqNo = this.#nextSeqNo()
-    const asker = replyTo(request, from)
-    let answered = false
+    const requester = replyTo(request, from)
+    let acked = false
     this.#await(
       seqNo,
       timing.probeTimeoutMs,
       {
         onAck: () => {
-          answered = true
+          acked = true
           this.#sender.sendFilled(
-            asker,
+            requester,
             encodeMessage(MESSAGE.ackResp, AckResp, { SeqNo: request.SeqNo, Payload: null }),
           )
         },
         onNack: () => {},
       },
       () => {
-        if (answered || !request.Nack) return
-        this.#sender.sendFilled(asker, encodeMessage(MESSAGE.nackResp, NackResp, { SeqNo: request.SeqNo }))
+        if (acked || !request.Nack) return
+        this.#sender.sendFilled(requester, encodeMessage(MESSAGE.nackResp, NackResp, { SeqNo: request.SeqNo }))
       },
     )
     const ping = encodeMessage(MESSAGE.ping, Ping, { SeqNo: seqNo, Node: request.Node, ...this.#source() })

@@ -12,7 +12,7 @@ import { AckResp, encodeMessage, MESSAGE, type PushNodeState, VERSION_BYTES } fr
 import type { SwimContext } from './swim-context.ts'
 
 /** The largest pool whose members a joining node rebroadcasts. */
-const MAX_REPEATED_NODES = 128
+const MAX_REBROADCAST_NODES = 128
 
 /** Options of a push/pull. On a join, both sides run the pool admission checks. */
 export interface ExchangeOptions {
@@ -61,14 +61,14 @@ export class PushPuller {
   }
 
   /** Handles an inbound stream message. The local state is sent before the peer's state is validated. */
-  answer(stream: number, message: StreamMessage, from: string): void {
+  handleInbound(stream: number, message: StreamMessage, from: string): void {
     const { runtime, layers, delegate, name } = this.#context
     const reply = (bytes: Buffer | undefined) => runtime.emit({ kind: 'answer', stream, bytes })
     switch (message.kind) {
       case 'pushPull': {
         reply(this.#ourState(message.state.join, 'responder'))
-        const refused = this.#merge(message.state, { asked: false, ignoreOldEvents: false })
-        if (refused !== undefined) runtime.log('debug', 'rejected a push/pull', { from, reason: refused })
+        const rejection = this.#merge(message.state, { asked: false, ignoreOldEvents: false })
+        if (rejection !== undefined) runtime.log('debug', 'rejected a push/pull', { from, reason: rejection })
         return
       }
       case 'ping': {
@@ -91,7 +91,7 @@ export class PushPuller {
   }
 
   /** Sends the peer an error that explains why its stream could not be read. */
-  refuse(stream: number, error: string): void {
+  rejectStream(stream: number, error: string): void {
     const { runtime, layers } = this.#context
     runtime.emit({ kind: 'answer', stream, bytes: sealStream(encodeErr(error), layers, runtime.random, 'responder') })
   }
@@ -109,12 +109,12 @@ export class PushPuller {
    */
   #merge(state: PushPull, options: { asked: boolean; ignoreOldEvents: boolean }): string | undefined {
     const { delegate, nodes } = this.#context
-    const refused = this.#versionConflict(state.nodes) ?? (state.join ? delegate.refuseMerge(state.nodes) : undefined)
-    if (refused !== undefined) return refused
+    const rejection = this.#versionConflict(state.nodes) ?? (state.join ? delegate.rejectMerge(state.nodes) : undefined)
+    if (rejection !== undefined) return rejection
     // A lone node that joins a large pool would spend minutes rebroadcasting members that everyone already knows. In a
     // small pool, rebroadcasting makes up for gossip lost while all nodes were starting.
-    const areNews = !options.asked || nodes.size > 1 || state.nodes.length <= MAX_REPEATED_NODES
-    this.#membership.mergeStates(state.nodes, areNews)
+    const rebroadcast = !options.asked || nodes.size > 1 || state.nodes.length <= MAX_REBROADCAST_NODES
+    this.#membership.mergeStates(state.nodes, rebroadcast)
     if (state.userState.length > 0) delegate.mergeState(state.userState, options.ignoreOldEvents)
     return undefined
   }

@@ -23,9 +23,9 @@ export interface NodeClaim {
 /** The layer above SWIM. It can reject nodes, is notified of membership changes, and adds its own messages. */
 export interface SwimDelegate {
   /** Returns a reason to ignore this alive message, or undefined to accept it. */
-  refuseAlive(claim: NodeClaim): string | undefined
+  rejectAlive(claim: NodeClaim): string | undefined
   /** Returns a reason to reject a whole push/pull, or undefined to accept it. */
-  refuseMerge(nodes: readonly PushNodeState[]): string | undefined
+  rejectMerge(nodes: readonly PushNodeState[]): string | undefined
   /**
    * Whether a claim from another address is the same node after a restart, rather than a different node with its name.
    */

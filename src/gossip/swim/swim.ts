@@ -101,7 +101,7 @@ export class Swim {
   #message(type: number, body: Buffer, from: Destination): void {
     switch (type) {
       case MESSAGE.ping:
-        this.#prober.answerPing(decodeMessage(Ping, body), from)
+        this.#prober.handlePing(decodeMessage(Ping, body), from)
         return
       case MESSAGE.indirectPing:
         this.#prober.relayPing(decodeMessage(IndirectPing, body), from)
@@ -138,10 +138,10 @@ export class Swim {
     const { name, runtime, timing, nodes } = this.context
     const me = this.membership.local
     this.membership.leaving = true
-    let told = false
+    let isDone = false
     const once = () => {
-      if (told) return
-      told = true
+      if (isDone) return
+      isDone = true
       // Defer to a later step, because this may be called while a packet is being filled.
       runtime.after(0, done)
     }

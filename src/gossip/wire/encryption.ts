@@ -62,13 +62,13 @@ export const KEY_PROBE_BYTES = HEADER_BYTES + BLOCK_BYTES
  * before megabytes are buffered; only the final tag authenticates the message.
  *
  * @param begin - the first KEY_PROBE_BYTES
- * @param makesSense - tests the first decrypted bytes
+ * @param isPlausible - tests the first decrypted bytes
  */
-export function mayFit(begin: Buffer, keyring: Keyring, makesSense: (plain: Buffer) => boolean): boolean {
+export function anyKeyMayMatch(begin: Buffer, keyring: Keyring, isPlausible: (plain: Buffer) => boolean): boolean {
   const nonce = begin.subarray(1, HEADER_BYTES)
   return keyring.keys.some((key) => {
     const decipher = createDecipheriv(key.cipher, key.object, nonce, { authTagLength: TAG_BYTES })
-    return makesSense(decipher.update(begin.subarray(HEADER_BYTES, KEY_PROBE_BYTES)))
+    return isPlausible(decipher.update(begin.subarray(HEADER_BYTES, KEY_PROBE_BYTES)))
   })
 }
 

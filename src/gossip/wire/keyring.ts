@@ -115,22 +115,22 @@ export function formatKeyringFile(keysBase64: readonly string[]): string {
  * @throws HanseError GOSSIP_KEYRING_FILE; the message never contains a key
  */
 export function parseKeyringFile(text: string, path: string): readonly GossipKey[] {
-  const refuse = (reason: string) => gossipError('GOSSIP_KEYRING_FILE', { path, reason })
+  const invalid = (reason: string) => gossipError('GOSSIP_KEYRING_FILE', { path, reason })
   let parsed: unknown
   try {
     parsed = JSON.parse(text)
   } catch {
-    throw refuse('not valid JSON')
+    throw invalid('not valid JSON')
   }
-  if (!Array.isArray(parsed)) throw refuse('not a JSON array')
-  if (parsed.length === 0) throw refuse('it contains no keys')
-  if (parsed.length > MAX_KEYS) throw refuse(`it contains more than ${MAX_KEYS} keys`)
+  if (!Array.isArray(parsed)) throw invalid('not a JSON array')
+  if (parsed.length === 0) throw invalid('it contains no keys')
+  if (parsed.length > MAX_KEYS) throw invalid(`it contains more than ${MAX_KEYS} keys`)
   return parsed.map((entry: unknown, index) => {
-    if (typeof entry !== 'string') throw refuse(`entry ${index + 1} is not a string`)
+    if (typeof entry !== 'string') throw invalid(`entry ${index + 1} is not a string`)
     try {
       return parseGossipKey(entry)
     } catch {
-      throw refuse(`entry ${index + 1} is not a base64 key of 16, 24 or 32 bytes`)
+      throw invalid(`entry ${index + 1} is not a base64 key of 16, 24 or 32 bytes`)
     }
   })
 }

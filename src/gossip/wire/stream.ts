@@ -19,7 +19,13 @@ import {
   PushPullHeader,
   UserHeader,
 } from '../swim/messages.ts'
-import { decryptEnvelope, ENCRYPTION_OVERHEAD_BYTES, encryptEnvelope, KEY_PROBE_BYTES, mayFit } from './encryption.ts'
+import {
+  anyKeyMayMatch,
+  decryptEnvelope,
+  ENCRYPTION_OVERHEAD_BYTES,
+  encryptEnvelope,
+  KEY_PROBE_BYTES,
+} from './encryption.ts'
 import type { Keyring } from './keyring.ts'
 import { addLabel, compressMessage, decompressMessage, type PacketLayers, stripLabel } from './packet.ts'
 
@@ -203,7 +209,7 @@ export class StreamReader {
   #tryKeys(envelope: Buffer, keyring: Keyring): void {
     if (this.#keyTried || envelope.length < KEY_PROBE_BYTES) return
     this.#keyTried = true
-    if (mayFit(envelope.subarray(0, KEY_PROBE_BYTES), keyring, beginsMessage)) return
+    if (anyKeyMayMatch(envelope.subarray(0, KEY_PROBE_BYTES), keyring, beginsMessage)) return
     this.problem = 'encryption-key'
     throw gossipError('GOSSIP_UNDECRYPTABLE', {})
   }

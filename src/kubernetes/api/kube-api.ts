@@ -2,7 +2,7 @@
  * Minimal Kubernetes API client: get, list, watch, create, apply and delete for any resource.
  *
  * Objects are plain JSON, and each user of the client declares the fields that it reads. A watch is a stream of JSON
- * lines that the API server may close at any time; `ObjectCache` resumes it.
+ * lines that the API server may close at any time; `Informer` resumes it.
  *
  * Source: the Kubernetes API concepts, https://kubernetes.io/docs/reference/using-api/api-concepts/
  */
@@ -77,18 +77,18 @@ export interface ListQuery {
 /** Selectors and a client-side filter for a list request. */
 export interface ListOptions<T> extends ListQuery {
   /** Client-side filter, applied page by page so that unwanted objects are not held in memory. */
-  readonly isKept?: (object: T) => boolean
-  readonly pageObjects?: number
+  readonly filter?: (object: T) => boolean
+  readonly pageSize?: number
 }
 
 const TIMEOUT_MS = 30_000
 /** Idle timeout of a watch. The API server sends a bookmark every minute and closes each watch after a few minutes. */
-const WATCH_SILENCE_MS = 5 * 60_000
+const WATCH_IDLE_TIMEOUT_MS = 5 * 60_000
 /** The `timeoutSeconds` of a watch request. */
-const WATCH_SECONDS = 240
-const PAGE = 500
+const WATCH_TIMEOUT_SECONDS = 240
+const DEFAULT_PAGE_SIZE = 500
 /** Kubernetes limits a single object to 1.5 MiB. */
-const MAX_ANSWER_BYTES = 256 * 1024 * 1024
+const MAX_RESPONSE_BYTES = 256 * 1024 * 1024
 const FIELD_MANAGER = 'hanse'
 
 /** Reads, watches and writes Kubernetes objects. */
@@ -136,17 +136,16 @@ export class KubeApi {
   async list<T extends KubeObject>(
     resource: Resource,
     namespace?: string,
-    { labelSelector, fieldSelector, isKept = () => true, pageObjects = PAGE }: ListOptions<T> = {},
+    { labelSelector, fieldSelector, filter = () => true, pageSize = DEFAULT_PAGE_SIZE }: ListOptions<T> = {},
   ): Promise<ObjectList<T>> {
     const items: T[] = []
     let next = ''
     for (;;) {
       const path =
-        pathOf(resource, namespace) +
-        queryOf({ labelSelector, fieldSelector, limit: String(pageObjects), continue: next })
+        pathOf(resource, namespace) + queryOf({ labelSelector, fieldSelector, limit: String(pageSize), continue: next })
       const { status, text } = await this.#send('GET', path)
       const page = parsed<ObjectList<T>>('GET', path, status, text)
-      items.push(...page.items.filter(isKept))
+      items.push(...page.items.filter(filter))
       next = page.metadata.continue ?? ''
       if (next === '') return { metadata: page.metadata, items }
     }
@@ -169,9 +168,9 @@ export class KubeApi {
         watch: '1',
         allowWatchBookmarks: 'true',
         resourceVersion: since,
-        timeoutSeconds: String(WATCH_SECONDS),
+        timeoutSeconds: String(WATCH_TIMEOUT_SECONDS),
       })
-    const response = await this.#open('GET', path, { signal, timeout: WATCH_SILENCE_MS })
+    const response = await this.#open('GET', path, { signal, timeout: WATCH_IDLE_TIMEOUT_MS })
     if (response.statusCode !== 200) parsed('GET', path, response.statusCode ?? 0, await textOf(response))
     try {
       for await (const line of createInterface({ input: response, crlfDelay: Number.POSITIVE_INFINITY })) {
@@ -325,7 +324,7 @@ async function textOf(response: IncomingMessage): Promise<string> {
   let length = 0
   for await (const chunk of response) {
     length += chunk.length
-    if (length > MAX_ANSWER_BYTES) throw new Error(`the response is larger than ${MAX_ANSWER_BYTES} bytes`)
+    if (length > MAX_RESPONSE_BYTES) throw new Error(`the response is larger than ${MAX_RESPONSE_BYTES} bytes`)
     chunks.push(chunk)
   }
   return Buffer.concat(chunks).toString('utf8')

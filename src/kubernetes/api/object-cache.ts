@@ -9,7 +9,7 @@ import { externalWait } from './progress.ts'
 const RETRY = { minMs: 200, maxMs: 10_000 }
 const GONE = 410
 
-export interface ObjectCacheOptions<T> extends ListOptions<T> {
+export interface InformerOptions<T> extends ListOptions<T> {
   readonly resource: Resource
   /** Restricts the informer to one namespace; by default it watches all of them. */
   readonly namespace?: string
@@ -17,7 +17,7 @@ export interface ObjectCacheOptions<T> extends ListOptions<T> {
   readonly onChange: () => void
 }
 
-export interface ObjectCacheDependencies {
+export interface InformerDependencies {
   readonly api: KubeApi
   readonly clock: Clock
   readonly random: Random
@@ -25,19 +25,19 @@ export interface ObjectCacheDependencies {
   readonly signal: AbortSignal
 }
 
-export class ObjectCache<T extends KubeObject> {
-  readonly #options: ObjectCacheOptions<T>
-  readonly #dependencies: ObjectCacheDependencies
+export class Informer<T extends KubeObject> {
+  readonly #options: InformerOptions<T>
+  readonly #dependencies: InformerDependencies
   readonly #listed = Promise.withResolvers<void>()
   readonly #ready: Promise<void>
   #objects = new Map<string, T>()
 
-  constructor(options: ObjectCacheOptions<T>, dependencies: ObjectCacheDependencies) {
+  constructor(options: InformerOptions<T>, dependencies: InformerDependencies) {
     this.#options = options
     this.#dependencies = dependencies
     this.#ready = untilAborted(this.#listed.promise, dependencies.signal)
     this.#ready.catch(() => undefined)
-    void this.#follow()
+    void this.#listAndWatch()
   }
 
   /** Resolves once the initial list has been loaded; rejects with the signal's reason. */
@@ -53,7 +53,7 @@ export class ObjectCache<T extends KubeObject> {
     return this.#objects.get(`${namespace}/${name}`)
   }
 
-  async #follow(): Promise<void> {
+  async #listAndWatch(): Promise<void> {
     const { log, signal } = this.#dependencies
     const backoff = new Backoff(RETRY, this.#dependencies)
     let version = ''
@@ -63,7 +63,7 @@ export class ObjectCache<T extends KubeObject> {
         for await (const { type, object } of this.#watch(version)) {
           version = object.metadata.resourceVersion ?? version
           backoff.reset()
-          if (type !== 'BOOKMARK') this.#take(type === 'DELETED', object)
+          if (type !== 'BOOKMARK') this.#applyEvent(type === 'DELETED', object)
         }
       } catch (error) {
         if (signal.aborted) return
@@ -99,8 +99,8 @@ export class ObjectCache<T extends KubeObject> {
     return metadata.resourceVersion
   }
 
-  #take(isDeleted: boolean, object: T): void {
-    if (!isDeleted && this.#options.isKept?.(object) !== false) this.#objects.set(keyOf(object), object)
+  #applyEvent(isDeleted: boolean, object: T): void {
+    if (!isDeleted && this.#options.filter?.(object) !== false) this.#objects.set(keyOf(object), object)
     else if (!this.#objects.delete(keyOf(object))) return
     this.#options.onChange()
   }

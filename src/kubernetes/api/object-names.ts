@@ -7,7 +7,7 @@ import type { ControllerSettings, SecretKey } from '../controller/settings.ts'
 const key = (secretName: string, secretKey: string): SecretKey => ({ secretName, secretKey })
 
 /** The Secret named in the Helm values, or else the one that the controller generates. */
-const orOwn = (named: SecretKey, own: SecretKey): SecretKey =>
+const orGenerated = (named: SecretKey, own: SecretKey): SecretKey =>
   named.secretName === '' ? own : key(named.secretName, named.secretKey || own.secretKey)
 
 export interface SecretNames {
@@ -26,12 +26,12 @@ export interface SecretNames {
 /** Returns the names of a release's Secrets, with defaults for those that the Helm values do not name. */
 export function secretNames({ name, tls, gossip, acls }: ControllerSettings): SecretNames {
   return {
-    caCert: orOwn(tls.caCert, key(`${name}-ca-cert`, 'tls.crt')),
-    caKey: orOwn(tls.caKey, key(`${name}-ca-key`, 'tls.key')),
+    caCert: orGenerated(tls.caCert, key(`${name}-ca-cert`, 'tls.crt')),
+    caKey: orGenerated(tls.caKey, key(`${name}-ca-key`, 'tls.key')),
     serverCert: `${name}-server-cert`,
     gossipKey: gossip.autoGenerate ? key(`${name}-gossip-encryption-key`, 'key') : gossip.key,
-    bootstrapToken: orOwn(acls.bootstrapToken, key(`${name}-bootstrap-acl-token`, 'token')),
-    replicationToken: orOwn(acls.replicationToken, key(`${name}-acl-replication-acl-token`, 'token')),
+    bootstrapToken: orGenerated(acls.bootstrapToken, key(`${name}-bootstrap-acl-token`, 'token')),
+    replicationToken: orGenerated(acls.replicationToken, key(`${name}-acl-replication-acl-token`, 'token')),
     federation: `${name}-federation`,
     webhookCert: `${name}-controller-webhook-cert`,
     authMethod: `${name}-auth-method`,

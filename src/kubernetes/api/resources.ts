@@ -62,7 +62,7 @@ export interface Secret extends KubeObject {
 }
 
 /** Field selector that excludes Helm's release Secrets, which can be as large as Kubernetes allows. */
-export const NOT_OF_HELM = 'type!=helm.sh/release.v1'
+export const EXCLUDE_HELM_SECRETS = 'type!=helm.sh/release.v1'
 
 /** The address fields of a Service. */
 export interface Service extends KubeObject {

@@ -29,10 +29,10 @@ function gatewayFinding({ metadata, status }: Gateway): readonly Finding[] {
   const what = `Gateway ${metadata.namespace}/${metadata.name}`
   const { conditions, listeners = [] } = (status ?? {}) as Status
   const wrong = [
-    ...wrongIn(conditions).map((each) => problem(what, each)),
+    ...failedConditions(conditions).map((each) => problem(what, each)),
     ...listeners.flatMap((listener) =>
       // `Programmed` is false only as a consequence of another condition.
-      wrongIn(listener.conditions)
+      failedConditions(listener.conditions)
         .filter(({ type }) => type !== 'Programmed')
         .map((each) => problem(`${what}, listener ${listener.name}`, each)),
     ),
@@ -46,10 +46,10 @@ const addressIn = (status: object | undefined): string =>
 function routeFinding({ metadata, status }: Route): readonly Finding[] {
   const own = (status?.parents ?? []).filter(({ controllerName }) => controllerName === CONTROLLER_NAME)
   const what = `HTTPRoute ${metadata.namespace}/${metadata.name}`
-  return own.flatMap(({ conditions }) => wrongIn(conditions).map((each) => problem(what, each)))
+  return own.flatMap(({ conditions }) => failedConditions(conditions).map((each) => problem(what, each)))
 }
 
-const wrongIn = (conditions: readonly Condition[] = []) => conditions.filter(({ status }) => status !== 'True')
+const failedConditions = (conditions: readonly Condition[] = []) => conditions.filter(({ status }) => status !== 'True')
 
 const problem = (what: string, { type, message, reason, lastTransitionTime = '' }: Condition): Finding => ({
   level: type === FIELDS_SUPPORTED ? 'warning' : 'problem',

@@ -6,10 +6,10 @@ import { test } from 'node:test'
 import {
   corefileWith,
   corefileWithout,
-  forgetDomain,
   forwardDomain,
   forwardingProblem,
   isForwarded,
+  removeDomainForwarding,
 } from './cluster-dns.ts'
 
 const COREFILE = `.:53 {
@@ -107,7 +107,7 @@ test('nothing is written where the domain has another owner, or where the result
   for (const [code, maps, domain = 'consul'] of cases) {
     const tools = cluster(structuredClone(maps), mounts)
     await assert.rejects(forwardDomain({ ...HERE, domain }, tools), { code }, JSON.stringify(maps))
-    assert.equal(await forgetDomain(domain, tools, HERE.address), false)
+    assert.equal(await removeDomainForwarding(domain, tools, HERE.address), false)
     assert.deepEqual(tools.maps, maps)
   }
 })
@@ -125,7 +125,7 @@ test('on each of the three ways the domain is written once, moves with the Servi
     assert.equal(await isForwarded(moved, tools), false)
     await forwardDomain(moved, tools)
     assert.equal(await isForwarded(moved, tools), true)
-    assert.equal(await forgetDomain('consul', tools), true)
+    assert.equal(await removeDomainForwarding('consul', tools), true)
     assert.deepEqual(tools.maps, maps)
   }
 })
@@ -139,10 +139,10 @@ test('access to the ConfigMap coredns is enough, unless the Corefile imports cor
   }
   const tools = restricted(COREFILE)
   assert.equal(await forwardDomain(HERE, tools), true)
-  assert.equal(await forgetDomain('consul', tools), true)
+  assert.equal(await removeDomainForwarding('consul', tools), true)
   assert.deepEqual(tools.maps, { coredns: { Corefile: COREFILE } })
   await assert.rejects(forwardDomain(HERE, restricted(MANAGED)), /Forbidden/)
-  await assert.rejects(forgetDomain('consul', restricted(MANAGED)), /Forbidden/)
+  await assert.rejects(removeDomainForwarding('consul', restricted(MANAGED)), /Forbidden/)
 })
 
 test('what an earlier release wrote is reported, updated and removed', async () => {
@@ -158,7 +158,7 @@ test('what an earlier release wrote is reported, updated and removed', async () 
     'coredns-custom': { 'hanse-consul.server': corefileWith('', HERE) },
   })
   const kubeDns = cluster({ 'kube-dns': { stubDomains: '{"consul":["10.0.0.9"]}' } })
-  assert.equal(await forgetDomain('consul', kubeDns, HERE.address), true)
+  assert.equal(await removeDomainForwarding('consul', kubeDns, HERE.address), true)
 })
 
 test("a user's block between the marks stays, and one behind them does not make the block outdated", () => {

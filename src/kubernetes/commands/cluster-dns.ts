@@ -17,13 +17,13 @@ import { installedRelease } from './releases.ts'
 export { corefileWith, corefileWithout, type ForwardedDomain }
 
 const NAMESPACE = 'kube-system'
-const CUSTOM = 'coredns-custom'
+const CUSTOM_CONFIG_MAP = 'coredns-custom'
 /** ConfigMap names of NodeLocal DNSCache in the Kubernetes addon and in Kubespray. */
-const NODE_LOCAL = ['node-local-dns', 'nodelocaldns']
+const NODE_LOCAL_CONFIG_MAPS = ['node-local-dns', 'nodelocaldns']
 /** Common names of the cluster DNS Service. */
 const DNS_SERVICES = ['kube-dns', 'kube-dns-upstream', 'coredns']
 /** Annotation on the kube-dns ConfigMap that records the stub domains written by Hanse, since JSON has no comments. */
-const WRITTEN = 'hanse/stub-domains'
+const STUB_DOMAINS_ANNOTATION = 'hanse/stub-domains'
 
 type Tools = Pick<ClusterTools, 'get' | 'kubectl'>
 
@@ -79,7 +79,7 @@ function fileIfAllowed(configMap: string, key: string, tools: Tools): Promise<Fi
 async function customFileOf(main: File, domain: string, tools: Tools) {
   const imports = parseCorefile(textOf(main) ?? '')?.imports ?? []
   const isManaged = imports.some((pattern) => pattern.endsWith('custom/*.server'))
-  const custom = await (isManaged ? fileOf : fileIfAllowed)(CUSTOM, customKey(domain), tools)
+  const custom = await (isManaged ? fileOf : fileIfAllowed)(CUSTOM_CONFIG_MAP, customKey(domain), tools)
   return { custom, imports, isManaged }
 }
 
@@ -87,7 +87,7 @@ function withoutBlock(file: File, domain: string): Edit {
   const before = textOf(file)
   if (before === undefined) return { ...file, text: null }
   const text = corefileWithout(before, domain)
-  return { ...file, text: text === '' && file.configMap === CUSTOM ? null : text }
+  return { ...file, text: text === '' && file.configMap === CUSTOM_CONFIG_MAP ? null : text }
 }
 
 /**
@@ -110,7 +110,7 @@ async function coreDnsEdits(main: File, forwarded: ForwardedDomain, tools: Tools
   const { containers = [], volumes = [] } = deployment?.spec?.template.spec ?? {}
   const mounted = volumes
     .flatMap(({ configMap }) => configMap?.name ?? [])
-    .filter((name) => name !== CUSTOM && name !== main.configMap)
+    .filter((name) => name !== CUSTOM_CONFIG_MAP && name !== main.configMap)
   const maps = [main, custom, ...(await Promise.all(mounted.map((name) => fileIfAllowed(name, '', tools))))]
   const imported = maps
     .flatMap((map) => Object.keys(map.read?.data ?? {}).map((key) => ({ ...map, key })))
@@ -152,7 +152,7 @@ function stubDomainsOf(file: File, domain: string, address: string | undefined) 
   const all = objectIn(textOf(file))
   if (all === undefined) return undefined
   const { [domain]: stub, ...others } = all
-  const { [domain]: recorded, ...written } = objectIn(file.read?.metadata?.annotations?.[WRITTEN]) ?? {}
+  const { [domain]: recorded, ...written } = objectIn(file.read?.metadata?.annotations?.[STUB_DOMAINS_ANNOTATION]) ?? {}
   const isOurs = Array.isArray(stub) && stub.length === 1 && [recorded, address].includes(stub[0])
   const isTaken = Object.keys(isOurs ? others : all).some((name) => zoneOf(name) === zoneOf(domain))
   return { all, others, written, isOurs, isTaken }
@@ -170,7 +170,7 @@ async function editsFor(forwarded: ForwardedDomain, tools: Tools): Promise<reado
   if (stubs === undefined) throw kubernetesError('DNS_UNSAFE', { ...forwarded, reason })
   if (stubs.isTaken) throw kubernetesError('DNS_TAKEN', { domain })
   if (String(stubs.all[domain]) === address) return []
-  const annotations = { [WRITTEN]: JSON.stringify({ ...stubs.written, [domain]: address }) }
+  const annotations = { [STUB_DOMAINS_ANNOTATION]: JSON.stringify({ ...stubs.written, [domain]: address }) }
   return [{ ...file, text: JSON.stringify({ ...stubs.others, [domain]: [address] }), annotations }]
 }
 
@@ -211,7 +211,7 @@ async function clusterIpOf(service: string, tools: Tools): Promise<string | unde
  * load balancer or another resolver.
  */
 async function bypassingCache({ domain, address }: ForwardedDomain, tools: Tools): Promise<string | undefined> {
-  for (const name of NODE_LOCAL) {
+  for (const name of NODE_LOCAL_CONFIG_MAPS) {
     const text = textOf(await fileIfAllowed(name, 'Corefile', tools))
     if (text === undefined) continue
     const stubs = objectIn(textOf(await fileOf('kube-dns', 'stubDomains', tools)))
@@ -256,7 +256,7 @@ export async function forwardDomain(forwarded: ForwardedDomain, tools: Tools): P
  * @returns whether anything was removed
  * @throws TOOL_FAILED, TOOL_MISSING
  */
-export async function forgetDomain(domain: string, tools: Tools, address?: string): Promise<boolean> {
+export async function removeDomainForwarding(domain: string, tools: Tools, address?: string): Promise<boolean> {
   const main = await fileOf('coredns', 'Corefile', tools)
   if (textOf(main) !== undefined) {
     const { custom } = await customFileOf(main, domain, tools)
@@ -265,7 +265,9 @@ export async function forgetDomain(domain: string, tools: Tools, address?: strin
   const file = await fileOf('kube-dns', 'stubDomains', tools)
   const stubs = stubDomainsOf(file, domain, address)
   if (!stubs?.isOurs) return false
-  const annotations = { [WRITTEN]: Object.keys(stubs.written).length === 0 ? null : JSON.stringify(stubs.written) }
+  const annotations = {
+    [STUB_DOMAINS_ANNOTATION]: Object.keys(stubs.written).length === 0 ? null : JSON.stringify(stubs.written),
+  }
   return apply([{ ...file, text: JSON.stringify(stubs.others), annotations }], tools)
 }
 
@@ -310,7 +312,7 @@ export async function isForwarded(forwarded: ForwardedDomain, tools: Tools): Pro
  * @param release - Helm release name; may be undefined if the namespace has only one
  * @throws RELEASE_UNKNOWN, DNS_OFF, and the errors of forwardDomain()
  */
-export async function forwardNames(release: string | undefined, tools: ClusterTools): Promise<ForwardedDomain> {
+export async function configureClusterDns(release: string | undefined, tools: ClusterTools): Promise<ForwardedDomain> {
   const settings = await installedRelease(release, tools)
   const forwarded = await domainOf(settings, tools)
   await forwardDomain(forwarded, tools)

@@ -5,7 +5,7 @@
 import { messageOf } from '#base'
 import { FederationStatus } from '#client'
 import { isReady, type Lease, type Pod } from '../api/resources.ts'
-import { readMessage } from '../controller/events.ts'
+import { parseEventMessage } from '../controller/events.ts'
 import { LEASE_SECONDS } from '../controller/leader.ts'
 import { REPEAT_AFTER_MS } from '../controller/repeat-filter.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
@@ -18,7 +18,7 @@ import { gatewayFindings } from './gateway-status.ts'
 import { podChecks } from './pod-checks.ts'
 import { type EventObject, podFindings, type Workload } from './pod-status.ts'
 import { installedReleases } from './releases.ts'
-import { askServer } from './server-questions.ts'
+import { execInServer } from './server-questions.ts'
 
 interface List<T> {
   readonly items: readonly T[]
@@ -64,9 +64,9 @@ export async function clusterStatus(
     list<EventObject>('events'),
   ])
   const server = pods.find((pod) => pod.metadata.labels?.component === 'server' && isReady(pod))
-  const parts = [federationOf(settings, server, tools), controllerOf(settings, events, tools, nowMs)]
-  if (settings.customResources) parts.push(entriesOf(tools))
-  if (settings.injection.enabled) parts.push(namesOf(settings, tools))
+  const parts = [federationFindings(settings, server, tools), controllerFindings(settings, events, tools, nowMs)]
+  if (settings.customResources) parts.push(configEntryFindings(tools))
+  if (settings.injection.enabled) parts.push(dnsFindings(settings, tools))
   if (settings.apiGateways.enabled) parts.push(apiGatewayFindings(settings, tools))
   if (server) {
     parts.push(gatewayFindings({ settings, server }, tools))
@@ -80,7 +80,7 @@ export async function clusterStatus(
 }
 
 /** Checks that pods can resolve mesh DNS names. Skipped if the user cannot read the cluster DNS configuration. */
-async function namesOf(settings: ControllerSettings, tools: ClusterTools): Promise<readonly Finding[]> {
+async function dnsFindings(settings: ControllerSettings, tools: ClusterTools): Promise<readonly Finding[]> {
   const forwarded = await domainOf(settings, tools).catch(() => undefined)
   const problem = forwarded && (await forwardingProblem(forwarded, tools).catch(() => undefined))
   return problem === undefined ? [] : [{ level: 'warning', what: 'names', ...problem }]
@@ -98,7 +98,7 @@ function merged(findings: readonly Finding[]): readonly Finding[] {
 }
 
 /** Checks that the controller has a leader, and collects the latest error of each reconcile task. */
-async function controllerOf(
+async function controllerFindings(
   { name }: ControllerSettings,
   events: readonly EventObject[],
   tools: ClusterTools,
@@ -107,24 +107,24 @@ async function controllerOf(
   const what = 'controller'
   const lease = (await tools.get<Lease>(['lease', `${name}-controller`]))?.spec
   const since = lease?.renewTime
-  const works = (lease?.holderIdentity ?? '') !== '' && nowMs - Date.parse(since ?? '') < 2 * LEASE_SECONDS * 1_000
+  const hasLeader = (lease?.holderIdentity ?? '') !== '' && nowMs - Date.parse(since ?? '') < 2 * LEASE_SECONDS * 1_000
   const own = events.filter(
     ({ source, involvedObject }) =>
       source?.component === 'hanse-controller' && involvedObject.name === `${name}-server`,
   )
   const wrong = own.flatMap(({ type, message, firstTimestamp, lastTimestamp }): readonly Finding[] => {
     if (type !== 'Warning' || nowMs - Date.parse(lastTimestamp ?? '') > RECENT_MS) return []
-    const { duty, ...said } = readMessage(message)
+    const { task: duty, ...said } = parseEventMessage(message)
     return [{ level: 'problem', what: duty, ...said, since: firstTimestamp ?? '' }]
   })
-  if (works) return [{ level: 'ok', what, text: `${lease?.holderIdentity} is the leader` }, ...wrong]
+  if (hasLeader) return [{ level: 'ok', what, text: `${lease?.holderIdentity} is the leader` }, ...wrong]
   const text =
     'no active leader: Secrets, certificates, custom resources and mesh gateway addresses are not being reconciled'
   const hint = `kubectl describe deployment ${name}-controller --namespace ${tools.namespace}; the controller catches up on all changes once it is running`
   return [{ level: 'problem', what, text, hint, since: since ?? '' }, ...wrong]
 }
 
-async function entriesOf(tools: ClusterTools): Promise<readonly Finding[]> {
+async function configEntryFindings(tools: ClusterTools): Promise<readonly Finding[]> {
   const kinds = CUSTOM_RESOURCES.map(({ plural }) => `${plural}.${GROUP}`).join(',')
   const objects = (await tools.get<List<CustomObject>>([kinds, '--all-namespaces']))?.items ?? []
   const wrong = objects.flatMap(({ kind = '', metadata, status }): readonly Finding[] => {
@@ -140,7 +140,7 @@ async function entriesOf(tools: ClusterTools): Promise<readonly Finding[]> {
 }
 
 /** Runs `hanse federation status` in a server pod with this datacenter's management token. */
-async function federationOf(
+async function federationFindings(
   settings: ControllerSettings,
   server: Pod | undefined,
   tools: ClusterTools,
@@ -156,7 +156,7 @@ async function federationOf(
       },
     ]
   }
-  const answer = await askServer('hanse federation status -format json', { settings, server }, tools)
+  const answer = await execInServer('hanse federation status -format json', { settings, server }, tools)
   if (typeof answer !== 'string') return [answer]
   const { Problems, Datacenters } = FederationStatus.fromJson(JSON.parse(answer), '', { unknownKeys: 'skip' })
   const found = (what: string, { Message, Hint }: { readonly Message: string; readonly Hint: string }): Finding => ({

@@ -86,12 +86,12 @@ export class ClusterTools {
     const output: Buffer[] = []
     const errors: Buffer[] = []
     let length = 0
-    const keep = (into: Buffer[]) => (chunk: Buffer) => {
+    const collect = (into: Buffer[]) => (chunk: Buffer) => {
       length += chunk.length
       if (length <= MAX_OUTPUT_BYTES) into.push(chunk)
     }
-    child.stdout.on('data', keep(output))
-    child.stderr.on('data', keep(errors))
+    child.stdout.on('data', collect(output))
+    child.stderr.on('data', collect(errors))
     child.stdin.on('error', () => {
       // The process exited without reading stdin; its exit status reports the cause.
     })
@@ -108,8 +108,8 @@ export class ClusterTools {
     child.on('close', (code, killed) => {
       if (code === 0) return resolve(Buffer.concat(output).toString('utf8'))
       if (this.signal.aborted) return reject(this.signal.reason)
-      const said = Buffer.concat(errors).toString('utf8').trim() || `exited with ${code ?? killed}`
-      const reason = timeout.aborted ? `timed out after ${timeoutMs / 1_000} s` : said
+      const stderr = Buffer.concat(errors).toString('utf8').trim() || `exited with ${code ?? killed}`
+      const reason = timeout.aborted ? `timed out after ${timeoutMs / 1_000} s` : stderr
       reject(kubernetesError('TOOL_FAILED', { program, command, reason }))
     })
     return promise

@@ -7,8 +7,8 @@ import { kubernetesError } from '../errors.ts'
 import { argumentsOf, blockFor, parseCorefile, type ServerBlock, zoneOf } from './corefile.ts'
 
 /** How long a DNS answer is cached, and how long it is served stale while no server responds. */
-const FRESH_SECONDS = 10
-const STALE = '24h'
+const CACHE_TTL_SECONDS = 10
+const SERVE_STALE_DURATION = '24h'
 
 /** A domain and the IP of the DNS Service that serves it. */
 export interface ForwardedDomain {
@@ -26,8 +26,8 @@ export interface CoreDnsContext {
   readonly canVerify?: boolean
 }
 
-const markOf = (domain: string): string => `# hanse: names of "${domain}"`
-const endOf = (domain: string): string => `# hanse: end of "${domain}"`
+const startMarker = (domain: string): string => `# hanse: names of "${domain}"`
+const endMarker = (domain: string): string => `# hanse: end of "${domain}"`
 
 /**
  * Uses the root zone's port and bind address: queries arrive only there, and CoreDNS may lack the privilege to bind
@@ -42,22 +42,25 @@ function serverBlock({ domain, address }: ForwardedDomain, blocks: readonly Serv
     'errors',
     ...(bind === undefined ? [] : [`bind ${bind.join(' ')}`]),
     // Without "verify" CoreDNS serves an expired answer first and refreshes it afterwards, even while the servers are up.
-    ...(canVerify ? [`cache ${FRESH_SECONDS} {`, `    serve_stale ${STALE} verify`, '}'] : [`cache ${FRESH_SECONDS}`]),
+    ...(canVerify
+      ? [`cache ${CACHE_TTL_SECONDS} {`, `    serve_stale ${SERVE_STALE_DURATION} verify`, '}']
+      : [`cache ${CACHE_TTL_SECONDS}`]),
     `forward . ${address}`,
   ]
-  return `${markOf(domain)}\n${domain}${port} {\n${lines.map((line) => `    ${line}\n`).join('')}}\n${endOf(domain)}\n`
+  return `${startMarker(domain)}\n${domain}${port} {\n${lines.map((line) => `    ${line}\n`).join('')}}\n${endMarker(domain)}\n`
 }
 
 /** Removes the server block that Hanse wrote for a domain. Any other text between the marker comments is preserved. */
 export function corefileWithout(corefile: string, domain: string): string {
   const isOurs = ({ keys, start }: ServerBlock) =>
-    keys.every((key) => zoneOf(key) === zoneOf(domain)) && corefile.slice(0, start).trimEnd().endsWith(markOf(domain))
+    keys.every((key) => zoneOf(key) === zoneOf(domain)) &&
+    corefile.slice(0, start).trimEnd().endsWith(startMarker(domain))
   const ours = parseCorefile(corefile)?.blocks.filter(isOurs) ?? []
   if (ours.length === 0) return corefile
   return ours
     .reduceRight((text, { start, end }) => text.slice(0, start) + text.slice(end).replace(/^[ \t\r]*\n/, ''), corefile)
     .split(/(?<=\n)/)
-    .filter((line) => ![markOf(domain), endOf(domain)].includes(line.trim()))
+    .filter((line) => ![startMarker(domain), endMarker(domain)].includes(line.trim()))
     .join('')
 }
 

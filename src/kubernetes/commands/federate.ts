@@ -9,17 +9,17 @@ import { parseFederationSecret, renderFederationSecret } from '#federation'
 import { secretNames } from '../api/object-names.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { kubernetesError } from '../errors.ts'
-import { forwardNames } from './cluster-dns.ts'
+import { configureClusterDns } from './cluster-dns.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { hasOwnKeys, primaryValues, secondaryValues } from './federation-values.ts'
-import { clusterFindings, renderedChart, valuesOf } from './preflight.ts'
+import { clusterFindings, helmValuesInput, renderedChart } from './preflight.ts'
 import { installedReleases, type Values, valuesOfRelease } from './releases.ts'
 
-const STEP_SECONDS = 300
-const LOOK = { minMs: 250, maxMs: 2_000 }
+const STEP_TIMEOUT_SECONDS = 300
+const POLL_BACKOFF = { minMs: 250, maxMs: 2_000 }
 
 /** One of the two clusters to federate. */
-export interface Side {
+export interface FederationSide {
   readonly tools: ClusterTools
   readonly datacenter: string
   /** Additional values files. They override both the release's values and the generated ones. */
@@ -30,8 +30,8 @@ export interface Side {
 
 /** The two clusters and the chart to install in both. */
 export interface FederateOptions {
-  readonly primary: Side
-  readonly secondary: Side
+  readonly primary: FederationSide
+  readonly secondary: FederationSide
   readonly release: string
   readonly chart: string
 }
@@ -53,10 +53,10 @@ export interface FederateDependencies {
 export async function federate(options: FederateOptions, dependencies: FederateDependencies): Promise<void> {
   const { primary, secondary } = options
   const { print } = dependencies
-  const until = (what: string, look: () => Promise<void>) => waitFor(what, look, dependencies)
+  const until = (what: string, check: () => Promise<void>) => waitFor(what, check, dependencies)
 
   print('Running preflight checks on both clusters')
-  const apiUrl = await refuseUnfit(options)
+  const apiUrl = await preflightBothClusters(options)
   print(`1. Installing "${primary.datacenter}" in ${primary.tools.name}: the primary datacenter, which holds the CA`)
   const ofPrimary = primaryValues(await valuesOfRelease(options.release, primary.tools), primary.datacenter)
   const primarySettings = await install(primary, options, ofPrimary, dependencies)
@@ -85,15 +85,17 @@ export async function federate(options: FederateOptions, dependencies: FederateD
 
   print("6. Verifying that each datacenter can list the other's services")
   await until(`"${primary.datacenter}" to read "${secondary.datacenter}"`, () =>
-    reads(primary.tools, primarySettings, secondary.datacenter),
+    assertListsServices(primary.tools, primarySettings, secondary.datacenter),
   )
   await until(`"${secondary.datacenter}" to read "${primary.datacenter}"`, () =>
-    reads(secondary.tools, secondarySettings, primary.datacenter),
+    assertListsServices(secondary.tools, secondarySettings, primary.datacenter),
   )
   print('7. Configuring DNS in both clusters to resolve mesh names such as api.virtual.dc2.consul')
   for (const { tools } of [primary, secondary]) {
     // Not fatal: upstreams that do not use DNS still work.
-    await forwardNames(options.release, tools).catch((error: unknown) => print(`   ${tools.name}: ${messageOf(error)}`))
+    await configureClusterDns(options.release, tools).catch((error: unknown) =>
+      print(`   ${tools.name}: ${messageOf(error)}`),
+    )
   }
   print(`Federated: ${primary.datacenter} and ${secondary.datacenter}`)
 }
@@ -105,10 +107,10 @@ export async function federate(options: FederateOptions, dependencies: FederateD
  * @returns the URL of the secondary's Kubernetes API, which the primary uses to verify logins
  * @throws CLUSTERS_UNFIT, listing all problems
  */
-async function refuseUnfit({ primary, secondary, release, chart }: FederateOptions): Promise<string> {
+async function preflightBothClusters({ primary, secondary, release, chart }: FederateOptions): Promise<string> {
   const problems: string[] = []
-  const look = async (
-    side: Side,
+  const check = async (
+    side: FederationSide,
     valuesOver: (present: Values | undefined) => Values,
   ): Promise<ControllerSettings | undefined> => {
     let values: Values
@@ -131,7 +133,7 @@ async function refuseUnfit({ primary, secondary, release, chart }: FederateOptio
   }
   const url = ['config', 'view', '--minify', '--output', 'jsonpath={.clusters[0].cluster.server}']
   const apiUrl = (await secondary.tools.kubectl(url)).trim()
-  const settings = await look(primary, (present) => primaryValues(present, primary.datacenter))
+  const settings = await check(primary, (present) => primaryValues(present, primary.datacenter))
   if (settings !== undefined) {
     const { datacenter, acls } = settings
     const names = secretNames(settings)
@@ -144,7 +146,7 @@ async function refuseUnfit({ primary, secondary, release, chart }: FederateOptio
       ...(names.gossipKey.secretName === '' ? {} : { gossipEncryptionKey: '' }),
     }
     const joining = { datacenter: secondary.datacenter, secret, secretName: names.federation, apiUrl }
-    const other = await look(secondary, (present) => secondaryValues(present, joining))
+    const other = await check(secondary, (present) => secondaryValues(present, joining))
     if (other && names.gossipKey.secretName === '' && secretNames(other).gossipKey.secretName !== '') {
       const hint =
         "configure a gossip key in the primary first, or remove global.gossipEncryption from the secondary's values"
@@ -161,36 +163,38 @@ async function refuseUnfit({ primary, secondary, release, chart }: FederateOptio
  * Helm's errors for a release that another Helm process has locked. That process may have outlived a killed run of this
  * command.
  */
-const IS_BUSY = /another operation .* is in progress|release: already exists/
+const HELM_BUSY_PATTERN = /another operation .* is in progress|release: already exists/
 /**
  * How long to wait for the other Helm process. Helm does not wait for pods here, so it normally finishes in seconds.
  */
-const BUSY_SECONDS = 30
+const HELM_BUSY_TIMEOUT_SECONDS = 30
 
 /**
  * Installs or upgrades a release.
  * @returns the release's settings, whose name additional values may have overridden
  */
 async function install(
-  { tools, valuesFiles, set }: Side,
+  { tools, valuesFiles, set }: FederationSide,
   { release, chart }: FederateOptions,
   values: Values,
   { clock, signal, print }: FederateDependencies,
 ): Promise<ControllerSettings> {
-  const given = valuesOf({ valuesFiles, values, set })
+  const given = helmValuesInput({ valuesFiles, values, set })
   const args = ['upgrade', '--install', release, chart, '--create-namespace', ...given.args]
   const run = () => tools.helm(args, { input: given.input })
   try {
     await run()
   } catch (error) {
-    if (signal.aborted || !IS_BUSY.test(messageOf(error))) throw error
-    print(`   Release "${release}" is locked by a running or killed helm process; waiting up to ${BUSY_SECONDS} s`)
+    if (signal.aborted || !HELM_BUSY_PATTERN.test(messageOf(error))) throw error
+    print(
+      `   Release "${release}" is locked by a running or killed helm process; waiting up to ${HELM_BUSY_TIMEOUT_SECONDS} s`,
+    )
     // The Secret in which Helm records a pending operation. A killed Helm process leaves it behind, which blocks all
     // later operations.
     const record = ['secret', '--selector', `owner=helm,name=${release},status in (${PENDING})`]
-    const deadlineMs = clock.nowMs() + BUSY_SECONDS * 1_000
+    const deadlineMs = clock.nowMs() + HELM_BUSY_TIMEOUT_SECONDS * 1_000
     while (clock.nowMs() < deadlineMs && (await tools.kubectl(['get', ...record, '--output', 'name'])) !== '') {
-      await sleep(clock, LOOK.maxMs, signal)
+      await sleep(clock, POLL_BACKOFF.maxMs, signal)
     }
     await tools.kubectl(['delete', ...record])
     await run()
@@ -220,23 +224,27 @@ async function applyProxyDefaults(tools: ClusterTools): Promise<void> {
   await tools.kubectl(['create', '--filename', '-'], { input: JSON.stringify(manifest) })
 }
 
-async function reads(tools: ClusterTools, { name }: ControllerSettings, datacenter: string): Promise<void> {
+async function assertListsServices(
+  tools: ClusterTools,
+  { name }: ControllerSettings,
+  datacenter: string,
+): Promise<void> {
   const exec = ['exec', `statefulset/${name}-server`, '--', 'consul', 'catalog', 'services', '-datacenter', datacenter]
   const services = await tools.kubectl(exec, { timeoutMs: 20_000 })
   if (!/^consul$/m.test(services)) throw new Error('no services are listed yet')
 }
 
-async function waitFor(what: string, look: () => Promise<void>, dependencies: FederateDependencies): Promise<void> {
+async function waitFor(what: string, check: () => Promise<void>, dependencies: FederateDependencies): Promise<void> {
   const { clock, signal } = dependencies
-  const backoff = new Backoff(LOOK, dependencies)
-  const deadlineMs = clock.nowMs() + STEP_SECONDS * 1_000
+  const backoff = new Backoff(POLL_BACKOFF, dependencies)
+  const deadlineMs = clock.nowMs() + STEP_TIMEOUT_SECONDS * 1_000
   for (;;) {
     try {
-      return await look()
+      return await check()
     } catch (error) {
       signal.throwIfAborted()
       if (clock.nowMs() > deadlineMs) {
-        throw kubernetesError('STEP_TIMEOUT', { what, seconds: STEP_SECONDS, reason: messageOf(error) }, error)
+        throw kubernetesError('STEP_TIMEOUT', { what, seconds: STEP_TIMEOUT_SECONDS, reason: messageOf(error) }, error)
       }
       await backoff.pause(signal)
     }

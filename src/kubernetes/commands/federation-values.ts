@@ -8,7 +8,7 @@ import type { FederationSecret } from '#federation'
 import { isValues, type Values } from './releases.ts'
 
 /** The inputs that a secondary needs to join a federation. */
-export interface Joining {
+export interface SecondaryJoinOptions {
   readonly datacenter: string
   readonly secret: FederationSecret
   readonly secretName: string
@@ -93,7 +93,7 @@ const isFederationVolume = (volume: unknown): boolean =>
  *
  * @param present - the release's current values; undefined if it is not installed
  */
-export function secondaryValues(present: Values | undefined, joining: Joining): Values {
+export function secondaryValues(present: Values | undefined, joining: SecondaryJoinOptions): Values {
   const { datacenter, secret, secretName, apiUrl } = joining
   const volumes = listAt(present, 'server.extraVolumes')
   const replaced = volumes.filter((volume) => isFederationVolume(volume) || at(volume, 'name') === secretName)

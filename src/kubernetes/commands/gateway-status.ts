@@ -7,7 +7,7 @@ import { int, string, struct } from '#codec'
 import type { EdgeGateway } from '../controller/settings.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
-import { type AskedServer, askServer } from './server-questions.ts'
+import { execInServer, type ServerExecTarget } from './server-questions.ts'
 
 /** The fields read from ingress and terminating gateway config entries. */
 const GatewayEntry = struct('GatewayEntry', {
@@ -22,17 +22,17 @@ const RESOURCES: Readonly<Record<string, string>> = {
 }
 
 /** Reports what each gateway serves, or why it serves nothing. */
-export async function gatewayFindings(asked: AskedServer, tools: ClusterTools): Promise<readonly Finding[]> {
-  const found = asked.settings.gateways.map(async (gateway): Promise<readonly Finding[]> => {
+export async function gatewayFindings(target: ServerExecTarget, tools: ClusterTools): Promise<readonly Finding[]> {
+  const found = target.settings.gateways.map(async (gateway): Promise<readonly Finding[]> => {
     const { kind, name } = gateway
     const what = `gateway ${name}`
     // No quoting is needed: the chart only accepts names made of lower-case letters, digits and hyphens.
-    const answer = await askServer(`hanse config read -kind ${kind} -name ${name}`, asked, tools)
-    if (typeof answer === 'string') {
-      const entry = GatewayEntry.fromJson(JSON.parse(answer), '', { unknownKeys: 'skip' })
-      return judge(gateway, entry).map((finding) => ({ ...finding, what }))
+    const result = await execInServer(`hanse config read -kind ${kind} -name ${name}`, target, tools)
+    if (typeof result === 'string') {
+      const entry = GatewayEntry.fromJson(JSON.parse(result), '', { unknownKeys: 'skip' })
+      return checkGatewayEntry(gateway, entry).map((finding) => ({ ...finding, what }))
     }
-    if (!answer.text.includes('Config entry not found')) return [{ ...answer, what }]
+    if (!result.text.includes('Config entry not found')) return [{ ...result, what }]
     const hint = `apply a resource of that kind named "${name}"`
     return [{ level: 'warning', what, text: `not configured: it has no ${RESOURCES[kind]} resource`, hint }]
   })
@@ -40,7 +40,7 @@ export async function gatewayFindings(asked: AskedServer, tools: ClusterTools): 
 }
 
 /** Checks a gateway against its config entry. No I/O. */
-export function judge(
+export function checkGatewayEntry(
   { kind, ports }: EdgeGateway,
   { Listeners, Services }: ReturnType<typeof GatewayEntry.of>,
 ): readonly Omit<Finding, 'what'>[] {

@@ -7,7 +7,7 @@ import { registrarOf, type SelectingService } from '../injection/pod-instances.t
 import type { InjectablePod } from '../injection/pods.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { installedRelease } from './releases.ts'
-import { askServer } from './server-questions.ts'
+import { execInServer } from './server-questions.ts'
 
 /** Identifies a call from a pod to a service. */
 export interface PodCall {
@@ -32,7 +32,7 @@ const quoted = (word: string): string => `'${word.replaceAll("'", "'\\''")}'`
  * @returns the output of `hanse troubleshoot call -format json`
  * @throws RELEASE_UNKNOWN, POD_UNKNOWN, SERVERS_NOT_READY, TOOL_FAILED, TOOL_MISSING
  */
-export async function followPodCall(call: PodCall, tools: ClusterTools): Promise<string> {
+export async function troubleshootPodCall(call: PodCall, tools: ClusterTools): Promise<string> {
   const settings = await installedRelease(call.release, tools)
   const [name = '', namespace = 'default'] = call.pod.split('/').reverse()
   const inNamespace = ['--namespace', namespace]
@@ -46,7 +46,7 @@ export async function followPodCall(call: PodCall, tools: ClusterTools): Promise
   if (server === undefined) throw kubernetesError('SERVERS_NOT_READY', { reason: 'no server pod is ready' })
   const target = call.datacenter === undefined ? '' : `-datacenter ${quoted(call.datacenter)}`
   const command = `hanse troubleshoot call -format json ${target} -- ${quoted(source)} ${quoted(call.service)}`
-  const answer = await askServer(command, { settings, server }, tools)
+  const answer = await execInServer(command, { settings, server }, tools)
   if (typeof answer !== 'string') throw kubernetesError('SERVERS_NOT_READY', { reason: answer.text })
   return answer
 }

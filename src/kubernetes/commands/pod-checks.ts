@@ -9,16 +9,16 @@ import { ProxiesReply, type ProxyStatus } from '#codec'
 import type { KubeObject } from '../api/kube-api.ts'
 import type { Pod } from '../api/resources.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
-import { INJECTED_PODS, MARKS, warningsAbout } from '../injection/annotations.ts'
-import { mayJoin } from '../injection/pod-options.ts'
+import { INJECTED_PODS, INJECTION_KEYS, ignoredAnnotationWarnings } from '../injection/annotations.ts'
+import { isNamespaceAllowed } from '../injection/pod-options.ts'
 import type { Container } from '../injection/pods.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
-import { type AskedServer, askServer } from './server-questions.ts'
+import { execInServer, type ServerExecTarget } from './server-questions.ts'
 
 /** Grace period for a new pod's Envoy to receive its first configuration. */
-const YOUNG_MS = 60_000
-const RESTART = 'recreate the pod: run kubectl rollout restart on its Deployment'
+const STARTUP_GRACE_MS = 60_000
+const RESTART_HINT = 'recreate the pod: run kubectl rollout restart on its Deployment'
 
 interface MeshPod extends Pod {
   readonly spec?: NonNullable<Pod['spec']> & {
@@ -27,29 +27,33 @@ interface MeshPod extends Pod {
   }
 }
 
-const GATEWAYS = 'component in (mesh-gateway,ingress-gateway,terminating-gateway,api-gateway)'
+const GATEWAY_SELECTOR = 'component in (mesh-gateway,ingress-gateway,terminating-gateway,api-gateway)'
 
 /**
  * Checks all injected pods in the cluster, pods that should have been injected but were not, and the release's
  * gateways.
  */
-export async function podChecks(asked: AskedServer, tools: ClusterTools, nowMs: number): Promise<readonly Finding[]> {
-  const answer = await askServer('hanse connect status -format json', asked, tools)
-  if (typeof answer !== 'string') return [answer]
-  const { Proxies, Silent } = ProxiesReply.fromJson(JSON.parse(answer), '', { unknownKeys: 'skip' })
+export async function podChecks(
+  target: ServerExecTarget,
+  tools: ClusterTools,
+  nowMs: number,
+): Promise<readonly Finding[]> {
+  const result = await execInServer('hanse connect status -format json', target, tools)
+  if (typeof result !== 'string') return [result]
+  const { Proxies, Silent } = ProxiesReply.fromJson(JSON.parse(result), '', { unknownKeys: 'skip' })
   const podsOf = async (...args: readonly string[]) =>
     (await tools.get<{ readonly items: readonly MeshPod[] }>(['pods', ...args]))?.items ?? []
-  const isInjecting = asked.settings.injection.enabled
+  const isInjecting = target.settings.injection.enabled
   const injected = isInjecting ? await podsOf('--all-namespaces', '--selector', INJECTED_PODS) : []
-  const gateways = await podsOf('--selector', `${GATEWAYS},release=${asked.settings.release}`)
+  const gateways = await podsOf('--selector', `${GATEWAY_SELECTOR},release=${target.settings.release}`)
   // Built-in gateways have no init container to bootstrap Envoy, and do not use xDS.
   const pods = [...injected, ...gateways.filter(({ spec }) => spec?.initContainers !== undefined)]
   const running = pods.filter(({ status, metadata }) => status?.phase === 'Running' && !metadata.deletionTimestamp)
   const wrong = [
-    ...(isInjecting ? await leftOut(asked.settings, tools) : []),
+    ...(isInjecting ? await uninjectedPods(target.settings, tools) : []),
     // A pod may be connected to a server that did not respond.
     ...running.flatMap((pod) =>
-      findingsOf(pod, proxiesOf(pod, running, Proxies ?? []), (Silent ?? []).length > 0, asked, nowMs),
+      findingsOf(pod, proxiesOf(pod, running, Proxies ?? []), (Silent ?? []).length > 0, target, nowMs),
     ),
   ]
   const silent = (Silent ?? []).map(
@@ -83,7 +87,7 @@ function findingsOf(
   pod: MeshPod,
   own: readonly ProxyStatus[],
   mayBeElsewhere: boolean,
-  { settings }: AskedServer,
+  { settings }: ServerExecTarget,
   nowMs: number,
 ): readonly Finding[] {
   const what = nameOf(pod)
@@ -93,18 +97,20 @@ function findingsOf(
       ({ Kind, Reason }): Finding => ({ level: 'problem', what, text: `Envoy rejected its ${Kind} (NACK): ${Reason}` }),
     )
   if (refused.length > 0) return refused
-  const isYoung = nowMs - Date.parse(pod.metadata.creationTimestamp ?? '') < YOUNG_MS
+  const isYoung = nowMs - Date.parse(pod.metadata.creationTimestamp ?? '') < STARTUP_GRACE_MS
   if (own.length === 0 && !mayBeElsewhere && !isYoung) {
     const text =
       'Envoy is not connected to any server: it runs with stale configuration and does not enforce new intentions'
-    return [{ level: 'problem', what, text, hint: RESTART }]
+    return [{ level: 'problem', what, text, hint: RESTART_HINT }]
   }
-  const warnings = warningsAbout(pod.metadata.annotations).map((text): Finding => ({ level: 'warning', what, text }))
+  const warnings = ignoredAnnotationWarnings(pod.metadata.annotations).map(
+    (text): Finding => ({ level: 'warning', what, text }),
+  )
   const containers = [...(pod.spec?.initContainers ?? []), ...(pod.spec?.containers ?? [])]
   const image = containers.find(({ name }) => name.startsWith('envoy-sidecar'))?.image
   if (image === undefined || image === settings.injection.envoyImage) return warnings
   const text = `Envoy runs image ${image}, but new pods get ${settings.injection.envoyImage}`
-  return [...warnings, { level: 'warning', what, text, hint: RESTART }]
+  return [...warnings, { level: 'warning', what, text, hint: RESTART_HINT }]
 }
 
 const nameOf = ({ metadata }: KubeObject): string => `pod ${metadata.namespace}/${metadata.name}`
@@ -113,11 +119,11 @@ const nameOf = ({ metadata }: KubeObject): string => `pod ${metadata.namespace}/
  * Finds pods that request a sidecar but have none, and reports why. A restart only helps if the webhook would inject
  * the pod now.
  */
-async function leftOut(settings: ControllerSettings, tools: ClusterTools): Promise<readonly Finding[]> {
+async function uninjectedPods(settings: ControllerSettings, tools: ClusterTools): Promise<readonly Finding[]> {
   const annotation = 'consul\\.hashicorp\\.com/connect-inject'
   const fields = '{.metadata.namespace} {.metadata.name} {.spec.hostNetwork} {.metadata.labels.app}'
   const template = `{range .items[?(@.metadata.annotations.${annotation}=="true")]}${fields}{"\\n"}{end}`
-  const selector = `!${MARKS.status}`
+  const selector = `!${INJECTION_KEYS.status}`
   const args = ['get', 'pods', '--all-namespaces', '--selector', selector, '--output', `jsonpath=${template}`]
   const lines = (await tools.kubectl(args)).split('\n').filter((line) => line !== '')
   return lines.map((line) => {
@@ -129,12 +135,12 @@ async function leftOut(settings: ControllerSettings, tools: ClusterTools): Promi
       hint,
     })
     if (hostNetwork === 'true') return finding('but uses hostNetwork', 'turn hostNetwork off, or remove the annotation')
-    if (!mayJoin(namespace, settings.injection)) {
+    if (!isNamespaceAllowed(namespace, settings.injection)) {
       return finding('but its namespace is excluded', 'see connectInject.k8sAllowNamespaces and k8sDenyNamespaces')
     }
     if (namespace === settings.namespace && app === 'consul') {
       return finding("but has the label of the release's own pods", 'change its "app" label or its namespace')
     }
-    return finding('but was created while the injector was unavailable', RESTART)
+    return finding('but was created while the injector was unavailable', RESTART_HINT)
   })
 }

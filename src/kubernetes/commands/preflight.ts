@@ -11,11 +11,16 @@ import { parseAllDocuments } from 'yaml'
 import { type Clock, codeOf, HanseError, messageOf } from '#base'
 import type { KubeObject } from '../api/kube-api.ts'
 import type { Secret } from '../api/resources.ts'
-import { expectedOf, primaryAnswer, readReceivedSecret, secretProblems } from '../controller/received-secret.ts'
+import {
+  probePrimary,
+  readReceivedSecret,
+  secretExpectationsOf,
+  secretProblems,
+} from '../controller/received-secret.ts'
 import { type ControllerSettings, isSecondary, settingsIn } from '../controller/settings.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
-import { isInstalled, isOfRelease, type Release, releaseOf } from './releases.ts'
+import { isInstalled, isSameRelease, type Release, releaseOf } from './releases.ts'
 import { upgradeEffects, upgradeLosses } from './upgrade-effects.ts'
 
 /** The release, chart and values to check. */
@@ -32,14 +37,14 @@ export interface PreflightOptions {
 }
 
 /** The result of rendering the chart. */
-export interface Rendered {
+export interface RenderedChart {
   /** The rendered controller settings, which describe the datacenter. */
   readonly settings: ControllerSettings
   readonly objects: readonly KubeObject[]
 }
 
-const MIN_MINOR = 25
-const CONNECT_MS = 5_000
+const MIN_KUBERNETES_MINOR = 25
+const CONNECT_TIMEOUT_MS = 5_000
 
 const ok = (what: string, text: string): Finding => ({ level: 'ok', what, text })
 const problem = (what: string, text: string, hint?: string): Finding => ({
@@ -66,23 +71,23 @@ export async function preflight(
   if (offline) return findings
   const { settings } = rendered
   findings.push(...(await clusterFindings(options, rendered, tools)))
-  if (isSecondary(settings)) findings.push(...(await secondaryOf(settings, tools, clock).catch(failed(tools))))
+  if (isSecondary(settings)) findings.push(...(await checkSecondary(settings, tools, clock).catch(failed(tools))))
   return findings
 }
 
 /** Runs the checks that query the cluster, for an installation or an upgrade. */
 export async function clusterFindings(
   options: PreflightOptions,
-  rendered: Rendered,
+  rendered: RenderedChart,
   tools: ClusterTools,
 ): Promise<readonly Finding[]> {
   const own = { release: options.release, namespace: tools.namespace }
   const checks = [
-    versionOf(tools),
-    storageOf(rendered.objects, tools),
-    permissionsOf(rendered.objects, tools),
-    ownersOf(rendered.objects, own, tools),
-    upgradeOf(rendered, options, tools),
+    checkVersion(tools),
+    checkStorage(rendered.objects, tools),
+    checkPermissions(rendered.objects, tools),
+    checkOwners(rendered.objects, own, tools),
+    checkUpgrade(rendered, options, tools),
   ]
   return (await Promise.all(checks.map((check) => check.catch(failed(tools))))).flat()
 }
@@ -94,26 +99,32 @@ const failed =
   ]
 
 /** Extracts the chart's validation message from Helm's error output. */
-const SAID_BY_CHART = /execution error at .*\n\n([\s\S]*?)(?:\n\n|$)/
+const CHART_ERROR_PATTERN = /execution error at .*\n\n([\s\S]*?)(?:\n\n|$)/
 
 /** Renders the chart with `helm template`, without contacting a cluster. */
-export async function renderedChart(options: PreflightOptions, tools: ClusterTools): Promise<Finding | Rendered> {
+export async function renderedChart(options: PreflightOptions, tools: ClusterTools): Promise<Finding | RenderedChart> {
   const { release, chart } = options
-  const { args, input } = valuesOf(options)
+  const { args, input } = helmValuesInput(options)
   try {
-    const text = await tools.helm(['template', release, chart, `--kube-version=1.${MIN_MINOR}`, ...args], { input })
+    const text = await tools.helm(['template', release, chart, `--kube-version=1.${MIN_KUBERNETES_MINOR}`, ...args], {
+      input,
+    })
     return (
       renderedIn(text) ??
       problem('values', `chart "${chart}" is not a Hanse chart`, 'specify the Hanse chart with -chart')
     )
   } catch (error) {
-    const said = messageOf(error)
-    return problem('values', SAID_BY_CHART.exec(said)?.[1] ?? said)
+    const message = messageOf(error)
+    return problem('values', CHART_ERROR_PATTERN.exec(message)?.[1] ?? message)
   }
 }
 
 /** Converts values to Helm arguments and stdin. */
-export function valuesOf({ valuesFiles, values, set = [] }: Pick<PreflightOptions, 'valuesFiles' | 'values' | 'set'>): {
+export function helmValuesInput({
+  valuesFiles,
+  values,
+  set = [],
+}: Pick<PreflightOptions, 'valuesFiles' | 'values' | 'set'>): {
   readonly args: readonly string[]
   readonly input: string
 } {
@@ -124,20 +135,20 @@ export function valuesOf({ valuesFiles, values, set = [] }: Pick<PreflightOption
 }
 
 /** Parses manifests; undefined if they were not rendered from this chart. */
-function renderedIn(text: string): Rendered | undefined {
+function renderedIn(text: string): RenderedChart | undefined {
   const documents: readonly (KubeObject | null)[] = parseAllDocuments(text).map((document) => document.toJS())
   const objects = documents.filter((object) => object !== null)
   const [settings] = objects.flatMap((object) => settingsIn(object) ?? [])
   return settings && { settings, objects }
 }
 
-async function versionOf(tools: ClusterTools): Promise<readonly Finding[]> {
+async function checkVersion(tools: ClusterTools): Promise<readonly Finding[]> {
   const { major, minor }: { major: string; minor: string } = JSON.parse(
     await tools.kubectl(['get', '--raw', '/version']),
   )
   const version = `${major}.${minor}`
-  if (Number(major) === 1 && Number.parseInt(minor, 10) < MIN_MINOR) {
-    return [problem('Kubernetes', `version ${version} is too old`, `use 1.${MIN_MINOR} or newer`)]
+  if (Number(major) === 1 && Number.parseInt(minor, 10) < MIN_KUBERNETES_MINOR) {
+    return [problem('Kubernetes', `version ${version} is too old`, `use 1.${MIN_KUBERNETES_MINOR} or newer`)]
   }
   return [ok('Kubernetes', `version ${version}`)]
 }
@@ -153,7 +164,7 @@ interface StatefulSet extends KubeObject {
 
 const isStatefulSet = (object: KubeObject): object is StatefulSet => object.kind === 'StatefulSet'
 
-async function storageOf(objects: readonly KubeObject[], tools: ClusterTools): Promise<readonly Finding[]> {
+async function checkStorage(objects: readonly KubeObject[], tools: ClusterTools): Promise<readonly Finding[]> {
   interface StorageClasses {
     readonly items: readonly {
       readonly metadata: { readonly name: string; readonly annotations?: Readonly<Record<string, string>> }
@@ -186,13 +197,14 @@ async function storageOf(objects: readonly KubeObject[], tools: ClusterTools): P
 }
 
 /** Cluster-scoped kinds. */
-const ALL_NAMESPACES = /^(?:ClusterRole|ClusterRoleBinding|CustomResourceDefinition|ValidatingWebhookConfiguration)$/
+const CLUSTER_SCOPED_KINDS =
+  /^(?:ClusterRole|ClusterRoleBinding|CustomResourceDefinition|ValidatingWebhookConfiguration)$/
 
-async function permissionsOf(objects: readonly KubeObject[], tools: ClusterTools): Promise<readonly Finding[]> {
+async function checkPermissions(objects: readonly KubeObject[], tools: ClusterTools): Promise<readonly Finding[]> {
   const kinds = new Set(objects.map(({ kind = '' }) => kind))
   const refused: string[] = []
   for (const kind of kinds) {
-    const where = ALL_NAMESPACES.test(kind) ? ['--all-namespaces'] : []
+    const where = CLUSTER_SCOPED_KINDS.test(kind) ? ['--all-namespaces'] : []
     const answer = await tools
       .kubectl(['auth', 'can-i', 'create', kind.toLowerCase(), ...where])
       .catch((error) => messageOf(error))
@@ -203,7 +215,7 @@ async function permissionsOf(objects: readonly KubeObject[], tools: ClusterTools
 }
 
 /** Finds objects owned by another release, which Helm would not adopt. */
-async function ownersOf(
+async function checkOwners(
   objects: readonly KubeObject[],
   own: Release,
   tools: ClusterTools,
@@ -214,7 +226,7 @@ async function ownersOf(
   const byOwner = new Map<string, Finding>()
   for (const object of found.items ?? [found]) {
     const owner = releaseOf(object)
-    if (owner === undefined || isOfRelease(owner, own)) continue
+    if (owner === undefined || isSameRelease(owner, own)) continue
     const isDefinition = object.kind === 'CustomResourceDefinition'
     const what = isDefinition ? 'custom resources' : `${object.kind} "${object.metadata.name}"`
     const of = `release "${owner.release}" in namespace "${owner.namespace}"`
@@ -227,16 +239,20 @@ async function ownersOf(
 }
 
 /** For an installed release, reports the user-visible effects of the upgrade, or why it would fail. */
-async function upgradeOf(next: Rendered, options: PreflightOptions, tools: ClusterTools): Promise<readonly Finding[]> {
+async function checkUpgrade(
+  next: RenderedChart,
+  options: PreflightOptions,
+  tools: ClusterTools,
+): Promise<readonly Finding[]> {
   const { release, chart } = options
   if (!(await isInstalled(release, tools))) return []
-  const { args, input } = valuesOf(options)
+  const { args, input } = helmValuesInput(options)
   let notes = ''
   try {
     // Use a server-side dry run, because the chart's cluster lookups do not work in `helm template`.
     notes = await tools.helm(['upgrade', release, chart, '--dry-run=server', ...args], { input })
   } catch (error) {
-    const refused = SAID_BY_CHART.exec(messageOf(error))?.[1]
+    const refused = CHART_ERROR_PATTERN.exec(messageOf(error))?.[1]
     if (refused !== undefined) return [problem('upgrade', refused)]
   }
   // Helm applies the difference between the previous manifest and the new one.
@@ -251,18 +267,18 @@ async function upgradeOf(next: Rendered, options: PreflightOptions, tools: Clust
   )
   const hint = 'an upgrade drops every value that is not passed again; "helm get values" shows the current ones'
   const losses = upgradeLosses(before.settings, next.settings).map((loss) => warning('upgrade', loss, hint))
-  return [ok('upgrade', text), ...losses, ...withoutEffect(notes)]
+  return [ok('upgrade', text), ...losses, ...ignoredValues(notes)]
 }
 
 /** Extracts the ignored values listed in the chart's notes. Helm prints notes only when it contacts a cluster. */
-function withoutEffect(notes: string): readonly Finding[] {
+function ignoredValues(notes: string): readonly Finding[] {
   const [, list = ''] = /^These values have no effect:\n((?: {2}- .*\n?)*)/m.exec(notes) ?? []
   return [...list.matchAll(/^ {2}- (.*)$/gm)].map(([, text = '']) =>
     warning('ignored value', text, 'correct or remove the value'),
   )
 }
 
-async function secondaryOf(
+async function checkSecondary(
   settings: ControllerSettings,
   tools: ClusterTools,
   clock: Clock,
@@ -276,13 +292,13 @@ async function secondaryOf(
     return [problem(what, `Secret "${name}" not found in namespace "${tools.namespace}"`, hint)]
   }
   const findings: Finding[] = []
-  const expected = expectedOf(settings)
+  const expected = secretExpectationsOf(settings)
   const secret = readReceivedSecret(found)
   const wrong = secretProblems(secret, expected, clock.wallMs())
   for (const { text, hint } of wrong) findings.push(problem(what, text, hint))
   if (wrong.length === 0) {
     findings.push(ok(what, `complete, from primary "${secret.serverConfig.primaryDatacenter}"`))
-    const answer = await primaryAnswer(secret, expected, { clock, signal: tools.signal })
+    const answer = await probePrimary(secret, expected, { clock, signal: tools.signal })
     const gateways = secret.serverConfig.primaryGateways.join(', ')
     if (answer.is === 'wrong') findings.push(problem(what, answer.text, answer.hint))
     else if (answer.is === 'right') findings.push(ok('primary', `reachable through its mesh gateways: ${gateways}`))
@@ -292,12 +308,12 @@ async function secondaryOf(
       findings.push(warning('primary', `not reachable from this machine at ${gateways}`, hint))
     }
   }
-  if (federation.k8sAuthMethodHost !== '') findings.push(await apiUrlOf(federation.k8sAuthMethodHost, tools))
+  if (federation.k8sAuthMethodHost !== '') findings.push(await checkApiUrl(federation.k8sAuthMethodHost, tools))
   return findings
 }
 
 /** Checks that a URL points to this cluster's API server, by verifying its certificate against the cluster CA. */
-async function apiUrlOf(host: string, tools: ClusterTools): Promise<Finding> {
+async function checkApiUrl(host: string, tools: ClusterTools): Promise<Finding> {
   const what = 'global.federation.k8sAuthMethodHost'
   interface RootCa {
     readonly data: Readonly<Record<string, string>>
@@ -311,14 +327,14 @@ async function apiUrlOf(host: string, tools: ClusterTools): Promise<Finding> {
       host: url.hostname,
       port: Number(url.port || 443),
       ca,
-      timeout: CONNECT_MS,
+      timeout: CONNECT_TIMEOUT_MS,
       // SNI does not allow IP addresses.
       ...(isIP(url.hostname) === 0 ? { servername: url.hostname } : {}),
     },
     () => resolve(),
   )
   socket.on('error', reject)
-  socket.on('timeout', () => reject(new Error(`no response within ${CONNECT_MS / 1_000} s`)))
+  socket.on('timeout', () => reject(new Error(`no response within ${CONNECT_TIMEOUT_MS / 1_000} s`)))
   try {
     await promise
     return ok(

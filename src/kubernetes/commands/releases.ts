@@ -14,7 +14,7 @@ export interface Release {
   readonly namespace: string
 }
 
-export const isOfRelease = (one: Release, other: Release): boolean =>
+export const isSameRelease = (one: Release, other: Release): boolean =>
   one.release === other.release && one.namespace === other.namespace
 
 /**

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ControllerSettings } from '../controller/settings.ts'
 import { ClusterTools } from './cluster-tools.ts'
-import { askServer } from './server-questions.ts'
+import { execInServer } from './server-questions.ts'
 
 test('where the primary is another one, the advice is a command for this cluster and namespace', async () => {
   class Refusing extends ClusterTools {
@@ -15,7 +15,7 @@ test('where the primary is another one, the advice is a command for this cluster
   }
   const tools = new Refusing({ context: 'second', namespace: 'mesh', signal: new AbortController().signal })
   const server = { metadata: { name: 'consul-server-0' } }
-  const answer = await askServer('hanse federation status', { settings: ControllerSettings.of(), server }, tools)
+  const answer = await execInServer('hanse federation status', { settings: ControllerSettings.of(), server }, tools)
   assert.ok(typeof answer !== 'string')
   assert.match(
     answer.hint ?? '',

@@ -7,12 +7,12 @@ import { type ControllerSettings, isSecondary, type SecretKey } from '../control
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
 
-const ANSWER_MS = 30_000
+const EXEC_TIMEOUT_MS = 30_000
 /** Path of the server's recovery token, which works when all other tokens fail. */
 const RECOVERY_TOKEN = '/consul/data/recovery.token'
 
 /** A release and one of its ready server pods. */
-export interface AskedServer {
+export interface ServerExecTarget {
   readonly settings: ControllerSettings
   readonly server: Pod
 }
@@ -23,9 +23,9 @@ export interface AskedServer {
  * @param command - a shell command line; must not contain unquoted external input
  * @returns the command's JSON output, or a finding if it printed none
  */
-export async function askServer(
+export async function execInServer(
   command: string,
-  { settings, server }: AskedServer,
+  { settings, server }: ServerExecTarget,
   tools: ClusterTools,
 ): Promise<string | Finding> {
   const key = managementKey(settings)
@@ -37,16 +37,16 @@ export async function askServer(
   // Pass the token on stdin, because other processes on the node can see arguments.
   const script = `CONSUL_HTTP_TOKEN=$(cat) ${command} 2>&1 || true`
   const words = ['exec', '--stdin', server.metadata.name, '--container', 'consul', '--', 'sh', '-c', script]
-  const answer = await tools.kubectl(words, { input: token, timeoutMs: ANSWER_MS })
-  if (answer.startsWith('{')) return answer
+  const output = await tools.kubectl(words, { input: token, timeoutMs: EXEC_TIMEOUT_MS })
+  if (output.startsWith('{')) return output
   // The token belongs to a different primary than the one that this datacenter has replicated.
-  if (/is not the (?:one that this datacenter copies|cluster that this datacenter replicates from)/.test(answer)) {
+  if (/is not the (?:one that this datacenter copies|cluster that this datacenter replicates from)/.test(output)) {
     const exec = `kubectl ${tools.flags.join(' ')} exec ${server.metadata.name} --container consul`
     const hint = `inspect the new primary before deciding how to proceed: ${exec} -- hanse federation status -token-file ${RECOVERY_TOKEN}`
-    return { level: 'problem', what: 'federation', text: answer.trim(), hint }
+    return { level: 'problem', what: 'federation', text: output.trim(), hint }
   }
   // A server that has not replicated ACLs yet does not know the token.
-  if (!/ACL not found/.test(answer)) return { level: 'problem', what: 'federation', text: answer.trim() }
+  if (!/ACL not found/.test(output)) return { level: 'problem', what: 'federation', text: output.trim() }
   return unusableToken(settings, key, `the servers do not recognize the token in Secret "${key.secretName}"`)
 }
 

@@ -5,15 +5,15 @@
 import { messageOf } from '#base'
 import type { KubeObject } from '../api/kube-api.ts'
 import { namesOfSecrets } from '../api/object-names.ts'
-import { NOT_OF_HELM } from '../api/resources.ts'
+import { EXCLUDE_HELM_SECRETS } from '../api/resources.ts'
 import { FINALIZER } from '../controller/config-entries.ts'
-import { isMadeWith, isNotedAsMadeBy, writerOf } from '../controller/made-secrets.ts'
+import { fieldManagerOf, isLegacyGeneratedSecret, isManagedByRelease } from '../controller/made-secrets.ts'
 import { MANAGED_BY } from '../controller/secrets.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
 import { CUSTOM_RESOURCES, GROUP } from '../definitions/custom-resources.ts'
-import { domainOf, forgetDomain } from './cluster-dns.ts'
+import { domainOf, removeDomainForwarding } from './cluster-dns.ts'
 import type { ClusterTools } from './cluster-tools.ts'
-import { installedReleases, isInstalled, isOfRelease, type Release, releaseOf } from './releases.ts'
+import { installedReleases, isInstalled, isSameRelease, type Release, releaseOf } from './releases.ts'
 
 interface List {
   readonly items: readonly KubeObject[]
@@ -28,7 +28,7 @@ export interface UninstallOptions {
 }
 
 /** Timeout for each step: stopping the controller, `helm uninstall`, and termination of the other pods. */
-const END_SECONDS = 60
+const TERMINATION_TIMEOUT_SECONDS = 60
 
 /**
  * Uninstalls a release and, with `deleteData`, deletes its data.
@@ -38,25 +38,27 @@ export async function uninstall({ release, deleteData, print }: UninstallOptions
   const byHelm = await isInstalled(release, tools)
   const own = { release, namespace: tools.namespace }
   const releases = await installedReleases(tools)
-  const others = releases.filter((each) => !isOfRelease(each, own))
+  const others = releases.filter((each) => !isSameRelease(each, own))
   // Read the settings before they are deleted with the release: they identify its objects.
-  const settings = releases.find((each) => isOfRelease(each, own))
+  const settings = releases.find((each) => isSameRelease(each, own))
   const dns = settings && (await domainOf(settings, tools).catch(() => undefined))
   const secrets = await secretsOf(release, settings, others, tools)
   const definitions = await definitionsOf(own, !byHelm && settings?.customResources === true, others, tools)
   await stopController(release, tools)
-  if (definitions.length > 0) await letCustomResourcesGo(tools)
+  if (definitions.length > 0) await removeFinalizers(tools)
   if (!byHelm) print(`No release "${release}" is installed in namespace "${tools.namespace}"`)
   else {
-    const args = ['uninstall', release, '--wait', '--timeout', `${END_SECONDS}s`]
+    const args = ['uninstall', release, '--wait', '--timeout', `${TERMINATION_TIMEOUT_SECONDS}s`]
     // Drop Helm's list of retained resources; a complete list is printed below.
-    const [said = ''] = (await tools.helm(args)).split('\n').filter((line) => line.includes('uninstalled'))
+    const [summary = ''] = (await tools.helm(args)).split('\n').filter((line) => line.includes('uninstalled'))
     // Helm does not wait for pods, and gateway pods are still draining connections.
-    await podsToEnd(`app=consul,release=${release}`, tools)
-    print(said)
+    await waitForPodsDeleted(`app=consul,release=${release}`, tools)
+    print(summary)
   }
   if (settings !== undefined && !others.some(({ domain }) => domain === settings.domain)) {
-    const changed = await forgetDomain(settings.domain, tools, dns?.address).catch((error: unknown) => messageOf(error))
+    const changed = await removeDomainForwarding(settings.domain, tools, dns?.address).catch((error: unknown) =>
+      messageOf(error),
+    )
     if (changed === true) print(`Cluster DNS no longer forwards "${settings.domain}"`)
     // Not fatal: a user who cannot read the DNS configuration has usually not changed it either.
     else if (changed !== false) print(`Failed to check whether cluster DNS forwards "${settings.domain}": ${changed}`)
@@ -91,7 +93,7 @@ async function secretsOf(
   tools: ClusterTools,
 ): Promise<{ readonly made: readonly string[]; readonly others: readonly string[] }> {
   const found =
-    (await tools.get<List>(['secrets', '--show-managed-fields', '--field-selector', NOT_OF_HELM]))?.items ?? []
+    (await tools.get<List>(['secrets', '--show-managed-fields', '--field-selector', EXCLUDE_HELM_SECRETS]))?.items ?? []
   const ofNeighbours = new Set(others.filter(({ namespace }) => namespace === tools.namespace).flatMap(namesOfSecrets))
   const named = new Set(settings === undefined ? [] : namesOfSecrets(settings))
   const candidates = found.filter(
@@ -99,16 +101,17 @@ async function secretsOf(
       !ofNeighbours.has(name) && (named.has(name) || labels?.['managed-by'] === MANAGED_BY['managed-by']),
   )
   const unnoted = candidates.filter(
-    (secret) => !isNotedAsMadeBy(release, secret) && settings !== undefined && isMadeWith(settings, secret),
+    (secret) =>
+      !isManagedByRelease(release, secret) && settings !== undefined && isLegacyGeneratedSecret(settings, secret),
   )
   if (unnoted.length > 0) {
     // The settings are deleted with the release. This label lets a later run with `-delete-data` identify the Secrets
     // to delete.
     const names = unnoted.map(({ metadata }) => metadata.name)
-    const note = [`hanse/release=${release}`, '--overwrite', `--field-manager=${writerOf(release)}`]
+    const note = [`hanse/release=${release}`, '--overwrite', `--field-manager=${fieldManagerOf(release)}`]
     await tools.kubectl(['label', 'secret', ...names, ...note])
   }
-  const isMade = (secret: KubeObject) => unnoted.includes(secret) || isNotedAsMadeBy(release, secret)
+  const isMade = (secret: KubeObject) => unnoted.includes(secret) || isManagedByRelease(release, secret)
   const nameOf = ({ metadata }: KubeObject) => metadata.name
   return {
     made: candidates.filter(isMade).map(nameOf),
@@ -121,18 +124,18 @@ async function secretsOf(
  * Returns the CRDs to delete with this release. A cluster's CRDs belong to one release, and deleting them deletes their
  * objects in all namespaces.
  *
- * @param isOfManifests - whether the release was applied as plain manifests, which have no ownership annotations
+ * @param isFromManifests - whether the release was applied as plain manifests, which have no ownership annotations
  */
 async function definitionsOf(
   own: Release,
-  isOfManifests: boolean,
+  isFromManifests: boolean,
   others: readonly ControllerSettings[],
   tools: ClusterTools,
 ): Promise<readonly string[]> {
   if (others.some(({ customResources }) => customResources)) return []
   const names = CUSTOM_RESOURCES.map(({ plural }) => `${plural}.${GROUP}`)
   const all = (await tools.get<List>(['customresourcedefinitions', ...names]))?.items ?? []
-  const isOwn = (owner: Release | undefined) => (owner === undefined ? isOfManifests : isOfRelease(owner, own))
+  const isOwn = (owner: Release | undefined) => (owner === undefined ? isFromManifests : isSameRelease(owner, own))
   return all.filter((each) => isOwn(releaseOf(each))).map(({ metadata }) => metadata.name)
 }
 
@@ -142,18 +145,25 @@ async function stopController(release: string, tools: ClusterTools): Promise<voi
   const [deployment] = await namesOf(['deployments', '--selector', selector], tools)
   if (deployment === undefined) return
   await tools.kubectl(['scale', `deployment/${deployment}`, '--replicas=0'])
-  await podsToEnd(selector, tools)
+  await waitForPodsDeleted(selector, tools)
 }
 
-async function podsToEnd(selector: string, tools: ClusterTools): Promise<void> {
-  await tools.kubectl(['wait', '--for=delete', 'pod', '--selector', selector, `--timeout=${END_SECONDS}s`])
+async function waitForPodsDeleted(selector: string, tools: ClusterTools): Promise<void> {
+  await tools.kubectl([
+    'wait',
+    '--for=delete',
+    'pod',
+    '--selector',
+    selector,
+    `--timeout=${TERMINATION_TIMEOUT_SECONDS}s`,
+  ])
 }
 
 /**
  * Removes the controller's finalizer from all custom resources. Without a controller, their deletion would hang
  * forever.
  */
-async function letCustomResourcesGo(tools: ClusterTools): Promise<void> {
+async function removeFinalizers(tools: ClusterTools): Promise<void> {
   for (const { plural } of CUSTOM_RESOURCES) {
     const resource = `${plural}.${GROUP}`
     const objects = (await tools.get<List>([resource, '--all-namespaces']).catch(() => undefined))?.items ?? []

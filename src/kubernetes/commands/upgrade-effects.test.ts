@@ -3,11 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Installed, upgradeEffects } from './upgrade-effects.ts'
+import { type ReleaseSnapshot, upgradeEffects } from './upgrade-effects.ts'
 
 const key = { secretName: '', secretKey: '' }
 
-function installed(servers: number, secure: boolean): Installed {
+function installed(servers: number, secure: boolean): ReleaseSnapshot {
   const tls = { enabled: secure, caCert: key, caKey: key, dnsNames: [], ipAddresses: [] }
   const acls = {
     manage: secure,

@@ -4,25 +4,25 @@
 import type { ControllerSettings } from '../controller/settings.ts'
 
 /** A release before or after an upgrade. */
-export interface Installed {
+export interface ReleaseSnapshot {
   readonly settings: Pick<ControllerSettings, 'tls' | 'acls' | 'servers'>
   readonly servers: number
 }
 
 /** Measured from a server's shutdown until its new pod is ready. */
-const RESTART = '5 to 15 seconds'
+const RESTART_DURATION = '5 to 15 seconds'
 
 /**
  * Describes the user-visible effects of an upgrade.
  *
  * @param restarts - whether the server pod template changes
  */
-export function upgradeEffects(before: Installed, after: Installed, restarts: boolean): string {
+export function upgradeEffects(before: ReleaseSnapshot, after: ReleaseSnapshot, restarts: boolean): string {
   if (!restarts) return 'the servers are not restarted'
   const effects = [
     before.servers === 1
-      ? `the only server restarts, so its API is unavailable for ${RESTART}; mesh traffic is not interrupted`
-      : `the servers restart one at a time, ${RESTART} each, while the others continue to serve requests`,
+      ? `the only server restarts, so its API is unavailable for ${RESTART_DURATION}; mesh traffic is not interrupted`
+      : `the servers restart one at a time, ${RESTART_DURATION} each, while the others continue to serve requests`,
   ]
   const [old, next] = [before.settings, after.settings]
   if (old.servers.port !== next.servers.port) {
@@ -35,11 +35,11 @@ export function upgradeEffects(before: Installed, after: Installed, restarts: bo
 }
 
 /** The settings that protect a release or its data. */
-export type Protection = Pick<ControllerSettings, 'name' | 'tls' | 'acls' | 'gossip'>
+export type ProtectionSettings = Pick<ControllerSettings, 'name' | 'tls' | 'acls' | 'gossip'>
 
 /** Lists the protections that an upgrade would remove, typically because a value was omitted. */
-export function upgradeLosses(before: Protection, after: Protection): readonly string[] {
-  const encrypts = ({ gossip }: Protection) => gossip.autoGenerate || gossip.key.secretName !== ''
+export function upgradeLosses(before: ProtectionSettings, after: ProtectionSettings): readonly string[] {
+  const encrypts = ({ gossip }: ProtectionSettings) => gossip.autoGenerate || gossip.key.secretName !== ''
   const losses: string[] = []
   if (before.acls.manage && !after.acls.manage) losses.push('disables ACLs (global.acls.manageSystemACLs)')
   if (before.tls.enabled && !after.tls.enabled) losses.push('disables TLS (global.tls.enabled)')

@@ -93,7 +93,7 @@ node_prefix "" { policy = "write" }
 service_prefix "" { policy = "write" intentions = "write" }`
 
 /** The rules of the components whose tokens are valid in all datacenters. */
-const EVERYWHERE = { controller: CONTROLLER_RULES, 'mesh-gateway': GATEWAY_RULES }
+const GLOBAL_COMPONENT_RULES = { controller: CONTROLLER_RULES, 'mesh-gateway': GATEWAY_RULES }
 
 const ANONYMOUS_RULES = `node_prefix "" { policy = "read" }
 service_prefix "" { policy = "read" }`
@@ -172,7 +172,7 @@ export function gatewayOfRule(
   const name = Description.slice(`${RULE_DESCRIPTION}${settings.name}-`.length)
   const { rule } = componentAcl(settings, name, '')
   const isOwn = rule.Description === Description && rule.Selector === Selector
-  return isOwn && !Object.hasOwn(EVERYWHERE, name) ? name : undefined
+  return isOwn && !Object.hasOwn(GLOBAL_COMPONENT_RULES, name) ? name : undefined
 }
 
 /** The binding rule that gives a pod the service identity named by its ServiceAccount. */
@@ -182,7 +182,7 @@ export function applicationRule({ acls, gateways }: ControllerSettings): Binding
   return {
     AuthMethod: APPLICATION_METHOD,
     Description: 'Kubernetes binding rule',
-    Selector: applications(acls.bindingRuleSelector, listed),
+    Selector: applicationSelector(acls.bindingRuleSelector, listed),
     BindType: 'service',
     // biome-ignore lint/suspicious/noTemplateCurlyInString: the server interpolates it at login
     BindName: '${serviceaccount.name}',
@@ -193,7 +193,9 @@ export function applicationRule({ acls, gateways }: ControllerSettings): Binding
 export function desiredAcl(settings: ControllerSettings, linked: LinkedServices = {}): DesiredAcl {
   const { acls, federation, gateways } = settings
   const secondary = isSecondary(settings)
-  const everywhere = Object.entries(EVERYWHERE).map(([component, rules]) => componentAcl(settings, component, rules))
+  const everywhere = Object.entries(GLOBAL_COMPONENT_RULES).map(([component, rules]) =>
+    componentAcl(settings, component, rules),
+  )
   const linkedTo = new Map(Object.entries(linked))
   const components = [...everywhere, ...gateways.map((each) => gatewayAcl(settings, each, linkedTo.get(each.name)))]
   const here: AclObjects = {
@@ -222,7 +224,7 @@ export function desiredAcl(settings: ControllerSettings, linked: LinkedServices 
  * The names of the servers and gateways are always excluded: other services' traffic is routed to whatever registers
  * under these names, and anyone who can create a ServiceAccount can choose its name.
  */
-function applications(selector: string, gateways: readonly EdgeGateway[]): string {
+function applicationSelector(selector: string, gateways: readonly EdgeGateway[]): string {
   const names = [...SYSTEM_SERVICES, ...gateways.map(({ name }) => name)]
   const others = names.map((name) => `serviceaccount.name != "${name}"`).join(' and ')
   return selector.trim() === '' ? others : `(${selector}) and ${others}`

@@ -9,7 +9,13 @@ import { ACLPolicy, ACLRole, ACLToken, createCertificateAuthority } from '#codec
 import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
 import { desiredAcl, gatewayAcl } from './acl-objects.ts'
-import { boundTo, keepAnonymous, keepApiGatewayAcl, keepLogins, keepRoles } from './acl-setup.ts'
+import {
+  boundTo,
+  reconcileAnonymousPolicy,
+  reconcileApiGatewayAcl,
+  reconcileAuthMethods,
+  reconcileRoles,
+} from './acl-setup.ts'
 import { ControllerSettings } from './settings.ts'
 
 const token = '11111111-2222-3333-4444-555555555555'
@@ -30,7 +36,7 @@ test('ACL objects of components and Gateways', { timeout: 60_000 }, async (conte
   const client = new HttpClient({ address: server.client.address, token })
   context.after(() => client.close())
   const put = (path: string, body: object) => client.expect('PUT', `/v1/acl/${path}`, { body })
-  const reconcile = (...names: readonly string[]) => keepApiGatewayAcl(client, settings, names.map(gateway))
+  const reconcile = (...names: readonly string[]) => reconcileApiGatewayAcl(client, settings, names.map(gateway))
   const snapshot = async () => ({
     policies: await client.get({ path: '/v1/acl/policies', kind: listOf(ACLPolicy) }),
     roles: await client.get({ path: '/v1/acl/roles', kind: listOf(ACLRole) }),
@@ -48,7 +54,7 @@ test('ACL objects of components and Gateways', { timeout: 60_000 }, async (conte
 
   await context.test("a component gets another name than an operator's policy", async () => {
     const reviewer = { caPem: createCertificateAuthority({}, { clock: systemClock }).certPem, jwt: 'e30.e30.x' }
-    await keepLogins(client, boundTo(await keepRoles(client, desired), desired.here), reviewer)
+    await reconcileAuthMethods(client, boundTo(await reconcileRoles(client, desired), desired.here), reviewer)
     assert.equal((await client.get(policyNamed('mesh-gateway-policy'))).Rules, KEYS)
     assert.deepEqual(await policiesOf('consul-mesh-gateway'), ['mesh-gateway-policy-k8s'])
     assert.deepEqual(await policiesOf('consul-controller'), ['controller-policy'])
@@ -57,7 +63,7 @@ test('ACL objects of components and Gateways', { timeout: 60_000 }, async (conte
   await context.test('the anonymous token keeps what an operator gave it', async () => {
     const path = 'token/00000000-0000-0000-0000-000000000002'
     await put(path, { Roles: [{ Name: 'consul-billing-acl-role' }], ServiceIdentities: [{ ServiceName: 'web' }] })
-    await keepAnonymous(client, desired.anonymous ?? assert.fail())
+    await reconcileAnonymousPolicy(client, desired.anonymous ?? assert.fail())
     const { Policies, Roles, ServiceIdentities } = await client.get({ path: `/v1/acl/${path}`, kind: ACLToken })
     assert.deepEqual([Policies?.length, Roles?.length, ServiceIdentities?.length], [1, 1, 1])
   })

@@ -4,13 +4,13 @@
  */
 import { HanseError, messageOf } from '#base'
 import {
+  type ApiResource,
   authMethodNamed,
   BINDING_RULES,
   clientError,
   type HttpClient,
   OWN_TOKEN,
   policyNamed,
-  type Question,
   roleNamed,
 } from '#client'
 import { type ACLBindingRule, type ACLRole, ACLToken } from '#codec'
@@ -30,10 +30,10 @@ import {
 import type { ControllerSettings, EdgeGateway } from './settings.ts'
 
 const ANONYMOUS = '00000000-0000-0000-0000-000000000002'
-const ANONYMOUS_TOKEN: Question<ACLToken> = { path: `/v1/acl/token/${ANONYMOUS}`, kind: ACLToken }
+const ANONYMOUS_TOKEN: ApiResource<ACLToken> = { path: `/v1/acl/token/${ANONYMOUS}`, kind: ACLToken }
 
 /** The credentials that servers use for Kubernetes TokenReview requests. */
-export interface Reviewer {
+export interface TokenReviewCredentials {
   readonly caPem: string
   /** Token of a ServiceAccount that is allowed to create TokenReviews. */
   readonly jwt: string
@@ -48,9 +48,9 @@ export interface Reviewer {
 export async function bootstrap(client: HttpClient, secretId: string, secretName: string): Promise<void> {
   const known = await client.request('GET', OWN_TOKEN.path, { token: secretId })
   if (known.status === 200) return
-  const answer = await client.request('PUT', '/v1/acl/bootstrap', { body: { BootstrapSecret: secretId } })
-  if (answer.status === 200) return
-  const text = answer.body.toString('utf8').trim()
+  const response = await client.request('PUT', '/v1/acl/bootstrap', { body: { BootstrapSecret: secretId } })
+  if (response.status === 200) return
+  const text = response.body.toString('utf8').trim()
   if (/no longer allowed/.test(text)) throw kubernetesError('BOOTSTRAP_TOKEN_LOST', { secret: secretName })
   throw kubernetesError('SERVERS_NOT_READY', { reason: text })
 }
@@ -60,7 +60,7 @@ const namesFor = (name: string): readonly string[] => [name, `${name}-k8s`]
 
 /** The controller's existing object, if any, and the name to write it under. */
 interface Slot<T> {
-  readonly held: T | undefined
+  readonly stored: T | undefined
   /** Undefined if all candidate names are taken by other objects. */
   readonly name: string | undefined
 }
@@ -68,18 +68,18 @@ interface Slot<T> {
 async function slotOf<T extends { readonly Description: string }>(
   client: HttpClient,
   { Name, Description, earlierDescription }: NamedObject,
-  named: (name: string) => Question<T>,
-  hasContent: (held: T) => boolean,
+  named: (name: string) => ApiResource<T>,
+  hasContent: (stored: T) => boolean,
 ): Promise<Slot<T>> {
   let free: string | undefined
   for (const name of namesFor(Name)) {
-    const held = await find(client, named(name))
-    if (held === undefined) free ??= name
-    else if (held.Description === Description || (held.Description === earlierDescription && hasContent(held))) {
-      return { held, name }
+    const stored = await find(client, named(name))
+    if (stored === undefined) free ??= name
+    else if (stored.Description === Description || (stored.Description === earlierDescription && hasContent(stored))) {
+      return { stored, name }
     }
   }
-  return { held: undefined, name: free }
+  return { stored: undefined, name: free }
 }
 
 function linksExactly({ Policies }: ACLRole, names: readonly string[]): boolean {
@@ -92,14 +92,14 @@ function linksExactly({ Policies }: ACLRole, names: readonly string[]): boolean 
  * @returns the policy's name
  * @throws ACL_NAME_TAKEN
  */
-export async function keepPolicy(client: HttpClient, wanted: PolicyObject): Promise<string> {
+export async function reconcilePolicy(client: HttpClient, wanted: PolicyObject): Promise<string> {
   const { Description, Rules } = wanted
-  const { held, name } = await slotOf(client, wanted, policyNamed, (policy) => policy.Rules === Rules)
+  const { stored, name } = await slotOf(client, wanted, policyNamed, (policy) => policy.Rules === Rules)
   if (name === undefined) throw kubernetesError('ACL_NAME_TAKEN', { kind: 'policy', names: namesFor(wanted.Name) })
   const body = { Name: name, Description, Rules }
-  if (held === undefined) await client.expect('PUT', '/v1/acl/policy', { body })
-  else if (held.Rules !== Rules || held.Description !== Description) {
-    await client.expect('PUT', `/v1/acl/policy/${held.ID}`, { body: { ...body, ID: held.ID } })
+  if (stored === undefined) await client.expect('PUT', '/v1/acl/policy', { body })
+  else if (stored.Rules !== Rules || stored.Description !== Description) {
+    await client.expect('PUT', `/v1/acl/policy/${stored.ID}`, { body: { ...body, ID: stored.ID } })
   }
   return name
 }
@@ -109,14 +109,14 @@ export async function keepPolicy(client: HttpClient, wanted: PolicyObject): Prom
  * @returns the role's name
  * @throws ACL_NAME_TAKEN
  */
-export async function keepRole(client: HttpClient, wanted: RoleObject): Promise<string> {
+export async function reconcileRole(client: HttpClient, wanted: RoleObject): Promise<string> {
   const { Description, Policies } = wanted
-  const { held, name } = await slotOf(client, wanted, roleNamed, (role) => linksExactly(role, Policies))
+  const { stored, name } = await slotOf(client, wanted, roleNamed, (role) => linksExactly(role, Policies))
   if (name === undefined) throw kubernetesError('ACL_NAME_TAKEN', { kind: 'role', names: namesFor(wanted.Name) })
   const body = { Name: name, Description, Policies: Policies.map((Name) => ({ Name })) }
-  if (held === undefined) await client.expect('PUT', '/v1/acl/role', { body })
-  else if (!linksExactly(held, Policies) || held.Description !== Description) {
-    await client.expect('PUT', `/v1/acl/role/${held.ID}`, { body: { ...body, ID: held.ID } })
+  if (stored === undefined) await client.expect('PUT', '/v1/acl/role', { body })
+  else if (!linksExactly(stored, Policies) || stored.Description !== Description) {
+    await client.expect('PUT', `/v1/acl/role/${stored.ID}`, { body: { ...body, ID: stored.ID } })
   }
   return name
 }
@@ -125,16 +125,16 @@ export async function keepRole(client: HttpClient, wanted: RoleObject): Promise<
 export type RoleNames = ReadonlyMap<string, string>
 
 /** Reconciles policies and the roles that link them. @throws ACL_NAME_TAKEN */
-export async function keepRoles(
+export async function reconcileRoles(
   client: HttpClient,
   { policies, roles }: Pick<DesiredAcl, 'policies' | 'roles'>,
 ): Promise<RoleNames> {
   const policyNames = new Map<string, string>()
-  for (const policy of policies) policyNames.set(policy.Name, await keepPolicy(client, policy))
+  for (const policy of policies) policyNames.set(policy.Name, await reconcilePolicy(client, policy))
   const roleNames = new Map<string, string>()
   for (const role of roles) {
     const Policies = role.Policies.flatMap((name) => policyNames.get(name) ?? [])
-    roleNames.set(role.Name, await keepRole(client, { ...role, Policies }))
+    roleNames.set(role.Name, await reconcileRole(client, { ...role, Policies }))
   }
   return roleNames
 }
@@ -152,21 +152,21 @@ export const boundTo = (roles: RoleNames, { methods, rules }: AclObjects): AclOb
  * @param gateways - all API gateways that exist
  * @throws the first failure
  */
-export async function keepApiGatewayAcl(
+export async function reconcileApiGatewayAcl(
   client: HttpClient,
   settings: ControllerSettings,
   gateways: readonly EdgeGateway[],
 ): Promise<void> {
-  const held = await client.get(BINDING_RULES, { query: { authmethod: COMPONENT_METHOD } })
+  const stored = await client.get(BINDING_RULES, { query: { authmethod: COMPONENT_METHOD } })
   const create = async (gateway: EdgeGateway) => {
     const { policy, role, rule } = gatewayAcl(settings, gateway)
-    const BindName = await keepRole(client, { ...role, Policies: [await keepPolicy(client, policy)] })
-    await keepRule(client, { ...rule, BindName }, held, {})
+    const BindName = await reconcileRole(client, { ...role, Policies: [await reconcilePolicy(client, policy)] })
+    await reconcileBindingRule(client, { ...rule, BindName }, stored, {})
   }
   const existing = new Set([...settings.gateways, ...gateways].map(({ name }) => name))
   const failures: unknown[] = []
   for (const gateway of gateways) await create(gateway).catch((error: unknown) => failures.push(error))
-  for (const rule of held) {
+  for (const rule of stored) {
     const name = gatewayOfRule(settings, rule)
     if (name === undefined || existing.has(name)) continue
     await deleteGatewayAcl(client, settings, name, rule).catch((error: unknown) => failures.push(error))
@@ -183,10 +183,10 @@ async function deleteGatewayAcl(
 ): Promise<void> {
   const wanted = gatewayAcl(settings, { kind: 'api-gateway', name })
   const policy = await slotOf(client, wanted.policy, policyNamed, ({ Rules }) => Rules === wanted.policy.Rules)
-  const linked = policy.held === undefined ? [] : [policy.held.Name]
-  const role = await slotOf(client, wanted.role, roleNamed, (held) => linksExactly(held, linked))
-  if (role.held !== undefined) await client.expect('DELETE', `/v1/acl/role/${role.held.ID}`)
-  if (policy.held !== undefined) await client.expect('DELETE', `/v1/acl/policy/${policy.held.ID}`)
+  const linked = policy.stored === undefined ? [] : [policy.stored.Name]
+  const role = await slotOf(client, wanted.role, roleNamed, (stored) => linksExactly(stored, linked))
+  if (role.stored !== undefined) await client.expect('DELETE', `/v1/acl/role/${role.stored.ID}`)
+  if (policy.stored !== undefined) await client.expect('DELETE', `/v1/acl/policy/${policy.stored.ID}`)
   await client.expect('DELETE', `/v1/acl/binding-rule/${rule.ID}`)
 }
 
@@ -194,50 +194,50 @@ async function deleteGatewayAcl(
  * Reconciles auth methods and binding rules.
  * @param datacenter - empty for the client's own datacenter
  */
-export async function keepLogins(
+export async function reconcileAuthMethods(
   client: HttpClient,
   { methods, rules }: AclObjects,
-  reviewer: Reviewer,
+  reviewer: TokenReviewCredentials,
   datacenter = '',
 ): Promise<void> {
   const query = datacenter === '' ? {} : { dc: datacenter }
-  for (const method of methods) await keepMethod(client, method, reviewer, query)
+  for (const method of methods) await reconcileAuthMethod(client, method, reviewer, query)
   for (const { Name } of methods) {
-    const held = await client.get(BINDING_RULES, { query: { ...query, authmethod: Name } })
-    for (const rule of rules) if (rule.AuthMethod === Name) await keepRule(client, rule, held, query)
+    const stored = await client.get(BINDING_RULES, { query: { ...query, authmethod: Name } })
+    for (const rule of rules) if (rule.AuthMethod === Name) await reconcileBindingRule(client, rule, stored, query)
   }
 }
 
-async function keepMethod(
+async function reconcileAuthMethod(
   client: HttpClient,
   { host, ...wanted }: AuthMethodObject,
-  { caPem, jwt }: Reviewer,
+  { caPem, jwt }: TokenReviewCredentials,
   query: { readonly dc?: string },
 ): Promise<void> {
   const Config = { Host: host, CACert: caPem, ServiceAccountJWT: jwt }
   const method = authMethodNamed(wanted.Name)
-  const held = await find(client, method, query)
-  const same = (key: keyof typeof Config) => held?.Config?.[key] === Config[key]
+  const stored = await find(client, method, query)
+  const same = (key: keyof typeof Config) => stored?.Config?.[key] === Config[key]
   if (
-    held &&
+    stored &&
     same('Host') &&
     same('CACert') &&
     same('ServiceAccountJWT') &&
-    held.TokenLocality === wanted.TokenLocality
+    stored.TokenLocality === wanted.TokenLocality
   ) {
     return
   }
-  const target = held === undefined ? '/v1/acl/auth-method' : method.path
+  const target = stored === undefined ? '/v1/acl/auth-method' : method.path
   await client.expect('PUT', target, { query, body: { ...wanted, Config } })
 }
 
-async function keepRule(
+async function reconcileBindingRule(
   client: HttpClient,
   wanted: BindingRuleObject,
-  held: readonly ACLBindingRule[],
+  stored: readonly ACLBindingRule[],
   query: { readonly dc?: string },
 ): Promise<void> {
-  const there = held.find(({ Description }) => Description === wanted.Description)
+  const there = stored.find(({ Description }) => Description === wanted.Description)
   const { Selector, BindType, BindName } = wanted
   if (there?.Selector === Selector && there.BindType === BindType && there.BindName === BindName) return
   if (there === undefined) await client.expect('PUT', '/v1/acl/binding-rule', { query, body: wanted })
@@ -245,8 +245,8 @@ async function keepRule(
 }
 
 /** Adds a policy to the anonymous token, preserving its existing policies. */
-export async function keepAnonymous(client: HttpClient, policy: PolicyObject): Promise<void> {
-  const name = await keepPolicy(client, policy)
+export async function reconcileAnonymousPolicy(client: HttpClient, policy: PolicyObject): Promise<void> {
+  const name = await reconcilePolicy(client, policy)
   const token = await find(client, ANONYMOUS_TOKEN)
   const policies = token?.Policies ?? []
   if (policies.some(({ Name }) => Name === name)) return
@@ -259,8 +259,8 @@ export async function keepAnonymous(client: HttpClient, policy: PolicyObject): P
 }
 
 /** Creates a token with the given SecretID and one policy, unless it already exists. */
-export async function keepToken(client: HttpClient, secretId: string, policy: PolicyObject): Promise<void> {
-  const Name = await keepPolicy(client, policy)
+export async function ensureToken(client: HttpClient, secretId: string, policy: PolicyObject): Promise<void> {
+  const Name = await reconcilePolicy(client, policy)
   const known = await client.request('GET', OWN_TOKEN.path, { token: secretId })
   if (known.status === 200) return
   const body = { SecretID: secretId, Description: policy.Description, Policies: [{ Name }] }
@@ -270,7 +270,7 @@ export async function keepToken(client: HttpClient, secretId: string, policy: Po
 /** Reads an object; undefined if it does not exist, whichever way the server reports that. */
 async function find<T>(
   client: HttpClient,
-  question: Question<T>,
+  question: ApiResource<T>,
   query: { readonly dc?: string } = {},
 ): Promise<T | undefined> {
   try {

@@ -2,13 +2,13 @@
  * The components that every controller replica runs, leader or not: the admission webhook with its certificate and
  * `caBundle`, and the liveness and readiness probes.
  */
-import { ObjectCache, type ObjectCacheDependencies } from '../api/object-cache.ts'
+import { Informer, type InformerDependencies } from '../api/object-cache.ts'
 import { secretNames } from '../api/object-names.ts'
 import { MUTATING_WEBHOOKS, PODS, type Pod, VALIDATING_WEBHOOKS } from '../api/resources.ts'
 import { isExemptInReleaseNamespace } from '../injection/admission.ts'
 import { PodAdmissions } from '../injection/injector.ts'
-import { keepWebhookCertificate } from './certificates.ts'
-import { BOOTSTRAPPED, isControllerReady } from './readiness.ts'
+import { reconcileWebhookCertificate } from './certificates.ts'
+import { BOOTSTRAPPED_ANNOTATION, isControllerReady } from './readiness.ts'
 import { Reconciler } from './reconciler.ts'
 import type { Secrets } from './secrets.ts'
 import { serversForPods } from './servers.ts'
@@ -38,7 +38,7 @@ export class AdmissionServer {
   #hasAccess = false
   #isBootstrapped: boolean
 
-  constructor(options: AdmissionServerOptions, dependencies: ObjectCacheDependencies) {
+  constructor(options: AdmissionServerOptions, dependencies: InformerDependencies) {
     const { settings, secrets, port } = options
     const { datacenter, injection } = settings
     const names = secretNames(settings)
@@ -57,9 +57,9 @@ export class AdmissionServer {
     this.#webhook = new Webhook({ port, datacenter, log: dependencies.log, admitPod, probes })
     const run = async () => {
       await secrets.ready
-      const certificate = await keepWebhookCertificate(settings, names, { secrets, clock: dependencies.clock })
+      const certificate = await reconcileWebhookCertificate(settings, names, { secrets, clock: dependencies.clock })
       if (certificate === undefined) return
-      await this.#webhook.use(certificate)
+      await this.#webhook.useCertificate(certificate)
       this.#caPem = certificate.caPem
       for (const configuration of this.#configurations) configuration.trigger()
     }
@@ -87,29 +87,29 @@ export class AdmissionServer {
     await this.#webhook.close()
   }
 
-  #reconcileConfigurations(dependencies: ObjectCacheDependencies): void {
+  #reconcileConfigurations(dependencies: InformerDependencies): void {
     const { name: prefix, customResources, injection } = this.#options.settings
     const validating = { resource: VALIDATING_WEBHOOKS, name: `${prefix}-controller` }
-    const annotations = () => (this.#hasAccess ? { [BOOTSTRAPPED]: 'true' } : {})
+    const annotations = () => (this.#hasAccess ? { [BOOTSTRAPPED_ANNOTATION]: 'true' } : {})
     const mutating = { resource: MUTATING_WEBHOOKS, name: `${prefix}-connect-injector`, annotations }
     for (const each of [...(customResources ? [validating] : []), ...(injection.enabled ? [mutating] : [])]) {
       this.#pending.add(each.name)
       const onReconciled = (present: Readonly<Record<string, string>>) => {
         this.#pending.delete(each.name)
-        if (present[BOOTSTRAPPED] === 'true') this.#isBootstrapped = true
+        if (present[BOOTSTRAPPED_ANNOTATION] === 'true') this.#isBootstrapped = true
       }
       const options = { ...each, caPem: () => this.#caPem, onReconciled }
       this.#configurations.push(reconcileWebhookConfiguration(options, dependencies))
     }
   }
 
-  #watchServerPods(dependencies: ObjectCacheDependencies): void {
+  #watchServerPods(dependencies: InformerDependencies): void {
     const { namespace, release } = this.#options.settings
     const labelSelector = `component=server,release=${release}`
     const onChange = () => {
       this.#serverPods = pods.all
     }
-    const pods = new ObjectCache<Pod>({ resource: PODS, namespace, labelSelector, onChange }, dependencies)
+    const pods = new Informer<Pod>({ resource: PODS, namespace, labelSelector, onChange }, dependencies)
   }
 
   #isReady(wallMs: number): boolean {

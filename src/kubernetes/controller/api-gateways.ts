@@ -8,13 +8,13 @@ import { clientError, type HttpClient } from '#client'
 import { type ConfigEntry, configEntryName as nameOf } from '#codec'
 import { entryHash } from '#mesh'
 import type { KubeObject, Resource } from '../api/kube-api.ts'
-import { ObjectCache, type ObjectCacheDependencies } from '../api/object-cache.ts'
+import { Informer, type InformerDependencies } from '../api/object-cache.ts'
 import {
   DEPLOYMENTS,
+  EXCLUDE_HELM_SECRETS,
   isReady,
   kubeTime,
   NAMESPACES,
-  NOT_OF_HELM,
   PODS,
   type Pod,
   ROLES,
@@ -45,41 +45,47 @@ import {
   type GatewayPlan,
   planGateways,
 } from '../gateway-api/plan.ts'
-import { addressesOf, CONTROLLER_NAME, gatewayStatus, routeStatus, timed } from '../gateway-api/statuses.ts'
-import { CONTENT, isWorkloadOf, portsOf, workloadsOf } from '../gateway-api/workloads.ts'
+import {
+  addressesOf,
+  CONTROLLER_NAME,
+  gatewayStatus,
+  routeStatus,
+  withTransitionTimes,
+} from '../gateway-api/statuses.ts'
+import { CONTENT_HASH_ANNOTATION, isWorkloadOf, portsOf, workloadsOf } from '../gateway-api/workloads.ts'
 import type { ServiceNamespaces } from '../injection/injector.ts'
-import { mayJoin } from '../injection/pod-options.ts'
-import { type EntryDatacenters, heldEntries, isOurs, removeEntry, writeEntry } from './config-entries.ts'
+import { isNamespaceAllowed } from '../injection/pod-options.ts'
+import { type EntryDatacenters, isOurs, readStoredEntries, removeEntry, writeEntry } from './config-entries.ts'
 import type { ControllerSettings, EdgeGateway } from './settings.ts'
 
 const KIND = 'api-gateway'
 /** In write order: an entry comes after the entries that it references. */
 const ENTRY_KINDS = ['file-system-certificate', KIND, 'http-route', 'tcp-route'] as const
 /** Small, because a Secret can be up to 1 MiB. */
-const SECRETS_AT_A_TIME = 20
+const SECRETS_PAGE_SIZE = 20
 const NO_LABELS = {}
 
 const keyOf = (entry: ConfigEntry): string => entryKey(entry.Kind, nameOf(entry))
 
 export class ApiGateways {
   readonly #settings: ControllerSettings
-  readonly #dependencies: ObjectCacheDependencies
+  readonly #dependencies: InformerDependencies
   readonly #onChange: () => void
-  readonly #classes: ObjectCache<GatewayClass>
-  readonly #gateways: ObjectCache<Gateway>
-  readonly #httpRoutes: ObjectCache<Route>
+  readonly #classes: Informer<GatewayClass>
+  readonly #gateways: Informer<Gateway>
+  readonly #httpRoutes: Informer<Route>
   /** Undefined while the TCPRoute CRD is not installed. */
-  #tcpRoutes: ObjectCache<Route> | undefined
-  readonly #grants: ObjectCache<ReferenceGrant>
-  readonly #namespaces: ObjectCache<KubeObject>
-  readonly #certificates: ObjectCache<Secret>
+  #tcpRoutes: Informer<Route> | undefined
+  readonly #grants: Informer<ReferenceGrant>
+  readonly #namespaces: Informer<KubeObject>
+  readonly #certificates: Informer<Secret>
   /** Covers the whole release namespace, so that objects with other owners are detected and not overwritten. */
-  readonly #workloads: readonly { readonly resource: Resource; readonly cache: ObjectCache<KubeObject> }[]
-  readonly #services: ObjectCache<Service>
-  readonly #deployments: ObjectCache<KubeObject>
+  readonly #workloads: readonly { readonly resource: Resource; readonly cache: Informer<KubeObject> }[]
+  readonly #services: Informer<Service>
+  readonly #deployments: Informer<KubeObject>
   /** The Services of all namespaces. */
-  readonly #backends: ObjectCache<Service>
-  readonly #pods: ObjectCache<Pod>
+  readonly #backends: Informer<Service>
+  readonly #pods: Informer<Pod>
   #plan: GatewayApiPlan | undefined
   /**
    * Config entries that this controller does not own: as last read from the servers, and as used for the current plan.
@@ -91,14 +97,14 @@ export class ApiGateways {
   /** UID of the Role that owns the generated workloads. */
   #owner: string | undefined
 
-  constructor(settings: ControllerSettings, dependencies: ObjectCacheDependencies, onChange: () => void) {
+  constructor(settings: ControllerSettings, dependencies: InformerDependencies, onChange: () => void) {
     this.#settings = settings
     this.#dependencies = dependencies
     this.#onChange = onChange
     const { namespace, release } = settings
-    const all = <T extends KubeObject>(resource: Resource) => new ObjectCache<T>({ resource, onChange }, dependencies)
+    const all = <T extends KubeObject>(resource: Resource) => new Informer<T>({ resource, onChange }, dependencies)
     const local = <T extends KubeObject>(resource: Resource) =>
-      new ObjectCache<T>({ resource, namespace, onChange }, dependencies)
+      new Informer<T>({ resource, namespace, onChange }, dependencies)
     this.#classes = all(GATEWAY_CLASSES)
     this.#gateways = all(GATEWAYS)
     this.#httpRoutes = all(HTTP_ROUTES)
@@ -114,15 +120,15 @@ export class ApiGateways {
       { resource: DEPLOYMENTS, cache: this.#deployments },
     ]
     const labelSelector = `component=${KIND},release=${release}`
-    this.#pods = new ObjectCache({ resource: PODS, namespace, labelSelector, onChange }, dependencies)
+    this.#pods = new Informer({ resource: PODS, namespace, labelSelector, onChange }, dependencies)
     const isKept = (secret: Secret) => ['tls.crt', 'tls.key'].every((key) => secretValue(secret, key) !== undefined)
-    const which = { namespace, fieldSelector: NOT_OF_HELM, pageObjects: SECRETS_AT_A_TIME, isKept }
-    this.#certificates = new ObjectCache<Secret>({ resource: SECRETS, ...which, onChange }, dependencies)
+    const which = { namespace, fieldSelector: EXCLUDE_HELM_SECRETS, pageSize: SECRETS_PAGE_SIZE, isKept }
+    this.#certificates = new Informer<Secret>({ resource: SECRETS, ...which, onChange }, dependencies)
   }
 
   /** The gateways that should exist. */
   get wanted(): readonly EdgeGateway[] {
-    return this.#there().map((plan) => ({ kind: KIND, name: plan.name, ports: portsOf(plan) }))
+    return this.#deployable().map((plan) => ({ kind: KIND, name: plan.name, ports: portsOf(plan) }))
   }
 
   /**
@@ -148,7 +154,7 @@ export class ApiGateways {
       tcpRoutes: this.#tcpRoutes?.all ?? [],
       grants: this.#grants.all,
       services: this.#backends.all.filter(({ metadata }) =>
-        mayJoin(metadata.namespace ?? '', this.#settings.injection),
+        isNamespaceAllowed(metadata.namespace ?? '', this.#settings.injection),
       ),
       podNamespaces,
       foreignEntries: this.#foreignEntries,
@@ -157,7 +163,7 @@ export class ApiGateways {
         addressesOf(this.#services.get(`${this.#settings.name}-${name}`)).map(({ value }) => value),
       labelsOf: (namespace) => this.#namespaces.get(namespace)?.metadata.labels ?? NO_LABELS,
       hasCertificate: (secret) => this.#certificates.get(secret) !== undefined,
-      refusalOf: (gateway) => this.#refusalOf(gateway),
+      rejectionReason: (gateway) => this.#rejectionReason(gateway),
     })
     this.#plannedForeignEntries = this.#foreignEntries
     return !isDeepStrictEqual(before, this.wanted)
@@ -178,9 +184,9 @@ export class ApiGateways {
   async run(waitsForEntries = false): Promise<void> {
     const { api } = this.#dependencies
     const { name: prefix, namespace, release } = this.#settings
-    const owner = await this.#role()
+    const owner = await this.#ownerReference()
     const failures: unknown[] = []
-    const there = this.#there()
+    const there = this.#deployable()
     for (const plan of there) {
       if (waitsForEntries && !this.#isRunning(plan.name) && !this.#ownEntries.has(entryKey(KIND, plan.name))) continue
       await this.#applyWorkloads(plan, owner).catch((error: unknown) => failures.push(error))
@@ -211,7 +217,10 @@ export class ApiGateways {
       if (resource === SERVICE_ACCOUNTS) {
         // A ServiceAccount has no fields to update.
         if (there === undefined) await api.create(resource, object)
-      } else if (there?.metadata.annotations?.[CONTENT] !== object.metadata.annotations?.[CONTENT]) {
+      } else if (
+        there?.metadata.annotations?.[CONTENT_HASH_ANNOTATION] !==
+        object.metadata.annotations?.[CONTENT_HASH_ANNOTATION]
+      ) {
         await api.apply(resource, object)
       }
     }
@@ -229,7 +238,7 @@ export class ApiGateways {
     const isMadeHere = (entry: ConfigEntry) => isOurs(entry, place) && entry.Meta?.[GATEWAY_API_META] !== undefined
     const held = new Map<string, ConfigEntry>()
     for (const entryKind of ENTRY_KINDS) {
-      const found = await heldEntries({ entryKind }, place, client)
+      const found = await readStoredEntries({ entryKind }, place, client)
       if (found instanceof HanseError) throw found
       for (const entry of found.values()) held.set(keyOf(entry), entry)
     }
@@ -261,7 +270,7 @@ export class ApiGateways {
   }
 
   /** Updates the status of all GatewayClasses, Gateways and routes. */
-  async tell(): Promise<void> {
+  async updateStatus(): Promise<void> {
     const { api, clock } = this.#dependencies
     const { name: prefix } = this.#settings
     const now = kubeTime(clock.wallMs())
@@ -273,26 +282,32 @@ export class ApiGateways {
           if (!kubernetesError.is(error, 'KUBE_STATUS')) throw error
           failures.push(error)
         })
-    const say = (resource: Resource, { metadata, status: before = {} }: Gateway | GatewayClass, status: object) => {
+    const updateIfChanged = (
+      resource: Resource,
+      { metadata, status: before = {} }: Gateway | GatewayClass,
+      status: object,
+    ) => {
       const { name, namespace } = metadata
-      const isSaid = Object.entries(status).every(([key, value]) =>
+      const isCurrent = Object.entries(status).every(([key, value]) =>
         isDeepStrictEqual((before as Readonly<Record<string, unknown>>)[key] ?? [], value),
       )
-      if (isSaid) return
+      if (isCurrent) return
       const target = { name, ...(namespace === undefined ? {} : { namespace }) }
       return writeStatus(resource, target, status)
     }
     for (const each of this.#classes.all.filter(({ spec }) => spec.controllerName === CONTROLLER_NAME)) {
-      const { conditions } = (each.status ?? {}) as { readonly conditions?: Parameters<typeof timed>[1] }
+      const { conditions } = (each.status ?? {}) as { readonly conditions?: Parameters<typeof withTransitionTimes>[1] }
       const moment = { now, generation: each.metadata.generation ?? 0 }
-      await say(GATEWAY_CLASSES, each, { conditions: timed([accepted()], conditions, moment) })
+      await updateIfChanged(GATEWAY_CLASSES, each, {
+        conditions: withTransitionTimes([accepted()], conditions, moment),
+      })
     }
     for (const plan of this.#plan?.gateways ?? []) {
       const { gateway, name } = plan
-      const takesCalls = this.#pods.all.some((pod) => pod.metadata.labels?.['gateway'] === name && isReady(pod))
+      const hasReadyPod = this.#pods.all.some((pod) => pod.metadata.labels?.['gateway'] === name && isReady(pod))
       const moment = { now, generation: gateway.metadata.generation ?? 0 }
-      await say(GATEWAYS, gateway, {
-        ...gatewayStatus(plan, this.#services.get(`${prefix}-${name}`), takesCalls, moment),
+      await updateIfChanged(GATEWAYS, gateway, {
+        ...gatewayStatus(plan, this.#services.get(`${prefix}-${name}`), hasReadyPod, moment),
       })
     }
     for (const plan of this.#plan?.routes ?? []) {
@@ -306,7 +321,7 @@ export class ApiGateways {
   }
 
   /** The gateways that can be deployed. Kubernetes rejects a Service without ports. */
-  #there(): readonly GatewayPlan[] {
+  #deployable(): readonly GatewayPlan[] {
     return (this.#plan?.gateways ?? []).filter((plan) => plan.problem === undefined && portsOf(plan).length > 0)
   }
 
@@ -315,9 +330,9 @@ export class ApiGateways {
    * allowed in namespaces that may join the mesh. The name must also fit a Service name: at most 63 lower-case letters,
    * digits and hyphens.
    */
-  #refusalOf({ metadata: { name, namespace = '' } }: Gateway): string | undefined {
+  #rejectionReason({ metadata: { name, namespace = '' } }: Gateway): string | undefined {
     const { name: prefix, namespace: own, release, apiGateways, injection } = this.#settings
-    if (namespace !== own && !mayJoin(namespace, injection)) {
+    if (namespace !== own && !isNamespaceAllowed(namespace, injection)) {
       return `namespace "${namespace}" is excluded from the mesh by connectInject.k8sAllowNamespaces or k8sDenyNamespaces`
     }
     if (apiGateways.taken.includes(name)) return `the name "${name}" is already in use in the datacenter`
@@ -327,16 +342,16 @@ export class ApiGateways {
         return `${resource.kind} "${own}/${there.metadata.name}" already exists and was not created for a Gateway`
       }
     }
-    const most = 62 - prefix.length
-    if (/^[a-z0-9-]+$/.test(name) && name.length <= most) return undefined
-    return `the name must be at most ${most} lower-case letters, digits and hyphens`
+    const maxLength = 62 - prefix.length
+    if (/^[a-z0-9-]+$/.test(name) && name.length <= maxLength) return undefined
+    return `the name must be at most ${maxLength} lower-case letters, digits and hyphens`
   }
 
   /**
    * Returns an owner reference to the chart's API gateway Role, so that Kubernetes garbage-collects the workloads when
    * API gateways are disabled or the release is uninstalled.
    */
-  async #role(): Promise<object> {
+  async #ownerReference(): Promise<object> {
     const { name: prefix, namespace } = this.#settings
     const name = `${prefix}-${KIND}`
     this.#owner ??= (await this.#dependencies.api.get(ROLES, name, namespace))?.metadata.uid
@@ -346,12 +361,12 @@ export class ApiGateways {
   async #findTcpRoutes(): Promise<void> {
     if (this.#tcpRoutes !== undefined) return
     try {
-      await this.#dependencies.api.list<Route>(TCP_ROUTES, undefined, { pageObjects: 1 })
+      await this.#dependencies.api.list<Route>(TCP_ROUTES, undefined, { pageSize: 1 })
     } catch (error) {
       if (error instanceof HanseError && error.facts['statusCode'] === 404) return
       throw error
     }
-    this.#tcpRoutes = new ObjectCache<Route>({ resource: TCP_ROUTES, onChange: this.#onChange }, this.#dependencies)
+    this.#tcpRoutes = new Informer<Route>({ resource: TCP_ROUTES, onChange: this.#onChange }, this.#dependencies)
     await this.#tcpRoutes.ready
   }
 }

@@ -40,13 +40,13 @@ interface CertificateNames {
  *
  * @throws SECRET_MISSING while a Secret named in the values does not exist; CA_KEY_LOST; X509_* for invalid contents
  */
-export async function keepServerCertificates(
+export async function reconcileServerCertificates(
   settings: ControllerSettings,
   names: SecretNames,
   { secrets, clock }: CertificatesDependencies,
 ): Promise<void> {
   if (!settings.servers.certificates) return
-  const ca = await authority(settings, names, { secrets, clock })
+  const ca = await ensureCa(settings, names, { secrets, clock })
   const wanted = {
     caPem: ca.certPem,
     commonName: `server.${settings.datacenter}.${settings.domain}`,
@@ -54,12 +54,12 @@ export async function keepServerCertificates(
   }
   const { serverCert } = names
   const held = secrets.value({ secretName: serverCert, secretKey: 'tls.crt' })
-  if (held !== undefined && fits(held, wanted, clock.wallMs())) return
+  if (held !== undefined && isUpToDate(held, wanted, clock.wallMs())) return
   const { certPem, keyPem } = createCertificate({ ca, ...wanted, days: SERVER_DAYS }, { clock })
   await secrets.write(serverCert, { 'tls.crt': certPem, 'tls.key': keyPem }, 'kubernetes.io/tls')
 }
 
-async function authority(
+async function ensureCa(
   { tls, domain }: ControllerSettings,
   { caCert, caKey }: SecretNames,
   { secrets, clock }: CertificatesDependencies,
@@ -74,7 +74,7 @@ async function authority(
     const certPem = secrets.value({ ...caKey, secretKey: 'tls.crt' })
     if (certPem !== undefined) await secrets.write(caCert.secretName, { 'tls.crt': certPem })
   }
-  return { certPem: secrets.needed(caCert), keyPem: secrets.needed(caKey) }
+  return { certPem: secrets.required(caCert), keyPem: secrets.required(caKey) }
 }
 
 /**
@@ -96,7 +96,7 @@ function serverAddresses({ name, namespace, datacenter, domain, tls }: Controlle
   }
 }
 
-function fits(certPem: string, { caPem, dnsNames, ipAddresses }: CertificateNames, nowMs: number): boolean {
+function isUpToDate(certPem: string, { caPem, dnsNames, ipAddresses }: CertificateNames, nowMs: number): boolean {
   const certificate = parsed(certPem)
   const ca = parsed(caPem)
   if (certificate === undefined || ca === undefined || !certificate.verify(ca.publicKey)) return false
@@ -122,7 +122,7 @@ function parsed(pem: string): X509Certificate | undefined {
  *
  * @returns undefined until the Secret exists
  */
-export async function keepWebhookCertificate(
+export async function reconcileWebhookCertificate(
   { name, namespace }: ControllerSettings,
   { webhookCert }: SecretNames,
   { secrets, clock }: CertificatesDependencies,
@@ -133,7 +133,7 @@ export async function keepWebhookCertificate(
   const isGood =
     certPem !== undefined &&
     caPem !== undefined &&
-    fits(certPem, { caPem, commonName: host, dnsNames: [host], ipAddresses: [] }, clock.wallMs())
+    isUpToDate(certPem, { caPem, commonName: host, dnsNames: [host], ipAddresses: [] }, clock.wallMs())
   if (isGood && keyPem !== undefined) return { certPem, keyPem, caPem }
   const ca = createCertificateAuthority({ commonName: 'Hanse webhook CA', days: WEBHOOK_DAYS }, { clock })
   const made = createCertificate({ ca, commonName: host, dnsNames: [host], days: WEBHOOK_DAYS }, { clock })

@@ -46,7 +46,7 @@ export interface EntryDatacenters {
 /** Reasons for `Synced=False`, named as in Consul's controller. */
 type Reason = 'ConsulAgentError' | 'ExternallyManagedConfigError' | 'InvalidSpecError' | 'DuplicateError'
 
-class NotSynced extends Error {
+class NotSyncedError extends Error {
   readonly reason: Reason
 
   constructor(reason: Reason, message: string) {
@@ -61,19 +61,19 @@ class NotSynced extends Error {
  * @param objects - all objects of the kind, in all namespaces
  * @throws the first transient error (no server, no primary), which is also written to the object's status
  */
-export async function keepEntries(
+export async function reconcileConfigEntries(
   kind: CustomResourceKind,
   objects: readonly CustomObject[],
   place: EntryDatacenters,
   dependencies: ConfigEntriesDependencies,
 ): Promise<void> {
   if (objects.length === 0) return
-  const held = await heldEntries(kind, place, dependencies.client)
+  const held = await readStoredEntries(kind, place, dependencies.client)
   const owners = new Map<string, CustomObject>()
   const failures: unknown[] = []
   for (const object of [...objects].sort(byAge)) {
     try {
-      await keepEntry(kind, object, { place, dependencies, held, owners })
+      await reconcileEntry(kind, object, { place, dependencies, held, owners })
     } catch (error) {
       failures.push(error)
     }
@@ -81,7 +81,7 @@ export async function keepEntries(
   if (failures.length > 0) throw failures[0]
 }
 
-interface Round {
+interface ReconcileContext {
   readonly place: EntryDatacenters
   readonly dependencies: ConfigEntriesDependencies
   readonly held: ReadonlyMap<string, ConfigEntry> | HanseError
@@ -89,11 +89,11 @@ interface Round {
 }
 
 /** Returns the stored config entries of a kind by name, or the error that prevented reading them. */
-export async function heldEntries(
+export async function readStoredEntries(
   { entryKind }: Pick<CustomResourceKind, 'entryKind'>,
   { primaryDatacenter }: EntryDatacenters,
   client: HttpClient,
-): Promise<Round['held']> {
+): Promise<ReconcileContext['held']> {
   try {
     const question = { path: `/v1/config/${entryKind}`, kind: listOf(any) }
     const found = await client.get(question, { query: { dc: primaryDatacenter } })
@@ -105,7 +105,7 @@ export async function heldEntries(
   }
 }
 
-async function keepEntry(kind: CustomResourceKind, object: CustomObject, round: Round): Promise<void> {
+async function reconcileEntry(kind: CustomResourceKind, object: CustomObject, round: ReconcileContext): Promise<void> {
   const { place, dependencies, held, owners } = round
   try {
     const name = entryNameOf(kind, object)
@@ -119,7 +119,7 @@ async function keepEntry(kind: CustomResourceKind, object: CustomObject, round: 
       const there = held.get(name)
       if (owner === undefined && there !== undefined && isOurs(there, place))
         await removeEntry(there, place, dependencies.client)
-      return await letGo(kind, object, dependencies)
+      return await removeFinalizer(kind, object, dependencies)
     }
     if (hasEntry && owner === undefined) owners.set(name, object)
     const entry = entryFor(kind, object, place)
@@ -127,47 +127,47 @@ async function keepEntry(kind: CustomResourceKind, object: CustomObject, round: 
     const there = held.get(name)
     if (owner !== undefined) {
       const { namespace = '', name } = owner.metadata
-      throw new NotSynced(
+      throw new NotSyncedError(
         'DuplicateError',
         `the older ${kind.kind} "${namespace}/${name}" defines the same config entry`,
       )
     }
     owners.set(name, object)
-    await holdBack(kind, object, dependencies.api)
+    await addFinalizer(kind, object, dependencies.api)
     if (there === undefined || entryHash(there) !== entryHash(entry)) {
-      if (there !== undefined) refuseForeign(there, object, place)
+      if (there !== undefined) assertOwned(there, object, place)
       await writeEntry(entry, there, place, dependencies.client)
     }
-    await tell(kind, object, synced(dependencies.clock), dependencies)
+    await updateStatus(kind, object, synced(dependencies.clock), dependencies)
   } catch (error) {
-    await tell(kind, object, notSynced(error, dependencies.clock), dependencies)
+    await updateStatus(kind, object, notSynced(error, dependencies.clock), dependencies)
     // Errors that need user action are not retried until the object changes.
-    if (!(error instanceof NotSynced)) throw error
+    if (!(error instanceof NotSyncedError)) throw error
   }
 }
 
-/** @throws NotSynced */
+/** @throws NotSyncedError */
 function entryFor(kind: CustomResourceKind, object: CustomObject, { datacenter }: EntryDatacenters): ConfigEntry {
   const { name } = object.metadata
   try {
     if (kind.onlyName !== undefined && name !== kind.onlyName) {
-      throw new NotSynced('InvalidSpecError', `metadata.name: must be "${kind.onlyName}"`)
+      throw new NotSyncedError('InvalidSpecError', `metadata.name: must be "${kind.onlyName}"`)
     }
     return entryOf(kind, object, datacenter)
   } catch (error) {
-    if (error instanceof NotSynced) throw error
-    throw new NotSynced('InvalidSpecError', messageOf(error))
+    if (error instanceof NotSyncedError) throw error
+    throw new NotSyncedError('InvalidSpecError', messageOf(error))
   }
 }
 
-function refuseForeign(there: ConfigEntry, { metadata }: CustomObject, place: EntryDatacenters): void {
+function assertOwned(there: ConfigEntry, { metadata }: CustomObject, place: EntryDatacenters): void {
   if (isOurs(there, place) || metadata.annotations?.[MIGRATE] === 'true') return
   const datacenter = there.Meta?.[DATACENTER_META]
   const message =
     there.Meta?.[SOURCE_META] === KUBERNETES && datacenter !== undefined
       ? `config entry managed in different datacenter: "${datacenter}"`
       : `config entry already exists in Consul and is not managed by Kubernetes; annotate with ${MIGRATE}: "true" to take it over`
-  throw new NotSynced('ExternallyManagedConfigError', message)
+  throw new NotSyncedError('ExternallyManagedConfigError', message)
 }
 
 /** Whether an entry was created from a custom resource in this cluster. */
@@ -199,13 +199,13 @@ export async function removeEntry(
 }
 
 /** Adds the finalizer, so that Kubernetes does not remove the object before its entry is deleted. */
-async function holdBack(kind: CustomResourceKind, { metadata }: CustomObject, api: KubeApi): Promise<void> {
+async function addFinalizer(kind: CustomResourceKind, { metadata }: CustomObject, api: KubeApi): Promise<void> {
   const { finalizers = [], resourceVersion } = metadata
   if (finalizers.includes(FINALIZER)) return
   await api.merge(kind, metadata, { metadata: { finalizers: [...finalizers, FINALIZER], resourceVersion } })
 }
 
-async function letGo(
+async function removeFinalizer(
   kind: CustomResourceKind,
   { metadata }: KubeObject,
   { api }: ConfigEntriesDependencies,
@@ -226,34 +226,34 @@ const synced = (clock: Clock): NewCondition => ({
 })
 const notSynced = (error: unknown, clock: Clock): NewCondition => ({
   status: 'False',
-  reason: error instanceof NotSynced ? error.reason : 'ConsulAgentError',
+  reason: error instanceof NotSyncedError ? error.reason : 'ConsulAgentError',
   message: messageOf(error),
   now: kubeTime(clock.wallMs()),
 })
 
-async function tell(
+async function updateStatus(
   kind: CustomResourceKind,
   { metadata, status }: CustomObject,
-  { now, ...told }: NewCondition,
+  { now, ...condition }: NewCondition,
   { api, log, repeatFilter }: ConfigEntriesDependencies,
 ): Promise<void> {
   const { name, namespace } = metadata
   const before = status?.conditions?.find(({ type }) => type === 'Synced')
   const isSame =
-    before?.status === told.status &&
-    before.reason === told.reason &&
-    (before.message === told.message || !repeatFilter.isDue(`${namespace}/${name}: ${told.message}`))
+    before?.status === condition.status &&
+    before.reason === condition.reason &&
+    (before.message === condition.message || !repeatFilter.isDue(`${namespace}/${name}: ${condition.message}`))
   if (isSame) return
-  const lastTransitionTime = before?.status === told.status ? before.lastTransitionTime : now
-  const lastSyncedTime = told.status === 'True' ? now : status?.lastSyncedTime
-  if (told.status === 'False')
-    log.warn('failed to sync a custom resource', { kind: kind.kind, name, reason: told.message })
+  const lastTransitionTime = before?.status === condition.status ? before.lastTransitionTime : now
+  const lastSyncedTime = condition.status === 'True' ? now : status?.lastSyncedTime
+  if (condition.status === 'False')
+    log.warn('failed to sync a custom resource', { kind: kind.kind, name, reason: condition.message })
   await api.apply<CustomObject>(
     kind,
     {
       metadata: { name, ...(namespace === undefined ? {} : { namespace }) },
       status: {
-        conditions: [{ type: 'Synced', ...told, lastTransitionTime }],
+        conditions: [{ type: 'Synced', ...condition, lastTransitionTime }],
         ...(lastSyncedTime === undefined ? {} : { lastSyncedTime }),
       },
     },

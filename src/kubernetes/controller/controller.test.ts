@@ -12,7 +12,7 @@ import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { KubeApi } from '../api/kube-api.ts'
 import { runController } from './controller.ts'
-import { BOOTSTRAPPED, isControllerReady } from './readiness.ts'
+import { BOOTSTRAPPED_ANNOTATION, isControllerReady } from './readiness.ts'
 import { ControllerSettings } from './settings.ts'
 
 const ADMISSION = '/apis/admissionregistration.k8s.io/v1'
@@ -103,7 +103,7 @@ test('a server pod makes the controller ready early only after a long wait for a
 
 test('after a restart of the cluster the controller is ready before the servers are', async (context) => {
   const kube = await KubeServer.start(context)
-  kube.put(MUTATING, manifest(MUTATING, { [BOOTSTRAPPED]: 'true' }))
+  kube.put(MUTATING, manifest(MUTATING, { [BOOTSTRAPPED_ANNOTATION]: 'true' }))
   kube.put(SERVER_POD, serverPod({ nodeName: 'node' }))
   const probe = await start(context, kube)
   await eventually('it is ready', async () => (await probe('/healthz')) === 200)

@@ -9,36 +9,36 @@ import { isDeepStrictEqual } from 'node:util'
 import { type Clock, type Logger, type Random, uuid } from '#base'
 import { type HttpClient, OWN_TOKEN } from '#client'
 import type { KubeApi } from '../api/kube-api.ts'
-import { ObjectCache, type ObjectCacheDependencies } from '../api/object-cache.ts'
+import { Informer, type InformerDependencies } from '../api/object-cache.ts'
 import { namesOfSecrets } from '../api/object-names.ts'
 import { hasStartedWith, PODS, type Pod } from '../api/resources.ts'
 import { CUSTOM_RESOURCES, type CustomObject } from '../definitions/custom-resources.ts'
 import { kubernetesError } from '../errors.ts'
 import { INJECTED_PODS } from '../injection/annotations.ts'
-import { CATALOG_READ_MS, PodsInCatalog } from '../injection/injector.ts'
+import { CATALOG_RESYNC_MS, PodRegistrations } from '../injection/injector.ts'
 import { APPLICATION_METHOD, desiredAcl, REPLICATION_POLICY } from './acl-objects.ts'
 import {
   bootstrap,
   boundTo,
-  keepAnonymous,
-  keepLogins,
-  keepRoles,
-  keepToken,
-  type Reviewer,
+  ensureToken,
   type RoleNames,
+  reconcileAnonymousPolicy,
+  reconcileAuthMethods,
+  reconcileRoles,
+  type TokenReviewCredentials,
 } from './acl-setup.ts'
 import { AdmissionServer } from './admission-server.ts'
-import { keepServerCertificates } from './certificates.ts'
-import { keepEntries } from './config-entries.ts'
-import { Duties } from './duties.ts'
-import { GatewayDuties } from './gateway-duties.ts'
-import { keepGossipKey } from './gossip-key.ts'
-import { heldUpServers } from './held-up-servers.ts'
+import { reconcileServerCertificates } from './certificates.ts'
+import { reconcileConfigEntries } from './config-entries.ts'
+import { LeaderTasks } from './duties.ts'
+import { GatewayTasks } from './gateway-duties.ts'
+import { reconcileGossipKey } from './gossip-key.ts'
+import { podsBlockingRollout } from './held-up-servers.ts'
 import { whileLeading } from './leader.ts'
 import { type LinkedServices, linkedServices } from './linked-services.ts'
 import { probeLogin, probeSecondaries } from './login-probe.ts'
 import { podReleaseOf } from './pod-release.ts'
-import { checkReceivedSecret, expectedOf } from './received-secret.ts'
+import { checkReceivedSecret, secretExpectationsOf } from './received-secret.ts'
 import type { Reconciler } from './reconciler.ts'
 import { RepeatFilter } from './repeat-filter.ts'
 import { Secrets } from './secrets.ts'
@@ -101,83 +101,78 @@ export async function runController(
 /** The reconcile tasks of one leadership term. */
 class Leader {
   readonly #options: ControllerOptions
-  readonly #duties: Duties
-  readonly #gateways: GatewayDuties
+  readonly #tasks: LeaderTasks
+  readonly #gateways: GatewayTasks
   /** The linked services that the terminating gateways' policies currently cover. */
   #linked: LinkedServices = {}
   #roles: RoleNames = new Map()
 
   /** @param onAccess - called when components can log in */
-  constructor(
-    options: ControllerOptions,
-    dependencies: ObjectCacheDependencies,
-    secrets: Secrets,
-    onAccess: () => void,
-  ) {
+  constructor(options: ControllerOptions, dependencies: InformerDependencies, secrets: Secrets, onAccess: () => void) {
     this.#options = options
-    this.#duties = new Duties(options.settings, dependencies, secrets)
-    this.#gateways = new GatewayDuties(this.#duties)
-    this.#duties.accessHere.promise.then(onAccess, () => undefined)
+    this.#tasks = new LeaderTasks(options.settings, dependencies, secrets)
+    this.#gateways = new GatewayTasks(this.#tasks)
+    this.#tasks.localAclReady.promise.then(onAccess, () => undefined)
   }
 
   get reconcilers(): readonly Reconciler[] {
-    return this.#duties.reconcilers
+    return this.#tasks.reconcilers
   }
 
   async work(): Promise<void> {
     const { settings } = this.#options
-    const material = this.#duties.start('keys and certificates', HOUR_MS, () => this.#material())
-    this.#duties.secrets.onChange(() => material.trigger())
-    if (this.#duties.names.gossipKey.secretName !== '') this.#keepGossipKey()
+    const material = this.#tasks.start('keys and certificates', HOUR_MS, () => this.#reconcileSecrets())
+    this.#tasks.secrets.onChange(() => material.trigger())
+    if (this.#tasks.names.gossipKey.secretName !== '') this.#startGossipKeyTask()
     if (isSecondary(settings)) this.#watchReceivedSecret()
-    if (settings.acls.manage) this.#manageAccess()
+    if (settings.acls.manage) this.#startAclTasks()
     else {
-      this.#duties.accessHere.resolve()
-      this.#duties.accessEverywhere.resolve()
+      this.#tasks.localAclReady.resolve()
+      this.#tasks.globalAclReady.resolve()
     }
     if (settings.servers.updatePartition === 0) this.#replaceServers()
     this.#gateways.start()
-    if (settings.injection.enabled) this.#followPods()
-    if (settings.customResources) this.#followCustomResources()
-    await this.#duties.ended()
+    if (settings.injection.enabled) this.#startPodTasks()
+    if (settings.customResources) this.#startCustomResourceTasks()
+    await this.#tasks.stopped()
   }
 
   /** Generates the Secrets that servers mount and the secret IDs of ACL tokens. This needs no running server. */
-  async #material(): Promise<void> {
+  async #reconcileSecrets(): Promise<void> {
     const { settings } = this.#options
-    const secrets = this.#duties.secrets
-    const names = this.#duties.names
+    const secrets = this.#tasks.secrets
+    const names = this.#tasks.names
     await secrets.ready
     const own = (key: SecretKey, make: () => string) =>
       secrets.ensure(key.secretName, () => ({ [key.secretKey]: make() }))
-    await keepServerCertificates(settings, names, { secrets, clock: this.#duties.dependencies.clock })
+    await reconcileServerCertificates(settings, names, { secrets, clock: this.#tasks.dependencies.clock })
     if (!settings.acls.manage || isSecondary(settings)) return
-    const newToken = () => uuid(this.#duties.dependencies.random)
+    const newToken = () => uuid(this.#tasks.dependencies.random)
     if (settings.acls.bootstrapToken.secretName === '') await own(names.bootstrapToken, newToken)
     if (settings.acls.createReplicationToken) await own(names.replicationToken, newToken)
   }
 
-  #keepGossipKey(): void {
+  #startGossipKeyTask(): void {
     const { settings } = this.#options
     const { namespace, release } = settings
-    const { api, log } = this.#duties.dependencies
-    let mayAsk = false
-    const isTaken = async () => {
+    const { api, log } = this.#tasks.dependencies
+    let canQueryServers = false
+    const isKeyInUse = async () => {
       const labelSelector = `component=server,release=${release}`
       const { items } = await api.list<Pod>(PODS, namespace, { labelSelector })
-      return items.some((pod) => hasStartedWith(this.#duties.names.gossipKey.secretName, pod))
+      return items.some((pod) => hasStartedWith(this.#tasks.names.gossipKey.secretName, pod))
     }
-    const servers = () => (mayAsk ? this.#duties.management() : undefined)
-    const duty = this.#duties.start('the gossip key', 30 * SECOND_MS, () =>
-      keepGossipKey(settings, this.#duties.names, { secrets: this.#duties.secrets, servers, isTaken, log }),
+    const servers = () => (canQueryServers ? this.#tasks.management() : undefined)
+    const task = this.#tasks.start('the gossip key', 30 * SECOND_MS, () =>
+      reconcileGossipKey(settings, this.#tasks.names, { secrets: this.#tasks.secrets, servers, isKeyInUse, log }),
     )
-    this.#duties.secrets.onChange(() => duty.trigger())
+    this.#tasks.secrets.onChange(() => task.trigger())
     const begin = () => {
-      mayAsk = true
-      duty.trigger()
+      canQueryServers = true
+      task.trigger()
     }
     // The servers need the key before anybody can log in.
-    this.#duties.accessHere.promise.then(begin, () => undefined)
+    this.#tasks.localAclReady.promise.then(begin, () => undefined)
   }
 
   /**
@@ -188,134 +183,134 @@ class Leader {
     const { tls } = this.#options.settings
     // If each value is in a separate Secret, there is no federation secret to check.
     if (tls.caCert.secretKey !== FEDERATION_CA_KEY) return
-    const expected = expectedOf(this.#options.settings)
-    const duty = this.#duties.start('the federation secret', MINUTE_MS, async (signal) => {
-      await this.#duties.secrets.ready
-      const secret = this.#duties.secrets.get(tls.caCert.secretName)
+    const expected = secretExpectationsOf(this.#options.settings)
+    const task = this.#tasks.start('the federation secret', MINUTE_MS, async (signal) => {
+      await this.#tasks.secrets.ready
+      const secret = this.#tasks.secrets.get(tls.caCert.secretName)
       if (secret === undefined) throw kubernetesError('SECRET_MISSING', { secret: tls.caCert.secretName, key: '' })
-      await checkReceivedSecret(secret, expected, { clock: this.#duties.dependencies.clock, signal })
+      await checkReceivedSecret(secret, expected, { clock: this.#tasks.dependencies.clock, signal })
     })
-    this.#duties.secrets.onChange(() => duty.trigger())
+    this.#tasks.secrets.onChange(() => task.trigger())
   }
 
-  #manageAccess(): void {
+  #startAclTasks(): void {
     const { settings } = this.#options
-    const here = this.#duties.start('ACLs', 5 * MINUTE_MS, async () => {
-      await this.#accessObjects()
-      this.#duties.accessHere.resolve()
-      if (!isSecondary(settings)) this.#duties.accessEverywhere.resolve()
+    const here = this.#tasks.start('ACLs', 5 * MINUTE_MS, async () => {
+      await this.#reconcileAclObjects()
+      this.#tasks.localAclReady.resolve()
+      if (!isSecondary(settings)) this.#tasks.globalAclReady.resolve()
     })
-    this.#duties.secrets.onChange(() => here.trigger())
-    this.#duties.onAccessLost(() => here.trigger())
+    this.#tasks.secrets.onChange(() => here.trigger())
+    this.#tasks.onAccessLost(() => here.trigger())
     if (settings.gateways.some(({ kind }) => kind === 'terminating-gateway')) {
-      this.#duties.start('ACL policies of terminating gateways', 5 * SECOND_MS, async () => {
-        await this.#duties.accessHere.promise
-        const linked = await linkedServices(this.#duties.management(), settings)
+      this.#tasks.start('ACL policies of terminating gateways', 5 * SECOND_MS, async () => {
+        await this.#tasks.localAclReady.promise
+        const linked = await linkedServices(this.#tasks.management(), settings)
         if (!isDeepStrictEqual(linked, this.#linked)) here.trigger()
       })
     }
     const { datacenter, primaryDatacenter } = settings
     if (!isSecondary(settings)) {
       if (!settings.federation.createSecret) return
-      this.#duties.start('logins from other datacenters', 30 * SECOND_MS, async () => {
-        await this.#duties.accessHere.promise
-        await probeSecondaries(this.#duties.management(), datacenter)
+      this.#tasks.start('logins from other datacenters', 30 * SECOND_MS, async () => {
+        await this.#tasks.localAclReady.promise
+        await probeSecondaries(this.#tasks.management(), datacenter)
       })
       return
     }
-    this.#duties.start(`logins in datacenter "${primaryDatacenter}"`, MINUTE_MS, async () => {
+    this.#tasks.start(`logins in datacenter "${primaryDatacenter}"`, MINUTE_MS, async () => {
       const { inPrimary } = desiredAcl(settings)
-      await this.#duties.accessHere.promise
-      const client = this.#duties.management()
+      await this.#tasks.localAclReady.promise
+      const client = this.#tasks.management()
       const reviewer = this.#reviewer()
-      await keepLogins(client, boundTo(this.#roles, inPrimary), reviewer, primaryDatacenter)
-      this.#duties.accessEverywhere.resolve()
+      await reconcileAuthMethods(client, boundTo(this.#roles, inPrimary), reviewer, primaryDatacenter)
+      this.#tasks.globalAclReady.resolve()
       await probeLogin(client, { primary: primaryDatacenter, secondary: datacenter, jwt: reviewer.jwt })
     })
   }
 
-  async #accessObjects(): Promise<void> {
+  async #reconcileAclObjects(): Promise<void> {
     const { settings } = this.#options
-    const names = this.#duties.names
-    await this.#duties.secrets.ready
+    const names = this.#tasks.names
+    await this.#tasks.secrets.ready
     if (!isSecondary(settings)) {
       await bootstrap(
-        this.#duties.servers.as('nobody'),
-        this.#duties.secrets.needed(names.bootstrapToken),
+        this.#tasks.servers.as('nobody'),
+        this.#tasks.secrets.required(names.bootstrapToken),
         names.bootstrapToken.secretName,
       )
     }
-    const client = this.#duties.management()
+    const client = this.#tasks.management()
     if (isSecondary(settings)) await this.#checkReplicationToken(client)
     const linked = await linkedServices(client, settings)
     const { here, anonymous, ...objects } = desiredAcl(settings, linked)
-    this.#roles = await keepRoles(client, objects)
+    this.#roles = await reconcileRoles(client, objects)
     this.#linked = linked
-    await keepLogins(client, boundTo(this.#roles, here), this.#reviewer())
-    if (anonymous !== undefined) await keepAnonymous(client, anonymous)
+    await reconcileAuthMethods(client, boundTo(this.#roles, here), this.#reviewer())
+    if (anonymous !== undefined) await reconcileAnonymousPolicy(client, anonymous)
     if (isSecondary(settings) || !settings.acls.createReplicationToken) return
-    await keepToken(client, this.#duties.secrets.needed(names.replicationToken), REPLICATION_POLICY)
+    await ensureToken(client, this.#tasks.secrets.required(names.replicationToken), REPLICATION_POLICY)
   }
 
   async #checkReplicationToken(client: HttpClient): Promise<void> {
     const { status, body } = await client.request('GET', OWN_TOKEN.path)
     if (status !== 403 || !/ACL not found/.test(body.toString('utf8'))) return
-    const { secretName: secret, secretKey: key } = this.#duties.names.replicationToken
+    const { secretName: secret, secretKey: key } = this.#tasks.names.replicationToken
     throw kubernetesError('REPLICATION_TOKEN_UNKNOWN', { secret, key })
   }
 
-  #reviewer(): Reviewer {
-    const jwt = this.#duties.secrets.needed({ secretName: this.#duties.names.authMethod, secretKey: 'token' })
+  #reviewer(): TokenReviewCredentials {
+    const jwt = this.#tasks.secrets.required({ secretName: this.#tasks.names.authMethod, secretKey: 'token' })
     return { caPem: this.#options.clusterCaPem, jwt }
   }
 
   /** Deletes server pods that block a rolling upgrade (held-up-servers.ts). */
   #replaceServers(): void {
     const { namespace, release } = this.#options.settings
-    const { api, clock, log } = this.#duties.dependencies
-    const onChange = () => duty.trigger()
+    const { api, clock, log } = this.#tasks.dependencies
+    const onChange = () => task.trigger()
     const labelSelector = `component=server,release=${release}`
-    const pods = new ObjectCache<Pod>({ resource: PODS, namespace, labelSelector, onChange }, this.#duties.dependencies)
-    const duty = this.#duties.start('the server rollout', 5 * SECOND_MS, async () => {
+    const pods = new Informer<Pod>({ resource: PODS, namespace, labelSelector, onChange }, this.#tasks.dependencies)
+    const task = this.#tasks.start('the server rollout', 5 * SECOND_MS, async () => {
       await pods.ready
-      for (const { metadata } of heldUpServers(pods.all, clock.wallMs())) {
+      for (const { metadata } of podsBlockingRollout(pods.all, clock.wallMs())) {
         log.info('deleting a server pod that blocks the rollout', { pod: metadata.name })
         await api.remove(PODS, metadata.name, namespace)
       }
     })
   }
 
-  #followPods(): void {
-    const onChange = () => duty.trigger()
+  #startPodTasks(): void {
+    const onChange = () => task.trigger()
     const { settings } = this.#options
-    const release = podReleaseOf(settings, () => this.#duties.management())
-    const pods = new PodsInCatalog(settings.injection, this.#duties.dependencies, onChange, release)
-    const duty = this.#duties.start('injected pods in the catalog', CATALOG_READ_MS, async () => {
-      await this.#duties.accessHere.promise
+    const release = podReleaseOf(settings, () => this.#tasks.management())
+    const pods = new PodRegistrations(settings.injection, this.#tasks.dependencies, onChange, release)
+    const task = this.#tasks.start('injected pods in the catalog', CATALOG_RESYNC_MS, async () => {
+      await this.#tasks.localAclReady.promise
       try {
-        await pods.keep(this.#duties.servers.as('local'))
+        await pods.reconcile(this.#tasks.servers.as('local'))
       } finally {
         if (pods.namespaces !== undefined) this.#gateways.setPodNamespaces(pods.namespaces)
       }
     })
-    this.#duties.forgetTokens('injected pods', APPLICATION_METHOD, { labelSelector: INJECTED_PODS })
+    this.#tasks.startTokenCleanup('injected pods', APPLICATION_METHOD, { labelSelector: INJECTED_PODS })
   }
 
-  #followCustomResources(): void {
+  #startCustomResourceTasks(): void {
     const { datacenter, primaryDatacenter } = this.#options.settings
     const place = { datacenter, primaryDatacenter: primaryDatacenter || datacenter }
     for (const kind of CUSTOM_RESOURCES) {
-      const repeatFilter = new RepeatFilter(this.#duties.dependencies.clock)
-      const onChange = () => duty.trigger()
-      const objects = new ObjectCache<CustomObject>({ resource: kind, onChange }, this.#duties.dependencies)
-      const duty = this.#duties.start(`config entries of kind ${kind.entryKind}`, 30 * SECOND_MS, async () => {
+      const repeatFilter = new RepeatFilter(this.#tasks.dependencies.clock)
+      const onChange = () => task.trigger()
+      const objects = new Informer<CustomObject>({ resource: kind, onChange }, this.#tasks.dependencies)
+      const task = this.#tasks.start(`config entries of kind ${kind.entryKind}`, 30 * SECOND_MS, async () => {
         await objects.ready
         if (objects.all.length === 0) return
-        await this.#duties.accessEverywhere.promise
-        await keepEntries(kind, objects.all, place, {
-          ...this.#duties.dependencies,
+        await this.#tasks.globalAclReady.promise
+        await reconcileConfigEntries(kind, objects.all, place, {
+          ...this.#tasks.dependencies,
           repeatFilter,
-          client: this.#duties.servers.as('global'),
+          client: this.#tasks.servers.as('global'),
         })
       })
     }

@@ -5,42 +5,42 @@
 import { messageOf } from '#base'
 import type { HttpClient } from '#client'
 import type { ListQuery } from '../api/kube-api.ts'
-import type { ObjectCacheDependencies } from '../api/object-cache.ts'
+import type { InformerDependencies } from '../api/object-cache.ts'
 import { secretNames } from '../api/object-names.ts'
 import { PODS, type Pod, SERVICES } from '../api/resources.ts'
-import { deleteLeftTokens } from '../injection/pod-tokens.ts'
-import { tellProblem } from './events.ts'
+import { deleteOrphanedTokens } from '../injection/pod-tokens.ts'
+import { reportTaskEvent } from './events.ts'
 import { Latch } from './latch.ts'
-import { type Duty, Reconciler } from './reconciler.ts'
+import { Reconciler, type ReconcileTask } from './reconciler.ts'
 import type { Secrets } from './secrets.ts'
-import { Servers } from './servers.ts'
+import { ServerClients } from './servers.ts'
 import { type ControllerSettings, isSecondary } from './settings.ts'
 
-const LEFT_TOKENS_MS = 10 * 60_000
+const TOKEN_CLEANUP_INTERVAL_MS = 10 * 60_000
 /** Minimum interval between ACL reconciliations triggered by "ACL not found" errors. */
-const ACCESS_AGAIN_MS = 5_000
+const ACL_RETRY_INTERVAL_MS = 5_000
 
-export class Duties {
+export class LeaderTasks {
   readonly settings: ControllerSettings
-  readonly dependencies: ObjectCacheDependencies
+  readonly dependencies: InformerDependencies
   readonly secrets: Secrets
   readonly names
-  readonly servers: Servers
+  readonly servers: ServerClients
   /** Resolve once components can log in: in this datacenter, and in the primary too. */
-  readonly accessHere: Latch
-  readonly accessEverywhere: Latch
+  readonly localAclReady: Latch
+  readonly globalAclReady: Latch
   readonly #all: Reconciler[] = []
   #onAccessLost: (() => void) | undefined
   #accessLostMs = Number.NEGATIVE_INFINITY
 
-  constructor(settings: ControllerSettings, dependencies: ObjectCacheDependencies, secrets: Secrets) {
+  constructor(settings: ControllerSettings, dependencies: InformerDependencies, secrets: Secrets) {
     this.settings = settings
     this.dependencies = dependencies
     this.secrets = secrets
     this.names = secretNames(settings)
-    this.servers = new Servers(settings, this.names, secrets, dependencies.signal)
-    this.accessHere = new Latch(dependencies.signal)
-    this.accessEverywhere = new Latch(dependencies.signal)
+    this.servers = new ServerClients(settings, this.names, secrets, dependencies.signal)
+    this.localAclReady = new Latch(dependencies.signal)
+    this.globalAclReady = new Latch(dependencies.signal)
   }
 
   get reconcilers(): readonly Reconciler[] {
@@ -48,15 +48,15 @@ export class Duties {
   }
 
   /** Starts a reconcile task. Its failures are reported as a Kubernetes Event on the server Service. */
-  start(name: string, everyMs: number, run: Duty['run']): Reconciler {
+  start(name: string, everyMs: number, run: ReconcileTask['run']): Reconciler {
     const { name: prefix, namespace } = this.settings
     const target = { resource: SERVICES, metadata: { name: `${prefix}-server`, namespace } }
     // Serialize the writes, so that the Event shows the latest state.
-    let told = Promise.resolve()
+    let reported = Promise.resolve()
     const onProblem = (problem: unknown) => {
-      told = told.then(() => tellProblem(target, name, problem, this.dependencies))
+      reported = reported.then(() => reportTaskEvent(target, name, problem, this.dependencies))
     }
-    const noticing: Duty['run'] = async (signal) => {
+    const noticing: ReconcileTask['run'] = async (signal) => {
       try {
         await run(signal)
       } catch (error) {
@@ -64,9 +64,9 @@ export class Duties {
         throw error
       }
     }
-    const duty = new Reconciler({ name, everyMs, run: noticing, onProblem }, this.dependencies)
-    this.#all.push(duty)
-    return duty
+    const task = new Reconciler({ name, everyMs, run: noticing, onProblem }, this.dependencies)
+    this.#all.push(task)
+    return task
   }
 
   /**
@@ -78,13 +78,13 @@ export class Duties {
 
   #accessLost(): void {
     const nowMs = this.dependencies.clock.nowMs()
-    if (nowMs - this.#accessLostMs < ACCESS_AGAIN_MS) return
+    if (nowMs - this.#accessLostMs < ACL_RETRY_INTERVAL_MS) return
     this.#accessLostMs = nowMs
     this.#onAccessLost?.()
   }
 
   /** Resolves when all tasks have stopped. */
-  async ended(): Promise<void> {
+  async stopped(): Promise<void> {
     await Promise.all(this.#all.map(({ done }) => done))
     await this.servers.close()
   }
@@ -102,13 +102,13 @@ export class Duties {
    * Starts a task that deletes the ACL tokens left behind by pods that logged in with `method`.
    * @param namespace - the pods' namespace; by default all namespaces
    */
-  forgetTokens(whose: string, method: string, query: ListQuery, namespace?: string): void {
+  startTokenCleanup(owners: string, method: string, query: ListQuery, namespace?: string): void {
     if (!this.settings.acls.manage) return
     const { api, clock } = this.dependencies
     const pods = async () => (await api.list<Pod>(PODS, namespace, query)).items
-    this.start(`orphaned tokens of ${whose}`, LEFT_TOKENS_MS, async () => {
-      await this.accessHere.promise
-      await deleteLeftTokens(this.management(), method, pods, clock)
+    this.start(`orphaned tokens of ${owners}`, TOKEN_CLEANUP_INTERVAL_MS, async () => {
+      await this.localAclReady.promise
+      await deleteOrphanedTokens(this.management(), method, pods, clock)
     })
   }
 }

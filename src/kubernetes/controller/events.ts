@@ -36,14 +36,14 @@ export interface EventsDependencies {
  * Each task has a single Event with its current state. `firstTimestamp` is when the failure began, whichever replica
  * saw it first, and `lastTimestamp` is when it was last seen.
  */
-export async function tellProblem(
+export async function reportTaskEvent(
   { resource, metadata }: EventTarget,
-  duty: string,
+  task: string,
   problem: unknown,
   { api, clock, log }: EventsDependencies,
 ): Promise<void> {
   const { namespace = 'default', name, uid } = metadata
-  const eventName = `${name}.${createHash('sha256').update(`${resource.kind} ${duty}`).digest('hex').slice(0, 16)}`
+  const eventName = `${name}.${createHash('sha256').update(`${resource.kind} ${task}`).digest('hex').slice(0, 16)}`
   const now = kubeTime(clock.wallMs())
   const type = problem === undefined ? 'Normal' : 'Warning'
   try {
@@ -60,7 +60,7 @@ export async function tellProblem(
       },
       type,
       reason: problem instanceof HanseError ? camelCase(problem.code) : problem === undefined ? 'Right' : 'Failed',
-      message: messageFor(duty, problem),
+      message: messageFor(task, problem),
       source: { component: COMPONENT },
       firstTimestamp: before?.type === type ? before.firstTimestamp : now,
       lastTimestamp: now,
@@ -71,17 +71,21 @@ export async function tellProblem(
   }
 }
 
-function messageFor(duty: string, problem: unknown): string {
+function messageFor(task: string, problem: unknown): string {
   const hint = problem instanceof HanseError && problem.hint ? `${REMEDY}${problem.hint}` : ''
   const text = problem === undefined ? 'reconciled' : `${messageOf(problem)}${hint}`
-  return `${duty}: ${text}`.slice(0, MAX_MESSAGE_CHARACTERS)
+  return `${task}: ${text}`.slice(0, MAX_MESSAGE_CHARACTERS)
 }
 
 /** Parses an Event message into the task name, the problem and the hint. */
-export function readMessage(message: string): { readonly duty: string; readonly text: string; readonly hint?: string } {
-  const [duty = ''] = message.split(': ')
-  const [text = '', hint] = message.slice(duty.length + 2).split(REMEDY)
-  return { duty, text, ...(hint === undefined ? {} : { hint }) }
+export function parseEventMessage(message: string): {
+  readonly task: string
+  readonly text: string
+  readonly hint?: string
+} {
+  const [task = ''] = message.split(': ')
+  const [text = '', hint] = message.slice(task.length + 2).split(REMEDY)
+  return { task, text, ...(hint === undefined ? {} : { hint }) }
 }
 
 const camelCase = (code: string): string =>

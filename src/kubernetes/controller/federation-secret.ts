@@ -16,7 +16,7 @@ import type { ControllerSettings } from './settings.ts'
  * @param gossipKey - the key that the servers use; if undefined, the key is read from its Secret
  * @throws SECRET_MISSING naming the value that is not available yet
  */
-export async function keepFederationSecret(
+export async function reconcileFederationSecret(
   { datacenter, acls }: ControllerSettings,
   names: SecretNames,
   gateways: readonly GatewayInstance[],
@@ -27,10 +27,12 @@ export async function keepFederationSecret(
   if (addresses.length === 0)
     throw kubernetesError('GATEWAY_NO_ADDRESS', { service: 'mesh-gateway', reason: 'no pod is running yet' })
   await secrets.write(names.federation, {
-    caCert: secrets.needed(names.caCert),
-    caKey: secrets.needed(names.caKey),
+    caCert: secrets.required(names.caCert),
+    caKey: secrets.required(names.caKey),
     serverConfigJSON: JSON.stringify({ primary_datacenter: datacenter, primary_gateways: addresses }),
-    ...(acls.manage ? { replicationToken: secrets.needed(names.replicationToken) } : {}),
-    ...(names.gossipKey.secretName === '' ? {} : { gossipEncryptionKey: gossipKey ?? secrets.needed(names.gossipKey) }),
+    ...(acls.manage ? { replicationToken: secrets.required(names.replicationToken) } : {}),
+    ...(names.gossipKey.secretName === ''
+      ? {}
+      : { gossipEncryptionKey: gossipKey ?? secrets.required(names.gossipKey) }),
   })
 }

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { instancesOf } from '#client'
 import { testServers } from '../../../test/support/servers.ts'
 import type { Pod, Service } from '../api/resources.ts'
-import { edgeInstances, gatewayInstances, keepGatewaysInCatalog } from './gateway-catalog.ts'
+import { edgeInstances, gatewayInstances, reconcileGatewayInstances } from './gateway-catalog.ts'
 
 const pod = (name: string, ready: boolean, more: Partial<Pod['metadata']> = {}): Pod => ({
   metadata: { name, ...more },
@@ -93,7 +93,7 @@ test('nobody who takes the name of a gateway keeps its next pods out of the cata
   const register = (Service: string) =>
     client.expect('PUT', '/v1/catalog/register', { body: { Node: 'n9', Address: '10.0.0.9', Service: { Service } } })
   const keep = (kind: string, name: string, id: string) =>
-    keepGatewaysInCatalog(
+    reconcileGatewayInstances(
       client,
       { kind, name },
       edgeInstances({ kind, name, ports: [8443] }, [pod(id, true)], undefined),

@@ -31,9 +31,9 @@ export interface GatewayInstance {
 
 const READY_CHECK = 'Kubernetes Readiness Check'
 /** ID prefix that is unique to this check. */
-const READY_CHECK_ID = 'kubernetes-readiness/'
+const READY_CHECK_ID_PREFIX = 'kubernetes-readiness/'
 /** Service meta key that marks instances the controller registered and may deregister. */
-const MANAGED = 'hanse-kubernetes'
+const MANAGED_META_KEY = 'hanse-kubernetes'
 
 /**
  * Converts mesh gateway pods to catalog instances.
@@ -104,7 +104,7 @@ function instancesIn(
  *
  * @throws GATEWAY_NAME_TAKEN
  */
-export async function keepGatewaysInCatalog(
+export async function reconcileGatewayInstances(
   client: HttpClient,
   service: GatewayService,
   instances: readonly GatewayInstance[],
@@ -119,7 +119,7 @@ export async function keepGatewaysInCatalog(
   }
   for (const instance of instances) {
     const there = held.find(({ Node, ServiceID }) => Node === instance.node && ServiceID === instance.id)
-    if (there?.ServiceMeta?.[MANAGED] === versionOf(instance)) continue
+    if (there?.ServiceMeta?.[MANAGED_META_KEY] === versionOf(instance)) continue
     await client.expect('PUT', '/v1/catalog/register', { body: registration(service, instance) })
   }
   for (const { Node, ServiceID } of held) {
@@ -133,8 +133,8 @@ export async function keepGatewaysInCatalog(
  *
  * @param namesOf - returns the desired gateways; called as late as possible, because new ones may appear meanwhile
  */
-export async function forgetOtherGateways(client: HttpClient, namesOf: () => readonly string[]): Promise<void> {
-  const filter = `CheckID matches "^${READY_CHECK_ID}"`
+export async function deregisterObsoleteGateways(client: HttpClient, namesOf: () => readonly string[]): Promise<void> {
+  const filter = `CheckID matches "^${READY_CHECK_ID_PREFIX}"`
   const checks = await client.get({ path: '/v1/health/state/any', kind: listOf(HealthCheck) }, { query: { filter } })
   for (const name of new Set(checks.map(({ ServiceName }) => ServiceName))) {
     if (name === '' || namesOf().includes(name)) continue
@@ -148,7 +148,7 @@ export async function forgetOtherGateways(client: HttpClient, namesOf: () => rea
 
 /** A pod can copy the meta key into its own metadata, but it cannot register with a gateway kind. */
 const isManaged = ({ ServiceKind, ServiceMeta }: ServiceNode): boolean =>
-  ServiceKind.endsWith('-gateway') && ServiceMeta?.[MANAGED] !== undefined
+  ServiceKind.endsWith('-gateway') && ServiceMeta?.[MANAGED_META_KEY] !== undefined
 
 /**
  * A fingerprint of the registration, stored in the service meta so that one catalog read shows whether an update is
@@ -172,12 +172,12 @@ function registration({ kind, name }: GatewayService, instance: GatewayInstance)
       TaggedAddresses: { lan: addressOf(lan), wan: addressOf(wan) },
       Meta: {
         ...(kind === 'mesh-gateway' ? { 'consul-wan-federation': '1' } : {}),
-        ...{ 'external-source': 'kubernetes', [MANAGED]: versionOf(instance) },
+        ...{ 'external-source': 'kubernetes', [MANAGED_META_KEY]: versionOf(instance) },
       },
     },
     Check: {
       Node: node,
-      CheckID: `${READY_CHECK_ID}${id}`,
+      CheckID: `${READY_CHECK_ID_PREFIX}${id}`,
       Name: READY_CHECK,
       Status: ready ? 'passing' : 'critical',
       Output: ready ? 'The pod is ready' : 'The pod is not ready',

@@ -11,7 +11,7 @@ import { testServers } from '../../../test/support/servers.ts'
 import { KubeApi } from '../api/kube-api.ts'
 import { secretNames } from '../api/object-names.ts'
 import { secretData, secretValue } from '../api/resources.ts'
-import { keepGossipKey } from './gossip-key.ts'
+import { reconcileGossipKey } from './gossip-key.ts'
 import { Secrets } from './secrets.ts'
 import { ControllerSettings } from './settings.ts'
 
@@ -48,9 +48,9 @@ async function cluster(context: TestContext) {
       await eventually('the change is seen', () => secrets.value(KEY) === key)
     },
     /** Does the duty once. @returns what the Secret holds then */
-    async keep(client: HttpClient | undefined, isTaken: boolean, settings = OWN): Promise<string | undefined> {
-      const servers = { servers: () => client, isTaken: async () => isTaken }
-      await keepGossipKey(settings, secretNames(settings), { secrets, ...servers, log: silentLogger })
+    async keep(client: HttpClient | undefined, isKeyInUse: boolean, settings = OWN): Promise<string | undefined> {
+      const servers = { servers: () => client, isKeyInUse: async () => isKeyInUse }
+      await reconcileGossipKey(settings, secretNames(settings), { secrets, ...servers, log: silentLogger })
       const key = secretValue(kube.objects.get(PATH), 'key')
       await eventually('the change is seen', () => secrets.value(KEY) === key)
       return key

@@ -21,7 +21,7 @@ export interface GossipKeyDependencies {
   /** A client that can read the keyring; undefined until ACL login works. */
   readonly servers: () => HttpClient | undefined
   /** Whether a server has started with the Secret, and so already has a key. */
-  readonly isTaken: () => Promise<boolean>
+  readonly isKeyInUse: () => Promise<boolean>
   readonly log: Logger
 }
 
@@ -31,18 +31,18 @@ export interface GossipKeyDependencies {
  * @throws GOSSIP_KEY_DIFFERS for a user-managed Secret; GOSSIP_KEY_UNKNOWN while servers are running but cannot be
  *   queried
  */
-export async function keepGossipKey(
+export async function reconcileGossipKey(
   settings: ControllerSettings,
   { gossipKey: key }: SecretNames,
-  { secrets, servers, isTaken, log }: GossipKeyDependencies,
+  { secrets, servers, isKeyInUse, log }: GossipKeyDependencies,
 ): Promise<void> {
   await secrets.ready
   const held = secrets.value(key)
   const { secretName: secret, secretKey } = key
   const isOwn = settings.gossip.autoGenerate
-  if (held === undefined && !isOwn) secrets.needed(key)
+  if (held === undefined && !isOwn) secrets.required(key)
   const write = (value: string) => secrets.write(secret, { [secretKey]: value })
-  if (held === undefined && !(await isTaken())) return await write(newKey())
+  if (held === undefined && !(await isKeyInUse())) return await write(newKey())
   const client = servers()
   if (client === undefined && held === undefined) throw kubernetesError('GOSSIP_KEY_UNKNOWN', { secret })
   const inUse = client && (await keyOf(client, isSecondary(settings)))

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { kubeTime, type Pod } from '../api/resources.ts'
-import { heldUpServers } from './held-up-servers.ts'
+import { podsBlockingRollout } from './held-up-servers.ts'
 
 const NOW_MS = Date.parse('2026-01-01T12:00:00Z')
 const LONG_AGO = kubeTime(NOW_MS - 60_000)
@@ -32,21 +32,21 @@ const podsOf = (...given: readonly Given[]): readonly Pod[] =>
     },
   }))
 
-const namesOf = (pods: readonly Pod[]) => heldUpServers(pods, NOW_MS).map(({ metadata }) => metadata.name)
+const namesOf = (pods: readonly Pod[]) => podsBlockingRollout(pods, NOW_MS).map(({ metadata }) => metadata.name)
 
-test('heldUpServers() finds those that never came up and wait for their replacement, which waits for them', () => {
+test('podsBlockingRollout() finds those that never came up and wait for their replacement, which waits for them', () => {
   const pods = podsOf({ revision: 'wrong' }, { revision: 'wrong' }, { revision: 'right' })
   assert.deepEqual(namesOf(pods), ['consul-server-0', 'consul-server-1'])
 })
 
-test('heldUpServers() finds the only server of before once those that join it have started', () => {
+test('podsBlockingRollout() finds the only server of before once those that join it have started', () => {
   const before = { revision: 'one', ready: true, servers: 1 }
   const three = { revision: 'three' }
   assert.deepEqual(namesOf(podsOf(before, three, three)), ['consul-server-0'])
   assert.deepEqual(namesOf(podsOf(before, three, { ...three, since: JUST_NOW })), [])
 })
 
-test('heldUpServers() leaves everything alone while one serves, or has done so a moment ago', () => {
+test('podsBlockingRollout() leaves everything alone while one serves, or has done so a moment ago', () => {
   const [old, young] = [{ revision: 'old', ready: true }, { revision: 'young' }]
   assert.deepEqual(namesOf(podsOf(old, old, young)), [])
   assert.deepEqual(namesOf(podsOf({ ...old, ready: false }, old, young)), [])

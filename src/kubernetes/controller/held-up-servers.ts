@@ -8,7 +8,7 @@ import { isReady, type Pod } from '../api/resources.ts'
 
 const REVISION = 'controller-revision-hash'
 /** Annotation with the desired server count at the time the pod was created. */
-const SERVERS = 'hanse/servers'
+const SERVER_COUNT_ANNOTATION = 'hanse/servers'
 /** How long all servers must have been unready. A shorter outage may just be a leader election. */
 const UNREADY_MS = 20_000
 /** A server that has been running this long has loaded its configuration. */
@@ -20,12 +20,12 @@ const STARTED_MS = 5_000
  *
  * @param pods - all server pods
  */
-export function heldUpServers(pods: readonly Pod[], nowMs: number): readonly Pod[] {
+export function podsBlockingRollout(pods: readonly Pod[], nowMs: number): readonly Pod[] {
   const last = pods.toSorted((a, b) => numberOf(b) - numberOf(a))[0]
   if (last === undefined || isReady(last)) return []
   const old = pods.filter((pod) => revisionOf(pod) !== revisionOf(last) && pod.metadata.deletionTimestamp === undefined)
   const [only] = old
-  if (old.length === 1 && only?.metadata.annotations?.[SERVERS] === '1') {
+  if (old.length === 1 && only?.metadata.annotations?.[SERVER_COUNT_ANNOTATION] === '1') {
     return pods.every((pod) => pod === only || hasStarted(pod, nowMs)) ? old : []
   }
   return pods.every((pod) => isUnready(pod, nowMs)) ? old : []

@@ -12,11 +12,11 @@ import { LEASES, type Lease } from '../api/resources.ts'
 
 /** How long the Lease is valid after a renewal. */
 export const LEASE_SECONDS = 15
-const RENEW_MS = 5_000
+const RENEW_INTERVAL_MS = 5_000
 /** The leader steps down after this long without a renewal, before another replica can take over. */
-const GIVE_UP_MS = 10_000
+const RENEW_DEADLINE_MS = 10_000
 /** How often a standby replica polls the Lease. */
-const LOOK_MS = 2_000
+const POLL_INTERVAL_MS = 2_000
 /** How soon a failed renewal is retried. */
 const RETRY_MS = 1_000
 /** How long work may take to stop before the election continues without it. */
@@ -59,10 +59,10 @@ export async function whileLeading(
   const { clock, log } = dependencies
   const election = new Election(options, dependencies)
   while (!signal.aborted) {
-    const heldMs = await election.acquired(signal)
+    const heldMs = await election.tryAcquire(signal)
     if (heldMs === undefined) {
       options.onFollowing?.()
-      await sleep(clock, LOOK_MS, signal).catch(() => undefined)
+      await sleep(clock, POLL_INTERVAL_MS, signal).catch(() => undefined)
       continue
     }
     log.info('this controller is now the leader', { identity: options.identity })
@@ -109,7 +109,7 @@ class Election {
    * Acquires the Lease if it is free.
    * @returns the local time from which the Lease is valid; undefined if it was not acquired
    */
-  async acquired(signal: AbortSignal): Promise<number | undefined> {
+  async tryAcquire(signal: AbortSignal): Promise<number | undefined> {
     const { clock, log } = this.#dependencies
     const api = this.#dependencies.api.until(signal)
     const { name, namespace } = this.#options
@@ -122,7 +122,7 @@ class Election {
         lease === undefined
           ? await api.create(LEASES, this.#held({ metadata: { name, namespace } }))
           : await api.replace(LEASES, this.#held(lease))
-      return written === undefined || clock.nowMs() - sentMs > GIVE_UP_MS ? undefined : sentMs
+      return written === undefined || clock.nowMs() - sentMs > RENEW_DEADLINE_MS ? undefined : sentMs
     } catch (error) {
       if (!signal.aborted) log.warn('failed to acquire the leader Lease', { error: messageOf(error) })
       return undefined
@@ -138,37 +138,37 @@ class Election {
   async renew(heldMs: number, signal: AbortSignal): Promise<void> {
     const { clock } = this.#dependencies
     let renewedMs = heldMs
-    let pauseMs = RENEW_MS
+    let pauseMs = RENEW_INTERVAL_MS
     while (!signal.aborted) {
-      const leftMs = renewedMs + GIVE_UP_MS - clock.nowMs()
-      if (leftMs <= 0) throw new Error(`the Lease was not renewed for ${GIVE_UP_MS / 1_000} s`)
+      const leftMs = renewedMs + RENEW_DEADLINE_MS - clock.nowMs()
+      if (leftMs <= 0) throw new Error(`the Lease was not renewed for ${RENEW_DEADLINE_MS / 1_000} s`)
       await sleep(clock, Math.min(pauseMs, leftMs), signal).catch(() => undefined)
       if (signal.aborted) return
       const over = new AbortController()
-      const limit = sleep(clock, renewedMs + GIVE_UP_MS - clock.nowMs(), AbortSignal.any([signal, over.signal]))
-      const attempt = Promise.race([this.#renewed(over.signal), limit.catch(() => undefined)])
+      const limit = sleep(clock, renewedMs + RENEW_DEADLINE_MS - clock.nowMs(), AbortSignal.any([signal, over.signal]))
+      const attempt = Promise.race([this.#tryRenew(over.signal), limit.catch(() => undefined)])
       const sentMs = await attempt.finally(() => over.abort())
       renewedMs = sentMs ?? renewedMs
-      pauseMs = sentMs === undefined ? RETRY_MS : RENEW_MS
+      pauseMs = sentMs === undefined ? RETRY_MS : RENEW_INTERVAL_MS
     }
   }
 
   /**
    * Renews the Lease once.
    * @returns the local time from which the Lease is valid; undefined on failure
-   * @throws TakenError
+   * @throws LeaseTakenError
    */
-  async #renewed(signal: AbortSignal): Promise<number | undefined> {
+  async #tryRenew(signal: AbortSignal): Promise<number | undefined> {
     const { clock, log } = this.#dependencies
     const api = this.#dependencies.api.until(signal)
     const { name, namespace, identity } = this.#options
     try {
       const lease = await api.get<Lease>(LEASES, name, namespace)
-      if (lease?.spec?.holderIdentity !== identity) throw new TakenError(lease?.spec?.holderIdentity ?? 'nobody')
+      if (lease?.spec?.holderIdentity !== identity) throw new LeaseTakenError(lease?.spec?.holderIdentity ?? 'nobody')
       const sentMs = clock.nowMs()
       return (await api.replace(LEASES, this.#held(lease))) === undefined ? undefined : sentMs
     } catch (error) {
-      if (error instanceof TakenError) throw error
+      if (error instanceof LeaseTakenError) throw error
       log.debug('failed to renew the leader Lease', { error: messageOf(error) })
       return undefined
     }
@@ -218,7 +218,7 @@ class Election {
   }
 }
 
-class TakenError extends Error {
+class LeaseTakenError extends Error {
   constructor(holder: string) {
     super(`the Lease is held by "${holder}"`)
   }

@@ -19,8 +19,8 @@ export async function linkedServices(
   client: HttpClient,
   { gateways }: Pick<ControllerSettings, 'gateways'>,
 ): Promise<LinkedServices> {
-  const exits = gateways.filter(({ kind }) => kind === 'terminating-gateway')
-  const linked = exits.map(async ({ name }) => {
+  const terminating = gateways.filter(({ kind }) => kind === 'terminating-gateway')
+  const linked = terminating.map(async ({ name }) => {
     const links = await client.get(servicesBehind(name))
     const own = links.filter(({ GatewayKind }) => GatewayKind === 'terminating-gateway')
     return [name, [...new Set(own.map(({ Service }) => Service.Name))].sort()] as const

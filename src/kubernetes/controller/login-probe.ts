@@ -11,9 +11,9 @@ import { kubernetesError } from '../errors.ts'
 import { COMPONENT_METHOD } from './acl-objects.ts'
 
 const AUTH_METHODS = { path: '/v1/acl/auth-methods', kind: listOf(ACLAuthMethodListStub) } as const
-const OF_SECONDARY = `${COMPONENT_METHOD}-`
+const SECONDARY_METHOD_PREFIX = `${COMPONENT_METHOD}-`
 /** The servers' response to a valid token that matches no binding rule. */
-const GOOD = /Permission denied$/
+const EXPECTED_DENIAL = /Permission denied$/
 /** The error prefix that names the auth method. It is stripped, because the message names datacenters instead. */
 const PREAMBLE = /^.*auth method "[^"]*"(?: refused the bearer token)?: /s
 
@@ -31,27 +31,29 @@ interface Probe {
  * @throws LOGINS_UNCHECKED
  */
 export async function probeLogin(client: HttpClient, { primary, secondary, jwt }: Probe): Promise<void> {
-  const method = `${OF_SECONDARY}${secondary}`
+  const method = `${SECONDARY_METHOD_PREFIX}${secondary}`
   const body = { AuthMethod: method, BearerToken: jwt }
-  const answer = await client.request('POST', LOGIN.path, { query: { dc: primary }, body, token: '' })
-  const text = answer.body.toString('utf8').trim()
-  if (GOOD.test(text)) return
-  if (answer.status !== 200) {
+  const response = await client.request('POST', LOGIN.path, { query: { dc: primary }, body, token: '' })
+  const text = response.body.toString('utf8').trim()
+  if (EXPECTED_DENIAL.test(text)) return
+  if (response.status !== 200) {
     throw kubernetesError('LOGINS_UNCHECKED', { primary, secondary, method, reason: text.replace(PREAMBLE, '') })
   }
   // An operator has added a binding rule for this account, so a token was issued: log out again.
-  const { SecretID } = client.decode(LOGIN, answer, 'POST')
+  const { SecretID } = client.decode(LOGIN, response, 'POST')
   await client.expect('POST', '/v1/acl/logout', { token: SecretID })
 }
 
 /** Probes every secondary that has an auth method here. @throws LOGINS_UNCHECKED for the first that fails */
 export async function probeSecondaries(client: HttpClient, primary: string): Promise<void> {
-  const names = (await client.get(AUTH_METHODS)).map(({ Name }) => Name).filter((name) => name.startsWith(OF_SECONDARY))
+  const names = (await client.get(AUTH_METHODS))
+    .map(({ Name }) => Name)
+    .filter((name) => name.startsWith(SECONDARY_METHOD_PREFIX))
   const probes = names.map(async (name) => {
     const { Config } = await client.get(authMethodNamed(name))
     const jwt = Config?.ServiceAccountJWT
     if (typeof jwt === 'string') {
-      await probeLogin(client, { primary, secondary: name.slice(OF_SECONDARY.length), jwt })
+      await probeLogin(client, { primary, secondary: name.slice(SECONDARY_METHOD_PREFIX.length), jwt })
     }
   })
   const failed = (await Promise.allSettled(probes)).find((result) => result.status === 'rejected')

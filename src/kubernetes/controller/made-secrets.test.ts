@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { KubeObject } from '../api/kube-api.ts'
-import { isMadeWith, isNotedAsMadeBy, writerOf } from './made-secrets.ts'
+import { fieldManagerOf, isLegacyGeneratedSecret, isManagedByRelease } from './made-secrets.ts'
 import { ControllerSettings } from './settings.ts'
 
 const secret = (name: string, manager: string, metadata: Partial<KubeObject['metadata']> = {}): KubeObject => ({
@@ -32,17 +32,17 @@ const SECONDARY = ControllerSettings.of({
   federation: { createSecret: false, k8sAuthMethodHost: '' },
 })
 
-test('isNotedAsMadeBy() takes what the release wrote, and no copy of it', () => {
-  const made = secret('consul-ca-key', writerOf('consul'))
-  assert.equal(isNotedAsMadeBy('consul', made), true)
-  assert.equal(isNotedAsMadeBy('other', made), false)
-  assert.equal(isNotedAsMadeBy('consul', secret('consul-ca-key', 'kubectl-create')), false)
-  assert.equal(isNotedAsMadeBy('consul', secret('consul-federation', writerOf('consul'), applied)), false)
+test('isManagedByRelease() takes what the release wrote, and no copy of it', () => {
+  const made = secret('consul-ca-key', fieldManagerOf('consul'))
+  assert.equal(isManagedByRelease('consul', made), true)
+  assert.equal(isManagedByRelease('other', made), false)
+  assert.equal(isManagedByRelease('consul', secret('consul-ca-key', 'kubectl-create')), false)
+  assert.equal(isManagedByRelease('consul', secret('consul-federation', fieldManagerOf('consul'), applied)), false)
 })
 
-test('isMadeWith() takes the Secrets of an earlier version by the names that its settings give', () => {
+test('isLegacyGeneratedSecret() takes the Secrets of an earlier version by the names that its settings give', () => {
   const isMade = (settings: ControllerSettings, name: string, manager = 'unknown', metadata = {}) =>
-    isMadeWith(settings, secret(name, manager, metadata))
+    isLegacyGeneratedSecret(settings, secret(name, manager, metadata))
   for (const name of ['consul-ca-key', 'consul-server-cert', 'consul-gossip-encryption-key', 'consul-federation']) {
     assert.equal(isMade(PRIMARY, name), true, name)
   }

@@ -11,7 +11,7 @@ import { secretNames } from '../api/object-names.ts'
 import type { ControllerSettings } from './settings.ts'
 
 /** The field manager name with which a release writes its Secrets. */
-export const writerOf = (release: string): string => `hanse-${release}`
+export const fieldManagerOf = (release: string): string => `hanse-${release}`
 
 /** Annotation that `kubectl apply` adds to user-applied objects. */
 const APPLIED = 'kubectl.kubernetes.io/last-applied-configuration'
@@ -20,10 +20,10 @@ const APPLIED = 'kubectl.kubernetes.io/last-applied-configuration'
 const UNNAMED = 'unknown'
 
 /** Whether a Secret's `managedFields` show that the release created it. */
-export function isNotedAsMadeBy(release: string, { metadata }: KubeObject): boolean {
+export function isManagedByRelease(release: string, { metadata }: KubeObject): boolean {
   return (
     metadata.annotations?.[APPLIED] === undefined &&
-    metadata.managedFields?.some(({ manager }) => manager === writerOf(release)) === true
+    metadata.managedFields?.some(({ manager }) => manager === fieldManagerOf(release)) === true
   )
 }
 
@@ -31,16 +31,16 @@ export function isNotedAsMadeBy(release: string, { metadata }: KubeObject): bool
  * Whether an earlier version, which set no field manager, created the Secret: its name is one that the controller
  * generates with these settings, and no other manager has written to it.
  */
-export function isMadeWith(settings: ControllerSettings, { metadata }: KubeObject): boolean {
+export function isLegacyGeneratedSecret(settings: ControllerSettings, { metadata }: KubeObject): boolean {
   return (
-    madeNames(settings).includes(metadata.name) &&
+    generatedNames(settings).includes(metadata.name) &&
     metadata.annotations?.[APPLIED] === undefined &&
     metadata.managedFields?.every(({ manager }) => manager === UNNAMED) === true
   )
 }
 
 /** Names of the Secrets that the controller generates. Secrets named in the Helm values are user-managed. */
-function madeNames(settings: ControllerSettings): readonly string[] {
+function generatedNames(settings: ControllerSettings): readonly string[] {
   const { tls, gossip, acls, federation } = settings
   const names = secretNames(settings)
   const made: readonly (readonly [boolean, string])[] = [

@@ -9,14 +9,14 @@ export const MAX_REVIEWS = 256
 const MAX_BYTES = 32 * 1024 * 1024
 
 /** Evicts the oldest review when there are too many, and the largest when their total size is too high. */
-export class OpenReviews {
+export class InFlightReviews {
   /** Bytes received per request, oldest first. */
   readonly #bytes = new Map<IncomingMessage, number>()
   #allBytes = 0
 
   begin(request: IncomingMessage): void {
     const [oldest] = this.#bytes.keys()
-    if (oldest !== undefined && this.#bytes.size >= MAX_REVIEWS) this.#giveUp(oldest)
+    if (oldest !== undefined && this.#bytes.size >= MAX_REVIEWS) this.#evict(oldest)
     this.#bytes.set(request, 0)
   }
 
@@ -27,7 +27,7 @@ export class OpenReviews {
     this.#allBytes += bytes
     if (this.#allBytes <= MAX_BYTES) return
     const [largest] = [...this.#bytes].reduce((one, other) => (other[1] > one[1] ? other : one))
-    this.#giveUp(largest)
+    this.#evict(largest)
   }
 
   end(request: IncomingMessage): void {
@@ -35,7 +35,7 @@ export class OpenReviews {
     this.#bytes.delete(request)
   }
 
-  #giveUp(request: IncomingMessage): void {
+  #evict(request: IncomingMessage): void {
     this.end(request)
     request.destroy()
   }

@@ -10,7 +10,7 @@ import { testServers } from '../../../test/support/servers.ts'
 import { KubeApi } from '../api/kube-api.ts'
 import { CUSTOM_RESOURCES } from '../definitions/custom-resources.ts'
 import { ApiGateways } from './api-gateways.ts'
-import { FINALIZER, keepEntries } from './config-entries.ts'
+import { FINALIZER, reconcileConfigEntries } from './config-entries.ts'
 import { RepeatFilter } from './repeat-filter.ts'
 import { ControllerSettings } from './settings.ts'
 
@@ -58,7 +58,7 @@ test('objects that the controller owns', { timeout: 60_000 }, async (context) =>
   const reconcile = async () => {
     await gateways.read()
     await gateways.run(true)
-    await gateways.tell()
+    await gateways.updateStatus()
     await gateways.write(client)
   }
   const workloadsOf = (name: string) =>
@@ -144,7 +144,7 @@ test('objects that the controller owns', { timeout: 60_000 }, async (context) =>
     const place = { datacenter: 'dc1', primaryDatacenter: 'dc1' }
     const repeatFilter = new RepeatFilter(systemClock)
     const reconcile = (...objects: ReturnType<typeof intentions>[]) =>
-      keepEntries(kind, objects, place, { ...dependencies, client, repeatFilter })
+      reconcileConfigEntries(kind, objects, place, { ...dependencies, client, repeatFilter })
     await reconcile(intentions('bank', 1))
     const finalizers = [FINALIZER]
     await reconcile(intentions('bank', 1, { namespace: 'bank' }, { finalizers }), intentions('blog', 2))

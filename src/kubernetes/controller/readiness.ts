@@ -9,10 +9,10 @@
 import type { Pod } from '../api/resources.ts'
 
 /** Annotation on the MutatingWebhookConfiguration, which survives a cluster restart but is deleted with the release. */
-export const BOOTSTRAPPED = 'hanse/bootstrapped'
+export const BOOTSTRAPPED_ANNOTATION = 'hanse/bootstrapped'
 
 /** Longer than volume provisioning usually takes, so that readiness does not flap during a normal installation. */
-const SCHEDULING_MS = 30_000
+const SCHEDULING_GRACE_MS = 30_000
 
 /** The facts that readiness depends on. */
 export interface ReadinessFacts {
@@ -32,6 +32,6 @@ export function isControllerReady(
   if (!isAdmitting) return false
   if (isBootstrapped || serverPods?.length === 0) return true
   const isStuck = ({ metadata, spec }: Pod) =>
-    !spec?.nodeName && wallMs - new Date(metadata.creationTimestamp ?? 0).getTime() > SCHEDULING_MS
+    !spec?.nodeName && wallMs - new Date(metadata.creationTimestamp ?? 0).getTime() > SCHEDULING_GRACE_MS
   return serverPods?.some(isStuck) ?? false
 }

@@ -10,7 +10,12 @@ import { createCertificateAuthority } from '#codec'
 import type { FederationSecret } from '#federation'
 import { Progress } from '../api/progress.ts'
 import { secretData } from '../api/resources.ts'
-import { type Expected, primaryAnswer, readReceivedSecret, secretProblems } from './received-secret.ts'
+import {
+  type FederationSecretExpectations,
+  probePrimary,
+  readReceivedSecret,
+  secretProblems,
+} from './received-secret.ts'
 
 const ca = createCertificateAuthority()
 const other = createCertificateAuthority()
@@ -21,7 +26,7 @@ const SECRET: FederationSecret = {
   gossipEncryptionKey: Buffer.alloc(32).toString('base64'),
   replicationToken: '5c7e2e31-0d3a-4b8e-9f55-000000000000',
 }
-const EXPECTED: Expected = {
+const EXPECTED: FederationSecretExpectations = {
   datacenter: 'dc2',
   primaryDatacenter: 'dc1',
   domain: 'consul',
@@ -31,7 +36,7 @@ const EXPECTED: Expected = {
 const { gossipEncryptionKey: _key, ...withoutKey } = SECRET
 const { replicationToken: _token, ...withoutToken } = SECRET
 
-const CASES: readonly (readonly [string, FederationSecret, Expected, RegExp])[] = [
+const CASES: readonly (readonly [string, FederationSecret, FederationSecretExpectations, RegExp])[] = [
   ['the key of another authority', { ...SECRET, caKey: other.keyPem }, EXPECTED, /^caKey: /],
   ['a damaged authority', { ...SECRET, caCert: 'x' }, EXPECTED, /^caCert: /],
   ['another primary', SECRET, { ...EXPECTED, primaryDatacenter: 'dc9' }, /of primary "dc1".*says "dc9"/],
@@ -72,7 +77,7 @@ test('waiting for mesh gateways of the primary that do not respond does not coun
   const secret = { ...SECRET, serverConfig: { primaryDatacenter: 'dc1', primaryGateways } }
   const clock = new ManualClock(0, Date.now())
   const progress = new Progress(clock)
-  const answer = progress.track(() => primaryAnswer(secret, EXPECTED, { clock, signal: context.signal }))
+  const answer = progress.track(() => probePrimary(secret, EXPECTED, { clock, signal: context.signal }))
   await once(silent, 'connection')
   await clock.advance(60_000)
   assert.deepEqual(await answer, { is: 'silent' })

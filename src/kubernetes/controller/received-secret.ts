@@ -13,7 +13,7 @@ import { kubernetesError } from '../errors.ts'
 import type { ControllerSettings } from './settings.ts'
 
 /** The local settings that the federation secret must match. */
-export interface Expected {
+export interface FederationSecretExpectations {
   readonly datacenter: string
   readonly primaryDatacenter: string
   readonly domain: string
@@ -22,7 +22,7 @@ export interface Expected {
 }
 
 /** Derives the expectations for the federation secret from the release's settings. */
-export function expectedOf(settings: ControllerSettings): Expected {
+export function secretExpectationsOf(settings: ControllerSettings): FederationSecretExpectations {
   const { datacenter, domain, primaryDatacenter, acls } = settings
   const encryptsGossip = secretNames(settings).gossipKey.secretName !== ''
   return { datacenter, domain, primaryDatacenter, encryptsGossip, managesAccess: acls.manage }
@@ -34,8 +34,8 @@ export interface SecretProblem {
   readonly hint: string
 }
 
-const DIAL_MS = 5_000
-const EXPORT_ANEW = 'export the Secret from the primary again and apply it here'
+const DIAL_TIMEOUT_MS = 5_000
+const REEXPORT_HINT = 'export the Secret from the primary again and apply it here'
 
 /**
  * Parses a federation secret that was applied to the cluster.
@@ -47,10 +47,14 @@ export function readReceivedSecret({ metadata, data }: Secret): FederationSecret
 }
 
 /** Finds the problems that can be detected without network access. */
-export function secretProblems(secret: FederationSecret, expected: Expected, nowMs: number): readonly SecretProblem[] {
+export function secretProblems(
+  secret: FederationSecret,
+  expected: FederationSecretExpectations,
+  nowMs: number,
+): readonly SecretProblem[] {
   const wrong: SecretProblem[] = secretFlaws(secret, nowMs).map(({ key, reason }) => ({
     text: `${key}: ${reason}`,
-    hint: EXPORT_ANEW,
+    hint: REEXPORT_HINT,
   }))
   const { primaryDatacenter } = secret.serverConfig
   if (primaryDatacenter === expected.datacenter) {
@@ -69,13 +73,13 @@ export function secretProblems(secret: FederationSecret, expected: Expected, now
 
 function gossipProblems(
   { gossipEncryptionKey: key }: FederationSecret,
-  { encryptsGossip }: Expected,
+  { encryptsGossip }: FederationSecretExpectations,
 ): readonly SecretProblem[] {
   if (key === undefined && encryptsGossip) {
     return [
       {
         text: 'the secret has no gossipEncryptionKey, but gossip encryption is enabled here',
-        hint: `${EXPORT_ANEW}; if the key is still missing, use the same global.gossipEncryption setting in both datacenters`,
+        hint: `${REEXPORT_HINT}; if the key is still missing, use the same global.gossipEncryption setting in both datacenters`,
       },
     ]
   }
@@ -89,12 +93,15 @@ function gossipProblems(
     : []
 }
 
-function accessProblems({ replicationToken }: FederationSecret, { managesAccess }: Expected): readonly SecretProblem[] {
+function accessProblems(
+  { replicationToken }: FederationSecret,
+  { managesAccess }: FederationSecretExpectations,
+): readonly SecretProblem[] {
   if (replicationToken === undefined && managesAccess) {
     return [
       {
         text: 'the secret has no replicationToken, but ACLs are enabled here',
-        hint: `${EXPORT_ANEW}; if the token is still missing, use the same global.acls.manageSystemACLs setting in both datacenters`,
+        hint: `${REEXPORT_HINT}; if the token is still missing, use the same global.acls.manageSystemACLs setting in both datacenters`,
       },
     ]
   }
@@ -114,14 +121,14 @@ function accessProblems({ replicationToken }: FederationSecret, { managesAccess 
  */
 export async function checkReceivedSecret(
   found: Secret,
-  expected: Expected,
+  expected: FederationSecretExpectations,
   dependencies: { readonly clock: Clock; readonly signal: AbortSignal },
 ): Promise<void> {
   const secret = readReceivedSecret(found)
   const wrong = [...secretProblems(secret, expected, dependencies.clock.wallMs())]
   if (wrong.length === 0) {
-    const answer = await primaryAnswer(secret, expected, dependencies)
-    if (answer.is === 'wrong') wrong.push(answer)
+    const result = await probePrimary(secret, expected, dependencies)
+    if (result.is === 'wrong') wrong.push(result)
   }
   if (wrong.length === 0) return
   const problems = wrong.map(({ text }) => text).join('; ')
@@ -130,18 +137,18 @@ export async function checkReceivedSecret(
 }
 
 /** The result of a TLS handshake with the primary through the secret's mesh gateways, using the secret's CA. */
-export type PrimaryAnswer = { readonly is: 'right' | 'silent' } | ({ readonly is: 'wrong' } & SecretProblem)
+export type PrimaryProbeResult = { readonly is: 'right' | 'silent' } | ({ readonly is: 'wrong' } & SecretProblem)
 
 /**
  * Dials a server in the primary the way a local server would.
  *
  * @returns `silent` if no gateway responds; reporting connectivity problems is left to the servers
  */
-export async function primaryAnswer(
+export async function probePrimary(
   secret: FederationSecret,
-  { datacenter, domain }: Expected,
+  { datacenter, domain }: FederationSecretExpectations,
   { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
-): Promise<PrimaryAnswer> {
+): Promise<PrimaryProbeResult> {
   const ca = { certPem: secret.caCert, keyPem: secret.caKey }
   const commonName = `server.${datacenter}.${domain}`
   const identity = {
@@ -152,7 +159,14 @@ export async function primaryAnswer(
   for (const address of secret.serverConfig.primaryGateways) {
     const at = parseHostPort(address)
     if (at === undefined) continue
-    const dial = { ...at, identity, servername, verifyName: servername, alpn: 'consul/rpc-multi', timeoutMs: DIAL_MS }
+    const dial = {
+      ...at,
+      identity,
+      servername,
+      verifyName: servername,
+      alpn: 'consul/rpc-multi',
+      timeoutMs: DIAL_TIMEOUT_MS,
+    }
     try {
       const socket = await externalWait(dialTls({ ...dial, clock, signal }))
       socket.destroy()
@@ -162,7 +176,7 @@ export async function primaryAnswer(
       return {
         is: 'wrong',
         text: `the servers behind mesh gateway "${address}" use a different CA than the secret's caCert`,
-        hint: `the secret is from another federation, or predates the current CA: ${EXPORT_ANEW}`,
+        hint: `the secret is from another federation, or predates the current CA: ${REEXPORT_HINT}`,
       }
     }
   }

@@ -7,7 +7,7 @@ import { ManualClock, messageOf, seededRandom, silentLogger } from '#base'
 import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { KubeApi } from '../api/kube-api.ts'
-import { ObjectCache } from '../api/object-cache.ts'
+import { Informer } from '../api/object-cache.ts'
 import { PODS } from '../api/resources.ts'
 import { Latch } from './latch.ts'
 import { Reconciler, STUCK_AFTER_MS } from './reconciler.ts'
@@ -62,7 +62,7 @@ test('a run that hangs is stuck, one that waits for the API or a precondition is
   const api = new KubeApi(kube.optionsOf('controller')).until(signal)
   const dependencies = { api, clock, random: seededRandom(1), log: silentLogger, signal }
   kube.silentFor.add('controller')
-  const cache = () => new ObjectCache({ resource: PODS, onChange: () => {} }, dependencies)
+  const cache = () => new Informer({ resource: PODS, onChange: () => {} }, dependencies)
   const [pods, closed, opened] = [cache(), new Latch(signal), new Latch(signal)]
   const request = api.get(PODS, 'web', 'default')
   const runs: Readonly<Record<string, () => Promise<unknown>>> = {

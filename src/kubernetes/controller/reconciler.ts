@@ -11,14 +11,14 @@ import { RepeatFilter } from './repeat-filter.ts'
 /** Short, because other components wait for a task's results and an attempt is cheap. */
 const RETRY = { minMs: 100, maxMs: 1_000 }
 /** Failures are reported only after this long, since at startup tasks wait for each other and for the servers. */
-const PATIENCE_MS = 5_000
+const FAILURE_GRACE_MS = 5_000
 /** Debounce: changes that arrive together cause one run. */
-const SETTLE_MS = 20
+const DEBOUNCE_MS = 20
 /** A run is stuck when it has neither finished nor waited for the Kubernetes API or the servers for this long. */
 export const STUCK_AFTER_MS = 120_000
 
 /** A task that keeps some part of the state as desired. */
-export interface Duty {
+export interface ReconcileTask {
   /** The subject of the task in logs and status output, e.g. "the federation secret". */
   readonly name: string
   /** The resync interval. */
@@ -40,32 +40,32 @@ export interface ReconcilerDependencies {
 }
 
 export class Reconciler {
-  readonly #duty: Duty
+  readonly #task: ReconcileTask
   readonly #dependencies: ReconcilerDependencies
   readonly #done: Promise<void>
-  #wanted = Promise.withResolvers<void>()
+  #triggered = Promise.withResolvers<void>()
   readonly #repeatFilter: RepeatFilter
   /** Whether the last reported run succeeded; undefined before the first one. */
-  #isRight: boolean | undefined
+  #isHealthy: boolean | undefined
   #failingSinceMs: number | undefined
   /** Undefined between runs. */
   #progress: Progress | undefined
 
-  constructor(duty: Duty, dependencies: ReconcilerDependencies) {
-    this.#duty = duty
+  constructor(task: ReconcileTask, dependencies: ReconcilerDependencies) {
+    this.#task = task
     this.#dependencies = dependencies
     this.#repeatFilter = new RepeatFilter(dependencies.clock)
     this.trigger()
-    this.#done = this.#keep()
+    this.#done = this.#loop()
   }
 
   /** Schedules an immediate run. */
   trigger(): void {
-    this.#wanted.resolve()
+    this.#triggered.resolve()
   }
 
   get name(): string {
-    return this.#duty.name
+    return this.#task.name
   }
 
   /** Whether the current run hangs for a reason inside this process. */
@@ -78,51 +78,51 @@ export class Reconciler {
     return this.#done
   }
 
-  async #keep(): Promise<void> {
+  async #loop(): Promise<void> {
     const { signal } = this.#dependencies
     const backoff = new Backoff(RETRY, this.#dependencies)
     while (!signal.aborted) {
-      await this.#change(this.#duty.everyMs)
-      await sleep(this.#dependencies.clock, SETTLE_MS, signal).catch(() => undefined)
-      while (!signal.aborted && !(await this.#succeeded(signal))) await this.#change(backoff.nextMs())
+      await this.#waitForTrigger(this.#task.everyMs)
+      await sleep(this.#dependencies.clock, DEBOUNCE_MS, signal).catch(() => undefined)
+      while (!signal.aborted && !(await this.#runOnce(signal))) await this.#waitForTrigger(backoff.nextMs())
       backoff.reset()
     }
   }
 
-  async #succeeded(signal: AbortSignal): Promise<boolean> {
-    this.#wanted = Promise.withResolvers<void>()
+  async #runOnce(signal: AbortSignal): Promise<boolean> {
+    this.#triggered = Promise.withResolvers<void>()
     this.#progress = new Progress(this.#dependencies.clock)
     try {
       await untilAborted(
-        this.#progress.track(() => this.#duty.run(signal)),
+        this.#progress.track(() => this.#task.run(signal)),
         signal,
       )
-      this.#tell(undefined)
+      this.#report(undefined)
       return true
     } catch (error) {
-      if (!signal.aborted) this.#tell(error)
+      if (!signal.aborted) this.#report(error)
       return false
     } finally {
       this.#progress = undefined
     }
   }
 
-  #tell(problem: unknown): void {
+  #report(problem: unknown): void {
     const { clock, log } = this.#dependencies
-    const { name, onProblem } = this.#duty
+    const { name, onProblem } = this.#task
     if (problem === undefined) {
       this.#failingSinceMs = undefined
-      this.#repeatFilter.forget()
-      if (this.#isRight) return
+      this.#repeatFilter.reset()
+      if (this.#isHealthy) return
       // The first success is not logged, but is still reported: it may have to clear an Event from a previous leader.
-      if (this.#isRight === false) log.info(`reconciled ${name}`)
-      this.#isRight = true
+      if (this.#isHealthy === false) log.info(`reconciled ${name}`)
+      this.#isHealthy = true
       onProblem?.(undefined)
       return
     }
     const reason = messageOf(problem)
     this.#failingSinceMs ??= clock.nowMs()
-    if (clock.nowMs() - this.#failingSinceMs < PATIENCE_MS) {
+    if (clock.nowMs() - this.#failingSinceMs < FAILURE_GRACE_MS) {
       log.debug(`waiting to reconcile ${name}`, { reason })
       return
     }
@@ -131,16 +131,16 @@ export class Reconciler {
       reason,
       remedy: problem instanceof HanseError ? problem.hint : undefined,
     })
-    this.#isRight = false
+    this.#isHealthy = false
     onProblem?.(problem)
   }
 
   /** Resolves on the next trigger, on abort, or after the timeout. */
-  async #change(atMostMs: number): Promise<void> {
+  async #waitForTrigger(timeoutMs: number): Promise<void> {
     const { clock, signal } = this.#dependencies
     const waiting = new AbortController()
     const either = AbortSignal.any([signal, waiting.signal])
-    await Promise.race([this.#wanted.promise, sleep(clock, atMostMs, either).catch(() => undefined)])
+    await Promise.race([this.#triggered.promise, sleep(clock, timeoutMs, either).catch(() => undefined)])
     waiting.abort()
   }
 }

@@ -8,7 +8,7 @@ import type { Clock } from '#base'
 export const REPEAT_AFTER_MS = 2 * 60_000
 /** Maximum number of remembered messages. When it is reached, the set is cleared and each is reported once more. */
 const MAX_TEXTS = 1_024
-const LENGTH_OF_TIME = /\b\d+(?:\.\d+)? ?m?s\b/g
+const DURATION_PATTERN = /\b\d+(?:\.\d+)? ?m?s\b/g
 
 /** Remembers which messages were reported, and when. */
 export class RepeatFilter {
@@ -21,7 +21,7 @@ export class RepeatFilter {
 
   /** Returns whether to report a message now: it is new, or was last reported long ago. */
   isDue(text: string): boolean {
-    const key = text.replaceAll(LENGTH_OF_TIME, '')
+    const key = text.replaceAll(DURATION_PATTERN, '')
     const nowMs = this.#clock.nowMs()
     if (nowMs - (this.#atMs.get(key) ?? Number.NEGATIVE_INFINITY) < REPEAT_AFTER_MS) return false
     if (this.#atMs.size >= MAX_TEXTS) this.#atMs.clear()
@@ -30,7 +30,7 @@ export class RepeatFilter {
   }
 
   /** Clears the history, so that the next message is reported. */
-  forget(): void {
+  reset(): void {
     this.#atMs.clear()
   }
 }

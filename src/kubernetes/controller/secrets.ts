@@ -7,25 +7,25 @@
 
 import { aborted } from '#base'
 import type { KubeApi } from '../api/kube-api.ts'
-import { ObjectCache, type ObjectCacheDependencies } from '../api/object-cache.ts'
-import { NOT_OF_HELM, SECRETS, type Secret, secretData, secretValue } from '../api/resources.ts'
+import { Informer, type InformerDependencies } from '../api/object-cache.ts'
+import { EXCLUDE_HELM_SECRETS, SECRETS, type Secret, secretData, secretValue } from '../api/resources.ts'
 import type { Release } from '../commands/releases.ts'
 import { kubernetesError } from '../errors.ts'
-import { writerOf } from './made-secrets.ts'
+import { fieldManagerOf } from './made-secrets.ts'
 import type { SecretKey } from './settings.ts'
 
 /** Label on the Secrets that the controller creates; the same as in Consul's chart. */
 export const MANAGED_BY = { 'managed-by': 'consul-k8s' }
 
 /** Small, because a Secret can be up to 1 MiB and the controller only has memory for a few dozen. */
-const PAGE_OBJECTS = 20
+const SECRETS_PAGE_SIZE = 20
 
 /** Reads and writes the namespace's Secrets, and notifies listeners of changes. */
 export class Secrets {
   readonly #api: KubeApi
   readonly #namespace: string
   readonly #writer: string
-  readonly #cache: ObjectCache<Secret>
+  readonly #cache: Informer<Secret>
   readonly #listeners: Set<() => void>
   readonly #signal: AbortSignal
 
@@ -36,12 +36,12 @@ export class Secrets {
   constructor(
     { namespace, release }: Release,
     source: readonly string[] | Secrets,
-    dependencies: ObjectCacheDependencies,
+    dependencies: InformerDependencies,
   ) {
     this.#api = dependencies.api
     this.#signal = dependencies.signal
     this.#namespace = namespace
-    this.#writer = writerOf(release)
+    this.#writer = fieldManagerOf(release)
     if (source instanceof Secrets) {
       this.#cache = source.#cache
       this.#listeners = source.#listeners
@@ -52,8 +52,14 @@ export class Secrets {
       for (const listener of this.#listeners) listener()
     }
     const isKept = ({ metadata }: Secret) => source.includes(metadata.name)
-    const which = { resource: SECRETS, namespace, fieldSelector: NOT_OF_HELM, pageObjects: PAGE_OBJECTS, isKept }
-    this.#cache = new ObjectCache({ ...which, onChange }, dependencies)
+    const which = {
+      resource: SECRETS,
+      namespace,
+      fieldSelector: EXCLUDE_HELM_SECRETS,
+      pageSize: SECRETS_PAGE_SIZE,
+      isKept,
+    }
+    this.#cache = new Informer({ ...which, onChange }, dependencies)
   }
 
   get ready(): Promise<void> {
@@ -74,7 +80,7 @@ export class Secrets {
    * Returns a required value.
    * @throws SECRET_MISSING
    */
-  needed(key: SecretKey): string {
+  required(key: SecretKey): string {
     const value = this.value(key)
     if (value !== undefined) return value
     const { secretName: secret, secretKey } = key

@@ -8,7 +8,7 @@ import { KubeServer } from '../../../test/support/kube-api.ts'
 import { KubeApi } from '../api/kube-api.ts'
 import { namesOfSecrets, secretNames } from '../api/object-names.ts'
 import { Secrets } from './secrets.ts'
-import { Servers } from './servers.ts'
+import { ServerClients } from './servers.ts'
 import { ControllerSettings } from './settings.ts'
 
 const OPEN = ControllerSettings.of({ name: 'consul', release: 'consul', namespace: 'consul', datacenter: 'dc1' })
@@ -25,10 +25,10 @@ test('without access control the servers are asked without a token, for which th
   await secrets.ready
   const names = secretNames(OPEN)
   const asManager = { tokenIn: names.bootstrapToken }
-  const open = new Servers(OPEN, names, secrets, signal)
+  const open = new ServerClients(OPEN, names, secrets, signal)
   assert.equal(open.as(asManager), open.as('nobody'))
   assert.throws(
-    () => new Servers(MANAGED, names, secrets, signal).as(asManager),
+    () => new ServerClients(MANAGED, names, secrets, signal).as(asManager),
     (error) => {
       assert.equal(codeOf(error), 'SECRET_MISSING')
       return true

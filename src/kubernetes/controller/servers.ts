@@ -2,7 +2,7 @@
  * HTTP clients for this release's servers, addressed by their Service name and verified against the release's CA.
  */
 import {
-  type ApiAnswer,
+  type ClientResponse,
   HttpClient,
   type HttpClientOptions,
   LoginClient,
@@ -33,7 +33,7 @@ export function serversForPods(
   return {
     httpAddress: `${host}:${servers.port}`,
     grpcAddress: `${host}:${GRPC_PORT}`,
-    caPem: tls.enabled ? secrets.needed(names.caCert) : '',
+    caPem: tls.enabled ? secrets.required(names.caCert) : '',
     authMethod: acls.manage ? APPLICATION_METHOD : '',
   }
 }
@@ -41,29 +41,29 @@ export function serversForPods(
 /**
  * How a client authenticates: with the token in a Secret, by logging in for a local or a global token, or not at all.
  */
-export type Asker = { readonly tokenIn: SecretKey } | 'local' | 'global' | 'nobody'
+export type ServerCredentials = { readonly tokenIn: SecretKey } | 'local' | 'global' | 'nobody'
 
-const LOGOUT_MS = 2_000
+const LOGOUT_TIMEOUT_MS = 2_000
 
 /**
  * Marks its requests as external waits, so that the liveness probe does not treat a long run against slow servers as
  * stuck.
  */
 class TokenClient extends HttpClient {
-  override request(method: string, path: string, options?: RequestOptions): Promise<ApiAnswer> {
+  override request(method: string, path: string, options?: RequestOptions): Promise<ClientResponse> {
     return externalWait(super.request(method, path, options))
   }
 }
 
 /** Marks its requests as external waits, like TokenClient. */
 class ComponentClient extends LoginClient {
-  override request(method: string, path: string, options?: RequestOptions): Promise<ApiAnswer> {
+  override request(method: string, path: string, options?: RequestOptions): Promise<ClientResponse> {
     return externalWait(super.request(method, path, options))
   }
 }
 
 /** Provides one client of this release's servers per set of credentials. */
-export class Servers {
+export class ServerClients {
   readonly #settings: ControllerSettings
   readonly #names: SecretNames
   readonly #secrets: Secrets
@@ -84,13 +84,13 @@ export class Servers {
    * Returns the client for the given credentials. With ACLs disabled, no token is sent.
    * @throws SECRET_MISSING for the CA or a token
    */
-  as(asker: Asker): HttpClient {
+  as(credentials: ServerCredentials): HttpClient {
     const { tls, acls } = this.#settings
-    const caPem = tls.enabled ? this.#secrets.needed(this.#names.caCert) : ''
-    if (caPem !== this.#caPem) this.#forget()
+    const caPem = tls.enabled ? this.#secrets.required(this.#names.caCert) : ''
+    if (caPem !== this.#caPem) this.#closeClients()
     this.#caPem = caPem
-    const wanted = acls.manage ? asker : 'nobody'
-    const who = typeof wanted === 'string' ? wanted : { token: this.#secrets.needed(wanted.tokenIn) }
+    const wanted = acls.manage ? credentials : 'nobody'
+    const who = typeof wanted === 'string' ? wanted : { token: this.#secrets.required(wanted.tokenIn) }
     const key = typeof who === 'string' ? who : `token ${who.token}`
     const known = this.#clients.get(key)
     if (known !== undefined) return known
@@ -102,25 +102,27 @@ export class Servers {
   /** Logs out, which destroys the tokens obtained by login. */
   async close(): Promise<void> {
     const clients = [...this.#clients.values()]
-    await Promise.all(clients.map((client) => (client instanceof LoginClient ? client.logout(LOGOUT_MS) : undefined)))
-    this.#forget()
+    await Promise.all(
+      clients.map((client) => (client instanceof LoginClient ? client.logout(LOGOUT_TIMEOUT_MS) : undefined)),
+    )
+    this.#closeClients()
   }
 
-  #forget(): void {
+  #closeClients(): void {
     for (const client of this.#clients.values()) client.close()
     this.#clients.clear()
   }
 
-  #client(asker: Exclude<Asker, object> | { readonly token: string }, caPem: string): HttpClient {
+  #client(credentials: Exclude<ServerCredentials, object> | { readonly token: string }, caPem: string): HttpClient {
     const { name, namespace, tls, servers } = this.#settings
     const options: HttpClientOptions = {
       address: `${tls.enabled ? 'https' : 'http'}://${name}-server.${namespace}.svc:${servers.port}`,
       signal: this.#signal,
       ...(tls.enabled ? { tls: { caPem } } : {}),
     }
-    if (asker === 'nobody') return new TokenClient(options)
-    if (typeof asker === 'object') return new TokenClient({ ...options, token: asker.token })
-    return new ComponentClient(options, this.#login(asker))
+    if (credentials === 'nobody') return new TokenClient(options)
+    if (typeof credentials === 'object') return new TokenClient({ ...options, token: credentials.token })
+    return new ComponentClient(options, this.#login(credentials))
   }
 
   #login(reach: 'local' | 'global'): LoginOptions {

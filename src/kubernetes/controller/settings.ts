@@ -89,7 +89,7 @@ export const ControllerSettings = struct('ControllerSettings', {
 export type ControllerSettings = Infer<typeof ControllerSettings>
 
 /** File for newer settings, which the first release's controller would reject at startup. */
-const FURTHER = 'further.json'
+const EXTRA_SETTINGS_FILE = 'further.json'
 
 /**
  * Parses the settings and ignores unknown keys: an upgrade updates the ConfigMap first, and an old controller that
@@ -105,7 +105,7 @@ function settingsOf(text: string, further = '{}'): ControllerSettings {
  * @throws file system errors; JSON_TYPE
  */
 export function readSettings(path: string): ControllerSettings {
-  const further = join(dirname(path), FURTHER)
+  const further = join(dirname(path), EXTRA_SETTINGS_FILE)
   return settingsOf(readFileSync(path, 'utf8'), existsSync(further) ? readFileSync(further, 'utf8') : undefined)
 }
 
@@ -120,7 +120,7 @@ export interface ConfigMap extends KubeObject {
  */
 export function settingsIn({ data }: ConfigMap): ControllerSettings | undefined {
   const text = data?.['controller.json']
-  return text === undefined ? undefined : settingsOf(text, data?.[FURTHER])
+  return text === undefined ? undefined : settingsOf(text, data?.[EXTRA_SETTINGS_FILE])
 }
 
 /** Whether another datacenter is the primary. */

@@ -5,7 +5,7 @@
  * clears the field.
  */
 import type { KubeObject, Resource } from '../api/kube-api.ts'
-import { ObjectCache, type ObjectCacheDependencies } from '../api/object-cache.ts'
+import { Informer, type InformerDependencies } from '../api/object-cache.ts'
 import { Reconciler } from './reconciler.ts'
 
 /** Bounds the outage if the watch fails silently. */
@@ -29,7 +29,7 @@ export interface WebhookConfigurationOptions {
 /** Starts the reconciler of one configuration. */
 export function reconcileWebhookConfiguration(
   options: WebhookConfigurationOptions,
-  dependencies: ObjectCacheDependencies,
+  dependencies: InformerDependencies,
 ): Reconciler {
   const { resource, name } = options
   const { api } = dependencies
@@ -55,9 +55,6 @@ export function reconcileWebhookConfiguration(
     { name: `caBundle of ${resource.kind} "${name}"`, everyMs: RESYNC_MS, run },
     dependencies,
   )
-  new ObjectCache(
-    { resource, fieldSelector: `metadata.name=${name}`, onChange: () => reconciler.trigger() },
-    dependencies,
-  )
+  new Informer({ resource, fieldSelector: `metadata.name=${name}`, onChange: () => reconciler.trigger() }, dependencies)
   return reconciler
 }

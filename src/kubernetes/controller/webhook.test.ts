@@ -27,7 +27,7 @@ test('reviews that never end, or are large together, keep no other from being an
   const state = { isReady: false, stuck: [] as string[] }
   const probes = { isReady: () => state.isReady, stuck: () => state.stuck }
   const webhook = new Webhook({ port, datacenter: 'dc1', log: silentLogger, probes })
-  await webhook.use(createCertificate({ ca, commonName: 'webhook', dnsNames: ['webhook'] }))
+  await webhook.useCertificate(createCertificate({ ca, commonName: 'webhook', dnsNames: ['webhook'] }))
   context.after(() => webhook.close())
   const ask = (method: string, path: string): ClientRequest => {
     const options = { host: '127.0.0.1', port, ca: ca.certPem, servername: 'webhook', agent: false, method, path }
@@ -76,11 +76,11 @@ test('a webhook whose port was taken serves once it is free, and does not say so
   const webhook = new Webhook({ port, datacenter: 'dc1', log: silentLogger, probes })
   context.after(() => webhook.close())
   for (const attempt of ['first', 'second']) {
-    await assert.rejects(webhook.use(certificate), { code: 'LISTEN_IN_USE' }, attempt)
+    await assert.rejects(webhook.useCertificate(certificate), { code: 'LISTEN_IN_USE' }, attempt)
   }
   blocker.close()
   await once(blocker, 'close')
-  await webhook.use(certificate)
+  await webhook.useCertificate(certificate)
   const client = connect(port, '127.0.0.1')
   await once(client, 'connect')
   client.destroy()

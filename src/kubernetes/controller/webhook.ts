@@ -19,10 +19,10 @@ import {
   entryNameOf,
   entryOf,
 } from '../definitions/custom-resources.ts'
-import { type AdmissionAnswer, admitEphemeralContainers } from '../injection/admission.ts'
+import { type AdmissionResponse, admitEphemeralContainers } from '../injection/admission.ts'
 import type { InjectablePod } from '../injection/pods.ts'
 import { FINALIZER } from './config-entries.ts'
-import { OpenReviews } from './open-reviews.ts'
+import { InFlightReviews } from './open-reviews.ts'
 
 /** Kubernetes limits an object to 1.5 MiB, and a review contains both the old and the new object. */
 const MAX_REVIEW_BYTES = 4 * 1024 * 1024
@@ -56,7 +56,7 @@ interface PodReview {
  *
  * @param before - the previous version, for updates
  */
-export function refusalOf(
+export function validateCustomResource(
   kindName: string,
   object: CustomObject,
   datacenter: string,
@@ -99,7 +99,7 @@ function validEntryOf(kind: CustomResourceKind, object: CustomObject, datacenter
 }
 
 /** Handles the admission review of a pod. */
-export type PodAdmission = (pod: InjectablePod, namespace: string) => AdmissionAnswer | Promise<AdmissionAnswer>
+export type PodAdmission = (pod: InjectablePod, namespace: string) => AdmissionResponse | Promise<AdmissionResponse>
 
 interface WebhookOptions {
   readonly port: number
@@ -117,7 +117,7 @@ interface WebhookOptions {
 export class Webhook {
   readonly #options: WebhookOptions
   #server: Server | undefined
-  readonly #reviews = new OpenReviews()
+  readonly #reviews = new InFlightReviews()
   /** Rate-limited, because any pod can send requests. */
   readonly #log: LimitedLog
 
@@ -130,7 +130,7 @@ export class Webhook {
    * Starts serving, or switches new connections to a new certificate.
    * @throws LISTEN_IN_USE, LISTEN_FAILED
    */
-  async use({ certPem, keyPem }: PemPair): Promise<void> {
+  async useCertificate({ certPem, keyPem }: PemPair): Promise<void> {
     if (this.#server !== undefined) return this.#server.setSecureContext({ cert: certPem, key: keyPem })
     const options = {
       cert: certPem,
@@ -138,7 +138,7 @@ export class Webhook {
       requestTimeout: REQUEST_TIMEOUT_MS,
       headersTimeout: REQUEST_TIMEOUT_MS,
     }
-    const server = createServer(options, (request, response) => void this.#answer(request, response))
+    const server = createServer(options, (request, response) => void this.#handle(request, response))
     await listenOn(server, { host: '::', port: this.#options.port, setting: 'webhook port' })
     this.#server = server
   }
@@ -151,7 +151,7 @@ export class Webhook {
     await closed
   }
 
-  async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const end = (status: number, body: string) =>
       response.writeHead(status, { 'Content-Type': 'application/json' }).end(body)
     const { admitPod, probes } = this.#options
@@ -198,10 +198,12 @@ export class Webhook {
     if (request === undefined) throw new Error('the review has no request')
     const { uid, kind, object, oldObject } = request
     const isDeleted = object === null || object.metadata.deletionTimestamp !== undefined
-    const refusal = isDeleted ? undefined : refusalOf(kind.kind, object, this.#options.datacenter, oldObject)
-    const answer =
-      refusal === undefined ? { allowed: true } : { allowed: false, status: { code: 422, message: refusal } }
-    return { apiVersion, kind: 'AdmissionReview', response: { uid, ...answer } }
+    const rejection = isDeleted
+      ? undefined
+      : validateCustomResource(kind.kind, object, this.#options.datacenter, oldObject)
+    const result =
+      rejection === undefined ? { allowed: true } : { allowed: false, status: { code: 422, message: rejection } }
+    return { apiVersion, kind: 'AdmissionReview', response: { uid, ...result } }
   }
 }
 
@@ -209,9 +211,9 @@ async function podReview(text: string, admitPod: PodAdmission): Promise<object> 
   const { apiVersion = 'admission.k8s.io/v1', request }: PodReview = JSON.parse(text)
   if (!request?.object) throw new Error('the review has no pod')
   const { uid, namespace, subResource, object, oldObject } = request
-  const answer =
+  const result =
     subResource === 'ephemeralcontainers'
       ? admitEphemeralContainers(object, oldObject)
       : await admitPod(object, namespace)
-  return { apiVersion, kind: 'AdmissionReview', response: { uid, ...answer } }
+  return { apiVersion, kind: 'AdmissionReview', response: { uid, ...result } }
 }

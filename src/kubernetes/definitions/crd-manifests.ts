@@ -40,7 +40,7 @@ const SCALARS: Readonly<Record<string, Schema>> = {
  *
  * Source: Consul's documentation of the config entries.
  */
-const WORDS: Readonly<Record<string, readonly string[]>> = {
+const ENUM_VALUES: Readonly<Record<string, readonly string[]>> = {
   'MeshGateway.Mode': ['none', 'local', 'remote'],
   'spec.Mode': ['direct', 'transparent'],
   'spec.MutualTLSMode': ['strict', 'permissive'],
@@ -50,8 +50,8 @@ const WORDS: Readonly<Record<string, readonly string[]>> = {
  * Lists of services whose items may have a namespace and a partition in Consul's CRDs. Kubernetes prunes fields that
  * the CRD lacks, so without them a rule for one partition would apply to all.
  */
-const PLACED = new Set(['Sources[]', 'Overrides[]', 'Services[]'])
-const PLACE = { type: 'string', description: 'There is only "default"' }
+const TENANCY_LISTS = new Set(['Sources[]', 'Overrides[]', 'Services[]'])
+const TENANCY_FIELD = { type: 'string', description: 'There is only "default"' }
 
 /**
  * Converts a field name to its spelling in Consul's CRDs: "MeshGateway" → "meshGateway", "TLS" → "tls", "CAFile" →
@@ -80,18 +80,21 @@ function objectSchema(
 ): Schema {
   const properties = Object.entries(fields).flatMap(([field, kind]) => {
     if (leftOut.has(field) || COMPUTED.test(field)) return []
-    const words = WORDS[`${name}.${field}`]
+    const words = ENUM_VALUES[`${name}.${field}`]
     const schema = words === undefined ? schemaOf(kind, field) : { type: 'string', enum: ['', ...words] }
     return [[specName(kind.traits?.jsonName ?? field), schema]]
   })
-  const places = PLACED.has(name) ? { namespace: PLACE, partition: PLACE } : {}
+  const places = TENANCY_LISTS.has(name) ? { namespace: TENANCY_FIELD, partition: TENANCY_FIELD } : {}
   return { type: 'object', properties: { ...places, ...Object.fromEntries(properties) } }
 }
 
 function specSchema({ entryKind }: CustomResourceKind): Schema {
   const { properties, ...rest } = objectSchema(configEntryFields(entryKind), 'spec', NOT_IN_SPEC)
   if (entryKind !== 'service-intentions') return { ...rest, properties }
-  const destination = { type: 'object', properties: { name: { type: 'string' }, namespace: PLACE, partition: PLACE } }
+  const destination = {
+    type: 'object',
+    properties: { name: { type: 'string' }, namespace: TENANCY_FIELD, partition: TENANCY_FIELD },
+  }
   return { ...rest, properties: { destination, ...(typeof properties === 'object' ? properties : {}) } }
 }
 

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { refusalOf } from '../controller/webhook.ts'
+import { validateCustomResource } from '../controller/webhook.ts'
 import { crdManifest, specName } from './crd-manifests.ts'
 import { CUSTOM_RESOURCES, type CustomResourceKind, entryOf } from './custom-resources.ts'
 
@@ -79,13 +79,13 @@ const GOOD: Readonly<Record<string, object>> = {
 test('every custom resource takes a good spec', () => {
   for (const { kind, onlyName } of CUSTOM_RESOURCES) {
     const metadata = { name: onlyName ?? 'default' }
-    assert.equal(refusalOf(kind, { metadata, spec: { ...GOOD[kind] } }, 'dc1'), undefined, kind)
+    assert.equal(validateCustomResource(kind, { metadata, spec: { ...GOOD[kind] } }, 'dc1'), undefined, kind)
   }
 })
 
-test('refusalOf() names the field that is wrong, and a name that cannot be', () => {
+test('validateCustomResource() names the field that is wrong, and a name that cannot be', () => {
   const refused = (kind: string, name: string, spec: object) =>
-    refusalOf(kind, { metadata: { name }, spec: { ...spec } }, 'dc1')
+    validateCustomResource(kind, { metadata: { name }, spec: { ...spec } }, 'dc1')
   assert.match(refused('ServiceDefaults', 'api', { protocl: 'http' }) ?? '', /protocl/)
   assert.match(refused('ServiceSplitter', 'api', { splits: [{ weight: 40 }] }) ?? '', /100/)
   assert.match(refused('ProxyDefaults', 'mine', {}) ?? '', /must be "global"/)
@@ -93,23 +93,23 @@ test('refusalOf() names the field that is wrong, and a name that cannot be', () 
   assert.match(refused('Pod', 'x', {}) ?? '', /not known/)
 })
 
-test('refusalOf() rejects what Envoy would, unless the object had it before', () => {
+test('validateCustomResource() rejects what Envoy would, unless the object had it before', () => {
   const router = { metadata: { name: 'api' }, spec: { routes: [{ match: { http: { pathRegex: '*.php' } } }] } }
-  assert.match(refusalOf('ServiceRouter', router, 'dc1') ?? '', /PathRegex "\*.php" is not a valid RE2/)
-  assert.equal(refusalOf('ServiceRouter', router, 'dc1', router), undefined)
+  assert.match(validateCustomResource('ServiceRouter', router, 'dc1') ?? '', /PathRegex "\*.php" is not a valid RE2/)
+  assert.equal(validateCustomResource('ServiceRouter', router, 'dc1', router), undefined)
 })
 
 test('a rule for a namespace or partition that is not there is refused, and does not become one for all', () => {
   const refused = (place: object) => {
     const sources = [{ name: 'web', action: 'allow', ...place }]
-    return refusalOf('ServiceIntentions', { metadata: { name: 'api' }, spec: { sources } }, 'dc1')
+    return validateCustomResource('ServiceIntentions', { metadata: { name: 'api' }, spec: { sources } }, 'dc1')
   }
   assert.equal(refused({ namespace: 'default', partition: 'default' }), undefined)
   assert.equal(refused({ namespace: '*' }), undefined)
   assert.equal(refused({ partition: 'east' }), 'spec.sources[0].partition is "east": there is only "default"')
   const to = (namespace: string) => {
     const spec = { destination: { name: 'api', namespace }, sources: [{ name: 'web', action: 'allow' }] }
-    return refusalOf('ServiceIntentions', { metadata: { name: 'api' }, spec }, 'dc1')
+    return validateCustomResource('ServiceIntentions', { metadata: { name: 'api' }, spec }, 'dc1')
   }
   assert.equal(to('default'), undefined)
   assert.equal(to('bank'), 'spec.destination.namespace is "bank": there is only "default"')
@@ -119,18 +119,21 @@ test('a rule for a namespace or partition that is not there is refused, and does
   assert.ok(sources?.items?.properties['partition'])
 })
 
-test('refusalOf() keeps intentions from being moved to another service, which would leave those of before in force', () => {
+test('validateCustomResource() keeps intentions from being moved to another service, which would leave those of before in force', () => {
   const intentions = (name: string, action = 'allow') => ({
     metadata: { name: 'web' },
     spec: { destination: { name }, sources: [{ name: 'web', action }] },
   })
   const refused = (before: string, after: string) =>
-    refusalOf('ServiceIntentions', intentions(after, 'deny'), 'dc1', intentions(before))
+    validateCustomResource('ServiceIntentions', intentions(after, 'deny'), 'dc1', intentions(before))
   assert.match(refused('api', 'pay') ?? '', /destination\.name: cannot change from "api" to "pay": delete this object/)
   assert.equal(refused('api', 'api'), undefined)
   const metadata = { name: 'web', finalizers: ['finalizers.consul.hashicorp.com'] }
   const invalidSinceWritten = { ...intentions('api', 'maybe'), metadata }
-  assert.match(refusalOf('ServiceIntentions', intentions('pay'), 'dc1', invalidSinceWritten) ?? '', /cannot change/)
+  assert.match(
+    validateCustomResource('ServiceIntentions', intentions('pay'), 'dc1', invalidSinceWritten) ?? '',
+    /cannot change/,
+  )
 })
 
 test('specName() writes fields as the reference does', () => {

@@ -64,18 +64,18 @@ export const KUBERNETES = 'kubernetes'
 const NAMELESS: ConfigEntry['Kind'] = 'mesh'
 
 /** Namespace and partition values that are equivalent to omitting the field. */
-const USUAL_PLACES: ReadonlySet<unknown> = new Set(['', 'default', '*'])
+const DEFAULT_TENANCY_VALUES: ReadonlySet<unknown> = new Set(['', 'default', '*'])
 
 /**
  * Whether an unknown field is a namespace or partition that can be ignored, because it is "default" or a wildcard.
  *
  * @throws PLACE_MISSING for any other value: dropping it would widen the entry's scope
  */
-function isUsualPlace(spec: object, key: string): boolean {
+function isDefaultTenancyField(spec: object, key: string): boolean {
   const words = key.split(/[.[\]]+/).filter(Boolean)
   if (!['namespace', 'partition'].includes(words.at(-1) ?? '')) return false
   const value = words.reduce<unknown>((inside, word) => (inside as Readonly<Record<string, unknown>>)[word], spec)
-  if (!USUAL_PLACES.has(value)) {
+  if (!DEFAULT_TENANCY_VALUES.has(value)) {
     throw kubernetesError('PLACE_MISSING', { field: `spec.${key}`, value: String(value) })
   }
   return true
@@ -104,14 +104,14 @@ export function entryOf(
   const isIntentions = kind.entryKind === 'service-intentions'
   const named = isIntentions && typeof destination === 'object' && destination !== null && 'name' in destination
   // Intentions for a service in one namespace would otherwise apply to that service name in all namespaces.
-  if (isIntentions) for (const key of Object.keys(destination ?? {})) isUsualPlace(spec, `destination.${key}`)
+  if (isIntentions) for (const key of Object.keys(destination ?? {})) isDefaultTenancyField(spec, `destination.${key}`)
   const value = {
     ...(isIntentions ? rest : spec),
     Kind: kind.entryKind,
     ...(kind.entryKind === NAMELESS ? {} : { Name: named ? destination.name : metadata.name }),
     Meta: { [SOURCE_META]: KUBERNETES, [DATACENTER_META]: datacenter },
   }
-  const entry = normalizeEntry(entryFromValue(value, (key) => isUsualPlace(spec, key)))
+  const entry = normalizeEntry(entryFromValue(value, (key) => isDefaultTenancyField(spec, key)))
   validateEntry(entry)
   return entry
 }

@@ -7,7 +7,14 @@
  */
 import { foldCase } from '#base'
 import type { KubeObject } from '../api/kube-api.ts'
-import { type Backend, type Condition, condition, isGranted, type ReferenceGrant, type Route } from './objects.ts'
+import {
+  type Backend,
+  type Condition,
+  condition,
+  isReferenceGranted,
+  type ReferenceGrant,
+  type Route,
+} from './objects.ts'
 import { RouteProblem } from './route-rules.ts'
 
 /** The Service fields needed to resolve a backend. */
@@ -42,7 +49,7 @@ export function backendResolver({ grants, services = [], podNamespaces }: Backen
     const { group = '', kind = 'Service', name, namespace = from.namespace, port } = backend
     if (group !== '' || kind !== 'Service')
       throw unresolved('InvalidKind', `a backend must be a Service, not a "${kind}"`)
-    if (!isGranted(grants, from, { kind, namespace, name })) {
+    if (!isReferenceGranted(grants, from, { kind, namespace, name })) {
       throw unresolved('RefNotPermitted', `no ReferenceGrant permits the reference to Service "${namespace}/${name}"`)
     }
     const sameName = byName.get(foldCase(name)) ?? []
@@ -53,7 +60,7 @@ export function backendResolver({ grants, services = [], podNamespaces }: Backen
         const message = `Service "${namespace}/${name}" not found; the service with that name is in namespace "${owners[0]}"`
         throw unresolved('BackendNotFound', message)
       }
-      const other = owners.find((owner) => !isGranted(grants, from, { kind, namespace: owner, name }))
+      const other = owners.find((owner) => !isReferenceGranted(grants, from, { kind, namespace: owner, name }))
       if (other !== undefined) {
         const message = `mesh service "${name}" is in namespace "${other}", which has no ReferenceGrant for the route`
         throw unresolved('RefNotPermitted', message)

@@ -1,7 +1,7 @@
 /**
  * Validates a Gateway's listeners and translates them to the listeners of an `api-gateway` config entry. No I/O.
  */
-import { covers } from '#mesh'
+import { hostnameCovers } from '#mesh'
 import { SIDECAR_PORTS } from '../injection/injected-pod.ts'
 import {
   type Condition,
@@ -9,12 +9,12 @@ import {
   GATEWAY_GROUP,
   type Gateway,
   type GatewayListener,
-  isGranted,
+  isReferenceGranted,
   type ObjectReference,
   type ReferenceGrant,
   type RouteKind,
 } from './objects.ts'
-import { MAX_VERSION, MIN_VERSION, unsupportedListenerFields } from './supported-fields.ts'
+import { TLS_MAX_VERSION_OPTION, TLS_MIN_VERSION_OPTION, unsupportedListenerFields } from './supported-fields.ts'
 
 export interface CertificateObjects {
   /** The release's namespace, where the gateways run. */
@@ -44,8 +44,8 @@ const PROTOCOLS: ReadonlyMap<string, { readonly entry: string; readonly kind: Ro
   ])
 
 const versionsOf = ({ tls }: GatewayListener) => ({
-  MinVersion: tls?.options?.[MIN_VERSION] ?? '',
-  MaxVersion: tls?.options?.[MAX_VERSION] ?? '',
+  MinVersion: tls?.options?.[TLS_MIN_VERSION_OPTION] ?? '',
+  MaxVersion: tls?.options?.[TLS_MAX_VERSION_OPTION] ?? '',
 })
 
 export function planListeners(gateway: Gateway, objects: CertificateObjects): readonly ListenerPlan[] {
@@ -62,7 +62,7 @@ export function planListeners(gateway: Gateway, objects: CertificateObjects): re
 
 /** The Secrets that a gateway may mount, whether they exist or not. */
 export function permittedSecrets(gateway: Gateway, objects: CertificateObjects): readonly string[] {
-  const refs = gateway.spec.listeners.flatMap(secretsOf).filter((ref) => !refusalOfSecret(gateway, ref, objects))
+  const refs = gateway.spec.listeners.flatMap(secretsOf).filter((ref) => !secretRejection(gateway, ref, objects))
   return [...new Set(refs.map(({ name }) => name))].sort()
 }
 
@@ -115,8 +115,8 @@ function* listenerProblems(
   const refs = secretsOf(listener)
   if (known?.tls && refs.length === 0) yield invalidCertificate('tls.certificateRefs is empty')
   for (const ref of refs) {
-    const refusal = refusalOfSecret(gateway, ref, objects)
-    if (refusal) yield refusal
+    const rejection = secretRejection(gateway, ref, objects)
+    if (rejection) yield rejection
     else if (!objects.hasCertificate(ref.name)) {
       yield invalidCertificate(`Secret "${objects.namespace}/${ref.name}" does not exist or lacks tls.crt and tls.key`)
     }
@@ -126,14 +126,14 @@ function* listenerProblems(
 const invalidCertificate = (message: string) => condition('ResolvedRefs', false, 'InvalidCertificateRef', message)
 
 /** Returns the reason why a gateway may not use a Secret, regardless of whether the Secret exists. */
-function refusalOfSecret(
+function secretRejection(
   { metadata: { namespace: own = '' } }: Gateway,
   { group = '', kind = 'Secret', name, namespace: named = own }: ObjectReference,
   { namespace, grants }: CertificateObjects,
 ): Condition | undefined {
   if (group !== '' || kind !== 'Secret')
     return invalidCertificate(`a certificate must be in a Secret, not in a "${kind}"`)
-  if (!isGranted(grants, { kind: 'Gateway', namespace: own }, { kind, name, namespace: named })) {
+  if (!isReferenceGranted(grants, { kind: 'Gateway', namespace: own }, { kind, name, namespace: named })) {
     const message = `no ReferenceGrant permits the reference to Secret "${named}/${name}"`
     return condition('ResolvedRefs', false, 'RefNotPermitted', message)
   }
@@ -155,7 +155,9 @@ export function fallbackOf(plan: ListenerPlan, all: readonly ListenerPlan[]): Ga
   if (isServed(plan) || hostname === undefined) return undefined
   const served = all.flatMap((each) => (isServed(each) && each.listener.port === port ? [each.listener] : []))
   if (served.some((each) => each.hostname === hostname)) return undefined
-  return served.find((each) => PROTOCOLS.get(each.protocol)?.entry === 'http' && covers(each.hostname ?? '', hostname))
+  return served.find(
+    (each) => PROTOCOLS.get(each.protocol)?.entry === 'http' && hostnameCovers(each.hostname ?? '', hostname),
+  )
 }
 
 /** Builds the `Listeners` field of the config entry. */

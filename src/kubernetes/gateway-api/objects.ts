@@ -166,7 +166,7 @@ export interface ReferenceGrant extends KubeObject {
 export type LabelsOf = (namespace: string) => Readonly<Record<string, string>>
 
 /** Whether a label selector matches these labels. An unknown operator matches nothing. */
-export function selects(
+export function matchesLabelSelector(
   { matchLabels = {}, matchExpressions = [] }: LabelSelector,
   labels: Readonly<Record<string, string>>,
 ): boolean {
@@ -183,7 +183,7 @@ export function selects(
 }
 
 /** Whether a reference is permitted: it stays within one namespace, or a ReferenceGrant allows it. */
-export function isGranted(
+export function isReferenceGranted(
   grants: readonly ReferenceGrant[],
   from: { readonly kind: string; readonly namespace: string },
   to: { readonly kind: string; readonly namespace: string; readonly name: string },

@@ -28,7 +28,7 @@ const TO_CART: RouteRule = { backendRefs: [{ name: 'cart', port: 80 }] }
 const planned = (objects: Partial<GatewayApiObjects>) =>
   planGateways({
     ...{ datacenter: 'dc1', namespace: 'consul', gateways: [gateway('api', [HTTP])], httpRoutes: [], tcpRoutes: [] },
-    ...{ grants: [], labelsOf: () => ({}), hasCertificate: () => false, refusalOf: () => undefined, ...objects },
+    ...{ grants: [], labelsOf: () => ({}), hasCertificate: () => false, rejectionReason: () => undefined, ...objects },
   })
 const namesOf = ({ entries }: ReturnType<typeof planned>) =>
   entries.map((entry) => `${entry.Kind}/${'Name' in entry ? entry.Name : ''}`)
@@ -117,7 +117,7 @@ test('of two Gateways with one name the older one is there, and the other one sa
   )
   const refusalOf = ({ metadata }: Gateway) => (metadata.namespace === 'a' ? 'it is out of the mesh' : undefined)
   assert.deepEqual(
-    planned({ gateways, refusalOf }).gateways.map(({ problem }) => problem),
+    planned({ gateways, rejectionReason: refusalOf }).gateways.map(({ problem }) => problem),
     ['it is out of the mesh', undefined],
   )
 })

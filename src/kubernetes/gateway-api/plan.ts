@@ -6,7 +6,7 @@
  */
 import { foldCase, messageOf } from '#base'
 import type { ConfigEntry } from '#codec'
-import { covers, entryFromValue, entryHash, newEnvoyProblem, normalizeEntry, validateEntry } from '#mesh'
+import { entryFromValue, entryHash, hostnameCovers, newEnvoyProblem, normalizeEntry, validateEntry } from '#mesh'
 import { DATACENTER_META, KUBERNETES, SOURCE_META } from '../definitions/custom-resources.ts'
 import { kubernetesError } from '../errors.ts'
 import { type BackendObjects, type BackendResolver, backendResolver } from './backends.ts'
@@ -26,10 +26,10 @@ import {
   type Gateway,
   ignoredConditions,
   type LabelsOf,
+  matchesLabelSelector,
   type ParentReference,
   type Route,
   type RouteKind,
-  selects,
 } from './objects.ts'
 import { entryRules, RouteProblem, unsupported } from './route-rules.ts'
 import {
@@ -42,7 +42,7 @@ import {
 /** Meta key that marks entries generated from the Gateway API. */
 export const GATEWAY_API_META = 'hanse/gateway-api'
 /** Mount path of certificate Secrets in gateway pods, with one subdirectory per Secret. */
-export const CERTIFICATES = '/consul/certificates'
+export const CERTIFICATES_MOUNT_PATH = '/consul/certificates'
 
 /** All inputs of the plan. */
 export interface GatewayApiObjects extends BackendObjects, CertificateObjects {
@@ -53,7 +53,7 @@ export interface GatewayApiObjects extends BackendObjects, CertificateObjects {
   readonly tcpRoutes: readonly Route[]
   readonly labelsOf: LabelsOf
   /** Returns the reason to reject a Gateway, if any. */
-  readonly refusalOf: (gateway: Gateway) => string | undefined
+  readonly rejectionReason: (gateway: Gateway) => string | undefined
   /** The config entries that an operator or another cluster wrote, by `entryKey()`. */
   readonly foreignEntries?: ReadonlySet<string>
   /** Whether the gateway of this name has a Deployment. */
@@ -107,11 +107,11 @@ export function planGateways(objects: GatewayApiObjects): GatewayApiPlan {
   const gateways = objects.gateways.toSorted(byAge).map((gateway) => {
     const { name } = gateway.metadata
     const isTaken = owners.has(name)
-    const refusal = objects.refusalOf(gateway)
+    const rejection = objects.rejectionReason(gateway)
     // A rejected Gateway does not reserve its name.
-    if (refusal === undefined) owners.add(name)
+    if (rejection === undefined) owners.add(name)
     const problem =
-      refusal ?? (isTaken ? `an older Gateway in another namespace is already named "${name}"` : undefined)
+      rejection ?? (isTaken ? `an older Gateway in another namespace is already named "${name}"` : undefined)
     return gatewayPlan(gateway, problem, objects)
   })
   const resolve = backendResolver(objects)
@@ -139,7 +139,7 @@ function byAge({ metadata: a }: Gateway | Route, { metadata: b }: Gateway | Rout
   return keyOf(a) < keyOf(b) ? -1 : 1
 }
 
-function gatewayPlan(gateway: Gateway, refusal: string | undefined, objects: GatewayApiObjects): GatewayPlan {
+function gatewayPlan(gateway: Gateway, rejection: string | undefined, objects: GatewayApiObjects): GatewayPlan {
   const { name } = gateway.metadata
   const listeners = planListeners(gateway, objects)
   const fields = unsupportedGatewayFields(gateway)
@@ -149,7 +149,7 @@ function gatewayPlan(gateway: Gateway, refusal: string | undefined, objects: Gat
   ]
   const plan = { gateway, name, listeners, ignored, secrets: permittedSecrets(gateway, objects) }
   const rejected = (reason: GatewayPlan['reason'], problem: string) => ({ ...plan, reason, problem, entry: undefined })
-  if (refusal !== undefined) return rejected('Invalid', refusal)
+  if (rejection !== undefined) return rejected('Invalid', rejection)
   if (lacksPrivateAddress(gateway, objects.addressesOf?.(name) ?? [])) {
     const problem =
       'a private or named address in spec.addresses is not supported: request an internal load balancer in spec.infrastructure.annotations'
@@ -166,7 +166,7 @@ function gatewayPlan(gateway: Gateway, refusal: string | undefined, objects: Gat
     else if (objects.foreignEntries?.has(entryKey('api-gateway', name))) {
       ignored.unshift('spec.listeners (an operator or another cluster wrote the config entry of this name)')
     }
-    const made = checked(
+    const made = assertEnvoyAccepts(
       gateway,
       entry('api-gateway', name, { Listeners: entryListeners(listeners) }, objects),
       objects,
@@ -208,7 +208,7 @@ function rejectTaken(kind: string, name: string, { foreignEntries }: GatewayApiO
  *
  * @throws the problem as an Error
  */
-function checked(source: Gateway | Route, made: ConfigEntry, objects: GatewayApiObjects): ConfigEntry {
+function assertEnvoyAccepts(source: Gateway | Route, made: ConfigEntry, objects: GatewayApiObjects): ConfigEntry {
   const hash = entryHash(made)
   const last = envoyChecks.get(source)
   const problem = last?.hash === hash ? last.problem : newEnvoyProblem(made, undefined, objects.datacenter)
@@ -221,7 +221,10 @@ const certificateEntry = (secret: string, objects: GatewayApiObjects): ConfigEnt
   entry(
     'file-system-certificate',
     secret,
-    { Certificate: `${CERTIFICATES}/${secret}/tls.crt`, PrivateKey: `${CERTIFICATES}/${secret}/tls.key` },
+    {
+      Certificate: `${CERTIFICATES_MOUNT_PATH}/${secret}/tls.crt`,
+      PrivateKey: `${CERTIFICATES_MOUNT_PATH}/${secret}/tls.key`,
+    },
     objects,
   )
 
@@ -272,16 +275,19 @@ function planRoute(
         error instanceof RouteProblem ? error : new RouteProblem('Accepted', 'UnsupportedValue', messageOf(error))
     }
   }
-  const conditionsOf = (refusal: Condition | undefined): readonly Condition[] => {
+  const conditionsOf = (rejection: Condition | undefined): readonly Condition[] => {
     const wrong = problem && condition(problem.type, false, problem.reason, problem.message)
     return [
-      refusal ?? (wrong?.type === 'Accepted' ? wrong : accepted()),
+      rejection ?? (wrong?.type === 'Accepted' ? wrong : accepted()),
       wrong?.type === 'ResolvedRefs' ? wrong : (warning ?? resolved()),
       ...ignoredConditions(ignored),
     ]
   }
-  const told = found.map(({ parentRef, refusal }) => ({ parentRef, conditions: conditionsOf(refusal) }))
-  return { plan: { kind, route, parents: told }, entry: made }
+  const parentPlans = found.map(({ parentRef, refusal: rejection }) => ({
+    parentRef,
+    conditions: conditionsOf(rejection),
+  }))
+  return { plan: { kind, route, parents: parentPlans }, entry: made }
 }
 
 /** Returns the Gateway listeners that a route can attach to, or the reason why there are none. */
@@ -304,7 +310,7 @@ function listenersFor(
   const namespace = metadata.namespace ?? ''
   const open = named.filter(({ listener, kinds }) => {
     const { from = 'Same', selector = {} } = listener.allowedRoutes?.namespaces ?? {}
-    const isIn = from === 'All' || (from === 'Selector' && selects(selector, labelsOf(namespace)))
+    const isIn = from === 'All' || (from === 'Selector' && matchesLabelSelector(selector, labelsOf(namespace)))
     return kinds.includes(kind) && (isIn || (from === 'Same' && namespace === gateway.metadata.namespace))
   })
   if (open.length === 0) {
@@ -321,7 +327,7 @@ function listenersFor(
   return none('NoMatchingListenerHostname', "no listener matches any of the route's hostnames")
 }
 
-const overlap = (one: string, other: string): boolean => covers(one, other) || covers(other, one)
+const overlap = (one: string, other: string): boolean => hostnameCovers(one, other) || hostnameCovers(other, one)
 
 /** @throws RouteProblem, ENTRY_INVALID, ENTRY_TAKEN */
 function routeEntry(
@@ -340,5 +346,5 @@ function routeEntry(
       : { Services: backends.map((backend) => ({ Name: serviceOf(backend) })) }
   const made = entry(kind === 'HTTPRoute' ? 'http-route' : 'tcp-route', Name, { Parents, ...fields }, objects)
   rejectTaken(made.Kind, Name, objects)
-  return checked(route, made, objects)
+  return assertEnvoyAccepts(route, made, objects)
 }

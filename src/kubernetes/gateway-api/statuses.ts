@@ -13,16 +13,16 @@ import { accepted, type GatewayPlan, type RoutePlan } from './plan.ts'
 export const CONTROLLER_NAME = 'consul.hashicorp.com/gateway-controller'
 
 /** The time and object generation at which conditions are observed. */
-export interface Moment {
+export interface ConditionObservation {
   readonly now: string
   readonly generation: number
 }
 
 /** Adds timestamps to conditions. A condition whose status is unchanged retains its `lastTransitionTime`. */
-export function timed(
+export function withTransitionTimes(
   conditions: readonly Condition[],
   before: readonly Condition[] | undefined,
-  { now, generation }: Moment,
+  { now, generation }: ConditionObservation,
 ): readonly Condition[] {
   return conditions.map((condition) => {
     const old = before?.find(({ type }) => type === condition.type)
@@ -45,7 +45,7 @@ export function gatewayStatus(
   gatewayPlan: GatewayPlan,
   service: Service | undefined,
   isReady: boolean,
-  moment: Moment,
+  moment: ConditionObservation,
 ): GatewayStatus {
   const { gateway, problem, listeners } = gatewayPlan
   const before = gateway.status as GatewayStatus | undefined
@@ -66,7 +66,7 @@ export function gatewayStatus(
   ]
   return {
     addresses: problem === undefined ? addresses : [],
-    conditions: timed(conditions, before?.conditions, moment),
+    conditions: withTransitionTimes(conditions, before?.conditions, moment),
     listeners: listeners.map((plan) => {
       const { name } = plan.listener
       const old = before?.listeners?.find((each) => each.name === name)
@@ -74,7 +74,7 @@ export function gatewayStatus(
         name,
         supportedKinds: plan.kinds.map((kind) => ({ group: GATEWAY_GROUP, kind })),
         attachedRoutes: plan.routes,
-        conditions: timed(listenerConditions(plan, programmed), old?.conditions, moment),
+        conditions: withTransitionTimes(listenerConditions(plan, programmed), old?.conditions, moment),
       }
     }),
   }
@@ -125,7 +125,11 @@ export function routeStatus({ route, parents }: RoutePlan, now: string): readonl
   const moment = { now, generation: route.metadata.generation ?? 0 }
   const own = parents.map(({ parentRef, conditions }) => {
     const old = before.find((each) => isOwn(each) && isDeepStrictEqual(each.parentRef, parentRef))
-    return { parentRef, controllerName: CONTROLLER_NAME, conditions: timed(conditions, old?.conditions, moment) }
+    return {
+      parentRef,
+      controllerName: CONTROLLER_NAME,
+      conditions: withTransitionTimes(conditions, old?.conditions, moment),
+    }
   })
   const all = [...before.filter((each) => !isOwn(each)), ...own]
   return isDeepStrictEqual(all, before) ? undefined : all

@@ -112,14 +112,14 @@ export function unsupportedGatewayFields({ spec }: Gateway): UnsupportedFields {
   return found
 }
 
-export const MIN_VERSION = 'api-gateway.consul.hashicorp.com/tls_min_version'
-export const MAX_VERSION = 'api-gateway.consul.hashicorp.com/tls_max_version'
+export const TLS_MIN_VERSION_OPTION = 'api-gateway.consul.hashicorp.com/tls_min_version'
+export const TLS_MAX_VERSION_OPTION = 'api-gateway.consul.hashicorp.com/tls_max_version'
 const TLS_VERSION = /^(?:TLS_AUTO|TLSv1_[0-3])$/
 
 export function unsupportedListenerFields(listener: GatewayListener): UnsupportedFields {
   const found = unlisted(listener, LISTENER, '')
   for (const [key, value] of Object.entries(listener.tls?.options ?? {})) {
-    const isVersion = key === MIN_VERSION || key === MAX_VERSION
+    const isVersion = key === TLS_MIN_VERSION_OPTION || key === TLS_MAX_VERSION_OPTION
     if (isVersion && TLS_VERSION.test(value)) continue
     found[isVersion || mayRestrict(key, value) ? 'rejected' : 'ignored'].push(`tls.options "${key}: ${value}"`)
   }

@@ -3,13 +3,13 @@
  */
 import { hash } from 'node:crypto'
 import type { KubeObject } from '../api/kube-api.ts'
-import { CERTIFICATES, type GatewayPlan } from './plan.ts'
+import { CERTIFICATES_MOUNT_PATH, type GatewayPlan } from './plan.ts'
 import { serviceAnnotations } from './supported-fields.ts'
 
 /** Placeholder for the gateway's name in the templates. */
 const PLACEHOLDER = 'GATEWAY-NAME'
 /** Annotation with a hash of the desired object, used to detect whether an update is needed. */
-export const CONTENT = 'hanse/content'
+export const CONTENT_HASH_ANNOTATION = 'hanse/content'
 
 interface Manifest extends KubeObject {
   readonly spec?: Readonly<Record<string, unknown>>
@@ -29,7 +29,9 @@ interface Workload extends KubeObject {
 
 /** Whether the controller of a release created an object to run a gateway. */
 export const isWorkloadOf = (release: string, { metadata: { labels, annotations } }: KubeObject): boolean =>
-  labels?.['component'] === 'api-gateway' && labels['release'] === release && annotations?.[CONTENT] !== undefined
+  labels?.['component'] === 'api-gateway' &&
+  labels['release'] === release &&
+  annotations?.[CONTENT_HASH_ANNOTATION] !== undefined
 
 /**
  * The gateway's distinct ports. A listener whose certificate is missing still counts, so that the Service does not lose
@@ -57,7 +59,7 @@ export function workloadsOf(manifests: readonly unknown[], plan: GatewayPlan, ow
     const { metadata } = made
     const annotations = {
       ...metadata.annotations,
-      [CONTENT]: hash('sha256', JSON.stringify([made, owner])).slice(0, 16),
+      [CONTENT_HASH_ANNOTATION]: hash('sha256', JSON.stringify([made, owner])).slice(0, 16),
     }
     return { ...made, metadata: { ...metadata, annotations, ownerReferences: [owner] } }
   })
@@ -85,7 +87,7 @@ function withCertificates(deployment: Workload, { secrets }: GatewayPlan): KubeO
   const names = secrets.map((secretName, index) => ({ name: `certificate-${index}`, secretName }))
   const volumes = names.map(({ name, secretName }) => ({ name, secret: { secretName, optional: true } }))
   const mounts = names.map(({ name, secretName }) => ({
-    ...{ name, mountPath: `${CERTIFICATES}/${secretName}`, readOnly: true },
+    ...{ name, mountPath: `${CERTIFICATES_MOUNT_PATH}/${secretName}`, readOnly: true },
   }))
   const containers = spec.containers.map((each) => ({ ...each, volumeMounts: [...each.volumeMounts, ...mounts] }))
   const pod = { ...spec, volumes: [...spec.volumes, ...volumes], containers }

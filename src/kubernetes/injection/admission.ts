@@ -2,10 +2,10 @@
  * Mutating admission for pods: allows a pod unchanged, patches it to inject the sidecar, or rejects it with a reason.
  */
 import { HanseError, messageOf } from '#base'
-import { Annotations, warningsAbout } from './annotations.ts'
+import { Annotations, ignoredAnnotationWarnings } from './annotations.ts'
 import { injectedPod, type ServersForPods } from './injected-pod.ts'
 import type { InjectionSettings } from './injection-settings.ts'
-import { isInjected, podOptions } from './pod-options.ts'
+import { podOptions, shouldInject } from './pod-options.ts'
 import type { InjectablePod } from './pods.ts'
 import { checkUsers } from './proxy-user.ts'
 
@@ -22,7 +22,7 @@ export interface InjectionContext {
 }
 
 /** The `response` of an AdmissionReview, without its UID. */
-export interface AdmissionAnswer {
+export interface AdmissionResponse {
   readonly allowed: boolean
   readonly status?: { readonly code: number; readonly message: string }
   readonly patchType?: 'JSONPatch'
@@ -33,10 +33,10 @@ export interface AdmissionAnswer {
 }
 
 /** Decides whether to allow, inject or reject a pod. */
-export function admitPod(pod: InjectablePod, namespace: string, context: InjectionContext): AdmissionAnswer {
+export function admitPod(pod: InjectablePod, namespace: string, context: InjectionContext): AdmissionResponse {
   const { settings, servers, labelsOf } = context
   try {
-    if (!isInjected(pod, namespace, settings)) {
+    if (!shouldInject(pod, namespace, settings)) {
       // The API server reinvokes the webhook for an injected pod if a later webhook has changed it.
       checkUsers(pod)
       return { allowed: true }
@@ -44,7 +44,7 @@ export function admitPod(pod: InjectablePod, namespace: string, context: Injecti
     const injected = injectedPod(pod, podOptions(pod, labelsOf(namespace), settings), settings, servers())
     checkUsers(injected)
     const patch = Buffer.from(JSON.stringify(changes(pod, injected))).toString('base64')
-    const warnings = warningsAbout(pod.metadata.annotations)
+    const warnings = ignoredAnnotationWarnings(pod.metadata.annotations)
     return { allowed: true, patchType: 'JSONPatch', patch, ...(warnings.length > 0 ? { warnings } : {}) }
   } catch (error) {
     return rejection(error)
@@ -55,7 +55,7 @@ export function admitPod(pod: InjectablePod, namespace: string, context: Injecti
 export function admitEphemeralContainers(
   pod: InjectablePod,
   before: InjectablePod | null | undefined,
-): AdmissionAnswer {
+): AdmissionResponse {
   const known = new Set(before?.spec.ephemeralContainers?.map(({ name }) => name))
   try {
     checkUsers(pod, pod.spec.ephemeralContainers?.filter(({ name }) => !known.has(name)) ?? [])
@@ -72,7 +72,7 @@ export function admitEphemeralContainers(
 export const isExemptInReleaseNamespace = ({ metadata }: InjectablePod): boolean =>
   metadata.labels?.['app'] === 'consul' || new Annotations(metadata.annotations).text('connect-inject') === ''
 
-function rejection(error: unknown): AdmissionAnswer {
+function rejection(error: unknown): AdmissionResponse {
   const code = error instanceof HanseError ? error.status : 500
   return { allowed: false, status: { code, message: messageOf(error) } }
 }

@@ -9,7 +9,7 @@ import { kubernetesError } from '../errors.ts'
 const PREFIX = 'consul.hashicorp.com/'
 
 /** Keys of the annotations and labels that the injector writes. */
-export const MARKS = {
+export const INJECTION_KEYS = {
   status: `${PREFIX}connect-inject-status`,
   managedBy: `${PREFIX}connect-inject-managed-by`,
   servicePort: `${PREFIX}connect-service-port`,
@@ -19,37 +19,39 @@ export const MARKS = {
 } as const
 
 /** Value of the managed-by label. Dashboards select pods by it. */
-export const MANAGER = 'consul-k8s-endpoints-controller'
+export const INJECTION_MANAGER = 'consul-k8s-endpoints-controller'
 export const INJECTED = 'injected'
 /** Label selector for injected pods. */
-export const INJECTED_PODS = `${MARKS.status}=${INJECTED}`
+export const INJECTED_PODS = `${INJECTION_KEYS.status}=${INJECTED}`
 
 /** Consul annotations that have no effect in Hanse, each with an explanation. */
-const ALWAYS_THERE = 'the sidecar always starts before the application containers and stops after them'
-const READY_TOGETHER = 'a pod is only ready while its sidecar is ready'
-const METRICS_OPEN = 'metrics are served without TLS'
-const WITHOUT_EFFECT: Readonly<Record<string, string>> = {
+const SIDECAR_LIFECYCLE_NOTE = 'the sidecar always starts before the application containers and stops after them'
+const SIDECAR_READINESS_NOTE = 'a pod is only ready while its sidecar is ready'
+const PLAINTEXT_METRICS_NOTE = 'metrics are served without TLS'
+const IGNORED_ANNOTATIONS: Readonly<Record<string, string>> = {
   'connect-service-default-port': 'callers specify the port',
   'consul-dns': '"hanse k8s dns" enables mesh DNS names for all pods',
   'consul-sidecar-access-log-enabled': 'enable access logs in the ProxyDefaults resource',
-  'prometheus-ca-file': METRICS_OPEN,
-  'prometheus-ca-path': METRICS_OPEN,
-  'prometheus-cert-file': METRICS_OPEN,
-  'prometheus-key-file': METRICS_OPEN,
+  'prometheus-ca-file': PLAINTEXT_METRICS_NOTE,
+  'prometheus-ca-path': PLAINTEXT_METRICS_NOTE,
+  'prometheus-cert-file': PLAINTEXT_METRICS_NOTE,
+  'prometheus-key-file': PLAINTEXT_METRICS_NOTE,
   'proxy-config-map': 'configure proxies with the ProxyDefaults and ServiceDefaults resources',
-  'sidecar-proxy-lifecycle-graceful-port': ALWAYS_THERE,
-  'sidecar-proxy-lifecycle-graceful-shutdown-path': ALWAYS_THERE,
-  'sidecar-proxy-lifecycle-graceful-startup-path': ALWAYS_THERE,
-  'sidecar-proxy-lifecycle-shutdown-grace-period-seconds': ALWAYS_THERE,
-  'sidecar-proxy-lifecycle-startup-grace-period-seconds': ALWAYS_THERE,
-  'sidecar-proxy-liveness-failure-seconds': READY_TOGETHER,
-  'sidecar-proxy-startup-failure-seconds': ALWAYS_THERE,
-  'use-proxy-health-check': READY_TOGETHER,
+  'sidecar-proxy-lifecycle-graceful-port': SIDECAR_LIFECYCLE_NOTE,
+  'sidecar-proxy-lifecycle-graceful-shutdown-path': SIDECAR_LIFECYCLE_NOTE,
+  'sidecar-proxy-lifecycle-graceful-startup-path': SIDECAR_LIFECYCLE_NOTE,
+  'sidecar-proxy-lifecycle-shutdown-grace-period-seconds': SIDECAR_LIFECYCLE_NOTE,
+  'sidecar-proxy-lifecycle-startup-grace-period-seconds': SIDECAR_LIFECYCLE_NOTE,
+  'sidecar-proxy-liveness-failure-seconds': SIDECAR_READINESS_NOTE,
+  'sidecar-proxy-startup-failure-seconds': SIDECAR_LIFECYCLE_NOTE,
+  'use-proxy-health-check': SIDECAR_READINESS_NOTE,
 }
 
 /** Returns a warning for each annotation that has no effect. */
-export const warningsAbout = (annotations: Readonly<Record<string, string>> | undefined): readonly string[] =>
-  Object.entries(WITHOUT_EFFECT).flatMap(([name, instead]) => {
+export const ignoredAnnotationWarnings = (
+  annotations: Readonly<Record<string, string>> | undefined,
+): readonly string[] =>
+  Object.entries(IGNORED_ANNOTATIONS).flatMap(([name, instead]) => {
     const value = annotations?.[PREFIX + name] ?? ''
     return value === '' || FALSE.has(value) ? [] : [`annotation "${PREFIX}${name}" has no effect: ${instead}`]
   })
@@ -81,7 +83,7 @@ export class Annotations {
     if (value === '') return otherwise
     if (TRUE.has(value)) return true
     if (FALSE.has(value)) return false
-    throw wrong(name, value, 'true or false')
+    throw invalidAnnotation(name, value, 'true or false')
   }
 
   /** @throws ANNOTATION_INVALID */
@@ -89,7 +91,7 @@ export class Annotations {
     const value = this.text(name)
     if (value === '') return otherwise
     const number = /^\d+$/.test(value) ? Number(value) : -1
-    if (number < min || number > max) throw wrong(name, value, `a number from ${min} to ${max}`)
+    if (number < min || number > max) throw invalidAnnotation(name, value, `a number from ${min} to ${max}`)
     return number
   }
 
@@ -106,7 +108,7 @@ export class Annotations {
    */
   numbers(name: string, what: string): readonly number[] {
     return this.words(name).map((word) => {
-      if (!/^\d{1,10}$/.test(word)) throw wrong(name, word, `a comma-separated list of ${what}`)
+      if (!/^\d{1,10}$/.test(word)) throw invalidAnnotation(name, word, `a comma-separated list of ${what}`)
       return Number(word)
     })
   }
@@ -115,7 +117,7 @@ export class Annotations {
   quantity(name: string): string | undefined {
     const value = this.text(name)
     if (value === '') return undefined
-    if (!QUANTITY.test(value)) throw wrong(name, value, 'a quantity, such as 100m or 64Mi')
+    if (!QUANTITY.test(value)) throw invalidAnnotation(name, value, 'a quantity, such as 100m or 64Mi')
     return value
   }
 
@@ -127,10 +129,10 @@ export class Annotations {
     try {
       parsed = JSON.parse(value)
     } catch {
-      throw wrong(name, value, 'a JSON list of objects')
+      throw invalidAnnotation(name, value, 'a JSON list of objects')
     }
     if (!Array.isArray(parsed) || parsed.some((each) => typeof each !== 'object' || each === null)) {
-      throw wrong(name, value, 'a JSON list of objects')
+      throw invalidAnnotation(name, value, 'a JSON list of objects')
     }
     return parsed
   }
@@ -150,5 +152,5 @@ export class Annotations {
  * Creates the error for an invalid annotation.
  * @param form - the expected format
  */
-export const wrong = (name: string, value: string, form: string): Error =>
+export const invalidAnnotation = (name: string, value: string, form: string): Error =>
   kubernetesError('ANNOTATION_INVALID', { name: PREFIX + name, value, form })

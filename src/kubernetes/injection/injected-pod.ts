@@ -4,25 +4,25 @@
  * Envoy runs as a native sidecar (a restartable init container): it starts before the application, stops after it, and
  * does not prevent a Job from completing. The volume with the pod's ACL token is not mounted in application containers.
  */
-import { Annotations, INJECTED, MANAGER, MARKS } from './annotations.ts'
+import { Annotations, INJECTED, INJECTION_KEYS, INJECTION_MANAGER } from './annotations.ts'
 import type { InjectionSettings } from './injection-settings.ts'
 import type { ExposedPath, PodOptions, PodService } from './pod-options.ts'
-import { type Container, type InjectablePod, keepsRunning, type Probe } from './pods.ts'
+import { type Container, type InjectablePod, isNativeSidecar, type Probe } from './pods.ts'
 import { upstreamVariables } from './upstream-annotation.ts'
 
 /** Ports of a pod's first sidecar. Each additional service increments them by one. */
 export const SIDECAR_PORTS = { public: 20_000, admin: 19_000, ready: 20_600, outbound: 15_001 } as const
 /** Envoy's UID, whose connections are not redirected. */
-export const PROXY_USER = 5995
+export const PROXY_UID = 5995
 /** UID of the init container when it needs no privileges. */
-const INIT_USER = 5996
+const INIT_UID = 5996
 /** Name of the init container. */
 export const INIT_CONTAINER = 'consul-connect-inject-init'
 const VOLUME = 'consul-connect-inject-data'
-const FOLDER = '/consul/connect-inject'
+const DATA_DIR = '/consul/connect-inject'
 /** A dedicated projected token for login, because many pods disable `automountServiceAccountToken`. */
 const LOGIN = { name: 'consul-connect-inject-login', mountPath: '/consul/login', readOnly: true }
-const LOGIN_SECONDS = 3_600
+const LOGIN_TOKEN_TTL_SECONDS = 3_600
 /** File name of an additional service's token, next to the pod's own. */
 const tokenFile = (index: number): string => `service-${index}`
 /** Required in namespaces that enforce the restricted Pod Security Standard. */
@@ -47,24 +47,24 @@ export function injectedPod(
 ): InjectablePod {
   const { metadata, spec } = pod
   const variables = upstreamVariables(options.upstreams)
-  const programs = (containers: readonly Container[]) =>
+  const applications = (containers: readonly Container[]) =>
     containers.map((container) => withVariables(withProbes(container, options), variables))
   const sidecars = options.services.map((service, index) => sidecar(service, index, pod, options, settings))
   const own = [initContainer(pod, options, settings, servers), ...(settings.nativeSidecars ? sidecars : [])]
-  const others = programs(spec.initContainers ?? [])
-  const running = others.findIndex(keepsRunning)
+  const others = applications(spec.initContainers ?? [])
+  const running = others.findIndex(isNativeSidecar)
   const [before, behind] = running < 0 ? [others, []] : [others.slice(0, running), others.slice(running)]
   return {
     ...pod,
     metadata: {
       ...metadata,
-      annotations: { ...metadata.annotations, ...marksOf(pod, options) },
-      labels: { ...metadata.labels, [MARKS.status]: INJECTED, [MARKS.managedBy]: MANAGER },
+      annotations: { ...metadata.annotations, ...injectedAnnotations(pod, options) },
+      labels: { ...metadata.labels, [INJECTION_KEYS.status]: INJECTED, [INJECTION_KEYS.managedBy]: INJECTION_MANAGER },
     },
     spec: {
       ...spec,
       containers: [
-        ...programs(spec.containers).map((container) => withDrain(container, settings.drainSeconds)),
+        ...applications(spec.containers).map((container) => withDrain(container, settings.drainSeconds)),
         // Without native sidecars, Envoy as an init container would never exit and the application would never start.
         ...(settings.nativeSidecars ? [] : sidecars.map(({ restartPolicy: _, ...container }) => container)),
       ],
@@ -79,7 +79,7 @@ export function injectedPod(
  * The services of a multi-service pod, except the one named after its ServiceAccount. Tokens of other ServiceAccounts
  * are only available from Secrets, which must be named after the accounts.
  */
-const furtherServices = ({ spec }: InjectablePod, { services }: PodOptions) =>
+const additionalServices = ({ spec }: InjectablePod, { services }: PodOptions) =>
   services.length < 2
     ? []
     : services.flatMap(({ name }, index) =>
@@ -88,9 +88,9 @@ const furtherServices = ({ spec }: InjectablePod, { services }: PodOptions) =>
 
 function volumesFor(pod: InjectablePod, options: PodOptions, { authMethod }: ServersForPods): readonly object[] {
   const { metadata } = pod
-  const token = { serviceAccountToken: { path: 'token', expirationSeconds: LOGIN_SECONDS } }
+  const token = { serviceAccountToken: { path: 'token', expirationSeconds: LOGIN_TOKEN_TTL_SECONDS } }
   // Optional, so that the pod starts without the Secret and logs what it is waiting for.
-  const further = furtherServices(pod, options).map(({ name, file }) => ({
+  const further = additionalServices(pod, options).map(({ name, file }) => ({
     secret: { name, optional: true, items: [{ key: 'token', path: file }] },
   }))
   return [
@@ -100,17 +100,17 @@ function volumesFor(pod: InjectablePod, options: PodOptions, { authMethod }: Ser
   ]
 }
 
-function marksOf({ metadata, spec }: InjectablePod, options: PodOptions) {
+function injectedAnnotations({ metadata, spec }: InjectablePod, options: PodOptions) {
   const { transparentProxy, exposedPaths, metrics, services } = options
   const first = spec.containers.flatMap(({ ports }) => ports ?? [])[0]
   const port = first?.name ?? (first ? String(first.containerPort) : undefined)
-  const isSaid = metadata.annotations?.[MARKS.servicePort] !== undefined || services.length > 1
+  const isExplicit = metadata.annotations?.[INJECTION_KEYS.servicePort] !== undefined || services.length > 1
   return {
-    [MARKS.status]: INJECTED,
-    ...(transparentProxy ? { [MARKS.transparentProxyStatus]: 'enabled' } : {}),
-    ...(options.redirectsIPv6 ? { [MARKS.ipv6Status]: 'enabled' } : {}),
-    ...(exposedPaths.length > 0 ? { [MARKS.exposedPaths]: JSON.stringify(exposedPaths.map(pathOf)) } : {}),
-    ...(isSaid || port === undefined ? {} : { [MARKS.servicePort]: port }),
+    [INJECTION_KEYS.status]: INJECTED,
+    ...(transparentProxy ? { [INJECTION_KEYS.transparentProxyStatus]: 'enabled' } : {}),
+    ...(options.redirectsIPv6 ? { [INJECTION_KEYS.ipv6Status]: 'enabled' } : {}),
+    ...(exposedPaths.length > 0 ? { [INJECTION_KEYS.exposedPaths]: JSON.stringify(exposedPaths.map(pathOf)) } : {}),
+    ...(isExplicit || port === undefined ? {} : { [INJECTION_KEYS.servicePort]: port }),
     ...(metrics.enabled
       ? {
           'prometheus.io/scrape': 'true',
@@ -139,10 +139,10 @@ function withDrain(container: Container, seconds: number): Container {
 }
 
 /** Rewrites the kubelet's probes to exposed ports that do not require mTLS. */
-function withProbes(container: Container, { movedProbes }: PodOptions): Container {
+function withProbes(container: Container, { rewrittenProbes: movedProbes }: PodOptions): Container {
   const changed = movedProbes.flatMap((exposed) => {
     if (exposed.container !== container.name) return []
-    return [[exposed.probe, { ...container[exposed.probe], ...exposed.asked }] as const]
+    return [[exposed.probe, { ...container[exposed.probe], ...exposed.handler }] as const]
   })
   return changed.length === 0 ? container : { ...container, ...(Object.fromEntries(changed) as Record<string, Probe>) }
 }
@@ -152,7 +152,7 @@ const named = (base: string, { name }: PodService, options: PodOptions): string 
   options.services.length > 1 ? `${base}-${name}` : base
 
 const bootstrapFile = (service: PodService, options: PodOptions): string =>
-  `${FOLDER}/${named('envoy-bootstrap', service, options)}.json`
+  `${DATA_DIR}/${named('envoy-bootstrap', service, options)}.json`
 
 function initContainer(
   pod: InjectablePod,
@@ -168,7 +168,7 @@ function initContainer(
   const user =
     transparentProxy && !isRedirected
       ? { runAsUser: 0, runAsNonRoot: false, capabilities: { drop: ['ALL'], add: ['NET_ADMIN'] } }
-      : { runAsUser: INIT_USER, runAsNonRoot: true, capabilities: { drop: ['ALL'] }, ...SECCOMP }
+      : { runAsUser: INIT_UID, runAsNonRoot: true, capabilities: { drop: ['ALL'] }, ...SECCOMP }
   const open = [
     ...excluded.inboundPorts,
     ...exposedPaths.map(({ listenerPort }) => listenerPort),
@@ -185,13 +185,13 @@ function initContainer(
         `-http-addr=${httpAddress}`,
         `-grpc-addr=${grpcAddress}`,
         `-services=${services.length}`,
-        `-folder=${FOLDER}`,
+        `-folder=${DATA_DIR}`,
       ],
       ...(authMethod === ''
         ? []
         : [
             ...[`-method=${authMethod}`, `-bearer-token-file=${LOGIN.mountPath}/token`],
-            ...furtherServices(pod, options).map(
+            ...additionalServices(pod, options).map(
               ({ name, file }) => `-service-token-file=${name}=${LOGIN.mountPath}/${file}`,
             ),
           ]),
@@ -202,7 +202,7 @@ function initContainer(
       ...(transparentProxy
         ? [
             ...(isRedirected ? [`-redirector=$(HOST_IP)`, `-redirector-port=${redirectorPort}`] : []),
-            `-proxy-uid=${PROXY_USER}`,
+            `-proxy-uid=${PROXY_UID}`,
             ...(options.redirectsIPv6 ? ['-ipv6=true'] : []),
             ...open.map((port) => `-exclude-inbound-port=${port}`),
             ...excluded.outboundPorts.map((port) => `-exclude-outbound-port=${port}`),
@@ -220,8 +220,8 @@ function initContainer(
       ...(caPem === '' ? [] : [{ name: 'HANSE_CA_PEM', value: caPem }]),
     ],
     resources: initResources,
-    securityContext: { ...user, runAsGroup: PROXY_USER, allowPrivilegeEscalation: false },
-    volumeMounts: [{ name: VOLUME, mountPath: FOLDER }, ...(authMethod === '' ? [] : [LOGIN])],
+    securityContext: { ...user, runAsGroup: PROXY_UID, allowPrivilegeEscalation: false },
+    volumeMounts: [{ name: VOLUME, mountPath: DATA_DIR }, ...(authMethod === '' ? [] : [LOGIN])],
   }
 }
 
@@ -262,11 +262,11 @@ function sidecar(
     startupProbe: { ...probe, periodSeconds: 1, failureThreshold: 600 },
     readinessProbe: { ...probe, periodSeconds: 10 },
     securityContext: {
-      ...{ runAsUser: PROXY_USER, runAsGroup: PROXY_USER, runAsNonRoot: true, readOnlyRootFilesystem: true },
+      ...{ runAsUser: PROXY_UID, runAsGroup: PROXY_UID, runAsNonRoot: true, readOnlyRootFilesystem: true },
       ...{ allowPrivilegeEscalation: false, capabilities: { drop: ['ALL'] }, ...SECCOMP },
     },
     volumeMounts: [
-      { name: VOLUME, mountPath: FOLDER, readOnly: true },
+      { name: VOLUME, mountPath: DATA_DIR, readOnly: true },
       ...(annotations.objects('consul-sidecar-user-volume-mount') as NonNullable<Container['volumeMounts']>),
     ],
   }
@@ -274,7 +274,7 @@ function sidecar(
 
 /** The sidecar's resources: annotations override the Helm values. */
 function resourcesOf(annotations: Annotations, values: unknown): object {
-  const said = (kind: 'request' | 'limit') =>
+  const annotated = (kind: 'request' | 'limit') =>
     Object.fromEntries(
       ['cpu', 'memory'].flatMap((of) => {
         const quantity = annotations.quantity(`sidecar-proxy-${of}-${kind}`)
@@ -282,5 +282,5 @@ function resourcesOf(annotations: Annotations, values: unknown): object {
       }),
     )
   const { requests = {}, limits = {} } = (values ?? {}) as { readonly requests?: object; readonly limits?: object }
-  return { requests: { ...requests, ...said('request') }, limits: { ...limits, ...said('limit') } }
+  return { requests: { ...requests, ...annotated('request') }, limits: { ...limits, ...annotated('limit') } }
 }

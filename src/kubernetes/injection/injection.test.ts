@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { kubernetesError } from '../errors.ts'
 import { admitPod, type InjectionContext } from './admission.ts'
-import { MARKS } from './annotations.ts'
+import { INJECTION_KEYS } from './annotations.ts'
 import { injectedPod } from './injected-pod.ts'
 import { InjectionSettings } from './injection-settings.ts'
 import { type Registration, registrarOf, type SelectingService } from './pod-instances.ts'
@@ -91,7 +91,7 @@ for (const [name, { what, flags, request, patched, unchanged }] of Object.entrie
     if (unchanged !== undefined) return assert.deepEqual(pod, request)
     assert.ok(patched)
     const { ['consul.hashicorp.com/original-pod']: _, ...annotations } = patched.metadata.annotations ?? {}
-    const { [MARKS.exposedPaths]: paths, ...marks } = pod.metadata.annotations ?? {}
+    const { [INJECTION_KEYS.exposedPaths]: paths, ...marks } = pod.metadata.annotations ?? {}
     assert.deepEqual(marks, annotations)
     assert.equal(paths !== undefined, /"port":20[345]\d\d/.test(JSON.stringify(pod.spec.containers)))
     assert.deepEqual(pod.metadata.labels, patched.metadata.labels)
@@ -207,7 +207,7 @@ test('a pod that is being deleted is not called any more, though it is still rea
     spec: { ...pod.spec, nodeName: 'n1' },
     status: { podIP: '10.1.0.1', conditions: [{ type: 'Ready', status: 'True' }] },
   }
-  assert.equal(leaving.metadata.annotations?.[MARKS.status], 'injected')
+  assert.equal(leaving.metadata.annotations?.[INJECTION_KEYS.status], 'injected')
   const statuses = registrarOf([], SETTINGS)(leaving).map(({ Check }) => (Check as { readonly Status: string }).Status)
   assert.deepEqual(statuses, ['critical', 'critical'])
 })
@@ -320,7 +320,7 @@ test('probes of an init container that keeps running are led past the proxy, whi
     names,
   )
   const port = found.at(-1)?.readinessProbe?.httpGet?.port
-  const paths = JSON.parse(pod.metadata.annotations?.[MARKS.exposedPaths] ?? '[]')
+  const paths = JSON.parse(pod.metadata.annotations?.[INJECTION_KEYS.exposedPaths] ?? '[]')
   assert.deepEqual(paths, [{ path: '/ready', port: 9_000, listenerPort: port }])
 })
 

@@ -5,29 +5,29 @@
 import { foldCase, messageOf } from '#base'
 import type { HttpClient } from '#client'
 import type { KubeObject } from '../api/kube-api.ts'
-import { ObjectCache, type ObjectCacheDependencies } from '../api/object-cache.ts'
+import { Informer, type InformerDependencies } from '../api/object-cache.ts'
 import { NAMESPACES, PODS, SERVICE_ACCOUNTS, SERVICES } from '../api/resources.ts'
 import { kubernetesError } from '../errors.ts'
-import { type AdmissionAnswer, admitPod } from './admission.ts'
+import { type AdmissionResponse, admitPod } from './admission.ts'
 import { INJECTED_PODS } from './annotations.ts'
 import type { ServersForPods } from './injected-pod.ts'
 import type { InjectionSettings } from './injection-settings.ts'
-import { LoginRights } from './login-rights.ts'
-import { isOfOtherRelease, type PodRelease, rejectionOf, SYSTEM_SERVICES } from './pod-authorization.ts'
+import { LoginPermissions } from './login-rights.ts'
+import { belongsToOtherRelease, type PodRelease, rejectionOf, SYSTEM_SERVICES } from './pod-authorization.ts'
 import { PodCatalog } from './pod-catalog.ts'
 import { PodEvents } from './pod-events.ts'
 import { type Registration, registrarOf, type SelectingService } from './pod-instances.ts'
-import { mayJoin } from './pod-options.ts'
+import { isNamespaceAllowed } from './pod-options.ts'
 import type { InjectablePod } from './pods.ts'
 
-const NOTHING = {}
+const NO_LABELS = {}
 
 /** Informer cache of namespace labels. */
 class Namespaces {
-  readonly #cache: ObjectCache<KubeObject>
+  readonly #cache: Informer<KubeObject>
 
-  constructor(dependencies: ObjectCacheDependencies) {
-    this.#cache = new ObjectCache({ resource: NAMESPACES, onChange: () => {} }, dependencies)
+  constructor(dependencies: InformerDependencies) {
+    this.#cache = new Informer({ resource: NAMESPACES, onChange: () => {} }, dependencies)
   }
 
   get ready(): Promise<void> {
@@ -35,7 +35,7 @@ class Namespaces {
   }
 
   readonly labelsOf = (name: string): Readonly<Record<string, string>> =>
-    this.#cache.get(name)?.metadata.labels ?? NOTHING
+    this.#cache.get(name)?.metadata.labels ?? NO_LABELS
 }
 
 /** Handles admission reviews for new pods. */
@@ -45,13 +45,13 @@ export class PodAdmissions {
   readonly #namespaces: Namespaces
 
   /** @param servers - returns how pods currently reach the servers, or throws if that is not known yet */
-  constructor(settings: InjectionSettings, servers: () => ServersForPods, dependencies: ObjectCacheDependencies) {
+  constructor(settings: InjectionSettings, servers: () => ServersForPods, dependencies: InformerDependencies) {
     this.#settings = settings
     this.#servers = servers
     this.#namespaces = new Namespaces(dependencies)
   }
 
-  readonly admit = async (pod: InjectablePod, namespace: string): Promise<AdmissionAnswer> => {
+  readonly admit = async (pod: InjectablePod, namespace: string): Promise<AdmissionResponse> => {
     const { labelsOf, ready } = this.#namespaces
     const context = { settings: this.#settings, servers: this.#servers, labelsOf }
     const { allowed, patch } = admitPod(pod, namespace, context)
@@ -63,10 +63,10 @@ export class PodAdmissions {
 }
 
 /** Catalog resync interval, to detect external writes and data lost by the servers. */
-export const CATALOG_READ_MS = 30_000
+export const CATALOG_RESYNC_MS = 30_000
 
 /** A release with the chart's default names and without ACLs. */
-const USUAL_RELEASE: PodRelease = {
+const DEFAULT_RELEASE: PodRelease = {
   name: 'consul',
   namespace: 'consul',
   reservedNames: SYSTEM_SERVICES,
@@ -80,15 +80,15 @@ interface PodOutcome {
 }
 
 /** Registers a release's injected pods as the services that they are authorized for. */
-export class PodsInCatalog {
+export class PodRegistrations {
   readonly #settings: InjectionSettings
   readonly #release: PodRelease
-  readonly #dependencies: ObjectCacheDependencies
-  readonly #pods: ObjectCache<InjectablePod>
-  readonly #services: ObjectCache<SelectingService>
+  readonly #dependencies: InformerDependencies
+  readonly #pods: Informer<InjectablePod>
+  readonly #services: Informer<SelectingService>
   /** This and the login permissions are undefined without ACLs. */
-  readonly #accounts: ObjectCache<KubeObject> | undefined
-  #rights: LoginRights | undefined
+  readonly #accounts: Informer<KubeObject> | undefined
+  #permissions: LoginPermissions | undefined
   /** By namespace and name: the ServiceAccounts that exist, and the deleted ones that pods still run as. */
   #knownAccounts: ReadonlyMap<string, KubeObject> = new Map()
   readonly #events: PodEvents
@@ -100,22 +100,21 @@ export class PodsInCatalog {
 
   constructor(
     settings: InjectionSettings,
-    dependencies: ObjectCacheDependencies,
+    dependencies: InformerDependencies,
     onChange: () => void,
-    release = USUAL_RELEASE,
+    release = DEFAULT_RELEASE,
   ) {
     this.#settings = settings
     this.#release = release
     this.#dependencies = dependencies
     this.#events = new PodEvents(dependencies)
-    this.#pods = new ObjectCache({ resource: PODS, labelSelector: INJECTED_PODS, onChange }, dependencies)
+    this.#pods = new Informer({ resource: PODS, labelSelector: INJECTED_PODS, onChange }, dependencies)
     const invalidate = () => {
       this.#outcomeOf = undefined
       onChange()
     }
-    this.#services = new ObjectCache({ resource: SERVICES, onChange: invalidate }, dependencies)
-    this.#accounts =
-      release.login && new ObjectCache({ resource: SERVICE_ACCOUNTS, onChange: invalidate }, dependencies)
+    this.#services = new Informer({ resource: SERVICES, onChange: invalidate }, dependencies)
+    this.#accounts = release.login && new Informer({ resource: SERVICE_ACCOUNTS, onChange: invalidate }, dependencies)
   }
 
   /** The namespaces whose pods are, or last were, registered as each service; undefined until that is known. */
@@ -127,12 +126,12 @@ export class PodsInCatalog {
    * Reconciles the catalog with the pods.
    * @throws POD_REFUSED; errors from reaching the servers
    */
-  async keep(client: HttpClient): Promise<void> {
+  async reconcile(client: HttpClient): Promise<void> {
     await Promise.all([this.#pods.ready, this.#services.ready, this.#accounts?.ready])
     const catalog = await this.#read(client)
     const pods = this.#pods.all
-    catalog.ids.keepOnly(new Set(pods.map(({ metadata }) => metadata.uid ?? '')))
-    this.#outcomeOf ??= this.#judge(catalog)
+    catalog.ids.retainOnly(new Set(pods.map(({ metadata }) => metadata.uid ?? '')))
+    this.#outcomeOf ??= this.#createAuthorizer(catalog)
     const outcomeOf = this.#outcomeOf
     const registrations = pods.flatMap((pod) => outcomeOf(pod).registrations)
     const namespaces = namespacesOf(registrations)
@@ -145,7 +144,7 @@ export class PodsInCatalog {
     }
     this.#namespaces = namespaces
     try {
-      await catalog.keep(client, registrations)
+      await catalog.reconcile(client, registrations)
     } finally {
       await this.#events.report(new Map(pods.map((pod) => [pod, outcomeOf(pod).problem])))
     }
@@ -155,11 +154,11 @@ export class PodsInCatalog {
     const { clock, log } = this.#dependencies
     const { name, login } = this.#release
     const nowMs = clock.nowMs()
-    if (this.#catalog !== undefined && nowMs - this.#readMs < CATALOG_READ_MS) return this.#catalog
+    if (this.#catalog !== undefined && nowMs - this.#readMs < CATALOG_RESYNC_MS) return this.#catalog
     try {
-      this.#rights = login && (await LoginRights.read(login, this.#rights))
+      this.#permissions = login && (await LoginPermissions.read(login, this.#permissions))
     } catch (error) {
-      if (this.#rights === undefined) throw error
+      if (this.#permissions === undefined) throw error
       log.warn('failed to read the binding rules of pods; the previous ones apply', { error: messageOf(error) })
     }
     this.#catalog = await PodCatalog.read(client, name, this.#catalog)
@@ -184,14 +183,14 @@ export class PodsInCatalog {
     return known.values()
   }
 
-  #judge({ ids }: PodCatalog): (pod: InjectablePod) => PodOutcome {
+  #createAuthorizer({ ids }: PodCatalog): (pod: InjectablePod) => PodOutcome {
     const namespaceOf = ({ metadata }: KubeObject) => metadata.namespace ?? ''
-    const isInMesh = (object: KubeObject) => mayJoin(namespaceOf(object), this.#settings)
+    const isInMesh = (object: KubeObject) => isNamespaceAllowed(namespaceOf(object), this.#settings)
     const registrar = registrarOf(this.#services.all.filter(isInMesh), this.#settings, ids.idOf)
     const accounts = Map.groupBy(this.#accountsInUse(), namespaceOf)
-    const rights = this.#rights
+    const rights = this.#permissions
     const decide = (pod: InjectablePod): PodOutcome => {
-      if (isOfOtherRelease(pod, this.#release)) return { registrations: [] }
+      if (belongsToOtherRelease(pod, this.#release)) return { registrations: [] }
       try {
         if (!isInMesh(pod)) throw kubernetesError('POD_NAMESPACE_DENIED', { namespace: namespaceOf(pod) })
         const registrations = registrar(pod)

@@ -27,12 +27,12 @@ export interface InstanceOwner {
 const keyOf = ({ uid, index }: Pick<InstanceOwner, 'uid' | 'index'>): string => `${uid}/${index}`
 
 /** The default instance ID, used unless it is already taken. */
-export const usualId = ({ pod }: InstanceOwner, service: string): string => `${pod}-${service}`
+export const defaultInstanceId = ({ pod }: InstanceOwner, service: string): string => `${pod}-${service}`
 
-const placeOf = (node: string, id: string): string => foldCase(`${node}/${id}`)
-const placesOf = (node: string, id: string): readonly string[] => [
-  placeOf(node, id),
-  placeOf(node, id + SIDECAR_SUFFIX),
+const nodeKey = (node: string, id: string): string => foldCase(`${node}/${id}`)
+const nodeKeys = (node: string, id: string): readonly string[] => [
+  nodeKey(node, id),
+  nodeKey(node, id + SIDECAR_SUFFIX),
 ]
 
 /** Assigns each instance its previous ID, or else a free one. */
@@ -50,7 +50,7 @@ export class InstanceIds {
 
   /** Records an ID that is already in the catalog. */
   learn(id: string, owner: Pick<InstanceOwner, 'node' | 'uid' | 'index'>): void {
-    const places = placesOf(owner.node, id)
+    const places = nodeKeys(owner.node, id)
     if (owner.uid === '' || this.#ids.has(keyOf(owner)) || places.some((place) => this.#owners.has(place))) return
     this.#ids.set(keyOf(owner), id)
     for (const place of places) this.#owners.set(place, { uid: owner.uid, key: keyOf(owner) })
@@ -58,14 +58,14 @@ export class InstanceIds {
 
   /** Reserves the ID of an instance that does not belong to a pod. */
   reserve(node: string, id: string): void {
-    this.#foreign.add(placeOf(node, id))
+    this.#foreign.add(nodeKey(node, id))
   }
 
   /**
    * Releases the IDs of deleted pods.
    * @param uids - the UIDs of all existing pods
    */
-  keepOnly(uids: ReadonlySet<string>): void {
+  retainOnly(uids: ReadonlySet<string>): void {
     for (const [place, { uid, key }] of this.#owners) {
       if (uids.has(uid)) continue
       this.#owners.delete(place)
@@ -78,7 +78,8 @@ export class InstanceIds {
     if (known !== undefined) return known
     const qualified = `${owner.pod}.${owner.namespace}.${service}`
     const id =
-      [usualId(owner, service), qualified].find((each) => this.#isFree(owner.node, each)) ?? `${qualified}.${owner.uid}`
+      [defaultInstanceId(owner, service), qualified].find((each) => this.#isFree(owner.node, each)) ??
+      `${qualified}.${owner.uid}`
     this.learn(id, owner)
     return id
   }
@@ -87,6 +88,6 @@ export class InstanceIds {
     // A gateway may have been registered since the catalog was read.
     const folded = foldCase(id)
     if (folded.startsWith(this.#gatewayPrefix) && GENERATED_NAME.test(folded)) return false
-    return placesOf(node, id).every((place) => !this.#owners.has(place) && !this.#foreign.has(place))
+    return nodeKeys(node, id).every((place) => !this.#owners.has(place) && !this.#foreign.has(place))
   }
 }

@@ -6,10 +6,10 @@ import {
   bindIdentity,
   compileAuthorizer,
   expandToken,
-  KUBERNETES_SHAPE,
+  KUBERNETES_IDENTITY_SCHEMA,
   matchingRules,
   parseRules,
-  policiesInForce,
+  policiesForDatacenter,
   serviceAccountIdentity,
 } from '#acl'
 import { HanseError } from '#base'
@@ -32,7 +32,7 @@ export interface PodLogin {
 }
 
 /** A snapshot of the ACL objects that determine the permissions of pod logins. */
-export class LoginRights {
+export class LoginPermissions {
   readonly #datacenter: string
   readonly #rules: readonly ACLBindingRule[]
   readonly #roles: readonly ACLRole[]
@@ -55,7 +55,10 @@ export class LoginRights {
    * @param before - the previous snapshot, whose unchanged policies are reused
    * @throws the client's errors
    */
-  static async read({ datacenter, rule, client: clientOf }: PodLogin, before?: LoginRights): Promise<LoginRights> {
+  static async read(
+    { datacenter, rule, client: clientOf }: PodLogin,
+    before?: LoginPermissions,
+  ): Promise<LoginPermissions> {
     const client = clientOf()
     const stored = await client.get(BINDING_RULES, { query: { authmethod: rule.AuthMethod } })
     // Apply the chart's rule even while it is missing: the controller restores it, and running pods must not be
@@ -63,7 +66,7 @@ export class LoginRights {
     const rules = [rule, ...stored.filter(({ Description }) => Description !== rule.Description)]
     const policies = new Map<string, ACLPolicy>()
     if (!rules.some(({ BindType }) => BindType === 'role' || BindType === 'policy')) {
-      return new LoginRights(datacenter, rules, [], policies)
+      return new LoginPermissions(datacenter, rules, [], policies)
     }
     const roles = await client.get(ROLES)
     for (const { ID, ModifyIndex } of await client.get(POLICIES)) {
@@ -71,7 +74,7 @@ export class LoginRights {
       const isCurrent = known !== undefined && known.ModifyIndex === ModifyIndex
       policies.set(ID, isCurrent ? known : await client.get({ path: `/v1/acl/policy/${ID}`, kind: ACLPolicy }))
     }
-    return new LoginRights(datacenter, rules, roles, policies)
+    return new LoginPermissions(datacenter, rules, roles, policies)
   }
 
   /** Whether a login with the ServiceAccount would have `service:write` for the service. */
@@ -92,10 +95,10 @@ export class LoginRights {
       policy: (id: string) => this.#policies.get(id),
     }
     try {
-      const matching = matchingRules(this.#rules, identity, KUBERNETES_SHAPE)
+      const matching = matchingRules(this.#rules, identity, KUBERNETES_IDENTITY_SCHEMA)
       const links = bindIdentity(matching, identity, stored, this.#datacenter)
       if (links === undefined) return false
-      const policies = policiesInForce(expandToken(ACLToken.of(links), stored).policies, this.#datacenter)
+      const policies = policiesForDatacenter(expandToken(ACLToken.of(links), stored).policies, this.#datacenter)
       const rules = policies.map(({ Rules }) => parseRules(Rules))
       return compileAuthorizer(rules, { defaultPolicy: 'deny' }).serviceWrite(service)
     } catch (error) {

@@ -8,7 +8,7 @@ import { foldCase } from '#base'
 import type { KubeObject } from '../api/kube-api.ts'
 import { INIT_CONTAINER } from './injected-pod.ts'
 import { SIDECAR_SUFFIX } from './instance-ids.ts'
-import type { LoginRights, PodLogin } from './login-rights.ts'
+import type { LoginPermissions, PodLogin } from './login-rights.ts'
 import type { InjectablePod } from './pods.ts'
 
 /**
@@ -30,14 +30,14 @@ export interface PodRelease {
 
 /** The ServiceAccounts of a pod's namespace, and the permissions that they get at login. */
 export interface NamespaceLogins {
-  readonly rights: LoginRights
+  readonly rights: LoginPermissions
   readonly accounts: readonly KubeObject[]
 }
 
 const SERVERS_FLAG = '-http-addr='
 
 /** Whether the pod was injected to use the servers of another release. */
-export function isOfOtherRelease({ spec }: InjectablePod, { name, namespace }: PodRelease): boolean {
+export function belongsToOtherRelease({ spec }: InjectablePod, { name, namespace }: PodRelease): boolean {
   const command = spec.initContainers?.find((container) => container.name === INIT_CONTAINER)?.['command']
   const words: readonly unknown[] = Array.isArray(command) ? command : []
   const flag = words.find((word): word is string => typeof word === 'string' && word.startsWith(SERVERS_FLAG))

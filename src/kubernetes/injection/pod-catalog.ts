@@ -13,14 +13,14 @@ import { int, list, map, string, struct } from '#codec'
 import { kubernetesError } from '../errors.ts'
 import { SIDECAR_PORTS } from './injected-pod.ts'
 import { InstanceIds, SIDECAR_SUFFIX } from './instance-ids.ts'
-import { MANAGED, NODE_SUFFIX, type Registration } from './pod-instances.ts'
+import { NODE_SUFFIX, POD_MANAGED_BY, type Registration } from './pod-instances.ts'
 
 /** Service meta key with a hash of the registration, used to detect whether an update is needed. */
-const CONTENT = 'hanse-content'
+const CONTENT_HASH_META = 'hanse-content'
 /** Maximum number of concurrent requests. */
-const WRITERS = 16
+const MAX_CONCURRENCY = 16
 /** Stop after this many rejections, which indicate a problem with the servers. */
-const MOST_REFUSALS = 64
+const MAX_REJECTIONS = 64
 
 /** Lists nodes, to find the synthetic ones on which pods are registered. */
 const NODES = { path: '/v1/catalog/nodes', kind: listOf(struct('Node', { Node: string })) }
@@ -35,7 +35,7 @@ const servicesOf = (node: string) => ({
 })
 
 /** A registered instance and the hash of its registration. */
-interface Held {
+interface RegisteredInstance {
   readonly Node: string
   readonly ServiceID: string
   /** Empty if unknown. */
@@ -48,14 +48,14 @@ const keyOf = (node: string, id: string): string => `${node}/${id}`
 export class PodCatalog {
   /** The instance IDs assigned to pods. */
   readonly ids: InstanceIds
-  readonly #held: Map<string, Held>
+  readonly #registered: Map<string, RegisteredInstance>
   readonly #withContent = new WeakMap<Registration, Registration>()
 
   /** Nodes that had no services at the last read. */
   readonly #empty: ReadonlySet<string>
 
-  private constructor(held: Map<string, Held>, ids: InstanceIds, empty: ReadonlySet<string>) {
-    this.#held = held
+  private constructor(held: Map<string, RegisteredInstance>, ids: InstanceIds, empty: ReadonlySet<string>) {
+    this.#registered = held
     this.ids = ids
     this.#empty = empty
   }
@@ -69,22 +69,22 @@ export class PodCatalog {
    */
   static async read(client: HttpClient, release: string, before?: PodCatalog): Promise<PodCatalog> {
     const nodes = await client.get(NODES, { query: { filter: 'Meta["synthetic-node"] == "true"' } })
-    const held = new Map<string, Held>()
+    const held = new Map<string, RegisteredInstance>()
     const ids = new InstanceIds(release)
     const empty = new Set<string>()
     const emptyBefore = before ? before.#empty : empty
-    const refusals = await all(nodes, async ({ Node }) => {
+    const rejections = await forEachConcurrently(nodes, async ({ Node }) => {
       const { Services } = await client.get(servicesOf(Node))
       if ((Services ?? []).length === 0 && Node.endsWith(NODE_SUFFIX)) {
         if (emptyBefore.has(Node)) await client.expect('PUT', '/v1/catalog/deregister', { body: { Node } })
         else empty.add(Node)
       }
       for (const { ID, Kind, Port, Meta, Proxy: proxy } of Services ?? []) {
-        if (Meta?.['managed-by'] !== MANAGED) {
+        if (Meta?.['managed-by'] !== POD_MANAGED_BY) {
           ids.reserve(Node, ID)
           continue
         }
-        held.set(keyOf(Node, ID), { Node, ServiceID: ID, content: Meta[CONTENT] ?? '' })
+        held.set(keyOf(Node, ID), { Node, ServiceID: ID, content: Meta[CONTENT_HASH_META] ?? '' })
         // Earlier releases let a pod take the name of a sidecar, and with it the ID.
         if (Kind !== 'connect-proxy' || proxy.DestinationServiceName.endsWith(SIDECAR_SUFFIX)) continue
         const index = Port - SIDECAR_PORTS.public
@@ -92,7 +92,7 @@ export class PodCatalog {
       }
     })
     // Fail on a partial read, or unread instances would be mistaken for deleted ones.
-    for (const { error } of refusals) throw error
+    for (const { error } of rejections) throw error
     return new PodCatalog(held, ids, empty)
   }
 
@@ -101,22 +101,24 @@ export class PodCatalog {
    *
    * @throws POD_REFUSED, after all other instances have been written; errors from reaching the servers
    */
-  async keep(client: HttpClient, registrations: readonly Registration[]): Promise<void> {
-    const held = this.#held
-    const wanted = new Map(registrations.map((each) => [keyOf(each.Node, each.Service.ID), this.#marked(each)]))
+  async reconcile(client: HttpClient, registrations: readonly Registration[]): Promise<void> {
+    const held = this.#registered
+    const wanted = new Map(registrations.map((each) => [keyOf(each.Node, each.Service.ID), this.#hashed(each)]))
     const gone = [...held].filter(([key]) => !wanted.has(key))
-    const changed = [...wanted].filter(([key, { Service }]) => held.get(key)?.content !== Service.Meta[CONTENT])
+    const changed = [...wanted].filter(
+      ([key, { Service }]) => held.get(key)?.content !== Service.Meta[CONTENT_HASH_META],
+    )
     // Deregister first, because the IPs of deleted pods are reused.
-    const left = await all(gone, async ([key, { Node, ServiceID }]) => {
+    const left = await forEachConcurrently(gone, async ([key, { Node, ServiceID }]) => {
       await client.expect('PUT', '/v1/catalog/deregister', { body: { Node, ServiceID } })
       held.delete(key)
     })
-    const refused = await all(changed, async ([key, body]) => {
+    const refused = await forEachConcurrently(changed, async ([key, body]) => {
       const { Node, Service } = body
       // The stored state is unknown until the response arrives.
       held.set(key, { Node, ServiceID: Service.ID, content: '' })
       await client.expect('PUT', '/v1/catalog/register', { body })
-      held.set(key, { Node, ServiceID: Service.ID, content: Service.Meta[CONTENT] ?? '' })
+      held.set(key, { Node, ServiceID: Service.ID, content: Service.Meta[CONTENT_HASH_META] ?? '' })
     })
     const [first] = [
       ...left.map(({ item: [, { ServiceID }], error }) => ({ id: ServiceID, error })),
@@ -125,7 +127,7 @@ export class PodCatalog {
     if (first !== undefined) throw kubernetesError('POD_REFUSED', { id: first.id, reason: messageOf(first.error) })
   }
 
-  #marked(registration: Registration): Registration {
+  #hashed(registration: Registration): Registration {
     const known = this.#withContent.get(registration) ?? withContent(registration)
     this.#withContent.set(registration, known)
     return known
@@ -135,11 +137,11 @@ export class PodCatalog {
 function withContent(registration: Registration): Registration {
   const content = hash('sha256', JSON.stringify(registration)).slice(0, 16)
   const { Service } = registration
-  return { ...registration, Service: { ...Service, Meta: { ...Service.Meta, [CONTENT]: content } } }
+  return { ...registration, Service: { ...Service, Meta: { ...Service.Meta, [CONTENT_HASH_META]: content } } }
 }
 
 /** An item that the servers rejected. */
-interface Refusal<T> {
+interface Rejection<T> {
   readonly item: T
   readonly error: unknown
 }
@@ -150,19 +152,22 @@ interface Refusal<T> {
  * @returns the rejected items
  * @throws any other error, after the requests in flight have finished
  */
-async function all<T>(items: readonly T[], work: (item: T) => Promise<void>): Promise<readonly Refusal<T>[]> {
+async function forEachConcurrently<T>(
+  items: readonly T[],
+  work: (item: T) => Promise<void>,
+): Promise<readonly Rejection<T>[]> {
   const left = items.values()
-  const refusals: Refusal<T>[] = []
+  const rejections: Rejection<T>[] = []
   const writer = async () => {
     for (const item of left) {
-      if (refusals.length >= MOST_REFUSALS) return
+      if (rejections.length >= MAX_REJECTIONS) return
       await work(item).catch((error: unknown) => {
         if (!clientError.is(error, 'API_STATUS')) throw error
-        refusals.push({ item, error })
+        rejections.push({ item, error })
       })
     }
   }
-  const ended = await Promise.allSettled(Array.from({ length: Math.min(WRITERS, items.length) }, writer))
+  const ended = await Promise.allSettled(Array.from({ length: Math.min(MAX_CONCURRENCY, items.length) }, writer))
   for (const end of ended) if (end.status === 'rejected') throw end.reason
-  return refusals
+  return rejections
 }

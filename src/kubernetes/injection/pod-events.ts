@@ -4,7 +4,7 @@
  */
 import { messageOf } from '#base'
 import { PODS, type Pod } from '../api/resources.ts'
-import { type EventsDependencies, tellProblem } from '../controller/events.ts'
+import { type EventsDependencies, reportTaskEvent } from '../controller/events.ts'
 
 const SUBJECT = 'service registration'
 /** Kubernetes deletes Events after an hour. */
@@ -39,7 +39,7 @@ export class PodEvents {
         this.#reported.set(uid, { message, atMs })
         log.warn('failed to register a pod', { pod: `${metadata.namespace}/${metadata.name}`, problem: message })
       }
-      writes.push(tellProblem({ resource: PODS, metadata }, SUBJECT, problem, this.#dependencies))
+      writes.push(reportTaskEvent({ resource: PODS, metadata }, SUBJECT, problem, this.#dependencies))
     }
     for (const uid of gone) this.#reported.delete(uid)
     await Promise.all(writes)

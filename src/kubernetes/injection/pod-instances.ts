@@ -8,15 +8,15 @@
 import { isIPv6 } from 'node:net'
 import { formatHostPort } from '#base'
 import { isReady, type Service } from '../api/resources.ts'
-import { Annotations, INJECTED, MARKS } from './annotations.ts'
+import { Annotations, INJECTED, INJECTION_KEYS } from './annotations.ts'
 import { SIDECAR_PORTS } from './injected-pod.ts'
 import type { InjectionSettings } from './injection-settings.ts'
-import { type InstanceIds, usualId } from './instance-ids.ts'
+import { defaultInstanceId, type InstanceIds } from './instance-ids.ts'
 import { type PodOptions, podOptions } from './pod-options.ts'
 import type { InjectablePod } from './pods.ts'
 
 /** The `managed-by` meta value of instances that the controller registered and may deregister. */
-export const MANAGED = 'consul-k8s-endpoints-controller'
+export const POD_MANAGED_BY = 'consul-k8s-endpoints-controller'
 /** Name suffix of the synthetic catalog nodes for pods. */
 export const NODE_SUFFIX = '-virtual'
 const CHECK = 'Kubernetes Readiness Check'
@@ -39,8 +39,8 @@ export interface SelectingService extends Service {
 }
 
 /** Whether a pod belongs in the catalog: it is injected, scheduled, has an IP and has not finished. */
-const isThere = ({ metadata, status, spec }: InjectablePod): boolean =>
-  metadata.annotations?.[MARKS.status] === INJECTED &&
+const isRegistrable = ({ metadata, status, spec }: InjectablePod): boolean =>
+  metadata.annotations?.[INJECTION_KEYS.status] === INJECTED &&
   status?.podIP !== undefined &&
   spec.nodeName !== undefined &&
   status.phase !== 'Succeeded' &&
@@ -60,13 +60,13 @@ export type Registrar = (pod: InjectablePod) => readonly Registration[]
 export function registrarOf(
   services: readonly SelectingService[],
   settings: InjectionSettings,
-  idOf: InstanceIds['idOf'] = usualId,
+  idOf: InstanceIds['idOf'] = defaultInstanceId,
 ): Registrar {
   const byAge = services.toSorted((a, b) => (ageOf(a) < ageOf(b) ? -1 : 1))
   const byNamespace = Map.groupBy(byAge, ({ metadata }) => metadata.namespace ?? '')
   const names = new Set(services.map(({ metadata }) => metadata.name))
   return (pod) => {
-    if (!isThere(pod)) return []
+    if (!isRegistrable(pod)) return []
     // Namespace labels only matter at injection time.
     const options = podOptions(pod, {}, settings)
     const { metadata } = pod
@@ -75,8 +75,8 @@ export function registrarOf(
     const selecting = (byNamespace.get(namespace) ?? []).filter(
       (service) => selects(service, pod) && (only === '' || service.metadata.name === only),
     )
-    return options.services.flatMap(({ name: said, port }, index) => {
-      const name = said || nameOf(pod, selecting)
+    return options.services.flatMap(({ name: annotated, port }, index) => {
+      const name = annotated || nameOf(pod, selecting)
       const owner = { node: nodeOf(pod), namespace, pod: metadata.name, uid: metadata.uid ?? '', index }
       return registrationsOf({
         ...{ pod, options, name, port, index, id: idOf(owner, name) },
@@ -107,7 +107,7 @@ const nodeOf = ({ spec }: InjectablePod): string => `${spec.nodeName}${NODE_SUFF
  */
 function nameOf({ spec }: InjectablePod, selecting: readonly SelectingService[]): string {
   const own = selecting.find(({ metadata }) => metadata.name === spec.serviceAccountName)
-  return (own ?? selecting[0])?.metadata.name ?? nameOfCaller(spec)
+  return (own ?? selecting[0])?.metadata.name ?? clientOnlyName(spec)
 }
 
 /** One of the services of a pod. */
@@ -188,7 +188,7 @@ function proxyConfigOf({ pod, options: { metrics, redirectsIPv6 }, index }: Inst
  * A client-only pod has no Service but still needs an identity: the name of its ServiceAccount, or of its first
  * container.
  */
-function nameOfCaller({ serviceAccountName = 'default', containers }: InjectablePod['spec']): string {
+function clientOnlyName({ serviceAccountName = 'default', containers }: InjectablePod['spec']): string {
   return serviceAccountName === 'default' ? (containers[0]?.name ?? '') : serviceAccountName
 }
 
@@ -213,7 +213,7 @@ function registration(
       Meta: {
         ...options.meta,
         ...{ 'pod-name': metadata.name, 'k8s-namespace': namespace, 'k8s-service-name': found?.metadata.name ?? name },
-        ...{ 'managed-by': MANAGED, 'external-source': 'kubernetes', 'synthetic-node': 'true' },
+        ...{ 'managed-by': POD_MANAGED_BY, 'external-source': 'kubernetes', 'synthetic-node': 'true' },
         ...(metadata.uid ? { 'pod-uid': metadata.uid } : {}),
       },
     },

@@ -2,13 +2,13 @@
  * Resolves a pod's mesh options from its annotations, its namespace's labels and the Helm values. No I/O.
  */
 import { GRPC_HEALTH_CHECK, type Infer, int, string, struct } from '#codec'
-import { Annotations, MARKS, wrong } from './annotations.ts'
+import { Annotations, INJECTION_KEYS, invalidAnnotation } from './annotations.ts'
 import type { InjectionSettings } from './injection-settings.ts'
-import { type InjectablePod, keepsRunning, PROBES, type Probe, portOf } from './pods.ts'
+import { type InjectablePod, isNativeSidecar, PROBES, type Probe, portOf } from './pods.ts'
 import { type PodUpstream, upstreamsOf } from './upstream-annotation.ts'
 
 /** Kubernetes system namespaces, whose pods must never be blocked. */
-const NEVER = new Set(['kube-system', 'kube-public'])
+const SYSTEM_NAMESPACES = new Set(['kube-system', 'kube-public'])
 /** Base port for each kind of rewritten probe. The container's index is added to it. */
 const FIRST_PROBE_PORT = { livenessProbe: 20_300, readinessProbe: 20_400, startupProbe: 20_500 } as const
 
@@ -29,11 +29,11 @@ const ExposedPath = struct('ExposedPath', {
 export type ExposedPath = Infer<typeof ExposedPath>
 
 /** A kubelet probe that is rewritten to use an exposed path. */
-export interface MovedProbe extends ExposedPath {
+export interface RewrittenProbe extends ExposedPath {
   readonly container: string
   readonly probe: (typeof PROBES)[number]
   /** The rewritten probe handler. */
-  readonly asked: Pick<Probe, 'httpGet' | 'grpc'>
+  readonly handler: Pick<Probe, 'httpGet' | 'grpc'>
 }
 
 /** A pod's Prometheus metrics settings. */
@@ -54,7 +54,7 @@ export interface PodOptions {
   readonly redirectsIPv6: boolean
   readonly exposedPaths: readonly ExposedPath[]
   /** Empty for a pod that is already injected. */
-  readonly movedProbes: readonly MovedProbe[]
+  readonly rewrittenProbes: readonly RewrittenProbe[]
   readonly excluded: {
     readonly inboundPorts: readonly number[]
     readonly outboundPorts: readonly number[]
@@ -67,8 +67,8 @@ export interface PodOptions {
 }
 
 /** Whether workloads in a namespace may join the mesh. */
-export function mayJoin(namespace: string, { allowNamespaces, denyNamespaces }: InjectionSettings): boolean {
-  if (NEVER.has(namespace) || denyNamespaces?.includes(namespace)) return false
+export function isNamespaceAllowed(namespace: string, { allowNamespaces, denyNamespaces }: InjectionSettings): boolean {
+  if (SYSTEM_NAMESPACES.has(namespace) || denyNamespaces?.includes(namespace)) return false
   return allowNamespaces?.includes('*') === true || allowNamespaces?.includes(namespace) === true
 }
 
@@ -77,10 +77,14 @@ export function mayJoin(namespace: string, { allowNamespaces, denyNamespaces }: 
  *
  * @throws ANNOTATION_INVALID
  */
-export function isInjected({ metadata, spec }: InjectablePod, namespace: string, settings: InjectionSettings): boolean {
-  if (!mayJoin(namespace, settings)) return false
+export function shouldInject(
+  { metadata, spec }: InjectablePod,
+  namespace: string,
+  settings: InjectionSettings,
+): boolean {
+  if (!isNamespaceAllowed(namespace, settings)) return false
   // A hostNetwork pod shares the node's addresses, so its proxy would intercept other pods' traffic.
-  if (spec.hostNetwork || metadata.annotations?.[MARKS.status]) return false
+  if (spec.hostNetwork || metadata.annotations?.[INJECTION_KEYS.status]) return false
   return new Annotations(metadata.annotations).bool('connect-inject', settings.byDefault)
 }
 
@@ -98,7 +102,7 @@ export function podOptions(
   const annotations = new Annotations(pod.metadata.annotations)
   for (const old of ['connect-service-protocol', 'connect-sync-period']) {
     const value = annotations.text(old)
-    if (value !== '') throw wrong(old, value, 'no value: set the protocol in a ServiceDefaults resource')
+    if (value !== '') throw invalidAnnotation(old, value, 'no value: set the protocol in a ServiceDefaults resource')
   }
   // An injected pod retains its options, even if the Helm values or namespace labels change later.
   const isStored = annotations.text('connect-inject-status') !== ''
@@ -111,14 +115,14 @@ export function podOptions(
     : annotations.bool('transparent-proxy-redirect-ipv6', settings.redirectIPv6)
   const services = servicesOf(pod, annotations)
   if (services.length > 1 && transparentProxy) {
-    throw wrong(
+    throw invalidAnnotation(
       'connect-service',
       annotations.text('connect-service'),
       'a single service, unless transparent-proxy is "false"',
     )
   }
   const overwrites = annotations.bool('transparent-proxy-overwrite-probes', settings.overwriteProbes)
-  const movedProbes = !isStored && transparentProxy && overwrites ? probesToMove(pod) : []
+  const rewrittenProbes = !isStored && transparentProxy && overwrites ? probesToRewrite(pod) : []
   return {
     services,
     upstreams: upstreamsOf(annotations),
@@ -126,8 +130,8 @@ export function podOptions(
     redirectsIPv6: transparentProxy && redirectsIPv6,
     exposedPaths: isStored
       ? annotations.objects('exposed-paths').map((each) => ExposedPath.fromJson(each, '', { unknownKeys: 'skip' }))
-      : movedProbes,
-    movedProbes,
+      : rewrittenProbes,
+    rewrittenProbes,
     excluded: {
       inboundPorts: annotations.numbers('transparent-proxy-exclude-inbound-ports', 'ports'),
       outboundPorts: annotations.numbers('transparent-proxy-exclude-outbound-ports', 'ports'),
@@ -139,7 +143,7 @@ export function podOptions(
       port: annotations.int('prometheus-scrape-port', settings.metrics.scrapePort, { min: 1 }),
       path: annotations.text('prometheus-scrape-path') || settings.metrics.scrapePath,
       // Only needed at injection. An invalid value must not deregister a running pod.
-      program: isStored ? undefined : shownMetrics(pod, annotations, settings, services),
+      program: isStored ? undefined : mergedMetrics(pod, annotations, settings, services),
     },
     tags: [...annotations.words('service-tags'), ...annotations.words('connect-service-tags')],
     meta: annotations.group('service-meta-'),
@@ -154,19 +158,20 @@ function servicesOf({ spec }: InjectablePod, annotations: Annotations): readonly
   const ports = annotations.words('connect-service-port')
   const first = spec.containers.flatMap((container) => container.ports ?? [])[0]?.containerPort ?? 0
   if (names.length > 1 && ports.length !== names.length) {
-    throw wrong('connect-service-port', ports.join(','), `one port for each of ${names.join(', ')}`)
+    throw invalidAnnotation('connect-service-port', ports.join(','), `one port for each of ${names.join(', ')}`)
   }
   return (names.length === 0 ? [''] : names).map((name, index) => {
-    const said = ports[index]
-    if (said === undefined) return { name, port: first }
-    const port = portOf(spec.containers, said)
-    if (port === 0) throw wrong('connect-service-port', said, 'a port number or the name of a container port')
+    const annotated = ports[index]
+    if (annotated === undefined) return { name, port: first }
+    const port = portOf(spec.containers, annotated)
+    if (port === 0)
+      throw invalidAnnotation('connect-service-port', annotated, 'a port number or the name of a container port')
     return { name, port }
   })
 }
 
 /** Returns the application's metrics endpoint if metrics merging is enabled. */
-function shownMetrics(
+function mergedMetrics(
   { spec }: InjectablePod,
   annotations: Annotations,
   { metrics }: InjectionSettings,
@@ -174,32 +179,32 @@ function shownMetrics(
 ): PodMetrics['program'] {
   const isShown = annotations.bool('enable-metrics', metrics.enabled)
   const isMerged = annotations.bool('enable-metrics-merging', metrics.merged)
-  const said = annotations.text('service-metrics-port')
-  const port = said === '' ? (first?.port ?? 0) : portOf(spec.containers, said)
-  if (said !== '' && port === 0)
-    throw wrong('service-metrics-port', said, 'a port number or the name of a container port')
+  const annotated = annotations.text('service-metrics-port')
+  const port = annotated === '' ? (first?.port ?? 0) : portOf(spec.containers, annotated)
+  if (annotated !== '' && port === 0)
+    throw invalidAnnotation('service-metrics-port', annotated, 'a port number or the name of a container port')
   return isShown && isMerged && port > 0
     ? { port, path: annotations.text('service-metrics-path') || '/metrics' }
     : undefined
 }
 
 /** The HTTP and gRPC probes, each with an exposed port that bypasses mTLS. */
-function probesToMove({ spec }: InjectablePod): readonly MovedProbe[] {
-  const containers = [...spec.containers, ...(spec.initContainers ?? []).filter(keepsRunning)]
+function probesToRewrite({ spec }: InjectablePod): readonly RewrittenProbe[] {
+  const containers = [...spec.containers, ...(spec.initContainers ?? []).filter(isNativeSidecar)]
   return PROBES.flatMap((probe) => {
-    return containers.flatMap((container, index): MovedProbe[] => {
+    return containers.flatMap((container, index): RewrittenProbe[] => {
       const { httpGet, grpc } = container[probe] ?? {}
       const listenerPort = FIRST_PROBE_PORT[probe] + index
       const moved = { container: container.name, probe, listenerPort }
       if (grpc) {
-        const asked = { grpc: { ...grpc, port: listenerPort } }
-        return [{ ...moved, path: GRPC_HEALTH_CHECK, port: grpc.port, protocol: 'http2', asked }]
+        const handler = { grpc: { ...grpc, port: listenerPort } }
+        return [{ ...moved, path: GRPC_HEALTH_CHECK, port: grpc.port, protocol: 'http2', handler }]
       }
       if (!httpGet) return []
       const isSecure = httpGet.scheme === 'HTTPS'
-      const asked = { httpGet: { ...httpGet, ...(isSecure ? { scheme: 'HTTP' } : {}), port: listenerPort } }
+      const handler = { httpGet: { ...httpGet, ...(isSecure ? { scheme: 'HTTP' } : {}), port: listenerPort } }
       const port = portOf(containers, httpGet.port)
-      return [{ ...moved, path: httpGet.path ?? '/', port, protocol: isSecure ? 'https' : '', asked }]
+      return [{ ...moved, path: httpGet.path ?? '/', port, protocol: isSecure ? 'https' : '', handler }]
     })
   })
 }

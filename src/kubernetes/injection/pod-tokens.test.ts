@@ -6,7 +6,7 @@ import { createServer } from 'node:http'
 import { type TestContext, test } from 'node:test'
 import { ManualClock } from '#base'
 import { HttpClient } from '#client'
-import { deleteLeftTokens } from './pod-tokens.ts'
+import { deleteOrphanedTokens } from './pod-tokens.ts'
 
 const OLD = '2026-01-01T00:00:00Z'
 const login = (meta: object) => `token created via login: ${JSON.stringify(meta)}`
@@ -37,7 +37,7 @@ async function servers(
   return { client, deleted }
 }
 
-test('deleteLeftTokens() deletes those of pods that are gone, or were made anew under the same name', async (t) => {
+test('deleteOrphanedTokens() deletes those of pods that are gone, or were made anew under the same name', async (t) => {
   const { client, deleted } = await servers(t, [
     { AccessorID: 'here', Description: login({ pod: 'shop/web', uid: '1' }) },
     { AccessorID: 'before', Description: login({ pod: 'shop/web', uid: '0' }) },
@@ -48,14 +48,14 @@ test('deleteLeftTokens() deletes those of pods that are gone, or were made anew 
     { AccessorID: 'odd', Description: 'token created via login: {"pod"' },
   ])
   const pods = [{ metadata: { name: 'web', namespace: 'shop', uid: '1' } }]
-  await deleteLeftTokens(client, 'pods', async () => pods, new ManualClock(0, Date.parse(OLD) + 3_600_000))
+  await deleteOrphanedTokens(client, 'pods', async () => pods, new ManualClock(0, Date.parse(OLD) + 3_600_000))
   assert.deepEqual(deleted, ['before', 'gone'])
 })
 
-test('deleteLeftTokens() leaves young ones: their pod may not be known here yet', async (t) => {
+test('deleteOrphanedTokens() leaves young ones: their pod may not be known here yet', async (t) => {
   const { client, deleted } = await servers(t, [
     { AccessorID: 'new', Description: login({ pod: 'shop/new', uid: '3' }) },
   ])
-  await deleteLeftTokens(client, 'pods', async () => [], new ManualClock(0, Date.parse(OLD) + 60_000))
+  await deleteOrphanedTokens(client, 'pods', async () => [], new ManualClock(0, Date.parse(OLD) + 60_000))
   assert.deepEqual(deleted, [])
 })

@@ -7,7 +7,7 @@ import { string, struct, time } from '#codec'
 import type { Pod } from '../api/resources.ts'
 
 /** Tokens newer than this are skipped, since their pods have just started. */
-const YOUNG_MS = 5 * 60_000
+const MIN_TOKEN_AGE_MS = 5 * 60_000
 /** Matches the description of a login token, which ends with the pod's login metadata as JSON. */
 const DESCRIPTION = /^token created via login: (\{.*\})$/s
 
@@ -28,9 +28,9 @@ function podOf(description: string): PodLogin | undefined {
   const [, text] = DESCRIPTION.exec(description) ?? []
   if (text === undefined) return undefined
   try {
-    const said: { readonly pod?: unknown; readonly uid?: unknown } = JSON.parse(text)
-    if (typeof said.pod !== 'string') return undefined
-    return { pod: said.pod, ...(typeof said.uid === 'string' ? { uid: said.uid } : {}) }
+    const meta: { readonly pod?: unknown; readonly uid?: unknown } = JSON.parse(text)
+    if (typeof meta.pod !== 'string') return undefined
+    return { pod: meta.pod, ...(typeof meta.uid === 'string' ? { uid: meta.uid } : {}) }
   } catch {
     return undefined
   }
@@ -44,7 +44,7 @@ function podOf(description: string): PodLogin | undefined {
  *   mistaken for a deleted one.
  * @throws the errors of the servers and of pods()
  */
-export async function deleteLeftTokens(
+export async function deleteOrphanedTokens(
   client: HttpClient,
   method: string,
   pods: () => Promise<readonly Pod[]>,
@@ -52,18 +52,18 @@ export async function deleteLeftTokens(
 ): Promise<void> {
   const tokens = (await client.get(tokensOf(method))).flatMap(({ AccessorID, Description, CreateTime }) => {
     const login = podOf(Description)
-    const isYoung = clock.wallMs() - Date.parse(CreateTime) < YOUNG_MS
+    const isYoung = clock.wallMs() - Date.parse(CreateTime) < MIN_TOKEN_AGE_MS
     return login === undefined || isYoung ? [] : [{ AccessorID, login }]
   })
   if (tokens.length === 0) return
   const uids = new Map((await pods()).map(({ metadata }) => [`${metadata.namespace}/${metadata.name}`, metadata.uid]))
-  const refusals: string[] = []
+  const failures: string[] = []
   for (const { AccessorID, login } of tokens) {
     if (uids.has(login.pod) && (login.uid === undefined || login.uid === uids.get(login.pod))) continue
     // A failed deletion must not block the others.
     await client.expect('DELETE', `/v1/acl/token/${AccessorID}`).catch((error: unknown) => {
-      refusals.push(messageOf(error))
+      failures.push(messageOf(error))
     })
   }
-  if (refusals[0] !== undefined) throw new Error(refusals[0])
+  if (failures[0] !== undefined) throw new Error(failures[0])
 }

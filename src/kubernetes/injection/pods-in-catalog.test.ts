@@ -13,10 +13,10 @@ import { KubeApi } from '../api/kube-api.ts'
 import { applicationRule } from '../controller/acl-objects.ts'
 import { podReleaseOf } from '../controller/pod-release.ts'
 import { ControllerSettings } from '../controller/settings.ts'
-import { MARKS } from './annotations.ts'
+import { INJECTION_KEYS } from './annotations.ts'
 import { INIT_CONTAINER } from './injected-pod.ts'
 import { InjectionSettings } from './injection-settings.ts'
-import { CATALOG_READ_MS, PodsInCatalog } from './injector.ts'
+import { CATALOG_RESYNC_MS, PodRegistrations } from './injector.ts'
 
 const PREFIX = 'consul.hashicorp.com/'
 const limit = { timeout: 60_000 }
@@ -61,28 +61,28 @@ async function cluster(context: TestContext, { hasAcl = false } = {}) {
     client.close()
   })
   const clock = new ManualClock(0, systemClock.wallMs())
-  const pods = new PodsInCatalog(
+  const pods = new PodRegistrations(
     InjectionSettings.of({ enabled: true, allowNamespaces: ['*'], denyNamespaces: ['outside'] }),
     { api, clock, random: systemRandom, log: silentLogger, signal: ending.signal },
     () => {},
     podReleaseOf({ ...RELEASE, acls: { ...RELEASE.acls, manage: hasAcl } }, () => client),
   )
-  await eventually('the server is ready', () => pods.keep(client))
+  await eventually('the server is ready', () => pods.reconcile(client))
   return {
     client,
     clock,
-    keep: () => pods.keep(client),
+    keep: () => pods.reconcile(client),
     namespacesOf: (service: string) => [...(pods.namespaces?.get(service) ?? [])],
     removeAccount: (namespace: string, name: string) => kube.delete(`/api/v1/serviceaccounts/${namespace}.${name}`),
     pod(namespace: string, name: string, account = name, podIP = '10.1.0.1', extras: PodExtras = {}) {
       const { services = '', servers = 'consul-server.consul.svc' } = extras
       const ports = services.split(',').map((_, index) => 8080 + index)
-      const named = { [`${PREFIX}connect-service`]: services, [MARKS.servicePort]: ports.join() }
+      const named = { [`${PREFIX}connect-service`]: services, [INJECTION_KEYS.servicePort]: ports.join() }
       const initContainers = [{ name: INIT_CONTAINER, command: ['hanse', `-http-addr=https://${servers}:8501`] }]
       kube.put(`/api/v1/pods/${namespace}.${name}`, {
         metadata: {
-          ...{ name, namespace, labels: { app: account, [MARKS.status]: 'injected' } },
-          annotations: { [MARKS.status]: 'injected', ...named },
+          ...{ name, namespace, labels: { app: account, [INJECTION_KEYS.status]: 'injected' } },
+          annotations: { [INJECTION_KEYS.status]: 'injected', ...named },
         },
         spec: { nodeName: 'n1', serviceAccountName: account, initContainers, containers: [{ name: 'main' }] },
         status: { podIP, hostIP: '10.0.0.1', conditions: [{ type: 'Ready', status: 'True' }] },
@@ -95,7 +95,7 @@ async function cluster(context: TestContext, { hasAcl = false } = {}) {
     /** Waits until the Event of a pod matches, as "type message". */
     async expectEvent(namespace: string, name: string, pattern: RegExp): Promise<void> {
       await eventually('the pod has the Event', async () => {
-        await pods.keep(client)
+        await pods.reconcile(client)
         const [, event] = [...kube.objects].find(([path]) => path.includes(`/${namespace}/events/${name}.`)) ?? []
         const { type, message } = (event ?? {}) as { readonly type?: string; readonly message?: string }
         assert.match(`${type} ${message}`, pattern)
@@ -109,7 +109,7 @@ async function cluster(context: TestContext, { hasAcl = false } = {}) {
     /** Waits until these programs are in the catalog, and no others: ID, service and namespace of each. */
     async expect(...programs: readonly string[]): Promise<void> {
       await eventually('the catalog has them', async () => {
-        await pods.keep(client).catch((error) => assert.equal(error.code, 'POD_REFUSED'))
+        await pods.reconcile(client).catch((error) => assert.equal(error.code, 'POD_REFUSED'))
         const answer = await client.expect('GET', '/v1/catalog/node-services/n1-virtual')
         const { Services } = JSON.parse(String(answer.body)) as NodeServices
         const found = Services.filter(({ ID }) => !ID.endsWith('-sidecar-proxy'))
@@ -140,7 +140,7 @@ test('a pod keeps its ID when its Service is made after it, also for a new contr
   const { pod, service, clock, expect } = await cluster(context)
   pod('shop', 'api-1', 'default')
   await expect('api-1-main main shop')
-  clock.advance(CATALOG_READ_MS)
+  clock.advance(CATALOG_RESYNC_MS)
   service('shop', 'api', 'default')
   await expect('api-1-main api shop')
 })
@@ -175,7 +175,7 @@ test('what servers have lost is there again after a while', limit, async (contex
   pod('shop', 'web')
   await expect('web-web web shop')
   await client.expect('PUT', '/v1/catalog/deregister', { body: { Node: 'n1-virtual' } })
-  clock.advance(CATALOG_READ_MS)
+  clock.advance(CATALOG_RESYNC_MS)
   await expect('web-web web shop')
 })
 
@@ -188,7 +188,7 @@ test('a node whose pods are gone leaves the catalog, and one with a gateway stay
   remove('shop', 'web')
   await expect()
   const nodes = async () => {
-    clock.advance(CATALOG_READ_MS)
+    clock.advance(CATALOG_RESYNC_MS)
     await keep()
     const { body } = await client.expect('GET', '/v1/catalog/nodes')
     return (JSON.parse(String(body)) as { Node: string }[]).map(({ Node }) => Node).sort()
@@ -225,7 +225,7 @@ test('a pod never gets the instance ID of a sidecar, a gateway or any other inst
   const node = { Node: 'n1-virtual', Address: '10.0.0.1', NodeMeta: { 'synthetic-node': 'true' } }
   const Service = { ID: 'old-db', Service: 'legacy', Meta: { 'k8s-namespace': 'none' } }
   await client.expect('PUT', '/v1/catalog/register', { body: { ...node, Service } })
-  clock.advance(CATALOG_READ_MS)
+  clock.advance(CATALOG_RESYNC_MS)
   pod('bank', 'pay-0', 'pay')
   await expect('old-db legacy none', 'pay-0-pay pay bank')
   pod('blog', 'pay-0-pay-sidecar', 'proxy')
@@ -273,6 +273,6 @@ test('with ACLs a pod is registered only as a service that its login may write',
   await put('policy', { Name: 'pay', Rules: 'service_prefix "pay" { policy = "write" }' })
   await put('role', { Name: 'pay', Policies: [{ Name: 'pay' }] })
   await put('binding-rule', { AuthMethod, Selector: 'serviceaccount.name==web', BindType: 'role', BindName: 'pay' })
-  clock.advance(CATALOG_READ_MS)
+  clock.advance(CATALOG_RESYNC_MS)
   await expect(...allowed, 'c-payments payments shop', ...further)
 })

@@ -39,7 +39,7 @@ export interface InjectablePod extends Pod {
 }
 
 /** Whether an init container is a native sidecar, which runs alongside the other containers and can have probes. */
-export const keepsRunning = ({ restartPolicy }: Container): boolean => restartPolicy === 'Always'
+export const isNativeSidecar = ({ restartPolicy }: Container): boolean => restartPolicy === 'Always'
 
 /** The probe kinds, in the order of their exposed port ranges. */
 export const PROBES = ['livenessProbe', 'readinessProbe', 'startupProbe'] as const

@@ -3,8 +3,8 @@
  * would bypass the proxy. Admission sees only `runAsUser`, not the USER of an image. Pure.
  */
 import { kubernetesError } from '../errors.ts'
-import { MARKS } from './annotations.ts'
-import { PROXY_USER } from './injected-pod.ts'
+import { INJECTION_KEYS } from './annotations.ts'
+import { PROXY_UID } from './injected-pod.ts'
 import type { Container, InjectablePod } from './pods.ts'
 
 /** A pod with transparent proxy has one service, so its sidecar's name has no suffix. */
@@ -20,11 +20,11 @@ export function checkUsers(
   { metadata, spec }: InjectablePod,
   containers: readonly Container[] = [...(spec.initContainers ?? []), ...spec.containers],
 ): void {
-  if (metadata.annotations?.[MARKS.transparentProxyStatus] !== 'enabled') return
+  if (metadata.annotations?.[INJECTION_KEYS.transparentProxyStatus] !== 'enabled') return
   for (const { name, securityContext } of containers) {
     const own = securityContext?.runAsUser
-    if (name === SIDECAR || (own ?? spec.securityContext?.runAsUser) !== PROXY_USER) continue
+    if (name === SIDECAR || (own ?? spec.securityContext?.runAsUser) !== PROXY_UID) continue
     const field = own === undefined ? "the pod's securityContext.runAsUser" : 'its securityContext.runAsUser'
-    throw kubernetesError('POD_RUNS_AS_PROXY', { container: name, user: PROXY_USER, field })
+    throw kubernetesError('POD_RUNS_AS_PROXY', { container: name, user: PROXY_UID, field })
   }
 }

@@ -4,7 +4,7 @@
  *
  * Source: Consul's documentation of the annotation connect-service-upstreams.
  */
-import { type Annotations, wrong } from './annotations.ts'
+import { type Annotations, invalidAnnotation } from './annotations.ts'
 
 /** An explicit upstream, which the pod calls on a localhost port. */
 export interface PodUpstream {
@@ -26,7 +26,7 @@ function upstreamOf(text: string): PodUpstream {
   const isQuery = words[0] === 'prepared_query'
   const [place = '', portText = '', behind = '', ...more] = isQuery ? words.slice(1) : words
   const port = /^\d+$/.test(portText) ? Number(portText) : 0
-  const bad = () => wrong(NAME, text, FORM)
+  const bad = () => invalidAnnotation(NAME, text, FORM)
   if (place === '' || port < 1 || port > 65_535 || more.length > 0) throw bad()
   if (isQuery) {
     if (behind !== '') throw bad()

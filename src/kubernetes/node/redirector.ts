@@ -11,7 +11,7 @@ import { listenOn } from '#net'
 import type { KubeApi } from '../api/kube-api.ts'
 import { PODS } from '../api/resources.ts'
 import { kubernetesError } from '../errors.ts'
-import { MARKS } from '../injection/annotations.ts'
+import { INJECTION_KEYS } from '../injection/annotations.ts'
 import { INIT_CONTAINER, SIDECAR_PORTS } from '../injection/injected-pod.ts'
 import type { InjectablePod } from '../injection/pods.ts'
 import type { PodNetwork } from './pod-network.ts'
@@ -21,7 +21,8 @@ const REQUEST_TIMEOUT_MS = 10_000
 const MAX_PODS = 64
 const POD = /^[a-z0-9-]{1,63}\/[a-z0-9.-]{1,253}$/
 /** Matches the init container flags that configure traffic redirection. */
-const WORD = /^-(proxy-uid|ipv6|exclude-inbound-port|exclude-outbound-port|exclude-outbound-cidr|exclude-uid)=(.+)$/s
+const REDIRECT_FLAG =
+  /^-(proxy-uid|ipv6|exclude-inbound-port|exclude-outbound-port|exclude-outbound-cidr|exclude-uid)=(.+)$/s
 
 export interface RedirectorDependencies {
   readonly api: Pick<KubeApi, 'get'>
@@ -43,14 +44,14 @@ export async function redirectPod(pod: string, dependencies: RedirectorDependenc
   const [namespace = '', name = ''] = pod.split('/')
   const found = await api.get<InjectablePod>(PODS, name, namespace)
   const uid = found?.metadata.uid
-  const words = wordsOf(found)
-  if (uid === undefined || found?.spec.nodeName !== node || words === undefined) {
+  const flags = redirectFlagsOf(found)
+  if (uid === undefined || found?.spec.nodeName !== node || flags === undefined) {
     throw kubernetesError('POD_NOT_HERE', { pod, node })
   }
   const network = networkOf(uid)
   if (network === undefined) throw kubernetesError('POD_NOT_HERE', { pod, node })
   try {
-    await redirect(network.path, [`-proxy-inbound-port=${SIDECAR_PORTS.public}`, ...words])
+    await redirect(network.path, [`-proxy-inbound-port=${SIDECAR_PORTS.public}`, ...flags])
     log.info("redirected a pod's traffic to its sidecar", { pod })
   } finally {
     network.close()
@@ -58,11 +59,13 @@ export async function redirectPod(pod: string, dependencies: RedirectorDependenc
 }
 
 /** The redirection flags that the webhook wrote into the pod; undefined if the pod does not use transparent proxy. */
-function wordsOf(pod: InjectablePod | undefined): readonly string[] | undefined {
-  if (pod?.metadata.annotations?.[MARKS.transparentProxyStatus] !== 'enabled') return undefined
+function redirectFlagsOf(pod: InjectablePod | undefined): readonly string[] | undefined {
+  if (pod?.metadata.annotations?.[INJECTION_KEYS.transparentProxyStatus] !== 'enabled') return undefined
   const own = pod.spec.initContainers?.find(({ name }) => name === INIT_CONTAINER)
-  const words = (Array.isArray(own?.['command']) ? own['command'] : []).filter((word) => WORD.test(String(word)))
-  return words.length === 0 ? undefined : words
+  const flags = (Array.isArray(own?.['command']) ? own['command'] : []).filter((word) =>
+    REDIRECT_FLAG.test(String(word)),
+  )
+  return flags.length === 0 ? undefined : flags
 }
 
 /**
@@ -74,30 +77,30 @@ export async function runRedirector(
   dependencies: RedirectorDependencies,
   signal: AbortSignal,
 ): Promise<void> {
-  const underWay = new Set<string>()
-  const answer = async ({ url = '', method }: IncomingMessage): Promise<{ status: number; text: string }> => {
+  const inProgress = new Set<string>()
+  const handle = async ({ url = '', method }: IncomingMessage): Promise<{ status: number; text: string }> => {
     // The request target is untrusted and may not be a valid URL.
-    const asked = URL.parse(url, 'http://node')
-    if (asked?.pathname === '/healthz') return { status: 200, text: 'ok' }
-    if (asked?.pathname !== '/redirect' || method !== 'POST') return { status: 404, text: 'not found' }
-    const pod = asked.searchParams.get('pod') ?? ''
+    const target = URL.parse(url, 'http://node')
+    if (target?.pathname === '/healthz') return { status: 200, text: 'ok' }
+    if (target?.pathname !== '/redirect' || method !== 'POST') return { status: 404, text: 'not found' }
+    const pod = target.searchParams.get('pod') ?? ''
     // One request per pod, so that a single pod cannot occupy all slots.
-    if (underWay.has(pod)) return { status: 503, text: 'redirection for this pod is already in progress' }
-    if (underWay.size >= MAX_PODS) return { status: 503, text: 'too many pods are starting at once' }
-    underWay.add(pod)
+    if (inProgress.has(pod)) return { status: 503, text: 'redirection for this pod is already in progress' }
+    if (inProgress.size >= MAX_PODS) return { status: 503, text: 'too many pods are starting at once' }
+    inProgress.add(pod)
     try {
       await redirectPod(pod, dependencies)
       return { status: 200, text: 'done' }
     } catch (error) {
       return { status: error instanceof HanseError ? error.status : 500, text: messageOf(error) }
     } finally {
-      underWay.delete(pod)
+      inProgress.delete(pod)
     }
   }
   const limits = { requestTimeout: REQUEST_TIMEOUT_MS, headersTimeout: REQUEST_TIMEOUT_MS }
   const server = createServer(limits, async (request, response) => {
     request.resume()
-    const { status, text } = await answer(request)
+    const { status, text } = await handle(request)
     response.writeHead(status, { 'content-type': 'text/plain' }).end(text)
   })
   await listenOn(server, { ...at, setting: 'listen' })

@@ -12,7 +12,7 @@ import {
   EntrySet,
   entryFromValue,
   normalizeEntry,
-  SidecarRuleset,
+  SidecarConfig,
   upsertIntention,
   validateEntry,
 } from '../index.ts'
@@ -21,15 +21,15 @@ import { readPath } from './request-path.ts'
 
 const WEB = 'spiffe://t.consul/ns/default/dc/dc1/svc/web'
 
-function ruleset(permissions: readonly object[], { allow = false, protocol = 'http' } = {}): SidecarRuleset {
+function proxyConfig(permissions: readonly object[], { allow = false, protocol = 'http' } = {}): SidecarConfig {
   const rule = { Source: 'web', Principal: '', Action: '', Permissions: permissions }
   const Public = { Protocol: protocol, DefaultAllow: allow, Rules: [rule] }
-  return SidecarRuleset.fromJson({ Kind: 'connect-proxy', TrustDomain: 't.consul', Public }, '', {
+  return SidecarConfig.fromJson({ Kind: 'connect-proxy', TrustDomain: 't.consul', Public }, '', {
     unknownKeys: 'refuse',
   })
 }
 
-const asks = (of: SidecarRuleset, target: string, method = 'GET', headers: Record<string, string[]> = {}) =>
+const asks = (of: SidecarConfig, target: string, method = 'GET', headers: Record<string, string[]> = {}) =>
   authorizeRequest(of, WEB, { method, target, headers: new Map(Object.entries(headers)) })
 
 /** Other texts for /admin/keys, which some server takes for it. */
@@ -52,16 +52,16 @@ const DISGUISES = [
 ]
 
 test('authorizeRequest() allows one path and denies all others, however they are written', () => {
-  const only = ruleset([{ Action: 'allow', HTTP: { PathPrefix: '/public/' } }])
+  const only = proxyConfig([{ Action: 'allow', HTTP: { PathPrefix: '/public/' } }])
   assert.ok(asks(only, '/public/a%2Fb;v=1/c%20d?next=/admin'))
   for (const target of DISGUISES) assert.equal(asks(only, target), false, target)
-  const allBut = ruleset([{ Action: 'deny', HTTP: { PathExact: '/admin/keys' } }], { allow: true })
+  const allBut = proxyConfig([{ Action: 'deny', HTTP: { PathExact: '/admin/keys' } }], { allow: true })
   assert.ok(asks(allBut, '/admin/keysmith'))
   for (const target of ['/admin/keys', ...DISGUISES]) assert.equal(asks(allBut, target), false, target)
 })
 
 test('authorizeRequest() refuses targets that are no path, whatever is allowed', () => {
-  const all = ruleset([{ Action: 'allow', HTTP: { PathPrefix: '/' } }], { allow: true })
+  const all = proxyConfig([{ Action: 'allow', HTTP: { PathPrefix: '/' } }], { allow: true })
   for (const target of ['', '*', 'http://x/', 'x', '/%zz', '/%', '/a#b', '/a b', '/\u00fc', '/%00']) {
     assert.equal(asks(all, target), false, target)
   }
@@ -76,7 +76,7 @@ test('authorizeRequest() lets the first permission that fits decide, and else th
     { Action: 'deny', HTTP: { Header: [{ Name: 'x-old', Present: true }] } },
   ]
   for (const allow of [false, true]) {
-    const of = ruleset(permissions, { allow })
+    const of = proxyConfig(permissions, { allow })
     assert.equal(asks(of, '/v1/secret/x', 'GET', { 'x-team': ['a'] }), false)
     assert.equal(asks(of, '/v1/x'), true)
     assert.equal(asks(of, '/v1/x', 'POST'), allow)
@@ -95,7 +95,7 @@ test('a deny holds for all spellings of a caller, in the sidecar and where the A
     TrustDomain: 't.consul',
     Public: { Protocol: 'tcp', DefaultAllow: true, Rules },
   }
-  const sidecar = SidecarRuleset.fromJson(json, '', { unknownKeys: 'refuse' })
+  const sidecar = SidecarConfig.fromJson(json, '', { unknownKeys: 'refuse' })
   const isAllowed = (source: string) => [
     authorizeConnection(sidecar, serviceSpiffeId('t.consul', 'dc1', source)).allowed,
     checkIntention(entries, { source, datacenter: 'dc1', destination: 'api', defaultAllow: true }).allowed,
@@ -142,39 +142,39 @@ for (const strict of ['deny', '']) {
     })
     const Public = { Protocol: 'tcp', DefaultAllow: true, Rules: Sources.map(rule) }
     const value = { Kind: 'connect-proxy', TrustDomain: 't.consul', Public }
-    const sidecar = SidecarRuleset.fromJson(value, '', { unknownKeys: 'refuse' })
+    const sidecar = SidecarConfig.fromJson(value, '', { unknownKeys: 'refuse' })
     assert.equal(authorizeConnection(sidecar, WEB).allowed, false)
   })
 }
 
 test('what cannot be checked opens nothing: tokens, costly patterns, requests of a service that speaks no HTTP', () => {
   const JWT = { Providers: [{ Name: 'okta' }] }
-  assert.equal(asks(ruleset([{ Action: 'allow', JWT }]), '/'), false)
-  assert.equal(asks(ruleset([{ Action: 'deny', HTTP: { PathPrefix: '/' }, JWT }], { allow: true }), '/'), false)
+  assert.equal(asks(proxyConfig([{ Action: 'allow', JWT }]), '/'), false)
+  assert.equal(asks(proxyConfig([{ Action: 'deny', HTTP: { PathPrefix: '/' }, JWT }], { allow: true }), '/'), false)
   const costly = { PathRegex: `(${'(a|a?)'.repeat(100)}){40}` }
   const long = `/${'a'.repeat(8_000)}`
-  assert.equal(asks(ruleset([{ Action: 'allow', HTTP: costly }]), long), false)
-  const tcp = ruleset([{ Action: 'allow', HTTP: { PathPrefix: '/' } }], { protocol: 'tcp' })
+  assert.equal(asks(proxyConfig([{ Action: 'allow', HTTP: costly }]), long), false)
+  const tcp = proxyConfig([{ Action: 'allow', HTTP: { PathPrefix: '/' } }], { protocol: 'tcp' })
   const { allowed, byRequest } = authorizeConnection(tcp, WEB)
   assert.deepEqual([allowed, byRequest, asks(tcp, '/')], [false, false, false])
 })
 
 test('a path of a rule matches however either side encodes it', () => {
   for (const PathPrefix of ['/\u00fc{', '/%c3%bc%7b', '/%C3%BC%7B']) {
-    const of = ruleset([{ Action: 'deny', HTTP: { PathPrefix } }], { allow: true })
+    const of = proxyConfig([{ Action: 'deny', HTTP: { PathPrefix } }], { allow: true })
     for (const target of ['/%c3%bc{', '/%C3%BC%7b/x']) assert.equal(asks(of, target), false, `${PathPrefix} ${target}`)
     assert.ok(asks(of, '/%C3%BC'))
   }
 })
 
 test('a deny of a character holds wherever the application would receive it', () => {
-  const of = ruleset([{ Action: 'deny', HTTP: { PathRegex: '/a.*[|{].*' } }], { allow: true })
+  const of = proxyConfig([{ Action: 'deny', HTTP: { PathRegex: '/a.*[|{].*' } }], { allow: true })
   for (const target of ['/a|', '/a%7C', '/a;|', '/%61;{', '/a/|/..']) assert.equal(asks(of, target), false, target)
   assert.ok(asks(of, '/b|'))
 })
 
 test('an allow of a prefix that ends in a dot allows no other path', () => {
-  const of = ruleset([{ Action: 'allow', HTTP: { PathPrefix: '/.' } }])
+  const of = proxyConfig([{ Action: 'allow', HTTP: { PathPrefix: '/.' } }])
   assert.deepEqual([asks(of, '/.well-known'), asks(of, '/admin'), asks(of, '/./admin')], [true, false, false])
 })
 

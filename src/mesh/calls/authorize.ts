@@ -10,12 +10,12 @@
  */
 import { foldCase } from '#base'
 import type { HttpPermission, IntentionPermission } from '#codec'
-import { decisive } from '../intentions/view.ts'
-import { parseServiceSpiffeId, seesRequests } from '../names.ts'
-import type { IntentionRule, PublicListener, SidecarRuleset } from '../rulesets/ruleset.ts'
-import { type CallRequest, matchesEveryReading, matchesSomeReading, valuesOf } from './request-headers.ts'
+import { winningRule } from '../intentions/view.ts'
+import { isL7Protocol, parseServiceSpiffeId } from '../names.ts'
+import type { IntentionRule, PublicListener, SidecarConfig } from '../rulesets/ruleset.ts'
+import { type CallRequest, headerValues, matchesAllHeaderForms, matchesAnyHeaderForm } from './request-headers.ts'
 import { type PathReadings, pathConditions, readPath } from './request-path.ts'
-import { isAboutPresence, type TextCondition, textFits } from './text-match.ts'
+import { isPresenceOnly, matchesCondition, type TextCondition } from './text-match.ts'
 
 /** The L4 decision for a caller and the matching rule. `rule` is undefined if the default policy applied. */
 export interface ConnectionDecision {
@@ -26,7 +26,7 @@ export interface ConnectionDecision {
 }
 
 /** The part of a sidecar's proxy config that is needed to evaluate intentions. */
-export interface CallerRules extends Pick<SidecarRuleset, 'TrustDomain'> {
+export interface CallerRules extends Pick<SidecarConfig, 'TrustDomain'> {
   readonly Public: Pick<PublicListener, 'Rules' | 'DefaultAllow' | 'Protocol'> &
     Partial<Pick<PublicListener, 'Normalization'>>
 }
@@ -36,63 +36,63 @@ export interface CallerRules extends Pick<SidecarRuleset, 'TrustDomain'> {
  *
  * @param spiffeId - the URI SAN of the caller's certificate
  */
-export function authorizeConnection(ruleset: CallerRules, spiffeId: string): ConnectionDecision {
+export function authorizeConnection(proxyConfig: CallerRules, spiffeId: string): ConnectionDecision {
   const caller = parseServiceSpiffeId(spiffeId)
-  if (caller === undefined || !spiffeId.startsWith(`spiffe://${ruleset.TrustDomain}/ns/default/`)) {
+  if (caller === undefined || !spiffeId.startsWith(`spiffe://${proxyConfig.TrustDomain}/ns/default/`)) {
     return { allowed: false, byRequest: false, rule: undefined }
   }
-  const { Rules, DefaultAllow, Protocol } = ruleset.Public
+  const { Rules, DefaultAllow, Protocol } = proxyConfig.Public
   // Service names are case-insensitive in the catalog.
   const name = foldCase(caller.service)
   const datacenter = caller.datacenter.toLowerCase()
-  const rule = decisive(
+  const rule = winningRule(
     Rules.filter(
       ({ Source, SourceDatacenter }) =>
         (Source === '*' || foldCase(Source) === name) && (SourceDatacenter === '' || SourceDatacenter === datacenter),
     ),
   )
   if (!rule) return { allowed: DefaultAllow, byRequest: false, rule }
-  return { allowed: rule.Action === 'allow', byRequest: rule.Permissions.length > 0 && seesRequests(Protocol), rule }
+  return { allowed: rule.Action === 'allow', byRequest: rule.Permissions.length > 0 && isL7Protocol(Protocol), rule }
 }
 
 /** Decides whether a caller's request is allowed, independently of the decision made when the connection was opened. */
-export function authorizeRequest(ruleset: CallerRules, spiffeId: string, request: CallRequest): boolean {
-  const { allowed, byRequest, rule } = authorizeConnection(ruleset, spiffeId)
+export function authorizeRequest(proxyConfig: CallerRules, spiffeId: string, request: CallRequest): boolean {
+  const { allowed, byRequest, rule } = authorizeConnection(proxyConfig, spiffeId)
   if (!byRequest || !rule) return allowed
   const readings = readPath(request.target)
   if (!readings) return false
-  const isNormalized = !ruleset.Public.Normalization?.InsecureDisablePathNormalization
+  const isNormalized = !proxyConfig.Public.Normalization?.InsecureDisablePathNormalization
   const paths = { ...readings, sent: request.target.split('?', 1), isNormalized }
-  const decisive = rule.Permissions.find((permission) => fits(permission, request, paths))
-  return decisive ? allowsAlone(decisive) : ruleset.Public.DefaultAllow
+  const decisive = rule.Permissions.find((permission) => permissionMatches(permission, request, paths))
+  return decisive ? allowsWithoutJwt(decisive) : proxyConfig.Public.DefaultAllow
 }
 
 /** Whether the permission is an allow that does not require a JWT. */
-const allowsAlone = ({ Action, JWT }: IntentionPermission): boolean => Action === 'allow' && JWT === null
+const allowsWithoutJwt = ({ Action, JWT }: IntentionPermission): boolean => Action === 'allow' && JWT === null
 
 type Paths = PathReadings & { readonly sent: readonly string[]; readonly isNormalized: boolean }
 
-function fits(permission: IntentionPermission, request: CallRequest, paths: Paths): boolean {
+function permissionMatches(permission: IntentionPermission, request: CallRequest, paths: Paths): boolean {
   const { HTTP } = permission
   if (HTTP === null) return true
-  const grants = allowsAlone(permission)
+  const grants = allowsWithoutJwt(permission)
   const methods = HTTP.Methods ?? []
   return (
     (methods.length === 0 || methods.includes(request.method)) &&
-    pathFits(HTTP, paths, grants) &&
-    (HTTP.Header ?? []).every((header) => headerFits(header, valuesOf(request, header.Name), grants))
+    pathMatches(HTTP, paths, grants) &&
+    (HTTP.Header ?? []).every((header) => headerMatches(header, headerValues(request, header.Name), grants))
   )
 }
 
 /**
  * @param grants - whether a match allows the request. A regex that exceeds the matching budget never allows a request.
  */
-function pathFits(http: HttpPermission, paths: Paths, grants: boolean): boolean {
+function pathMatches(http: HttpPermission, paths: Paths, grants: boolean): boolean {
   const conditions = pathConditions(http, grants)
   if (!conditions) return true
   const { literal, exact, generous, deniesDecoded, deniesDots } = conditions
   const match = (condition: TextCondition, texts: readonly string[]) =>
-    texts.map((text) => textFits(condition, text, !grants))
+    texts.map((text) => matchesCondition(condition, text, !grants))
   const results = [
     ...match(exact, paths.exact),
     ...match(generous, deniesDecoded ? [...paths.generous, ...paths.exact] : paths.generous),
@@ -105,12 +105,12 @@ function pathFits(http: HttpPermission, paths: Paths, grants: boolean): boolean 
 type HeaderPermission = NonNullable<HttpPermission['Header']>[number]
 
 /** A missing header matches an inverted condition, so that omitting the header does not bypass a "deny unless" rule. */
-function headerFits(condition: HeaderPermission, values: readonly string[] | undefined, grants: boolean): boolean {
+function headerMatches(condition: HeaderPermission, values: readonly string[] | undefined, grants: boolean): boolean {
   const { Invert } = condition
-  if (!values || isAboutPresence(condition)) return (values !== undefined) !== Invert
+  if (!values || isPresenceOnly(condition)) return (values !== undefined) !== Invert
   const found =
     grants === Invert
-      ? matchesSomeReading(values, (value) => textFits(condition, value, true))
-      : matchesEveryReading(values, (value) => textFits(condition, value, false))
+      ? matchesAnyHeaderForm(values, (value) => matchesCondition(condition, value, true))
+      : matchesAllHeaderForms(values, (value) => matchesCondition(condition, value, false))
   return found !== Invert
 }

@@ -7,20 +7,20 @@ import { type Random, seededRandom } from '#base'
 import {
   dialPlan,
   pickWeighted,
-  type RulesetCluster,
-  type RulesetEndpoint,
-  type RulesetTarget,
-  type RulesetUpstream,
-  SidecarRuleset,
+  type ResolvedCluster,
+  type ResolvedEndpoint,
+  type ResolvedTarget,
+  type ResolvedUpstream,
+  SidecarConfig,
 } from '../index.ts'
 
-const endpoint = (Port: number, Weight = 1, Healthy = true): RulesetEndpoint => ({
+const endpoint = (Port: number, Weight = 1, Healthy = true): ResolvedEndpoint => ({
   Address: '10.0.0.1',
   Port,
   Healthy,
   Weight,
 })
-const target = (TargetID: string, ...Endpoints: RulesetEndpoint[]): RulesetTarget => ({
+const target = (TargetID: string, ...Endpoints: ResolvedEndpoint[]): ResolvedTarget => ({
   Name: TargetID,
   TargetID,
   Datacenter: 'dc1',
@@ -31,21 +31,24 @@ const target = (TargetID: string, ...Endpoints: RulesetEndpoint[]): RulesetTarge
   ConnectTimeoutMs: 5000,
   Endpoints,
 })
-const cluster = (Name: string, ...Targets: RulesetTarget[]): RulesetCluster => ({
+const cluster = (Name: string, ...Targets: ResolvedTarget[]): ResolvedCluster => ({
   Name,
   ConnectTimeoutMs: 5000,
   Targets,
 })
 
-function ruleset(splits: Record<string, number>, ...Clusters: RulesetCluster[]): [SidecarRuleset, RulesetUpstream] {
+function proxyConfig(
+  splits: Record<string, number>,
+  ...Clusters: ResolvedCluster[]
+): [SidecarConfig, ResolvedUpstream] {
   const Splits = Object.entries(splits).map(([Cluster, Weight]) => ({ Cluster, Weight }))
-  const base = SidecarRuleset.of({ Clusters })
-  const blank = SidecarRuleset.fromJson({ Upstreams: [{}] }, '', { unknownKeys: 'refuse' }).Upstreams[0]!
+  const base = SidecarConfig.of({ Clusters })
+  const blank = SidecarConfig.fromJson({ Upstreams: [{}] }, '', { unknownKeys: 'refuse' }).Upstreams[0]!
   const upstream = { ...blank, Splits }
   return [{ ...base, Upstreams: [upstream] }, upstream]
 }
 
-const planOf = (...[all, upstream, random, dead = []]: [SidecarRuleset, RulesetUpstream, Random, number[]?]) => {
+const planOf = (...[all, upstream, random, dead = []]: [SidecarConfig, ResolvedUpstream, Random, number[]?]) => {
   const chosen = pickWeighted(upstream.Splits, random)
   const found = all.Clusters.find(({ Name }) => Name === chosen?.Cluster)
   return dialPlan(found, { random, isAvoided: (attempt) => dead.includes(attempt.endpoint.Port) })
@@ -55,19 +58,19 @@ const ids = (plan: ReturnType<typeof dialPlan>) =>
   plan.map(({ target: { TargetID }, endpoint: { Port } }) => `${TargetID}:${Port}`)
 
 test('dialPlan() goes on to the next target of the failover, and never to an unhealthy endpoint', () => {
-  const [all, upstream] = ruleset(
+  const [all, upstream] = proxyConfig(
     { web: 100 },
     cluster('web', target('dc1', endpoint(1, 1, false)), target('dc2', endpoint(2)), target('dc3', endpoint(3))),
   )
   assert.deepEqual(ids(planOf(all, upstream, seededRandom(1))), ['dc2:2', 'dc3:3'])
-  const [none, nowhere] = ruleset({ web: 100 }, cluster('web', target('dc1', endpoint(1, 1, false))))
+  const [none, nowhere] = proxyConfig({ web: 100 }, cluster('web', target('dc1', endpoint(1, 1, false))))
   assert.deepEqual(planOf(none, nowhere, seededRandom(1)), [])
   assert.deepEqual(planOf(none, { ...nowhere, Splits: [] }, seededRandom(1)), [])
 })
 
 test('dialPlan() tries at most three endpoints of a target, each once', () => {
   const endpoints = Array.from({ length: 50 }, (_, i) => endpoint(i + 1))
-  const [all, upstream] = ruleset(
+  const [all, upstream] = proxyConfig(
     { web: 100 },
     cluster('web', target('dc1', ...endpoints), target('dc2', endpoint(99))),
   )
@@ -78,7 +81,7 @@ test('dialPlan() tries at most three endpoints of a target, each once', () => {
 })
 
 test('pickWeighted() and dialPlan() follow the weights of splits and of endpoints', () => {
-  const [all, upstream] = ruleset(
+  const [all, upstream] = proxyConfig(
     { v1: 90, v2: 10 },
     cluster('v1', target('v1', endpoint(1, 9), endpoint(2, 1))),
     cluster('v2', target('v2', endpoint(3))),
@@ -95,7 +98,7 @@ test('pickWeighted() and dialPlan() follow the weights of splits and of endpoint
 
 test('dialPlan() leaves what has just been found dead for the end, and finds the only endpoint that lives', () => {
   const six = [1, 2, 3, 4, 5, 6].map((port) => endpoint(port))
-  const [all, upstream] = ruleset({ web: 100 }, cluster('web', target('dc1', ...six), target('dc2', endpoint(9))))
+  const [all, upstream] = proxyConfig({ web: 100 }, cluster('web', target('dc1', ...six), target('dc2', endpoint(9))))
   const plan = ids(planOf(all, upstream, seededRandom(1), [1, 2, 3, 4, 6]))
   assert.deepEqual(plan.slice(0, 2), ['dc1:5', 'dc2:9'])
   assert.equal(plan.length, 4)

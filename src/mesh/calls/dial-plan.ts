@@ -7,15 +7,15 @@
  * endpoint.
  */
 import type { Random } from '#base'
-import type { RulesetCluster, RulesetEndpoint, RulesetTarget } from '../rulesets/ruleset.ts'
+import type { ResolvedCluster, ResolvedEndpoint, ResolvedTarget } from '../rulesets/ruleset.ts'
 
 /** Maximum number of endpoints of one target that are tried for a connection. */
 export const MAX_ATTEMPTS_PER_TARGET = 3
 
 /** An endpoint to dial and its target. */
 export interface DialAttempt {
-  readonly target: RulesetTarget
-  readonly endpoint: RulesetEndpoint
+  readonly target: ResolvedTarget
+  readonly endpoint: ResolvedEndpoint
 }
 
 /** Inputs to the dial order other than the proxy config. */
@@ -26,14 +26,14 @@ export interface DialContext {
 }
 
 /** Returns the ordered dial attempts for a new connection; empty if there is no healthy endpoint. */
-export function dialPlan(cluster: RulesetCluster | undefined, { random, isAvoided }: DialContext): DialAttempt[] {
+export function dialPlan(cluster: ResolvedCluster | undefined, { random, isAvoided }: DialContext): DialAttempt[] {
   const avoidedLast = (attempts: readonly DialAttempt[]) => [
     ...attempts.filter((attempt) => !isAvoided(attempt)),
     ...attempts.filter(isAvoided),
   ]
   const attempts = (cluster?.Targets ?? []).flatMap((target) => {
     const healthy = target.Endpoints.filter(({ Healthy }) => Healthy)
-    const inOrder = byWeight(healthy, random).map((endpoint) => ({ target, endpoint }))
+    const inOrder = weightedShuffle(healthy, random).map((endpoint) => ({ target, endpoint }))
     return avoidedLast(inOrder).slice(0, MAX_ATTEMPTS_PER_TARGET)
   })
   return avoidedLast(attempts)
@@ -50,7 +50,7 @@ export function pickWeighted<T extends { readonly Weight: number }>(all: readonl
 }
 
 /** Weighted shuffle: endpoints with a higher weight tend to come first (Efraimidis and Spirakis, 2006). */
-function byWeight(endpoints: readonly RulesetEndpoint[], random: Random): RulesetEndpoint[] {
+function weightedShuffle(endpoints: readonly ResolvedEndpoint[], random: Random): ResolvedEndpoint[] {
   return endpoints
     .map((endpoint) => ({ endpoint, key: -Math.log(1 - random.float()) / endpoint.Weight }))
     .sort((a, b) => a.key - b.key)

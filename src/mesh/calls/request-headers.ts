@@ -17,13 +17,13 @@ export interface CallRequest {
 export const MAX_HEADER_VALUES = 3
 
 /** Returns a header's values, or undefined if it is missing. As in Envoy, HTTP/1.1 requests have pseudo-headers too. */
-export function valuesOf({ method, target, headers }: CallRequest, name: string): readonly string[] | undefined {
+export function headerValues({ method, target, headers }: CallRequest, name: string): readonly string[] | undefined {
   const key = name.toLowerCase()
   return key === ':method' ? [method] : key === ':path' ? [target] : headers.get(key)
 }
 
 /** Whether each value matches and the comma-joined values match too. An application may use any of these forms. */
-export function matchesEveryReading(values: readonly string[], matches: (value: string) => boolean): boolean {
+export function matchesAllHeaderForms(values: readonly string[], matches: (value: string) => boolean): boolean {
   return new Set(values).size <= MAX_HEADER_VALUES && [...values, values.join(',')].every(matches)
 }
 
@@ -31,14 +31,14 @@ export function matchesEveryReading(values: readonly string[], matches: (value: 
  * Whether any value, the comma-joined values, or any element of that list matches. An intermediate proxy may join
  * repeated headers.
  */
-export function matchesSomeReading(values: readonly string[], matches: (value: string) => boolean): boolean {
+export function matchesAnyHeaderForm(values: readonly string[], matches: (value: string) => boolean): boolean {
   const joined = values.join(',')
   const elements = joined.split(',').flatMap((element) => /[^ \t](?:.*[^ \t])?/s.exec(element)?.[0] ?? [])
   return [...new Set([...values, joined, ...elements])].some(matches)
 }
 
 /** Envoy joins the values of these headers when it parses a request (its "inline" headers). */
-const JOINED: ReadonlySet<string> = new Set([
+const INLINE_HEADERS: ReadonlySet<string> = new Set([
   ...['accept', 'accept-encoding', 'authentication', 'authorization', 'cache-control', 'cdn-loop', 'content-encoding'],
   ...['access-control-request-headers', 'access-control-request-method', 'access-control-request-private-network'],
   ...['content-type', 'grpc-accept-encoding', 'grpc-timeout', 'origin', 'pragma', 'referer', 'user-agent', 'via'],
@@ -47,7 +47,7 @@ const JOINED: ReadonlySet<string> = new Set([
 ])
 
 /** Returns the header values that a route matches individually, as in Envoy 1.40. */
-export function routedValues(request: CallRequest, name: string): readonly string[] | undefined {
-  const values = valuesOf(request, name)
-  return values && JOINED.has(name.toLowerCase()) ? [values.filter((value) => value !== '').join(',')] : values
+export function routeHeaderValues(request: CallRequest, name: string): readonly string[] | undefined {
+  const values = headerValues(request, name)
+  return values && INLINE_HEADERS.has(name.toLowerCase()) ? [values.filter((value) => value !== '').join(',')] : values
 }

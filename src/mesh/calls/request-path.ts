@@ -8,7 +8,7 @@
  *
  * xds/resources/request-reader.ts implements the same readings in Envoy. Change both together.
  */
-import { MadeOnce } from '#base'
+import { IdentityMemo } from '#base'
 import type { HttpPermission } from '#codec'
 import type { TextCondition } from './text-match.ts'
 
@@ -72,7 +72,7 @@ export interface PathConditions {
 }
 
 /** Memoized because the built-in sidecar needs the conditions for every request. */
-const cached = new MadeOnce<readonly (PathConditions | undefined)[]>()
+const cached = new IdentityMemo<readonly (PathConditions | undefined)[]>()
 
 /**
  * Returns a permission's path conditions, or undefined if it has none.

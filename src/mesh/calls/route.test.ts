@@ -9,27 +9,32 @@ import {
   compileChain,
   EntrySet,
   entryFromValue,
-  type RulesetUpstream,
+  type ResolvedUpstream,
   routeRequest,
   storedEntry,
-  type UpstreamQuestion,
+  type UpstreamQuery,
 } from '../index.ts'
 
 const HTTP = { Kind: 'service-defaults', Protocol: 'http' }
 const SERVICES = ['web', 'admin', 'beta'].map((Name) => ({ ...HTTP, Name }))
 
 /** web as an upstream, as these entries make it. */
-function web(...entries: readonly object[]): RulesetUpstream {
+function web(...entries: readonly object[]): ResolvedUpstream {
   const set = new EntrySet([...SERVICES, ...entries].map((entry) => storedEntry(entryFromValue(entry))))
   const chain = { service: 'web', datacenter: 'dc1', trustDomain: 't.consul', overrideMeshGatewayMode: '' }
-  const question = { id: 'web', name: 'web', datacenter: 'dc1', chain, config: {} } as unknown as UpstreamQuestion
+  const question = { id: 'web', name: 'web', datacenter: 'dc1', chain, config: {} } as unknown as UpstreamQuery
   const sources = { datacenter: 'dc1', instances: () => [], gateways: () => [] }
   return buildUpstream(question, compileChain(set, chain), sources).upstream
 }
 
 const routes = (...Routes: readonly object[]) => ({ Kind: 'service-router', Name: 'web', Routes })
 const random = seededRandom(1)
-const routeOf = (upstream: RulesetUpstream, target: string, method = 'GET', headers: Record<string, string[]> = {}) => {
+const routeOf = (
+  upstream: ResolvedUpstream,
+  target: string,
+  method = 'GET',
+  headers: Record<string, string[]> = {},
+) => {
   const { cluster, ...route } = routeRequest(
     upstream,
     { method, target, headers: new Map(Object.entries(headers)) },

@@ -8,10 +8,10 @@
  */
 import type { Random } from '#base'
 import type { CompiledDiscoveryChain, DiscoveryRoute, HeaderModifiers, RouteDestination, RouteHttpMatch } from '#codec'
-import type { RulesetUpstream } from '../rulesets/ruleset.ts'
+import type { ResolvedUpstream } from '../rulesets/ruleset.ts'
 import { pickWeighted } from './dial-plan.ts'
-import { type CallRequest, routedValues } from './request-headers.ts'
-import { isAboutPresence, matchesWhole, textFits } from './text-match.ts'
+import { type CallRequest, routeHeaderValues } from './request-headers.ts'
+import { isPresenceOnly, matchesCondition, matchesWhole } from './text-match.ts'
 
 const NS_PER_MS = 1e6
 
@@ -47,7 +47,7 @@ export function routedNode(
 }
 
 /** Routes a request through its upstream's discovery chain. */
-export function routeRequest(upstream: RulesetUpstream, request: CallRequest, random: Random): RequestRoute {
+export function routeRequest(upstream: ResolvedUpstream, request: CallRequest, random: Random): RequestRoute {
   const nodes = upstream.Chain.Nodes ?? {}
   const [path = '', ...query] = request.target.split('?')
   const { node: routed, route } = routedNode(upstream.Chain, request)
@@ -79,14 +79,14 @@ function matches(match: RouteHttpMatch | null, request: CallRequest, path: strin
     (methods.length === 0 || methods.includes(request.method)) &&
     pathMatches(match, path) &&
     (match.Header ?? []).every((condition) => {
-      const values = routedValues(request, condition.Name)
+      const values = routeHeaderValues(request, condition.Name)
       // A missing header matches no value condition, inverted or not.
-      if (!values) return condition.Invert && isAboutPresence(condition)
-      return values.some((value) => textFits(condition, value, false)) !== condition.Invert
+      if (!values) return condition.Invert && isPresenceOnly(condition)
+      return values.some((value) => matchesCondition(condition, value, false)) !== condition.Invert
     }) &&
     (match.QueryParam ?? []).every((condition) => {
       const value = parameterOf(query, condition.Name)
-      return value !== undefined && textFits(condition, value, false)
+      return value !== undefined && matchesCondition(condition, value, false)
     })
   )
 }
@@ -100,7 +100,7 @@ function parameterOf(query: string, name: string): string | undefined {
 function pathMatches({ PathExact, PathPrefix, PathRegex, CaseInsensitive }: RouteHttpMatch, path: string): boolean {
   if (PathRegex !== '') return matchesWhole(CaseInsensitive ? `(?i)${PathRegex}` : PathRegex, path, false)
   if (PathExact === '' && PathPrefix === '') return true
-  return textFits({ Exact: PathExact, Prefix: PathPrefix, IgnoreCase: CaseInsensitive }, path, false)
+  return matchesCondition({ Exact: PathExact, Prefix: PathPrefix, IgnoreCase: CaseInsensitive }, path, false)
 }
 
 /** Replaces the matched prefix of the path, or the whole path for an exact match. */

@@ -19,7 +19,7 @@ export interface TextCondition {
  *
  * @param ifTooCostly - the result for a regex that exceeds the matching budget
  */
-export function textFits(condition: TextCondition, text: string, ifTooCostly: boolean): boolean {
+export function matchesCondition(condition: TextCondition, text: string, ifTooCostly: boolean): boolean {
   const { Exact, Prefix, Suffix, Contains, Regex, IgnoreCase } = condition
   // Envoy ignores the case of ASCII letters only.
   const folded = (either: string) => (IgnoreCase ? either.replace(/[A-Z]+/g, (upper) => upper.toLowerCase()) : either)
@@ -32,7 +32,7 @@ export function textFits(condition: TextCondition, text: string, ifTooCostly: bo
 }
 
 /** Whether a condition only tests for presence. */
-export const isAboutPresence = ({ Exact, Prefix, Suffix, Contains, Regex }: TextCondition): boolean =>
+export const isPresenceOnly = ({ Exact, Prefix, Suffix, Contains, Regex }: TextCondition): boolean =>
   !(Exact || Prefix || Suffix || Contains || Regex)
 
 /**

@@ -4,10 +4,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { IntentionRule } from '../rulesets/ruleset.ts'
-import { type CallersSaid, losesCallers } from './told-callers.ts'
+import { type CallerPolicy, revokesCallers } from './told-callers.ts'
 
 /** Rules as `web allow`, `* deny` or `web@dc2 allow`, the most particular first. */
-function said(DefaultAllow: boolean, ...texts: readonly string[]): CallersSaid {
+function said(DefaultAllow: boolean, ...texts: readonly string[]): CallerPolicy {
   const Rules = texts.map((text): IntentionRule => {
     const [caller = '', Action = ''] = text.split(' ')
     const [Source = '', SourceDatacenter = ''] = caller.split('@')
@@ -17,7 +17,7 @@ function said(DefaultAllow: boolean, ...texts: readonly string[]): CallersSaid {
   return { DefaultAllow, Rules }
 }
 
-const CHANGES: readonly [what: string, before: CallersSaid, now: CallersSaid, loses: boolean][] = [
+const CHANGES: readonly [what: string, before: CallerPolicy, now: CallerPolicy, loses: boolean][] = [
   ['another caller is allowed', said(false, 'web allow'), said(false, 'web allow', 'job allow'), false],
   ['a caller is denied who was allowed', said(false, 'web allow'), said(false, 'web deny'), true],
   ['what allowed a caller is gone', said(false, 'web allow'), said(false), true],
@@ -31,5 +31,5 @@ const CHANGES: readonly [what: string, before: CallersSaid, now: CallersSaid, lo
 ]
 
 for (const [what, before, now, loses] of CHANGES) {
-  test(`losesCallers(): ${what}`, () => assert.equal(losesCallers(before, now), loses))
+  test(`losesCallers(): ${what}`, () => assert.equal(revokesCallers(before, now), loses))
 }

@@ -7,7 +7,7 @@
 import { CompiledDiscoveryChain, type DiscoveryGraphNode } from '#codec'
 import type { EntrySource } from '../entries/entry-source.ts'
 import { frozen } from '../entries/frozen.ts'
-import { seesRequests, targetId } from '../names.ts'
+import { isL7Protocol, targetId } from '../names.ts'
 import { ChainContext, type ChainRequest } from './context.ts'
 import { customizationHash } from './customization-hash.ts'
 import { ChainResolvers } from './resolvers.ts'
@@ -26,7 +26,7 @@ export function compileChain(source: EntrySource, request: ChainRequest): Compil
   const override = request.overrideProtocol ?? ''
   if (override !== '' && override !== context.protocol) context.effective.protocol = override
   const protocol = override === '' ? context.protocol : override
-  if (routes.nodes.has(start) && !seesRequests(protocol)) {
+  if (routes.nodes.has(start) && !isL7Protocol(protocol)) {
     context.fail(
       `discovery chain ${JSON.stringify(request.service)} uses a protocol ${JSON.stringify(protocol)} that does not permit advanced routing or splitting behavior`,
     )

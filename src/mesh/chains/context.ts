@@ -5,7 +5,7 @@
 import type { Nanoseconds } from '#base'
 import type { EntrySource } from '../entries/entry-source.ts'
 import { meshError } from '../errors.ts'
-import { seesRequests } from '../names.ts'
+import { isL7Protocol } from '../names.ts'
 
 /** The service whose chain is compiled, and the client's overrides. */
 export interface ChainRequest {
@@ -58,7 +58,7 @@ export class ChainContext {
   /** Whether routers and splitters are skipped because the override protocol is L4. */
   get ignoresRoutes(): boolean {
     const override = this.request.overrideProtocol ?? ''
-    return override !== '' && !seesRequests(override)
+    return override !== '' && !isL7Protocol(override)
   }
 
   /** Records that the protocol override caused a router or splitter to be skipped. */

@@ -66,7 +66,7 @@ export class ChainResolvers {
       Resolver: DiscoveryResolver.of({
         ConnectTimeout: this.#context.connectTimeoutNs(entry?.ConnectTimeout ?? 0),
         RequestTimeout: entry?.RequestTimeout ?? 0,
-        Default: entry === undefined || saysNothing(entry),
+        Default: entry === undefined || isEmptyResolver(entry),
         Target: id,
         Failover: failover.length === 0 ? null : { Targets: failover, Policy: null, Regions: null },
       }),
@@ -180,7 +180,7 @@ function failoverNames(target: TargetName, policy: ResolverFailover): TargetName
 }
 
 /** A resolver entry without any effective setting is equivalent to no entry. */
-function saysNothing(entry: ServiceResolver): boolean {
+function isEmptyResolver(entry: ServiceResolver): boolean {
   return (
     entry.DefaultSubset === '' &&
     Object.keys(entry.Subsets ?? {}).length === 0 &&

@@ -42,7 +42,7 @@ export class ChainRoutes {
       DiscoveryRoute.of({ Definition: route, NextNode: this.#next(service, route) }),
     )
     const key = `router:${service}.default.default`
-    const rest = DiscoveryRoute.of({ Definition: restOf(service), NextNode: this.#splitterOrResolver(service) })
+    const rest = DiscoveryRoute.of({ Definition: catchAllRoute(service), NextNode: this.#splitterOrResolver(service) })
     this.nodes.set(key, node('router', service, { Routes: [...routes, rest] }))
     return key
   }
@@ -99,7 +99,7 @@ function node(type: string, service: string, rest: Partial<DiscoveryGraphNode>):
 }
 
 /** Requests that no route matches go to the service itself. */
-function restOf(service: string): ServiceRoute {
+function catchAllRoute(service: string): ServiceRoute {
   return ServiceRoute.of({
     Match: RouteMatch.of({ HTTP: RouteHttpMatch.of({ PathPrefix: '/' }) }),
     Destination: RouteDestination.of({ Service: service, Namespace: 'default', Partition: 'default' }),

@@ -20,7 +20,7 @@ import { serviceProtocol } from './context.ts'
 type Config = Readonly<Record<string, MsgpackValue>>
 
 /** A request for the defaults of a service and of its proxy's upstreams. */
-export interface ServiceConfigQuestion {
+export interface ServiceConfigQuery {
   readonly service: string
   /** The proxy's registered mode. `transparent` also requests the configuration of implicit upstreams. */
   readonly mode: string
@@ -30,7 +30,7 @@ export interface ServiceConfigQuestion {
 }
 
 /** Merges the config entries. The calling code fills in the response's query metadata. */
-export function resolveServiceConfig(source: EntrySource, question: ServiceConfigQuestion): ServiceConfigResponse {
+export function resolveServiceConfig(source: EntrySource, question: ServiceConfigQuery): ServiceConfigResponse {
   const everyone = source.get('proxy-defaults', 'global')
   const own = source.get('service-defaults', question.service)
   const proxyConfig = { ...everyone?.Config, ...ownConfig(own) }
@@ -71,7 +71,7 @@ function merged(everyone: ProxyDefaults | undefined, own: ServiceDefaults | unde
 /** Converts service-defaults fields to the keys of a proxy's opaque `Config` map. */
 function ownConfig(own: ServiceDefaults | undefined): Config {
   if (own === undefined) return {}
-  return said({
+  return withoutEmptyValues({
     protocol: own.Protocol,
     max_inbound_connections: integer(own.MaxInboundConnections),
     local_connect_timeout_ms: integer(own.LocalConnectTimeoutMs),
@@ -85,7 +85,7 @@ const integer = (value: number | bigint | null | undefined) =>
   value === null || value === undefined ? null : BigInt(value)
 
 /** Removes empty and zero values. */
-function said(config: Config): Config {
+function withoutEmptyValues(config: Config): Config {
   const empty = (value: MsgpackValue) => value === null || value === '' || value === 0n
   return Object.fromEntries(Object.entries(config).filter(([, value]) => !empty(value)))
 }
@@ -95,7 +95,7 @@ const ANY_UPSTREAM = '*'
 
 function upstreamConfigs(
   source: EntrySource,
-  question: ServiceConfigQuestion,
+  question: ServiceConfigQuery,
   base: ServiceConfigResponse,
   own: ServiceDefaults | undefined,
 ): OpaqueUpstreamConfig[] | null {
@@ -123,7 +123,7 @@ function upstreamConfigs(
 
 function oneUpstream(
   source: EntrySource,
-  question: ServiceConfigQuestion,
+  question: ServiceConfigQuery,
   base: ServiceConfigResponse,
   upstream: PeeredServiceName,
   wildcard: Config,
@@ -142,7 +142,7 @@ function oneUpstream(
 function upstreamConfig(upstream: UpstreamConfig): Config {
   const limits = upstream.Limits
   const health = upstream.PassiveHealthCheck
-  return said({
+  return withoutEmptyValues({
     envoy_listener_json: upstream.EnvoyListenerJSON,
     envoy_cluster_json: upstream.EnvoyClusterJSON,
     protocol: upstream.Protocol,
@@ -152,7 +152,7 @@ function upstreamConfig(upstream: UpstreamConfig): Config {
     limits:
       limits === null
         ? null
-        : present({
+        : withoutNulls({
             MaxConnections: integer(limits.MaxConnections),
             MaxPendingRequests: integer(limits.MaxPendingRequests),
             MaxConcurrentRequests: integer(limits.MaxConcurrentRequests),
@@ -160,7 +160,7 @@ function upstreamConfig(upstream: UpstreamConfig): Config {
     passive_health_check:
       health === null
         ? null
-        : present({
+        : withoutNulls({
             Interval: integer(health.Interval),
             MaxFailures: integer(health.MaxFailures),
             EnforcingConsecutive5xx: integer(health.EnforcingConsecutive5xx),
@@ -171,6 +171,6 @@ function upstreamConfig(upstream: UpstreamConfig): Config {
 }
 
 /** Removes null values, which are never sent inside an opaque map. */
-function present(config: Config): Config {
+function withoutNulls(config: Config): Config {
   return Object.fromEntries(Object.entries(config).filter(([, value]) => value !== null))
 }

@@ -24,7 +24,9 @@ export function bindApiGateway(source: EntrySource, gateway: ApiGateway): BoundA
   const routes: readonly Route[] = [...source.all('http-route'), ...source.all('tcp-route')]
   const bound = (gateway.Listeners ?? []).map((listener) => ({
     listener,
-    routes: routes.filter((route) => isFor(route, gateway.Name, listener) && fits(route, listener)),
+    routes: routes.filter(
+      (route) => referencesListener(route, gateway.Name, listener) && isCompatible(route, listener),
+    ),
   }))
   const services = new Map<string, Set<Route>>()
   for (const route of bound.flatMap((each) => each.routes)) {
@@ -37,7 +39,7 @@ export function bindApiGateway(source: EntrySource, gateway: ApiGateway): BoundA
     Listeners: bound.map((each) => ({
       Name: each.listener.Name,
       Routes: each.routes.map(referenceTo),
-      Certificates: (each.listener.TLS.Certificates ?? []).filter((named) => isThere(source, named)),
+      Certificates: (each.listener.TLS.Certificates ?? []).filter((named) => certificateExists(source, named)),
     })),
   })
 }
@@ -45,7 +47,7 @@ export function bindApiGateway(source: EntrySource, gateway: ApiGateway): BoundA
 const referenceTo = ({ Kind, Name }: Route): Reference => ({ Kind, Name, SectionName: '' })
 
 /** Whether a route references the listener or the whole gateway. */
-function isFor({ Parents }: Route, gateway: string, listener: Listener): boolean {
+function referencesListener({ Parents }: Route, gateway: string, listener: Listener): boolean {
   return (Parents ?? []).some(
     ({ Kind, Name, SectionName }) =>
       (Kind === '' || Kind === 'api-gateway') &&
@@ -55,22 +57,22 @@ function isFor({ Parents }: Route, gateway: string, listener: Listener): boolean
 }
 
 /** Whether the listener accepts the route's protocol and at least one of its hostnames. */
-function fits(route: Route, { Protocol, Hostname }: Listener): boolean {
+function isCompatible(route: Route, { Protocol, Hostname }: Listener): boolean {
   if (route.Kind === 'tcp-route') return Protocol === 'tcp'
   const hosts = route.Hostnames ?? []
   return (
     Protocol === 'http' &&
-    (hosts.length === 0 || hosts.some((host) => covers(Hostname, host) || covers(host, Hostname)))
+    (hosts.length === 0 || hosts.some((host) => hostnameCovers(Hostname, host) || hostnameCovers(host, Hostname)))
   )
 }
 
 /** Whether a hostname, whose first label may be a wildcard, matches another hostname. */
-export function covers(name: string, other: string): boolean {
+export function hostnameCovers(name: string, other: string): boolean {
   if (name === '' || name === '*') return true
   return name.startsWith('*.') ? foldCase(other).endsWith(foldCase(name.slice(1))) : foldCase(name) === foldCase(other)
 }
 
-function isThere(source: EntrySource, { Kind, Name }: Pick<Reference, 'Kind' | 'Name'>): boolean {
+function certificateExists(source: EntrySource, { Kind, Name }: Pick<Reference, 'Kind' | 'Name'>): boolean {
   const kind = Kind === 'file-system-certificate' ? Kind : 'inline-certificate'
   return source.get(kind, Name) !== undefined
 }

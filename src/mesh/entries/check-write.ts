@@ -6,7 +6,7 @@ import { canonicalHost, formatHostPort, HanseError } from '#base'
 import { type ConfigEntry, type ConfigEntryKind, configEntryName, type ServiceDefaults } from '#codec'
 import { compileChain } from '../chains/compile.ts'
 import { meshError } from '../errors.ts'
-import { seesRequests } from '../names.ts'
+import { isL7Protocol } from '../names.ts'
 import { newProblem } from './consul-refusals.ts'
 import { type EntryChange, type EntrySource, withChange } from './entry-source.ts'
 import { newEnvoyProblem } from './envoy/new-problems.ts'
@@ -128,7 +128,7 @@ function protocolsIn(source: EntrySource, datacenter: string): ProtocolOf {
 }
 
 /** Maps each service to the services whose entries reference it. */
-function namedBy(source: EntrySource): Map<string, Set<string>> {
+function referencedBy(source: EntrySource): Map<string, Set<string>> {
   const users = new Map<string, Set<string>>()
   const note = (user: string, named: string | undefined) => {
     if (named === undefined || named === '' || named === user) return
@@ -153,7 +153,7 @@ function namedBy(source: EntrySource): Map<string, Set<string>> {
 
 /** Returns the service, followed by all services whose chains may reach it. */
 function dependents(source: EntrySource, service: string): string[] {
-  const users = namedBy(source)
+  const users = referencedBy(source)
   const found = new Set([service])
   for (const next of found) for (const user of users.get(next) ?? []) found.add(user)
   return [service, ...[...found].filter((name) => name !== service).sort()]
@@ -177,7 +177,7 @@ function checkIntentions(source: EntrySource, service: string, protocolOf: Proto
   const entry = source.get('service-intentions', service)
   if (!entry?.Sources?.some((from) => (from?.Permissions ?? []).length > 0)) return
   const protocol = protocolOf(service)
-  if (seesRequests(protocol)) return
+  if (isL7Protocol(protocol)) return
   throw meshError('ENTRY_INVALID', {
     problem: `service ${JSON.stringify(service)} has protocol ${JSON.stringify(protocol)}, which is incompatible with L7 intentions permissions`,
     kind: 'service-intentions',

@@ -16,11 +16,11 @@ import type {
   ServiceDefaults,
   ServiceIntentions,
 } from '#codec'
-import { readExtension } from '../extensions/read-extension.ts'
+import { parseExtension } from '../extensions/read-extension.ts'
 import { plainObject } from '../plain.ts'
 import type { EntrySource } from './entry-source.ts'
 import { firstNewProblem } from './envoy/new-problems.ts'
-import { repeated } from './routes.ts'
+import { duplicateItems } from './routes.ts'
 
 /** Returns the first problem that the write introduces in the entry with this kind and name. */
 export function newProblem(
@@ -84,7 +84,7 @@ function* externalProblems(source: EntrySource, service: string): Generator<stri
 
 function* extensionProblems(entry: Pick<ServiceDefaults, 'EnvoyExtensions'> | undefined): Generator<string> {
   for (const [index, { Name, Arguments }] of (entry?.EnvoyExtensions ?? []).entries()) {
-    const read = readExtension({ Name, Arguments: plainObject(Arguments ?? {}) })
+    const read = parseExtension({ Name, Arguments: plainObject(Arguments ?? {}) })
     if ('problems' in read) yield `invalid EnvoyExtensions[${index}][${Name}]: ${read.problems.join('; ')}`
   }
 }
@@ -94,7 +94,7 @@ function* destinationProblems(entry: ServiceDefaults | undefined): Generator<str
   if (entry.UpstreamConfig !== null) yield 'UpstreamConfig and Destination are mutually exclusive'
   const addresses = entry.Destination.Addresses ?? []
   if (addresses.some((address) => address.includes('*'))) yield 'Destination: an address cannot contain a wildcard'
-  for (const address of repeated(addresses)) yield `Destination: duplicate address ${JSON.stringify(address)}`
+  for (const address of duplicateItems(addresses)) yield `Destination: duplicate address ${JSON.stringify(address)}`
 }
 
 /** An ingress gateway and a terminating gateway with the same name would be the same service. */
@@ -113,7 +113,8 @@ function* hostProblems(entry: IngressGateway | undefined): Generator<string> {
     const hosts = hostsOf(Services)
     const at = `(listener on port ${Port})`
     if (Protocol === 'tcp' && hosts.length > 0) yield `Hosts cannot be set for a listener of protocol 'tcp' ${at}`
-    for (const host of repeated(hosts)) yield `Hosts must be unique within a listener: ${JSON.stringify(host)} ${at}`
+    for (const host of duplicateItems(hosts))
+      yield `Hosts must be unique within a listener: ${JSON.stringify(host)} ${at}`
   }
 }
 
@@ -139,7 +140,7 @@ function* keySetProblems(entry: JwtProvider | undefined): Generator<string> {
 
 function* listenerProblems(entry: ApiGateway | undefined): Generator<string> {
   const listeners = entry?.Listeners ?? []
-  for (const name of repeated(listeners.map(({ Name }) => Name))) {
+  for (const name of duplicateItems(listeners.map(({ Name }) => Name))) {
     yield `found multiple listeners with the name ${JSON.stringify(name)}`
   }
   for (const { Name, Port } of listeners) {

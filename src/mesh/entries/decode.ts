@@ -30,10 +30,10 @@ function parsed(parse: () => unknown): unknown {
 /**
  * Decodes an entry from a parsed value.
  *
- * @param isMeaningless - whether an unknown key can be ignored, such as `Sources[0].Namespace`
+ * @param isIgnorable - whether an unknown key can be ignored, such as `Sources[0].Namespace`
  * @throws HanseError ENTRY_DECODE
  */
-export function entryFromValue(value: unknown, isMeaningless: (key: string) => boolean = () => false): ConfigEntry {
+export function entryFromValue(value: unknown, isIgnorable: (key: string) => boolean = () => false): ConfigEntry {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) {
     fail('Payload does not contain a kind/Kind key at the top level')
   }
@@ -42,11 +42,11 @@ export function entryFromValue(value: unknown, isMeaningless: (key: string) => b
   if (typeof kind !== 'string') fail('Kind value in payload is not a string')
   if (!isConfigEntryKind(kind)) fail(`invalid config entry kind: ${kind}`)
   const { entry, problems } = configEntryFromJson(kind, value)
-  refuse({ ...problems, unknown: problems.unknown.filter((key) => !isMeaningless(key)) })
+  throwIfInvalid({ ...problems, unknown: problems.unknown.filter((key) => !isIgnorable(key)) })
   return entry
 }
 
-function refuse({ errors, unknown }: ReadProblems): void {
+function throwIfInvalid({ errors, unknown }: ReadProblems): void {
   if (errors.length > 0) {
     const shown = errors.slice(0, MAX_LISTED_PROBLEMS).sort()
     fail(`${errors.length} error(s) decoding:\n\n${shown.map((error) => `* ${error}`).join('\n')}`)

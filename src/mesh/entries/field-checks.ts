@@ -2,7 +2,7 @@
  * Validation of individual values that end up in Envoy's configuration. Each check returns undefined if the value is
  * valid, or else a reason to append to the field name.
  */
-import { checkProxyRegex, type FilterWork, RegexProblem } from '#codec'
+import { checkProxyRegex, type FilterBudget, RegexCompileError } from '#codec'
 
 /** Envoy's size limit for the name and for the value of an added header. */
 const MAX_HEADER_BYTES = 16_384
@@ -18,12 +18,12 @@ const HOST_LABEL = /^[0-9A-Za-z_](?:[0-9A-Za-z_-]{0,61}[0-9A-Za-z_])?$/
  *
  * @param work - a budget shared by all patterns that are checked with it
  */
-export function regexProblem(pattern: string, work?: FilterWork): string | undefined {
+export function regexProblem(pattern: string, work?: FilterBudget): string | undefined {
   try {
     checkProxyRegex(pattern, work)
     return undefined
   } catch (thrown) {
-    if (!(thrown instanceof RegexProblem)) throw thrown
+    if (!(thrown instanceof RegexCompileError)) throw thrown
     return `is not a valid RE2 regular expression: ${thrown.message}`
   }
 }

@@ -5,7 +5,7 @@
  *
  * The variables and their syntax are the ones that Envoy 1.40 accepts.
  */
-import { onFirstUse } from '#base'
+import { lazy } from '#base'
 
 /** The syntax of a variable. */
 interface VariableForm {
@@ -85,7 +85,7 @@ const FORMS: readonly (readonly [names: string, form: VariableForm])[] = [
 ]
 
 /** All variables by name. */
-export const formatVariables = onFirstUse(
+export const formatVariables = lazy(
   (): ReadonlyMap<string, VariableForm> =>
     new Map(FORMS.flatMap(([names, form]) => (names.match(/\w+/g) ?? []).map((name) => [name, form] as const))),
 )

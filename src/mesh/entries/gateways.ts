@@ -4,7 +4,7 @@
 import type { IngressGateway, IngressListener, TerminatingGateway } from '#codec'
 import type { EntryKind } from './kind.ts'
 
-const SEVERAL_SERVICES: ReadonlySet<string> = new Set(['http', 'http2', 'grpc'])
+const L7_PROTOCOLS: ReadonlySet<string> = new Set(['http', 'http2', 'grpc'])
 
 function* ingressProblems(entry: IngressGateway): Generator<string> {
   const ports = new Set<number>()
@@ -17,11 +17,11 @@ function* ingressProblems(entry: IngressGateway): Generator<string> {
 
 function* listenerProblems({ Port, Protocol, Services }: IngressListener): Generator<string> {
   const services = Services ?? []
-  if (Protocol !== 'tcp' && !SEVERAL_SERVICES.has(Protocol)) {
+  if (Protocol !== 'tcp' && !L7_PROTOCOLS.has(Protocol)) {
     yield `protocol must be 'tcp', 'http', 'http2', or 'grpc'. '${Protocol}' is an unsupported protocol`
   }
   if (services.length === 0) yield `No service declared for listener with port ${Port}`
-  if (services.length > 1 && !SEVERAL_SERVICES.has(Protocol)) {
+  if (services.length > 1 && !L7_PROTOCOLS.has(Protocol)) {
     yield `Multiple services per listener are only supported for L7 protocols, 'http', 'grpc' and 'http2' (listener on port ${Port})`
   }
   const names = new Set<string>()

@@ -4,7 +4,7 @@
 import { foldCase } from '#base'
 import type { HttpPermission, IntentionPermission, ServiceIntentions, SourceIntention } from '#codec'
 import type { EntryKind } from './kind.ts'
-import { repeated } from './routes.ts'
+import { duplicateItems } from './routes.ts'
 
 function* intentionsProblems(entry: ServiceIntentions): Generator<string> {
   yield* wildcardProblems('Name', entry.Name)
@@ -82,7 +82,7 @@ function* httpProblems(at: string, http: HttpPermission): Generator<string> {
       yield `${where} should only contain one of Present, Exact, Prefix, Suffix, Contains, or Regex`
     }
   }
-  for (const twice of repeated(methods)) yield `${at}.Methods contains ${JSON.stringify(twice)} more than once`
+  for (const twice of duplicateItems(methods)) yield `${at}.Methods contains ${JSON.stringify(twice)} more than once`
   if (paths === 0 && headers.length === 0 && methods.length === 0) yield `${at} should not be empty`
 }
 

@@ -5,7 +5,7 @@
 import type { ConfigEntry } from '#codec'
 
 /** The ACL resource that guards an entry: the service or the intentions with the entry's name, or the mesh. */
-export type EntryRight = 'service' | 'intention' | 'mesh'
+export type EntryAclResource = 'service' | 'intention' | 'mesh'
 
 /** A config entry kind. Its fields are defined by a schema in `#codec`, because they are also the wire format. */
 export interface EntryKind<E extends ConfigEntry> {
@@ -14,13 +14,13 @@ export interface EntryKind<E extends ConfigEntry> {
   /** A sample entry without its `Kind`. Absent for kinds that the servers write. */
   readonly example?: Readonly<Record<string, unknown>>
   /** The ACL resource that needs read access; `anyone` for entries that every proxy must read. */
-  readonly read: EntryRight | 'anyone'
+  readonly read: EntryAclResource | 'anyone'
   /** The ACL resource that needs write access. */
-  readonly write: EntryRight
+  readonly write: EntryAclResource
   /** The kind of the Kubernetes custom resource (CRD), and its required name if it is a singleton. */
   readonly resource?: { readonly kind: string; readonly onlyName?: string }
   /** The services that the entry routes traffic to. Writing the entry requires read access to them. */
-  leadsTo?(entry: E): readonly (string | undefined)[]
+  referencedServices?(entry: E): readonly (string | undefined)[]
   /** Fills in defaults for omitted fields. */
   normalize?(entry: E): E
   /** Validates the entry in isolation. A write is rejected with the first problem. */

@@ -12,8 +12,8 @@ export function normalizeEntry(entry: ConfigEntry): ConfigEntry {
 
 /** Returns the content hash. Replication skips entries whose hashes are equal. Never 0, which means "unknown". */
 export function entryHash(entry: ConfigEntry): bigint {
-  const said = { ...entry, Hash: 0, CreateIndex: 0, ModifyIndex: 0 }
-  const hash = createHash('sha256').update(entry.Kind).update(encodeConfigEntry(said)).digest().readBigUInt64BE(0)
+  const content = { ...entry, Hash: 0, CreateIndex: 0, ModifyIndex: 0 }
+  const hash = createHash('sha256').update(entry.Kind).update(encodeConfigEntry(content)).digest().readBigUInt64BE(0)
   return hash === 0n ? 1n : hash
 }
 

@@ -159,7 +159,7 @@ export const serviceResolver: EntryKind<ServiceResolver> = {
   read: 'service',
   write: 'service',
   resource: { kind: 'ServiceResolver' },
-  leadsTo({ Failover, Redirect }) {
+  referencedServices({ Failover, Redirect }) {
     const targets = Object.values(Failover ?? {}).flatMap(({ Service, Targets }) => [
       Service,
       ...(Targets ?? []).map((to) => to.Service),

@@ -57,11 +57,12 @@ function* matchProblems(route: string, http: RouteHttpMatch): Generator<string> 
       yield `${route} QueryParam[${index}] should only contain one of Present, Exact, or Regex`
     }
   }
-  for (const twice of repeated(Methods ?? [])) yield `${route} Methods contains ${JSON.stringify(twice)} more than once`
+  for (const twice of duplicateItems(Methods ?? []))
+    yield `${route} Methods contains ${JSON.stringify(twice)} more than once`
 }
 
 /** Returns the duplicate items. */
-export function repeated(items: readonly string[]): string[] {
+export function duplicateItems(items: readonly string[]): string[] {
   return items.filter((item, index) => items.indexOf(item) < index)
 }
 
@@ -132,7 +133,7 @@ export const serviceRouter: EntryKind<ServiceRouter> = {
   read: 'service',
   write: 'service',
   resource: { kind: 'ServiceRouter' },
-  leadsTo: ({ Routes }) => (Routes ?? []).map(({ Destination }) => Destination?.Service),
+  referencedServices: ({ Routes }) => (Routes ?? []).map(({ Destination }) => Destination?.Service),
   normalize: (entry) => ({
     ...entry,
     Routes:
@@ -158,6 +159,6 @@ export const serviceSplitter: EntryKind<ServiceSplitter> = {
   read: 'service',
   write: 'service',
   resource: { kind: 'ServiceSplitter' },
-  leadsTo: ({ Splits }) => (Splits ?? []).map(({ Service }) => Service),
+  referencedServices: ({ Splits }) => (Splits ?? []).map(({ Service }) => Service),
   problems: splitterProblems,
 }

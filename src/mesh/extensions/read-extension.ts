@@ -29,7 +29,7 @@ type Kinds = typeof ARGUMENTS
 type ArgumentsOf<K extends keyof Kinds> = ReturnType<Kinds[K]['of']>
 
 /** An extension with valid arguments, discriminated by `name`. */
-export type ReadExtension = {
+export type ParsedExtension = {
   readonly [K in keyof Kinds]: { readonly name: K; readonly arguments: ArgumentsOf<K> }
 }[keyof Kinds]
 
@@ -40,7 +40,7 @@ const PROXY_TYPE_DEFAULT = 'connect-proxy'
  * Whether an extension applies to this kind of proxy. Needed because extensions in proxy-defaults reach proxies of
  * every kind.
  */
-export const isForProxies = (
+export const appliesToProxyKind = (
   { Arguments }: { readonly Arguments: Readonly<Record<string, unknown>> | null },
   kind: string,
 ): boolean => (Arguments?.['ProxyType'] || PROXY_TYPE_DEFAULT) === kind
@@ -49,24 +49,24 @@ export const isForProxies = (
 export const EXTENSION_NAMES: ReadonlySet<string> = new Set(Object.keys(ARGUMENTS))
 
 /** Parses an extension. Returns it with typed arguments, or all of its problems. */
-export function readExtension({
+export function parseExtension({
   Name,
   Arguments,
 }: Pick<EnvoyExtension, 'Name'> & { readonly Arguments: Readonly<Record<string, unknown>> | null }):
-  | { readonly extension: ReadExtension }
+  | { readonly extension: ParsedExtension }
   | { readonly problems: readonly string[] } {
   if (!EXTENSION_NAMES.has(Name)) return { problems: [`name ${JSON.stringify(Name)} is not a built-in extension`] }
   const found: ReadProblems = { unknown: [], errors: [] }
   const options = { unknownKeys: 'refuse' as const, problems: found }
   // The cast is safe: `Name` selects the matching schema.
   const struct = ARGUMENTS[Name as keyof Kinds] as Struct<unknown>
-  const extension = { name: Name, arguments: struct.fromJson(Arguments ?? {}, '', options) } as ReadExtension
+  const extension = { name: Name, arguments: struct.fromJson(Arguments ?? {}, '', options) } as ParsedExtension
   const unknown = found.unknown.map((key) => `unknown argument ${JSON.stringify(key)}`)
   const problems = [...found.errors, ...unknown, ...problemsOf(extension)]
   return problems.length === 0 ? { extension } : { problems }
 }
 
-function* problemsOf(extension: ReadExtension): Generator<string> {
+function* problemsOf(extension: ParsedExtension): Generator<string> {
   const { ProxyType } = extension.arguments
   if (ProxyType !== '' && !PROXY_TYPES.has(ProxyType))
     yield `ProxyType: ${quoted(ProxyType)} is not a supported proxy type`

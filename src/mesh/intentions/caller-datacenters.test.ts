@@ -24,7 +24,7 @@ import {
   listIntentions,
   matchIntentions,
   normalizeEntry,
-  SidecarRuleset,
+  SidecarConfig,
   storedEntry,
   validateEntry,
 } from '../index.ts'
@@ -45,9 +45,9 @@ function entry(Name: string, sources: readonly SourceIntention[]): ServiceIntent
 const allows = (entries: EntrySet, { name, datacenter }: (typeof CALLERS)[number], defaultAllow = false): boolean =>
   checkIntention(entries, { source: name, datacenter, destination: 'api', defaultAllow }).allowed
 
-function sidecarOf(entries: EntrySet, DefaultAllow: boolean): SidecarRuleset {
+function sidecarOf(entries: EntrySet, DefaultAllow: boolean): SidecarConfig {
   const Rules = intentionRules(TRUST_DOMAIN, matchIntentions(entries, { by: 'destination', name: 'api' }))
-  const value = SidecarRuleset.of({ TrustDomain: TRUST_DOMAIN })
+  const value = SidecarConfig.of({ TrustDomain: TRUST_DOMAIN })
   return { ...value, Public: { ...value.Public, Protocol: 'tcp', DefaultAllow, Rules } }
 }
 
@@ -105,8 +105,8 @@ test('a sidecar decides as the API says, and nobody who does not know datacenter
   for (let round = 0; round < 500; round++) {
     const entries = randomEntries(random)
     const defaultAllow = random.int(2) === 0
-    const told = JSON.stringify(SidecarRuleset.toJson(sidecarOf(entries, defaultAllow)))
-    const read = (json: unknown) => SidecarRuleset.fromJson(json, '', { unknownKeys: 'skip' })
+    const told = JSON.stringify(SidecarConfig.toJson(sidecarOf(entries, defaultAllow)))
+    const read = (json: unknown) => SidecarConfig.fromJson(json, '', { unknownKeys: 'skip' })
     const [sidecar, older] = [read(JSON.parse(told)), read(skipped(JSON.parse(told)))]
     const copied = new EntrySet(entries.all('service-intentions').map((each) => asOthersRead(ServiceIntentions, each)))
     for (const caller of CALLERS) {

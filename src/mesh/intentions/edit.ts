@@ -8,7 +8,7 @@
 import { type Intention, ServiceIntentions, SourceIntention } from '#codec'
 import type { EntrySource } from '../entries/entry-source.ts'
 import { meshError } from '../errors.ts'
-import { type IntentionSource, isAbout } from './view.ts'
+import { type IntentionSource, isSameSource } from './view.ts'
 
 /** A client's change to one intention. */
 export interface IntentionEdit {
@@ -28,16 +28,16 @@ export function upsertIntention(
   { source, destination, intention }: IntentionEdit,
 ): ServiceIntentions {
   if (intention.Meta !== null && Object.keys(intention.Meta).length > 0) fail('Meta must not be specified')
-  const value = SourceIntention.of({ ...said(intention), Name: source })
+  const value = SourceIntention.of({ ...sourceFields(intention), Name: source })
   const callers = { name: source, datacenter: intention.SourceDatacenter }
   // Match case-insensitively: otherwise a new deny would have no effect next to an allow that differs only in case.
   return withSource(entries.get('service-intentions', destination), destination, value, (each) =>
-    isAbout({ ...each, Peer: '' }, callers),
+    isSameSource({ ...each, Peer: '' }, callers),
   )
 }
 
 /** Converts an intention to the fields of a source in the entry. */
-function said(intention: Intention): Partial<SourceIntention> {
+function sourceFields(intention: Intention): Partial<SourceIntention> {
   return {
     Name: intention.SourceName,
     Datacenter: intention.SourceDatacenter,
@@ -83,7 +83,7 @@ export function removeIntention(
   source: IntentionSource,
   destination: string,
 ): ServiceIntentions | null | undefined {
-  return withoutSource(entries.get('service-intentions', destination), (each) => isAbout(each, source))
+  return withoutSource(entries.get('service-intentions', destination), (each) => isSameSource(each, source))
 }
 
 /** Whether all of the entry's sources were written through the legacy API. */
@@ -102,7 +102,7 @@ function legacyEntry(entries: EntrySource, destination: string): ServiceIntentio
 }
 
 /** The ID and timestamp for an intention written through the legacy API. */
-export interface LegacyIssue {
+export interface LegacyIntentionStamp {
   readonly id: string
   /** The current time as RFC 3339 text. */
   readonly now: string
@@ -116,7 +116,7 @@ export interface LegacyIssue {
 export function createLegacyIntention(
   entries: EntrySource,
   intention: Intention,
-  issue: LegacyIssue,
+  issue: LegacyIntentionStamp,
 ): ServiceIntentions {
   const destination = intention.DestinationName
   return withSource(
@@ -127,9 +127,9 @@ export function createLegacyIntention(
   )
 }
 
-function legacySource(intention: Intention, { id, now }: LegacyIssue, created: string): SourceIntention {
+function legacySource(intention: Intention, { id, now }: LegacyIntentionStamp, created: string): SourceIntention {
   return SourceIntention.of({
-    ...said(intention),
+    ...sourceFields(intention),
     LegacyID: id,
     LegacyMeta: intention.Meta,
     LegacyCreateTime: created,
@@ -145,7 +145,7 @@ function legacySource(intention: Intention, { id, now }: LegacyIssue, created: s
 export function updateLegacyIntention(
   entries: EntrySource,
   intention: Intention,
-  issue: LegacyIssue,
+  issue: LegacyIntentionStamp,
 ): ServiceIntentions {
   const entry = entryWithId(entries, issue.id)
   if (entry === undefined) throw meshError('INTENTION_NOT_FOUND', {})

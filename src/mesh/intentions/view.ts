@@ -47,8 +47,8 @@ function intentionOf(entry: ServiceIntentions, source: SourceIntention): Intenti
 /** A 32-byte content hash. Only legacy intentions (those with an ID) have one. */
 function legacyHash(intention: Intention): Buffer {
   const { ID, Description, SourceName, DestinationName, SourceType, Action, Meta, Precedence } = intention
-  const said = JSON.stringify([ID, Description, SourceName, DestinationName, SourceType, Action, Meta, Precedence])
-  return createHash('sha256').update(said).update(intention.SourceDatacenter).digest()
+  const content = JSON.stringify([ID, Description, SourceName, DestinationName, SourceType, Action, Meta, Precedence])
+  return createHash('sha256').update(content).update(intention.SourceDatacenter).digest()
 }
 
 /** Sort order for intentions: highest precedence first, then those limited to a source datacenter, then by name. */
@@ -98,14 +98,17 @@ export interface IntentionSource {
 }
 
 /** Whether a source in an entry names exactly this service and datacenter. Names are case-insensitive. */
-export function isAbout({ Name, Datacenter, Peer }: SourceIntention, { name, datacenter }: IntentionSource): boolean {
+export function isSameSource(
+  { Name, Datacenter, Peer }: SourceIntention,
+  { name, datacenter }: IntentionSource,
+): boolean {
   return foldCase(Name) === foldCase(name) && Datacenter === datacenter.toLowerCase() && Peer === ''
 }
 
 /** Returns the intention with exactly this source and destination. */
 export function exactIntention(source: EntrySource, from: IntentionSource, to: string): Intention | undefined {
   const entry = source.get('service-intentions', to)
-  const found = entry?.Sources?.find((one) => one && isAbout(one, from))
+  const found = entry?.Sources?.find((one) => one && isSameSource(one, from))
   return entry && found ? intentionOf(entry, found) : undefined
 }
 
@@ -119,7 +122,7 @@ export function intentionById(source: EntrySource, id: string): Intention | unde
 }
 
 /** The fields of a rule that determine which rule wins. */
-export interface Decisive {
+export interface RankedRule {
   readonly Precedence: number
   readonly SourceDatacenter: string
   readonly Action: string
@@ -130,7 +133,7 @@ export interface Decisive {
  * precedence the most restrictive wins, because an entry from an earlier release may list the caller in two spellings
  * with different actions.
  */
-export function decisive<T extends Decisive>(fitting: readonly T[]): T | undefined {
+export function winningRule<T extends RankedRule>(fitting: readonly T[]): T | undefined {
   const [first] = fitting
   const equals = fitting.filter(
     ({ Precedence, SourceDatacenter }) =>
@@ -141,14 +144,14 @@ export function decisive<T extends Decisive>(fitting: readonly T[]): T | undefin
 }
 
 /** Whether a connection is allowed, and why. */
-export interface Decision {
+export interface IntentionDecision {
   readonly allowed: boolean
   /** The matching intention; undefined if the default policy applied. */
   readonly intention: Intention | undefined
 }
 
 /** A query whether a source service may open connections. */
-export interface CallerQuestion {
+export interface IntentionQuery {
   readonly source: string
   /** The source's datacenter. */
   readonly datacenter: string
@@ -162,13 +165,13 @@ export interface CallerQuestion {
  *
  * By default, an intention with L7 permissions counts as a deny, because it can only be evaluated per request.
  */
-export function decide(
+export function evaluateIntentions(
   intentions: readonly Intention[],
-  { source, datacenter, defaultAllow, allowsRequests = false }: CallerQuestion,
-): Decision {
+  { source, datacenter, defaultAllow, allowsRequests = false }: IntentionQuery,
+): IntentionDecision {
   const fits = (each: Intention) =>
     isOfSource(each, source) && (each.SourceDatacenter === '' || each.SourceDatacenter === datacenter.toLowerCase())
-  const intention = decisive([...intentions].sort(byPrecedence).filter(fits))
+  const intention = winningRule([...intentions].sort(byPrecedence).filter(fits))
   if (intention === undefined) return { allowed: defaultAllow, intention }
   if ((intention.Permissions ?? []).length > 0) return { allowed: allowsRequests, intention }
   return { allowed: intention.Action === 'allow', intention }
@@ -177,25 +180,25 @@ export function decide(
 /** Intention.Check: whether `source` may connect to `destination`. */
 export function checkIntention(
   entries: EntrySource,
-  question: CallerQuestion & { readonly destination: string },
-): Decision {
-  return decide(matchIntentions(entries, { by: 'destination', name: question.destination }), question)
+  question: IntentionQuery & { readonly destination: string },
+): IntentionDecision {
+  return evaluateIntentions(matchIntentions(entries, { by: 'destination', name: question.destination }), question)
 }
 
 /**
  * Returns a predicate for whether `source` may connect to a destination. Reads all intentions once, for queries about
  * many destinations.
  */
-export function callableBy(entries: EntrySource, question: CallerQuestion): (destination: string) => boolean {
+export function callableBy(entries: EntrySource, question: IntentionQuery): (destination: string) => boolean {
   const ofSource = (entry: ServiceIntentions) =>
     (entry.Sources ?? []).flatMap((one) =>
       one && (one.Name === '*' || foldCase(one.Name) === foldCase(question.source)) ? [intentionOf(entry, one)] : [],
     )
   const byName = new Map(entries.all('service-intentions').map((entry) => [foldCase(entry.Name), ofSource(entry)]))
   const general = byName.get('*') ?? []
-  const otherwise = decide(general, question).allowed
+  const otherwise = evaluateIntentions(general, question).allowed
   return (destination) => {
     const own = destination === '*' ? undefined : byName.get(foldCase(destination))
-    return own === undefined ? otherwise : decide([...own, ...general], question).allowed
+    return own === undefined ? otherwise : evaluateIntentions([...own, ...general], question).allowed
   }
 }

@@ -17,7 +17,7 @@ import {
   ServiceSplit,
 } from '#codec'
 import { withHeadersOf } from '../chains/routes.ts'
-import type { RulesetUpstream } from './ruleset.ts'
+import type { ResolvedUpstream } from './ruleset.ts'
 
 /** One rule of an http-route: request matches and their backend services. */
 export type HostRule = NonNullable<HttpRoute['Rules']>[number]
@@ -32,8 +32,8 @@ type Filters = Pick<HostRule, 'Filters' | 'ResponseFilters'>
 export function hostUpstream(
   id: string,
   rules: readonly HostRule[],
-  services: readonly RulesetUpstream[],
-): RulesetUpstream {
+  services: readonly ResolvedUpstream[],
+): ResolvedUpstream {
   const byName = new Map(services.map((service) => [service.ID, service]))
   const named = new Set(rules.flatMap(({ Services }) => (Services ?? []).map(({ Name }) => Name)))
   const behind = [...named].flatMap((name) => byName.get(name) ?? [])
@@ -67,7 +67,7 @@ export function hostUpstream(
 }
 
 /** Returns the first node of a service's chain after its router. */
-function entryNode({ Chain }: RulesetUpstream): string {
+function entryNode({ Chain }: ResolvedUpstream): string {
   const start = Chain.Nodes?.[Chain.StartNode]
   return start?.Type === 'router' ? (start.Routes?.at(-1)?.NextNode ?? '') : Chain.StartNode
 }
@@ -79,19 +79,19 @@ function entryNode({ Chain }: RulesetUpstream): string {
 function nextNode(
   key: string,
   rule: HostRule,
-  services: ReadonlyMap<string, RulesetUpstream>,
+  services: ReadonlyMap<string, ResolvedUpstream>,
   nodes: Map<string, DiscoveryGraphNode | null>,
 ): { readonly next: string; readonly own?: Filters } {
-  const known = (rule.Services ?? []).flatMap((said) => {
-    const service = services.get(said.Name)
-    return service ? [{ said, node: entryNode(service) }] : []
+  const known = (rule.Services ?? []).flatMap((backend) => {
+    const service = services.get(backend.Name)
+    return service ? [{ said: backend, node: entryNode(service) }] : []
   })
   const [only] = known
   if (!only) return { next: '' }
   if (known.length === 1) return { next: only.node, own: only.said }
-  const shares = sharesOf(known.map(({ said }) => Number(said.Weight)))
-  const splits = known.flatMap(({ said, node }, index) => {
-    const Definition = ServiceSplit.of({ Service: said.Name, ...headersOf([said]) })
+  const shares = sharesOf(known.map(({ said: backend }) => Number(backend.Weight)))
+  const splits = known.flatMap(({ said: backend, node }, index) => {
+    const Definition = ServiceSplit.of({ Service: backend.Name, ...headersOf([backend]) })
     const inner = nodes.get(node)?.Splits
     const own = inner
       ? inner.flatMap((split) =>
@@ -106,13 +106,13 @@ function nextNode(
             : [],
         )
       : [{ Definition, Weight: shares[index]! * PERCENT, NextNode: node }]
-    const { RetryFilter, TimeoutFilter, URLRewrite } = said.Filters
+    const { RetryFilter, TimeoutFilter, URLRewrite } = backend.Filters
     if (!RetryFilter && !TimeoutFilter && !URLRewrite) return own
     // A split can only carry header modifiers. The service's other filters go into a single-route router after the
     // split.
     return own.map((split, position) => {
       const NextNode = `router:${key}:${index}:${position}`
-      const Routes = [routeOf(undefined, destinationOf([rule, said]), split.NextNode)]
+      const Routes = [routeOf(undefined, destinationOf([rule, backend]), split.NextNode)]
       nodes.set(NextNode, DiscoveryGraphNode.of({ Type: 'router', Name: NextNode, Routes }))
       return { ...split, NextNode }
     })
@@ -170,27 +170,27 @@ function routeOf(match: Match | undefined, Destination: RouteDestination, NextNo
 }
 
 /** Merges filters into a route destination. A service's filters override the rule's. */
-function destinationOf(said: readonly Filters[]): RouteDestination {
+function destinationOf(backend: readonly Filters[]): RouteDestination {
   const last = <T>(read: (filters: Filters['Filters']) => T | null) =>
-    said.map(({ Filters: filters }) => read(filters)).findLast((value) => value !== null) ?? null
+    backend.map(({ Filters: filters }) => read(filters)).findLast((value) => value !== null) ?? null
   const retry = last(({ RetryFilter }) => RetryFilter)
   const timeout = last(({ TimeoutFilter }) => TimeoutFilter)
   return RouteDestination.of({
-    ...headersOf(said),
+    ...headersOf(backend),
     PrefixRewrite: last(({ URLRewrite }) => URLRewrite)?.Path ?? '',
     ...(retry ?? {}),
     ...(timeout ?? {}),
   })
 }
 
-function headersOf(said: readonly Filters[]): Pick<RouteDestination, 'RequestHeaders' | 'ResponseHeaders'> {
+function headersOf(backend: readonly Filters[]): Pick<RouteDestination, 'RequestHeaders' | 'ResponseHeaders'> {
   return {
-    RequestHeaders: together(said.flatMap(({ Filters: { Headers } }) => Headers ?? [])),
-    ResponseHeaders: together(said.flatMap(({ ResponseFilters: { Headers } }) => Headers ?? [])),
+    RequestHeaders: mergeModifiers(backend.flatMap(({ Filters: { Headers } }) => Headers ?? [])),
+    ResponseHeaders: mergeModifiers(backend.flatMap(({ ResponseFilters: { Headers } }) => Headers ?? [])),
   }
 }
 
-const together = (all: readonly HeaderModifiers[]): HeaderModifiers | null =>
+const mergeModifiers = (all: readonly HeaderModifiers[]): HeaderModifiers | null =>
   all.length === 0
     ? null
     : HeaderModifiers.of({

@@ -19,7 +19,7 @@ function planned(...entries: readonly object[]) {
     listeners: apiGatewayListeners(source, 'gw'),
   })
   const sources = { datacenter: 'dc1', instances: () => [], gateways: () => [] }
-  const built = plan.questions.map((asked) => buildUpstream(asked, compileChain(source, asked.chain), sources).upstream)
+  const built = plan.queries.map((asked) => buildUpstream(asked, compileChain(source, asked.chain), sources).upstream)
   return { ...plan, upstreams: plan.compose?.(built) ?? [] }
 }
 

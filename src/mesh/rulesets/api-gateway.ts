@@ -7,13 +7,13 @@
  */
 import { crc32 } from 'node:zlib'
 import type { ApiGateway, HttpRoute, Node, TcpRoute } from '#codec'
-import { bindApiGateway, covers } from '../entries/bind-api-gateways.ts'
+import { bindApiGateway, hostnameCovers } from '../entries/bind-api-gateways.ts'
 import type { EntrySource } from '../entries/entry-source.ts'
 import { type HostRule, hostUpstream } from './api-gateway-chain.ts'
-import { allAddresses } from './build-sidecar.ts'
-import type { EntranceCertificate, EntranceHost, EntranceListener, EntranceTls } from './edge-ruleset.ts'
-import { domainsOf, type EntrancePlan, questionBehind, withoutRepeated } from './entrance.ts'
-import type { UpstreamContext, UpstreamQuestion } from './upstreams.ts'
+import { wildcardAddress } from './build-sidecar.ts'
+import type { IngressCertificate, IngressHost, IngressListenerConfig, IngressTls } from './edge-ruleset.ts'
+import { backendQuery, domainsOf, type IngressPlan, withoutDuplicateDomains } from './entrance.ts'
+import type { UpstreamContext, UpstreamQuery } from './upstreams.ts'
 
 type Listener = NonNullable<ApiGateway['Listeners']>[number]
 
@@ -22,7 +22,7 @@ interface BoundListener {
   readonly listener: Listener
   readonly http: readonly HttpRoute[]
   readonly tcp: readonly TcpRoute[]
-  readonly certificates: readonly EntranceCertificate[]
+  readonly certificates: readonly IngressCertificate[]
 }
 
 /** Reads an API gateway's listeners and their bindings from the config entries. */
@@ -56,15 +56,15 @@ export interface ApiGatewayInputs extends UpstreamContext {
 }
 
 /** Resolves the entries of an API gateway. */
-export function apiGatewayPlan(inputs: ApiGatewayInputs): EntrancePlan {
+export function apiGatewayPlan(inputs: ApiGatewayInputs): IngressPlan {
   const { proxy, node, listeners } = inputs
-  const Address = proxy.Address || allAddresses(node.Address)
-  const questions = new Map<string, UpstreamQuestion>()
-  const ask = (service: string, id: string) => questions.set(id, questionBehind(inputs, service, id))
+  const Address = proxy.Address || wildcardAddress(node.Address)
+  const queries = new Map<string, UpstreamQuery>()
+  const addQuery = (service: string, id: string) => queries.set(id, backendQuery(inputs, service, id))
   const rules = new Map<string, readonly HostRule[]>()
   const unsupported: string[] = []
   const opened = [...Map.groupBy(listeners, ({ listener }) => listener.Port)].flatMap(
-    ([Port, together]): EntranceListener[] => {
+    ([Port, together]): IngressListenerConfig[] => {
       const [{ listener }] = together as [BoundListener]
       const Protocol = listener.Protocol
       const same = together.filter((each) => each.listener.Protocol === Protocol)
@@ -77,7 +77,7 @@ export function apiGatewayPlan(inputs: ApiGatewayInputs): EntrancePlan {
         const service = same.flatMap(({ tcp }) => tcp.flatMap(({ Services }) => Services ?? []))[0]
         if (!service) return []
         const Name = `${service.Name}:${Address}:${Port}`
-        ask(service.Name, Name)
+        addQuery(service.Name, Name)
         return [{ ...common, Name, Hosts: [hostOf(Name, [])] }]
       }
       const hosts = same.flatMap((each) => ownedHosts(proxy.Service, each, same))
@@ -85,26 +85,26 @@ export function apiGatewayPlan(inputs: ApiGatewayInputs): EntrancePlan {
         if (needsToken)
           unsupported.push(`requests for "${host}" on port ${Port} require a JSON Web Token and are rejected`)
         else rules.set(id, all)
-        for (const { Services } of all) for (const { Name } of Services ?? []) ask(Name, Name)
+        for (const { Services } of all) for (const { Name } of Services ?? []) addQuery(Name, Name)
       }
       const Hosts = hosts.map(({ id, host, needsToken }) => ({
         ...hostOf(id, domainsOf([host], Port)),
         ...(needsToken ? { Upstream: '' } : {}),
       }))
-      return [{ ...common, Name: `${Protocol}:${Address}:${Port}`, Hosts: withoutRepeated(Hosts) }]
+      return [{ ...common, Name: `${Protocol}:${Address}:${Port}`, Hosts: withoutDuplicateDomains(Hosts) }]
     },
   )
   const certificates = new Map(listeners.flatMap((each) => each.certificates.map((one) => [one.Name, one])))
   return {
     listeners: opened,
     certificates: [...certificates.values()],
-    questions: [...questions.values()],
+    queries: [...queries.values()],
     compose: (built) => [...rules].map(([id, all]) => hostUpstream(id, all, built)),
     unsupported,
   }
 }
 
-const hostOf = (Name: string, Domains: readonly string[]): EntranceHost => ({
+const hostOf = (Name: string, Domains: readonly string[]): IngressHost => ({
   ...{ Name, Domains, Upstream: Name, RequestHeaders: null, ResponseHeaders: null },
 })
 
@@ -126,14 +126,14 @@ const hostnameOf = ({ listener }: BoundListener): string => listener.Hostname ||
 function ownedHosts(gateway: string, bound: BoundListener, ofPort: readonly BoundListener[]): readonly RoutedHost[] {
   const own = hostnameOf(bound)
   const others = ofPort.map(hostnameOf)
-  const narrower = others.filter((other) => covers(own, other) && !covers(other, own))
-  const hosts = hostsOf(gateway, bound).filter(({ host }) => !narrower.some((other) => covers(other, host)))
-  const hasBroader = others.some((other) => covers(other, own) && !covers(own, other))
+  const narrower = others.filter((other) => hostnameCovers(own, other) && !hostnameCovers(other, own))
+  const hosts = hostsOf(gateway, bound).filter(({ host }) => !narrower.some((other) => hostnameCovers(other, host)))
+  const hasBroader = others.some((other) => hostnameCovers(other, own) && !hostnameCovers(own, other))
   const isRouted = ofPort.some(
     (each) =>
-      covers(hostnameOf(each), own) &&
-      covers(own, hostnameOf(each)) &&
-      hostsOf(gateway, each).some(({ host }) => covers(host, own)),
+      hostnameCovers(hostnameOf(each), own) &&
+      hostnameCovers(own, hostnameOf(each)) &&
+      hostsOf(gateway, each).some(({ host }) => hostnameCovers(host, own)),
   )
   if (!hasBroader || isRouted) return hosts
   return [...hosts, { id: hostId(gateway, bound.listener, own), host: own, all: [], needsToken: false }]
@@ -147,7 +147,7 @@ function hostsOf(gateway: string, { listener, http }: BoundListener): readonly R
   const own = listener.Hostname || '*'
   const routed = http.flatMap((route) => {
     const named = route.Hostnames?.length ? route.Hostnames : [own]
-    const here = named.flatMap((host) => (covers(own, host) ? [host] : covers(host, own) ? [own] : []))
+    const here = named.flatMap((host) => (hostnameCovers(own, host) ? [host] : hostnameCovers(host, own) ? [own] : []))
     return [...new Set(here.map((host) => host.toLowerCase()))].map((host) => ({ host, rules: route.Rules ?? [] }))
   })
   const needsToken = [listener.Override, listener.Default].some((policy) => policy?.JWT)
@@ -163,7 +163,7 @@ function hostsOf(gateway: string, { listener, http }: BoundListener): readonly R
 }
 
 /** Listeners that share a port serve all of their certificates; the client's SNI selects one. */
-function tlsOf(together: readonly BoundListener[]): EntranceTls {
+function tlsOf(together: readonly BoundListener[]): IngressTls {
   const all = together.map(({ listener }) => listener.TLS)
   return {
     Enabled: all.some(({ Certificates }) => (Certificates ?? []).length > 0),

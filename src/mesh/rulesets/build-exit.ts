@@ -19,25 +19,25 @@ import type {
 import { frozen } from '../entries/frozen.ts'
 import { destinationSni, serviceSni } from '../names.ts'
 import { plainObject } from '../plain.ts'
-import { accessLogsOf, tlsDemands, unsupportedExtensions } from './build-sidecar.ts'
-import type { ExitRuleset, ExitService, ExitTarget } from './edge-ruleset.ts'
+import { accessLogsOf, meshTlsParams, unsupportedExtensions } from './build-sidecar.ts'
+import type { LinkedServiceConfig, LinkedServiceTarget, TerminatingGatewayConfig } from './edge-ruleset.ts'
 import { instanceEndpoints, isDialable } from './endpoints.ts'
 import { gatewayBinds } from './gateway-binds.ts'
 import { inboundHttpOf } from './inbound-http.ts'
 import { intentionRules } from './intention-rules.ts'
-import type { RulesetLeaf } from './ruleset.ts'
+import type { ProxyLeaf } from './ruleset.ts'
 import { withDistinctServerNames } from './server-names.ts'
-import { numberOf } from './upstreams.ts'
+import { configNumber } from './upstreams.ts'
 
 const NS_PER_MS = 1e6
 
 /** Inputs for one linked service. */
-export interface ExitServiceInputs {
+export interface LinkedServiceInputs {
   readonly datacenter: string
   readonly trustDomain: string
   readonly link: GatewayService
   readonly protocol: string
-  readonly leaf: RulesetLeaf
+  readonly leaf: ProxyLeaf
   readonly intentions: readonly Intention[]
   readonly jwtProviders: readonly JwtProvider[]
   readonly defaultAllow: boolean
@@ -49,7 +49,7 @@ export interface ExitServiceInputs {
 }
 
 /** Builds the frozen config for one linked service. */
-export function buildExitService(inputs: ExitServiceInputs): ExitService {
+export function buildLinkedService(inputs: LinkedServiceInputs): LinkedServiceConfig {
   const { link, trustDomain, intentions, destination, resolver } = inputs
   return frozen({
     Name: link.Service.Name,
@@ -71,7 +71,7 @@ export function buildExitService(inputs: ExitServiceInputs): ExitService {
   })
 }
 
-const instances = ({ datacenter, trustDomain, link, instances: all }: ExitServiceInputs): ExitTarget[] =>
+const instances = ({ datacenter, trustDomain, link, instances: all }: LinkedServiceInputs): LinkedServiceTarget[] =>
   all.map(({ subset, onlyPassing, nodes }) => ({
     SNI: serviceSni(trustDomain, { service: link.Service.Name, subset, datacenter }),
     IsAddress: false,
@@ -79,9 +79,9 @@ const instances = ({ datacenter, trustDomain, link, instances: all }: ExitServic
   }))
 
 const addresses = (
-  { datacenter, trustDomain, link }: ExitServiceInputs,
+  { datacenter, trustDomain, link }: LinkedServiceInputs,
   { Addresses, Port }: NonNullable<ServiceDefaults['Destination']>,
-): ExitTarget[] =>
+): LinkedServiceTarget[] =>
   [...new Set(Addresses)].filter(isDialable).map((Address) => ({
     SNI: destinationSni(trustDomain, link.Service.Name, datacenter, Address),
     IsAddress: true,
@@ -89,7 +89,7 @@ const addresses = (
   }))
 
 /** The remaining inputs to a terminating gateway's proxy config. */
-export interface ExitInputs {
+export interface TerminatingGatewayInputs {
   readonly datacenter: string
   readonly trustDomain: string
   readonly proxy: NodeService
@@ -97,13 +97,13 @@ export interface ExitInputs {
   readonly defaults: ServiceConfigResponse
   readonly roots: readonly string[]
   readonly mesh: Mesh | undefined
-  /** The results of buildExitService(). */
-  readonly services: readonly ExitService[]
+  /** The results of buildLinkedService(). */
+  readonly services: readonly LinkedServiceConfig[]
   readonly unsupported: readonly string[]
 }
 
 /** Builds a terminating gateway's frozen proxy config. */
-export function buildExitRuleset(inputs: ExitInputs): ExitRuleset {
+export function buildTerminatingGatewayConfig(inputs: TerminatingGatewayInputs): TerminatingGatewayConfig {
   const { proxy, node, datacenter, trustDomain, services, roots, unsupported } = inputs
   const config = { ...inputs.defaults.ProxyConfig, ...proxy.Proxy.Config }
   const Config = plainObject(config)
@@ -115,19 +115,19 @@ export function buildExitRuleset(inputs: ExitInputs): ExitRuleset {
     Datacenter: datacenter,
     TrustDomain: trustDomain,
     Binds: gatewayBinds(proxy, node.Address, Config),
-    ConnectTimeoutMs: numberOf(config, 'connect_timeout_ms'),
+    ConnectTimeoutMs: configNumber(config, 'connect_timeout_ms'),
     Roots: roots,
-    TLS: { Incoming: tlsDemands(inputs.mesh, 'Incoming'), Outgoing: tlsDemands(inputs.mesh, 'Outgoing') },
+    TLS: { Incoming: meshTlsParams(inputs.mesh, 'Incoming'), Outgoing: meshTlsParams(inputs.mesh, 'Outgoing') },
     HTTP: inboundHttpOf(inputs.mesh),
     AccessLogs: accessLogsOf(inputs),
     Config,
     Unsupported: [...unsupported, ...unsupportedExtensions('terminating-gateway', inputs.defaults)],
-    Services: withOwnTargets(services),
+    Services: withoutConflictingTargets(services),
   })
 }
 
 /** Drops targets whose SNI is invalid or belongs to another target. Unaffected services keep their object identity. */
-function withOwnTargets(services: readonly ExitService[]): readonly ExitService[] {
+function withoutConflictingTargets(services: readonly LinkedServiceConfig[]): readonly LinkedServiceConfig[] {
   const all = services.flatMap(({ Name, Targets }) => Targets.map((target) => ({ SNI: target.SNI, Name, target })))
   const kept = new Set(withDistinctServerNames(all, ({ Name }) => Name).map(({ target }) => target))
   return services.flatMap((service) => {

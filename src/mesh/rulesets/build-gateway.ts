@@ -9,17 +9,17 @@
  */
 import type { CheckServiceNode, Node, NodeService, ServiceConfigResponse } from '#codec'
 import { frozen } from '../entries/frozen.ts'
-import { leadsToPort } from '../named-ports.ts'
+import { servesPort } from '../named-ports.ts'
 import { portSni, serviceSni } from '../names.ts'
 import { plainObject } from '../plain.ts'
 import { accessLogsOf } from './build-sidecar.ts'
 import { instanceEndpoints } from './endpoints.ts'
 import { gatewayBinds } from './gateway-binds.ts'
-import type { GatewayService, MeshGatewayRuleset } from './ruleset.ts'
-import { numberOf } from './upstreams.ts'
+import type { GatewayService, MeshGatewayProxyConfig } from './ruleset.ts'
+import { configNumber } from './upstreams.ts'
 
 /** The mesh endpoints of a service or subset: sidecars and connect-native instances. */
-export interface InstancesOf {
+export interface MeshGatewayServiceInputs {
   readonly datacenter: string
   readonly trustDomain: string
   readonly service: string
@@ -32,7 +32,7 @@ export interface InstancesOf {
 }
 
 /** Inputs to a mesh gateway's proxy config. */
-export interface GatewayInputs {
+export interface MeshGatewayInputs {
   readonly datacenter: string
   /** The DNS domain in the servers' names. */
   readonly domain: string
@@ -54,7 +54,7 @@ export interface GatewayInputs {
 const carriesServers = (service: NodeService | null) => service?.Meta?.['consul-wan-federation'] === '1'
 
 /** Builds a mesh gateway's frozen proxy config. */
-export function buildGatewayRuleset(inputs: GatewayInputs): MeshGatewayRuleset {
+export function buildMeshGatewayConfig(inputs: MeshGatewayInputs): MeshGatewayProxyConfig {
   const { datacenter, domain, trustDomain, proxy, node, servers, services, gateways } = inputs
   const config = { ...inputs.defaults.ProxyConfig, ...proxy.Proxy.Config }
   const Config = plainObject(config)
@@ -69,7 +69,7 @@ export function buildGatewayRuleset(inputs: GatewayInputs): MeshGatewayRuleset {
     Port: proxy.Port,
     Binds: gatewayBinds(proxy, node.Address, Config),
     ExposesServers: carriesServers(proxy),
-    ConnectTimeoutMs: numberOf(config, 'connect_timeout_ms'),
+    ConnectTimeoutMs: configNumber(config, 'connect_timeout_ms'),
     AccessLogs: accessLogsOf(inputs),
     Config,
     Servers: servers.flatMap(({ Node, Service }) => {
@@ -92,11 +92,11 @@ export function buildGatewayRuleset(inputs: GatewayInputs): MeshGatewayRuleset {
 }
 
 /** Builds a mesh gateway's frozen config for one service or subset. */
-export function buildGatewayService(of: InstancesOf): GatewayService {
+export function buildGatewayService(of: MeshGatewayServiceInputs): GatewayService {
   return frozen({
     SNI: of.port === '' ? serviceSni(of.trustDomain, of) : portSni(of.trustDomain, of.port, of),
     Endpoints: instanceEndpoints(
-      of.instances.filter(({ Service }) => leadsToPort(Service, of.port)),
+      of.instances.filter(({ Service }) => servesPort(Service, of.port)),
       'plain',
       of.onlyPassing,
     ),

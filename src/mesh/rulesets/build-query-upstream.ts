@@ -10,17 +10,17 @@ import {
   type Upstream,
 } from '#codec'
 import { frozen } from '../entries/frozen.ts'
-import { PREPARED_QUERY, querySni, serviceSpiffeId, upstreamId } from '../names.ts'
+import { PREPARED_QUERY_PREFIX, querySni, serviceSpiffeId, upstreamId } from '../names.ts'
 import { plainObject } from '../plain.ts'
 import { type BuiltUpstream, limitsOf } from './build-upstream.ts'
 import { instanceEndpoints } from './endpoints.ts'
-import { listenerOf, numberOf, textOf, type UpstreamContext } from './upstreams.ts'
+import { configNumber, configString, listenerOf, type UpstreamContext } from './upstreams.ts'
 
 const CONNECT_TIMEOUT_MS = 5_000
 const NS_PER_MS = 1e6
 
 /** Returns a registration's prepared query upstreams. */
-export const queriedUpstreams = ({ proxy }: UpstreamContext): readonly ReturnType<typeof Upstream.of>[] =>
+export const preparedQueryUpstreams = ({ proxy }: UpstreamContext): readonly ReturnType<typeof Upstream.of>[] =>
   (proxy.Proxy.Upstreams ?? []).filter(({ DestinationType }) => DestinationType === 'prepared_query')
 
 /**
@@ -37,10 +37,10 @@ export function buildQueryUpstream(
 ): BuiltUpstream {
   const { DestinationName: name, Config: config } = upstream
   const datacenter = upstream.Datacenter || here
-  const ID = `${PREPARED_QUERY}${upstreamId(name, datacenter, here)}`
+  const ID = `${PREPARED_QUERY_PREFIX}${upstreamId(name, datacenter, here)}`
   const Name = querySni(trustDomain, name, datacenter)
-  const Protocol = textOf(config ?? {}, 'protocol') || 'tcp'
-  const ConnectTimeoutMs = numberOf(config ?? {}, 'connect_timeout_ms') || CONNECT_TIMEOUT_MS
+  const Protocol = configString(config ?? {}, 'protocol') || 'tcp'
+  const ConnectTimeoutMs = configNumber(config ?? {}, 'connect_timeout_ms') || CONNECT_TIMEOUT_MS
   // The query may have failed over to another datacenter.
   const where = found?.Datacenter || datacenter
   // The query has already filtered by health, and may be configured to ignore a failing check. Sort because it shuffles

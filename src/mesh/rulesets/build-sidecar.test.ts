@@ -21,7 +21,7 @@ import {
 } from '#codec'
 import {
   authorizeConnection,
-  buildSidecarRuleset,
+  buildSidecarConfig,
   buildUpstream,
   compileChain,
   type EndpointSources,
@@ -30,10 +30,10 @@ import {
   gatewayDatacenters,
   matchIntentions,
   resolveServiceConfig,
+  SidecarConfig,
   type SidecarInputs,
-  SidecarRuleset,
   storedEntry,
-  upstreamQuestions,
+  upstreamQueries,
 } from '../index.ts'
 
 interface RecordedProxy {
@@ -101,7 +101,7 @@ function rulesetOf(
   proxy: NodeService,
   change: Partial<SidecarInputs & EndpointSources> = {},
   entries = laboratory,
-): SidecarRuleset {
+): SidecarConfig {
   const service = proxy.Proxy.DestinationServiceName
   const upstreams = (proxy.Proxy.Upstreams ?? []).map(({ DestinationName }) =>
     PeeredServiceName.of({ ServiceName: { Name: DestinationName } }),
@@ -113,12 +113,10 @@ function rulesetOf(
     instances: change.instances ?? (({ ID }) => instances[ID] ?? []),
     gateways: change.gateways ?? ((datacenter) => gateways[datacenter] ?? []),
   } satisfies EndpointSources
-  return buildSidecarRuleset({
+  return buildSidecarConfig({
     ...context,
     node: Node.of({ Node: 'c2' }),
-    upstreams: upstreamQuestions(context).map((each) =>
-      buildUpstream(each, compileChain(entries, each.chain), sources),
-    ),
+    upstreams: upstreamQueries(context).map((each) => buildUpstream(each, compileChain(entries, each.chain), sources)),
     intentions: matchIntentions(entries, { by: 'destination', name: service }),
     defaultAllow: false,
     leaf: { CertPEM: 'leaf', PrivateKeyPEM: 'key', ValidBefore: '2026-11-26T10:14:07Z' },
@@ -189,17 +187,17 @@ const DB2 = NodeService.of({
 })
 
 test('the rules of a destination are the recorded principals, and decide about callers of any datacenter', () => {
-  const ruleset = rulesetOf(DB2)
+  const proxyConfig = rulesetOf(DB2)
   assert.deepEqual(
-    ruleset.Public.Rules.map(({ Principal }) => Principal),
+    proxyConfig.Public.Rules.map(({ Principal }) => Principal),
     recorded.db2.principals,
   )
   const caller = (name: string, dc = 'dc1', domain = TRUST_DOMAIN) =>
-    authorizeConnection(ruleset, `spiffe://${domain}/ns/default/dc/${dc}/svc/${name}`).allowed
+    authorizeConnection(proxyConfig, `spiffe://${domain}/ns/default/dc/${dc}/svc/${name}`).allowed
   assert.deepEqual([caller('web'), caller('front', 'dc2'), caller('front', 'dc9')], [true, true, true])
   assert.deepEqual([caller('other'), caller('web', 'dc1', 'foreign.consul')], [false, false])
-  assert.equal(authorizeConnection(ruleset, 'spiffe://x/agent/server/dc/dc1').allowed, false)
-  for (const { Principal, Source } of ruleset.Public.Rules) {
+  assert.equal(authorizeConnection(proxyConfig, 'spiffe://x/agent/server/dc/dc1').allowed, false)
+  for (const { Principal, Source } of proxyConfig.Public.Rules) {
     assert.match(`spiffe://${TRUST_DOMAIN}/ns/default/dc/dc7/svc/${Source}`, new RegExp(Principal))
     assert.doesNotMatch(`spiffe://${TRUST_DOMAIN}/ns/default/dc/dc7/svc/${Source}x`, new RegExp(Principal))
   }
@@ -221,9 +219,9 @@ test('a rule about requests lets no unread connection in, and a deny of everyone
       }),
     ),
   })
-  const ruleset = rulesetOf(DB2, { defaultAllow: true }, entries)
+  const proxyConfig = rulesetOf(DB2, { defaultAllow: true }, entries)
   const decide = (name: string) =>
-    authorizeConnection(ruleset, `spiffe://${TRUST_DOMAIN}/ns/default/dc/dc1/svc/${name}`).allowed
+    authorizeConnection(proxyConfig, `spiffe://${TRUST_DOMAIN}/ns/default/dc/dc1/svc/${name}`).allowed
   assert.deepEqual([decide('web'), decide('l7'), decide('stranger')], [true, false, false])
   assert.equal(rulesetOf(DB2, { defaultAllow: true, intentions: [] }).Public.DefaultAllow, true)
 })
@@ -238,8 +236,8 @@ test('an intention that demands a token (JWT) lets nobody in without one', () =>
     }),
   )
   const entries = laboratory.with({ kind: 'service-intentions', name: 'db', entry })
-  const ruleset = rulesetOf(DB2, { defaultAllow: false }, entries)
-  assert.equal(authorizeConnection(ruleset, `spiffe://${TRUST_DOMAIN}/ns/default/dc/dc1/svc/web`).allowed, false)
+  const proxyConfig = rulesetOf(DB2, { defaultAllow: false }, entries)
+  assert.equal(authorizeConnection(proxyConfig, `spiffe://${TRUST_DOMAIN}/ns/default/dc/dc1/svc/web`).allowed, false)
 })
 
 test('endpoints carry health and weight, and their WAN addresses when they are called from away', () => {
@@ -275,10 +273,10 @@ test('endpoints carry health and weight, and their WAN addresses when they are c
   ])
 })
 
-test('buildSidecarRuleset(): equal inputs give an equal, frozen ruleset that JSON carries whole', () => {
-  const ruleset = rulesetOf(FRONT)
-  assert.deepEqual(JSON.parse(JSON.stringify(ruleset)), JSON.parse(JSON.stringify(rulesetOf(FRONT))))
-  assert.ok(Object.isFrozen(ruleset) && Object.isFrozen(ruleset.Clusters[0]?.Targets[0]?.Endpoints))
+test('buildSidecarConfig(): equal inputs give an equal, frozen ruleset that JSON carries whole', () => {
+  const proxyConfig = rulesetOf(FRONT)
+  assert.deepEqual(JSON.parse(JSON.stringify(proxyConfig)), JSON.parse(JSON.stringify(rulesetOf(FRONT))))
+  assert.ok(Object.isFrozen(proxyConfig) && Object.isFrozen(proxyConfig.Clusters[0]?.Targets[0]?.Endpoints))
 })
 
 test('a sidecar without an address listens on all of the family of its node', () => {
@@ -297,13 +295,13 @@ test('what is registered and has no place in a ruleset is named in it', () => {
   ]
   const asked = { MutualTLSMode: 'permissive', Upstreams }
   const sidecar = { ...FRONT.Proxy, ...asked }
-  const ruleset = rulesetOf(NodeService.of({ ...FRONT, Proxy: sidecar }))
-  assert.deepEqual(ruleset.Unsupported, [
+  const proxyConfig = rulesetOf(NodeService.of({ ...FRONT, Proxy: sidecar }))
+  assert.deepEqual(proxyConfig.Unsupported, [
     'MutualTLSMode permissive without Mode transparent',
     'upstream "db": a service of peer "east"',
   ])
   assert.deepEqual(
-    ruleset.Upstreams.map(({ Name }) => Name),
+    proxyConfig.Upstreams.map(({ Name }) => Name),
     ['web'],
   )
   assert.deepEqual(rulesetOf(FRONT).Unsupported, [])
@@ -319,7 +317,7 @@ test('limits of an upstream are read as entries and as registrations spell them'
   assert.deepEqual(limitsOf({ max_connections: 3, max_pending_requests: 4 }), [3, 4, 0])
 })
 
-test('buildSidecarRuleset() refuses what is no sidecar', () => {
+test('buildSidecarConfig() refuses what is no sidecar', () => {
   assert.throws(() => rulesetOf(NodeService.of({ ...FRONT, Kind: 'mesh-gateway' })), {
     message: 'Build ruleset of proxy "front-sidecar-proxy": kind "mesh-gateway" is not connect-proxy',
   })
@@ -328,16 +326,16 @@ test('buildSidecarRuleset() refuses what is no sidecar', () => {
 })
 
 test('a ruleset is the same after its JSON and after its bytes', () => {
-  const ruleset = rulesetOf(FRONT)
-  const json: unknown = JSON.parse(JSON.stringify(SidecarRuleset.toJson(ruleset)))
-  assert.deepEqual(SidecarRuleset.fromJson(json, '', { unknownKeys: 'refuse' }), ruleset)
-  assert.deepEqual(decode(SidecarRuleset, encode(SidecarRuleset, ruleset)), ruleset)
+  const proxyConfig = rulesetOf(FRONT)
+  const json: unknown = JSON.parse(JSON.stringify(SidecarConfig.toJson(proxyConfig)))
+  assert.deepEqual(SidecarConfig.fromJson(json, '', { unknownKeys: 'refuse' }), proxyConfig)
+  assert.deepEqual(decode(SidecarConfig, encode(SidecarConfig, proxyConfig)), proxyConfig)
 })
 
 test('fuzz: a ruleset with broken bytes or JSON is refused with a typed error', () => {
   const random = seededRandom(9)
-  const bytes = encode(SidecarRuleset, rulesetOf(FRONT))
-  const text = JSON.stringify(SidecarRuleset.toJson(rulesetOf(FRONT)))
+  const bytes = encode(SidecarConfig, rulesetOf(FRONT))
+  const text = JSON.stringify(SidecarConfig.toJson(rulesetOf(FRONT)))
   for (let round = 0; round < 1500; round++) {
     const broken = Buffer.from(bytes)
     broken[random.int(broken.length)] = random.int(256)
@@ -346,8 +344,8 @@ test('fuzz: a ruleset with broken bytes or JSON is refused with a typed error', 
     const swapped =
       text.slice(0, at) + text.slice(at).replace(/":("[^"]*"|\d+|true|false|\{\}|\[\])/, `":${pieces[random.int(6)]}`)
     for (const read of [
-      () => decode(SidecarRuleset, broken),
-      () => SidecarRuleset.fromJson(JSON.parse(swapped), '', { unknownKeys: 'refuse' }),
+      () => decode(SidecarConfig, broken),
+      () => SidecarConfig.fromJson(JSON.parse(swapped), '', { unknownKeys: 'refuse' }),
     ]) {
       try {
         read()

@@ -17,7 +17,7 @@ import {
 } from '#codec'
 import { frozen } from '../entries/frozen.ts'
 import { meshError } from '../errors.ts'
-import { isForProxies } from '../extensions/read-extension.ts'
+import { appliesToProxyKind } from '../extensions/read-extension.ts'
 import { namedPorts } from '../named-ports.ts'
 import { portSni } from '../names.ts'
 import { plainObject } from '../plain.ts'
@@ -28,21 +28,21 @@ import { inboundHttpOf } from './inbound-http.ts'
 import { intentionRules } from './intention-rules.ts'
 import type {
   LocalApp,
+  MeshTlsParams,
+  ProxyExtension,
+  ProxyLeaf,
   PublicListener,
   RateLimit,
-  RulesetCluster,
-  RulesetExtension,
-  RulesetLeaf,
-  SidecarRuleset,
-  TlsDemands,
+  ResolvedCluster,
+  SidecarConfig,
 } from './ruleset.ts'
-import { calledInMesh, type TransparentInputs, transparentRules } from './transparent.ts'
-import { numberOf, textOf, type UpstreamContext } from './upstreams.ts'
+import { implicitMeshUpstreams, type TransparentInputs, transparentRules } from './transparent.ts'
+import { configNumber, configString, type UpstreamContext } from './upstreams.ts'
 
 /** Inputs to a sidecar's proxy config. */
 export interface SidecarInputs extends UpstreamContext {
   readonly node: Node
-  /** The result of buildUpstream() for each of upstreamQuestions(), in the same order. */
+  /** The result of buildUpstream() for each of upstreamQueries(), in the same order. */
   readonly upstreams: readonly BuiltUpstream[]
   /** The intentions that have the service as their destination. */
   readonly intentions: readonly Intention[]
@@ -51,11 +51,11 @@ export interface SidecarInputs extends UpstreamContext {
   /** The `mesh` config entry. */
   readonly mesh?: Mesh | undefined
   readonly defaultAllow: boolean
-  readonly leaf: RulesetLeaf
+  readonly leaf: ProxyLeaf
   readonly roots: readonly string[]
   /** The application's health checks, if the sidecar exposes them. */
   readonly checks?: readonly HealthCheck[]
-  /** The result of buildUpstream() for collectorQuestion(). */
+  /** The result of buildUpstream() for collectorQuery(). */
   readonly collector?: BuiltUpstream | undefined
   /** Set in transparent proxy mode. */
   readonly transparent?: TransparentInputs | undefined
@@ -68,16 +68,16 @@ type Config = Readonly<Record<string, MsgpackValue>>
  *
  * @throws HanseError RULESET_INCOMPLETE if the registration is not a sidecar
  */
-export const buildSidecarRuleset = (inputs: SidecarInputs): SidecarRuleset =>
-  frozen({ ...sidecarRules(inputs), Clusters: sidecarClusters(inputs) })
+export const buildSidecarConfig = (inputs: SidecarInputs): SidecarConfig =>
+  frozen({ ...sidecarConfigWithoutClusters(inputs), Clusters: sidecarClusters(inputs) })
 
 /** Returns the deduplicated clusters of a sidecar's upstreams. */
 export function sidecarClusters({
   transparent,
   upstreams,
   collector,
-}: Pick<SidecarInputs, 'transparent' | 'upstreams' | 'collector'>): readonly RulesetCluster[] {
-  const built = [...calledInMesh(transparent), ...upstreams, ...(collector ? [collector] : [])]
+}: Pick<SidecarInputs, 'transparent' | 'upstreams' | 'collector'>): readonly ResolvedCluster[] {
+  const built = [...implicitMeshUpstreams(transparent), ...upstreams, ...(collector ? [collector] : [])]
   const clusters = new Map(built.flatMap((each) => each.clusters.map((cluster) => [cluster.Name, cluster])))
   return frozen([...clusters.values()].sort((a, b) => (a.Name < b.Name ? -1 : 1)))
 }
@@ -87,7 +87,7 @@ export function sidecarClusters({
  *
  * @throws HanseError RULESET_INCOMPLETE if the registration is not a sidecar
  */
-export function sidecarRules(inputs: SidecarInputs): Omit<SidecarRuleset, 'Clusters'> {
+export function sidecarConfigWithoutClusters(inputs: SidecarInputs): Omit<SidecarConfig, 'Clusters'> {
   const { proxy, node, datacenter, trustDomain } = inputs
   if (proxy.Kind !== 'connect-proxy') incomplete(proxy, `kind ${JSON.stringify(proxy.Kind)} is not connect-proxy`)
   const service = proxy.Proxy.DestinationServiceName
@@ -103,7 +103,7 @@ export function sidecarRules(inputs: SidecarInputs): Omit<SidecarRuleset, 'Clust
     TrustDomain: trustDomain,
     Leaf: inputs.leaf,
     Roots: inputs.roots,
-    TLS: { Incoming: tlsDemands(inputs.mesh, 'Incoming'), Outgoing: tlsDemands(inputs.mesh, 'Outgoing') },
+    TLS: { Incoming: meshTlsParams(inputs.mesh, 'Incoming'), Outgoing: meshTlsParams(inputs.mesh, 'Outgoing') },
     AccessLogs: accessLogsOf(inputs),
     Extensions: extensionsOf(inputs),
     Public: publicListener(inputs, config),
@@ -122,7 +122,7 @@ function incomplete(proxy: NodeService, what: string): never {
 }
 
 /** The bind address for a proxy registered without an address: the wildcard address in the IP family of its node. */
-export const allAddresses = (node: string): string => (node.includes(':') ? '::' : '0.0.0.0')
+export const wildcardAddress = (node: string): string => (node.includes(':') ? '::' : '0.0.0.0')
 const LOCAL_ADDRESS_DEFAULT = '127.0.0.1'
 const LOCAL_CONNECT_TIMEOUT_MS_DEFAULT = 5000
 
@@ -135,33 +135,34 @@ export const accessLogsOf = ({
   readonly defaults: Pick<ServiceConfigResponse, 'AccessLogs'>
 }): AccessLogs => (own.AccessLogs.Enabled ? own.AccessLogs : defaults.AccessLogs)
 
-export function tlsDemands(mesh: Mesh | undefined, direction: 'Incoming' | 'Outgoing'): TlsDemands {
+export function meshTlsParams(mesh: Mesh | undefined, direction: 'Incoming' | 'Outgoing'): MeshTlsParams {
   const { TLSMinVersion = '', TLSMaxVersion = '', CipherSuites = null } = mesh?.TLS?.[direction] ?? {}
   return { MinVersion: TLSMinVersion, MaxVersion: TLSMaxVersion, CipherSuites: CipherSuites ?? [] }
 }
 
 /** Keeps extensions with an unknown proxy type, so that the problem is reported. */
-const isForSidecars = (extension: EnvoyExtension): boolean => !GATEWAYS.some((kind) => isForProxies(extension, kind))
+const isForSidecars = (extension: EnvoyExtension): boolean =>
+  !GATEWAYS.some((kind) => appliesToProxyKind(extension, kind))
 const GATEWAYS = ['api-gateway', 'terminating-gateway']
 
 /** Lists the extensions that target a gateway kind that does not support extensions. */
 export const unsupportedExtensions = (kind: string, { EnvoyExtensions }: ServiceConfigResponse): readonly string[] =>
-  (EnvoyExtensions ?? []).filter((each) => isForProxies(each, kind)).map(({ Name }) => `extension "${Name}"`)
+  (EnvoyExtensions ?? []).filter((each) => appliesToProxyKind(each, kind)).map(({ Name }) => `extension "${Name}"`)
 
 /**
  * Returns a proxy's extensions. Extensions in the registration replace those from config entries, where proxy-defaults
  * come first.
  *
- * @param isForIt - whether an extension applies to this kind of proxy
+ * @param applies - whether an extension applies to this kind of proxy
  */
 export function extensionsOf(
   { proxy, defaults }: Pick<SidecarInputs, 'proxy' | 'defaults'>,
-  isForIt: (extension: EnvoyExtension) => boolean = isForSidecars,
-): RulesetExtension[] {
+  applies: (extension: EnvoyExtension) => boolean = isForSidecars,
+): ProxyExtension[] {
   const options = { unknownKeys: 'skip' as const, problems: { unknown: [], errors: [] } }
   const own = (proxy.Proxy.EnvoyExtensions ?? []).map((each) => EnvoyExtension.fromJson(each, '', options))
   const extensions = own.length > 0 ? own : (defaults.EnvoyExtensions ?? [])
-  return extensions.filter(isForIt).map(({ Name, Required, Arguments, EnvoyVersion }) => ({
+  return extensions.filter(applies).map(({ Name, Required, Arguments, EnvoyVersion }) => ({
     Name,
     Required,
     Arguments: plainObject(Arguments ?? {}),
@@ -171,19 +172,19 @@ export function extensionsOf(
 
 function publicListener(inputs: SidecarInputs, config: Config): PublicListener {
   const { proxy } = inputs
-  const Address = textOf(config, 'bind_address') || proxy.Address || allAddresses(inputs.node.Address)
-  const Port = numberOf(config, 'bind_port') || proxy.Port
+  const Address = configString(config, 'bind_address') || proxy.Address || wildcardAddress(inputs.node.Address)
+  const Port = configNumber(config, 'bind_port') || proxy.Port
   return {
     Name: `public_listener:${Address}:${Port}`,
     Address,
     Port,
-    Protocol: textOf(config, 'protocol') || 'tcp',
+    Protocol: configString(config, 'protocol') || 'tcp',
     LocalApp: localApp(proxy, config),
     Ports: namedPorts(proxy).map(({ Name, Port: port }) => {
       const called = { service: proxy.Proxy.DestinationServiceName, datacenter: inputs.datacenter }
       return { Name, SNI: portSni(inputs.trustDomain, Name, called), Port: port }
     }),
-    MaxInboundConnections: Math.max(0, numberOf(config, 'max_inbound_connections')),
+    MaxInboundConnections: Math.max(0, configNumber(config, 'max_inbound_connections')),
     RateLimits: rateLimits(inputs),
     Permissive: inputs.transparent !== undefined && isPermissive(inputs),
     DefaultAllow: inputs.defaultAllow,
@@ -209,9 +210,9 @@ function localApp({ Proxy: sidecar }: NodeService, config: Config): LocalApp {
     Address: sidecar.LocalServiceAddress || LOCAL_ADDRESS_DEFAULT,
     Port: sidecar.LocalServicePort,
     SocketPath: sidecar.LocalServiceSocketPath,
-    ConnectTimeoutMs: numberOf(config, 'local_connect_timeout_ms') || LOCAL_CONNECT_TIMEOUT_MS_DEFAULT,
-    RequestTimeoutMs: Math.max(0, numberOf(config, 'local_request_timeout_ms')),
-    IdleTimeoutMs: Math.max(0, numberOf(config, 'local_idle_timeout_ms')),
+    ConnectTimeoutMs: configNumber(config, 'local_connect_timeout_ms') || LOCAL_CONNECT_TIMEOUT_MS_DEFAULT,
+    RequestTimeoutMs: Math.max(0, configNumber(config, 'local_request_timeout_ms')),
+    IdleTimeoutMs: Math.max(0, configNumber(config, 'local_idle_timeout_ms')),
   }
 }
 

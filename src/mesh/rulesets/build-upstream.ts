@@ -6,21 +6,21 @@
  */
 import type { CompiledDiscoveryChain } from '#codec'
 import { frozen } from '../entries/frozen.ts'
-import { leadsToPort } from '../named-ports.ts'
-import { plainObject, spelledAlike } from '../plain.ts'
+import { servesPort } from '../named-ports.ts'
+import { plainObject, withNormalizedKeys } from '../plain.ts'
 import { clusterNames, clustersOf, splitsOf, type TargetSources } from './clusters.ts'
 import { addressesOf, type EndpointSources, type InstanceAddresses } from './endpoints.ts'
-import type { RulesetCluster, RulesetUpstream, UpstreamLimits } from './ruleset.ts'
-import type { UpstreamQuestion } from './upstreams.ts'
+import type { ResolvedCluster, ResolvedUpstream, UpstreamLimits } from './ruleset.ts'
+import type { UpstreamQuery } from './upstreams.ts'
 
 /** An upstream and the clusters of its chain. */
-export interface BuiltUpstream extends LedTo {
-  readonly upstream: RulesetUpstream
+export interface BuiltUpstream extends ChainClusters {
+  readonly upstream: ResolvedUpstream
 }
 
 /** The clusters of a chain and the addresses of its service. */
-export interface LedTo {
-  readonly clusters: readonly RulesetCluster[]
+export interface ChainClusters {
+  readonly clusters: readonly ResolvedCluster[]
   /** Computed lazily. */
   readonly addresses: () => InstanceAddresses
 }
@@ -31,16 +31,17 @@ export interface LedTo {
  * @param chain - the chain compiled for `question.chain`
  */
 export const buildUpstream = (
-  question: UpstreamQuestion,
+  question: UpstreamQuery,
   chain: CompiledDiscoveryChain,
   sources: EndpointSources,
-): BuiltUpstream => frozen({ upstream: upstreamOf(question, chain), ...ledTo(chainQuestion(question), chain, sources) })
+): BuiltUpstream =>
+  frozen({ upstream: upstreamOf(question, chain), ...buildChainClusters(chainQuery(question), chain, sources) })
 
 /** Builds the frozen upstream without its clusters. */
 export function upstreamOf(
-  { id, name, datacenter, listener, config }: UpstreamQuestion,
+  { id, name, datacenter, listener, config }: UpstreamQuery,
   chain: CompiledDiscoveryChain,
-): RulesetUpstream {
+): ResolvedUpstream {
   const clusters = clusterNames(chain)
   const Config = plainObject(config)
   return frozen({
@@ -58,23 +59,23 @@ export function upstreamOf(
 }
 
 /** The fields of an upstream query that determine its chain and clusters. */
-export type ChainQuestion = Pick<UpstreamQuestion, 'name' | 'port' | 'datacenter' | 'chain' | 'isOptional'>
+export type ChainQuery = Pick<UpstreamQuery, 'name' | 'port' | 'datacenter' | 'chain' | 'isOptional'>
 
 /** Strips the fields that do not affect the chain, so that the serialized result can be used as a cache key. */
-export const chainQuestion = ({ name, port, datacenter, chain, isOptional }: UpstreamQuestion): ChainQuestion => ({
+export const chainQuery = ({ name, port, datacenter, chain, isOptional }: UpstreamQuery): ChainQuery => ({
   ...{ name, port, datacenter, chain },
   ...(isOptional === undefined ? {} : { isOptional }),
 })
 
 /** Builds the frozen clusters of an upstream's chain. */
-export function ledTo(
-  { name, port, datacenter, chain: { trustDomain } }: ChainQuestion,
+export function buildChainClusters(
+  { name, port, datacenter, chain: { trustDomain } }: ChainQuery,
   chain: CompiledDiscoveryChain,
   sources: TargetSources,
-): LedTo {
+): ChainClusters {
   const instances: EndpointSources['instances'] = (target) => {
     const all = sources.instances(target)
-    return port === '' ? all : all.filter(({ Service }) => leadsToPort(Service, port))
+    return port === '' ? all : all.filter(({ Service }) => servesPort(Service, port))
   }
   const clusters = clustersOf(chain, trustDomain, { ...sources, instances })
   // Instance addresses map to the service as a whole, not to a named port.
@@ -91,7 +92,7 @@ export function ledTo(
  * `max_connections`.
  */
 export function limitsOf(config: Readonly<Record<string, unknown>>): UpstreamLimits {
-  const limits = spelledAlike(config['limits'])
+  const limits = withNormalizedKeys(config['limits'])
   const limit = (key: string) => Math.max(0, Number(limits[key]) || 0)
   return {
     MaxConnections: limit('maxconnections'),

@@ -8,7 +8,7 @@
 import type { CompiledDiscoveryChain, DiscoveryGraphNode, DiscoveryTarget } from '#codec'
 import { serviceSpiffeId } from '../names.ts'
 import { type EndpointSources, endpointsOf, gatewayOf } from './endpoints.ts'
-import type { RulesetCluster, RulesetTarget, WeightedCluster } from './ruleset.ts'
+import type { ResolvedCluster, ResolvedTarget, WeightedCluster } from './ruleset.ts'
 
 const NS_PER_MS = 1e6
 
@@ -24,8 +24,8 @@ export function clustersOf(
   chain: CompiledDiscoveryChain,
   trustDomain: string,
   sources: TargetSources,
-): Map<string, RulesetCluster> {
-  const clusters = new Map<string, RulesetCluster>()
+): Map<string, ResolvedCluster> {
+  const clusters = new Map<string, ResolvedCluster>()
   for (const [key, node] of Object.entries(chain.Nodes ?? {})) {
     const cluster = node === null ? undefined : clusterOf(chain, node, trustDomain, sources)
     if (cluster !== undefined) clusters.set(key, cluster)
@@ -55,7 +55,7 @@ function clusterOf(
   { Resolver }: DiscoveryGraphNode,
   trustDomain: string,
   sources: TargetSources,
-): RulesetCluster | undefined {
+): ResolvedCluster | undefined {
   if (Resolver === null) return undefined
   const targets = targetsOf(chain, Resolver)
   const primary = targets[0]
@@ -67,17 +67,17 @@ function clusterOf(
     ConnectTimeoutMs,
     Targets: targets.map((target, index) => {
       const name = targets.length === 1 ? Name : `failover-target~${index}~${Name}`
-      return { ...rulesetTarget(name, target, trustDomain, sources), ConnectTimeoutMs }
+      return { ...resolveTarget(name, target, trustDomain, sources), ConnectTimeoutMs }
     }),
   }
 }
 
-function rulesetTarget(
+function resolveTarget(
   Name: string,
   target: DiscoveryTarget,
   trustDomain: string,
   sources: TargetSources,
-): Omit<RulesetTarget, 'ConnectTimeoutMs'> {
+): Omit<ResolvedTarget, 'ConnectTimeoutMs'> {
   return {
     Name,
     TargetID: target.ID,

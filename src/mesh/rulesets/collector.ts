@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto'
 import type { BuiltUpstream } from './build-upstream.ts'
-import { questionAbout, textOf, type UpstreamContext, type UpstreamQuestion } from './upstreams.ts'
+import { configString, type UpstreamContext, type UpstreamQuery, upstreamQueryFor } from './upstreams.ts'
 
 const SERVICE = 'consul-telemetry-collector'
 
@@ -15,11 +15,14 @@ export function collectorSocket(folder: string, proxyId: string): string {
 }
 
 /** Returns the upstream query for the collector, or undefined if the proxy does not use one. */
-export function collectorQuestion(context: UpstreamContext): UpstreamQuestion | undefined {
+export function collectorQuery(context: UpstreamContext): UpstreamQuery | undefined {
   const { proxy, defaults, datacenter } = context
-  const folder = textOf({ ...defaults.ProxyConfig, ...proxy.Proxy.Config }, 'envoy_telemetry_collector_bind_socket_dir')
+  const folder = configString(
+    { ...defaults.ProxyConfig, ...proxy.Proxy.Config },
+    'envoy_telemetry_collector_bind_socket_dir',
+  )
   if (folder === '') return undefined
-  const question = questionAbout(context, { name: SERVICE, port: '', datacenter }, undefined)
+  const question = upstreamQueryFor(context, { name: SERVICE, port: '', datacenter }, undefined)
   const SocketPath = collectorSocket(folder, proxy.ID)
   const listener = { Name: `${question.id}:${SocketPath}`, Address: '', Port: 0, SocketPath, SocketMode: '' }
   return { ...question, listener, isOptional: true }

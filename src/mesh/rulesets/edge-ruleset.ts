@@ -9,17 +9,17 @@ import type { InboundHttp } from './inbound-http.ts'
 import type {
   GatewayBind,
   IntentionRule,
-  RulesetCluster,
-  RulesetEndpoint,
-  RulesetExtension,
-  RulesetLeaf,
-  RulesetUpstream,
-  SidecarRuleset,
-  TlsDemands,
+  MeshTlsParams,
+  ProxyExtension,
+  ProxyLeaf,
+  ResolvedCluster,
+  ResolvedEndpoint,
+  ResolvedUpstream,
+  SidecarConfig,
 } from './ruleset.ts'
 
 /** The complete configuration of one ingress or API gateway. */
-export interface EntranceRuleset {
+export interface IngressConfig {
   readonly Kind: 'ingress-gateway' | 'api-gateway'
   readonly ProxyID: string
   readonly Node: string
@@ -27,48 +27,48 @@ export interface EntranceRuleset {
   readonly Service: string
   readonly Datacenter: string
   readonly TrustDomain: string
-  readonly Leaf: RulesetLeaf
+  readonly Leaf: ProxyLeaf
   /** All trusted CA roots, as PEM. */
   readonly Roots: readonly string[]
   /** Mesh TLS parameters for incoming and outgoing connections. */
-  readonly TLS: SidecarRuleset['TLS']
+  readonly TLS: SidecarConfig['TLS']
   readonly HTTP: InboundHttp
-  readonly AccessLogs: SidecarRuleset['AccessLogs']
+  readonly AccessLogs: SidecarConfig['AccessLogs']
   /** Envoy extensions, in the order in which they are applied. */
-  readonly Extensions: readonly RulesetExtension[]
+  readonly Extensions: readonly ProxyExtension[]
   /** The opaque, user-supplied proxy configuration. */
   readonly Config: Readonly<Record<string, unknown>>
   /** Configured settings that a proxy config cannot express, and that no data plane implements. */
   readonly Unsupported: readonly string[]
-  readonly Listeners: readonly EntranceListener[]
+  readonly Listeners: readonly IngressListenerConfig[]
   /** Certificates that listeners serve instead of the leaf certificate. */
-  readonly Certificates: readonly EntranceCertificate[]
+  readonly Certificates: readonly IngressCertificate[]
   /** The upstreams that listeners reference by `ID`. */
-  readonly Upstreams: readonly RulesetUpstream[]
+  readonly Upstreams: readonly ResolvedUpstream[]
   /** The clusters of all upstreams, deduplicated and sorted by name. */
-  readonly Clusters: readonly RulesetCluster[]
+  readonly Clusters: readonly ResolvedCluster[]
 }
 
 /** A listener for clients outside the mesh. */
-export interface EntranceListener {
+export interface IngressListenerConfig {
   readonly Name: string
   readonly Address: string
   readonly Port: number
   readonly Protocol: string
-  readonly TLS: EntranceTls
+  readonly TLS: IngressTls
   /** Virtual hosts. An L4 listener has a single one for all connections. */
-  readonly Hosts: readonly EntranceHost[]
+  readonly Hosts: readonly IngressHost[]
 }
 
 /** TLS settings for external clients. */
-export interface EntranceTls extends TlsDemands {
+export interface IngressTls extends MeshTlsParams {
   readonly Enabled: boolean
   /** Names of the gateway's certificates. If empty, the leaf certificate is served. */
   readonly Certificates: readonly string[]
 }
 
 /** A certificate for external clients: inline PEM, or paths of files on the gateway's host. */
-export interface EntranceCertificate {
+export interface IngressCertificate {
   readonly Name: string
   readonly AreFiles: boolean
   readonly Certificate: string
@@ -76,7 +76,7 @@ export interface EntranceCertificate {
 }
 
 /** A virtual host: its domains and the upstream that receives their requests. */
-export interface EntranceHost {
+export interface IngressHost {
   readonly Name: string
   /** Listed with and without the port. A leading or trailing `*` is a wildcard. */
   readonly Domains: readonly string[]
@@ -87,7 +87,7 @@ export interface EntranceHost {
 }
 
 /** The complete configuration of one terminating gateway. */
-export interface ExitRuleset {
+export interface TerminatingGatewayConfig {
   readonly Kind: 'terminating-gateway'
   readonly ProxyID: string
   readonly Node: string
@@ -98,19 +98,19 @@ export interface ExitRuleset {
   /** Connect timeout; 0 uses the data plane's default. */
   readonly ConnectTimeoutMs: number
   readonly Roots: readonly string[]
-  readonly TLS: SidecarRuleset['TLS']
+  readonly TLS: SidecarConfig['TLS']
   readonly HTTP: InboundHttp
-  readonly AccessLogs: SidecarRuleset['AccessLogs']
+  readonly AccessLogs: SidecarConfig['AccessLogs']
   readonly Config: Readonly<Record<string, unknown>>
   readonly Unsupported: readonly string[]
   /** The services linked to the gateway. */
-  readonly Services: readonly ExitService[]
+  readonly Services: readonly LinkedServiceConfig[]
 }
 
 /** An external service linked to a terminating gateway, with the leaf certificate that identifies it in the mesh. */
-export interface ExitService {
+export interface LinkedServiceConfig {
   readonly Name: string
-  readonly Leaf: RulesetLeaf
+  readonly Leaf: ProxyLeaf
   readonly Protocol: string
   readonly DefaultAllow: boolean
   /** The first rule that matches the caller wins. */
@@ -118,7 +118,7 @@ export interface ExitService {
   /** The JWT providers that `Rules` reference. */
   readonly JwtProviders: readonly JwtProvider[]
   /** The service and its subsets, or each of its addresses if service-defaults define a destination. */
-  readonly Targets: readonly ExitTarget[]
+  readonly Targets: readonly LinkedServiceTarget[]
   /** TLS origination, enabled if a CA file is set. The files are paths on the gateway's host. */
   readonly CAFile: string
   readonly CertFile: string
@@ -134,9 +134,9 @@ export interface ExitService {
 }
 
 /** The endpoints that one SNI selects. */
-export interface ExitTarget {
+export interface LinkedServiceTarget {
   readonly SNI: string
   /** Whether this is a destination address from a config entry rather than instances from the catalog. */
   readonly IsAddress: boolean
-  readonly Endpoints: readonly RulesetEndpoint[]
+  readonly Endpoints: readonly ResolvedEndpoint[]
 }

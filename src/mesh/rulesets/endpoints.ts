@@ -4,10 +4,10 @@
  * Source: docs/protocol/federation.md §8.
  */
 import { isIP } from 'node:net'
-import { canonicalHost, MadeInStretches } from '#base'
+import { ChunkedMemo, canonicalHost } from '#base'
 import { type CheckServiceNode, DiscoveryTarget, type ServiceAddress } from '#codec'
 import { portProblem } from '../entries/field-checks.ts'
-import type { RulesetEndpoint } from './ruleset.ts'
+import type { ResolvedEndpoint } from './ruleset.ts'
 
 /**
  * Returns the effective mesh gateway mode for a proxy in `datacenter`. It is `none` for a local target or if no mode is
@@ -29,7 +29,7 @@ export interface EndpointSources {
 }
 
 /** The endpoints of a target, in the order of its instances. */
-export function endpointsOf(target: DiscoveryTarget, sources: EndpointSources): readonly RulesetEndpoint[] {
+export function endpointsOf(target: DiscoveryTarget, sources: EndpointSources): readonly ResolvedEndpoint[] {
   const gateway = gatewayOf(target, sources.datacenter)
   const away = target.Datacenter !== sources.datacenter
   if (gateway === 'local') return instanceEndpoints(sources.gateways(sources.datacenter), 'lan', false)
@@ -38,16 +38,16 @@ export function endpointsOf(target: DiscoveryTarget, sources: EndpointSources): 
 }
 
 /** Selects an instance's address: the service address, or the `lan` or `wan` tagged address. */
-type Side = 'plain' | 'lan' | 'wan'
+type AddressKind = 'plain' | 'lan' | 'wan'
 
 /**
  * Memoizes the conversion of instances to endpoints. Instances are immutable, and an update typically replaces one
  * among thousands.
  */
-function endpointsMade(side: Side, onlyPassing: boolean): MadeInStretches<CheckServiceNode, RulesetEndpoint> {
+function endpointCache(side: AddressKind, onlyPassing: boolean): ChunkedMemo<CheckServiceNode, ResolvedEndpoint> {
   /** Null for an instance without a usable address. */
-  const known = new WeakMap<CheckServiceNode, RulesetEndpoint | null>()
-  return new MadeInStretches((instances) =>
+  const known = new WeakMap<CheckServiceNode, ResolvedEndpoint | null>()
+  return new ChunkedMemo((instances) =>
     instances.flatMap((instance) => {
       let endpoint = known.get(instance)
       if (endpoint === undefined) {
@@ -61,11 +61,11 @@ function endpointsMade(side: Side, onlyPassing: boolean): MadeInStretches<CheckS
 }
 
 const bySide = (onlyPassing: boolean) => ({
-  plain: endpointsMade('plain', onlyPassing),
-  lan: endpointsMade('lan', onlyPassing),
-  wan: endpointsMade('wan', onlyPassing),
+  plain: endpointCache('plain', onlyPassing),
+  lan: endpointCache('lan', onlyPassing),
+  wan: endpointCache('wan', onlyPassing),
 })
-const made = { strict: bySide(true), usual: bySide(false) }
+const endpointCaches = { strict: bySide(true), usual: bySide(false) }
 
 /**
  * Converts instances to endpoints, preserving their order.
@@ -74,11 +74,11 @@ const made = { strict: bySide(true), usual: bySide(false) }
  */
 export const instanceEndpoints = (
   nodes: readonly CheckServiceNode[],
-  side: Side,
+  side: AddressKind,
   onlyPassing: boolean,
-): readonly RulesetEndpoint[] => made[onlyPassing ? 'strict' : 'usual'][side].get(nodes)
+): readonly ResolvedEndpoint[] => endpointCaches[onlyPassing ? 'strict' : 'usual'][side].get(nodes)
 
-function addressOf({ Node, Service }: CheckServiceNode, side: Side): ServiceAddress | undefined {
+function addressOf({ Node, Service }: CheckServiceNode, side: AddressKind): ServiceAddress | undefined {
   if (Node === null || Service === null) return undefined
   const own = { Address: Service.Address || Node.Address, Port: Service.Port }
   const tagged = side === 'plain' ? undefined : Service.TaggedAddresses?.[side]

@@ -3,39 +3,39 @@
  */
 import type { Mesh, MsgpackValue, Node } from '#codec'
 import { frozen } from '../entries/frozen.ts'
-import { isForProxies } from '../extensions/read-extension.ts'
+import { appliesToProxyKind } from '../extensions/read-extension.ts'
 import { plainObject } from '../plain.ts'
-import { accessLogsOf, extensionsOf, tlsDemands, unsupportedExtensions } from './build-sidecar.ts'
+import { accessLogsOf, extensionsOf, meshTlsParams, unsupportedExtensions } from './build-sidecar.ts'
 import type { BuiltUpstream } from './build-upstream.ts'
-import type { EntranceCertificate, EntranceHost, EntranceListener, EntranceRuleset } from './edge-ruleset.ts'
+import type { IngressCertificate, IngressConfig, IngressHost, IngressListenerConfig } from './edge-ruleset.ts'
 import { inboundHttpOf } from './inbound-http.ts'
-import type { RulesetLeaf, RulesetUpstream } from './ruleset.ts'
-import type { UpstreamContext, UpstreamQuestion } from './upstreams.ts'
+import type { ProxyLeaf, ResolvedUpstream } from './ruleset.ts'
+import type { UpstreamContext, UpstreamQuery } from './upstreams.ts'
 
 /** A gateway's config entries, resolved for one registration. */
-export interface EntrancePlan {
-  readonly listeners: readonly EntranceListener[]
-  readonly certificates: readonly EntranceCertificate[]
-  readonly questions: readonly UpstreamQuestion[]
-  /** Derives additional upstreams from those built for `questions`. */
-  readonly compose?: (built: readonly RulesetUpstream[]) => readonly RulesetUpstream[]
+export interface IngressPlan {
+  readonly listeners: readonly IngressListenerConfig[]
+  readonly certificates: readonly IngressCertificate[]
+  readonly queries: readonly UpstreamQuery[]
+  /** Derives additional upstreams from those built for `queries`. */
+  readonly compose?: (built: readonly ResolvedUpstream[]) => readonly ResolvedUpstream[]
   readonly unsupported: readonly string[]
 }
 
 /** Inputs to the proxy config of an ingress or API gateway. */
-export interface EntranceInputs extends UpstreamContext {
-  readonly kind: EntranceRuleset['Kind']
+export interface IngressConfigInputs extends UpstreamContext {
+  readonly kind: IngressConfig['Kind']
   readonly node: Node
-  readonly plan: EntrancePlan
+  readonly plan: IngressPlan
   /** The upstreams built for the plan's queries, in the same order. */
   readonly upstreams: readonly BuiltUpstream[]
-  readonly leaf: RulesetLeaf
+  readonly leaf: ProxyLeaf
   readonly roots: readonly string[]
   readonly mesh: Mesh | undefined
 }
 
 /** Builds the frozen proxy config of an ingress or API gateway. */
-export function buildEntranceRuleset(inputs: EntranceInputs): EntranceRuleset {
+export function buildIngressConfig(inputs: IngressConfigInputs): IngressConfig {
   const { kind, proxy, node, datacenter, trustDomain, defaults, plan, leaf, roots } = inputs
   const own = inputs.upstreams.map(({ upstream }) => upstream)
   const clusters = new Map(inputs.upstreams.flatMap((each) => each.clusters.map((cluster) => [cluster.Name, cluster])))
@@ -49,10 +49,10 @@ export function buildEntranceRuleset(inputs: EntranceInputs): EntranceRuleset {
     TrustDomain: trustDomain,
     Leaf: leaf,
     Roots: roots,
-    TLS: { Incoming: tlsDemands(inputs.mesh, 'Incoming'), Outgoing: tlsDemands(inputs.mesh, 'Outgoing') },
+    TLS: { Incoming: meshTlsParams(inputs.mesh, 'Incoming'), Outgoing: meshTlsParams(inputs.mesh, 'Outgoing') },
     HTTP: inboundHttpOf(inputs.mesh),
     AccessLogs: accessLogsOf(inputs),
-    Extensions: hasExtensions ? extensionsOf(inputs, (each) => isForProxies(each, kind)) : [],
+    Extensions: hasExtensions ? extensionsOf(inputs, (each) => appliesToProxyKind(each, kind)) : [],
     Config: plainObject({ ...defaults.ProxyConfig, ...proxy.Proxy.Config }),
     Unsupported: [...plan.unsupported, ...(hasExtensions ? [] : unsupportedExtensions(kind, defaults))],
     Listeners: plan.listeners,
@@ -67,12 +67,12 @@ export function buildEntranceRuleset(inputs: EntranceInputs): EntranceRuleset {
  *
  * @param id - the upstream ID; one service may be a backend of several listeners
  */
-export function questionBehind(
+export function backendQuery(
   { proxy, datacenter, trustDomain, defaults }: UpstreamContext,
   service: string,
   id: string,
   config: Readonly<Record<string, MsgpackValue>> = {},
-): UpstreamQuestion {
+): UpstreamQuery {
   return {
     id,
     port: '',
@@ -97,7 +97,7 @@ export function domainsOf(hosts: readonly string[], port: number): readonly stri
 }
 
 /** Keeps only the first occurrence of each domain. Envoy rejects all virtual hosts if a domain is duplicated. */
-export function withoutRepeated(hosts: readonly EntranceHost[]): readonly EntranceHost[] {
+export function withoutDuplicateDomains(hosts: readonly IngressHost[]): readonly IngressHost[] {
   const seen = new Set<string>()
   return hosts.flatMap((host) => {
     const Domains = host.Domains.filter((domain) => !seen.has(domain))

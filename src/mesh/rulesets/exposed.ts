@@ -4,7 +4,7 @@
  */
 import { isIP } from 'node:net'
 import { GRPC_HEALTH_CHECK, type HealthCheck, type Node, type NodeService, type ServiceConfigResponse } from '#codec'
-import type { ExposedCheck, ExposedPath, SidecarRuleset } from './ruleset.ts'
+import type { ExposedCheck, ExposedPath, SidecarConfig } from './ruleset.ts'
 
 /** Inputs to a sidecar's exposed paths. */
 export interface ExposedInputs {
@@ -16,7 +16,7 @@ export interface ExposedInputs {
 }
 
 const HTTP_PORT = 80
-const THIS_MACHINE = ['127.0.0.1/8', '::1/128']
+const LOOPBACK_CIDRS = ['127.0.0.1/8', '::1/128']
 
 /** Whether the application's health checks go through its sidecar (`Expose.Checks`). */
 export const exposesChecks = ({ proxy, defaults }: Pick<ExposedInputs, 'proxy' | 'defaults'>): boolean =>
@@ -41,7 +41,7 @@ export function exposedPaths({ proxy, defaults }: ExposedInputs): ExposedPath[] 
 /** Returns the paths exposed for health checks. Only the agent may use them, from its own address or from loopback. */
 export function exposedChecks({ node, proxy, checks = [] }: ExposedInputs): ExposedCheck[] {
   const addresses = new Set([node.Address, proxy.Address].filter((address) => isIP(address) !== 0))
-  const Callers = [...THIS_MACHINE, ...[...addresses].map((each) => `${each}/${isIP(each) === 6 ? 128 : 32}`)]
+  const Callers = [...LOOPBACK_CIDRS, ...[...addresses].map((each) => `${each}/${isIP(each) === 6 ? 128 : 32}`)]
   return checks.flatMap(({ ExposedPort: ListenerPort, Definition: { HTTP, GRPC } }) => {
     const url = HTTP || `http://${GRPC}`
     if (ListenerPort === 0 || (HTTP || GRPC) === '' || !URL.canParse(url)) return []
@@ -55,7 +55,7 @@ export function exposedChecks({ node, proxy, checks = [] }: ExposedInputs): Expo
 export const allExposed = ({
   ExposedPaths,
   ExposedChecks,
-}: Pick<SidecarRuleset, 'ExposedPaths' | 'ExposedChecks'>): readonly ExposedCheck[] => [
+}: Pick<SidecarConfig, 'ExposedPaths' | 'ExposedChecks'>): readonly ExposedCheck[] => [
   ...ExposedPaths.map((path) => ({ ...path, Callers: [] })),
   ...ExposedChecks,
 ]

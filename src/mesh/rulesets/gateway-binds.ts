@@ -5,8 +5,8 @@
  */
 import { isIP } from 'node:net'
 import type { NodeService, ServiceAddress } from '#codec'
-import { spelledAlike } from '../plain.ts'
-import { allAddresses } from './build-sidecar.ts'
+import { withNormalizedKeys } from '../plain.ts'
+import { wildcardAddress } from './build-sidecar.ts'
 import type { GatewayBind } from './ruleset.ts'
 
 /** A gateway's opaque configuration, as JSON values. */
@@ -20,14 +20,14 @@ export const FREEBIND_WAN = 'envoy_gateway_freebind_wan_address'
 
 /** Whether a listener of a mesh gateway is bound with IP_FREEBIND. */
 export const isFreebind = ({ Name }: GatewayBind, config: Config): boolean =>
-  Name === 'wan' && isSaid(config[FREEBIND_WAN])
+  Name === 'wan' && isTrue(config[FREEBIND_WAN])
 
 /** Returns a gateway's deduplicated bind addresses. */
 export function gatewayBinds(proxy: NodeService, nodeAddress: string, config: Config): readonly GatewayBind[] {
-  const own = { Name: 'default', Address: proxy.Address || allAddresses(nodeAddress), Port: proxy.Port }
+  const own = { Name: 'default', Address: proxy.Address || wildcardAddress(nodeAddress), Port: proxy.Port }
   const all = [
-    ...(isSaid(config['envoy_gateway_no_default_bind']) ? [] : [own]),
-    ...(isSaid(config['envoy_gateway_bind_tagged_addresses']) ? tagged(proxy.TaggedAddresses ?? {}) : []),
+    ...(isTrue(config['envoy_gateway_no_default_bind']) ? [] : [own]),
+    ...(isTrue(config['envoy_gateway_bind_tagged_addresses']) ? tagged(proxy.TaggedAddresses ?? {}) : []),
     ...(proxy.Kind === 'mesh-gateway'
       ? tagged(proxy.TaggedAddresses ?? {}).filter((bind) => isFreebind(bind, config))
       : []),
@@ -39,7 +39,7 @@ export function gatewayBinds(proxy: NodeService, nodeAddress: string, config: Co
   return possible.filter((bind, index) => possible.findIndex(isAt(bind)) === index)
 }
 
-const isSaid = (value: unknown) => value === true || value === 'true'
+const isTrue = (value: unknown) => value === true || value === 'true'
 
 const tagged = (addresses: Readonly<Record<string, ServiceAddress>>): GatewayBind[] =>
   Object.entries(addresses)
@@ -47,10 +47,10 @@ const tagged = (addresses: Readonly<Record<string, ServiceAddress>>): GatewayBin
     .map(([Name, { Address, Port }]) => ({ Name, Address, Port }))
     .sort((a, b) => (a.Name < b.Name ? -1 : 1))
 
-const named = (said: unknown): GatewayBind[] =>
-  typeof said !== 'object' || said === null
+const named = (configured: unknown): GatewayBind[] =>
+  typeof configured !== 'object' || configured === null
     ? []
-    : Object.entries(said).map(([Name, place]) => {
-        const { address, port } = spelledAlike(place)
+    : Object.entries(configured).map(([Name, place]) => {
+        const { address, port } = withNormalizedKeys(place)
         return { Name, Address: String(address ?? ''), Port: Number(port) || 0 }
       })

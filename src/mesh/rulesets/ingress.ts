@@ -5,11 +5,11 @@
  */
 import type { GatewayService, IngressGateway, IngressListener, MsgpackValue, Node } from '#codec'
 import { serviceNameProblem } from '../entries/envoy/values.ts'
-import { seesRequests } from '../names.ts'
-import { allAddresses } from './build-sidecar.ts'
-import type { EntranceHost, EntranceListener, EntranceTls } from './edge-ruleset.ts'
-import { domainsOf, type EntrancePlan, questionBehind, withoutRepeated } from './entrance.ts'
-import type { UpstreamContext, UpstreamQuestion } from './upstreams.ts'
+import { isL7Protocol } from '../names.ts'
+import { wildcardAddress } from './build-sidecar.ts'
+import type { IngressHost, IngressListenerConfig, IngressTls } from './edge-ruleset.ts'
+import { backendQuery, domainsOf, type IngressPlan, withoutDuplicateDomains } from './entrance.ts'
+import type { UpstreamContext, UpstreamQuery } from './upstreams.ts'
 
 type Service = NonNullable<IngressListener['Services']>[number]
 type Config = Readonly<Record<string, MsgpackValue>>
@@ -24,35 +24,35 @@ export interface IngressInputs extends UpstreamContext {
 }
 
 /** Resolves the entry of an ingress gateway. */
-export function ingressPlan(inputs: IngressInputs): EntrancePlan {
+export function ingressPlan(inputs: IngressInputs): IngressPlan {
   const { entry, proxy, node } = inputs
-  const Address = proxy.Address || allAddresses(node.Address)
-  const questions = new Map<string, UpstreamQuestion>()
-  const ask = (service: Service, name: string, id: string) => {
-    const question = questionBehind(inputs, name, id, limitsOf(service, entry?.Defaults ?? null))
-    if (!questions.has(id)) questions.set(id, question)
+  const Address = proxy.Address || wildcardAddress(node.Address)
+  const queries = new Map<string, UpstreamQuery>()
+  const addQuery = (service: Service, name: string, id: string) => {
+    const question = backendQuery(inputs, name, id, limitsOf(service, entry?.Defaults ?? null))
+    if (!queries.has(id)) queries.set(id, question)
   }
-  const listeners = (entry?.Listeners ?? []).flatMap((listener): EntranceListener[] => {
+  const listeners = (entry?.Listeners ?? []).flatMap((listener): IngressListenerConfig[] => {
     const { Port, Protocol } = listener
     const behind = servicesOf(inputs.links, listener).filter(({ name }) => !serviceNameProblem(name, inputs.datacenter))
     const common = { Address, Port, Protocol, TLS: tlsOf(entry?.TLS, listener.TLS) }
-    if (!seesRequests(Protocol)) {
-      return behind.slice(0, 1).map(({ name, said }) => {
+    if (!isL7Protocol(Protocol)) {
+      return behind.slice(0, 1).map(({ name, said: settings }) => {
         const Name = `${name}:${Address}:${Port}`
-        ask(said, name, Name)
+        addQuery(settings, name, Name)
         return { ...common, Name, Hosts: [hostOf(name, [], Name, null)] }
       })
     }
-    for (const { name, said } of behind) ask(said, name, name)
+    for (const { name, said: settings } of behind) addQuery(settings, name, name)
     // An explicitly configured host takes precedence over another service's default host.
-    const given = new Set(behind.flatMap(({ said }) => domainsOf(said.Hosts ?? [], Port)))
-    const hosts = behind.map(({ name, said }) => {
-      const domains = domainsFor(name, said, Port).filter((domain) => said.Hosts?.length || !given.has(domain))
-      return hostOf(name, domains, name, said)
+    const given = new Set(behind.flatMap(({ said: settings }) => domainsOf(settings.Hosts ?? [], Port)))
+    const hosts = behind.map(({ name, said: settings }) => {
+      const domains = domainsFor(name, settings, Port).filter((domain) => settings.Hosts?.length || !given.has(domain))
+      return hostOf(name, domains, name, settings)
     })
-    return [{ ...common, Name: `${Protocol}:${Address}:${Port}`, Hosts: withoutRepeated(hosts) }]
+    return [{ ...common, Name: `${Protocol}:${Address}:${Port}`, Hosts: withoutDuplicateDomains(hosts) }]
   })
-  return { listeners, certificates: [], questions: [...questions.values()], unsupported: unsupported(entry) }
+  return { listeners, certificates: [], queries: [...queries.values()], unsupported: unsupported(entry) }
 }
 
 /** Returns a listener's services, each with its own settings or the wildcard's. */
@@ -62,24 +62,24 @@ function servicesOf(
 ): readonly { readonly name: string; readonly said: Service }[] {
   const here = links.filter((link) => link.Port === Port)
   return here.flatMap(({ Service: { Name }, FromWildcard }) => {
-    const said = (Services ?? []).find((each) => each.Name === (FromWildcard ? '*' : Name))
-    return said ? [{ name: Name, said }] : []
+    const settings = (Services ?? []).find((each) => each.Name === (FromWildcard ? '*' : Name))
+    return settings ? [{ name: Name, said: settings }] : []
   })
 }
 
 const domainsFor = (name: string, { Hosts }: Service, port: number) =>
   domainsOf(Hosts?.length ? Hosts : [`${name}.ingress.*`], port)
 
-const hostOf = (Name: string, Domains: readonly string[], Upstream: string, said: Service | null): EntranceHost => ({
+const hostOf = (Name: string, Domains: readonly string[], Upstream: string, settings: Service | null): IngressHost => ({
   ...{ Name, Domains, Upstream },
-  RequestHeaders: said?.RequestHeaders ?? null,
-  ResponseHeaders: said?.ResponseHeaders ?? null,
+  RequestHeaders: settings?.RequestHeaders ?? null,
+  ResponseHeaders: settings?.ResponseHeaders ?? null,
 })
 
 type GatewayTls = IngressGateway['TLS']
 
 /** The listener's settings override the gateway's, but cannot disable TLS that is enabled for the whole gateway. */
-function tlsOf(all: GatewayTls | undefined, own: GatewayTls | null): EntranceTls {
+function tlsOf(all: GatewayTls | undefined, own: GatewayTls | null): IngressTls {
   return {
     Enabled: (all?.Enabled ?? false) || (own?.Enabled ?? false),
     Certificates: [],

@@ -15,7 +15,7 @@ import type {
 } from '#codec'
 
 /** The complete configuration of one sidecar. */
-export interface SidecarRuleset {
+export interface SidecarConfig {
   readonly Kind: 'connect-proxy'
   readonly ProxyID: string
   readonly Node: string
@@ -23,14 +23,14 @@ export interface SidecarRuleset {
   readonly Service: string
   readonly Datacenter: string
   readonly TrustDomain: string
-  readonly Leaf: RulesetLeaf
+  readonly Leaf: ProxyLeaf
   /** All trusted CA roots, as PEM. */
   readonly Roots: readonly string[]
   /** Mesh TLS parameters for incoming and outgoing connections. */
-  readonly TLS: { readonly Incoming: TlsDemands; readonly Outgoing: TlsDemands }
+  readonly TLS: { readonly Incoming: MeshTlsParams; readonly Outgoing: MeshTlsParams }
   readonly AccessLogs: AccessLogs
   /** Envoy extensions, in the order in which they are applied. */
-  readonly Extensions: readonly RulesetExtension[]
+  readonly Extensions: readonly ProxyExtension[]
   readonly Public: PublicListener
   readonly ExposedPaths: readonly ExposedPath[]
   /** Separate from `ExposedPaths`, so that a sidecar from an earlier release does not open them to every client. */
@@ -39,17 +39,17 @@ export interface SidecarRuleset {
   readonly Config: Readonly<Record<string, unknown>>
   readonly Transparent: TransparentRules
   /** The telemetry collector upstream that receives Envoy's metrics, if configured. */
-  readonly Collector: RulesetUpstream | null
+  readonly Collector: ResolvedUpstream | null
   /** Configured settings that a proxy config cannot express, and that no data plane implements. */
   readonly Unsupported: readonly string[]
   /** The upstreams, in registration order. */
-  readonly Upstreams: readonly RulesetUpstream[]
+  readonly Upstreams: readonly ResolvedUpstream[]
   /** The clusters of all upstreams, deduplicated and sorted by name. */
-  readonly Clusters: readonly RulesetCluster[]
+  readonly Clusters: readonly ResolvedCluster[]
 }
 
 /** A proxy's leaf certificate and private key, as PEM. */
-export interface RulesetLeaf {
+export interface ProxyLeaf {
   /** The certificate, then its intermediates. */
   readonly CertPEM: string
   readonly PrivateKeyPEM: string
@@ -58,14 +58,14 @@ export interface RulesetLeaf {
 }
 
 /** TLS parameters as written in the `mesh` config entry. Empty values use the data plane's defaults. */
-export interface TlsDemands {
+export interface MeshTlsParams {
   readonly MinVersion: string
   readonly MaxVersion: string
   readonly CipherSuites: readonly string[]
 }
 
 /** An Envoy extension as configured by the user. */
-export interface RulesetExtension {
+export interface ProxyExtension {
   readonly Name: string
   /** Whether traffic must be blocked if the extension cannot be applied (fail closed). */
   readonly Required: boolean
@@ -170,7 +170,7 @@ export interface ExposedCheck extends ExposedPath {
 }
 
 /** A service that the application reaches through a local listener. */
-export interface RulesetUpstream {
+export interface ResolvedUpstream {
   /** The upstream's ID, such as `web` or `web?dc=dc1`. */
   readonly ID: string
   readonly Name: string
@@ -203,7 +203,7 @@ export interface TransparentRules {
 /** A service that the application can reach by virtual IP. Each address belongs to only one upstream. */
 export interface TransparentUpstream {
   /** Has no listener of its own. */
-  readonly Upstream: RulesetUpstream
+  readonly Upstream: ResolvedUpstream
   /** The service's virtual IPs. */
   readonly Addresses: readonly string[]
   /** Addresses of individual instances, which are dialed directly. */
@@ -218,7 +218,7 @@ export interface TransparentDestination {
   readonly Protocol: string
   /** From the service's resolver: 0 for the default, negative for no timeout. */
   readonly RequestTimeoutMs: number
-  readonly Target: RulesetTarget
+  readonly Target: ResolvedTarget
 }
 
 /** One sidecar's circuit breaker limits for an upstream; 0 means no limit. */
@@ -244,15 +244,15 @@ export interface WeightedCluster {
 }
 
 /** A primary target and its failover targets. */
-export interface RulesetCluster {
+export interface ResolvedCluster {
   readonly Name: string
   readonly ConnectTimeoutMs: number
   /** In failover order: the first target with a healthy endpoint is used. */
-  readonly Targets: readonly RulesetTarget[]
+  readonly Targets: readonly ResolvedTarget[]
 }
 
 /** A service or subset in one datacenter, with its endpoints. */
-export interface RulesetTarget {
+export interface ResolvedTarget {
   /** The cluster's name, or `failover-target~<i>~<name>` if the cluster has several targets. */
   readonly Name: string
   readonly TargetID: string
@@ -263,7 +263,7 @@ export interface RulesetTarget {
   /** The mesh gateway mode: direct, through the local gateways, or through the gateways of the target's datacenter. */
   readonly Gateway: 'none' | 'local' | 'remote'
   readonly ConnectTimeoutMs: number
-  readonly Endpoints: readonly RulesetEndpoint[]
+  readonly Endpoints: readonly ResolvedEndpoint[]
   /**
    * Whether the server has not fetched the endpoints yet. A proxy then keeps its current endpoints and their
    * identities.
@@ -272,7 +272,7 @@ export interface RulesetTarget {
 }
 
 /** An instance of the target, or a mesh gateway on the way to it. */
-export interface RulesetEndpoint {
+export interface ResolvedEndpoint {
   readonly Address: string
   readonly Port: number
   readonly Healthy: boolean
@@ -280,7 +280,7 @@ export interface RulesetEndpoint {
 }
 
 /** The complete configuration of one mesh gateway: where each SNI is routed. It contains no private key. */
-export interface MeshGatewayRuleset {
+export interface MeshGatewayProxyConfig {
   readonly Kind: 'mesh-gateway'
   /** Empty for a gateway that is not registered yet. */
   readonly ProxyID: string
@@ -329,13 +329,13 @@ export interface GatewayServer {
 /** The sidecars of a service or subset, and the SNI that selects them. */
 export interface GatewayService {
   readonly SNI: string
-  readonly Endpoints: readonly RulesetEndpoint[]
+  readonly Endpoints: readonly ResolvedEndpoint[]
 }
 
 /** The mesh gateways of another datacenter, with their WAN addresses. */
 export interface GatewayDatacenter {
   readonly Name: string
-  readonly Gateways: readonly RulesetEndpoint[]
+  readonly Gateways: readonly ResolvedEndpoint[]
   /** The gateways that also carry server-to-server traffic. */
-  readonly ServerGateways: readonly RulesetEndpoint[]
+  readonly ServerGateways: readonly ResolvedEndpoint[]
 }

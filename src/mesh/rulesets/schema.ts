@@ -23,7 +23,7 @@ import {
   type Struct,
   string,
   struct,
-  withOlderForm,
+  withLegacyForm,
   withoutDatacenters,
 } from '#codec'
 import type * as ruleset from './ruleset.ts'
@@ -51,7 +51,7 @@ function entries<T>(item: Kind<T>): Kind<Readonly<Record<string, T>>> {
 }
 
 /** A string enum. The first value is the default. */
-function word<W extends string>(first: W, ...others: W[]): Kind<W> {
+function stringEnum<W extends string>(first: W, ...others: W[]): Kind<W> {
   const known = [first, ...others]
   const checked = (text: string): W => {
     const found = known.find((one) => one === text)
@@ -76,24 +76,24 @@ function word<W extends string>(first: W, ...others: W[]): Kind<W> {
 /** Floats, because weights and milliseconds can be fractional. */
 const number = float
 
-const Endpoint: Struct<ruleset.RulesetEndpoint> = struct('RulesetEndpoint', {
+const Endpoint: Struct<ruleset.ResolvedEndpoint> = struct('RulesetEndpoint', {
   Address: string,
   Port: number,
   Healthy: bool,
   Weight: number,
 })
-const Target: Struct<ruleset.RulesetTarget> = struct('RulesetTarget', {
+const Target: Struct<ruleset.ResolvedTarget> = struct('RulesetTarget', {
   Name: string,
   TargetID: string,
   Datacenter: string,
   SNI: string,
   SpiffeIDs: items(string),
-  Gateway: word('none', 'local', 'remote'),
+  Gateway: stringEnum('none', 'local', 'remote'),
   ConnectTimeoutMs: number,
   Endpoints: items(Endpoint),
   Pending: bool,
 })
-const Cluster: Struct<ruleset.RulesetCluster> = struct('RulesetCluster', {
+const Cluster: Struct<ruleset.ResolvedCluster> = struct('RulesetCluster', {
   Name: string,
   ConnectTimeoutMs: number,
   Targets: items(Target),
@@ -119,7 +119,7 @@ const UpstreamLimits: Struct<ruleset.UpstreamLimits> = struct('UpstreamLimits', 
   MaxPendingRequests: number,
   MaxConcurrentRequests: number,
 })
-const Upstream: Struct<ruleset.RulesetUpstream> = struct('RulesetUpstream', {
+const Upstream: Struct<ruleset.ResolvedUpstream> = struct('RulesetUpstream', {
   ID: string,
   Name: string,
   Datacenter: string,
@@ -172,22 +172,22 @@ const listener: Struct<ruleset.PublicListener> = struct('PublicListener', {
   HidesCaller: bool,
   Normalization: RequestNormalization,
 })
-const TlsDemands: Struct<ruleset.TlsDemands> = struct('TlsDemands', {
+const MeshTlsParams: Struct<ruleset.MeshTlsParams> = struct('TlsDemands', {
   MinVersion: string,
   MaxVersion: string,
   CipherSuites: items(string),
 })
-const Extension: Struct<ruleset.RulesetExtension> = struct('RulesetExtension', {
+const Extension: Struct<ruleset.ProxyExtension> = struct('RulesetExtension', {
   Name: string,
   Required: bool,
   Arguments: entries(plainAny),
   EnvoyVersion: string,
 })
 /** Sidecars from earlier releases ignore a rule's source datacenter and apply it to all callers. */
-const PublicListener = withOlderForm(listener, {
+const PublicListener = withLegacyForm(listener, {
   field: 'Rules',
-  beside: 'RulesWithDatacenters',
-  told(value) {
+  fullField: 'RulesWithDatacenters',
+  downgrade(value) {
     const Rules = withoutDatacenters(value.Rules, {
       datacenterOf: ({ SourceDatacenter }) => SourceDatacenter,
       callersOf: ({ Source, Precedence }) => JSON.stringify([foldCase(Source), Precedence]),
@@ -215,15 +215,15 @@ const Transparent: Struct<ruleset.TransparentRules> = struct('TransparentRules',
     }),
   ),
 })
-const Leaf: Struct<ruleset.RulesetLeaf> = struct('RulesetLeaf', {
+const Leaf: Struct<ruleset.ProxyLeaf> = struct('RulesetLeaf', {
   CertPEM: string,
   PrivateKeyPEM: string,
   ValidBefore: string,
 })
 
 /** Schema of a sidecar's proxy config. */
-export const SidecarRuleset: Struct<ruleset.SidecarRuleset> = struct('SidecarRuleset', {
-  Kind: word('connect-proxy'),
+export const SidecarConfig: Struct<ruleset.SidecarConfig> = struct('SidecarRuleset', {
+  Kind: stringEnum('connect-proxy'),
   ProxyID: string,
   Node: string,
   Service: string,
@@ -231,7 +231,7 @@ export const SidecarRuleset: Struct<ruleset.SidecarRuleset> = struct('SidecarRul
   TrustDomain: string,
   Leaf,
   Roots: items(string),
-  TLS: struct('RulesetTls', { Incoming: TlsDemands, Outgoing: TlsDemands }),
+  TLS: struct('RulesetTls', { Incoming: MeshTlsParams, Outgoing: MeshTlsParams }),
   AccessLogs,
   Extensions: items(Extension),
   Public: PublicListener,
@@ -244,7 +244,7 @@ export const SidecarRuleset: Struct<ruleset.SidecarRuleset> = struct('SidecarRul
   Upstreams: items(Upstream),
   Clusters: items(Cluster),
 })
-export type SidecarRuleset = ruleset.SidecarRuleset
+export type SidecarConfig = ruleset.SidecarConfig
 
 const GatewayBind: Struct<ruleset.GatewayBind> = struct('GatewayBind', { Name: string, Address: string, Port: number })
 const GatewayServer: Struct<ruleset.GatewayServer> = struct('GatewayServer', {
@@ -263,8 +263,8 @@ const GatewayDatacenter: Struct<ruleset.GatewayDatacenter> = struct('GatewayData
 })
 
 /** Schema of a mesh gateway's proxy config. */
-export const MeshGatewayRuleset: Struct<ruleset.MeshGatewayRuleset> = struct('MeshGatewayRuleset', {
-  Kind: word('mesh-gateway'),
+export const MeshGatewayProxyConfig: Struct<ruleset.MeshGatewayProxyConfig> = struct('MeshGatewayRuleset', {
+  Kind: stringEnum('mesh-gateway'),
   ProxyID: string,
   Service: string,
   Datacenter: string,
@@ -281,4 +281,4 @@ export const MeshGatewayRuleset: Struct<ruleset.MeshGatewayRuleset> = struct('Me
   Services: items(GatewayService),
   OtherDatacenters: items(GatewayDatacenter),
 })
-export type MeshGatewayRuleset = ruleset.MeshGatewayRuleset
+export type MeshGatewayProxyConfig = ruleset.MeshGatewayProxyConfig

@@ -13,7 +13,7 @@ import { destinationSni } from '../names.ts'
 import type { BuiltUpstream } from './build-upstream.ts'
 import { isDialable } from './endpoints.ts'
 import type { TransparentDestination, TransparentRules, TransparentUpstream } from './ruleset.ts'
-import { hasChain, questionAbout, type UpstreamContext, type UpstreamQuestion } from './upstreams.ts'
+import { hasChain, type UpstreamContext, type UpstreamQuery, upstreamQueryFor } from './upstreams.ts'
 
 /** The default port that outbound connections are redirected to. */
 const OUTBOUND_PORT_DEFAULT = 15_001
@@ -22,7 +22,7 @@ const NS_PER_MS = 1e6
 /** A sidecar's implicit upstreams. */
 export interface TransparentInputs {
   readonly called: readonly VirtualUpstream[]
-  /** The result of buildUpstream() for the virtualQuestion() of each, in the same order. */
+  /** The result of buildUpstream() for the implicitUpstreamQuery() of each, in the same order. */
   readonly upstreams: readonly BuiltUpstream[]
 }
 
@@ -34,7 +34,7 @@ export const isTransparent = ({ proxy, defaults }: Pick<UpstreamContext, 'proxy'
  * Returns the upstream query for a service that is reachable by virtual IP. Settings of a matching explicit upstream
  * apply too.
  */
-export function virtualQuestion(context: UpstreamContext, called: VirtualUpstream): UpstreamQuestion {
+export function implicitUpstreamQuery(context: UpstreamContext, called: VirtualUpstream): UpstreamQuery {
   const { Service, Port, Datacenter, MeshGateway } = called
   const named = context.proxy.Proxy.Upstreams?.find(
     (upstream) =>
@@ -43,7 +43,7 @@ export function virtualQuestion(context: UpstreamContext, called: VirtualUpstrea
       upstream.DestinationPort === Port &&
       (upstream.Datacenter || context.datacenter) === Datacenter,
   )
-  const question = questionAbout(context, { name: Service, port: Port, datacenter: Datacenter }, named)
+  const question = upstreamQueryFor(context, { name: Service, port: Port, datacenter: Datacenter }, named)
   const { overrideMeshGatewayMode } = question.chain
   const isAway = Datacenter !== context.datacenter
   return {
@@ -74,7 +74,7 @@ export function transparentRules(
 }
 
 /** Returns the implicit upstreams inside the mesh, whose clusters the rules need. */
-export const calledInMesh = (inputs: TransparentInputs | undefined): readonly BuiltUpstream[] =>
+export const implicitMeshUpstreams = (inputs: TransparentInputs | undefined): readonly BuiltUpstream[] =>
   inputs
     ? pairsOf(inputs)
         .filter(isInMesh)
@@ -85,7 +85,7 @@ export const calledInMesh = (inputs: TransparentInputs | undefined): readonly Bu
  * Returns the memoization key for the rules: the values that they depend on, which stay identical until one of them
  * changes.
  */
-export const transparentPlaces = ({ called, upstreams }: TransparentInputs): readonly unknown[] =>
+export const transparentMemoKey = ({ called, upstreams }: TransparentInputs): readonly unknown[] =>
   upstreams.flatMap(({ upstream, clusters, addresses }, index) => {
     const { Address, Manual, Destination, DialedDirectly, CreateIndex } = called[index]!
     const own = [CreateIndex, Address, ...(Manual ?? []), Destination?.Port, ...(Destination?.Addresses ?? [])].join()

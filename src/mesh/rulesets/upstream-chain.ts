@@ -8,7 +8,7 @@ import type { CompiledDiscoveryChain, DiscoveryTarget } from '#codec'
 import { compileChain } from '../chains/compile.ts'
 import type { EntrySource } from '../entries/entry-source.ts'
 import { portSni } from '../names.ts'
-import type { UpstreamQuestion } from './upstreams.ts'
+import type { UpstreamQuery } from './upstreams.ts'
 
 const DEFAULTS: ReadonlySet<string> = new Set(['proxy-defaults', 'service-defaults'])
 
@@ -26,7 +26,7 @@ const INVALID = 'invalid'
  */
 export const placeholderChain = (
   source: EntrySource,
-  question: Pick<UpstreamQuestion, 'chain' | 'port'>,
+  question: Pick<UpstreamQuery, 'chain' | 'port'>,
 ): CompiledDiscoveryChain => ({ ...upstreamChain(defaultsOf(source), question), CustomizationHash: INVALID })
 
 /** Whether a chain is from placeholderChain(). */
@@ -39,7 +39,7 @@ export const isPlaceholderChain = (chain: CompiledDiscoveryChain): boolean => ch
  */
 export function upstreamChain(
   source: EntrySource,
-  { chain, port }: Pick<UpstreamQuestion, 'chain' | 'port'>,
+  { chain, port }: Pick<UpstreamQuery, 'chain' | 'port'>,
 ): CompiledDiscoveryChain {
   if (port === '') return compileChain(source, chain)
   const compiled = compileChain(defaultsOf(source), { ...chain, overrideProtocol: 'tcp' })

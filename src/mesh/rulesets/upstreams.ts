@@ -4,14 +4,14 @@
  */
 import type { CompiledDiscoveryChain, MsgpackValue, NodeService, ServiceConfigResponse, Upstream } from '#codec'
 import type { ChainRequest } from '../chains/context.ts'
-import { calledName, upstreamId } from '../names.ts'
+import { servicePortName, upstreamId } from '../names.ts'
 import { gatewayOf } from './endpoints.ts'
 import type { UpstreamListener } from './ruleset.ts'
 
 type Config = Readonly<Record<string, MsgpackValue>>
 
 /** One upstream of a sidecar, with the request for its discovery chain. */
-export interface UpstreamQuestion {
+export interface UpstreamQuery {
   /** The key of its chain, such as `web` or `web?dc=dc1`. */
   readonly id: string
   readonly name: string
@@ -44,12 +44,12 @@ const BIND_ADDRESS_DEFAULT = '127.0.0.1'
  * Returns the queries for a registration's upstreams. Skips prepared queries and peered services, which have no chain
  * here.
  */
-export function upstreamQuestions(context: UpstreamContext): UpstreamQuestion[] {
+export function upstreamQueries(context: UpstreamContext): UpstreamQuery[] {
   return (context.proxy.Proxy.Upstreams ?? []).filter(hasChain).map((upstream) => {
     const datacenter = upstream.Datacenter || context.datacenter
     const called = { name: upstream.DestinationName, port: upstream.DestinationPort, datacenter }
-    const question = questionAbout(context, called, upstream)
-    return { ...question, listener: listenerOf(question.id, upstream) }
+    const query = upstreamQueryFor(context, called, upstream)
+    return { ...query, listener: listenerOf(query.id, upstream) }
   })
 }
 
@@ -65,15 +65,15 @@ export function listenerOf(id: string, upstream: ReturnType<typeof Upstream.of>)
  *
  * @param own - the upstream's settings in the registration, if any
  */
-export function questionAbout(
+export function upstreamQueryFor(
   context: UpstreamContext,
-  { name, port, datacenter }: Pick<UpstreamQuestion, 'name' | 'port' | 'datacenter'>,
+  { name, port, datacenter }: Pick<UpstreamQuery, 'name' | 'port' | 'datacenter'>,
   own: Pick<ReturnType<typeof Upstream.of>, 'Config' | 'MeshGateway'> | undefined,
-): Omit<UpstreamQuestion, 'listener'> {
+): Omit<UpstreamQuery, 'listener'> {
   const { proxy, defaults, trustDomain } = context
   const config: Config = { ...centralConfig(context, name), ...own?.Config }
   return {
-    id: upstreamId(calledName(name, port), datacenter, context.datacenter),
+    id: upstreamId(servicePortName(name, port), datacenter, context.datacenter),
     name,
     port,
     datacenter,
@@ -83,8 +83,8 @@ export function questionAbout(
       trustDomain,
       overrideMeshGatewayMode:
         own?.MeshGateway.Mode || gatewayMode(config) || proxy.Proxy.MeshGateway.Mode || defaults.MeshGateway.Mode,
-      overrideProtocol: textOf(config, 'protocol'),
-      overrideConnectTimeoutNs: numberOf(config, 'connect_timeout_ms') * 1e6,
+      overrideProtocol: configString(config, 'protocol'),
+      overrideConnectTimeoutNs: configNumber(config, 'connect_timeout_ms') * 1e6,
     },
     config,
   }
@@ -102,13 +102,13 @@ function centralConfig({ defaults }: UpstreamContext, service: string): Config {
 }
 
 /** Reads a string from an opaque configuration; empty if there is none. */
-export function textOf(config: Config, key: string): string {
+export function configString(config: Config, key: string): string {
   const value = config[key]
   return typeof value === 'string' ? value : ''
 }
 
 /** Reads a number or numeric string from an opaque configuration; 0 if there is none. */
-export function numberOf(config: Config, key: string): number {
+export function configNumber(config: Config, key: string): number {
   const value = config[key]
   const number = typeof value === 'string' || typeof value === 'number' || typeof value === 'bigint' ? Number(value) : 0
   return Number.isFinite(number) ? number : 0

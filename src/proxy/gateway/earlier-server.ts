@@ -8,16 +8,16 @@
 import { messageOf } from '#base'
 import { clientError, FEDERATION_STATUS, type HttpClient, healthOf } from '#client'
 import { CheckServiceNode, IndexedCARoots, list, map, Node, NodeService, ServiceConfigResponse } from '#codec'
-import { buildGatewayRuleset, buildGatewayService, type MeshGatewayRuleset } from '#mesh'
-import { refuseForeign } from '../foreign-server.ts'
+import { buildGatewayService, buildMeshGatewayConfig, type MeshGatewayProxyConfig } from '#mesh'
+import { throwIfUnsupportedServer } from '../foreign-server.ts'
 
 /** A path that every later release serves. */
-const LATER = '/v1/internal/ready'
+const READY_PATH = '/v1/internal/ready'
 /**
  * The statuses with which a first-release server rejects a request for a gateway's config: not registered (404), or not
  * a sidecar (500).
  */
-const REFUSALS: ReadonlySet<unknown> = new Set([404, 500])
+const LEGACY_ERROR_STATUSES: ReadonlySet<unknown> = new Set([404, 500])
 /**
  * The error from a server with the mesh disabled when it is asked for its CA roots. Any other error says nothing about
  * the datacenter.
@@ -25,10 +25,10 @@ const REFUSALS: ReadonlySet<unknown> = new Set([404, 500])
 const WITHOUT_MESH = /Connect must be enabled/
 
 /** Whether a request for a mesh gateway's config failed because the server runs the first release. */
-export async function isOfFirstRelease(error: unknown, client: HttpClient, signal: AbortSignal): Promise<boolean> {
-  if (!clientError.is(error, 'API_STATUS') || !REFUSALS.has(error.facts['statusCode'])) return false
-  refuseForeign(error)
-  return (await client.request('GET', LATER, { signal })).status === 404
+export async function isLegacyServer(error: unknown, client: HttpClient, signal: AbortSignal): Promise<boolean> {
+  if (!clientError.is(error, 'API_STATUS') || !LEGACY_ERROR_STATUSES.has(error.facts['statusCode'])) return false
+  throwIfUnsupportedServer(error)
+  return (await client.request('GET', READY_PATH, { signal })).status === 404
 }
 
 /**
@@ -40,7 +40,7 @@ export async function gatherRoutes(
   service: string,
   client: HttpClient,
   signal: AbortSignal,
-): Promise<MeshGatewayRuleset> {
+): Promise<MeshGatewayProxyConfig> {
   const gateways = { path: '/v1/internal/federation-states/mesh-gateways', kind: map(list(CheckServiceNode)) }
   const proxies = { path: '/v1/internal/service-dump', kind: list(CheckServiceNode) }
   const [here, byDatacenter, servers, sidecars, trustDomain] = await Promise.all([
@@ -53,7 +53,7 @@ export async function gatherRoutes(
   const called = Map.groupBy(sidecars ?? [], ({ Service }) => Service?.Proxy.DestinationServiceName ?? '')
   called.delete('')
   const { Datacenter: datacenter, Domain: domain } = here
-  return buildGatewayRuleset({
+  return buildMeshGatewayConfig({
     datacenter,
     domain,
     trustDomain,

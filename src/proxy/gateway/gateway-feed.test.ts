@@ -4,14 +4,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { systemClock } from '#base'
-import { MeshGatewayRuleset } from '#mesh'
+import { MeshGatewayProxyConfig } from '#mesh'
 import { BlockingServer } from '../../client/blocking-fixture.ts'
 import { gatewayFeed } from './gateway-feed.ts'
 
 test('gatewayFeed() gives the ruleset that is there, then each other one, until a question fails', async () => {
   const server = await BlockingServer.start()
   const tell = (Datacenter: string, hash: string) =>
-    server.set(JSON.stringify(MeshGatewayRuleset.toJson(MeshGatewayRuleset.of({ Datacenter }))), {
+    server.set(JSON.stringify(MeshGatewayProxyConfig.toJson(MeshGatewayProxyConfig.of({ Datacenter }))), {
       'X-Consul-Contenthash': hash,
     })
   tell('dc1', 'a')
@@ -19,15 +19,15 @@ test('gatewayFeed() gives the ruleset that is there, then each other one, until 
   const feed = source(new AbortController().signal)[Symbol.asyncIterator]()
   assert.equal((await feed.next()).value.Datacenter, 'dc1')
   const second = feed.next()
-  await server.questions(2)
+  await server.waitForRequests(2)
   tell('dc2', 'b')
   assert.equal((await second).value.Datacenter, 'dc2')
-  assert.deepEqual(server.asked, [
+  assert.deepEqual(server.requests, [
     '/v1/internal/proxy-snapshot/mesh-gateway?kind=mesh-gateway',
     '/v1/internal/proxy-snapshot/mesh-gateway?kind=mesh-gateway&hash=a&wait=1m',
   ])
   const third = feed.next()
-  await server.questions(3)
+  await server.waitForRequests(3)
   server.set('Permission denied', { 'X-Consul-Contenthash': 'c' }, 403)
   await assert.rejects(third, /Permission denied/)
   await server.close()

@@ -2,15 +2,15 @@
  * Watches a mesh gateway's proxy config with blocking queries on the HTTP API of a local server.
  */
 import { type Clock, sleep } from '#base'
-import { type HttpClient, segment, valuesOf } from '#client'
-import { MeshGatewayRuleset } from '#mesh'
-import { gatherRoutes, isOfFirstRelease } from './earlier-server.ts'
+import { type HttpClient, segment, watchValues } from '#client'
+import { MeshGatewayProxyConfig } from '#mesh'
+import { gatherRoutes, isLegacyServer } from './earlier-server.ts'
 import type { GatewaySource } from './mesh-gateway.ts'
 
 /** Wait time of each blocking query. */
 const WAIT = '1m'
 /** Polling interval for a first-release server, from which everything must be fetched each time. */
-const GATHER_MS = 5_000
+const LEGACY_POLL_MS = 5_000
 
 /**
  * Creates a config source that watches the server behind `client`. The source throws on the first failed request.
@@ -18,18 +18,18 @@ const GATHER_MS = 5_000
  * @param service - the gateway's service name, which need not be registered yet
  */
 export function gatewayFeed(service: string, client: HttpClient, { clock }: { readonly clock: Clock }): GatewaySource {
-  const question = { path: `/v1/internal/proxy-snapshot/${segment(service)}`, kind: MeshGatewayRuleset }
+  const request = { path: `/v1/internal/proxy-snapshot/${segment(service)}`, kind: MeshGatewayProxyConfig }
   const how = { query: { kind: 'mesh-gateway' }, by: 'hash', wait: WAIT } as const
   return async function* routes(signal) {
     for (;;) {
       try {
-        yield* valuesOf(client, question, how, { clock, signal })
+        yield* watchValues(client, request, how, { clock, signal })
         return
       } catch (error) {
-        if (!(await isOfFirstRelease(error, client, signal))) throw error
+        if (!(await isLegacyServer(error, client, signal))) throw error
       }
       yield await gatherRoutes(service, client, signal)
-      await sleep(clock, GATHER_MS, signal)
+      await sleep(clock, LEGACY_POLL_MS, signal)
     }
   }
 }

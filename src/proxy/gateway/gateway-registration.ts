@@ -14,7 +14,7 @@ import {
 } from '#base'
 import { type HttpClient, segment } from '#client'
 
-const LOOK_AGAIN_MS = 5_000
+const CHECK_INTERVAL_MS = 5_000
 /** Other datacenters find the gateway by its registration, so retry quickly while the agent is starting. */
 const RETRY: BackoffLimits = { minMs: 50, maxMs: 5_000 }
 
@@ -108,7 +108,7 @@ export class GatewayRegistration {
     const backoff = new Backoff(RETRY, this.#dependencies)
     while (!signal.aborted) {
       try {
-        if (!(await this.#isThere(signal))) {
+        if (!(await this.#isRegistered(signal))) {
           await this.#register(signal)
           log.info('gateway registered', {
             id: this.#options.id,
@@ -116,7 +116,7 @@ export class GatewayRegistration {
           })
         }
         backoff.reset()
-        await sleep(clock, LOOK_AGAIN_MS, signal)
+        await sleep(clock, CHECK_INTERVAL_MS, signal)
       } catch (error) {
         if (signal.aborted) return
         if (backoff.failures === 0) {
@@ -128,7 +128,7 @@ export class GatewayRegistration {
   }
 
   /** Whether the agent has this process's registration. A registration from an earlier process is replaced. */
-  async #isThere(signal: AbortSignal): Promise<boolean> {
+  async #isRegistered(signal: AbortSignal): Promise<boolean> {
     if (!this.#registered) return false
     const { client } = this.#dependencies
     const { status } = await client.request('GET', `/v1/agent/service/${segment(this.#options.id)}`, { signal })

@@ -7,7 +7,7 @@ import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { after, test } from 'node:test'
 import { connect as connectTls } from 'node:tls'
 import { ManualClock } from '#base'
-import { MeshGatewayRuleset } from '#mesh'
+import { MeshGatewayProxyConfig } from '#mesh'
 import { MeshGateway } from './mesh-gateway.ts'
 
 const server = createServer((socket: Socket) => socket.on('error', () => {}).on('data', () => socket.destroy()))
@@ -15,7 +15,7 @@ server.listen(0, '127.0.0.1')
 await once(server, 'listening')
 after(() => server.close())
 
-const ruleset = MeshGatewayRuleset.of({
+const proxyConfig = MeshGatewayProxyConfig.of({
   Datacenter: 'dc1',
   Domain: 'consul',
   Servers: [{ Node: 's1', Address: '127.0.0.1', Port: (server.address() as AddressInfo).port }],
@@ -40,7 +40,7 @@ test('MeshGateway listens once it has routes, keeps the last good ones while its
     source: async function* () {
       asked++
       if (asked === 1) throw new Error('server is starting')
-      yield ruleset
+      yield proxyConfig
       if (asked === 2) throw new Error('server went away')
       await new Promise(() => {})
     },
@@ -76,7 +76,7 @@ test('MeshGateway.close() stops following and listening', async () => {
     port: 0,
     source: async function* (signal) {
       signals.push(signal)
-      yield ruleset
+      yield proxyConfig
       await once(signal, 'abort')
     },
   })

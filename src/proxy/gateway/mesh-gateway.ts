@@ -15,14 +15,14 @@ import {
   systemClock,
   systemRandom,
 } from '#base'
-import { follow } from '#client'
-import type { MeshGatewayRuleset } from '#mesh'
-import { refuseForeign } from '../foreign-server.ts'
+import { watchWithRetry } from '#client'
+import type { MeshGatewayProxyConfig } from '#mesh'
+import { throwIfUnsupportedServer } from '../foreign-server.ts'
 import { routesFor } from './routes.ts'
 import { SniGateway, type SniGatewayOptions } from './sni-passthrough.ts'
 
 /** Yields the current proxy config and each change until the signal aborts. Throws on failure. */
-export type GatewaySource = (signal: AbortSignal) => AsyncIterable<MeshGatewayRuleset>
+export type GatewaySource = (signal: AbortSignal) => AsyncIterable<MeshGatewayProxyConfig>
 
 /** Retries quickly for a server that is starting, and backs off during a longer outage. */
 const SOURCE_RETRY: BackoffLimits = { minMs: 50, maxMs: 2_000 }
@@ -67,7 +67,7 @@ export class MeshGateway {
    */
   async start(): Promise<void> {
     const { signal } = this.#stop
-    this.#follow().catch(this.#routed.reject)
+    this.#watch().catch(this.#routed.reject)
     await Promise.race([this.#routed.promise, aborted(signal)])
     if (!signal.aborted) await this.gateway.listen()
   }
@@ -88,21 +88,21 @@ export class MeshGateway {
   }
 
   /** Watches the source until the gateway closes. */
-  #follow(): Promise<void> {
+  #watch(): Promise<void> {
     const { signal } = this.#stop
-    return follow(() => this.#options.source(signal), {
+    return watchWithRetry(() => this.#options.source(signal), {
       signal,
       clock: this.#clock,
       random: this.#options.random ?? systemRandom,
       retry: SOURCE_RETRY,
-      onAnswer: (ruleset) => {
-        this.gateway.setRoutes(routesFor(ruleset))
+      onValue: (proxyConfig) => {
+        this.gateway.setRoutes(routesFor(proxyConfig))
         this.#updates++
         this.#routed.resolve()
         this.#sourceError = undefined
       },
       onFailure: (error) => {
-        if (this.#updates === 0) refuseForeign(error)
+        if (this.#updates === 0) throwIfUnsupportedServer(error)
         this.#sourceError = messageOf(error)
         const routes = this.#updates > 0 ? 'last good' : 'none yet'
         this.#log.warn('failed to update routes', { routes, error: this.#sourceError })

@@ -3,7 +3,7 @@
  * bytes.
  *
  * The steps use no promises or timers of their own, because clients may open thousands of connections per second.
- * Instead, the gateway calls `look()` periodically for as long as a timeout can apply.
+ * Instead, the gateway calls `checkTimeouts()` periodically for as long as a timeout can apply.
  *
  * Sets and Maps hold this object rather than the sockets. The garbage collector may be slow to free what a collection
  * once held, and with sockets in them that costs a gateway a tenth of its CPU.
@@ -14,7 +14,7 @@ import { type ClientHello, KEEPALIVE_DELAY_MS, parseClientHello, tcpFailure, tcp
 import { type Drainable, Relay } from '../relay.ts'
 
 /** Timeouts for the steps of a new connection. */
-export interface StepLimits {
+export interface StepTimeouts {
   /**
    * Until the client continues its handshake. Covers the ClientHello, all connect attempts, and the server's handshake
    * time.
@@ -31,9 +31,9 @@ export interface StepLimits {
 /**
  * The gateway's interface for its connections. Each callback runs at most once per connection, and `onEnd` always runs.
  */
-export interface Passage<C> {
+export interface ConnectionHost<C> {
   readonly clock: Clock
-  readonly limits: StepLimits
+  readonly limits: StepTimeouts
   /** The gateway must respond by calling `pass()` or `cut()`. */
   onHello(connection: C, sni: string | undefined, hello: Buffer): void
   onConnected(connection: C, upstream: Socket): void
@@ -41,7 +41,7 @@ export interface Passage<C> {
    * The client has sent more data after the ClientHello was forwarded. The server validates that data, and closes the
    * connection if it is invalid.
    */
-  onWentOn(connection: C): void
+  onHandshakeContinued(connection: C): void
   /** The gateway must respond by calling `cut()`, as it must for `onNoEndpoint`. */
   onFault(connection: C, reason: 'no client hello' | 'no handshake in time', detail?: string): void
   /** @param reason - why the last attempt failed */
@@ -68,12 +68,12 @@ const ignore = () => {}
  * One connection, from accept until both sides are closed. `T` is the data that the gateway attaches once the
  * connection has a route.
  */
-export class PassedConnection<T> implements Drainable {
+export class GatewayConnection<T> implements Drainable {
   /** The client's network, which the connection counts against for per-network limits. */
   readonly network: string
   readonly sinceMs: number
   routed: T | undefined
-  readonly #passage: Passage<PassedConnection<T>>
+  readonly #host: ConnectionHost<GatewayConnection<T>>
   #step: Step = 'hello'
   #client: Socket | undefined
   /** The client's data, buffered until it is forwarded. */
@@ -81,14 +81,14 @@ export class PassedConnection<T> implements Drainable {
   #attempts: Attempts | undefined
   #relay: Relay | undefined
 
-  constructor(client: Socket, passage: Passage<PassedConnection<T>>) {
+  constructor(client: Socket, gateway: ConnectionHost<GatewayConnection<T>>) {
     this.network = networkOf(client.remoteAddress ?? '')
-    this.sinceMs = passage.clock.nowMs()
-    this.#passage = passage
+    this.sinceMs = gateway.clock.nowMs()
+    this.#host = gateway
     this.#client = client
     const onData = (chunk: Buffer) => {
       if (this.#step === 'handshake') client.off('data', onData)
-      this.#take(chunk)
+      this.#onData(chunk)
     }
     client.on('data', onData)
     client.on('end', () => this.#clientLeft())
@@ -123,7 +123,7 @@ export class PassedConnection<T> implements Drainable {
 
   /** Tries the endpoints in order, and relays the connection to the first that accepts. */
   pass(endpoints: readonly HostPort[], reasonIfNone: string): void {
-    const { clock, limits } = this.#passage
+    const { clock, limits } = this.#host
     this.#step = 'connecting'
     this.#attempts = { left: [...endpoints], untilMs: clock.nowMs() + limits.totalConnectTimeoutMs }
     this.#tryNext(this.#attempts, reasonIfNone)
@@ -134,8 +134,8 @@ export class PassedConnection<T> implements Drainable {
    *
    * @returns whether the connection must be checked again
    */
-  look(nowMs: number): boolean {
-    const { handshakeTimeoutMs, peekTimeoutMs } = this.#passage.limits
+  checkTimeouts(nowMs: number): boolean {
+    const { handshakeTimeoutMs, peekTimeoutMs } = this.#host.limits
     if (this.#step === 'went on') {
       // Deferred because enabling keepalive takes eight system calls, which short-lived connections can skip.
       this.#relay?.keepAlive(KEEPALIVE_DELAY_MS)
@@ -143,9 +143,9 @@ export class PassedConnection<T> implements Drainable {
     }
     if (this.#step === 'kept alive' || this.#step === 'ended') return false
     const attempts = this.#attempts
-    if (nowMs - this.sinceMs >= handshakeTimeoutMs) this.#passage.onFault(this, 'no handshake in time')
+    if (nowMs - this.sinceMs >= handshakeTimeoutMs) this.#host.onFault(this, 'no handshake in time')
     else if (this.#step === 'hello' && nowMs - this.sinceMs >= peekTimeoutMs) {
-      this.#passage.onFault(this, 'no client hello', `the ClientHello was not complete within ${peekTimeoutMs} ms`)
+      this.#host.onFault(this, 'no client hello', `the ClientHello was not complete within ${peekTimeoutMs} ms`)
     } else if (attempts?.current && nowMs - attempts.current.sinceMs >= attempts.current.timeoutMs) {
       const { at, socket, timeoutMs } = attempts.current
       socket.destroy()
@@ -154,10 +154,10 @@ export class PassedConnection<T> implements Drainable {
     return true
   }
 
-  #take(chunk: Buffer): void {
+  #onData(chunk: Buffer): void {
     if (this.#step === 'handshake') {
       this.#step = 'went on'
-      this.#passage.onWentOn(this)
+      this.#host.onHandshakeContinued(this)
     } else if (this.#step === 'hello' || this.#step === 'connecting') {
       this.#first = this.#first.length === 0 ? chunk : Buffer.concat([this.#first, chunk])
       if (this.#step === 'hello') this.#readHello()
@@ -170,28 +170,28 @@ export class PassedConnection<T> implements Drainable {
     try {
       hello = parseClientHello(this.#first)
     } catch (error) {
-      this.#passage.onFault(this, 'no client hello', messageOf(error))
+      this.#host.onFault(this, 'no client hello', messageOf(error))
       return
     }
-    if (hello.complete) this.#passage.onHello(this, hello.sni, this.#first)
+    if (hello.complete) this.#host.onHello(this, hello.sni, this.#first)
   }
 
   /** A client that disconnects before sending a byte was only checking that the port is open. */
   #clientLeft(): void {
     if (this.#step !== 'hello') return
     if (this.#first.length === 0 || this.#client?.destroyed) this.cut()
-    else this.#passage.onFault(this, 'no client hello', `the client disconnected after ${this.#first.length} bytes`)
+    else this.#host.onFault(this, 'no client hello', `the client disconnected after ${this.#first.length} bytes`)
   }
 
   /** @param reason - why the previous attempt failed */
   #tryNext(attempts: Attempts, reason: string): void {
     if (this.#step !== 'connecting' || this.#client?.destroyed) return
-    const { clock, limits } = this.#passage
+    const { clock, limits } = this.#host
     const sinceMs = clock.nowMs()
     const timeoutMs = Math.min(limits.connectTimeoutMs, attempts.untilMs - sinceMs)
     const at = attempts.left.shift()
     if (at === undefined || timeoutMs <= 0) {
-      this.#passage.onNoEndpoint(this, reason)
+      this.#host.onNoEndpoint(this, reason)
       return
     }
     try {
@@ -213,8 +213,8 @@ export class PassedConnection<T> implements Drainable {
     if (client === undefined || client.destroyed) return
     this.#step = 'handshake'
     this.#attempts = undefined
-    this.#passage.onConnected(this, upstream)
-    this.#relay = new Relay(client, upstream, this.#passage.clock, this.#first)
+    this.#host.onConnected(this, upstream)
+    this.#relay = new Relay(client, upstream, this.#host.clock, this.#first)
     this.#first = NO_BYTES
     void this.#relay.closed.then(() => this.#ended(upstream))
   }
@@ -225,6 +225,6 @@ export class PassedConnection<T> implements Drainable {
     this.#first = NO_BYTES
     this.#attempts = undefined
     this.#relay = undefined
-    this.#passage.onEnd(this, upstream)
+    this.#host.onEnd(this, upstream)
   }
 }

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MeshGatewayRuleset } from '#mesh'
+import { MeshGatewayProxyConfig } from '#mesh'
 import { MAX_ROUTES, Routes, routesFor } from './routes.ts'
 
 const at = (port: number) => [{ host: '10.0.0.1', port }]
@@ -14,7 +14,7 @@ const gateways = (Name: string, port: number) => ({
   ServerGateways: [endpoint(port + 10)],
 })
 const trust = '11111111-2222-3333-4444-555555555555.consul'
-const ruleset = MeshGatewayRuleset.of({
+const proxyConfig = MeshGatewayProxyConfig.of({
   Datacenter: 'dc1',
   Domain: 'consul.',
   TrustDomain: trust,
@@ -27,7 +27,7 @@ const ruleset = MeshGatewayRuleset.of({
 })
 
 test('routesFor() leads local names to servers and services, and all names of other datacenters to their gateways', () => {
-  const routes = new Routes(routesFor(ruleset))
+  const routes = new Routes(routesFor(proxyConfig))
   const found = (sni: string) => {
     const route = routes.match(sni)
     return route && `${route.name} ${route.endpoints.map(({ host, port }) => `${host}:${port}`).join(' ')}`

@@ -4,7 +4,7 @@
  * Source: docs/protocol/federation.md §6 (routes), §7 (names).
  */
 import { formatHostPort, type HostPort } from '#base'
-import { datacenterSni, type MeshGatewayRuleset, type RulesetEndpoint, serverSni } from '#mesh'
+import { datacenterSni, type MeshGatewayProxyConfig, type ResolvedEndpoint, serverSni } from '#mesh'
 import { proxyError } from '../errors.ts'
 
 /** Maximum number of exact and wildcard routes in one table. */
@@ -42,8 +42,8 @@ export const NO_ROUTES: SniRoutes = { exact: new Map(), wildcards: [] }
  * of each service and subset. Remote datacenters: the same server names and everything under `<dc>.internal.<trust
  * domain>`, routed to their gateways.
  */
-export function routesFor(ruleset: MeshGatewayRuleset): SniRoutes {
-  const { Datacenter, Domain, TrustDomain, Servers, Services, OtherDatacenters } = ruleset
+export function routesFor(proxyConfig: MeshGatewayProxyConfig): SniRoutes {
+  const { Datacenter, Domain, TrustDomain, Servers, Services, OtherDatacenters } = proxyConfig
   const exact = new Map<string, readonly HostPort[]>()
   const wildcards: WildcardRoute[] = []
   const elsewhere = new Map<string, string>()
@@ -69,7 +69,7 @@ export function routesFor(ruleset: MeshGatewayRuleset): SniRoutes {
   return { exact, wildcards, elsewhere }
 }
 
-function healthy(endpoints: readonly RulesetEndpoint[]): readonly HostPort[] {
+function healthy(endpoints: readonly ResolvedEndpoint[]): readonly HostPort[] {
   return endpoints.flatMap(({ Healthy, Address, Port }) => (Healthy ? [{ host: Address, port: Port }] : []))
 }
 

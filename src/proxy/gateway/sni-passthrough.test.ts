@@ -10,7 +10,7 @@ import { after, test } from 'node:test'
 import { connect as connectTls, createServer as createTlsServer, type TLSSocket } from 'node:tls'
 import { type HostPort, LogSink, ManualClock, Metrics, systemRandom } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
-import { MeshGatewayRuleset } from '#mesh'
+import { MeshGatewayProxyConfig } from '#mesh'
 import { dialTls, RpcConnectionPool, ServerPort, serveRpcStream, type TlsIdentity } from '#net'
 import { eventually } from '../../../test/support/eventually.ts'
 import { routesFor, type SniRoutes } from './routes.ts'
@@ -79,10 +79,10 @@ async function federation() {
   const [near, far] = [await gateway(), await gateway()]
   const { host, port } = server.address
   const Servers = [{ Node: 's1', Address: host, Port: port }]
-  far.made.setRoutes(routesFor(MeshGatewayRuleset.of({ Domain: 'consul', Datacenter: 'dc1', Servers })))
+  far.made.setRoutes(routesFor(MeshGatewayProxyConfig.of({ Domain: 'consul', Datacenter: 'dc1', Servers })))
   const gateway1 = { Address: far.made.address.host, Port: far.made.address.port, Healthy: true, Weight: 1 }
   const OtherDatacenters = [{ Name: 'dc1', Gateways: [], ServerGateways: [gateway1] }]
-  near.made.setRoutes(routesFor(MeshGatewayRuleset.of({ Domain: 'consul', Datacenter: 'dc2', OtherDatacenters })))
+  near.made.setRoutes(routesFor(MeshGatewayProxyConfig.of({ Domain: 'consul', Datacenter: 'dc2', OtherDatacenters })))
   return { server, near, far }
 }
 

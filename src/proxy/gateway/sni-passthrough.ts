@@ -15,7 +15,7 @@
 import { createServer, type Server, type Socket } from 'node:net'
 import {
   type Clock,
-  FairPlaces,
+  FairSlots,
   formatHostPort,
   type HostPort,
   type LogFields,
@@ -28,16 +28,16 @@ import {
   systemRandom,
   type Timer,
 } from '#base'
-import { LimitedLog, listeningAddress, listenOn, MAX_PENDING_CONNECTIONS, PendingPlaces } from '#net'
+import { LimitedLog, listeningAddress, listenOn, MAX_PENDING_CONNECTIONS, PendingSlots } from '#net'
 import { proxyError } from '../errors.ts'
 import { drain } from '../relay.ts'
 import { listenWhenAvailable } from './late-listener.ts'
-import { type Passage, PassedConnection, type StepLimits } from './passed-connection.ts'
+import { type ConnectionHost, GatewayConnection, type StepTimeouts } from './passed-connection.ts'
 import { endpointTexts, type GatewayRoute, NO_ROUTES, Routes, type SniRoutes } from './routes.ts'
 import { TrafficCounters } from './traffic-counters.ts'
 
 /** A gateway's connection limits and timeouts. */
-export interface GatewayLimits extends StepLimits {
+export interface GatewayLimits extends StepTimeouts {
   /**
    * Maximum number of connections whose client has continued the handshake. At the limit, the address with the most
    * connections loses its oldest.
@@ -94,14 +94,14 @@ interface Routed {
   /** The route's endpoints that are tried. */
   readonly endpoints: readonly HostPort[]
   /** The first bytes of the ClientHello, for loop detection. */
-  readonly beginning: string
+  readonly helloPrefix: string
   readonly counters: RouteCounters
 }
 
-type Connection = PassedConnection<Routed>
+type Connection = GatewayConnection<Routed>
 
 /** How often the timeouts of new connections are checked, which is also their precision. */
-const LOOK_MS = 250
+const TIMEOUT_CHECK_MS = 250
 /** Bounded because log lines are keyed by SNI, which clients choose. */
 const MAX_LOG_SUBJECTS = 16
 /** Record header, handshake header, version, and 32 random bytes. */
@@ -122,16 +122,16 @@ export class SniGateway {
   /** The servers for `whenAvailable`. */
   readonly #late: ReadonlyMap<Server, HostPort>
   readonly #closing = new AbortController()
-  readonly #passage: Passage<Connection>
+  readonly #host: ConnectionHost<Connection>
   readonly #open = new Set<Connection>()
-  readonly #pending: PendingPlaces<Connection>
-  readonly #places: FairPlaces<Connection>
+  readonly #pending: PendingSlots<Connection>
+  readonly #slots: FairSlots<Connection>
   /** The first bytes of the ClientHellos of open connections, used to detect a connection that loops back. */
   readonly #hellos = new Set<string>()
   readonly #counters = new Map<string, RouteCounters>()
   #routes = new Routes(NO_ROUTES)
   /** Set while any connection has a timeout to check. */
-  #looking: Timer | undefined
+  #timeoutTimer: Timer | undefined
   /** Cached because every connection needs it, and the system call takes longer than a route lookup. */
   #address: HostPort
 
@@ -141,14 +141,14 @@ export class SniGateway {
     this.#limits = { ...GATEWAY_LIMITS, ...options.limits }
     this.#clock = options.clock ?? systemClock
     this.#log = new LimitedLog(options.log ?? silentLogger, this.#clock, MAX_LOG_SUBJECTS)
-    this.#places = new FairPlaces(this.#limits.connections)
-    this.#pending = new PendingPlaces(this.#limits.pendingConnections)
-    this.#passage = {
+    this.#slots = new FairSlots(this.#limits.connections)
+    this.#pending = new PendingSlots(this.#limits.pendingConnections)
+    this.#host = {
       clock: this.#clock,
       limits: this.#limits,
       onHello: (connection, sni, hello) => this.#route(connection, sni, hello),
       onConnected: (connection, upstream) => this.#connected(connection, upstream),
-      onWentOn: (connection) => this.#wentOn(connection),
+      onHandshakeContinued: (connection) => this.#handshakeContinued(connection),
       onFault: (connection, reason, detail) => this.#refuse(connection, reason, detail),
       onNoEndpoint: (connection, reason) => this.#noEndpoint(connection, reason),
       onEnd: (connection, upstream) => this.#ended(connection, upstream),
@@ -230,43 +230,43 @@ export class SniGateway {
   }
 
   #accept(client: Socket): void {
-    const connection: Connection = new PassedConnection(client, this.#passage)
+    const connection: Connection = new GatewayConnection(client, this.#host)
     this.#open.add(connection)
-    this.#lookSoon()
+    this.#scheduleTimeoutCheck()
     const gone = this.#pending.take(connection)
     if (gone) this.#refuse(gone, 'too many connections without a handshake')
   }
 
-  #lookSoon(): void {
-    this.#looking ??= this.#clock.after(LOOK_MS, () => this.#look())
+  #scheduleTimeoutCheck(): void {
+    this.#timeoutTimer ??= this.#clock.after(TIMEOUT_CHECK_MS, () => this.#checkTimeouts())
   }
 
-  #look(): void {
+  #checkTimeouts(): void {
     const nowMs = this.#clock.nowMs()
-    this.#looking = undefined
+    this.#timeoutTimer = undefined
     for (const connection of this.#open) {
-      if (connection.look(nowMs)) this.#lookSoon()
+      if (connection.checkTimeouts(nowMs)) this.#scheduleTimeoutCheck()
     }
   }
 
   #route(connection: Connection, sni: string | undefined, hello: Buffer): void {
     const route = sni === undefined ? undefined : this.#routes.match(sni)
     // No two connections have the same ClientHello random, so a duplicate has looped back through other gateways.
-    const beginning = hello.toString('latin1', 0, RANDOM_END)
+    const helloPrefix = hello.toString('latin1', 0, RANDOM_END)
     if (sni === undefined) this.#refuse(connection, 'no server name')
-    else if (route === undefined) this.#refuseForNow(connection, 'no route', sni)
-    else if (this.#hellos.has(beginning)) this.#refuse(connection, 'it runs in a circle', sni)
-    else this.#pass(connection, sni, route, beginning)
+    else if (route === undefined) this.#refuseTransient(connection, 'no route', sni)
+    else if (this.#hellos.has(helloPrefix)) this.#refuse(connection, 'it runs in a circle', sni)
+    else this.#forward(connection, sni, route, helloPrefix)
   }
 
   /** Tries the route's endpoints in random order. */
-  #pass(connection: Connection, sni: string, route: GatewayRoute, beginning: string): void {
-    this.#hellos.add(beginning)
+  #forward(connection: Connection, sni: string, route: GatewayRoute, helloPrefix: string): void {
+    this.#hellos.add(helloPrefix)
     const counters = this.#countersOf(route)
     counters.active++
     const others = route.endpoints.filter((endpoint) => !this.#isSelf(endpoint))
     const endpoints = shuffled(others, this.#options.random ?? systemRandom).slice(0, this.#limits.attempts)
-    connection.routed = { sni, route, endpoints, beginning, counters }
+    connection.routed = { sni, route, endpoints, helloPrefix, counters }
     connection.pass(endpoints, route.endpoints.length > 0 ? 'the endpoint is this gateway itself' : '')
   }
 
@@ -278,9 +278,9 @@ export class SniGateway {
     this.#options.metrics?.count('hanse.gateway.connections', 1, { route: route.name })
   }
 
-  #wentOn(connection: Connection): void {
+  #handshakeContinued(connection: Connection): void {
     this.#pending.leave(connection)
-    const gone = this.#places.take(connection.network, connection)
+    const gone = this.#slots.take(connection.network, connection)
     if (gone) this.#refuse(gone, 'too many connections')
   }
 
@@ -291,17 +291,17 @@ export class SniGateway {
     this.#options.metrics?.count('hanse.gateway.failures', 1, { route: route.name })
     const tried = endpointTexts(endpoints.length > 0 ? endpoints : route.endpoints)
     const { message } = proxyError('GATEWAY_NO_ENDPOINT', { sni, tried, reason })
-    this.#refuseForNow(connection, 'no endpoint answers', sni, message)
+    this.#refuseTransient(connection, 'no endpoint answers', sni, message)
   }
 
   #ended(connection: Connection, upstream: Socket | undefined): void {
     this.#open.delete(connection)
     this.#pending.leave(connection)
-    this.#places.leave(connection.network, connection)
+    this.#slots.leave(connection.network, connection)
     if (connection.routed === undefined) return
-    const { beginning, counters } = connection.routed
+    const { helloPrefix, counters } = connection.routed
     connection.routed = undefined
-    this.#hellos.delete(beginning)
+    this.#hellos.delete(helloPrefix)
     counters.active--
     counters.bytesToUpstream += upstream?.bytesWritten ?? 0
     counters.bytesToClient += upstream?.bytesRead ?? 0
@@ -315,8 +315,8 @@ export class SniGateway {
    * Refuses a connection that may succeed later. While a datacenter starts or joins, other datacenters dial it before
    * its gateways and servers are known, so only a persistent failure is logged as a warning.
    */
-  #refuseForNow(connection: Connection, reason: string, sni: string, detail = sni): void {
-    this.#log.warnOfLasting(`${reason} ${sni}`, 'connection refused', this.#refused(connection, reason, detail))
+  #refuseTransient(connection: Connection, reason: string, sni: string, detail = sni): void {
+    this.#log.warnIfPersistent(`${reason} ${sni}`, 'connection refused', this.#refused(connection, reason, detail))
   }
 
   #refused(connection: Connection, reason: string, detail: string | undefined): LogFields {

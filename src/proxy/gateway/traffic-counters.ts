@@ -13,7 +13,7 @@ export interface Traffic {
 
 /** Traffic by datacenter. The number of entries is bounded by the routes. */
 export class TrafficCounters {
-  /** Holds wrappers rather than sockets, for the garbage collector's sake: see PassedConnection. */
+  /** Holds wrappers rather than sockets, for the garbage collector's sake: see GatewayConnection. */
   readonly #open = new Map<string, Set<{ upstream: Socket | undefined }>>()
   readonly #ended = new Map<string, { sent: number; received: number }>()
 

@@ -6,9 +6,9 @@ import type { HttpClient } from '#client'
 import type { TrafficCounters } from './traffic-counters.ts'
 
 /** The servers consider a gateway gone after three intervals without a report. */
-const REPORT_MS = 5_000
+const REPORT_INTERVAL_MS = 5_000
 /** Retry interval after a 403, in case the token's permissions are changed. */
-const REFUSED_MS = 300_000
+const FORBIDDEN_RETRY_MS = 300_000
 
 /** The reporting gateway and its counters. */
 export interface TrafficReportOptions {
@@ -26,20 +26,21 @@ export async function reportTraffic(
   { service, lan, traffic }: TrafficReportOptions,
   { client, clock, log, signal }: { client: HttpClient; clock: Clock; log: Logger; signal: AbortSignal },
 ): Promise<void> {
-  let isSaid = false
+  let isLogged = false
   while (!signal.aborted) {
     const body = { Service: service, Address: formatHostPort(lan.host, lan.port), Passed: traffic.totals }
-    const refusal = await client.request('PUT', '/v1/internal/gateway-traffic', { body, signal }).then(
-      (answer) => (answer.status === 200 ? undefined : { status: answer.status, text: answer.body.toString().trim() }),
+    const failure = await client.request('PUT', '/v1/internal/gateway-traffic', { body, signal }).then(
+      (response) =>
+        response.status === 200 ? undefined : { status: response.status, text: response.body.toString().trim() },
       (error: unknown) => ({ status: 0, text: messageOf(error) }),
     )
     if (signal.aborted) return
-    const isForbidden = refusal?.status === 403
-    if (refusal) {
-      const level = isForbidden && !isSaid ? 'info' : 'debug'
-      isSaid ||= isForbidden
-      log[level]('failed to report gateway traffic to the servers', { error: refusal.text })
+    const isForbidden = failure?.status === 403
+    if (failure) {
+      const level = isForbidden && !isLogged ? 'info' : 'debug'
+      isLogged ||= isForbidden
+      log[level]('failed to report gateway traffic to the servers', { error: failure.text })
     }
-    await sleep(clock, isForbidden ? REFUSED_MS : REPORT_MS, signal).catch(() => undefined)
+    await sleep(clock, isForbidden ? FORBIDDEN_RETRY_MS : REPORT_INTERVAL_MS, signal).catch(() => undefined)
   }
 }

@@ -2,14 +2,14 @@
  * Reads the peer's identity on an mTLS connection: the SPIFFE ID in its certificate.
  */
 import type { TLSSocket } from 'node:tls'
-import { certificateFacts } from '#codec'
+import { summarizeCertificate } from '#codec'
 
 /**
  * Returns the SPIFFE ID of a verified certificate. Empty if there is none, or if there are several, since other
  * implementations might pick a different one.
  */
-export function identityOf(socket: TLSSocket): string {
+export function peerSpiffeId(socket: TLSSocket): string {
   const certificate = socket.getPeerX509Certificate()
-  const [uri, ...more] = certificate ? certificateFacts(certificate).uris : []
+  const [uri, ...more] = certificate ? summarizeCertificate(certificate).uris : []
   return uri === undefined || more.length > 0 ? '' : uri
 }

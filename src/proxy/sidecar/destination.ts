@@ -33,7 +33,7 @@ export const UNCHANGED: Omit<Destination, 'name' | 'dial' | 'target'> = {
 export class DestinationAgent extends Agent {
   readonly #dial: Destination['dial']
   readonly #isCurrent: Destination['isCurrent']
-  readonly #left = new AbortController()
+  readonly #closed = new AbortController()
 
   constructor({ dial, isCurrent }: Destination) {
     super({ keepAlive: true, maxSockets: MAX_PIPELINED })
@@ -42,7 +42,7 @@ export class DestinationAgent extends Agent {
   }
 
   /** Closes connections to stale endpoints: idle ones now, and busy ones after their response. */
-  leaveGone(): void {
+  closeStale(): void {
     for (const socket of Object.values(this.freeSockets).flatMap((sockets) => sockets ?? [])) {
       if (!this.#isCurrent(socket)) socket.destroy()
     }
@@ -55,7 +55,7 @@ export class DestinationAgent extends Agent {
   }
 
   override createConnection(_: unknown, onCreated?: (error: Error | null, socket: Duplex) => void): undefined {
-    const { signal } = this.#left
+    const { signal } = this.#closed
     this.#dial(signal).then(
       (socket) => {
         // The pool has been destroyed, so nothing else would close the socket.
@@ -69,7 +69,7 @@ export class DestinationAgent extends Agent {
   }
 
   override destroy(): void {
-    this.#left.abort(new Error('the caller disconnected'))
+    this.#closed.abort(new Error('the caller disconnected'))
     super.destroy()
   }
 }

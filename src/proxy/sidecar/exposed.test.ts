@@ -11,14 +11,14 @@ import { test } from 'node:test'
 import { codeOf, ManualClock, systemClock, systemRandom } from '#base'
 import { createCertificateAuthority } from '#codec'
 import type { ExposedPath } from '#mesh'
-import { freePort, LOOPBACK, listening, rulesetOf, sidecar } from './sidecar-fixture.ts'
+import { freePort, LOOPBACK, listening, sidecar, sidecarConfigOf } from './sidecar-fixture.ts'
 
 const app = await listening(createServer((asked, answer) => answer.end(`app ${asked.url}`)))
 
 async function exposing(...paths: readonly (Partial<ExposedPath> & { readonly ListenerPort: number })[]) {
   const clock = new ManualClock()
   const { proxy } = sidecar({ clock })
-  const told = rulesetOf({ service: 'api', port: await freePort(), app: 9 })
+  const told = sidecarConfigOf({ service: 'api', port: await freePort(), app: 9 })
   const expose = (all: typeof paths) => {
     const ExposedPaths = all.map((path) => ({ Path: '/health', LocalPathPort: app, Protocol: 'http', ...path }))
     return proxy.apply({ ...told, ExposedPaths })
@@ -117,7 +117,7 @@ test('what checks ask for is answered to their agent alone', async () => {
   const port = await freePort()
   const { clock } = await exposing()
   const { proxy } = sidecar({ clock })
-  const told = rulesetOf({ service: 'api', port: await freePort(), app: 9 })
+  const told = sidecarConfigOf({ service: 'api', port: await freePort(), app: 9 })
   const check = { Path: '/health', ListenerPort: port, LocalPathPort: app, Protocol: 'http' }
   await proxy.apply({ ...told, ExposedChecks: [{ ...check, Callers: ['127.0.0.1/32', '::1/128'] }] })
   assert.equal(await ask(port, '/health'), '200 app /health')

@@ -8,8 +8,8 @@
 import { once } from 'node:events'
 import { BlockList, createServer, isIPv6, type Server, type Socket } from 'node:net'
 import { connect } from 'node:tls'
-import { FairPlaces, formatHostPort, messageOf, networkOf } from '#base'
-import { allExposed, type SidecarRuleset, XFCC } from '#mesh'
+import { FairSlots, formatHostPort, messageOf, networkOf } from '#base'
+import { allExposed, type SidecarConfig, XFCC } from '#mesh'
 import { listenOn, PendingConnections } from '#net'
 import { allApplied } from '../all-applied.ts'
 import type { ProxyDependencies } from './dependencies.ts'
@@ -37,12 +37,12 @@ interface OpenPort {
 }
 
 /** The listeners for exposed paths. */
-export class Exposed {
+export class ExposedListeners {
   readonly #dependencies: ProxyDependencies
   /** Connections that have not requested an exposed path yet. */
   readonly #pending: PendingConnections
   /** Connection slots by client network. At the limit, the network with the most connections loses its oldest. */
-  readonly #places = new FairPlaces<Socket>(MAX_CONNECTIONS)
+  readonly #slots = new FairSlots<Socket>(MAX_CONNECTIONS)
   readonly #http1 = new Http1Requests()
   /** Open ports, keyed by their entire configuration. */
   readonly #open = new Map<string, OpenPort>()
@@ -59,18 +59,20 @@ export class Exposed {
   }
 
   /** @throws LISTEN_IN_USE or LISTEN_FAILED, naming the path; the other listeners are still opened */
-  async apply(ruleset: SidecarRuleset): Promise<void> {
-    const wanted = new Map(portsOf(ruleset).map((port) => [JSON.stringify({ ...port, paths: [...port.paths] }), port]))
-    for (const key of this.#open.keys()) if (!wanted.has(key)) this.#shut(key)
+  async apply(proxyConfig: SidecarConfig): Promise<void> {
+    const wanted = new Map(
+      portsOf(proxyConfig).map((port) => [JSON.stringify({ ...port, paths: [...port.paths] }), port]),
+    )
+    for (const key of this.#open.keys()) if (!wanted.has(key)) this.#closePort(key)
     await allApplied([...wanted].map(([key, port]) => (this.#open.has(key) ? undefined : this.#listen(key, port))))
   }
 
   /** Stops listening and destroys all connections. */
   close(): void {
-    for (const key of this.#open.keys()) this.#shut(key)
+    for (const key of this.#open.keys()) this.#closePort(key)
   }
 
-  #shut(key: string): void {
+  #closePort(key: string): void {
     const open = this.#open.get(key)
     this.#open.delete(key)
     open?.server.close()
@@ -89,7 +91,7 @@ export class Exposed {
       }
       sockets.add(socket)
       socket.once('close', () => sockets.delete(socket))
-      this.#take(socket, exposed)
+      this.#accept(socket, exposed)
     })
     await listenOn(server, { host, port, setting: name })
     this.#open.set(key, { server, sockets })
@@ -99,7 +101,7 @@ export class Exposed {
     })
   }
 
-  #take(socket: Socket, { app, connectTimeoutMs, protocol, paths }: ExposedPort): void {
+  #accept(socket: Socket, { app, connectTimeoutMs, protocol, paths }: ExposedPort): void {
     const { clock } = this.#dependencies
     socket.on('error', () => {
       // Handled by the 'close' event that follows.
@@ -118,7 +120,7 @@ export class Exposed {
       allows: ({ target }) => {
         const [path = ''] = target.split('?', 1)
         const allowed = paths.has(path)
-        if (allowed && this.#pending.known(socket)) this.#place(socket)
+        if (allowed && this.#pending.markEstablished(socket)) this.#takeSlot(socket)
         return allowed
       },
       denial: { status: 404, text: '' },
@@ -128,10 +130,10 @@ export class Exposed {
     else serveHttp2(socket, context)
   }
 
-  #place(socket: Socket): void {
+  #takeSlot(socket: Socket): void {
     const network = networkOf(socket.remoteAddress ?? '')
-    socket.once('close', () => this.#places.leave(network, socket))
-    this.#places.take(network, socket)?.destroy()
+    socket.once('close', () => this.#slots.leave(network, socket))
+    this.#slots.take(network, socket)?.destroy()
   }
 }
 
@@ -152,12 +154,14 @@ async function encrypted(socket: Socket, signal: AbortSignal): Promise<Socket> {
 }
 
 /** Groups the paths that share a listener port and an application port. */
-function portsOf(ruleset: SidecarRuleset): ExposedPort[] {
-  const { Public } = ruleset
+function portsOf(proxyConfig: SidecarConfig): ExposedPort[] {
+  const { Public } = proxyConfig
   const host = Public.Address
   const { Address, ConnectTimeoutMs: connectTimeoutMs } = Public.LocalApp
   const ports = new Map<string, ExposedPort>()
-  for (const { Path, ListenerPort: port, LocalPathPort, Protocol: protocol, Callers: callers } of allExposed(ruleset)) {
+  for (const { Path, ListenerPort: port, LocalPathPort, Protocol: protocol, Callers: callers } of allExposed(
+    proxyConfig,
+  )) {
     const key = `${port} ${LocalPathPort} ${protocol} ${callers}`
     const app = { host: Address, port: LocalPathPort }
     const name = `exposed_path_${Path}:${formatHostPort(host, port)}`

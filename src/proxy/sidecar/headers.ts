@@ -6,7 +6,7 @@ import { validateHeaderName, validateHeaderValue } from 'node:http'
 import type { HeaderModifiers } from '#codec'
 
 /** Hop-by-hop headers, and headers that the proxy writes itself. */
-const OF_CONNECTION: ReadonlySet<string> = new Set([
+const HOP_BY_HOP_HEADERS: ReadonlySet<string> = new Set([
   'connection',
   'expect',
   'http2-settings',
@@ -16,7 +16,7 @@ const OF_CONNECTION: ReadonlySet<string> = new Set([
   'upgrade',
 ])
 /** Framing headers: the body length and the trailer names. */
-const OF_END: ReadonlySet<string> = new Set(['content-length', 'trailer'])
+const FRAMING_HEADERS: ReadonlySet<string> = new Set(['content-length', 'trailer'])
 
 /** Converts raw headers to pairs. */
 export function pairsOf(raw: readonly string[]): [name: string, value: string][] {
@@ -31,12 +31,12 @@ export function pairsOf(raw: readonly string[]): [name: string, value: string][]
 export function withoutConnectionHeaders(raw: readonly string[], hasTrailers = false): string[] {
   return pairsOf(raw).flatMap((pair) => {
     const name = pair[0].toLowerCase()
-    return OF_CONNECTION.has(name) || (name === 'trailer' && !hasTrailers) ? [] : pair
+    return HOP_BY_HOP_HEADERS.has(name) || (name === 'trailer' && !hasTrailers) ? [] : pair
   })
 }
 
 /** Groups raw headers by lower-case name. */
-export function headerValues(raw: readonly string[]): Map<string, readonly string[]> {
+export function groupHeaders(raw: readonly string[]): Map<string, readonly string[]> {
   const values = new Map<string, readonly string[]>()
   for (const [name, value] of pairsOf(raw)) {
     const key = name.toLowerCase()
@@ -54,8 +54,8 @@ const HOST_NAMES = [':authority', 'host']
  * Returns a request's headers for rule matching. The host is `host` in HTTP/1.1 and `:authority` in HTTP/2, where a
  * caller may send both, so a rule on either name is matched against all of the values.
  */
-export function askedHeaders(raw: readonly string[]): Map<string, readonly string[]> {
-  const values = headerValues(raw.map(asUtf8))
+export function headersForMatching(raw: readonly string[]): Map<string, readonly string[]> {
+  const values = groupHeaders(raw.map(asUtf8))
   const hosts = [...new Set(HOST_NAMES.flatMap((name) => values.get(name) ?? []))]
   if (hosts.length > 0) for (const name of HOST_NAMES) values.set(name, hosts)
   return values
@@ -67,7 +67,7 @@ export function isChangeable(name: string, value = ''): boolean {
   try {
     validateHeaderName(name)
     validateHeaderValue(name, value)
-    return !OF_CONNECTION.has(key) && !OF_END.has(key)
+    return !HOP_BY_HOP_HEADERS.has(key) && !FRAMING_HEADERS.has(key)
   } catch {
     return false
   }

@@ -15,7 +15,7 @@ export const PING_TIMEOUT_MS = 10_000
 /** Servers close connections that ping too often. */
 const PING_INTERVAL_MS = 60_000
 
-interface KeptSession {
+interface PooledSession {
   readonly destination: Destination
   readonly opened: Promise<ClientHttp2Session>
   socket: Socket | undefined
@@ -24,9 +24,9 @@ interface KeptSession {
 /** One caller's HTTP/2 sessions, by destination. */
 export class Http2Sessions {
   readonly #context: RequestsContext
-  readonly #kept = new Map<string, KeptSession>()
+  readonly #pool = new Map<string, PooledSession>()
   readonly #pingedMs = new WeakMap<ClientHttp2Session, number>()
-  readonly #left = new AbortController()
+  readonly #closed = new AbortController()
 
   constructor(context: RequestsContext) {
     this.#context = context
@@ -34,30 +34,30 @@ export class Http2Sessions {
 
   /** @throws the error from dialing the destination */
   to(destination: Destination): Promise<ClientHttp2Session> {
-    const known = this.#kept.get(destination.name)
-    if (known && !this.#leftGone(known)) return known.opened
-    const dialled = destination.dial(this.#left.signal)
-    const kept: KeptSession = {
+    const known = this.#pool.get(destination.name)
+    if (known && !this.#closeIfStale(known)) return known.opened
+    const dialled = destination.dial(this.#closed.signal)
+    const pooled: PooledSession = {
       destination,
       socket: undefined,
-      opened: dialled.then((socket) => this.#open(kept, socket)),
+      opened: dialled.then((socket) => this.#open(pooled, socket)),
     }
-    this.#kept.set(destination.name, kept)
-    kept.opened.catch(() => this.#forget(kept))
-    return kept.opened
+    this.#pool.set(destination.name, pooled)
+    pooled.opened.catch(() => this.#forget(pooled))
+    return pooled.opened
   }
 
   /** Stops using sessions to stale endpoints. Requests in progress continue. */
-  leaveGone(): void {
-    for (const kept of [...this.#kept.values()]) this.#leftGone(kept)
+  closeStale(): void {
+    for (const pooled of [...this.#pool.values()]) this.#closeIfStale(pooled)
   }
 
-  #leftGone(kept: KeptSession): boolean {
-    if (kept.socket === undefined || kept.destination.isCurrent(kept.socket)) return false
-    this.#forget(kept)
-    void kept.opened.then((session) => {
+  #closeIfStale(pooled: PooledSession): boolean {
+    if (pooled.socket === undefined || pooled.destination.isCurrent(pooled.socket)) return false
+    this.#forget(pooled)
+    void pooled.opened.then((session) => {
       // The session will not be pinged again, so check it now; otherwise a dead peer would be awaited forever.
-      this.#endUnlessAlive(session)
+      this.#destroyUnlessAlive(session)
       session.close()
     })
     return true
@@ -68,10 +68,10 @@ export class Http2Sessions {
     const nowMs = this.#context.clock.nowMs()
     if (nowMs - (this.#pingedMs.get(session) ?? Number.NEGATIVE_INFINITY) < PING_INTERVAL_MS) return
     this.#pingedMs.set(session, nowMs)
-    this.#endUnlessAlive(session)
+    this.#destroyUnlessAlive(session)
   }
 
-  #endUnlessAlive(session: ClientHttp2Session): void {
+  #destroyUnlessAlive(session: ClientHttp2Session): void {
     if (session.destroyed) return
     // Destroy with an error, so that a partial response does not look complete.
     const timer = this.#context.clock.after(PING_TIMEOUT_MS, () =>
@@ -82,30 +82,30 @@ export class Http2Sessions {
   }
 
   destroy(): void {
-    this.#left.abort(new Error('the caller disconnected'))
+    this.#closed.abort(new Error('the caller disconnected'))
   }
 
-  #open(kept: KeptSession, socket: Socket): ClientHttp2Session {
-    const { signal } = this.#left
-    kept.socket = socket
+  #open(pooled: PooledSession, socket: Socket): ClientHttp2Session {
+    const { signal } = this.#closed
+    pooled.socket = socket
     const session = connectHttp2('http://localhost', { createConnection: () => socket })
     session.on('error', this.#context.onError)
-    session.on('goaway', () => this.#forget(kept))
-    session.on('close', () => this.#forget(kept))
+    session.on('goaway', () => this.#forget(pooled))
+    session.on('close', () => this.#forget(pooled))
     const end = () => session.destroy()
     if (signal.aborted) end()
     else signal.addEventListener('abort', end, { once: true })
     session.once('close', () => signal.removeEventListener('abort', end))
-    if (!kept.destination.isCurrent(socket)) {
+    if (!pooled.destination.isCurrent(socket)) {
       // The endpoint became stale while it was being dialed. Only the requests that are already waiting use this
       // session.
-      this.#forget(kept)
+      this.#forget(pooled)
       setImmediate(() => session.close())
     }
     return session
   }
 
-  #forget(kept: KeptSession): void {
-    if (this.#kept.get(kept.destination.name) === kept) this.#kept.delete(kept.destination.name)
+  #forget(pooled: PooledSession): void {
+    if (this.#pool.get(pooled.destination.name) === pooled) this.#pool.delete(pooled.destination.name)
   }
 }

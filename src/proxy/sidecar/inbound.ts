@@ -7,24 +7,24 @@
  */
 import type { Socket } from 'node:net'
 import { createServer, type TLSSocket, type Server as TlsServer } from 'node:tls'
-import { FairPlaces, formatHostPort, messageOf } from '#base'
+import { FairSlots, formatHostPort, messageOf } from '#base'
 import {
   authorizeConnection,
   authorizeRequest,
   type CallRequest,
+  isL7Protocol,
   type NormalizedRequest,
   normalizeRequest,
   normalizesRequests,
-  type SidecarRuleset,
-  seesRequests,
+  type SidecarConfig,
 } from '#mesh'
-import { askingContextOf, listenOn, MAX_PENDING_CONNECTIONS, PendingConnections, type TlsIdentity } from '#net'
-import { type Drainable, opening, Relay } from '../relay.ts'
-import { identityOf } from './caller.ts'
+import { clientAuthContextOf, listenOn, MAX_PENDING_CONNECTIONS, PendingConnections, type TlsIdentity } from '#net'
+import { type Drainable, Relay, whileConnecting } from '../relay.ts'
+import { peerSpiffeId } from './caller.ts'
 import type { ProxyDependencies } from './dependencies.ts'
 import { APP_FAILURE, appAddress, appDestination, dialApp } from './local-app.ts'
-import { rulesetAt } from './named-port.ts'
-import { Http1Requests, type Refusal, type RequestsConnection, type RequestsContext } from './requests.ts'
+import { configForServerName } from './named-port.ts'
+import { Http1Requests, type LocalReply, type RequestsConnection, type RequestsContext } from './requests.ts'
 import { serveHttp2 } from './requests-http2.ts'
 
 /** Same response as Envoy's. */
@@ -33,7 +33,7 @@ const DENIAL = { status: 403, text: 'RBAC: access denied' }
 /**
  * Returns Envoy's response to a request that normalization rejects or redirects. gRPC clients do not follow redirects.
  */
-function rejectionOf({ request, response }: NormalizedRequest): Refusal | undefined {
+function rejectionOf({ request, response }: NormalizedRequest): LocalReply | undefined {
   if (!response) return undefined
   const isGrpc = request.headers.get('content-type')?.[0]?.startsWith('application/grpc')
   if (response === 'reject' || isGrpc) return { status: 400, text: 'Bad Request' }
@@ -52,10 +52,10 @@ export interface HandshakeLimits {
 
 export const HANDSHAKE_LIMITS: HandshakeLimits = { count: MAX_PENDING_CONNECTIONS, timeoutMs: 10_000 }
 
-interface Call {
+interface InboundConnection {
   readonly caller: string
   /** The requested SNI; empty if there was none. */
-  readonly asked: string
+  readonly serverName: string
   readonly socket: TLSSocket
   /** Set if requests are parsed (L7); undefined if bytes are relayed (L4). */
   requests: RequestsConnection | undefined
@@ -67,15 +67,15 @@ export class Inbound {
   readonly #pending: PendingConnections
   readonly #http1 = new Http1Requests()
   /** The TCP sockets beneath the TLS connections, including those still in the handshake. */
-  readonly #under = new Set<Socket>()
-  readonly #calls = new Set<Call>()
+  readonly #rawSockets = new Set<Socket>()
+  readonly #connections = new Set<InboundConnection>()
   /** Connection slots by caller. At the limit, the caller with the most connections loses its oldest. */
-  #places = new FairPlaces<Call>(MAX_CONNECTIONS)
+  #slots = new FairSlots<InboundConnection>(MAX_CONNECTIONS)
   readonly drainables = new Set<Drainable>()
   #server: TlsServer | undefined
   #address = ''
   #identity: TlsIdentity | undefined
-  #ruleset: SidecarRuleset | undefined
+  #ruleset: SidecarConfig | undefined
 
   constructor(dependencies: ProxyDependencies, { count, timeoutMs }: HandshakeLimits) {
     this.#dependencies = dependencies
@@ -89,14 +89,14 @@ export class Inbound {
    * @param identity - must be a new object only if its content has changed
    * @throws LISTEN_IN_USE or LISTEN_FAILED, naming the listener; the intentions are applied regardless
    */
-  async apply(ruleset: SidecarRuleset, identity: TlsIdentity): Promise<void> {
-    this.#ruleset = ruleset
-    this.#closeForbidden(ruleset)
-    this.#limit(ruleset.Public.MaxInboundConnections || MAX_CONNECTIONS)
-    const { Address, Port, Name } = ruleset.Public
+  async apply(proxyConfig: SidecarConfig, identity: TlsIdentity): Promise<void> {
+    this.#ruleset = proxyConfig
+    this.#closeForbidden(proxyConfig)
+    this.#limit(proxyConfig.Public.MaxInboundConnections || MAX_CONNECTIONS)
+    const { Address, Port, Name } = proxyConfig.Public
     const address = formatHostPort(Address, Port)
     if (this.#server && address === this.#address) {
-      if (identity !== this.#identity) this.#server.setSecureContext(askingContextOf(identity))
+      if (identity !== this.#identity) this.#server.setSecureContext(clientAuthContextOf(identity))
       this.#identity = identity
       return
     }
@@ -106,7 +106,7 @@ export class Inbound {
     this.#server = server
     this.#address = address
     this.#identity = identity
-    this.#dependencies.log.info('inbound listener open', { address, service: ruleset.Service })
+    this.#dependencies.log.info('inbound listener open', { address, service: proxyConfig.Service })
   }
 
   /** Stops accepting connections. Open connections continue. */
@@ -118,18 +118,18 @@ export class Inbound {
   /** Stops listening and destroys all connections. */
   close(): void {
     this.stopListening()
-    for (const socket of this.#under) socket.destroy()
+    for (const socket of this.#rawSockets) socket.destroy()
   }
 
   #newServer(identity: TlsIdentity): TlsServer {
-    const server = createServer({ ...askingContextOf(identity), requestCert: true, rejectUnauthorized: true })
+    const server = createServer({ ...clientAuthContextOf(identity), requestCert: true, rejectUnauthorized: true })
     server.on('connection', (socket: Socket) => {
       this.#pending.add(socket)
-      this.#under.add(socket)
-      socket.once('close', () => this.#under.delete(socket))
+      this.#rawSockets.add(socket)
+      socket.once('close', () => this.#rawSockets.delete(socket))
     })
     server.on('secureConnection', (socket) => {
-      this.#pending.known(socket)
+      this.#pending.markEstablished(socket)
       // Renegotiation could change the caller's identity after it was authorized.
       socket.disableRenegotiation()
       // Enabled only after the handshake, so that a client that hangs up during it, such as a health check, is not
@@ -138,7 +138,7 @@ export class Inbound {
       socket.on('error', () => {
         // Handled by the 'close' event that follows.
       })
-      this.#take(socket)
+      this.#accept(socket)
     })
     server.on('tlsClientError', (error, socket) => {
       if (socket.bytesRead > 0) this.#dependencies.refused('handshake', messageOf(error))
@@ -147,29 +147,29 @@ export class Inbound {
     return server
   }
 
-  #take(socket: TLSSocket): void {
-    const asked = socket.servername || ''
-    const ruleset = this.#ruleset && rulesetAt(this.#ruleset, asked)
-    const caller = identityOf(socket)
-    if (this.#ruleset && !ruleset) {
+  #accept(socket: TLSSocket): void {
+    const serverName = socket.servername || ''
+    const proxyConfig = this.#ruleset && configForServerName(this.#ruleset, serverName)
+    const caller = peerSpiffeId(socket)
+    if (this.#ruleset && !proxyConfig) {
       this.#dependencies.refused(
         'port',
-        `"${caller}" requested ${JSON.stringify(asked)}, which is not a port of the service`,
+        `"${caller}" requested ${JSON.stringify(serverName)}, which is not a port of the service`,
       )
     }
-    const passing = ruleset && this.#passing(ruleset, caller)
-    if (!ruleset || !passing) {
+    const mode = proxyConfig && this.#forwardingMode(proxyConfig, caller)
+    if (!proxyConfig || !mode) {
       socket.destroy()
       return
     }
-    const call: Call = { caller, asked, socket, requests: undefined }
-    this.#hold(call)
+    const call: InboundConnection = { caller, serverName, socket, requests: undefined }
+    this.#track(call)
     this.#dependencies.metrics.count('hanse.sidecar.inbound')
-    if (passing === 'requests') this.#passRequests(call, ruleset)
-    else void this.#passBytes(socket, ruleset)
+    if (mode === 'requests') this.#forwardRequests(call, proxyConfig)
+    else void this.#forwardBytes(socket, proxyConfig)
   }
 
-  async #passBytes(socket: TLSSocket, { Public }: SidecarRuleset): Promise<void> {
+  async #forwardBytes(socket: TLSSocket, { Public }: SidecarConfig): Promise<void> {
     const { clock, refused } = this.#dependencies
     try {
       const left = new AbortController()
@@ -180,26 +180,26 @@ export class Inbound {
         allowHalfOpen: true,
         signal: left.signal,
       })
-      const local = await opening(this.drainables, way)
+      const local = await whileConnecting(this.drainables, way)
       if (socket.destroyed) return void local.destroy()
-      this.#keep(socket, new Relay(socket, local, clock))
+      this.#trackDrainable(socket, new Relay(socket, local, clock))
     } catch (error) {
       if (!socket.destroyed) refused('application', messageOf(error))
       socket.destroy()
     }
   }
 
-  #passRequests(call: Call, ruleset: SidecarRuleset): void {
+  #forwardRequests(call: InboundConnection, proxyConfig: SidecarConfig): void {
     const { clock, refused } = this.#dependencies
-    const { Public } = ruleset
-    const normalized = (request: CallRequest) => normalizeRequest((this.#ruleset ?? ruleset).Public, request)
+    const { Public } = proxyConfig
+    const normalized = (request: CallRequest) => normalizeRequest((this.#ruleset ?? proxyConfig).Public, request)
     const context: RequestsContext = {
       clock,
       rejects: (request) => rejectionOf(normalized(request)),
       // The application's address and timeouts may have changed since the caller connected.
       destination: (sent) => {
         const { request, removedHeaders } = normalized(sent)
-        const { LocalApp } = (this.#ruleset ?? ruleset).Public
+        const { LocalApp } = (this.#ruleset ?? proxyConfig).Public
         const { ConnectTimeoutMs: connectTimeoutMs, RequestTimeoutMs: timeoutMs } = LocalApp
         return appDestination(
           appAddress(LocalApp),
@@ -221,59 +221,59 @@ export class Inbound {
     }
     call.requests =
       Public.Protocol === 'http' ? this.#http1.serve(call.socket, context) : serveHttp2(call.socket, context)
-    this.#keep(call.socket, call.requests)
+    this.#trackDrainable(call.socket, call.requests)
   }
 
-  #keep(socket: TLSSocket, drainable: Drainable): void {
+  #trackDrainable(socket: TLSSocket, drainable: Drainable): void {
     this.drainables.add(drainable)
     socket.once('close', () => this.drainables.delete(drainable))
   }
 
   /** Decides how a caller's connection is forwarded; undefined if it is denied. */
-  #passing(ruleset: SidecarRuleset, caller: string): 'bytes' | 'requests' | undefined {
-    const { allowed, byRequest, rule } = authorizeConnection(ruleset, caller)
-    const { Protocol, LocalApp } = ruleset.Public
-    const isParsed = seesRequests(Protocol) && (LocalApp.RequestTimeoutMs > 0 || normalizesRequests(ruleset.Public))
+  #forwardingMode(proxyConfig: SidecarConfig, caller: string): 'bytes' | 'requests' | undefined {
+    const { allowed, byRequest, rule } = authorizeConnection(proxyConfig, caller)
+    const { Protocol, LocalApp } = proxyConfig.Public
+    const isParsed = isL7Protocol(Protocol) && (LocalApp.RequestTimeoutMs > 0 || normalizesRequests(proxyConfig.Public))
     if (byRequest || (allowed && isParsed)) return 'requests'
     if (allowed) return 'bytes'
     const by = rule ? `denied by the intention for source "${rule.Source}"` : 'default'
-    this.#dependencies.refused('intention', `"${caller}" may not call "${ruleset.Service}": ${by}`)
+    this.#dependencies.refused('intention', `"${caller}" may not call "${proxyConfig.Service}": ${by}`)
     return undefined
   }
 
-  #hold(call: Call): void {
-    this.#calls.add(call)
+  #track(call: InboundConnection): void {
+    this.#connections.add(call)
     call.socket.once('close', () => {
-      this.#calls.delete(call)
-      this.#places.leave(call.caller, call)
+      this.#connections.delete(call)
+      this.#slots.leave(call.caller, call)
     })
-    this.#place(call)
+    this.#takeSlot(call)
   }
 
-  #place(call: Call): void {
-    const gone = this.#places.take(call.caller, call)
+  #takeSlot(call: InboundConnection): void {
+    const gone = this.#slots.take(call.caller, call)
     if (!gone) return
     this.#dependencies.refused(
       'limit',
-      `more than ${this.#places.limit} connections, most of them from "${gone.caller}"`,
+      `more than ${this.#slots.limit} connections, most of them from "${gone.caller}"`,
     )
     gone.socket.destroy()
   }
 
   #limit(connections: number): void {
-    if (connections === this.#places.limit) return
-    this.#places = new FairPlaces(connections)
-    for (const call of this.#calls) this.#place(call)
+    if (connections === this.#slots.limit) return
+    this.#slots = new FairSlots(connections)
+    for (const call of this.#connections) this.#takeSlot(call)
   }
 
-  #closeForbidden(ruleset: SidecarRuleset): void {
-    for (const { caller, asked, socket, requests } of this.#calls) {
-      const rules = rulesetAt(ruleset, asked)
-      const passing = rules && this.#passing(rules, caller)
+  #closeForbidden(proxyConfig: SidecarConfig): void {
+    for (const { caller, serverName, socket, requests } of this.#connections) {
+      const rules = configForServerName(proxyConfig, serverName)
+      const mode = rules && this.#forwardingMode(rules, caller)
       // A relayed L4 connection cannot switch to L7, because its request boundaries are unknown. The caller must
       // reconnect.
-      const goesOn = requests ? passing !== undefined && requests.allowed : passing === 'bytes'
-      if (!goesOn) socket.destroy()
+      const staysOpen = requests ? mode !== undefined && requests.allowed : mode === 'bytes'
+      if (!staysOpen) socket.destroy()
     }
   }
 }

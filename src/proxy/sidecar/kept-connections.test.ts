@@ -16,7 +16,7 @@ import { after, test } from 'node:test'
 import { ManualClock } from '#base'
 import { CompiledDiscoveryChain } from '#codec'
 import { PING_TIMEOUT_MS } from './http2-sessions.ts'
-import { freePort, LOOPBACK, listening, pair, rulesetOf, sidecar, spiffe } from './sidecar-fixture.ts'
+import { freePort, LOOPBACK, listening, pair, sidecar, sidecarConfigOf, spiffe } from './sidecar-fixture.ts'
 import { AVOID_MS } from './silent-endpoints.ts'
 
 const closers: (() => void)[] = []
@@ -43,7 +43,7 @@ async function instance(name: string, protocol: Protocol, at?: number): Promise<
   const app = protocol === 'http' ? createServer(answer) : createHttp2Server(answer as never)
   app.on('session', (session: ServerHttp2Session) => session.on('ping', () => pings.emit('ping')))
   const port = at ?? (await freePort())
-  await sidecar().proxy.apply(rulesetOf({ service: 'api', port, app: await listening(app) }))
+  await sidecar().proxy.apply(sidecarConfigOf({ service: 'api', port, app: await listening(app) }))
   return port
 }
 
@@ -54,7 +54,7 @@ async function caller(protocol: Protocol, clock?: ManualClock) {
   const tell = (...ports: number[]) => tellTargets(ports)
   /** The healthy endpoints of each target, in the order of failover. */
   const tellTargets = (...ports: (readonly number[])[]) => {
-    const told = rulesetOf({ service: 'web', port: own, upstream: { port, to: 1, identity: spiffe('api') } })
+    const told = sidecarConfigOf({ service: 'web', port: own, upstream: { port, to: 1, identity: spiffe('api') } })
     const Chain = CompiledDiscoveryChain.fromJson({ StartNode: 'api' }, '', { unknownKeys: 'refuse' })
     const endpointsAt = (healthy: readonly number[]) =>
       healthy.map((Port) => ({ Address: LOOPBACK, Port, Healthy: true, Weight: 1 }))
@@ -230,7 +230,7 @@ test('a kept connection of a caller follows the application to another port', as
   const ask = kept('http', upstreamPort)
   assert.equal(await ask('/'), 'first')
   const app = await listening(createServer((_, answer) => void answer.end('second')))
-  await api.proxy.apply(rulesetOf({ service: 'api', port: apiPort, app, protocol: 'http', rules: PERMITTED }))
+  await api.proxy.apply(sidecarConfigOf({ service: 'api', port: apiPort, app, protocol: 'http', rules: PERMITTED }))
   assert.equal(await ask('/'), 'second')
 })
 

@@ -1,7 +1,7 @@
 /**
  * Selects a named port of the application by the caller's SNI.
  */
-import { portSni, type SidecarRuleset } from '#mesh'
+import { portSni, type SidecarConfig } from '#mesh'
 
 /**
  * Returns the proxy config that applies to connections with this SNI. The default port keeps the service's protocol;
@@ -9,13 +9,13 @@ import { portSni, type SidecarRuleset } from '#mesh'
  *
  * @returns undefined if the service has no such port
  */
-export function rulesetAt(ruleset: SidecarRuleset, serverName: string): SidecarRuleset | undefined {
-  const { Public, TrustDomain, Service: service, Datacenter: datacenter } = ruleset
-  const asked = serverName.toLowerCase()
-  if (!asked.endsWith(portSni(TrustDomain, '', { service, datacenter }).toLowerCase())) return ruleset
-  const port = Public.Ports.find(({ SNI }) => SNI.toLowerCase() === asked)
+export function configForServerName(proxyConfig: SidecarConfig, serverName: string): SidecarConfig | undefined {
+  const { Public, TrustDomain, Service: service, Datacenter: datacenter } = proxyConfig
+  const sni = serverName.toLowerCase()
+  if (!sni.endsWith(portSni(TrustDomain, '', { service, datacenter }).toLowerCase())) return proxyConfig
+  const port = Public.Ports.find(({ SNI }) => SNI.toLowerCase() === sni)
   if (!port) return undefined
-  if (port.Port === Public.LocalApp.Port) return ruleset
+  if (port.Port === Public.LocalApp.Port) return proxyConfig
   const LocalApp = { ...Public.LocalApp, SocketPath: '', Port: port.Port }
-  return { ...ruleset, Public: { ...Public, Protocol: 'tcp', LocalApp } }
+  return { ...proxyConfig, Public: { ...Public, Protocol: 'tcp', LocalApp } }
 }

@@ -11,26 +11,26 @@ import { formatHostPort, messageOf } from '#base'
 import {
   type DialAttempt,
   dialPlan,
+  isL7Protocol,
   pickWeighted,
-  type RulesetEndpoint,
-  type RulesetUpstream,
+  type ResolvedEndpoint,
+  type ResolvedUpstream,
   routeRequest,
-  type SidecarRuleset,
-  seesRequests,
+  type SidecarConfig,
 } from '#mesh'
 import { dialTls, listenOn, listenOnSocket, type TlsIdentity } from '#net'
 import { allApplied } from '../all-applied.ts'
 import { proxyError } from '../errors.ts'
-import { type Drainable, drain, opening, Relay } from '../relay.ts'
-import { identityOf } from './caller.ts'
+import { type Drainable, drain, Relay, whileConnecting } from '../relay.ts'
+import { peerSpiffeId } from './caller.ts'
 import type { ProxyDependencies } from './dependencies.ts'
 import { MAX_CONNECTIONS } from './inbound.ts'
 import { Http1Requests, type RequestsConnection, type RequestsContext } from './requests.ts'
 import { serveHttp2 } from './requests-http2.ts'
-import { SilentEndpoints } from './silent-endpoints.ts'
+import { UnreachableEndpoints } from './silent-endpoints.ts'
 
 /** How long L4 connections may drain after their upstream's protocol has changed to L7. */
-const ROUTED_WITHIN_MS = 60_000
+const PROTOCOL_CHANGE_DRAIN_MS = 60_000
 /** Same response as Envoy's. */
 const OVERFLOW = {
   status: 503,
@@ -40,7 +40,7 @@ const NOT_REACHED = { status: 503, text: 'no healthy upstream' }
 
 interface OpenUpstream {
   readonly server: Server
-  upstream: RulesetUpstream
+  upstream: ResolvedUpstream
   /** The number of open connections from the application. `requests` holds the L7 ones. */
   connections: number
   readonly requests: Set<RequestsConnection>
@@ -48,8 +48,8 @@ interface OpenUpstream {
   readonly relays: Set<Relay>
 }
 
-interface CurrentRuleset {
-  readonly ruleset: SidecarRuleset
+interface CurrentConfig {
+  readonly proxyConfig: SidecarConfig
   readonly identity: TlsIdentity
 }
 
@@ -60,14 +60,14 @@ export class Outbound {
   readonly #open = new Map<string, OpenUpstream>()
   readonly #sockets = new Set<Socket>()
   readonly drainables = new Set<Drainable>()
-  readonly #silent: SilentEndpoints
+  readonly #unreachable: UnreachableEndpoints
   /** The endpoint of each dialed socket. */
-  readonly #leadsTo = new WeakMap<object, DialAttempt & { readonly cluster: string }>()
-  #told: CurrentRuleset | undefined
+  readonly #endpointOf = new WeakMap<object, DialAttempt & { readonly cluster: string }>()
+  #current: CurrentConfig | undefined
 
   constructor(dependencies: ProxyDependencies) {
     this.#dependencies = dependencies
-    this.#silent = new SilentEndpoints(dependencies.clock)
+    this.#unreachable = new UnreachableEndpoints(dependencies.clock)
   }
 
   /**
@@ -76,10 +76,10 @@ export class Outbound {
    * @param identity - must be a new object only if its content has changed
    * @throws LISTEN_IN_USE or LISTEN_FAILED, naming the listener; listeners that were open stay open
    */
-  async apply(ruleset: SidecarRuleset, identity: TlsIdentity): Promise<void> {
-    this.#told = { ruleset, identity }
-    this.#silent.forgetUnhealthy(ruleset)
-    const wanted = new Map(ruleset.Upstreams.map((upstream) => [keyOf(upstream), upstream]))
+  async apply(proxyConfig: SidecarConfig, identity: TlsIdentity): Promise<void> {
+    this.#current = { proxyConfig, identity }
+    this.#unreachable.forgetUnhealthy(proxyConfig)
+    const wanted = new Map(proxyConfig.Upstreams.map((upstream) => [keyOf(upstream), upstream]))
     for (const [name, open] of this.#open) {
       const upstream = wanted.get(name)
       if (upstream) this.#change(open, upstream)
@@ -87,7 +87,7 @@ export class Outbound {
         open.server.close()
         this.#open.delete(name)
       }
-      for (const connection of open.requests) connection.leaveGone()
+      for (const connection of open.requests) connection.closeStale()
     }
     await allApplied(
       [...wanted].map(([name, upstream]) => (this.#open.has(name) ? undefined : this.#listen(name, upstream))),
@@ -101,23 +101,23 @@ export class Outbound {
     for (const socket of this.#sockets) socket.destroy()
   }
 
-  #change(open: OpenUpstream, upstream: RulesetUpstream): void {
-    const isRoutedNow = seesRequests(upstream.Protocol) && !seesRequests(open.upstream.Protocol)
+  #change(open: OpenUpstream, upstream: ResolvedUpstream): void {
+    const isRoutedNow = isL7Protocol(upstream.Protocol) && !isL7Protocol(open.upstream.Protocol)
     open.upstream = upstream
     if (!isRoutedNow) return
     // A relayed L4 connection cannot switch to L7, because its request boundaries are unknown. The application must
     // reconnect.
     const old = [...open.relays]
     const left = () => old.filter((relay) => open.relays.has(relay))
-    void drain(left, ROUTED_WITHIN_MS, this.#dependencies.clock).then(() => {
+    void drain(left, PROTOCOL_CHANGE_DRAIN_MS, this.#dependencies.clock).then(() => {
       for (const relay of left()) relay.end()
     })
   }
 
-  async #listen(name: string, upstream: RulesetUpstream): Promise<void> {
+  async #listen(name: string, upstream: ResolvedUpstream): Promise<void> {
     const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
       const open = this.#open.get(name)
-      if (open) this.#take(socket, open)
+      if (open) this.#accept(socket, open)
       else socket.destroy()
     })
     const { Name, Address, Port, SocketPath: path, SocketMode } = upstream.Listener
@@ -128,7 +128,7 @@ export class Outbound {
     this.#dependencies.log.info('upstream listener open', { upstream: upstream.ID, address })
   }
 
-  #take(socket: Socket, open: OpenUpstream): void {
+  #accept(socket: Socket, open: OpenUpstream): void {
     const { metrics, refused } = this.#dependencies
     const { ID, Protocol, Limits } = open.upstream
     socket.on('error', () => {
@@ -147,17 +147,17 @@ export class Outbound {
       open.connections--
     })
     metrics.count('hanse.sidecar.outbound', 1, { upstream: ID })
-    if (seesRequests(Protocol)) this.#passRequests(socket, open)
-    else void this.#passBytes(socket, open)
+    if (isL7Protocol(Protocol)) this.#forwardRequests(socket, open)
+    else void this.#forwardBytes(socket, open)
   }
 
-  async #passBytes(socket: Socket, { upstream, relays }: OpenUpstream): Promise<void> {
+  async #forwardBytes(socket: Socket, { upstream, relays }: OpenUpstream): Promise<void> {
     const left = new AbortController()
     socket.once('close', () => left.abort())
     try {
       const cluster = pickWeighted(upstream.Splits, this.#dependencies.random)?.Cluster ?? ''
       const way = this.#connect(upstream, cluster, { signal: left.signal, allowHalfOpen: true })
-      const remote = await opening(this.drainables, way)
+      const remote = await whileConnecting(this.drainables, way)
       if (socket.destroyed) return void remote.destroy()
       const relay = new Relay(socket, remote, this.#dependencies.clock)
       this.drainables.add(relay)
@@ -171,13 +171,13 @@ export class Outbound {
     }
   }
 
-  #passRequests(socket: Socket, open: OpenUpstream): void {
+  #forwardRequests(socket: Socket, open: OpenUpstream): void {
     const { clock, random, refused } = this.#dependencies
     const context: RequestsContext = {
       clock,
       allows: () => {
         const { MaxConcurrentRequests } = open.upstream.Limits
-        if (MaxConcurrentRequests === 0 || underWay(open) < MaxConcurrentRequests) return true
+        if (MaxConcurrentRequests === 0 || activeRequests(open) < MaxConcurrentRequests) return true
         refused('limit', `MaxConcurrentRequests of "${open.upstream.ID}"`)
         return false
       },
@@ -201,21 +201,21 @@ export class Outbound {
   }
 
   /** @throws SIDECAR_NO_ENDPOINT */
-  async #connect(upstream: RulesetUpstream, cluster: string, how: DialHow): Promise<Socket> {
+  async #connect(upstream: ResolvedUpstream, cluster: string, how: DialSettings): Promise<Socket> {
     const { random } = this.#dependencies
-    const isAvoided = (attempt: DialAttempt) => this.#silent.isAvoided(attempt)
-    const found = this.#told?.ruleset.Clusters.find(({ Name }) => Name === cluster)
+    const isAvoided = (attempt: DialAttempt) => this.#unreachable.isAvoided(attempt)
+    const found = this.#current?.proxyConfig.Clusters.find(({ Name }) => Name === cluster)
     let reason = 'no healthy endpoint is known'
     for (const attempt of dialPlan(found, { random, isAvoided })) {
       if (how.signal.aborted) break
       try {
         const socket = await this.#dial(attempt, how)
-        this.#silent.answered(attempt)
-        this.#leadsTo.set(socket, { ...attempt, cluster })
+        this.#unreachable.succeeded(attempt)
+        this.#endpointOf.set(socket, { ...attempt, cluster })
         return socket
       } catch (error) {
         reason = messageOf(error)
-        if (!how.signal.aborted) this.#silent.failed(attempt)
+        if (!how.signal.aborted) this.#unreachable.failed(attempt)
       }
     }
     throw proxyError('SIDECAR_NO_ENDPOINT', { upstream: upstream.ID, reason })
@@ -225,30 +225,30 @@ export class Outbound {
    * Whether a new connection would use the same endpoint: it is healthy, and no higher-priority target has recovered.
    */
   #isCurrent(socket: object): boolean {
-    const to = this.#leadsTo.get(socket)
-    const cluster = this.#told?.ruleset.Clusters.find(({ Name }) => Name === to?.cluster)
+    const to = this.#endpointOf.get(socket)
+    const cluster = this.#current?.proxyConfig.Clusters.find(({ Name }) => Name === to?.cluster)
     if (!to || !cluster) return false
     for (const target of cluster.Targets) {
       if (target.SNI === to.target.SNI && target.Endpoints.some((each) => each.Healthy && isSame(each, to.endpoint)))
         return true
       const endpoint = target.Endpoints.find(
-        (each) => each.Healthy && !this.#silent.isAvoided({ target, endpoint: each }),
+        (each) => each.Healthy && !this.#unreachable.isAvoided({ target, endpoint: each }),
       )
       if (!endpoint) continue
-      if (!this.#silent.isSilent(target)) return false
-      this.#lookAgain({ target, endpoint })
+      if (!this.#unreachable.isUnreachable(target)) return false
+      this.#probe({ target, endpoint })
     }
     return false
   }
 
   /** Probes an unreachable target in the background, so that no request has to wait for it. */
-  #lookAgain(attempt: DialAttempt): void {
-    this.#silent.failed(attempt)
+  #probe(attempt: DialAttempt): void {
+    this.#unreachable.failed(attempt)
     const { signal } = new AbortController()
     this.#dial(attempt, { signal, allowHalfOpen: false }).then(
       (socket) => {
         socket.destroy()
-        this.#silent.answered(attempt)
+        this.#unreachable.succeeded(attempt)
       },
       () => {
         // The target is probed again later.
@@ -256,8 +256,8 @@ export class Outbound {
     )
   }
 
-  async #dial({ target, endpoint }: DialAttempt, how: DialHow): Promise<TLSSocket> {
-    if (!this.#told) throw proxyError('SIDECAR_NOT_READY', {})
+  async #dial({ target, endpoint }: DialAttempt, how: DialSettings): Promise<TLSSocket> {
+    if (!this.#current) throw proxyError('SIDECAR_NOT_READY', {})
     const socket = await dialTls({
       ...how,
       host: endpoint.Address,
@@ -265,11 +265,11 @@ export class Outbound {
       servername: target.SNI,
       // The SPIFFE ID is checked below instead of a host name. TLS verifies the chain.
       verifyName: undefined,
-      identity: this.#told.identity,
+      identity: this.#current.identity,
       timeoutMs: target.ConnectTimeoutMs,
       clock: this.#dependencies.clock,
     })
-    const identity = identityOf(socket)
+    const identity = peerSpiffeId(socket)
     if (target.SpiffeIDs.includes(identity)) return socket
     socket.destroy()
     const address = formatHostPort(endpoint.Address, endpoint.Port)
@@ -278,20 +278,20 @@ export class Outbound {
 }
 
 /** The caller's abort signal, and whether the connection may stay half-open. */
-interface DialHow {
+interface DialSettings {
   readonly signal: AbortSignal
   readonly allowHalfOpen: boolean
 }
 
 /** Counts the requests in progress to an upstream, across all connections. */
-function underWay({ requests }: OpenUpstream): number {
+function activeRequests({ requests }: OpenUpstream): number {
   let count = 0
-  for (const connection of requests) count += connection.underWay
+  for (const connection of requests) count += connection.activeRequests
   return count
 }
 
 /** Returns a listener's identity. A different address or socket mode means a different listener. */
-const keyOf = ({ Listener: { Name, SocketMode } }: RulesetUpstream): string => `${Name} ${SocketMode}`
+const keyOf = ({ Listener: { Name, SocketMode } }: ResolvedUpstream): string => `${Name} ${SocketMode}`
 
 /** @throws SIDECAR_SOCKET_MODE */
 function socketMode(path: string, mode: string): { readonly mode?: number } {
@@ -300,5 +300,5 @@ function socketMode(path: string, mode: string): { readonly mode?: number } {
   return { mode: Number.parseInt(mode, 8) }
 }
 
-const isSame = (one: RulesetEndpoint, other: RulesetEndpoint): boolean =>
+const isSame = (one: ResolvedEndpoint, other: ResolvedEndpoint): boolean =>
   one.Port === other.Port && one.Address === other.Address

@@ -17,9 +17,9 @@ import type { Clock } from '#base'
 import type { HeaderModifiers } from '#codec'
 import type { CallRequest } from '#mesh'
 import type { Destination } from './destination.ts'
-import { askedHeaders, changedHeaders, headerValues } from './headers.ts'
+import { changedHeaders, groupHeaders, headersForMatching } from './headers.ts'
 import { Http2Sessions } from './http2-sessions.ts'
-import { type Refusal, RequestsConnection, type RequestsContext, TIMED_OUT } from './requests.ts'
+import { type LocalReply, RequestsConnection, type RequestsContext, TIMED_OUT } from './requests.ts'
 
 /** Maximum concurrent streams per connection, the same as on most servers. */
 const MAX_STREAMS = 100
@@ -30,7 +30,7 @@ export function serveHttp2(socket: Socket, context: RequestsContext): RequestsCo
   const connection = new RequestsConnection(socket, context)
   const session: ServerHttp2Session = performServerHandshake(socket, { settings: SETTINGS })
   const sessions = new Http2Sessions(context)
-  connection.leaveGone = () => sessions.leaveGone()
+  connection.closeStale = () => sessions.closeStale()
   session.on('error', () => session.destroy())
   session.on('close', () => {
     sessions.destroy()
@@ -42,18 +42,18 @@ export function serveHttp2(socket: Socket, context: RequestsContext): RequestsCo
     })
     const call = callOf(headers, raw)
     const rejection = context.rejects?.(call)
-    if (rejection) return refuse(stream, rejection)
+    if (rejection) return sendLocalReply(stream, rejection)
     const over = connection.begin(call)
-    if (!over) return refuse(stream, context.denial)
+    if (!over) return sendLocalReply(stream, context.denial)
     stream.once('close', over)
     const destination = context.destination(call)
     limitTime(stream, destination.timeoutMs, context.clock)
     const onFailure = (error: unknown) => {
       if (stream.destroyed) return
       context.onError(error)
-      refuse(stream, context.failure)
+      sendLocalReply(stream, context.failure)
     }
-    void pass(stream, headers, { destination, sessions, onFailure }).catch(onFailure)
+    void forwardStream(stream, headers, { destination, sessions, onFailure }).catch(onFailure)
   })
   return connection
 }
@@ -65,7 +65,7 @@ interface StreamTarget {
   readonly onFailure: (error: unknown) => void
 }
 
-async function pass(
+async function forwardStream(
   stream: ServerHttp2Stream,
   headers: IncomingHttpHeaders,
   { destination, sessions, onFailure }: StreamTarget,
@@ -76,20 +76,20 @@ async function pass(
   })
   const session = await sessions.to(destination)
   if (stream.destroyed) return
-  const asked = { ...headers, ':path': destination.target }
-  const forwarded = session.request(outgoing(asked, destination.requestHeaders), {
+  const requestHeaders = { ...headers, ':path': destination.target }
+  const forwarded = session.request(outgoing(requestHeaders, destination.requestHeaders), {
     endStream: stream.endAfterHeaders,
     waitForTrailers: true,
   })
   forwarded.on('error', () => {
     // Handled by the 'close' event that follows.
   })
-  let isAnswered = false
-  forwarded.on('response', (answer) => {
-    isAnswered = true
+  let hasResponse = false
+  forwarded.on('response', (response) => {
+    hasResponse = true
     if (stream.destroyed || stream.headersSent) return
     try {
-      stream.respond(outgoing(answer, destination.responseHeaders), { waitForTrailers: true })
+      stream.respond(outgoing(response, destination.responseHeaders), { waitForTrailers: true })
       forwarded.pipe(stream)
     } catch {
       // Node can receive some statuses that it refuses to send.
@@ -108,7 +108,7 @@ async function pass(
   })
   stream.on('close', () => {
     forwarded.close(stream.rstCode)
-    if (!isAnswered) sessions.ping(session)
+    if (!hasResponse) sessions.ping(session)
   })
   if (!stream.endAfterHeaders) stream.pipe(forwarded)
 }
@@ -128,7 +128,7 @@ function limitTime(stream: ServerHttp2Stream, timeoutMs: number, clock: Clock): 
   const start = () => {
     const timer = clock.after(timeoutMs, () => {
       if (stream.headersSent) stream.close(constants.NGHTTP2_CANCEL)
-      refuse(stream, TIMED_OUT)
+      sendLocalReply(stream, TIMED_OUT)
     })
     stream.once('close', () => timer.cancel())
   }
@@ -137,7 +137,7 @@ function limitTime(stream: ServerHttp2Stream, timeoutMs: number, clock: Clock): 
 }
 
 /** Sends the proxy's own response, unless a response has already started. */
-function refuse(stream: ServerHttp2Stream, { status, text, headers }: Refusal): void {
+function sendLocalReply(stream: ServerHttp2Stream, { status, text, headers }: LocalReply): void {
   if (stream.destroyed || stream.closed || stream.headersSent) return
   stream.respond({ ':status': status, 'content-type': 'text/plain', ...headers })
   stream.end(text)
@@ -149,14 +149,14 @@ function outgoing(headers: IncomingHttpHeaders, changes: readonly HeaderModifier
   const raw = Object.entries(headers).flatMap(([name, value]) =>
     [value ?? []].flat().flatMap((each) => [name, String(each)]),
   )
-  return Object.fromEntries([...headerValues(changedHeaders(raw, changes))].map(([name, all]) => [name, oneOrAll(all)]))
+  return Object.fromEntries([...groupHeaders(changedHeaders(raw, changes))].map(([name, all]) => [name, oneOrAll(all)]))
 }
 
 /** Node rejects an array for some headers, even with a single element. */
 const oneOrAll = (values: readonly string[]) => (values.length === 1 ? values[0] : [...values])
 
 function callOf(headers: IncomingHttpHeaders, raw: readonly string[]): CallRequest {
-  const values = askedHeaders(raw)
+  const values = headersForMatching(raw)
   // HTTP/2 may split the cookie header into one field for each cookie (RFC 9113 §8.2.3).
   const cookies = values.get('cookie')
   if (cookies) values.set('cookie', [cookies.join('; ')])

@@ -11,7 +11,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { systemRandom } from '#base'
-import { LOOPBACK, pair, rule, rulesetOf } from './sidecar-fixture.ts'
+import { LOOPBACK, pair, rule, sidecarConfigOf } from './sidecar-fixture.ts'
 
 const PUBLIC = [
   {
@@ -40,7 +40,9 @@ async function service(answer?: (request: IncomingMessage, response: ServerRespo
   })
   const made = await pair({ app, protocol: 'http', rules: PUBLIC })
   const tell = (rules: typeof NOBODY) =>
-    made.api.proxy.apply(rulesetOf({ service: 'api', port: made.apiPort, app: made.app, protocol: 'http', rules }))
+    made.api.proxy.apply(
+      sidecarConfigOf({ service: 'api', port: made.apiPort, app: made.app, protocol: 'http', rules }),
+    )
   return { ...made, seen, tell }
 }
 
@@ -90,11 +92,11 @@ test('on one kept connection each request is decided about', async () => {
 
 test('permissions hold also where the proxy is told of a listener or a protocol of its own', async () => {
   const { api, apiPort, app, upstreamPort, seen } = await service()
-  const ruleset = rulesetOf({ service: 'api', port: apiPort, app, protocol: 'http', rules: PUBLIC })
-  await api.proxy.apply({ ...ruleset, Config: { envoy_public_listener_json: '{"filter_chains":[]}' } })
+  const proxyConfig = sidecarConfigOf({ service: 'api', port: apiPort, app, protocol: 'http', rules: PUBLIC })
+  await api.proxy.apply({ ...proxyConfig, Config: { envoy_public_listener_json: '{"filter_chains":[]}' } })
   assert.equal((await ask(upstreamPort, '/admin')).status, 403)
   // Without a look at requests nobody could say which are allowed.
-  await api.proxy.apply({ ...ruleset, Public: { ...ruleset.Public, Protocol: 'tcp' } })
+  await api.proxy.apply({ ...proxyConfig, Public: { ...proxyConfig.Public, Protocol: 'tcp' } })
   await assert.rejects(ask(upstreamPort, '/public'))
   assert.deepEqual(seen, [])
 })
@@ -165,7 +167,7 @@ test('a header that names trailers passes also where none can follow', async () 
 
 test('an application at a port that there cannot be does not answer, and its sidecar does', async () => {
   const { api, apiPort, upstreamPort } = await service()
-  const told = rulesetOf({ service: 'api', port: apiPort, app: 70_000, protocol: 'http', rules: PUBLIC })
+  const told = sidecarConfigOf({ service: 'api', port: apiPort, app: 70_000, protocol: 'http', rules: PUBLIC })
   await api.proxy.apply(told)
   assert.equal((await ask(upstreamPort, '/public')).status, 502)
 })
@@ -309,7 +311,7 @@ test('requests reach an application that listens on a Unix socket, by HTTP/1.1 a
     const app = listening[at]?.listen(SocketPath)
     assert.ok(app)
     await once(app, 'listening')
-    const told = rulesetOf({ service: 'api', port: apiPort, protocol, rules: PUBLIC })
+    const told = sidecarConfigOf({ service: 'api', port: apiPort, protocol, rules: PUBLIC })
     const LocalApp = { ...told.Public.LocalApp, SocketPath }
     await api.proxy.apply({ ...told, Public: { ...told.Public, LocalApp } })
     if (protocol === 'http') texts.push((await ask(upstreamPort, '/public/1')).text)

@@ -17,34 +17,34 @@ import type { Clock } from '#base'
 import type { CallRequest } from '#mesh'
 import type { Drainable } from '../relay.ts'
 import { type Destination, DestinationAgent, MAX_PIPELINED } from './destination.ts'
-import { askedHeaders, changedHeaders, pairsOf, withoutConnectionHeaders } from './headers.ts'
+import { changedHeaders, headersForMatching, pairsOf, withoutConnectionHeaders } from './headers.ts'
 
 const MAX_HEADER_BYTES = 64 * 1024
 /** Methods for which Node assumes that there is no body. */
 const WITHOUT_BODY: ReadonlySet<string> = new Set(['GET', 'HEAD', 'DELETE', 'OPTIONS', 'TRACE', 'CONNECT'])
 
 /** A response that the proxy generates itself for a request that is not forwarded. */
-export interface Refusal {
+export interface LocalReply {
   readonly status: number
   readonly text: string
   readonly headers?: Readonly<Record<string, string>>
 }
 
 /** Same response as Envoy's. */
-export const TIMED_OUT: Refusal = { status: 504, text: 'upstream request timeout' }
+export const TIMED_OUT: LocalReply = { status: 504, text: 'upstream request timeout' }
 
 /** Authorization and routing callbacks for one connection's requests. */
 export interface RequestsContext {
   readonly clock: Clock
   /** Returns the response to a request that is rejected or redirected before `allows` is called. */
-  readonly rejects?: (request: CallRequest) => Refusal | undefined
+  readonly rejects?: (request: CallRequest) => LocalReply | undefined
   /** Called before each request, and again for requests in progress when the intentions change. */
   readonly allows: (request: CallRequest) => boolean
   /** The response to requests that `allows` denies. */
-  readonly denial: Refusal
+  readonly denial: LocalReply
   readonly destination: (request: CallRequest) => Destination
   /** The response to requests whose destination is unreachable. */
-  readonly failure: Refusal
+  readonly failure: LocalReply
   /** Called with errors that occur while forwarding. */
   readonly onError: (error: unknown) => void
 }
@@ -53,9 +53,9 @@ export interface RequestsContext {
 export class RequestsConnection implements Drainable {
   readonly context: RequestsContext
   readonly #socket: Socket
-  readonly #underWay = new Set<CallRequest>()
+  readonly #active = new Set<CallRequest>()
   /** Closes pooled connections to stale endpoints. Set by the owner of the pool. */
-  leaveGone: () => void = () => {}
+  closeStale: () => void = () => {}
 
   constructor(socket: Socket, context: RequestsContext) {
     this.#socket = socket
@@ -63,12 +63,12 @@ export class RequestsConnection implements Drainable {
   }
 
   /** The number of requests whose response is not complete. */
-  get underWay(): number {
-    return this.#underWay.size
+  get activeRequests(): number {
+    return this.#active.size
   }
 
   get quiet(): boolean {
-    return this.underWay === 0
+    return this.activeRequests === 0
   }
 
   end(): void {
@@ -77,7 +77,7 @@ export class RequestsConnection implements Drainable {
 
   /** Whether all requests in progress are still allowed. */
   get allowed(): boolean {
-    return [...this.#underWay].every(this.context.allows)
+    return [...this.#active].every(this.context.allows)
   }
 
   /**
@@ -87,23 +87,23 @@ export class RequestsConnection implements Drainable {
    */
   begin(request: CallRequest): (() => void) | undefined {
     if (!this.context.allows(request)) return undefined
-    this.#underWay.add(request)
-    return () => this.#underWay.delete(request)
+    this.#active.add(request)
+    return () => this.#active.delete(request)
   }
 }
 
-interface Served {
+interface ConnectionState {
   readonly connection: RequestsConnection
   /**
    * Connection pools by destination. Each caller has its own, because some applications identify callers by connection.
    */
   readonly agents: Map<string, DestinationAgent>
-  unanswered: number
+  pending: number
 }
 
 /** Serves HTTP/1.1 on connections that were accepted elsewhere. */
 export class Http1Requests {
-  readonly #served = new WeakMap<object, Served>()
+  readonly #served = new WeakMap<object, ConnectionState>()
   readonly #server: Server
 
   constructor() {
@@ -126,9 +126,9 @@ export class Http1Requests {
   serve(socket: Socket, context: RequestsContext): RequestsConnection {
     const connection = new RequestsConnection(socket, context)
     const agents = new Map<string, DestinationAgent>()
-    this.#served.set(socket, { connection, agents, unanswered: 0 })
-    connection.leaveGone = () => {
-      for (const agent of agents.values()) agent.leaveGone()
+    this.#served.set(socket, { connection, agents, pending: 0 })
+    connection.closeStale = () => {
+      for (const agent of agents.values()) agent.closeStale()
     }
     socket.once('close', () => {
       for (const agent of agents.values()) agent.destroy()
@@ -152,8 +152,8 @@ export class Http1Requests {
 
   #onRequest(request: IncomingMessage, response: ServerResponse): void {
     const served = this.#served.get(request.socket)
-    if (!served || ++served.unanswered > MAX_PIPELINED) return void request.socket.destroy()
-    response.once('close', () => served.unanswered--)
+    if (!served || ++served.pending > MAX_PIPELINED) return void request.socket.destroy()
+    response.once('close', () => served.pending--)
     // Data after an upgrade request may belong to the other protocol.
     if (request.headers.upgrade !== undefined) response.shouldKeepAlive = false
     const { connection } = served
@@ -161,14 +161,14 @@ export class Http1Requests {
     const rejection = connection.context.rejects?.(call)
     const over = rejection ? undefined : connection.begin(call)
     if (!over) {
-      refuse(response, rejection ?? connection.context.denial)
+      sendLocalReply(response, rejection ?? connection.context.denial)
       request.resume()
       return
     }
     response.once('close', over)
     const destination = connection.context.destination(call)
     limitTime(request, response, destination.timeoutMs, connection.context.clock)
-    pass(request, response, { served, destination, retries: hasBody(request) ? 0 : destination.retries })
+    proxyRequest(request, response, { served, destination, retries: hasBody(request) ? 0 : destination.retries })
   }
 
   /** Handles a WebSocket upgrade. Bytes are relayed once the application accepts it. */
@@ -187,8 +187,8 @@ export class Http1Requests {
     const upgrade = ['Connection', 'Upgrade', 'Upgrade', 'websocket']
     const forwarded = forward(request, served, destination, upgrade)
     socket.once('close', () => forwarded.destroy())
-    forwarded.on('upgrade', (answer, local, first) => {
-      socket.write(`${headText(answer, destination)}Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n`)
+    forwarded.on('upgrade', (upstreamResponse, local, first) => {
+      socket.write(`${headText(upstreamResponse, destination)}Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n`)
       socket.write(first)
       local.write(head)
       local.on('error', () => socket.destroy())
@@ -197,10 +197,10 @@ export class Http1Requests {
       socket.pipe(local)
       local.pipe(socket)
     })
-    forwarded.on('response', (answer) => {
-      socket.write(`${headText(answer, destination)}Connection: close\r\n\r\n`)
-      answer.pipe(socket, { end: false })
-      answer.on('close', () => socket.destroySoon())
+    forwarded.on('response', (upstreamResponse) => {
+      socket.write(`${headText(upstreamResponse, destination)}Connection: close\r\n\r\n`)
+      upstreamResponse.pipe(socket, { end: false })
+      upstreamResponse.on('close', () => socket.destroySoon())
     })
     forwarded.on('error', () => socket.destroy())
     forwarded.end()
@@ -208,46 +208,46 @@ export class Http1Requests {
 }
 
 /** Forwards a request to its destination and returns the response, with retries. */
-function pass(
+function proxyRequest(
   request: IncomingMessage,
   response: ServerResponse,
-  way: { readonly served: Served; readonly destination: Destination; readonly retries: number },
+  way: { readonly served: ConnectionState; readonly destination: Destination; readonly retries: number },
 ): void {
   const { served, destination, retries } = way
   const { context } = served.connection
   const forwarded = forward(request, served, destination, framingOf(request))
   response.once('close', () => forwarded.destroy())
-  const passAgain = (status: number | undefined): boolean => {
+  const retry = (status: number | undefined): boolean => {
     const isAgain = retries > 0 && destination.isRetried(status)
-    if (isAgain) pass(request, response, { ...way, retries: retries - 1 })
+    if (isAgain) proxyRequest(request, response, { ...way, retries: retries - 1 })
     return isAgain
   }
-  forwarded.on('response', (answer) => {
-    if (passAgain(answer.statusCode)) return void answer.resume()
-    const own = withoutConnectionHeaders(answer.rawHeaders, mayHaveTrailers(request, answer))
+  forwarded.on('response', (upstreamResponse) => {
+    if (retry(upstreamResponse.statusCode)) return void upstreamResponse.resume()
+    const own = withoutConnectionHeaders(upstreamResponse.rawHeaders, mayHaveTrailers(request, upstreamResponse))
     const headers = changedHeaders(own, destination.responseHeaders)
     try {
-      response.writeHead(answer.statusCode ?? 502, answer.statusMessage, headers)
+      response.writeHead(upstreamResponse.statusCode ?? 502, upstreamResponse.statusMessage, headers)
     } catch (error) {
       // Node can receive some statuses and reason phrases that it refuses to send.
       context.onError(error)
       request.socket.destroy()
       return
     }
-    answer.on('end', () => {
-      if (answer.rawTrailers.length > 0) response.addTrailers(pairsOf(answer.rawTrailers))
+    upstreamResponse.on('end', () => {
+      if (upstreamResponse.rawTrailers.length > 0) response.addTrailers(pairsOf(upstreamResponse.rawTrailers))
     })
-    answer.on('error', () => request.socket.destroy())
-    answer.pipe(response)
+    upstreamResponse.on('error', () => request.socket.destroy())
+    upstreamResponse.pipe(response)
   })
   forwarded.on('error', (error) => {
     if (response.destroyed || response.writableEnded) return
-    if (!response.headersSent && passAgain(undefined)) return
+    if (!response.headersSent && retry(undefined)) return
     context.onError(error)
     // If a reused keep-alive connection has just closed, close the caller's too. The caller may retry, as it would
     // without a proxy.
     if (response.headersSent || forwarded.reusedSocket) request.socket.destroy()
-    else refuse(response, context.failure)
+    else sendLocalReply(response, context.failure)
   })
   if (hasBody(request)) request.pipe(forwarded)
   else {
@@ -262,13 +262,13 @@ function limitTime(request: IncomingMessage, response: ServerResponse, timeoutMs
   request.once('end', () => {
     const timer = clock.after(timeoutMs, () => {
       if (response.headersSent) request.socket.destroy()
-      else refuse(response, TIMED_OUT)
+      else sendLocalReply(response, TIMED_OUT)
     })
     response.once('close', () => timer.cancel())
   })
 }
 
-function refuse(response: ServerResponse, { status, text, headers }: Refusal): void {
+function sendLocalReply(response: ServerResponse, { status, text, headers }: LocalReply): void {
   response.writeHead(status, { 'content-type': 'text/plain', ...headers }).end(text)
 }
 
@@ -279,7 +279,7 @@ function isWebSocket({ headers }: IncomingMessage): boolean {
 /** Sends the request head to the destination. The calling code writes the body. */
 function forward(
   request: IncomingMessage,
-  { agents }: Served,
+  { agents }: ConnectionState,
   destination: Destination,
   more: readonly string[],
 ): ClientRequest {
@@ -307,11 +307,11 @@ function framingOf({ headers, method = 'GET' }: IncomingMessage): string[] {
 }
 
 function callOf({ method = '', url = '', rawHeaders }: IncomingMessage): CallRequest {
-  return { method, target: url, headers: askedHeaders(rawHeaders) }
+  return { method, target: url, headers: headersForMatching(rawHeaders) }
 }
 
-function headText(answer: IncomingMessage, { responseHeaders }: Destination): string {
-  const headers = changedHeaders(withoutConnectionHeaders(answer.rawHeaders), responseHeaders)
+function headText(upstreamResponse: IncomingMessage, { responseHeaders }: Destination): string {
+  const headers = changedHeaders(withoutConnectionHeaders(upstreamResponse.rawHeaders), responseHeaders)
   const lines = pairsOf(headers).map(([name, value]) => `${name}: ${value}\r\n`)
-  return `HTTP/1.1 ${answer.statusCode} ${answer.statusMessage}\r\n${lines.join('')}`
+  return `HTTP/1.1 ${upstreamResponse.statusCode} ${upstreamResponse.statusMessage}\r\n${lines.join('')}`
 }

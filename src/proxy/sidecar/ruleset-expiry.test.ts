@@ -4,18 +4,18 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type LogFields, type Logger, ManualClock, silentLogger } from '#base'
-import { RulesetExpiry } from './ruleset-expiry.ts'
+import { ProxyConfigExpiry } from './ruleset-expiry.ts'
 
 function control() {
   const clock = new ManualClock()
   const reasons: unknown[] = []
   const log: Logger = { ...silentLogger, warn: (_, fields?: LogFields) => void reasons.push(fields?.['reason']) }
   let over = 0
-  const made = new RulesetExpiry({ refused: 60_000, unreachable: 3_600_000 }, { clock, log }, () => over++)
+  const made = new ProxyConfigExpiry({ refused: 60_000, unreachable: 3_600_000 }, { clock, log }, () => over++)
   return { made, clock, reasons, over: () => over }
 }
 
-test('RulesetExpiry counts from the first refusal, which no later silence puts off', () => {
+test('ProxyConfigExpiry counts from the first refusal, which no later silence puts off', () => {
   const { made, clock, reasons, over } = control()
   made.renewed()
   made.failed('unreachable', 'connection refused')
@@ -35,7 +35,7 @@ test('RulesetExpiry counts from the first refusal, which no later silence puts o
   assert.deepEqual(reasons, ['connection refused', 'ACL not found', 'connection refused', 'Permission denied'])
 })
 
-test('RulesetExpiry begins anew when the rules were told again, and without any rules nothing ends', () => {
+test('ProxyConfigExpiry begins anew when the rules were told again, and without any rules nothing ends', () => {
   const { made, clock, over } = control()
   made.failed('refused', 'ACL not found')
   clock.advance(3_600_000)

@@ -18,7 +18,7 @@ export type Grace = Readonly<Record<Failure, number>>
 export const GRACE_MS: Grace = { refused: 60_000, unreachable: 24 * 3_600_000 }
 
 /** Calls back when a sidecar's last config has expired. */
-export class RulesetExpiry {
+export class ProxyConfigExpiry {
   readonly #graceMs: Grace
   readonly #dependencies: { readonly clock: Clock; readonly log: Logger }
   readonly #onExpired: () => void
@@ -27,7 +27,7 @@ export class RulesetExpiry {
   #expiresAtMs = Number.POSITIVE_INFINITY
   #timer: Timer | undefined
   /** Whether the sidecar has ever received a config. */
-  #hasRules = false
+  #hasConfig = false
 
   constructor(graceMs: Grace, dependencies: { readonly clock: Clock; readonly log: Logger }, onExpired: () => void) {
     this.#graceMs = graceMs
@@ -37,10 +37,10 @@ export class RulesetExpiry {
 
   /** Records that the agent has sent the current config. */
   renewed(): void {
-    if (this.#hasRules && this.#reason !== undefined)
+    if (this.#hasConfig && this.#reason !== undefined)
       this.#dependencies.log.info('receiving proxy config updates from the agent again')
     this.stop()
-    this.#hasRules = true
+    this.#hasConfig = true
     this.#reason = undefined
     this.#expiresAtMs = Number.POSITIVE_INFINITY
   }
@@ -48,7 +48,7 @@ export class RulesetExpiry {
   /** Records a denied or failed request. Each new reason is logged once. */
   failed(failure: Failure, reason: string): void {
     const { clock, log } = this.#dependencies
-    if (!this.#hasRules) {
+    if (!this.#hasConfig) {
       if (reason !== this.#reason) log.warn('waiting for the proxy config from the agent', { reason })
       this.#reason = reason
       return

@@ -7,13 +7,13 @@ import { createServer, type ServerResponse } from 'node:http'
 import { test } from 'node:test'
 import { ManualClock, seededRandom, silentLogger } from '#base'
 import { HttpClient } from '#client'
-import { SidecarRuleset } from '#mesh'
+import { SidecarConfig } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
-import { type Follower, followRuleset, withKnownEndpoints } from './sidecar-feed.ts'
-import { LOOPBACK, listening, rulesetOf } from './sidecar-fixture.ts'
+import { type ConfigConsumer, watchSidecarConfig, withKnownEndpoints } from './sidecar-feed.ts'
+import { LOOPBACK, listening, sidecarConfigOf } from './sidecar-fixture.ts'
 
-test('followRuleset() closes the sidecar a minute after its rights were taken, and opens it when it has them again', async () => {
-  const text = JSON.stringify(SidecarRuleset.toJson(rulesetOf({ service: 'web', port: 1 })))
+test('watchSidecarConfig() closes the sidecar a minute after its rights were taken, and opens it when it has them again', async () => {
+  const text = JSON.stringify(SidecarConfig.toJson(sidecarConfigOf({ service: 'web', port: 1 })))
   let status = 200
   const waiting: ServerResponse[] = []
   const answer = (response: ServerResponse) => {
@@ -27,11 +27,11 @@ test('followRuleset() closes the sidecar a minute after its rights were taken, a
   const client = new HttpClient({ address: `${LOOPBACK}:${await listening(server)}` })
   const clock = new ManualClock()
   const done: string[] = []
-  const follower: Follower = { apply: async () => void done.push('apply'), close: () => void done.push('close') }
+  const follower: ConfigConsumer = { apply: async () => void done.push('apply'), close: () => void done.push('close') }
   const stop = new AbortController()
   const graceMs = { refused: 60_000, unreachable: 3_600_000 }
   const dependencies = { client, clock, random: seededRandom(1), log: silentLogger, graceMs, signal: stop.signal }
-  const following = followRuleset('web-sidecar-proxy', follower, dependencies)
+  const following = watchSidecarConfig('web-sidecar-proxy', follower, dependencies)
   /** Lets time pass until it is so. */
   const passes = (what: string, holds: () => boolean, stepMs: number) => {
     const attempt = () => {
@@ -59,15 +59,15 @@ test('followRuleset() closes the sidecar a minute after its rights were taken, a
 })
 
 test('a sidecar keeps the endpoints that its server does not know yet, and loses those that are gone', () => {
-  const before = rulesetOf({ service: 'web', port: 1, upstream: { port: 2, to: 3, identity: 'api' } })
-  const emptied = (Pending: boolean): SidecarRuleset => ({
+  const before = sidecarConfigOf({ service: 'web', port: 1, upstream: { port: 2, to: 3, identity: 'api' } })
+  const emptied = (Pending: boolean): SidecarConfig => ({
     ...before,
     Clusters: before.Clusters.map((cluster) => ({
       ...cluster,
       Targets: cluster.Targets.map((target) => ({ ...target, Endpoints: [], SpiffeIDs: [], Pending })),
     })),
   })
-  const reached = ({ Clusters }: SidecarRuleset) =>
+  const reached = ({ Clusters }: SidecarConfig) =>
     Clusters.flatMap(({ Targets }) => Targets).map(({ Endpoints, SpiffeIDs }) => [Endpoints[0]?.Port, SpiffeIDs])
   const kept = withKnownEndpoints(emptied(true), before)
   assert.deepEqual(reached(kept), [[3, ['api']]])

@@ -2,11 +2,11 @@
  * Watches a sidecar's proxy config with blocking queries on the agent's HTTP API.
  */
 import { type BackoffLimits, type Clock, HanseError, type Logger, messageOf, type Random } from '#base'
-import { follow, type HttpClient, segment, valuesOf } from '#client'
-import { type RulesetTarget, SidecarRuleset } from '#mesh'
+import { type HttpClient, segment, watchValues, watchWithRetry } from '#client'
+import { type ResolvedTarget, SidecarConfig } from '#mesh'
 import { proxyError } from '../errors.ts'
-import { refuseForeign } from '../foreign-server.ts'
-import { type Grace, RulesetExpiry } from './ruleset-expiry.ts'
+import { throwIfUnsupportedServer } from '../foreign-server.ts'
+import { type Grace, ProxyConfigExpiry } from './ruleset-expiry.ts'
 
 /** A restarted agent is back within seconds, and its sidecars must reconnect promptly. */
 const RETRY: BackoffLimits = { minMs: 250, maxMs: 10_000 }
@@ -14,24 +14,24 @@ const RETRY: BackoffLimits = { minMs: 250, maxMs: 10_000 }
 const WAIT = '1m'
 const LEAVE_TIMEOUT_MS = 2_000
 /** Statuses that mean that this proxy is not authorized or not registered. */
-const REFUSALS: ReadonlySet<unknown> = new Set([401, 403, 404])
+const DENIED_STATUSES: ReadonlySet<unknown> = new Set([401, 403, 404])
 
 /** Applies the configs that the agent sends. Implemented by Sidecar. */
-export interface Follower {
-  apply(ruleset: SidecarRuleset): Promise<void>
+export interface ConfigConsumer {
+  apply(proxyConfig: SidecarConfig): Promise<void>
   /** Closes everything until the next `apply()`. */
   close(): void
 }
 
-export interface FollowDependencies {
+export interface SidecarFeedDependencies {
   readonly client: HttpClient
   readonly clock: Clock
   readonly log: Logger
 }
 
-const questionOf = (proxyId: string) => ({
+const configRequest = (proxyId: string) => ({
   path: `/v1/internal/proxy-snapshot/${segment(proxyId)}`,
-  kind: SidecarRuleset,
+  kind: SidecarConfig,
 })
 
 /**
@@ -40,33 +40,33 @@ const questionOf = (proxyId: string) => ({
  *
  * @throws SERVER_WITHOUT_PROXIES if the server can never provide a config
  */
-export async function followRuleset(
+export async function watchSidecarConfig(
   proxyId: string,
-  follower: Follower,
+  consumer: ConfigConsumer,
   {
     graceMs,
     ...dependencies
-  }: FollowDependencies & { readonly random: Random; readonly graceMs: Grace; readonly signal: AbortSignal },
+  }: SidecarFeedDependencies & { readonly random: Random; readonly graceMs: Grace; readonly signal: AbortSignal },
 ): Promise<void> {
   const { client, log } = dependencies
-  const question = questionOf(proxyId)
-  const expiry = new RulesetExpiry(graceMs, dependencies, () => follower.close())
-  let last: SidecarRuleset | undefined
-  await follow(() => valuesOf(client, question, { by: 'hash', wait: WAIT }, dependencies), {
+  const request = configRequest(proxyId)
+  const expiry = new ProxyConfigExpiry(graceMs, dependencies, () => consumer.close())
+  let last: SidecarConfig | undefined
+  await watchWithRetry(() => watchValues(client, request, { by: 'hash', wait: WAIT }, dependencies), {
     ...dependencies,
     retry: RETRY,
-    onAnswer: async (ruleset) => {
-      last = last ? withKnownEndpoints(ruleset, last) : ruleset
+    onValue: async (proxyConfig) => {
+      last = last ? withKnownEndpoints(proxyConfig, last) : proxyConfig
       expiry.renewed()
-      await follower.apply(last).catch((error: unknown) => {
+      await consumer.apply(last).catch((error: unknown) => {
         throw proxyError('SIDECAR_NOT_IN_FORCE', { reason: messageOf(error) }, error)
       })
     },
     onFailure: (error) => {
-      if (!last) refuseForeign(error)
+      if (!last) throwIfUnsupportedServer(error)
       // A config that cannot be applied, for example because a port is in use, is still current.
       if (proxyError.is(error, 'SIDECAR_NOT_IN_FORCE')) log.error(messageOf(error))
-      else expiry.failed(isRefusal(error) ? 'refused' : 'unreachable', messageOf(error))
+      else expiry.failed(isDenied(error) ? 'refused' : 'unreachable', messageOf(error))
     },
     onRecovery: () => log.info('applied the proxy config from the agent'),
   })
@@ -74,16 +74,19 @@ export async function followRuleset(
 }
 
 /** Targets with pending endpoints, as after a server restart, keep the endpoints from the previous config. */
-export function withKnownEndpoints(ruleset: SidecarRuleset, before: SidecarRuleset): SidecarRuleset {
-  if (!ruleset.Clusters.some(({ Targets }) => Targets.some(({ Pending }) => Pending))) return ruleset
+export function withKnownEndpoints(proxyConfig: SidecarConfig, before: SidecarConfig): SidecarConfig {
+  if (!proxyConfig.Clusters.some(({ Targets }) => Targets.some(({ Pending }) => Pending))) return proxyConfig
   // The name of a target changes when a failover is added.
-  const keyOf = ({ TargetID, SNI, Gateway }: RulesetTarget) => `${TargetID} ${SNI} ${Gateway}`
+  const keyOf = ({ TargetID, SNI, Gateway }: ResolvedTarget) => `${TargetID} ${SNI} ${Gateway}`
   const known = new Map(before.Clusters.flatMap(({ Targets }) => Targets.map((each) => [keyOf(each), each])))
-  const kept = (target: RulesetTarget): RulesetTarget => {
+  const kept = (target: ResolvedTarget): ResolvedTarget => {
     const { Endpoints, SpiffeIDs, Datacenter } = (target.Pending && known.get(keyOf(target))) || target
     return { ...target, Endpoints, SpiffeIDs, Datacenter }
   }
-  return { ...ruleset, Clusters: ruleset.Clusters.map((each) => ({ ...each, Targets: each.Targets.map(kept) })) }
+  return {
+    ...proxyConfig,
+    Clusters: proxyConfig.Clusters.map((each) => ({ ...each, Targets: each.Targets.map(kept) })),
+  }
 }
 
 /**
@@ -91,18 +94,18 @@ export function withKnownEndpoints(ruleset: SidecarRuleset, before: SidecarRules
  *
  * @throws the agent's error
  */
-export function readRuleset(proxyId: string, client: HttpClient): Promise<SidecarRuleset> {
-  return client.get(questionOf(proxyId))
+export function fetchSidecarConfig(proxyId: string, client: HttpClient): Promise<SidecarConfig> {
+  return client.get(configRequest(proxyId))
 }
 
-function isRefusal(error: unknown): boolean {
-  return error instanceof HanseError && REFUSALS.has(error.facts['statusCode'])
+function isDenied(error: unknown): boolean {
+  return error instanceof HanseError && DENIED_STATUSES.has(error.facts['statusCode'])
 }
 
 /** Notifies the agent that a sidecar is shutting down, so that callers move to other instances first. */
-export async function leaveAgent(proxyId: string, { client, log }: FollowDependencies): Promise<void> {
+export async function leaveAgent(proxyId: string, { client, log }: SidecarFeedDependencies): Promise<void> {
   try {
-    await client.expect('DELETE', questionOf(proxyId).path, { timeoutMs: LEAVE_TIMEOUT_MS })
+    await client.expect('DELETE', configRequest(proxyId).path, { timeoutMs: LEAVE_TIMEOUT_MS })
   } catch (error) {
     log.warn('failed to notify the agent that this sidecar is stopping', { error: messageOf(error) })
   }

@@ -7,7 +7,7 @@ import { connect, createServer, type Server, type Socket } from 'node:net'
 import { after } from 'node:test'
 import { type Clock, codeOf, Metrics, type Random, silentLogger, systemClock, systemRandom } from '#base'
 import { createCertificate, createCertificateAuthority, type PemPair } from '#codec'
-import { SidecarRuleset } from '#mesh'
+import { SidecarConfig } from '#mesh'
 import { HANDSHAKE_LIMITS, type HandshakeLimits } from './inbound.ts'
 import { Sidecar } from './sidecar.ts'
 
@@ -74,11 +74,11 @@ export async function freePort(): Promise<number> {
  *
  * @returns the port
  */
-async function applyAtFreePort(proxy: Sidecar, rulesetAt: (port: number) => SidecarRuleset): Promise<number> {
+async function applyAtFreePort(proxy: Sidecar, configAt: (port: number) => SidecarConfig): Promise<number> {
   for (let attempt = 1; ; attempt++) {
     const port = await freePort()
     try {
-      await proxy.apply(rulesetAt(port))
+      await proxy.apply(configAt(port))
       return port
     } catch (error) {
       if (codeOf(error) !== 'LISTEN_IN_USE' || attempt === MAX_LISTEN_ATTEMPTS) throw error
@@ -113,7 +113,7 @@ export interface Wanted {
   readonly issuer?: PemPair
 }
 
-export function rulesetOf({
+export function sidecarConfigOf({
   service,
   port,
   app = 9,
@@ -121,7 +121,7 @@ export function rulesetOf({
   rules = [],
   issuer = ca,
   protocol = 'tcp',
-}: Wanted): SidecarRuleset {
+}: Wanted): SidecarConfig {
   const leaf = createCertificate(
     {
       ca: issuer,
@@ -156,7 +156,7 @@ export function rulesetOf({
     Upstreams: upstream ? [{ ID: 'api', Listener: listener, Splits: [{ Weight: 100, Cluster: 'api' }] }] : [],
     Clusters: upstream ? [{ Name: 'api', Targets: [{ ...target, ConnectTimeoutMs: 1_000 }] }] : [],
   }
-  return SidecarRuleset.fromJson(JSON.parse(JSON.stringify(plain)), '', { unknownKeys: 'refuse' })
+  return SidecarConfig.fromJson(JSON.parse(JSON.stringify(plain)), '', { unknownKeys: 'refuse' })
 }
 
 interface Change {
@@ -178,11 +178,11 @@ export async function pair(change: Change = {}) {
   const app = await listening(change.app ?? echoAtEnd())
   const [api, web] = [sidecar(change), sidecar()]
   const apiPort = await applyAtFreePort(api.proxy, (port) =>
-    rulesetOf({ service: 'api', port, app, rules, issuer, protocol }),
+    sidecarConfigOf({ service: 'api', port, app, rules, issuer, protocol }),
   )
   // Nothing calls web from the mesh, so its public listener can use an ephemeral port.
   const upstreamPort = await applyAtFreePort(web.proxy, (port) =>
-    rulesetOf({ service: 'web', port: 0, upstream: { port, to: apiPort, identity } }),
+    sidecarConfigOf({ service: 'web', port: 0, upstream: { port, to: apiPort, identity } }),
   )
   return { api, web, app, apiPort, upstreamPort }
 }

@@ -20,8 +20,8 @@ import {
   otherCa,
   pair,
   rule,
-  rulesetOf,
   sidecar,
+  sidecarConfigOf,
   spiffe,
 } from './sidecar-fixture.ts'
 
@@ -41,16 +41,16 @@ test('an intention that denies a caller closes its open connections at once, and
   const open = connect({ host: LOOPBACK, port: upstreamPort, allowHalfOpen: true })
   open.write('before ')
   await call(upstreamPort, Buffer.from('x'))
-  await api.proxy.apply(rulesetOf({ service: 'api', port: apiPort, app, rules: [rule('other', 'deny')] }))
+  await api.proxy.apply(sidecarConfigOf({ service: 'api', port: apiPort, app, rules: [rule('other', 'deny')] }))
   assert.equal(String(await call(upstreamPort, Buffer.from('of others'))), 'of others')
   assert.equal(open.destroyed, false)
   const cut = new Promise((resolve) => open.on('error', resolve).on('end', resolve))
-  await api.proxy.apply(rulesetOf({ service: 'api', port: apiPort, app, rules: [rule('WEB', 'deny')] }))
+  await api.proxy.apply(sidecarConfigOf({ service: 'api', port: apiPort, app, rules: [rule('WEB', 'deny')] }))
   open.resume()
   await cut
   open.destroy()
   assert.equal((await call(upstreamPort, Buffer.from('x')).catch(() => Buffer.alloc(0))).length, 0)
-  await api.proxy.apply(rulesetOf({ service: 'api', port: apiPort, app }))
+  await api.proxy.apply(sidecarConfigOf({ service: 'api', port: apiPort, app }))
   assert.equal(String(await call(upstreamPort, Buffer.from('again'))), 'again')
 })
 
@@ -90,11 +90,11 @@ test('a caller without a certificate of the federation is refused', async () => 
 
 test('a caller shows its certificate each time: one that was good once may have ended', async () => {
   const { api, app, apiPort } = await pair()
-  const { Leaf, Roots } = rulesetOf({ service: 'web', port: 0 })
+  const { Leaf, Roots } = sidecarConfigOf({ service: 'web', port: 0 })
   const caller = { ca: [...Roots], cert: Leaf.CertPEM, key: Leaf.PrivateKeyPEM, checkServerIdentity: () => undefined }
   assert.equal(await isResumed({ host: LOOPBACK, port: apiPort, ...caller }), false)
   // The same with the next certificate of the sidecar.
-  await api.proxy.apply(rulesetOf({ service: 'api', port: apiPort, app }))
+  await api.proxy.apply(sidecarConfigOf({ service: 'api', port: apiPort, app }))
   assert.equal(await isResumed({ host: LOOPBACK, port: apiPort, ...caller }), false)
 })
 
@@ -118,7 +118,7 @@ test('a call reaches the failover behind six endpoints that are dead, and the ne
   const { apiPort } = await pair()
   const [webPort, upstreamPort] = [await freePort(), await freePort()]
   const [told, alive] = [1, apiPort].map((to) =>
-    rulesetOf({ service: 'web', port: webPort, upstream: { port: upstreamPort, to, identity: spiffe('api') } }),
+    sidecarConfigOf({ service: 'web', port: webPort, upstream: { port: upstreamPort, to, identity: spiffe('api') } }),
   )
   assert.ok(told && alive)
   const dead = told.Clusters[0]?.Targets[0]
@@ -135,12 +135,12 @@ test('calls go to clusters and to endpoints as often as their weights say', asyn
   const answering = async (name: string) => {
     const app = await listening(createServer((socket) => socket.end(name)))
     const port = await freePort()
-    await sidecar().proxy.apply(rulesetOf({ service: 'api', port, app }))
+    await sidecar().proxy.apply(sidecarConfigOf({ service: 'api', port, app }))
     return port
   }
   const [many, some, few] = [await answering('many'), await answering('some'), await answering('few')]
   const upstream = { port: await freePort(), to: many, identity: spiffe('api') }
-  const told = rulesetOf({ service: 'web', port: await freePort(), upstream })
+  const told = sidecarConfigOf({ service: 'web', port: await freePort(), upstream })
   const [{ Targets: [target] = [] } = {}] = told.Clusters
   const [known] = target?.Endpoints ?? []
   assert.ok(target && known && told.Upstreams[0])
@@ -173,11 +173,11 @@ test('an upstream on a Unix socket is open to whom its file lets in, and an appl
   const app = echoAtEnd().listen(appPath)
   await once(app, 'listening')
   const { api, web, apiPort, upstreamPort } = await pair()
-  const serving = rulesetOf({ service: 'api', port: apiPort })
+  const serving = sidecarConfigOf({ service: 'api', port: apiPort })
   const LocalApp = { ...serving.Public.LocalApp, SocketPath: appPath }
   await api.proxy.apply({ ...serving, Public: { ...serving.Public, LocalApp } })
   const upstream = { port: upstreamPort, to: apiPort, identity: spiffe('api') }
-  const told = rulesetOf({ service: 'web', port: await freePort(), upstream })
+  const told = sidecarConfigOf({ service: 'web', port: await freePort(), upstream })
   const at = (SocketMode: string) => {
     const Upstreams = told.Upstreams.map((each) => {
       return {
@@ -201,7 +201,7 @@ test('an upstream on a Unix socket is open to whom its file lets in, and an appl
 
 test('at the limit of inbound connections the caller with the most gives up its oldest', async () => {
   const { api, app, apiPort, upstreamPort } = await pair({ app: createServer((socket) => socket.pipe(socket)) })
-  const serving = rulesetOf({ service: 'api', port: apiPort, app })
+  const serving = sidecarConfigOf({ service: 'api', port: apiPort, app })
   await api.proxy.apply({ ...serving, Public: { ...serving.Public, MaxInboundConnections: 2 } })
   const open = async () => {
     const socket = connect({ host: LOOPBACK, port: upstreamPort }).on('error', () => {})

@@ -7,27 +7,27 @@
  *
  * Source: docs/protocol/federation.md §7, §8, §10.
  */
-import type { SidecarRuleset } from '#mesh'
+import type { SidecarConfig } from '#mesh'
 import { LimitedLog, sameIdentity, type TlsIdentity } from '#net'
 import { allApplied } from '../all-applied.ts'
 import { drain } from '../relay.ts'
 import type { SidecarDependencies } from './dependencies.ts'
-import { Exposed } from './exposed.ts'
+import { ExposedListeners } from './exposed.ts'
 import { HANDSHAKE_LIMITS, type HandshakeLimits, Inbound } from './inbound.ts'
 import { Outbound } from './outbound.ts'
 import { unsupportedSettings } from './unsupported.ts'
 
-type Direction = keyof SidecarRuleset['TLS']
+type Direction = keyof SidecarConfig['TLS']
 
 /** Proxies one service's inbound and outbound traffic according to the latest proxy config. */
 export class Sidecar {
   readonly #dependencies: SidecarDependencies
   readonly #inbound: Inbound
   readonly #outbound: Outbound
-  readonly #exposed: Exposed
+  readonly #exposed: ExposedListeners
   readonly #identities = new Map<Direction, TlsIdentity>()
   /** The unsupported settings that have already been logged. */
-  #named: ReadonlySet<string> = new Set()
+  #logged: ReadonlySet<string> = new Set()
 
   constructor(dependencies: SidecarDependencies, limits: HandshakeLimits = HANDSHAKE_LIMITS) {
     this.#dependencies = dependencies
@@ -38,7 +38,7 @@ export class Sidecar {
     }
     this.#inbound = new Inbound({ ...dependencies, refused }, limits)
     this.#outbound = new Outbound({ ...dependencies, refused })
-    this.#exposed = new Exposed({ ...dependencies, refused })
+    this.#exposed = new ExposedListeners({ ...dependencies, refused })
   }
 
   /**
@@ -46,12 +46,12 @@ export class Sidecar {
    *
    * @throws LISTEN_IN_USE, LISTEN_FAILED or SOCKET_FAILED, naming the listener; the other listeners are still opened
    */
-  async apply(ruleset: SidecarRuleset): Promise<void> {
-    this.#nameUndone(ruleset)
+  async apply(proxyConfig: SidecarConfig): Promise<void> {
+    this.#logUnsupported(proxyConfig)
     await allApplied([
-      this.#inbound.apply(ruleset, this.#identityOf(ruleset, 'Incoming')),
-      this.#outbound.apply(ruleset, this.#identityOf(ruleset, 'Outgoing')),
-      this.#exposed.apply(ruleset),
+      this.#inbound.apply(proxyConfig, this.#identityOf(proxyConfig, 'Incoming')),
+      this.#outbound.apply(proxyConfig, this.#identityOf(proxyConfig, 'Outgoing')),
+      this.#exposed.apply(proxyConfig),
     ])
   }
 
@@ -71,17 +71,17 @@ export class Sidecar {
     this.#exposed.close()
   }
 
-  #nameUndone(ruleset: SidecarRuleset): void {
-    const unsupported = new Set(unsupportedSettings(ruleset))
+  #logUnsupported(proxyConfig: SidecarConfig): void {
+    const unsupported = new Set(unsupportedSettings(proxyConfig))
     for (const setting of unsupported) {
-      if (!this.#named.has(setting))
+      if (!this.#logged.has(setting))
         this.#dependencies.log.warn('a setting has no effect on the built-in sidecar', { setting })
     }
-    this.#named = unsupported
+    this.#logged = unsupported
   }
 
   /** Returns the same object while the content is unchanged, because a secure context is created once per object. */
-  #identityOf({ Leaf, Roots, TLS }: SidecarRuleset, direction: Direction): TlsIdentity {
+  #identityOf({ Leaf, Roots, TLS }: SidecarConfig, direction: Direction): TlsIdentity {
     const { MinVersion, CipherSuites } = TLS[direction]
     const next: TlsIdentity = {
       ...{ caPem: Roots.join('\n'), certPem: Leaf.CertPEM, keyPem: Leaf.PrivateKeyPEM },

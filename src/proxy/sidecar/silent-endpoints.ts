@@ -5,13 +5,13 @@
  * there until a higher-priority endpoint is reachable again.
  */
 import { type Clock, formatHostPort } from '#base'
-import type { DialAttempt, RulesetTarget, SidecarRuleset } from '#mesh'
+import type { DialAttempt, ResolvedTarget, SidecarConfig } from '#mesh'
 
 /** How long an endpoint that failed is tried last. */
 export const AVOID_MS = 10_000
 
 /** Tracks unreachable endpoints and targets. */
-export class SilentEndpoints {
+export class UnreachableEndpoints {
   readonly #clock: Clock
   /** The time until which each endpoint is avoided. */
   readonly #avoided = new Map<string, number>()
@@ -27,7 +27,7 @@ export class SilentEndpoints {
     this.#targets.add(attempt.target.Name)
   }
 
-  answered(attempt: DialAttempt): void {
+  succeeded(attempt: DialAttempt): void {
     this.#avoided.delete(addressOf(attempt))
     this.#targets.delete(attempt.target.Name)
   }
@@ -37,7 +37,7 @@ export class SilentEndpoints {
     return (this.#avoided.get(addressOf(attempt)) ?? 0) > this.#clock.nowMs()
   }
 
-  isSilent({ Name }: RulesetTarget): boolean {
+  isUnreachable({ Name }: ResolvedTarget): boolean {
     return this.#targets.has(Name)
   }
 
@@ -45,7 +45,7 @@ export class SilentEndpoints {
    * Forgets endpoints that the catalog reports as unhealthy, so that they are tried immediately when they become
    * healthy again.
    */
-  forgetUnhealthy({ Clusters }: SidecarRuleset): void {
+  forgetUnhealthy({ Clusters }: SidecarConfig): void {
     if (this.#avoided.size === 0 && this.#targets.size === 0) return
     const targets = Clusters.flatMap(({ Targets }) => Targets)
     const healthy = targets.flatMap((target) =>

@@ -5,19 +5,19 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LogSink, Metrics, systemClock, systemRandom } from '#base'
 import { CompiledDiscoveryChain } from '#codec'
-import type { SidecarRuleset } from '#mesh'
+import type { SidecarConfig } from '#mesh'
 import { Sidecar } from './sidecar.ts'
-import { freePort, rulesetOf, spiffe } from './sidecar-fixture.ts'
+import { freePort, sidecarConfigOf, spiffe } from './sidecar-fixture.ts'
 import { unsupportedSettings } from './unsupported.ts'
 
-const plain = rulesetOf({
+const plain = sidecarConfigOf({
   service: 'web',
   port: await freePort(),
   upstream: { port: await freePort(), to: 1, identity: spiffe('api') },
 })
 
 /** The one upstream, speaking HTTP, with a route that has this destination. */
-function routed(Destination: object, change: Partial<SidecarRuleset['Upstreams'][0]> = {}): SidecarRuleset {
+function routed(Destination: object, change: Partial<SidecarConfig['Upstreams'][0]> = {}): SidecarConfig {
   const Nodes = {
     router: { Routes: [{ Definition: { Destination }, NextNode: 'api' }] },
     api: { LoadBalancer: { Policy: 'maglev' } },
@@ -70,7 +70,7 @@ test('a sidecar logs each setting that has no effect once, and again when it com
   const log = new LogSink({ level: 'warn', write: (line) => void lines.push(line) }).logger('proxy')
   const proxy = new Sidecar({ clock: systemClock, random: systemRandom, log, metrics: new Metrics() })
   const asking = { ...plain, Unsupported: ['AccessLogs'] }
-  for (const ruleset of [asking, asking, plain, asking]) await proxy.apply(ruleset)
+  for (const proxyConfig of [asking, asking, plain, asking]) await proxy.apply(proxyConfig)
   proxy.close()
   assert.equal(lines.length, 2)
   assert.match(lines[0] ?? '', /a setting has no effect on the built-in sidecar.*AccessLogs/)

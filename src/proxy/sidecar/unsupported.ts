@@ -3,7 +3,7 @@
  * log and by `hanse connect proxy -check`, because users would assume that a silently ignored setting is in effect.
  */
 import type { HeaderModifiers, ServiceRoute } from '#codec'
-import { KNOWN_RETRY_CONDITIONS, type RulesetUpstream, type SidecarRuleset } from '#mesh'
+import { KNOWN_RETRY_CONDITIONS, type ResolvedUpstream, type SidecarConfig } from '#mesh'
 import { isChangeable } from './headers.ts'
 
 /** The opaque `Config` keys that are supported, through typed fields of the proxy config. */
@@ -30,8 +30,8 @@ const POLICIES: ReadonlySet<string> = new Set(['', 'random', 'round_robin'])
 const ENVOY_VARIABLE = /%[A-Z][A-Z_0-9]+(\(.*\))?%/
 
 /** Returns the distinct settings that have no effect on the built-in sidecar. */
-export function unsupportedSettings(ruleset: SidecarRuleset): readonly string[] {
-  const { Unsupported, Config, Upstreams, TLS, Transparent, Public, AccessLogs, Extensions } = ruleset
+export function unsupportedSettings(proxyConfig: SidecarConfig): readonly string[] {
+  const { Unsupported, Config, Upstreams, TLS, Transparent, Public, AccessLogs, Extensions } = proxyConfig
   return [
     ...Unsupported,
     ...(AccessLogs.Enabled ? ['AccessLogs'] : []),
@@ -47,7 +47,7 @@ export function unsupportedSettings(ruleset: SidecarRuleset): readonly string[] 
   ]
 }
 
-function unsupportedOfUpstream({ Chain, Config, Limits, Protocol }: RulesetUpstream): string[] {
+function unsupportedOfUpstream({ Chain, Config, Limits, Protocol }: ResolvedUpstream): string[] {
   const nodes = Object.values(Chain.Nodes ?? {}).filter((node) => node !== null)
   const policies = nodes.map(({ LoadBalancer }) => LoadBalancer?.Policy ?? '')
   const routes = nodes.flatMap(({ Routes }) => (Routes ?? []).flatMap((route) => route?.Definition ?? []))

@@ -9,14 +9,14 @@ import { connect, createServer as createNetServer } from 'node:net'
 import { test } from 'node:test'
 import { ManualClock } from '#base'
 import { CompiledDiscoveryChain } from '#codec'
-import type { SidecarRuleset } from '#mesh'
+import type { SidecarConfig } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
-import { freePort, LOOPBACK, listening, rulesetOf, sidecar, spiffe } from './sidecar-fixture.ts'
+import { freePort, LOOPBACK, listening, sidecar, sidecarConfigOf, spiffe } from './sidecar-fixture.ts'
 
 interface Change {
   readonly protocol?: string
   readonly routes?: readonly object[]
-  readonly limits?: Partial<SidecarRuleset['Upstreams'][0]['Limits']>
+  readonly limits?: Partial<SidecarConfig['Upstreams'][0]['Limits']>
   /** Of the sidecars of the services. */
   readonly answerTimeoutMs?: number
 }
@@ -25,12 +25,12 @@ interface Change {
 async function caller(apps: { api: number; other: number }, change: Change = {}): Promise<number> {
   const { protocol = 'http', routes = [], limits = {}, answerTimeoutMs = 0 } = change
   const [webPort, port] = [await freePort(), await freePort()]
-  const told = rulesetOf({ service: 'web', port: webPort, upstream: { port, to: 1, identity: spiffe('api') } })
+  const told = sidecarConfigOf({ service: 'web', port: webPort, upstream: { port, to: 1, identity: spiffe('api') } })
   const clusters = []
   for (const [service, app] of Object.entries(apps)) {
     const to = await freePort()
     const { proxy } = sidecar()
-    const own = rulesetOf({ service, port: to, app, protocol })
+    const own = sidecarConfigOf({ service, port: to, app, protocol })
     const LocalApp = { ...own.Public.LocalApp, RequestTimeoutMs: answerTimeoutMs }
     await proxy.apply({ ...own, Public: { ...own.Public, LocalApp } })
     const target = { ...told.Clusters[0]!.Targets[0]!, SNI: service, SpiffeIDs: [spiffe(service)] }
@@ -209,9 +209,9 @@ test('HTTP/2: a call that takes too long, or whose service is not reached, is an
 test('connections of an upstream that speaks HTTP from now on are ended as soon as nothing is under way', async () => {
   const clock = new ManualClock()
   const [port, to, webPort] = [await freePort(), await freePort(), await freePort()]
-  await sidecar().proxy.apply(rulesetOf({ service: 'api', port: to, app: await app(names('api')) }))
+  await sidecar().proxy.apply(sidecarConfigOf({ service: 'api', port: to, app: await app(names('api')) }))
   const web = sidecar({ clock }).proxy
-  const told = rulesetOf({ service: 'web', port: webPort, upstream: { port, to, identity: spiffe('api') } })
+  const told = sidecarConfigOf({ service: 'web', port: webPort, upstream: { port, to, identity: spiffe('api') } })
   await web.apply(told)
   const agent = new Agent({ keepAlive: true, maxSockets: 1 })
   assert.equal((await ask(port, '/', agent)).text, 'api / yes undefined')

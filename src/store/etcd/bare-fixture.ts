@@ -9,14 +9,14 @@ import { txn, watch } from './methods.ts'
 import { putOf } from './operations.ts'
 import { encodeBatch } from './write-batch.ts'
 
-const CALL_MS = 10_000
+const CALL_TIMEOUT_MS = 10_000
 
 export function bareClient(endpoints: readonly string[]): EtcdClient {
   return new EtcdClient({ endpoints, identity: () => undefined, clock: systemClock, random: systemRandom })
 }
 
 export async function barePut(client: EtcdClient, key: string, value: Buffer): Promise<void> {
-  await client.call(txn, { compare: [], success: [putOf(key, value)], failure: [] }, { timeoutMs: CALL_MS })
+  await client.call(txn, { compare: [], success: [putOf(key, value)], failure: [] }, { timeoutMs: CALL_TIMEOUT_MS })
 }
 
 /** Calls `onChange` whenever the key changes. @returns a function that cancels the watch */
@@ -60,7 +60,9 @@ export class BareWriter {
       this.#waiting = []
       const transactions = batch.map(({ key, value }) => ({ writes: [{ key, value }] }))
       const token = { key: this.#token, expect: this.#modRevision, value: Buffer.from('bench') }
-      const reply = await this.#client.call(txn, encodeBatch(transactions, this.#keys, token), { timeoutMs: CALL_MS })
+      const reply = await this.#client.call(txn, encodeBatch(transactions, this.#keys, token), {
+        timeoutMs: CALL_TIMEOUT_MS,
+      })
       if (!reply.succeeded) throw new Error("the benchmark's fencing token has changed")
       this.#modRevision = reply.header?.revision ?? 0
       for (const { done } of batch) done()

@@ -7,7 +7,7 @@ import { EtcdRangeReply, EtcdStatus } from '#codec'
 import { startMember } from '../../../test/support/etcd-member.ts'
 import { EtcdClient } from './client.ts'
 import { range } from './methods.ts'
-import { allBelow } from './operations.ts'
+import { prefixRange } from './operations.ts'
 
 const NOTHING = Buffer.alloc(0)
 
@@ -29,7 +29,7 @@ test('a learner that refuses to answer is passed over, whichever etcd it is', as
     const voter = await startMember({ 'KV/Range': (_call, answer) => answer(null, NOTHING) })
     t.after(() => [learner, voter].map((member) => member.stop()))
     const client = clientOf(t, [learner.endpoint, voter.endpoint])
-    for (let asked = 0; asked < 3; asked++) await client.call(range, allBelow('a/'), { timeoutMs: 10_000 })
+    for (let asked = 0; asked < 3; asked++) await client.call(range, prefixRange('a/'), { timeoutMs: 10_000 })
     assert.equal(refusals, 1)
   }
 })
@@ -50,7 +50,7 @@ test('who leads is asked once for each term', async (t) => {
   const client = clientOf(t, [member.endpoint])
   for (; term < 4; term++) {
     for (let read = 0; read < 3; read++) {
-      await client.call(range, allBelow('a/'), { timeoutMs: 10_000 })
+      await client.call(range, prefixRange('a/'), { timeoutMs: 10_000 })
       await client.findLeader()
     }
     assert.equal(asked, term)

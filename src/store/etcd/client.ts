@@ -23,14 +23,14 @@ import { storeError } from '../errors.ts'
 import { type EtcdHeader, type EtcdMethod, status as statusMethod } from './methods.ts'
 
 /** Timeout of the first attempt, after which the next member is tried. It doubles with each attempt. */
-const ATTEMPT_MS = 2_000
+const ATTEMPT_TIMEOUT_MS = 2_000
 /**
  * Backoff after every member has been tried once without delay. Short, because callers are waiting and an election
  * takes under a second.
  */
-const RETRY: BackoffLimits = { minMs: 50, maxMs: 500 }
+const RETRY_BACKOFF: BackoffLimits = { minMs: 50, maxMs: 500 }
 /** Timeout for a member's status request during leader discovery. */
-const LEADER_MS = 1_000
+const LEADER_PROBE_TIMEOUT_MS = 1_000
 /** Maximum response size, which must fit one page of records. */
 const MAX_REPLY_BYTES = 64 * 1024 * 1024
 
@@ -70,7 +70,7 @@ interface Member {
 }
 
 /** Status codes that are worth retrying, on the same or another member. */
-const RETRIED: ReadonlySet<number> = new Set([
+const RETRYABLE_CODES: ReadonlySet<number> = new Set([
   status.UNAVAILABLE,
   status.DEADLINE_EXCEEDED,
   status.CANCELLED,
@@ -102,7 +102,7 @@ export class EtcdClient {
   }
 
   /** The member endpoints, which identify this etcd in error messages. */
-  get place(): string {
+  get endpointList(): string {
     return this.#members.map(({ endpoint }) => endpoint).join(',')
   }
 
@@ -129,20 +129,20 @@ export class EtcdClient {
     let others = 0
     for (let attempt = 0; ; attempt++) {
       signal?.throwIfAborted()
-      if (this.#closed) throw storeError('STORE_CLOSED', { path: this.place })
+      if (this.#closed) throw storeError('STORE_CLOSED', { path: this.endpointList })
       const leftMs = deadline - clock.nowMs()
-      const member = (method.byLeader && this.#leader) || this.#member()
+      const member = (method.preferLeader && this.#leader) || this.#member()
       try {
-        const attemptMs = once ? leftMs : Math.min(leftMs, ATTEMPT_MS * 2 ** attempt)
-        return await this.#once(member, method, request, attemptMs, signal)
+        const attemptMs = once ? leftMs : Math.min(leftMs, ATTEMPT_TIMEOUT_MS * 2 ** attempt)
+        return await this.#attempt(member, method, request, attemptMs, signal)
       } catch (error) {
         const other = storeError.is(error, 'STORE_OTHER_ETCD')
         if (!other && !isServiceError(error)) throw error
-        if (isServiceError(error) && (!isRetried(error) || signal?.aborted)) throw this.#refused(error, attempt > 0)
+        if (isServiceError(error) && (!isRetryable(error) || signal?.aborted)) throw this.#rejected(error, attempt > 0)
         this.#avoid(member)
         if (other && ++others >= this.#members.length) throw error
         const round = Math.floor((attempt + 1) / this.#members.length)
-        const pauseMs = round === 0 ? 0 : backoffMs(RETRY, round - 1, random)
+        const pauseMs = round === 0 ? 0 : backoffMs(RETRY_BACKOFF, round - 1, random)
         if (once || clock.nowMs() + pauseMs >= deadline) throw other ? error : this.#unreachable(error)
         await sleep(clock, pauseMs, signal)
       }
@@ -156,9 +156,9 @@ export class EtcdClient {
   async findLeader(): Promise<void> {
     if (this.#closed || this.#leader !== undefined) return
     const asked = this.#members.map(async (member) => {
-      const { header, leader } = await this.#once(member, statusMethod, {}, LEADER_MS)
+      const { header, leader } = await this.#attempt(member, statusMethod, {}, LEADER_PROBE_TIMEOUT_MS)
       if (header === null || header.cluster !== this.#cluster) return undefined
-      this.#sawTerm(header.term)
+      this.#observeTerm(header.term)
       return header.member === leader ? { member, term: header.term } : undefined
     })
     const answers = await Promise.allSettled(asked)
@@ -169,14 +169,14 @@ export class EtcdClient {
   }
 
   /** A new term invalidates the known leader. */
-  #sawTerm(term: number): void {
+  #observeTerm(term: number): void {
     if (term <= this.#term) return
     this.#term = term
     this.#leader = undefined
   }
 
   /** Records a revision that the etcd cluster is known to have reached. */
-  saw(revision: number): void {
+  observeRevision(revision: number): void {
     this.#revision = Math.max(this.#revision, revision)
   }
 
@@ -187,17 +187,17 @@ export class EtcdClient {
     this.#cluster ??= cluster
     if (cluster !== this.#cluster) {
       const reason = `it is cluster ${cluster.toString(16)}, not ${this.#cluster.toString(16)}`
-      throw storeError('STORE_OTHER_ETCD', { path: this.place, reason })
+      throw storeError('STORE_OTHER_ETCD', { path: this.endpointList, reason })
     }
     if (revision < least) {
       const reason = `it is at revision ${revision}, but was previously at ${least}`
-      throw storeError('STORE_OTHER_ETCD', { path: this.place, reason })
+      throw storeError('STORE_OTHER_ETCD', { path: this.endpointList, reason })
     }
   }
 
   /** Opens a stream to the member that last responded. The caller must close it, and call `avoid()` if it breaks. */
   stream<Q, R>(method: EtcdMethod<Q, R>): { stream: ClientDuplexStream<Q, R>; avoid: () => void } {
-    if (this.#closed) throw storeError('STORE_CLOSED', { path: this.place })
+    if (this.#closed) throw storeError('STORE_CLOSED', { path: this.endpointList })
     const member = this.#member()
     const { path, encode, decode } = wire(method)
     const stream = this.#connected(member).makeBidiStreamRequest(path, encode, decode, requireLeader())
@@ -228,7 +228,7 @@ export class EtcdClient {
     return member.client
   }
 
-  #once<Q, R>(member: Member, method: EtcdMethod<Q, R>, request: Q, timeoutMs: number, signal?: AbortSignal) {
+  #attempt<Q, R>(member: Member, method: EtcdMethod<Q, R>, request: Q, timeoutMs: number, signal?: AbortSignal) {
     const { path, encode, decode } = wire(method)
     const { promise, resolve, reject } = Promise.withResolvers<R>()
     // The response must reflect every revision seen before the request is sent.
@@ -239,10 +239,10 @@ export class EtcdClient {
       else if (reply === undefined) reject(new Error('etcd returned no response'))
       else {
         try {
-          const header = method.newest?.(reply)
+          const header = method.linearizableHeader?.(reply)
           if (header) {
             this.check(header, least)
-            this.#sawTerm(header.term)
+            this.#observeTerm(header.term)
           }
           resolve(reply)
         } catch (other) {
@@ -261,12 +261,12 @@ export class EtcdClient {
 
   #unreachable(error: unknown): Error {
     const reason = isServiceError(error) && error.details ? error.details : messageOf(error)
-    return storeError('STORE_UNREACHABLE', { path: this.place, reason }, error)
+    return storeError('STORE_UNREACHABLE', { path: this.endpointList, reason }, error)
   }
 
   /** @param triedBefore - whether an earlier attempt was sent and may have been applied */
-  #refused(error: ServiceError, triedBefore: boolean): Error {
-    const facts = { path: this.place, reason: error.details || error.message }
+  #rejected(error: ServiceError, triedBefore: boolean): Error {
+    const facts = { path: this.endpointList, reason: error.details || error.message }
     if (error.code === status.RESOURCE_EXHAUSTED && /space/.test(facts.reason)) {
       return storeError(triedBefore ? 'STORE_UNREACHABLE' : 'STORE_FULL', facts, error)
     }
@@ -279,8 +279,8 @@ export class EtcdClient {
   }
 }
 
-function isRetried({ code, details }: ServiceError): boolean {
-  if (RETRIED.has(code)) return true
+function isRetryable({ code, details }: ServiceError): boolean {
+  if (RETRYABLE_CODES.has(code)) return true
   // Backpressure from a member that lags behind in applying its log.
   if (code === status.RESOURCE_EXHAUSTED) return /too many requests/.test(details)
   // A learner rejects almost all requests. Up to etcd 3.5 it reports UNAVAILABLE instead.
@@ -314,15 +314,15 @@ function connect(endpoint: string, identity: EtcdIdentity | undefined, maxReplyB
  * Clients with the same identity share one connection per member. The gRPC library shares it only for the same
  * credentials object.
  */
-const secured = new WeakMap<EtcdIdentity, ChannelCredentials>()
+const credentialsCache = new WeakMap<EtcdIdentity, ChannelCredentials>()
 
 function credentialsFor(protocol: string, identity: EtcdIdentity | undefined): ChannelCredentials {
   if (protocol !== 'https:') return ChannelCredentials.createInsecure()
   if (identity === undefined) return credentials.createSsl()
-  const known = secured.get(identity)
+  const known = credentialsCache.get(identity)
   if (known !== undefined) return known
   const made = credentials.createSsl(identity.ca ?? null, identity.key ?? null, identity.cert ?? null)
-  secured.set(identity, made)
+  credentialsCache.set(identity, made)
   return made
 }
 

@@ -16,15 +16,15 @@ import type { Transaction } from '../engine.ts'
 import { storeError } from '../errors.ts'
 import { type EtcdClient, isCompacted } from './client.ts'
 import type { Generation, Keyspace } from './keyspace.ts'
-import { encodeLarge, needsFence, questionsOf } from './large.ts'
+import { conditionKeyGroups, encodeLarge, needsFence } from './large.ts'
 import { range, txn } from './methods.ts'
-import { expectRevision, expectValue, foundBy, putOf, rangeOf, readOf } from './operations.ts'
+import { expectRevision, expectValue, keyValueAt, putOf, rangeOf, readOf } from './operations.ts'
 import {
   batchRule,
   changedRecords,
   conflictsOf,
   encodeBatch,
-  encodeQuestion,
+  encodeRevisionRead,
   expectedKeys,
   type FencingToken,
   fitsInBatch,
@@ -32,15 +32,15 @@ import {
 } from './write-batch.ts'
 
 /** Total timeout for a batch across all attempts. Longer than an etcd leader election. */
-export const COMMIT_MS = 10_000
+export const COMMIT_TIMEOUT_MS = 10_000
 /** Maximum committed batches that may await their watch events while the next batch is sent. */
-const MAX_ANSWERING = 8
+const MAX_UNDELIVERED_BATCHES = 8
 /** Errors that every queued transaction would hit too. */
-const HOPELESS = ['STORE_UNREACHABLE', 'STORE_REPLACED', 'STORE_OTHER_ETCD'] as const
+const QUEUE_FATAL_CODES = ['STORE_UNREACHABLE', 'STORE_REPLACED', 'STORE_OTHER_ETCD'] as const
 /** Maximum attempts to write the fencing token while it keeps changing. */
-const MAX_MARK_ATTEMPTS = 4
+const MAX_TOKEN_ATTEMPTS = 4
 
-export interface CommitsOptions {
+export interface EtcdCommitterOptions {
   readonly client: EtcdClient
   readonly keyspace: Keyspace
   readonly clock: Clock
@@ -67,8 +67,8 @@ type Outcome =
   /** Another server committed between reading a large transaction's keys and writing it. */
   | { readonly kind: 'contended' }
 
-export class Commits {
-  readonly #options: CommitsOptions
+export class EtcdCommitter {
+  readonly #options: EtcdCommitterOptions
   readonly #queue = new CommitQueue()
   readonly #delay: BatchDelay
   #keys: Generation
@@ -77,13 +77,13 @@ export class Commits {
   #sequence = 0
   #pumping: Promise<void> | undefined
   /** The write lock: resolves when the current batch or other exclusive task has finished. */
-  #turn = Promise.resolve()
+  #writeLock = Promise.resolve()
   /** When each large transaction first hit contention. */
   readonly #contended = new WeakMap<QueuedTransaction, number>()
   /** Batches that are committed but not yet delivered to subscribers. */
-  readonly #answering = new Set<Promise<void>>()
+  readonly #undelivered = new Set<Promise<void>>()
 
-  constructor(options: CommitsOptions, keys: Generation) {
+  constructor(options: EtcdCommitterOptions, keys: Generation) {
     this.#options = options
     this.#keys = keys
     this.#delay = new BatchDelay(options.clock)
@@ -99,7 +99,7 @@ export class Commits {
   async start(keys: Generation, token?: number): Promise<number> {
     this.#keys = keys
     this.#token = undefined
-    this.#token = token ?? (await this.#raiseToken())
+    this.#token = token ?? (await this.#advanceToken())
     return this.#token
   }
 
@@ -109,10 +109,10 @@ export class Commits {
   }
 
   /** Runs `task` under the write lock, so that no batch is written concurrently. */
-  async inTurn<T>(task: () => Promise<T>): Promise<T> {
-    const before = this.#turn
+  async withWriteLock<T>(task: () => Promise<T>): Promise<T> {
+    const before = this.#writeLock
     const { promise, resolve } = Promise.withResolvers<void>()
-    this.#turn = promise
+    this.#writeLock = promise
     try {
       await before
       return await task()
@@ -122,7 +122,7 @@ export class Commits {
   }
 
   /** Rejects all queued transactions. */
-  refuse(error: unknown): void {
+  rejectQueued(error: unknown): void {
     this.#queue.fail(error)
   }
 
@@ -136,7 +136,7 @@ export class Commits {
   /** Resolves when no transaction is queued or pending. */
   async idle(): Promise<void> {
     await this.#pumping
-    await Promise.all(this.#answering)
+    await Promise.all(this.#undelivered)
   }
 
   async #pump(): Promise<void> {
@@ -144,9 +144,9 @@ export class Commits {
     await new Promise((resolve) => setImmediate(resolve))
     while (this.#queue.length > 0) {
       const startedMs = clock.nowMs()
-      const sent = await this.inTurn(() => this.#commitNext())
+      const sent = await this.withWriteLock(() => this.#commitNext())
       await this.#delay.next(sent, this.#queue.length, clock.nowMs() - startedMs)
-      while (this.#answering.size >= MAX_ANSWERING) await Promise.race(this.#answering)
+      while (this.#undelivered.size >= MAX_UNDELIVERED_BATCHES) await Promise.race(this.#undelivered)
     }
     this.#pumping = undefined
   }
@@ -156,21 +156,23 @@ export class Commits {
     const batch = this.#queue.length > 0 ? this.#queue.takeAccepted(batchRule()) : []
     if (batch.length === 0) return 0
     try {
-      this.#token ??= await this.#raiseToken()
+      this.#token ??= await this.#advanceToken()
       this.#options.metrics?.sample('hanse.store.batch', batch.length)
       const keys = this.#keys
       const outcome = await this.#send(batch.map(({ transaction }) => transaction))
-      if (outcome.kind === 'conflict') this.#sortOut(batch, keys, outcome.revisions)
+      if (outcome.kind === 'conflict') this.#resolveConflicts(batch, keys, outcome.revisions)
       else if (outcome.kind === 'contended') for (const queued of batch) this.#tryAgain(queued)
       else {
         // Not awaited: the next batch is sent while the watch delivers this batch's changes.
-        const answering: Promise<void> = this.#answer(batch, outcome).finally(() => this.#answering.delete(answering))
-        this.#answering.add(answering)
+        const delivery: Promise<void> = this.#resolveWhenDelivered(batch, outcome).finally(() =>
+          this.#undelivered.delete(delivery),
+        )
+        this.#undelivered.add(delivery)
       }
     } catch (error) {
       this.#fail(batch, error)
       // The queued transactions would wait just as long for the same error.
-      if (storeError.is(error, ...HOPELESS)) this.#queue.fail(error)
+      if (storeError.is(error, ...QUEUE_FATAL_CODES)) this.#queue.fail(error)
     }
     return batch.length
   }
@@ -180,7 +182,7 @@ export class Commits {
     for (const { reject } of batch) reject(error)
   }
 
-  async #answer(batch: readonly QueuedTransaction[], { revision, changed }: Done): Promise<void> {
+  async #resolveWhenDelivered(batch: readonly QueuedTransaction[], { revision, changed }: Done): Promise<void> {
     try {
       const log = await this.#options.delivered(revision)
       const answered = (changed ?? log.has(revision)) ? revision : log.lastBatch
@@ -191,14 +193,18 @@ export class Commits {
   }
 
   /** Resolves the conflicting transactions with their conflicts, and requeues the others. */
-  #sortOut(batch: readonly QueuedTransaction[], keys: Generation, revisions: ReadonlyMap<string, number>): void {
+  #resolveConflicts(
+    batch: readonly QueuedTransaction[],
+    keys: Generation,
+    revisions: ReadonlyMap<string, number>,
+  ): void {
     const again: QueuedTransaction[] = []
     for (const queued of batch) {
       const conflicts = conflictsOf(queued.transaction, keys, revisions)
       if (conflicts.length > 0) queued.resolve({ ok: false, conflicts })
       else again.push(queued)
     }
-    this.#queue.putBack(again)
+    this.#queue.requeueFront(again)
   }
 
   /**
@@ -208,8 +214,8 @@ export class Commits {
     const now = this.#options.clock.nowMs()
     const sinceMs = this.#contended.get(queued) ?? now
     this.#contended.set(queued, sinceMs)
-    if (now - sinceMs < COMMIT_MS) this.#queue.putLast(queued)
-    else this.#fail([queued], storeError('STORE_CONTENDED', { seconds: COMMIT_MS / 1_000 }))
+    if (now - sinceMs < COMMIT_TIMEOUT_MS) this.#queue.requeueBack(queued)
+    else this.#fail([queued], storeError('STORE_CONTENDED', { seconds: COMMIT_TIMEOUT_MS / 1_000 }))
   }
 
   async #send(batch: readonly Transaction[]): Promise<Outcome> {
@@ -243,7 +249,7 @@ export class Commits {
       this.#token = revision
       return { revision, reply }
     }
-    const found = foundBy(reply, 0)
+    const found = keyValueAt(reply, 0)
     if (found === undefined) throw await this.#replaced(reply)
     if (found.modRevision === token.expect) return undefined
     if (!found.value?.equals(token.value)) throw this.#clash()
@@ -278,11 +284,11 @@ export class Commits {
     let revision = 0
     const revisions = new Map<string, number>()
     try {
-      for (const asked of questionsOf(transaction)) {
-        const question = encodeQuestion(asked, this.#keys, revision)
-        const reply = await this.#call(question)
+      for (const asked of conditionKeyGroups(transaction)) {
+        const request = encodeRevisionRead(asked, this.#keys, revision)
+        const reply = await this.#call(request)
         revision ||= reply.header?.revision ?? 0
-        for (const [key, found] of revisionsIn(question, reply)) revisions.set(key, found)
+        for (const [key, found] of revisionsIn(request, reply)) revisions.set(key, found)
       }
     } catch (error) {
       if (isCompacted(error)) return undefined
@@ -296,8 +302,8 @@ export class Commits {
    * nearly all, the extra reads. Transactions whose conditions hold by then are retried.
    */
   async #conflict(batch: readonly Transaction[]): Promise<Outcome> {
-    const question = encodeQuestion(expectedKeys(batch), this.#keys)
-    return { kind: 'conflict', revisions: revisionsIn(question, await this.#call(question)) }
+    const request = encodeRevisionRead(expectedKeys(batch), this.#keys)
+    return { kind: 'conflict', revisions: revisionsIn(request, await this.#call(request)) }
   }
 
   #nextToken(): FencingToken {
@@ -315,11 +321,11 @@ export class Commits {
    *
    * @throws STORE_REPLACED, STORE_WRITER_CLASH
    */
-  async #raiseToken(): Promise<number> {
+  async #advanceToken(): Promise<number> {
     const { keyspace, client } = this.#options
     const { key, value } = this.#nextToken()
-    for (let attempt = 0; attempt < MAX_MARK_ATTEMPTS; attempt++) {
-      const { kvs } = await client.call(range, rangeOf(key), { timeoutMs: COMMIT_MS })
+    for (let attempt = 0; attempt < MAX_TOKEN_ATTEMPTS; attempt++) {
+      const { kvs } = await client.call(range, rangeOf(key), { timeoutMs: COMMIT_TIMEOUT_MS })
       const reply = await this.#call({
         compare: [
           expectValue(keyspace.generation, Buffer.from(String(this.#keys.number))),
@@ -330,7 +336,7 @@ export class Commits {
       })
       const revision = reply.header?.revision ?? 0
       if (reply.succeeded) return revision
-      const [generation, token] = [foundBy(reply, 0), foundBy(reply, 1)]
+      const [generation, token] = [keyValueAt(reply, 0), keyValueAt(reply, 1)]
       if (generation?.value?.toString() !== String(this.#keys.number)) throw await this.#replaced(reply)
       if (token?.value?.equals(value)) return token.modRevision
     }
@@ -338,7 +344,7 @@ export class Commits {
   }
 
   #call(request: EtcdTxn): Promise<EtcdTxnReply> {
-    return this.#options.client.call(txn, request, { timeoutMs: COMMIT_MS })
+    return this.#options.client.call(txn, request, { timeoutMs: COMMIT_TIMEOUT_MS })
   }
 
   async #replaced(reply: EtcdTxnReply): Promise<Error> {
@@ -349,6 +355,6 @@ export class Commits {
 
   #clash(): Error {
     this.#token = undefined
-    return storeError('STORE_WRITER_CLASH', { path: this.#options.client.place, writer: this.#options.writer })
+    return storeError('STORE_WRITER_CLASH', { path: this.#options.client.endpointList, writer: this.#options.writer })
   }
 }

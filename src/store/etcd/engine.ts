@@ -13,24 +13,24 @@ import type { EtcdKeyValue, EtcdRangeReply } from '#codec'
 import type {
   ChangeBatch,
   CommitResult,
-  Content,
   Engine,
+  KeyValueRecord,
   Lease,
   LeaseOptions,
-  Loaded,
+  LoadResult,
   StoredRecord,
   Transaction,
 } from '../engine.ts'
 import { storeError } from '../errors.ts'
 import { checkTransaction } from '../transaction.ts'
 import { EtcdClient, type EtcdIdentity, isCompacted } from './client.ts'
-import { Commits } from './commits.ts'
-import { Following } from './following.ts'
-import { establish, raiseVersion } from './identity.ts'
+import { EtcdCommitter } from './commits.ts'
+import { GenerationTracker } from './following.ts'
+import { claimPrefix, raiseVersion } from './identity.ts'
 import { type Generation, Keyspace } from './keyspace.ts'
 import { EtcdLeases } from './leases.ts'
 import { range, status } from './methods.ts'
-import { allBelow, type rangeOf } from './operations.ts'
+import { prefixRange, type rangeOf } from './operations.ts'
 import { discard, sweep, writeDraft } from './replacement.ts'
 import { knownFault } from './versions.ts'
 
@@ -43,17 +43,17 @@ const PAGE_LARGE_RECORDS = 16
 /** Target page size, assuming that records are as large as in the previous page. */
 const PAGE_BYTES = 4_194_304
 /** Total timeout for an etcd read across all attempts. */
-const READ_MS = 10_000
+const READ_TIMEOUT_MS = 10_000
 /** How long changes are retained after a load, so that the loader can subscribe. */
-const HOLD_MS = 1_000
+const LOAD_RETENTION_MS = 1_000
 /**
  * Interval between checks that the stream is current. Below the two seconds of staleness that default reads tolerate.
  */
-const HEARTBEAT_MS = 1_500
+const HEARTBEAT_INTERVAL_MS = 1_500
 /** Interval between etcd leader discoveries. */
 const LEADER_INTERVAL_MS = 5_000
 /** Interval between cleanups of data left over from restores. */
-const SWEEP_MS = 300_000
+const SWEEP_INTERVAL_MS = 300_000
 
 export interface EtcdOptions {
   /** The client URLs of the etcd members, nearest first. */
@@ -101,12 +101,12 @@ class OpenEtcd implements EtcdEngine {
   readonly #options: EtcdOptions
   readonly #client: EtcdClient
   readonly #keyspace: Keyspace
-  readonly #commits: Commits
+  readonly #commits: EtcdCommitter
   readonly #leases: EtcdLeases
-  readonly #following: Following
+  readonly #tracker: GenerationTracker
   readonly #timers: Timer[] = []
   /** The error code of the last heartbeat, if it failed. */
-  #silent: string | undefined
+  #heartbeatError: string | undefined
   /** When etcd last confirmed that the stream is current. */
   #confirmedMs: number
   #barrier: { readonly begun: boolean; readonly promise: Promise<number> } | undefined
@@ -117,7 +117,7 @@ class OpenEtcd implements EtcdEngine {
     this.#options = options
     this.#client = client
     this.#keyspace = new Keyspace(prefix)
-    this.#following = new Following({
+    this.#tracker = new GenerationTracker({
       ...options,
       client,
       keyspace: this.#keyspace,
@@ -126,7 +126,7 @@ class OpenEtcd implements EtcdEngine {
     })
     this.#confirmedMs = clock.nowMs()
     this.#leases = new EtcdLeases({ client, keyspace: this.#keyspace, clock, random })
-    this.#commits = new Commits(
+    this.#commits = new EtcdCommitter(
       {
         client,
         keyspace: this.#keyspace,
@@ -135,19 +135,19 @@ class OpenEtcd implements EtcdEngine {
         writer,
         nonce: random.bytes(12).toString('hex'),
         delivered: async (revision) => {
-          await this.#following.delivered(revision)
-          return this.#following.log
+          await this.#tracker.delivered(revision)
+          return this.#tracker.log
         },
-        onReplaced: (revision) => this.#following.replaced(revision),
+        onReplaced: (revision) => this.#tracker.replaced(revision),
       },
-      this.#following.keys,
+      this.#tracker.keys,
     )
   }
 
   async start(): Promise<void> {
     const { datacenter, clock, random } = this.#options
-    this.#following.isOf(await establish(this.#client, this.#keyspace, datacenter, uuid(random)))
-    await this.#commits.inTurn(() => this.#following.begin())
+    this.#tracker.setStoreName(await claimPrefix(this.#client, this.#keyspace, datacenter, uuid(random)))
+    await this.#commits.withWriteLock(() => this.#tracker.begin())
     const sweepAgain = () => {
       void sweep(this.#replacement).catch((error: unknown) => {
         this.#options.log.debug('failed to clean up data left over from a restore', { error: messageOf(error) })
@@ -155,18 +155,18 @@ class OpenEtcd implements EtcdEngine {
     }
     sweepAgain()
     void this.#client.findLeader()
-    void this.#judgeVersion().catch(() => {
+    void this.#warnAboutVersion().catch(() => {
       // The status call may be denied, and is only needed for the warning.
     })
     this.#timers.push(
-      clock.every(HEARTBEAT_MS, () => void this.#heartbeat()),
+      clock.every(HEARTBEAT_INTERVAL_MS, () => void this.#heartbeat()),
       clock.every(LEADER_INTERVAL_MS, () => void this.#client.findLeader()),
-      clock.every(SWEEP_MS, sweepAgain),
+      clock.every(SWEEP_INTERVAL_MS, sweepAgain),
     )
   }
 
-  async #judgeVersion(): Promise<void> {
-    const { version } = await this.#client.call(status, {}, { timeoutMs: READ_MS })
+  async #warnAboutVersion(): Promise<void> {
+    const { version } = await this.#client.call(status, {}, { timeoutMs: READ_TIMEOUT_MS })
     const fault = knownFault(version)
     if (fault !== undefined) this.#options.log.warn(fault)
   }
@@ -176,14 +176,14 @@ class OpenEtcd implements EtcdEngine {
     const { log } = this.#options
     try {
       await this.barrier()
-      if (this.#silent !== undefined) log.info('etcd is responding again')
-      this.#silent = undefined
+      if (this.#heartbeatError !== undefined) log.info('etcd is responding again')
+      this.#heartbeatError = undefined
     } catch (error) {
       const code = codeOf(error)
-      if (code !== this.#silent && !this.#closing) {
+      if (code !== this.#heartbeatError && !this.#closing) {
         log.error('failed to check etcd for changes, serving reads from memory', { error: messageOf(error) })
       }
-      this.#silent = code
+      this.#heartbeatError = code
     }
   }
 
@@ -191,11 +191,11 @@ class OpenEtcd implements EtcdEngine {
     return { client: this.#client, keyspace: this.#keyspace, clock: this.#options.clock }
   }
 
-  async replaceAll(records: AsyncIterable<readonly Content[]>): Promise<{ revision: number }> {
+  async replaceAll(records: AsyncIterable<readonly KeyValueRecord[]>): Promise<{ revision: number }> {
     this.#assertOpen()
     const draft = await writeDraft(this.#replacement, records)
     try {
-      const revision = await this.#commits.inTurn(() => this.#following.publish(draft))
+      const revision = await this.#commits.withWriteLock(() => this.#tracker.publish(draft))
       this.#options.metrics?.count('hanse.store.replaced')
       return { revision }
     } finally {
@@ -211,16 +211,16 @@ class OpenEtcd implements EtcdEngine {
     await raiseVersion(this.#client, this.#keyspace)
   }
 
-  async load(onRecords: (batch: readonly StoredRecord[]) => void): Promise<Loaded> {
+  async load(onRecords: (batch: readonly StoredRecord[]) => void): Promise<LoadResult> {
     this.#assertOpen()
     const { keys, revision, lastCommit } = await this.#current()
-    const release = this.#following.log.hold()
+    const release = this.#tracker.log.hold()
     try {
       await this.#loadPages(onRecords, keys, revision)
-      if (keys === this.#following.keys) await this.#following.delivered(lastCommit)
+      if (keys === this.#tracker.keys) await this.#tracker.delivered(lastCommit)
       return { revision: lastCommit, generation: keys.number }
     } finally {
-      this.#options.clock.after(HOLD_MS, release)
+      this.#options.clock.after(LOAD_RETENTION_MS, release)
     }
   }
 
@@ -236,10 +236,10 @@ class OpenEtcd implements EtcdEngine {
     let limit = PAGE_LARGE_RECORDS
     let most = PAGE_RECORDS
     for (;;) {
-      const question = allBelow(keys.records, { limit, revision })
+      const request = prefixRange(keys.records, { limit, revision })
       let page: EtcdRangeReply
       try {
-        page = await this.#read(after === '' ? question : { ...question, key: `${after}\0` })
+        page = await this.#read(after === '' ? request : { ...request, key: `${after}\0` })
       } catch (error) {
         if (limit === PAGE_LARGE_RECORDS || !storeError.is(error, 'STORE_REFUSED', 'STORE_UNREACHABLE')) throw error
         // Large records may follow small ones and exceed the response size limit or the timeout.
@@ -260,30 +260,30 @@ class OpenEtcd implements EtcdEngine {
   /** Returns the current generation, a revision at which it was current, and the revision of the latest commit. */
   async #current(): Promise<{ readonly keys: Generation; readonly revision: number; readonly lastCommit: number }> {
     for (;;) {
-      const watcher = await this.#following.followed()
-      const { keys } = this.#following
-      const { kvs, header } = await this.#read(allBelow(keys.writers, { keysOnly: true }))
+      const watcher = await this.#tracker.activeWatcher()
+      const { keys } = this.#tracker
+      const { kvs, header } = await this.#read(prefixRange(keys.writers, { keysOnly: true }))
       const revision = header?.revision ?? 0
-      if (this.#following.hasOwn(kvs, keys)) return { keys, revision, lastCommit: highest(kvs) }
+      if (this.#tracker.hasOwnToken(kvs, keys)) return { keys, revision, lastCommit: highest(kvs) }
       // If this server's fencing token is missing, the generation was replaced and does not reflect the latest commit.
-      await this.#following.verify()
+      await this.#tracker.verify()
       await watcher.replaced(revision)
     }
   }
 
   /** @throws STORE_HISTORY_GONE if the requested revision has been compacted */
-  async #read(question: ReturnType<typeof rangeOf>) {
+  async #read(request: ReturnType<typeof rangeOf>) {
     try {
-      return await this.#client.call(range, question, { timeoutMs: READ_MS })
+      return await this.#client.call(range, request, { timeoutMs: READ_TIMEOUT_MS })
     } catch (error) {
       if (!isCompacted(error)) throw error
-      throw storeError('STORE_HISTORY_GONE', { after: question.revision, from: 0, to: 0 }, error)
+      throw storeError('STORE_HISTORY_GONE', { after: request.revision, from: 0, to: 0 }, error)
     }
   }
 
   subscribe(after: number, onBatch: (batch: ChangeBatch) => void, onLost: (error: unknown) => void): () => void {
     this.#assertOpen()
-    return this.#following.log.subscribe(after, onBatch, onLost)
+    return this.#tracker.log.subscribe(after, onBatch, onLost)
   }
 
   async commit(transaction: Transaction): Promise<CommitResult> {
@@ -318,12 +318,12 @@ class OpenEtcd implements EtcdEngine {
 
   async #lastCommit(): Promise<number> {
     const { clock, metrics } = this.#options
-    const askedMs = clock.nowMs()
+    const startedMs = clock.nowMs()
     const { lastCommit } = await this.#current()
-    await this.#following.delivered(lastCommit)
-    this.#confirmedMs = Math.max(this.#confirmedMs, askedMs)
-    metrics?.gauge('hanse.store.stale_ms', clock.nowMs() - askedMs)
-    return this.#following.log.lastBatch
+    await this.#tracker.delivered(lastCommit)
+    this.#confirmedMs = Math.max(this.#confirmedMs, startedMs)
+    metrics?.gauge('hanse.store.stale_ms', clock.nowMs() - startedMs)
+    return this.#tracker.log.lastBatch
   }
 
   staleMs(): number {
@@ -340,7 +340,7 @@ class OpenEtcd implements EtcdEngine {
   }
 
   #closed(): Error {
-    return storeError('STORE_CLOSED', { path: this.#client.place })
+    return storeError('STORE_CLOSED', { path: this.#client.endpointList })
   }
 
   #assertOpen(): void {
@@ -356,7 +356,7 @@ class OpenEtcd implements EtcdEngine {
     for (const timer of this.#timers) timer.cancel()
     await this.#commits.idle()
     await this.#leases.close(this.#closed())
-    this.#following.close()
+    this.#tracker.close()
     this.#client.close()
   }
 }

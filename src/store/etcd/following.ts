@@ -9,18 +9,18 @@ import type { EtcdKeyValue } from '#codec'
 import { ChangeLog } from '../change-log.ts'
 import { storeError } from '../errors.ts'
 import type { EtcdClient } from './client.ts'
-import type { Commits } from './commits.ts'
-import { generationNow, verify } from './identity.ts'
-import type { Generation, GenerationPlace, Keyspace } from './keyspace.ts'
+import type { EtcdCommitter } from './commits.ts'
+import { currentGeneration, verify } from './identity.ts'
+import type { Generation, GenerationRef, Keyspace } from './keyspace.ts'
 import { type Draft, publish } from './replacement.ts'
 import { Watcher } from './watcher.ts'
 
 /** Delay between attempts to watch a new generation or to resync after a gap. */
-const FOLLOW_RETRY_MS = 500
+const WATCH_RETRY_MS = 500
 /** How long the watch may take to deliver a change that etcd has acknowledged. */
-const DELIVERY_MS = 10_000
+const DELIVERY_TIMEOUT_MS = 10_000
 
-export interface FollowingOptions {
+export interface GenerationTrackerOptions {
   readonly client: EtcdClient
   readonly keyspace: Keyspace
   readonly datacenter: string
@@ -28,26 +28,26 @@ export interface FollowingOptions {
   readonly clock: Clock
   readonly log: Logger
   /** The committer, which writes to the generation being watched. */
-  readonly commits: () => Commits
+  readonly commits: () => EtcdCommitter
   /** Creates the error for calls after close(). */
   readonly closed: () => Error
 }
 
-export class Following {
-  readonly #options: FollowingOptions
+export class GenerationTracker {
+  readonly #options: GenerationTrackerOptions
   /** Replaced on each new generation and after each resync. */
   #keys: Generation
   #log = new ChangeLog(0)
   #watcher: Watcher | undefined
   /** Resolves when the watch has been re-established. */
-  #following = Promise.resolve()
+  #watchReady = Promise.resolve()
   /** Whether this server is publishing a generation. */
   #publishing = false
   /** The store's unique name, as recorded in etcd. */
   #store = ''
   #closed = false
 
-  constructor(options: FollowingOptions) {
+  constructor(options: GenerationTrackerOptions) {
     this.#options = options
     this.#keys = options.keyspace.of({ number: 0, floor: 0 })
   }
@@ -62,11 +62,11 @@ export class Following {
 
   /** Resolves when the watch is running. @throws the error that prevents it */
   get ready(): Promise<void> {
-    return this.#following
+    return this.#watchReady
   }
 
   /** @param store - the store's name when it was opened */
-  isOf(store: string): void {
+  setStoreName(store: string): void {
     this.#store = store
   }
 
@@ -86,11 +86,11 @@ export class Following {
    * Starts watching the current generation. Call it under the write lock. `published` is a generation that this engine
    * has just published.
    */
-  async begin(published?: GenerationPlace): Promise<void> {
+  async begin(published?: GenerationRef): Promise<void> {
     const { clock, log } = this.#options
     if (published === undefined) await this.verify()
     const keys = this.#options.keyspace.of(
-      published ?? (await generationNow(this.#options.client, this.#options.keyspace)),
+      published ?? (await currentGeneration(this.#options.client, this.#options.keyspace)),
     )
     const revision = await this.#options.commits().start(keys, published?.floor)
     if (this.#closed) return
@@ -104,13 +104,13 @@ export class Following {
         log: changes,
         clock,
         logger: log,
-        own: this.#own(keys),
+        ownTokenKey: this.#ownTokenKey(keys),
         verify: () => this.verify(),
         onEnd: (error) => {
           changes.fail(error)
           if (this.#watcher !== watcher) return
           this.#watcher = undefined
-          if (!this.#publishing) this.#followAgain(error)
+          if (!this.#publishing) this.#restartWatch(error)
         },
       },
       revision,
@@ -118,45 +118,45 @@ export class Following {
     this.#watcher = watcher
   }
 
-  #own(keys: Generation): string {
+  #ownTokenKey(keys: Generation): string {
     return keys.writer(this.#options.writer)
   }
 
   /** Whether a generation has this server's fencing token. If not, the generation was replaced. */
-  hasOwn(tokens: readonly EtcdKeyValue[] | null, keys: Generation): boolean {
-    const own = this.#own(keys)
+  hasOwnToken(tokens: readonly EtcdKeyValue[] | null, keys: Generation): boolean {
+    const own = this.#ownTokenKey(keys)
     return tokens?.some(({ key }) => key === own) ?? false
   }
 
   /** Restarts the watch after a compaction or a replacement. Subscribers have been notified and will reload. */
-  #followAgain(reason: unknown): void {
+  #restartWatch(reason: unknown): void {
     const { clock, log } = this.#options
     if (this.#closed) return
     log.warn('the etcd change stream has a gap, restarting the watch', { reason: messageOf(reason) })
     const attempt = () => {
       if (this.#closed) return
-      this.#following = this.#options.commits().inTurn(async () => {
+      this.#watchReady = this.#options.commits().withWriteLock(async () => {
         // A restore may have restarted the watch meanwhile. Restarting needs a write, which would make reads fail if
         // etcd is full.
         if (this.#watcher === undefined) await this.begin()
       })
       // Callers that await the promise get the error too.
-      this.#following.catch((error: unknown) => {
+      this.#watchReady.catch((error: unknown) => {
         if (this.#closed) return
         log.warn('failed to watch etcd, retrying', { error: messageOf(error) })
-        clock.after(FOLLOW_RETRY_MS, attempt)
+        clock.after(WATCH_RETRY_MS, attempt)
       })
     }
     attempt()
   }
 
   /** Returns the active watcher. @throws the error that prevents watching */
-  async followed(): Promise<Watcher> {
+  async activeWatcher(): Promise<Watcher> {
     for (;;) {
-      const following = this.#following
+      const following = this.#watchReady
       await following
       if (this.#watcher !== undefined) return this.#watcher
-      if (following === this.#following) throw this.#options.closed()
+      if (following === this.#watchReady) throw this.#options.closed()
     }
   }
 
@@ -170,8 +170,8 @@ export class Following {
     const { clock, client } = this.#options
     const { promise: late, reject } = Promise.withResolvers<never>()
     const reason = `its watch stream has not delivered the change at revision ${revision}`
-    const timer = clock.after(DELIVERY_MS, () =>
-      reject(storeError('STORE_UNREACHABLE', { path: client.place, reason })),
+    const timer = clock.after(DELIVERY_TIMEOUT_MS, () =>
+      reject(storeError('STORE_UNREACHABLE', { path: client.endpointList, reason })),
     )
     try {
       await Promise.race([this.#reached(revision), late])
@@ -183,7 +183,7 @@ export class Following {
   /** If history was compacted meanwhile, subscribers reload and get the revision that way. */
   async #reached(revision: number): Promise<void> {
     for (;;) {
-      const watcher = await this.followed()
+      const watcher = await this.activeWatcher()
       try {
         return await watcher.reached(revision)
       } catch (error) {
@@ -195,7 +195,7 @@ export class Following {
   /** Publishes a draft as the current generation and starts watching it. Call it under the write lock. */
   async publish(draft: Draft): Promise<number> {
     const { promise, resolve } = Promise.withResolvers<void>()
-    this.#following = promise
+    this.#watchReady = promise
     this.#publishing = true
     const { client, keyspace, clock } = this.#options
     const token = { writer: this.#options.writer, value: this.#options.commits().newToken() }
@@ -203,12 +203,12 @@ export class Following {
       const floor = await publish({ client, keyspace, clock }, draft, token)
       await this.#watcher?.replaced(floor)
       await this.begin({ number: draft.number, floor })
-      this.#options.commits().refuse(storeError('STORE_REPLACED', { revision: floor }))
+      this.#options.commits().rejectQueued(storeError('STORE_REPLACED', { revision: floor }))
       return floor
     } catch (error) {
       // The draft may have been published anyway, so look up the current generation.
       this.#watcher?.end(error)
-      this.#followAgain(error)
+      this.#restartWatch(error)
       throw error
     } finally {
       this.#publishing = false

@@ -6,14 +6,14 @@
 import { storeError } from '../errors.ts'
 import { STORE_VERSION } from '../version.ts'
 import type { EtcdClient } from './client.ts'
-import type { GenerationPlace, Keyspace } from './keyspace.ts'
+import type { GenerationRef, Keyspace } from './keyspace.ts'
 import { range, txn } from './methods.ts'
-import { allBelow, answerTo, expectRevision, foundBy, putOf, rangeOf, readOf } from './operations.ts'
+import { expectRevision, keyValueAt, operationReply, prefixRange, putOf, rangeOf, readOf } from './operations.ts'
 
 /** Timeout for the first contact. Long, because etcd may be starting too. */
-const ESTABLISH_MS = 30_000
+const CLAIM_TIMEOUT_MS = 30_000
 /** Timeout for verifying that etcd still holds the same store. */
-const VERIFY_MS = 2_000
+const VERIFY_TIMEOUT_MS = 2_000
 
 /**
  * Claims the prefix for the datacenter, unless it is already claimed.
@@ -22,29 +22,29 @@ const VERIFY_MS = 2_000
  * @returns the name of the existing or new store
  * @throws STORE_FOREIGN, STORE_VERSION, STORE_UNREACHABLE, STORE_REFUSED
  */
-export async function establish(
+export async function claimPrefix(
   client: EtcdClient,
   keyspace: Keyspace,
   datacenter: string,
   name: string,
 ): Promise<string> {
-  const limits = { timeoutMs: ESTABLISH_MS }
+  const limits = { timeoutMs: CLAIM_TIMEOUT_MS }
   const found = await client.call(
     txn,
     {
       compare: [],
       success: [
         readOf(keyspace.id),
-        { range: allBelow(keyspace.prefix, { countOnly: true }), put: null, delete: null, group: null },
+        { range: prefixRange(keyspace.prefix, { countOnly: true }), put: null, delete: null, group: null },
       ],
       failure: [],
     },
     limits,
   )
-  const stored = foundBy(found, 0)?.value?.toString()
-  if (stored !== undefined) return check(stored, client.place, datacenter)
-  if ((answerTo(found, 1)?.range?.count ?? 0) > 0) {
-    throw foreign(client.place, `the keys under "${keyspace.prefix}" were not written by Hanse`)
+  const stored = keyValueAt(found, 0)?.value?.toString()
+  if (stored !== undefined) return check(stored, client.endpointList, datacenter)
+  if ((operationReply(found, 1)?.range?.count ?? 0) > 0) {
+    throw foreign(client.endpointList, `the keys under "${keyspace.prefix}" were not written by Hanse`)
   }
   const own = Buffer.from(JSON.stringify({ layout: STORE_VERSION, datacenter, name }))
   const made = await client.call(
@@ -57,7 +57,7 @@ export async function establish(
     limits,
   )
   // Another server of this datacenter may have won the race.
-  return made.succeeded ? name : check(foundBy(made, 0)?.value?.toString() ?? '', client.place, datacenter)
+  return made.succeeded ? name : check(keyValueAt(made, 0)?.value?.toString() ?? '', client.endpointList, datacenter)
 }
 
 /**
@@ -67,11 +67,11 @@ export async function establish(
  * @throws STORE_OTHER_ETCD, STORE_FOREIGN, STORE_VERSION, STORE_UNREACHABLE
  */
 export async function verify(client: EtcdClient, keyspace: Keyspace, datacenter: string, name: string) {
-  const { kvs, header } = await client.call(range, rangeOf(keyspace.id), { timeoutMs: VERIFY_MS })
+  const { kvs, header } = await client.call(range, rangeOf(keyspace.id), { timeoutMs: VERIFY_TIMEOUT_MS })
   const stored = kvs?.[0]?.value?.toString()
-  if (stored === undefined || check(stored, client.place, datacenter) !== name) {
+  if (stored === undefined || check(stored, client.endpointList, datacenter) !== name) {
     const reason = stored === undefined ? 'it is empty' : 'its data was recreated'
-    throw storeError('STORE_OTHER_ETCD', { path: client.place, reason })
+    throw storeError('STORE_OTHER_ETCD', { path: client.endpointList, reason })
   }
   return { member: header?.member }
 }
@@ -81,7 +81,7 @@ export async function verify(client: EtcdClient, keyspace: Keyspace, datacenter:
  * @throws STORE_UNREACHABLE
  */
 export async function raiseVersion(client: EtcdClient, keyspace: Keyspace): Promise<void> {
-  const limits = { timeoutMs: ESTABLISH_MS }
+  const limits = { timeoutMs: CLAIM_TIMEOUT_MS }
   const { kvs } = await client.call(range, rangeOf(keyspace.id), limits)
   const [found] = kvs ?? []
   const id = JSON.parse(found?.value?.toString() ?? '{}')
@@ -92,11 +92,11 @@ export async function raiseVersion(client: EtcdClient, keyspace: Keyspace): Prom
 }
 
 /** The datacenter's current generation. @throws STORE_FOREIGN */
-export async function generationNow(client: EtcdClient, keyspace: Keyspace): Promise<GenerationPlace> {
-  const { kvs } = await client.call(range, rangeOf(keyspace.generation), { timeoutMs: ESTABLISH_MS })
+export async function currentGeneration(client: EtcdClient, keyspace: Keyspace): Promise<GenerationRef> {
+  const { kvs } = await client.call(range, rangeOf(keyspace.generation), { timeoutMs: CLAIM_TIMEOUT_MS })
   const number = Number(kvs?.[0]?.value?.toString())
   if (!Number.isSafeInteger(number)) {
-    throw foreign(client.place, `"${keyspace.generation}" does not hold a valid generation number`)
+    throw foreign(client.endpointList, `"${keyspace.generation}" does not hold a valid generation number`)
   }
   return { number, floor: kvs?.[0]?.modRevision ?? 0 }
 }

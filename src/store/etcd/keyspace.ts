@@ -46,19 +46,19 @@ export class Keyspace {
 
   /**
    * Returns the generation segment of a key, or undefined if the key is not under `generations`. Validate it with
-   * numberOf(), because other applications may have put keys there.
+   * parseGenerationNumber(), because other applications may have put keys there.
    */
-  partIn(stored: string): string | undefined {
+  generationSegment(stored: string): string | undefined {
     return stored.startsWith(this.generations) ? stored.slice(this.generations.length).split('/')[0] : undefined
   }
 
-  of(place: GenerationPlace): Generation {
+  of(place: GenerationRef): Generation {
     return new Generation(`${this.generations}${place.number}/`, place)
   }
 }
 
 /** The current generation's number, and the revision at which it became current. */
-export interface GenerationPlace {
+export interface GenerationRef {
   readonly number: number
   /** The revision that published the generation. Records written earlier are reported with this revision. */
   readonly floor: number
@@ -75,7 +75,7 @@ export class Generation {
   /** The real etcd mod revisions of records that were written before the floor and have not changed since. */
   readonly #early = new Map<string, number>()
 
-  constructor(prefix: string, { number, floor }: GenerationPlace) {
+  constructor(prefix: string, { number, floor }: GenerationRef) {
     this.number = number
     this.floor = floor
     this.prefix = prefix
@@ -101,7 +101,7 @@ export class Generation {
   }
 
   /** Translates a record's reported revision to its real mod revision in etcd. */
-  inEtcd(key: string, revision: number): number {
+  etcdRevision(key: string, revision: number): number {
     return revision === this.floor ? (this.#early.get(key) ?? revision) : revision
   }
 
@@ -116,12 +116,12 @@ export class Generation {
 }
 
 /** Parses a generation number from a key segment. Returns undefined unless it is in canonical form. */
-export function numberOf(part: string): number | undefined {
+export function parseGenerationNumber(part: string): number | undefined {
   const number = Number(part)
   return Number.isSafeInteger(number) && String(number) === part ? number : undefined
 }
 
 /** Returns the exclusive range end for all keys under a prefix that ends in a slash. */
-export function endOf(prefix: string): string {
+export function prefixRangeEnd(prefix: string): string {
   return `${prefix.slice(0, -1)}0`
 }

@@ -12,15 +12,15 @@ import { expectNoneAfter, expectRevision, groupOf, putOf, readOf, writeOf } from
 import { countExpectations, expectationsOf, expectedKeys, type FencingToken, MAX_OPERATIONS } from './write-batch.ts'
 
 /** Half of etcd's limit, which counts the comparisons of the outer transaction and the writes of a group together. */
-const HALF = MAX_OPERATIONS / 2
+const MAX_GROUP_OPERATIONS = MAX_OPERATIONS / 2
 
 /** Whether the transaction's conditions must be checked by reading before the commit. */
 export function needsFence(transaction: Transaction): boolean {
-  return countExpectations(transaction) >= HALF
+  return countExpectations(transaction) >= MAX_GROUP_OPERATIONS
 }
 
 /** Returns the keys of the transaction's conditions, in groups that each fit one etcd request. */
-export function questionsOf(transaction: Transaction): string[][] {
+export function conditionKeyGroups(transaction: Transaction): string[][] {
   return inGroups(expectedKeys([transaction]), MAX_OPERATIONS)
 }
 
@@ -36,14 +36,16 @@ export function encodeLarge(
   fence: number | undefined,
 ): EtcdTxn {
   const expected = (): EtcdCompare[] =>
-    expectationsOf(transaction).map(({ key, expect }) => expectRevision(keys.record(key), keys.inEtcd(key, expect)))
+    expectationsOf(transaction).map(({ key, expect }) =>
+      expectRevision(keys.record(key), keys.etcdRevision(key, expect)),
+    )
   const writes = transaction.writes.map(({ key, value }) => writeOf(keys.record(key), value))
   return {
     compare: [
       expectRevision(token.key, token.expect),
       ...(fence === undefined ? expected() : [expectNoneAfter(keys.writers, fence)]),
     ],
-    success: [...inGroups(writes, HALF).map(groupOf), putOf(token.key, token.value)],
+    success: [...inGroups(writes, MAX_GROUP_OPERATIONS).map(groupOf), putOf(token.key, token.value)],
     failure: [readOf(token.key)],
   }
 }

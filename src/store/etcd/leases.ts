@@ -17,20 +17,20 @@ import type { CallLimits, EtcdClient } from './client.ts'
 import { watchKey } from './key-watch.ts'
 import type { Keyspace } from './keyspace.ts'
 import { range, txn } from './methods.ts'
-import { deleteOf, expectRevision, foundBy, putOf, rangeOf, readOf } from './operations.ts'
+import { deleteOf, expectRevision, keyValueAt, putOf, rangeOf, readOf } from './operations.ts'
 
 /** Delay between attempts to acquire a lease that appears free or cannot be watched. */
 const RETRY_MS = 250
 /** Renewals per TTL. */
-const RENEWALS = 3
+const RENEWALS_PER_TTL = 3
 /** Extra time that other servers wait beyond the TTL, because the holder's timer may fire late. */
 const GRACE_MS = 250
 /** Maximum write attempts when a claim write finds an older write from the same holder. */
-const MAX_WRITES = 3
+const MAX_WRITE_ATTEMPTS = 3
 /** Timeout for calls that do not affect lease safety. */
-const CALL_MS = 5_000
+const CALL_TIMEOUT_MS = 5_000
 /** Timeout for releasing a lease. If the release fails, other servers take over after the TTL. */
-const RELEASE_MS = 2_000
+const RELEASE_TIMEOUT_MS = 2_000
 
 export interface LeasesOptions {
   readonly client: EtcdClient
@@ -50,15 +50,15 @@ interface Claim {
 }
 
 /** A claim with its mod revision in etcd. */
-interface Stored extends Claim {
+interface StoredClaim extends Claim {
   readonly modRevision: number
 }
 
 /** A held lease, from acquisition to release. */
-interface Holding {
+interface HeldLease {
   readonly key: string
-  readonly duty: AbortController
-  claim: Stored
+  readonly controller: AbortController
+  claim: StoredClaim
   timers: Timer[]
 }
 
@@ -67,37 +67,37 @@ export class EtcdLeases {
   readonly #closing = new AbortController()
   readonly #releases = new Set<() => Promise<void>>()
   /** The latest claim seen for each key, and when it was first seen. */
-  readonly #seen = new Map<string, { readonly claim: Stored; readonly sinceMs: number }>()
+  readonly #seen = new Map<string, { readonly claim: StoredClaim; readonly sinceMs: number }>()
   /** Keys with an active watch. */
-  readonly #followed = new Set<string>()
+  readonly #watched = new Set<string>()
 
   constructor(options: LeasesOptions) {
     this.#options = options
   }
 
   lease(name: string, options: LeaseOptions): Lease {
-    let holding: Holding | undefined
+    let holding: HeldLease | undefined
     let waiting: AbortController | undefined
     const release = async () => {
       waiting?.abort(released(name))
       const held = holding
       holding = undefined
-      if (held) await this.#giveUp(held, released(name))
+      if (held) await this.#release(held, released(name))
     }
     this.#releases.add(release)
     const acquire = async (signal?: AbortSignal): Promise<AbortSignal> => {
       signal?.throwIfAborted()
       this.#closing.signal.throwIfAborted()
-      if (holding && !holding.duty.signal.aborted) return holding.duty.signal
+      if (holding && !holding.controller.signal.aborted) return holding.controller.signal
       waiting = new AbortController()
       const stop = AbortSignal.any([waiting.signal, this.#closing.signal, ...(signal ? [signal] : [])])
       for (;;) {
-        const granted = await this.#try(name, options, stop)
+        const granted = await this.#tryAcquire(name, options, stop)
         if (granted !== undefined) {
           holding = granted
-          return granted.duty.signal
+          return granted.controller.signal
         }
-        await this.#follow(this.#options.keyspace.lease(name), stop)
+        await this.#waitUntilFree(this.#options.keyspace.lease(name), stop)
       }
     }
     return { name, acquire, release, holder: () => this.#holder(name) }
@@ -105,21 +105,21 @@ export class EtcdLeases {
 
   async #holder(name: string): Promise<string | undefined> {
     const key = this.#options.keyspace.lease(name)
-    const seen = this.#followed.has(key) ? this.#seen.get(key)?.claim : undefined
-    if (seen !== undefined && !this.#isOver(key, seen)) return seen.holder
-    const claim = await this.#read(key, { timeoutMs: CALL_MS })
-    return claim === undefined || this.#isOver(key, claim) ? undefined : claim.holder
+    const seen = this.#watched.has(key) ? this.#seen.get(key)?.claim : undefined
+    if (seen !== undefined && !this.#isExpired(key, seen)) return seen.holder
+    const claim = await this.#read(key, { timeoutMs: CALL_TIMEOUT_MS })
+    return claim === undefined || this.#isExpired(key, claim) ? undefined : claim.holder
   }
 
-  async #read(key: string, limits: CallLimits): Promise<Stored | undefined> {
+  async #read(key: string, limits: CallLimits): Promise<StoredClaim | undefined> {
     const { kvs } = await this.#options.client.call(range, rangeOf(key), limits)
-    const claim = claimIn(kvs?.[0])
+    const claim = parseClaim(kvs?.[0])
     if (claim === undefined) this.#seen.delete(key)
     else this.#note(key, claim)
     return claim
   }
 
-  #note(key: string, claim: Stored): void {
+  #note(key: string, claim: StoredClaim): void {
     // The watch may report a change after a read has already found a later one.
     if ((this.#seen.get(key)?.claim.modRevision ?? 0) >= claim.modRevision) return
     this.#seen.set(key, { claim, sinceMs: this.#options.clock.nowMs() })
@@ -129,7 +129,7 @@ export class EtcdLeases {
    * Waits until the key is deleted or its holder stops renewing it for the TTL. The watch is only an optimization: a
    * broken stream triggers an earlier read, a stalled stream looks like a missed renewal, and the read decides.
    */
-  async #follow(key: string, stop: AbortSignal): Promise<void> {
+  async #waitUntilFree(key: string, stop: AbortSignal): Promise<void> {
     const { client, clock } = this.#options
     const leftMs = () => {
       const seen = this.#seen.get(key)
@@ -144,15 +144,15 @@ export class EtcdLeases {
       timer = clock.after(ms, resolve)
     }
     const end = watchKey(client, key, known, {
-      onBegin: () => this.#followed.add(key),
+      onBegin: () => this.#watched.add(key),
       onChange: (kv) => {
-        const claim = claimIn(kv)
+        const claim = parseClaim(kv)
         if (claim === undefined) return resolve()
         this.#note(key, claim)
         waitOnlyMs(leftMs())
       },
       onBreak: () => {
-        this.#followed.delete(key)
+        this.#watched.delete(key)
         waitOnlyMs(RETRY_MS)
       },
     })
@@ -161,56 +161,56 @@ export class EtcdLeases {
     await free
     timer.cancel()
     end()
-    this.#followed.delete(key)
+    this.#watched.delete(key)
     stop.removeEventListener('abort', stopped)
     stop.throwIfAborted()
   }
 
   /** Whether the claim has gone unrenewed for so long that its holder must have given up the lease. */
-  #isOver(key: string, { ttlMs, modRevision }: Stored): boolean {
+  #isExpired(key: string, { ttlMs, modRevision }: StoredClaim): boolean {
     const seen = this.#seen.get(key)
     if (seen?.claim.modRevision !== modRevision) return false
     return this.#options.clock.nowMs() - seen.sinceMs >= ttlMs + GRACE_MS
   }
 
   /** Acquires the lease if it is free. @throws the abort reason of `stop` */
-  async #try(name: string, { ttlMs, holder }: LeaseOptions, stop: AbortSignal): Promise<Holding | undefined> {
+  async #tryAcquire(name: string, { ttlMs, holder }: LeaseOptions, stop: AbortSignal): Promise<HeldLease | undefined> {
     const { keyspace, clock, random } = this.#options
     const key = keyspace.lease(name)
-    const limits = { timeoutMs: Math.max(CALL_MS, ttlMs), signal: stop }
+    const limits = { timeoutMs: Math.max(CALL_TIMEOUT_MS, ttlMs), signal: stop }
     try {
       const claim = await this.#read(key, limits)
-      if (claim !== undefined && !this.#isOver(key, claim)) return undefined
+      if (claim !== undefined && !this.#isExpired(key, claim)) return undefined
       const own = { holder, token: random.bytes(8).toString('hex'), turn: 0, ttlMs }
       const sentMs = clock.nowMs()
       const stored = await this.#write(key, own, claim?.modRevision ?? 0, limits)
       if (stored === undefined) return undefined
-      const holding: Holding = { key, duty: new AbortController(), claim: stored, timers: [] }
+      const holding: HeldLease = { key, controller: new AbortController(), claim: stored, timers: [] }
       // A caller that aborted meanwhile must not block other servers.
-      if (stop.aborted) await this.#giveUp(holding, stop.reason)
+      if (stop.aborted) await this.#release(holding, stop.reason)
       else this.#hold(name, holding, ttlMs, sentMs)
       stop.throwIfAborted()
       return holding
     } catch (error) {
       stop.throwIfAborted()
       // While etcd cannot accept writes, no server can acquire the lease, so keep waiting.
-      if (storeError.is(error, ...WAITED_FOR)) return undefined
+      if (storeError.is(error, ...TRANSIENT_CODES)) return undefined
       throw error
     }
   }
 
   /** Writes the claim by compare-and-set on the known revision. @returns undefined if another server won the race */
-  async #write(key: string, claim: Claim, known: number, limits: CallLimits): Promise<Stored | undefined> {
+  async #write(key: string, claim: Claim, known: number, limits: CallLimits): Promise<StoredClaim | undefined> {
     const value = Buffer.from(JSON.stringify(claim))
     let expect = known
-    for (let attempt = 0; attempt < MAX_WRITES; attempt++) {
+    for (let attempt = 0; attempt < MAX_WRITE_ATTEMPTS; attempt++) {
       const reply = await this.#options.client.call(
         txn,
         { compare: [expectRevision(key, expect)], success: [putOf(key, value)], failure: [readOf(key)] },
         limits,
       )
       if (reply.succeeded) return { ...claim, modRevision: reply.header?.revision ?? 0 }
-      const found = claimIn(foundBy(reply, 0))
+      const found = parseClaim(keyValueAt(reply, 0))
       if (found?.token !== claim.token) return undefined
       // A retry after a lost response finds its own write.
       if (found.turn === claim.turn) return found
@@ -218,14 +218,14 @@ export class EtcdLeases {
       expect = found.modRevision
     }
     throw storeError('STORE_UNREACHABLE', {
-      path: this.#options.client.place,
+      path: this.#options.client.endpointList,
       reason: 'its responses are inconsistent',
     })
   }
 
-  #hold(name: string, holding: Holding, ttlMs: number, sentMs: number): void {
+  #hold(name: string, holding: HeldLease, ttlMs: number, sentMs: number): void {
     const { clock } = this.#options
-    const lose = (reason: string) => void this.#giveUp(holding, storeError('STORE_LEASE_LOST', { name, reason }))
+    const lose = (reason: string) => void this.#release(holding, storeError('STORE_LEASE_LOST', { name, reason }))
     let end: Timer | undefined
     const confirm = (fromMs: number) => {
       end?.cancel()
@@ -236,15 +236,15 @@ export class EtcdLeases {
     let renewing = false
     let turn = 0
     const renew = async () => {
-      if (renewing || holding.duty.signal.aborted) return
+      if (renewing || holding.controller.signal.aborted) return
       renewing = true
       const startedMs = clock.nowMs()
       const { key, claim } = holding
       try {
         const next = { holder: claim.holder, token: claim.token, turn: ++turn, ttlMs }
-        const limits = { timeoutMs: ttlMs, signal: holding.duty.signal }
+        const limits = { timeoutMs: ttlMs, signal: holding.controller.signal }
         const stored = await this.#write(key, next, claim.modRevision, limits)
-        if (holding.duty.signal.aborted) return
+        if (holding.controller.signal.aborted) return
         if (stored === undefined) lose('another server acquired it')
         else {
           holding.claim = stored
@@ -256,20 +256,20 @@ export class EtcdLeases {
         renewing = false
       }
     }
-    const renewal = clock.every(ttlMs / RENEWALS, () => void renew())
+    const renewal = clock.every(ttlMs / RENEWALS_PER_TTL, () => void renew())
     confirm(sentMs)
   }
 
-  async #giveUp(holding: Holding, reason: unknown): Promise<void> {
+  async #release(holding: HeldLease, reason: unknown): Promise<void> {
     for (const timer of holding.timers.splice(0)) timer.cancel()
-    if (holding.duty.signal.aborted) return
-    holding.duty.abort(reason)
+    if (holding.controller.signal.aborted) return
+    holding.controller.abort(reason)
     await this.#free(holding).catch((error: unknown) => messageOf(error))
   }
 
   /** Deletes the key if it still holds this acquisition's claim. */
-  async #free({ key, claim: { token } }: Holding): Promise<void> {
-    const limits = { timeoutMs: RELEASE_MS }
+  async #free({ key, claim: { token } }: HeldLease): Promise<void> {
+    const limits = { timeoutMs: RELEASE_TIMEOUT_MS }
     // Two attempts, because a renewal may be in flight.
     for (let attempt = 0; attempt < 2; attempt++) {
       const claim = await this.#read(key, limits)
@@ -290,14 +290,14 @@ export class EtcdLeases {
 }
 
 /** Transient etcd errors, after which acquisition is retried. */
-const WAITED_FOR = ['STORE_UNREACHABLE', 'STORE_FULL', 'STORE_OTHER_ETCD'] as const
+const TRANSIENT_CODES = ['STORE_UNREACHABLE', 'STORE_FULL', 'STORE_OTHER_ETCD'] as const
 
 function released(name: string): DOMException {
   return new DOMException(`Lease "${name}" was released`, 'AbortError')
 }
 
 /** Parses the claim in a key. An invalid claim gets a TTL of 0, because it has no holder to wait for. */
-function claimIn(kv: EtcdKeyValue | undefined): Stored | undefined {
+function parseClaim(kv: EtcdKeyValue | undefined): StoredClaim | undefined {
   if (kv === undefined) return undefined
   const { modRevision } = kv
   const unknown = { holder: '', token: '', turn: 0, ttlMs: 0, modRevision }

@@ -12,7 +12,7 @@ export const MEMBER_QUOTA_BYTES = 8_589_934_592
  */
 const ROOM_TO_DELETE_BYTES = 536_870_912
 /** How long etcd retains history for lagging servers. A server that is further behind reloads. */
-const HISTORY = '10m'
+const COMPACTION_RETENTION = '10m'
 
 /** The mTLS files, used for both client and peer connections. */
 export interface EtcdTlsFiles {
@@ -64,7 +64,7 @@ export function memberArguments(options: EtcdMemberOptions, { help }: EtcdBinary
     'initial-cluster-state': isNew ? 'new' : 'existing',
     'initial-cluster-token': token,
     'auto-compaction-mode': 'periodic',
-    'auto-compaction-retention': HISTORY,
+    'auto-compaction-retention': COMPACTION_RETENTION,
     'quota-backend-bytes': String(Math.max(MEMBER_QUOTA_BYTES, fileBytes + ROOM_TO_DELETE_BYTES)),
     // Half of etcd's default, so that a server and its member that fail together are replaced within five seconds.
     'heartbeat-interval': '100',

@@ -55,7 +55,7 @@ const REFUSED = [
 ]
 for (const { what, path, code, says } of REFUSED) {
   test(`inspectEtcd() refuses a program ${what}`, async () => {
-    await assert.rejects(inspectEtcd(path, { answerMs: 500 }), (error) => {
+    await assert.rejects(inspectEtcd(path, { timeoutMs: 500 }), (error) => {
       assert.ok(error instanceof HanseError)
       assert.equal(error.code, code)
       assert.match(error.message, says)

@@ -8,7 +8,7 @@ import { storeError } from '../errors.ts'
 /** The oldest supported etcd version. */
 const MIN_VERSION = [3, 4] as const
 /** Timeout for running `--version` or `--help`. */
-const ANSWER_MS = 10_000
+const INSPECT_TIMEOUT_MS = 10_000
 
 /** The version and capabilities of an etcd binary. */
 export interface EtcdBinary {
@@ -24,9 +24,9 @@ export interface EtcdBinary {
  */
 export async function inspectEtcd(
   binary: string,
-  { signal, answerMs = ANSWER_MS }: { signal?: AbortSignal; answerMs?: number } = {},
+  { signal, timeoutMs = INSPECT_TIMEOUT_MS }: { signal?: AbortSignal; timeoutMs?: number } = {},
 ): Promise<EtcdBinary> {
-  const version = /etcd Version:\s*(\d+)\.(\d+)\.(\d+)/.exec(await run(binary, '--version', answerMs, signal))
+  const version = /etcd Version:\s*(\d+)\.(\d+)\.(\d+)/.exec(await run(binary, '--version', timeoutMs, signal))
   if (version === null) throw storeError('ETCD_NOT_FOUND', { binary, reason: "its --version output is not etcd's" })
   const numbers = version.slice(1)
   const [major = 0, minor = 0] = numbers.map(Number)
@@ -35,7 +35,7 @@ export async function inspectEtcd(
   if (major < minMajor || (major === minMajor && minor < minMinor)) {
     throw storeError('ETCD_TOO_OLD', { binary, version: found, least: MIN_VERSION.join('.') })
   }
-  return { version: found, help: await run(binary, '--help', answerMs, signal) }
+  return { version: found, help: await run(binary, '--help', timeoutMs, signal) }
 }
 
 function run(binary: string, argument: string, timeout: number, signal: AbortSignal | undefined): Promise<string> {
@@ -61,7 +61,7 @@ function reasonOf(error: Error & { killed?: boolean | undefined }, argument: str
  * write load, and an idle member uses a fifth less CPU than with several threads waking each other. Compared with a
  * GOGC of 50, a GOGC of 25 saves 3 MiB and costs an eighth more CPU at full write load.
  */
-const RUNTIME = { GOMAXPROCS: '1', GOGC: '25' }
+const GO_RUNTIME_DEFAULTS = { GOMAXPROCS: '1', GOGC: '25' }
 
 /**
  * Returns a member's environment. ETCD_ variables are removed because they would override the arguments (a Kubernetes
@@ -70,5 +70,5 @@ const RUNTIME = { GOMAXPROCS: '1', GOGC: '25' }
  */
 export function memberEnvironment(env: NodeJS.ProcessEnv = environment()): NodeJS.ProcessEnv {
   const kept = Object.entries(env).filter(([name]) => !/^(?:ETCD|CONSUL)_/.test(name))
-  return { ...RUNTIME, ...Object.fromEntries(kept) }
+  return { ...GO_RUNTIME_DEFAULTS, ...Object.fromEntries(kept) }
 }

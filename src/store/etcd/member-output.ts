@@ -8,8 +8,8 @@ import { closeSync, fstatSync, ftruncateSync, openSync, readSync } from 'node:fs
 import type { Clock, Timer } from '#base'
 
 /** Poll interval while the member is writing. Each empty poll doubles it, up to the maximum. */
-const LOOK_MS = 100
-const MAX_LOOK_MS = 3_200
+const POLL_INTERVAL_MS = 100
+const MAX_POLL_INTERVAL_MS = 3_200
 const CHUNK_BYTES = 64 * 1024
 /** Longer lines are truncated. */
 const MAX_LINE_CHARACTERS = 64 * 1024
@@ -33,16 +33,16 @@ export class MemberOutput {
     ftruncateSync(this.#reading)
     this.#onLine = onLine
     this.#clock = clock
-    this.#lookAfter(LOOK_MS)
+    this.#schedulePoll(POLL_INTERVAL_MS)
   }
 
-  #lookAfter(delayMs: number): void {
+  #schedulePoll(delayMs: number): void {
     this.#timer?.cancel()
     if (this.#closed) return
     this.#timer = this.#clock.after(delayMs, () => {
       // Schedule the next poll first, so that polling continues if this one throws.
-      this.#lookAfter(Math.min(2 * delayMs, MAX_LOOK_MS))
-      if (this.read()) this.#lookAfter(LOOK_MS)
+      this.#schedulePoll(Math.min(2 * delayMs, MAX_POLL_INTERVAL_MS))
+      if (this.read()) this.#schedulePoll(POLL_INTERVAL_MS)
     })
   }
 
@@ -59,12 +59,12 @@ export class MemberOutput {
       this.#rest = (lines.pop() ?? '').slice(0, MAX_LINE_CHARACTERS)
       for (const line of lines) if (line !== '') this.#onLine(line)
     }
-    const hasNews = this.#position > before
+    const hasNewOutput = this.#position > before
     if (this.#position > MAX_FILE_BYTES && fstatSync(this.#reading).size === this.#position) {
       ftruncateSync(this.#reading)
       this.#position = 0
     }
-    return hasNews
+    return hasNewOutput
   }
 
   /** Emits the remaining output and closes the file. */

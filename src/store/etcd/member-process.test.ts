@@ -29,7 +29,7 @@ import {
 import { eventually } from '../../../test/support/eventually.ts'
 import { MemberOutput, parseLogLine } from './member-output.ts'
 import { EtcdMemberProcess } from './member-process.ts'
-import { endOrphanedMember, notePid } from './orphaned-member.ts'
+import { stopOrphanedMember, writeMemberPidFile } from './orphaned-member.ts'
 
 const root = mkdtempSync(join(tmpdir(), 'hanse-etcd-process-'))
 after(() => rmSync(root, { recursive: true }))
@@ -86,7 +86,7 @@ test('a member is started, noted by its pid, heard, and ended with its server', 
   } = member(context, 'echo \'{"level":"info","msg":"ready"}\'; echo plain; exec sleep 60')
   await started.start()
   await eventually('it has spoken', () => assert.match(said.join('\n'), /ready[\s\S]*plain/))
-  assert.equal(started.lastWords, 'ready; plain')
+  assert.equal(started.lastOutput, 'ready; plain')
   const [pid = 0, server] = readFileSync(pidFile, 'utf8').trim().split(' ').map(Number)
   assert.equal(server, process.pid)
   const [, group] = /\) \S \d+ (\d+) /.exec(readFileSync(`/proc/${pid}/stat`, 'utf8')) ?? []
@@ -112,7 +112,7 @@ test('a member that dies is started again; one that never works is given up by n
     ),
   )
   assert.match(said.join('\n'), /starting it again/)
-  process.worked()
+  process.markReady()
   process.assertAlive()
 })
 
@@ -165,24 +165,24 @@ function lasting(context: TestContext, ...args: string[]): ChildProcess {
 }
 const dependencies = { clock: systemClock, log: silentLogger, signal }
 
-test('endOrphanedMember() ends what was started for the same data, and nothing else', async (context) => {
+test('stopOrphanedMember() ends what was started for the same data, and nothing else', async (context) => {
   const { dataDir, pidFile } = place()
   const argument = `--data-dir=${dataDir}`
   const stranger = lasting(context, `--data-dir=${dataDir}2`, dataDir)
   await eventually('it runs', () => assert.match(readFileSync(`/proc/${stranger.pid}/cmdline`, 'utf8'), /data-dir/))
-  notePid(pidFile, stranger.pid ?? 0)
-  await endOrphanedMember(pidFile, argument, dependencies)
+  writeMemberPidFile(pidFile, stranger.pid ?? 0)
+  await stopOrphanedMember(pidFile, argument, dependencies)
   assert.equal(stranger.exitCode ?? stranger.signalCode, null)
 
   const orphan = lasting(context, argument)
   await eventually('it runs', () => assert.match(readFileSync(`/proc/${orphan.pid}/cmdline`, 'utf8'), /data-dir/))
-  notePid(pidFile, orphan.pid ?? 0)
+  writeMemberPidFile(pidFile, orphan.pid ?? 0)
   const ended = once(orphan, 'exit')
-  await endOrphanedMember(pidFile, argument, dependencies)
+  await stopOrphanedMember(pidFile, argument, dependencies)
   assert.deepEqual(await ended, [null, 'SIGTERM'])
 })
 
-test('endOrphanedMember() leaves a member alone whose server lives', async (context) => {
+test('stopOrphanedMember() leaves a member alone whose server lives', async (context) => {
   const { dataDir, pidFile } = place()
   const argument = `--data-dir=${dataDir}`
   const script = `require('node:child_process').spawn(process.execPath, ['-e', 'setInterval(() => {}, 1000)', '--', ${JSON.stringify(argument)}], { stdio: 'ignore' }).on('spawn', function () { console.log(this.pid) }); process.stdin.resume()`
@@ -195,7 +195,7 @@ test('endOrphanedMember() leaves a member alone whose server lives', async (cont
   })
   await eventually('it runs', () => assert.match(readFileSync(`/proc/${pid}/cmdline`, 'utf8'), /data-dir/))
   writeFileSync(pidFile, `${pid} ${server.pid}\n`)
-  await assert.rejects(endOrphanedMember(pidFile, argument, dependencies), (error) => {
+  await assert.rejects(stopOrphanedMember(pidFile, argument, dependencies), (error) => {
     assert.equal(codeOf(error), 'STORE_LOCKED')
     assert.match(messageOf(error), new RegExp(`in use by process ${server.pid}`))
     return true
@@ -203,11 +203,11 @@ test('endOrphanedMember() leaves a member alone whose server lives', async (cont
   process.kill(pid, 0)
 })
 
-test('endOrphanedMember() passes over a file that is missing, empty or none of ours', async () => {
+test('stopOrphanedMember() passes over a file that is missing, empty or none of ours', async () => {
   const { pidFile } = place()
   for (const text of [undefined, '', 'x y\n', '1\n', '-1 -1\n', '0 0\n', `${'9'.repeat(30)} 1\n`]) {
     if (text !== undefined) writeFileSync(pidFile, text)
-    await endOrphanedMember(pidFile, '--data-dir=/x', dependencies)
+    await stopOrphanedMember(pidFile, '--data-dir=/x', dependencies)
   }
 })
 

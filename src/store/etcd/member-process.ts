@@ -12,26 +12,26 @@ import { storeError } from '../errors.ts'
 import { dataDirArgument, type EtcdMemberOptions, memberArguments } from './member-arguments.ts'
 import { type EtcdBinary, memberEnvironment } from './member-binary.ts'
 import { MemberOutput, parseLogLine } from './member-output.ts'
-import { endOrphanedMember, forgetPid, notePid } from './orphaned-member.ts'
+import { removeMemberPidFile, stopOrphanedMember, writeMemberPidFile } from './orphaned-member.ts'
 import { withTimerSlack } from './timer-slack.ts'
 
 /** Backoff between a member's exit and its restart. Short, because this server may have no store in the meantime. */
-const RESTART: BackoffLimits = { minMs: 500, maxMs: 10_000 }
+const RESTART_BACKOFF: BackoffLimits = { minMs: 500, maxMs: 10_000 }
 /** Uptime after which the restart backoff is reset. */
-const STEADY_MS = 30_000
+const STABLE_UPTIME_MS = 30_000
 /** Grace period between SIGTERM and SIGKILL. */
-const STOP_MS = 10_000
+const STOP_TIMEOUT_MS = 10_000
 /** Grace period for a member to exit after its removal from the cluster. Some versions keep running idle. */
-const REMOVED_MS = 2_000
+const REMOVED_EXIT_TIMEOUT_MS = 2_000
 /** Number of output lines that an error includes. */
 const MAX_LAST_LINES = 5
 /** Consecutive exits after which a member that never became ready is given up. */
-const MAX_FIRST_DEATHS = 5
+const MAX_STARTUP_FAILURES = 5
 /**
  * etcd's log message after this member was removed. Only an exact match counts, because other log lines can echo input
  * from unauthenticated clients.
  */
-const REMOVED = 'server error: the member has been permanently removed from the cluster'
+const REMOVED_LOG_MESSAGE = 'server error: the member has been permanently removed from the cluster'
 
 /** Dependencies of the supervisor. `signal` cancels the start. */
 export interface EtcdMemberDependencies {
@@ -52,18 +52,18 @@ export class EtcdMemberProcess {
   #startedMs = 0
   /** Its failure count is the number of consecutive exits. */
   readonly #restarts: Backoff
-  #worked = false
+  #wasReady = false
   #restart: Timer | undefined
   #lastLines: readonly string[] = []
   #stopping = false
   #removed = false
   #launched = false
-  #gone = Promise.resolve()
+  #exited = Promise.resolve()
 
   constructor(options: EtcdMemberOptions, binary: EtcdBinary, dependencies: EtcdMemberDependencies) {
     this.#options = options
     this.#dependencies = dependencies
-    this.#restarts = new Backoff(RESTART, dependencies)
+    this.#restarts = new Backoff(RESTART_BACKOFF, dependencies)
     this.#arguments = memberArguments(options, binary)
   }
 
@@ -75,26 +75,26 @@ export class EtcdMemberProcess {
    */
   async start(check = async (): Promise<void> => {}): Promise<void> {
     const { dataDir } = this.#options
-    await endOrphanedMember(this.#pidFile, dataDirArgument(dataDir), this.#dependencies)
+    await stopOrphanedMember(this.#pidFile, dataDirArgument(dataDir), this.#dependencies)
     await check()
     this.#launch()
   }
 
   /** The member's last lines of output, for error messages. */
-  get lastWords(): string {
+  get lastOutput(): string {
     return this.#lastLines.join('; ')
   }
 
   /** Records that the member has become ready. From then on it is always restarted. */
-  worked(): void {
-    this.#worked = true
+  markReady(): void {
+    this.#wasReady = true
   }
 
   /** @throws ETCD_ENDS if the member has exited repeatedly without ever becoming ready */
   assertAlive(): void {
     const { failures: deaths } = this.#restarts
-    if (this.#worked || deaths < MAX_FIRST_DEATHS) return
-    throw storeError('ETCD_ENDS', { binary: this.#options.binary, deaths, last: this.lastWords })
+    if (this.#wasReady || deaths < MAX_STARTUP_FAILURES) return
+    throw storeError('ETCD_ENDS', { binary: this.#options.binary, deaths, last: this.lastOutput })
   }
 
   get #pidFile(): string {
@@ -106,7 +106,7 @@ export class EtcdMemberProcess {
     const { binary, dataDir } = this.#options
     this.#launched = true
     this.#startedMs = clock.nowMs()
-    const output = new MemberOutput(join(dataDir, '..', 'etcd.log'), clock, (line) => this.#said(line))
+    const output = new MemberOutput(join(dataDir, '..', 'etcd.log'), clock, (line) => this.#onOutputLine(line))
     const { descriptor } = output
     const child = withTimerSlack(() =>
       spawn(binary, this.#arguments, {
@@ -118,19 +118,19 @@ export class EtcdMemberProcess {
     )
     this.#child = child
     const { promise, resolve } = Promise.withResolvers<void>()
-    this.#gone = promise
+    this.#exited = promise
     const onEnd = (how: string) => {
       if (this.#child !== child) return
       this.#child = undefined
       output.close()
       resolve()
-      this.#ended(how)
+      this.#onExit(how)
     }
     child.once('error', (error) => onEnd(messageOf(error)))
     child.once('exit', (code, signal) => onEnd(signal === null ? `exit code ${code}` : `signal ${signal}`))
     if (child.pid === undefined) return
     try {
-      notePid(this.#pidFile, child.pid)
+      writeMemberPidFile(this.#pidFile, child.pid)
     } catch (error) {
       // Without the PID file, the next server process could not find this member.
       child.kill('SIGKILL')
@@ -140,40 +140,40 @@ export class EtcdMemberProcess {
   }
 
   /** A failed start, for example on a full disk, counts as another exit. */
-  #launchAgain(): void {
+  #relaunch(): void {
     try {
       this.#launch()
     } catch (error) {
       this.#dependencies.log.error('failed to start the managed etcd', { error: messageOf(error) })
-      if (this.#child === undefined) this.#ended(messageOf(error))
+      if (this.#child === undefined) this.#onExit(messageOf(error))
     }
   }
 
-  #said(line: string): void {
+  #onOutputLine(line: string): void {
     const { level, text } = parseLogLine(line)
     this.#lastLines = [...this.#lastLines, text].slice(-MAX_LAST_LINES)
     this.#dependencies.log[level](text)
-    if (this.#removed || text !== REMOVED) return
+    if (this.#removed || text !== REMOVED_LOG_MESSAGE) return
     this.#removed = true
     const child = this.#child
-    this.#dependencies.clock.after(REMOVED_MS, () => child?.kill('SIGKILL'))
+    this.#dependencies.clock.after(REMOVED_EXIT_TIMEOUT_MS, () => child?.kill('SIGKILL'))
   }
 
-  #ended(how: string): void {
+  #onExit(how: string): void {
     const { clock, log, onRemoved } = this.#dependencies
     if (this.#stopping) return
     if (this.#removed) {
-      forgetPid(this.#pidFile)
+      removeMemberPidFile(this.#pidFile)
       onRemoved()
       return
     }
-    if (clock.nowMs() - this.#startedMs > STEADY_MS) this.#restarts.reset()
+    if (clock.nowMs() - this.#startedMs > STABLE_UPTIME_MS) this.#restarts.reset()
     log.error('the managed etcd exited, restarting it', {
       how,
       dataDir: this.#options.dataDir,
-      last: this.lastWords,
+      last: this.lastOutput,
     })
-    this.#restart = clock.after(this.#restarts.nextMs(), () => this.#launchAgain())
+    this.#restart = clock.after(this.#restarts.nextMs(), () => this.#relaunch())
   }
 
   /** Stops the member. With `destroy`, also deletes its data, which the other members still have. */
@@ -183,11 +183,11 @@ export class EtcdMemberProcess {
     const child = this.#child
     if (child !== undefined) {
       child.kill('SIGTERM')
-      const timer = this.#dependencies.clock.after(STOP_MS, () => child.kill('SIGKILL'))
-      await this.#gone
+      const timer = this.#dependencies.clock.after(STOP_TIMEOUT_MS, () => child.kill('SIGKILL'))
+      await this.#exited
       timer.cancel()
     }
-    if (this.#launched) forgetPid(this.#pidFile)
+    if (this.#launched) removeMemberPidFile(this.#pidFile)
     if (destroy) rmSync(this.#options.dataDir, { recursive: true, force: true })
   }
 }

@@ -9,9 +9,9 @@ import type { EtcdMember } from '#codec'
 import { EtcdClient, type EtcdClientOptions } from './client.ts'
 import { memberAdd, memberList, memberPromote, memberRemove, memberUpdate, status } from './methods.ts'
 
-const CALL_MS = 10_000
+const CALL_TIMEOUT_MS = 10_000
 /** Timeout for a member's status check. */
-const STATUS_MS = 2_000
+const STATUS_TIMEOUT_MS = 2_000
 
 /** An entry of etcd's member list. */
 export interface KnownMember {
@@ -46,7 +46,11 @@ export class EtcdMembership {
 
   /** Returns the member list, read linearizably. @throws STORE_UNREACHABLE, STORE_REFUSED */
   async list(call: MembershipCall = {}): Promise<readonly KnownMember[]> {
-    const { members } = await this.#client.call(memberList, { linearizable: true }, { timeoutMs: CALL_MS, ...call })
+    const { members } = await this.#client.call(
+      memberList,
+      { linearizable: true },
+      { timeoutMs: CALL_TIMEOUT_MS, ...call },
+    )
     return (members ?? []).map(known)
   }
 
@@ -58,8 +62,8 @@ export class EtcdMembership {
     if (clientUrl === '') return false
     const client = new EtcdClient({ ...this.#options, endpoints: [clientUrl] })
     try {
-      const { header } = await client.call(status, {}, { timeoutMs: STATUS_MS, ...(signal && { signal }) })
-      return header?.member === numberOf(id)
+      const { header } = await client.call(status, {}, { timeoutMs: STATUS_TIMEOUT_MS, ...(signal && { signal }) })
+      return header?.member === parseMemberId(id)
     } catch {
       signal?.throwIfAborted()
       return false
@@ -71,13 +75,13 @@ export class EtcdMembership {
   /** Adds a learner. Not retried, because etcd would reject a duplicate. @throws the same errors as list() */
   async add(peerUrl: string, call: MembershipCall = {}): Promise<void> {
     const request = { peerUrls: [peerUrl], learner: true }
-    await this.#client.call(memberAdd, request, { timeoutMs: CALL_MS, ...call, once: true })
+    await this.#client.call(memberAdd, request, { timeoutMs: CALL_TIMEOUT_MS, ...call, once: true })
   }
 
   /** Promotes a learner to a voting member. @throws STORE_REFUSED until it has caught up */
   async promote(id: string, call: MembershipCall = {}): Promise<void> {
     try {
-      await this.#client.call(memberPromote, { id: numberOf(id) }, { timeoutMs: CALL_MS, ...call })
+      await this.#client.call(memberPromote, { id: parseMemberId(id) }, { timeoutMs: CALL_TIMEOUT_MS, ...call })
     } catch (error) {
       if (!/can only promote a learner member$/.test(messageOf(error))) throw error
     }
@@ -85,7 +89,11 @@ export class EtcdMembership {
 
   /** Updates a member's peer URL. */
   async update(id: string, peerUrl: string, call: MembershipCall = {}): Promise<void> {
-    await this.#client.call(memberUpdate, { id: numberOf(id), peerUrls: [peerUrl] }, { timeoutMs: CALL_MS, ...call })
+    await this.#client.call(
+      memberUpdate,
+      { id: parseMemberId(id), peerUrls: [peerUrl] },
+      { timeoutMs: CALL_TIMEOUT_MS, ...call },
+    )
   }
 
   /**
@@ -94,7 +102,7 @@ export class EtcdMembership {
    */
   async remove(id: string, call: MembershipCall = {}): Promise<void> {
     try {
-      await this.#client.call(memberRemove, { id: numberOf(id) }, { timeoutMs: CALL_MS, ...call })
+      await this.#client.call(memberRemove, { id: parseMemberId(id) }, { timeoutMs: CALL_TIMEOUT_MS, ...call })
     } catch (error) {
       if (!/member not found/i.test(messageOf(error))) throw error
     }
@@ -105,7 +113,7 @@ export class EtcdMembership {
   }
 }
 
-function numberOf(id: string): bigint {
+function parseMemberId(id: string): bigint {
   return BigInt(`0x${id}`)
 }
 

@@ -5,7 +5,8 @@ import {
   EtcdAlarmRequest,
   EtcdAlarms,
   EtcdCompaction,
-  EtcdDone,
+  EtcdEmptyReply,
+  EtcdEmptyRequest,
   type EtcdHeader as EtcdHeaderMessage,
   EtcdLeaseGrant,
   EtcdLeaseGrantReply,
@@ -18,7 +19,6 @@ import {
   EtcdMemberList,
   EtcdMembers,
   EtcdMemberUpdate,
-  EtcdNothing,
   EtcdRange,
   EtcdRangeReply,
   EtcdStatus,
@@ -42,22 +42,22 @@ export interface EtcdMethod<Q, R> {
    * Extracts the header of a linearizable response, which must have the known cluster ID and a revision no older than
    * any seen before.
    */
-  readonly newest?: (reply: R) => EtcdHeader | null
+  readonly linearizableHeader?: (reply: R) => EtcdHeader | null
   /** Send the request to the etcd leader if it is known, because other members would only forward it there. */
-  readonly byLeader?: boolean
+  readonly preferLeader?: boolean
 }
 
 function method<Q, R>(
   path: string,
   request: ProtobufMessage<Q>,
   reply: ProtobufMessage<R>,
-  newest?: (reply: R) => EtcdHeader | null,
+  linearizableHeader?: (reply: R) => EtcdHeader | null,
 ): EtcdMethod<Q, R> {
-  return { path: `/etcdserverpb.${path}`, request, reply, ...(newest && { newest }) }
+  return { path: `/etcdserverpb.${path}`, request, reply, ...(linearizableHeader && { linearizableHeader }) }
 }
 
 export const range = method('KV/Range', EtcdRange, EtcdRangeReply, ({ header }) => header)
-export const txn = { ...method('KV/Txn', EtcdTxn, EtcdTxnReply, ({ header }) => header), byLeader: true }
+export const txn = { ...method('KV/Txn', EtcdTxn, EtcdTxnReply, ({ header }) => header), preferLeader: true }
 export const watch = method('Watch/Watch', EtcdWatch, EtcdWatchReply)
 export const leaseGrant = method('Lease/LeaseGrant', EtcdLeaseGrant, EtcdLeaseGrantReply)
 export const leaseRevoke = method('Lease/LeaseRevoke', EtcdLeaseId, EtcdLeaseRevokeReply)
@@ -67,8 +67,8 @@ export const memberAdd = method('Cluster/MemberAdd', EtcdMemberAdd, EtcdMemberAd
 export const memberRemove = method('Cluster/MemberRemove', EtcdMemberId, EtcdMembers)
 export const memberPromote = method('Cluster/MemberPromote', EtcdMemberId, EtcdMembers)
 export const memberUpdate = method('Cluster/MemberUpdate', EtcdMemberUpdate, EtcdMembers)
-export const status = method('Maintenance/Status', EtcdNothing, EtcdStatus)
-export const compact = method('KV/Compact', EtcdCompaction, EtcdDone)
-export const defragment = method('Maintenance/Defragment', EtcdNothing, EtcdDone)
+export const status = method('Maintenance/Status', EtcdEmptyRequest, EtcdStatus)
+export const compact = method('KV/Compact', EtcdCompaction, EtcdEmptyReply)
+export const defragment = method('Maintenance/Defragment', EtcdEmptyRequest, EtcdEmptyReply)
 export const alarm = method('Maintenance/Alarm', EtcdAlarmRequest, EtcdAlarms)
-export const moveLeader = method('Maintenance/MoveLeader', EtcdMemberId, EtcdDone)
+export const moveLeader = method('Maintenance/MoveLeader', EtcdMemberId, EtcdEmptyReply)

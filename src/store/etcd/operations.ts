@@ -10,7 +10,7 @@ import {
   EtcdOperationReply,
   type EtcdTxnReply,
 } from '#codec'
-import { endOf } from './keyspace.ts'
+import { prefixRangeEnd } from './keyspace.ts'
 
 const NO_RANGE = {
   key: '',
@@ -36,7 +36,7 @@ export const expectRevision = (key: string, modRevision: number): EtcdCompare =>
 export const expectNoneAfter = (prefix: string, revision: number): EtcdCompare => ({
   ...expectRevision(prefix, revision + 1),
   result: ETCD_COMPARE_LESS,
-  rangeEnd: endOf(prefix),
+  rangeEnd: prefixRangeEnd(prefix),
 })
 /** Compares the value of a key. */
 export const expectValue = (key: string, value: Buffer): EtcdCompare => ({
@@ -82,20 +82,20 @@ export const groupOf = (success: readonly EtcdOperation[]): EtcdOperation => ({
   group: { success },
 })
 /** A range request for all keys under a prefix that ends in a slash. */
-export const allBelow = (prefix: string, options: Partial<typeof NO_RANGE> = {}) =>
-  rangeOf(prefix, { ...options, rangeEnd: endOf(prefix) })
+export const prefixRange = (prefix: string, options: Partial<typeof NO_RANGE> = {}) =>
+  rangeOf(prefix, { ...options, rangeEnd: prefixRangeEnd(prefix) })
 
 function asBuffer(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }
 
 /** Decodes the response to one operation of a transaction. */
-export function answerTo(reply: EtcdTxnReply, position: number) {
+export function operationReply(reply: EtcdTxnReply, position: number) {
   const bytes = reply.replies?.[position]
   return bytes && EtcdOperationReply.decode(bytes)
 }
 
 /** Returns the key found by one read operation of a transaction. */
-export function foundBy(reply: EtcdTxnReply, position: number): EtcdKeyValue | undefined {
-  return answerTo(reply, position)?.range?.kvs?.[0]
+export function keyValueAt(reply: EtcdTxnReply, position: number): EtcdKeyValue | undefined {
+  return operationReply(reply, position)?.range?.kvs?.[0]
 }

@@ -11,8 +11,8 @@ import { type Clock, type Logger, sleep } from '#base'
 import { storeError } from '../errors.ts'
 
 /** Grace period between SIGTERM and SIGKILL. */
-const STOP_MS = 10_000
-const LOOK_MS = 100
+const STOP_TIMEOUT_MS = 10_000
+const POLL_INTERVAL_MS = 100
 
 /** Dependencies for stopping an orphan. `signal` cancels the wait for its exit. */
 export interface OrphanedMemberDependencies {
@@ -22,12 +22,12 @@ export interface OrphanedMemberDependencies {
 }
 
 /** Writes the PIDs of the member and of this server to `file`. */
-export function notePid(file: string, pid: number): void {
+export function writeMemberPidFile(file: string, pid: number): void {
   writeFileSync(file, `${pid} ${ownPid}\n`, { mode: 0o600 })
 }
 
 /** Deletes the PID file after the member has exited. */
-export function forgetPid(file: string): void {
+export function removeMemberPidFile(file: string): void {
   rmSync(file, { force: true })
 }
 
@@ -37,7 +37,7 @@ export function forgetPid(file: string): void {
  * @param argument - a command-line argument unique to members of this data directory
  * @throws STORE_LOCKED if the member's server is still running; the signal's abort reason
  */
-export async function endOrphanedMember(
+export async function stopOrphanedMember(
   file: string,
   argument: string,
   { clock, log, signal }: OrphanedMemberDependencies,
@@ -54,9 +54,9 @@ export async function endOrphanedMember(
   }
   log.info('stopping an etcd process left running by a previous server process', { pid })
   kill(pid, 'SIGTERM')
-  for (let waitedMs = 0; found(); waitedMs += LOOK_MS) {
-    if (waitedMs === STOP_MS) kill(pid, 'SIGKILL')
-    await sleep(clock, LOOK_MS, signal)
+  for (let waitedMs = 0; found(); waitedMs += POLL_INTERVAL_MS) {
+    if (waitedMs === STOP_TIMEOUT_MS) kill(pid, 'SIGKILL')
+    await sleep(clock, POLL_INTERVAL_MS, signal)
   }
 }
 

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { status } from '@grpc/grpc-js'
 import { type Clock, systemClock, systemRandom } from '#base'
 import { startMember } from '../../../test/support/etcd-member.ts'
-import type { Content } from '../engine.ts'
+import type { KeyValueRecord } from '../engine.ts'
 import { EtcdClient } from './client.ts'
 import { Keyspace } from './keyspace.ts'
 import { leaseGrant, leaseKeepAlive, range, txn } from './methods.ts'
@@ -45,7 +45,7 @@ test('a restore keeps its lease over streams that end, and over one that says no
   const client = new EtcdClient({ endpoints, identity: () => undefined, clock: systemClock, random: systemRandom })
   t.after(() => client.close())
   const fast: Clock = { ...systemClock, after: (delayMs, task) => systemClock.after(delayMs / 50, task) }
-  async function* records(): AsyncGenerator<readonly Content[]> {
+  async function* records(): AsyncGenerator<readonly KeyValueRecord[]> {
     await renewed
     yield [{ key: 'a', value: Buffer.from('1') }]
   }

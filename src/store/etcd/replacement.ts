@@ -9,25 +9,25 @@
  */
 import { type Clock, sleep } from '#base'
 import type { EtcdOperation } from '#codec'
-import type { Content } from '../engine.ts'
+import type { KeyValueRecord } from '../engine.ts'
 import { storeError } from '../errors.ts'
-import { checkReplacement, MAX_TRANSACTION_BYTES, startOfAscent } from '../transaction.ts'
+import { checkReplacement, MAX_TRANSACTION_BYTES, newKeyOrderCursor } from '../transaction.ts'
 import type { EtcdClient } from './client.ts'
-import { generationNow } from './identity.ts'
-import { endOf, type Keyspace, numberOf } from './keyspace.ts'
+import { currentGeneration } from './identity.ts'
+import { type Keyspace, parseGenerationNumber, prefixRangeEnd } from './keyspace.ts'
 import { leaseGrant, leaseKeepAlive, leaseRevoke, range, txn } from './methods.ts'
-import { allBelow, deleteOf, expectRevision, expectValue, foundBy, putOf, readOf } from './operations.ts'
+import { deleteOf, expectRevision, expectValue, keyValueAt, prefixRange, putOf, readOf } from './operations.ts'
 import { MAX_OPERATIONS } from './write-batch.ts'
 
-const CALL_MS = 10_000
+const CALL_TIMEOUT_MS = 10_000
 /** How long a draft outlives its writer. */
-const WRITING_TTL_S = 60
-const RENEW_MS = 15_000
+const DRAFT_TTL_SECONDS = 60
+const RENEW_INTERVAL_MS = 15_000
 /** Timeout for a lease renewal, and the delay before retrying on another member. */
-const RENEWAL_MS = 5_000
-const RENEW_AGAIN_MS = 500
+const RENEW_TIMEOUT_MS = 5_000
+const RENEW_RETRY_MS = 500
 /** Maximum publish attempts when concurrent restores win the race. */
-const MAX_FLIPS = 8
+const MAX_PUBLISH_ATTEMPTS = 8
 
 export interface ReplacementOptions {
   readonly client: EtcdClient
@@ -39,7 +39,7 @@ export interface ReplacementOptions {
 export interface Draft {
   readonly number: number
   /** The mod revision of the draft's marker key. */
-  readonly named: number
+  readonly markerRevision: number
   readonly lease: bigint
 }
 
@@ -48,26 +48,26 @@ export interface Draft {
  */
 export async function writeDraft(
   options: ReplacementOptions,
-  records: AsyncIterable<readonly Content[]>,
+  records: AsyncIterable<readonly KeyValueRecord[]>,
 ): Promise<Draft> {
   const { client, clock } = options
   const draft = await begin(options)
   const done = new AbortController()
-  const renewal = keepNamed(client, clock, draft.lease, done.signal)
+  const renewal = keepDraftAlive(client, clock, draft.lease, done.signal)
   try {
     const keys = options.keyspace.of({ number: draft.number, floor: 0 })
-    const ascent = startOfAscent()
+    const ascent = newKeyOrderCursor()
     let operations: EtcdOperation[] = []
     let bytes = 0
     const flush = async () => {
       if (operations.length === 0) return
-      const compare = [expectRevision(options.keyspace.draft(draft.number), draft.named)]
+      const compare = [expectRevision(options.keyspace.draft(draft.number), draft.markerRevision)]
       const { succeeded } = await client.call(
         txn,
         { compare, success: operations, failure: [] },
-        { timeoutMs: CALL_MS },
+        { timeoutMs: CALL_TIMEOUT_MS },
       )
-      if (!succeeded) throw sweptAway(client)
+      if (!succeeded) throw draftExpiredError(client)
       operations = []
       bytes = 0
     }
@@ -92,8 +92,8 @@ export async function writeDraft(
 }
 
 async function begin({ client, keyspace }: ReplacementOptions): Promise<Draft> {
-  const limits = { timeoutMs: CALL_MS }
-  const { id: lease } = await client.call(leaseGrant, { ttlSeconds: WRITING_TTL_S }, limits)
+  const limits = { timeoutMs: CALL_TIMEOUT_MS }
+  const { id: lease } = await client.call(leaseGrant, { ttlSeconds: DRAFT_TTL_SECONDS }, limits)
   // A revision is unique, so it serves as the generation number.
   const { header } = await client.call(
     txn,
@@ -108,18 +108,18 @@ async function begin({ client, keyspace }: ReplacementOptions): Promise<Draft> {
     limits,
   )
   // If the marker already exists, an earlier attempt of this same request created it.
-  const named = (reply.succeeded ? reply.header?.revision : foundBy(reply, 0)?.modRevision) ?? 0
-  return { number, named, lease }
+  const markerRevision = (reply.succeeded ? reply.header?.revision : keyValueAt(reply, 0)?.modRevision) ?? 0
+  return { number, markerRevision, lease }
 }
 
-function sweptAway({ place }: EtcdClient): Error {
+function draftExpiredError({ endpointList: place }: EtcdClient): Error {
   return storeError('STORE_FAILED', { path: place, reason: 'writing the new records took too long' })
 }
 
 /** Renews the draft's lease until `done`, failing over to another member if one does not respond. */
-async function keepNamed(client: EtcdClient, clock: Clock, lease: bigint, done: AbortSignal): Promise<void> {
+async function keepDraftAlive(client: EtcdClient, clock: Clock, lease: bigint, done: AbortSignal): Promise<void> {
   try {
-    for (;;) await sleep(clock, (await renew(client, clock, lease, done)) ? RENEW_MS : RENEW_AGAIN_MS, done)
+    for (;;) await sleep(clock, (await renew(client, clock, lease, done)) ? RENEW_INTERVAL_MS : RENEW_RETRY_MS, done)
   } catch {
     // The draft is complete, or the client is closed.
   }
@@ -134,14 +134,14 @@ async function renew(client: EtcdClient, clock: Clock, lease: bigint, done: Abor
   stream.on('error', stop)
   stream.on('end', stop)
   done.addEventListener('abort', stop, { once: true })
-  const timer = clock.after(RENEWAL_MS, stop)
+  const timer = clock.after(RENEW_TIMEOUT_MS, stop)
   stream.write({ id: lease })
-  const answered = await promise
+  const responded = await promise
   timer.cancel()
   done.removeEventListener('abort', stop)
   stream.cancel()
-  if (!answered && !done.aborted) avoid()
-  return answered
+  if (!responded && !done.aborted) avoid()
+  return responded
 }
 
 /**
@@ -156,8 +156,8 @@ export async function publish(
   token: { readonly writer: string; readonly value: Buffer },
 ): Promise<number> {
   const number = Buffer.from(String(draft.number))
-  for (let attempt = 0; attempt < MAX_FLIPS; attempt++) {
-    const current = await generationNow(client, keyspace)
+  for (let attempt = 0; attempt < MAX_PUBLISH_ATTEMPTS; attempt++) {
+    const current = await currentGeneration(client, keyspace)
     if (current.number === draft.number) return current.floor
     const old = keyspace.of(current)
     const next = keyspace.of({ number: draft.number, floor: 0 })
@@ -166,47 +166,50 @@ export async function publish(
       {
         compare: [
           expectValue(keyspace.generation, Buffer.from(String(current.number))),
-          expectRevision(keyspace.draft(draft.number), draft.named),
+          expectRevision(keyspace.draft(draft.number), draft.markerRevision),
         ],
         success: [
           putOf(keyspace.generation, number),
           putOf(next.writer(token.writer), token.value),
-          deleteOf(old.writers, endOf(old.writers)),
+          deleteOf(old.writers, prefixRangeEnd(old.writers)),
           deleteOf(keyspace.draft(draft.number)),
         ],
         failure: [readOf(keyspace.generation), readOf(keyspace.draft(draft.number))],
       },
-      { timeoutMs: CALL_MS },
+      { timeoutMs: CALL_TIMEOUT_MS },
     )
     if (reply.succeeded) return reply.header?.revision ?? 0
-    const [now, named] = [foundBy(reply, 0), foundBy(reply, 1)]
+    const [now, markerRevision] = [keyValueAt(reply, 0), keyValueAt(reply, 1)]
     if (now?.value?.equals(number)) return now.modRevision
-    if (named?.modRevision !== draft.named) throw sweptAway(client)
+    if (markerRevision?.modRevision !== draft.markerRevision) throw draftExpiredError(client)
   }
-  throw storeError('STORE_FAILED', { path: client.place, reason: 'concurrent restores kept replacing the data first' })
+  throw storeError('STORE_FAILED', {
+    path: client.endpointList,
+    reason: 'concurrent restores kept replacing the data first',
+  })
 }
 
 /** Deletes the draft unless it was published. It cannot be published afterwards. */
 export async function discard(options: ReplacementOptions, draft: Draft): Promise<void> {
-  await options.client.call(leaseRevoke, { id: draft.lease }, { timeoutMs: CALL_MS }).catch(() => {})
+  await options.client.call(leaseRevoke, { id: draft.lease }, { timeoutMs: CALL_TIMEOUT_MS }).catch(() => {})
   await sweep(options)
 }
 
 /** Deletes generations that are neither current nor being written. Foreign keys are skipped. */
 export async function sweep({ client, keyspace }: ReplacementOptions): Promise<void> {
-  const limits = { timeoutMs: CALL_MS }
+  const limits = { timeoutMs: CALL_TIMEOUT_MS }
   let after = keyspace.generations
   let last: string | undefined
   for (;;) {
-    const question = { ...allBelow(keyspace.generations), key: after, limit: 1, keysOnly: true }
-    const { kvs } = await client.call(range, question, limits)
-    const part = keyspace.partIn(kvs?.[0]?.key ?? '')
+    const request = { ...prefixRange(keyspace.generations), key: after, limit: 1, keysOnly: true }
+    const { kvs } = await client.call(range, request, limits)
+    const part = keyspace.generationSegment(kvs?.[0]?.key ?? '')
     // A key that is not valid UTF-8 cannot be skipped and would be found again.
     if (part === undefined || part === last) return
     last = part
     const prefix = `${keyspace.generations}${part}/`
-    const found = numberOf(part)
-    const current = await generationNow(client, keyspace)
+    const found = parseGenerationNumber(part)
+    const current = await currentGeneration(client, keyspace)
     if (found !== undefined && found !== current.number) {
       await client.call(
         txn,
@@ -215,12 +218,12 @@ export async function sweep({ client, keyspace }: ReplacementOptions): Promise<v
             expectValue(keyspace.generation, Buffer.from(String(current.number))),
             expectRevision(keyspace.draft(found), 0),
           ],
-          success: [deleteOf(prefix, endOf(prefix))],
+          success: [deleteOf(prefix, prefixRangeEnd(prefix))],
           failure: [],
         },
         limits,
       )
     }
-    after = endOf(prefix)
+    after = prefixRangeEnd(prefix)
   }
 }

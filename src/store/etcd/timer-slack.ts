@@ -7,7 +7,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 
 /** The main thread's timer slack, which child processes inherit. */
-const OWN_SLACK = '/proc/self/timerslack_ns'
+const TIMER_SLACK_PATH = '/proc/self/timerslack_ns'
 export const TIMER_SLACK_NS = 1_000_000
 
 /**
@@ -15,19 +15,19 @@ export const TIMER_SLACK_NS = 1_000_000
  * starts with the default.
  */
 export function withTimerSlack<T>(start: () => T): T {
-  const before = exchanged(String(TIMER_SLACK_NS))
+  const before = swapSlack(String(TIMER_SLACK_NS))
   try {
     return start()
   } finally {
-    if (before !== undefined) exchanged(before)
+    if (before !== undefined) swapSlack(before)
   }
 }
 
 /** @returns the previous slack, or undefined if it cannot be changed */
-function exchanged(slackNs: string): string | undefined {
+function swapSlack(slackNs: string): string | undefined {
   try {
-    const before = readFileSync(OWN_SLACK, 'latin1')
-    writeFileSync(OWN_SLACK, slackNs, { flag: 'r+' })
+    const before = readFileSync(TIMER_SLACK_PATH, 'latin1')
+    writeFileSync(TIMER_SLACK_PATH, slackNs, { flag: 'r+' })
     return before
   } catch {
     return undefined

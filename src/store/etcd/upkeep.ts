@@ -15,73 +15,73 @@ import { EtcdClient, type EtcdClientOptions, isCompacted } from './client.ts'
 import { MEMBER_QUOTA_BYTES } from './member-arguments.ts'
 import { alarm, compact, defragment, type EtcdMethod, leaseGrant, moveLeader, status } from './methods.ts'
 
-const LOOK_MS = 30_000
-const CALL_MS = 5_000
+const CHECK_INTERVAL_MS = 30_000
+const CALL_TIMEOUT_MS = 5_000
 /** Time allowed for rewriting an 8 GiB file on a slow disk. */
-const DEFRAGMENT_MS = 600_000
+const DEFRAGMENT_TIMEOUT_MS = 600_000
 /** Fraction of the quota above which history is retained for about three minutes instead of ten. */
-const SHORT_HISTORY = 0.6
+const SHORT_HISTORY_RATIO = 0.6
 /** A member is defragmented when its free space exceeds this fraction of the quota. */
-const WORTH_IT = 0.25
+const DEFRAGMENT_RATIO = 0.25
 /** The same threshold for a full member, as a fraction of its file size. */
-const WORTH_IT_WHEN_FULL = 0.02
+const DEFRAGMENT_RATIO_WHEN_FULL = 0.02
 /** Fractions of the quota that each log one warning, until usage drops well below them. */
-const WARNINGS = [0.5, 0.7, 0.9]
-const CALM = 0.4
+const WARNING_RATIOS = [0.5, 0.7, 0.9]
+const WARNING_RESET_RATIO = 0.4
 /**
  * Number of checks that the shortened history spans. A server that loads gigabytes reads them all at its starting
  * revision.
  */
-const HISTORY_LOOKS = 6
+const HISTORY_CHECKS = 6
 /** How long startup waits for another server to free space. */
-const START_MS = 60_000
-const START_LOOK_MS = 500
+const START_TIMEOUT_MS = 60_000
+const START_CHECK_INTERVAL_MS = 500
 const REFRESH_LEASE_SECONDS = 2
 const MIB = 1024 * 1024
 
-export interface EtcdUpkeepOptions extends Omit<EtcdClientOptions, 'endpoints'> {
+export interface EtcdMaintenanceOptions extends Omit<EtcdClientOptions, 'endpoints'> {
   /** The client URLs of all members, with the local member first. */
   readonly endpoints: () => readonly string[]
   /** Whether this server is currently responsible for maintenance. */
-  readonly isOurs: () => boolean
+  readonly isResponsible: () => boolean
   readonly log: Logger
   readonly quotaBytes?: number
-  readonly lookMs?: number
+  readonly checkIntervalMs?: number
 }
 
 interface Member {
   readonly endpoint: string
   readonly id: bigint
-  readonly leads: boolean
+  readonly isLeader: boolean
   readonly fileBytes: number
   readonly freeBytes: number
 }
 
 /** Maintains the etcd members until it is stopped. */
-export class EtcdUpkeep {
-  readonly #options: EtcdUpkeepOptions
+export class EtcdMaintenance {
+  readonly #options: EtcdMaintenanceOptions
   readonly #quotaBytes: number
   readonly #stopping = new AbortController()
   /** The revisions at the most recent checks, oldest first. */
   #revisions: number[] = []
   #warnings = 0
-  #looking = false
+  #checking = false
   #timer: Timer | undefined
 
-  constructor(options: EtcdUpkeepOptions) {
+  constructor(options: EtcdMaintenanceOptions) {
     this.#options = options
     this.#quotaBytes = options.quotaBytes ?? MEMBER_QUOTA_BYTES
   }
 
   /** Resolves when etcd accepts writes, or after one minute. A server cannot open its store until then. */
   async start(): Promise<void> {
-    const { clock, lookMs = LOOK_MS } = this.#options
+    const { clock, checkIntervalMs = CHECK_INTERVAL_MS } = this.#options
     const { signal } = this.#stopping
     const startedMs = clock.nowMs()
-    while ((await this.#look()) && clock.nowMs() - startedMs < START_MS && !signal.aborted) {
-      await sleep(clock, START_LOOK_MS, signal).catch(() => {})
+    while ((await this.#check()) && clock.nowMs() - startedMs < START_TIMEOUT_MS && !signal.aborted) {
+      await sleep(clock, START_CHECK_INTERVAL_MS, signal).catch(() => {})
     }
-    if (!signal.aborted) this.#timer = clock.every(lookMs, () => void this.#look())
+    if (!signal.aborted) this.#timer = clock.every(checkIntervalMs, () => void this.#check())
   }
 
   stop(): void {
@@ -90,13 +90,14 @@ export class EtcdUpkeep {
   }
 
   /** @returns whether etcd is full */
-  async #look(): Promise<boolean> {
-    if (this.#looking) return false
-    this.#looking = true
+  async #check(): Promise<boolean> {
+    if (this.#checking) return false
+    this.#checking = true
     try {
       const full = await this.#fullMembers()
       // Startup waits for this check, so it only frees space if etcd is full.
-      if (this.#options.isOurs() && (full.length > 0 || this.#timer !== undefined)) await this.#keepRoom(full)
+      if (this.#options.isResponsible() && (full.length > 0 || this.#timer !== undefined))
+        await this.#reclaimSpace(full)
       return full.length > 0
     } catch (error) {
       if (!this.#stopping.signal.aborted) {
@@ -104,7 +105,7 @@ export class EtcdUpkeep {
       }
       return false
     } finally {
-      this.#looking = false
+      this.#checking = false
     }
   }
 
@@ -115,20 +116,20 @@ export class EtcdUpkeep {
   async #fullMembers(): Promise<readonly bigint[]> {
     const endpoints = this.#options.endpoints()
     if (this.#timer !== undefined) {
-      const { errors } = await this.#ask(endpoints, status, {})
+      const { errors } = await this.#call(endpoints, status, {})
       if ((errors ?? []).length === 0) return []
     }
-    const { alarms } = await this.#ask(endpoints, alarm, { action: ETCD_ALARM_ACTION.list, member: 0n, alarm: 0 })
+    const { alarms } = await this.#call(endpoints, alarm, { action: ETCD_ALARM_ACTION.list, member: 0n, alarm: 0 })
     return (alarms ?? []).filter((each) => each.alarm === ETCD_NO_SPACE).map(({ member }) => member)
   }
 
-  async #keepRoom(full: readonly bigint[]): Promise<void> {
+  async #reclaimSpace(full: readonly bigint[]): Promise<void> {
     const { log } = this.#options
     const isFull = full.length > 0
-    const revision = await this.#shortenHistory(isFull)
-    await this.#giveBackSpace(isFull)
+    const revision = await this.#compact(isFull)
+    await this.#defragmentMembers(isFull)
     for (const member of full) {
-      await this.#ask(this.#options.endpoints(), alarm, {
+      await this.#call(this.#options.endpoints(), alarm, {
         action: ETCD_ALARM_ACTION.disarm,
         member,
         alarm: ETCD_NO_SPACE,
@@ -141,8 +142,9 @@ export class EtcdUpkeep {
    * Defragments members one at a time. Each can take minutes, so the members and the leader are queried again before
    * each one.
    */
-  async #giveBackSpace(isFull: boolean): Promise<void> {
-    const least = (fileBytes: number) => (isFull ? fileBytes * WORTH_IT_WHEN_FULL : this.#quotaBytes * WORTH_IT)
+  async #defragmentMembers(isFull: boolean): Promise<void> {
+    const least = (fileBytes: number) =>
+      isFull ? fileBytes * DEFRAGMENT_RATIO_WHEN_FULL : this.#quotaBytes * DEFRAGMENT_RATIO
     const done = new Set<bigint>()
     for (;;) {
       const members = await this.#members()
@@ -157,15 +159,15 @@ export class EtcdUpkeep {
   }
 
   /** Compacts history: all of it if etcd is full, or everything older than a few checks if the database is large. */
-  async #shortenHistory(isFull: boolean): Promise<number> {
-    const { header, dbBytes } = await this.#ask(this.#options.endpoints(), status, {})
+  async #compact(isFull: boolean): Promise<number> {
+    const { header, dbBytes } = await this.#call(this.#options.endpoints(), status, {})
     const revision = header?.revision ?? 0
-    this.#revisions = [...this.#revisions, revision].slice(-HISTORY_LOOKS)
-    const isLarge = dbBytes > this.#quotaBytes * SHORT_HISTORY && this.#revisions.length === HISTORY_LOOKS
+    this.#revisions = [...this.#revisions, revision].slice(-HISTORY_CHECKS)
+    const isLarge = dbBytes > this.#quotaBytes * SHORT_HISTORY_RATIO && this.#revisions.length === HISTORY_CHECKS
     const upTo = isFull ? revision : isLarge ? (this.#revisions[0] ?? 0) : 0
     if (upTo === 0) return revision
     try {
-      await this.#ask(this.#options.endpoints(), compact, { revision: upTo, physical: true }, DEFRAGMENT_MS)
+      await this.#call(this.#options.endpoints(), compact, { revision: upTo, physical: true }, DEFRAGMENT_TIMEOUT_MS)
     } catch (error) {
       // Already compacted.
       if (!isCompacted(error)) throw error
@@ -181,7 +183,7 @@ export class EtcdUpkeep {
    */
   async #refreshSizes(): Promise<void> {
     try {
-      await this.#ask(this.#options.endpoints(), leaseGrant, { ttlSeconds: REFRESH_LEASE_SECONDS })
+      await this.#call(this.#options.endpoints(), leaseGrant, { ttlSeconds: REFRESH_LEASE_SECONDS })
     } catch (error) {
       // A member at its quota rejects the lease and raises the alarm, which the next run handles.
       this.#options.log.debug('failed to refresh the size of etcd after a compaction', { error: messageOf(error) })
@@ -191,29 +193,29 @@ export class EtcdUpkeep {
   /** Returns the members that respond, with the leader last. */
   async #members(): Promise<readonly Member[]> {
     const asked = this.#options.endpoints().map(async (endpoint) => {
-      const answer = await this.#ask([endpoint], status, {})
+      const answer = await this.#call([endpoint], status, {})
       return memberOf(endpoint, answer)
     })
     const answers = await Promise.allSettled(asked)
     const members = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []))
-    return members.sort((one, other) => Number(one.leads) - Number(other.leads))
+    return members.sort((one, other) => Number(one.isLeader) - Number(other.isLeader))
   }
 
   async #defragment(member: Member, members: readonly Member[]): Promise<void> {
-    const { endpoint, id, leads, freeBytes } = member
+    const { endpoint, id, isLeader, freeBytes } = member
     const next = members.find((other) => other.id !== id)
-    if (leads && next !== undefined) await this.#ask([endpoint], moveLeader, { id: next.id })
+    if (isLeader && next !== undefined) await this.#call([endpoint], moveLeader, { id: next.id })
     this.#options.log.info('defragmenting an etcd member, which serves no requests until it finishes', {
       member: endpoint,
       freeMiB: Math.round(freeBytes / MIB),
     })
-    await this.#ask([endpoint], defragment, {}, DEFRAGMENT_MS)
+    await this.#call([endpoint], defragment, {}, DEFRAGMENT_TIMEOUT_MS)
   }
 
   #warn(dataBytes: number): void {
     const used = dataBytes / this.#quotaBytes
-    const passed = WARNINGS.filter((share) => used > share).length
-    if (used < CALM) this.#warnings = 0
+    const passed = WARNING_RATIOS.filter((share) => used > share).length
+    if (used < WARNING_RESET_RATIO) this.#warnings = 0
     if (passed <= this.#warnings) return
     this.#warnings = passed
     this.#options.log.warn('etcd is filling up with data and recent history; it will reject writes when it is full', {
@@ -222,15 +224,15 @@ export class EtcdUpkeep {
     })
   }
 
-  async #ask<Q, R>(
+  async #call<Q, R>(
     endpoints: readonly string[],
     method: EtcdMethod<Q, R>,
     request: Q,
-    timeoutMs = CALL_MS,
+    timeoutMs = CALL_TIMEOUT_MS,
   ): Promise<R> {
     const client = new EtcdClient({ ...this.#options, endpoints })
     try {
-      const once = timeoutMs > CALL_MS
+      const once = timeoutMs > CALL_TIMEOUT_MS
       return await client.call(method, request, { timeoutMs, signal: this.#stopping.signal, once })
     } finally {
       client.close()
@@ -240,5 +242,5 @@ export class EtcdUpkeep {
 
 function memberOf(endpoint: string, { header, leader, dbBytes, dbBytesInUse }: EtcdStatus): Member {
   const id = header?.member ?? 0n
-  return { endpoint, id, leads: id === leader, fileBytes: dbBytes, freeBytes: Math.max(0, dbBytes - dbBytesInUse) }
+  return { endpoint, id, isLeader: id === leader, fileBytes: dbBytes, freeBytes: Math.max(0, dbBytes - dbBytesInUse) }
 }

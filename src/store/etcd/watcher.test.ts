@@ -40,7 +40,10 @@ test('a stream that broke is opened again once, also where its silence is notice
     begun.resolve()
     return { member: header.member }
   }
-  const watcher = new Watcher({ client, keys, log: new ChangeLog(1), clock, logger, own: '', verify, onEnd() {} }, 1)
+  const watcher = new Watcher(
+    { client, keys, log: new ChangeLog(1), clock, logger, ownTokenKey: '', verify, onEnd() {} },
+    1,
+  )
   t.after(() => watcher.end(new Error('the test is over')))
   await begun.promise
   watcher.reached(2).catch(() => {})

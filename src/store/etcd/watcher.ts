@@ -14,15 +14,15 @@ import type { ChangeLog } from '../change-log.ts'
 import type { Change } from '../engine.ts'
 import { storeError } from '../errors.ts'
 import type { EtcdClient } from './client.ts'
-import { endOf, type Generation } from './keyspace.ts'
+import { type Generation, prefixRangeEnd } from './keyspace.ts'
 import { watch } from './methods.ts'
 
 /** How long the stream may stall while a caller is waiting, before it is reopened on another member. */
-const SILENCE_MS = 1_000
+const STALL_TIMEOUT_MS = 1_000
 /** Delay between attempts to open the stream. */
-const REOPEN_MS = 100
+const REOPEN_DELAY_MS = 100
 /** How long the stream may take to report a replacement that is already known. */
-const REPLACED_MS = 2_000
+const REPLACEMENT_TIMEOUT_MS = 2_000
 
 export interface WatcherOptions {
   readonly client: EtcdClient
@@ -31,7 +31,7 @@ export interface WatcherOptions {
   readonly clock: Clock
   readonly logger: Logger
   /** This server's fencing token key. Its deletion means that the generation was replaced. */
-  readonly own: string
+  readonly ownTokenKey: string
   /** @throws if the responding member does not belong to the original store */
   readonly verify: () => Promise<{ readonly member: bigint | undefined }>
   /** Called once when the watcher ends, because history was compacted or the generation was replaced. */
@@ -51,7 +51,7 @@ export class Watcher {
   #pending: EtcdEvent[] = []
   #waiters: Waiter[] = []
   #stop = () => {}
-  #heardMs = 0
+  #lastResponseMs = 0
   #timer: Timer | undefined
   #ended: { readonly reason: unknown } | undefined
 
@@ -59,7 +59,7 @@ export class Watcher {
   constructor(options: WatcherOptions, from: number) {
     this.#options = options
     this.#progress = from
-    options.client.saw(from)
+    options.client.observeRevision(from)
     this.#open()
   }
 
@@ -71,22 +71,22 @@ export class Watcher {
   reached(revision: number): Promise<void> {
     if (revision <= this.#progress) return Promise.resolve()
     if (this.#ended) return Promise.reject(this.#ended.reason)
-    if (this.#waiters.length === 0) this.#watchSilence()
+    if (this.#waiters.length === 0) this.#detectStall()
     return new Promise((resolve, reject) => {
       this.#waiters.push({ revision, resolve, reject })
     })
   }
 
-  #watchSilence(): void {
+  #detectStall(): void {
     const { clock, logger } = this.#options
-    this.#heardMs = clock.nowMs()
-    const timer = clock.every(SILENCE_MS / 2, () => {
+    this.#lastResponseMs = clock.nowMs()
+    const timer = clock.every(STALL_TIMEOUT_MS / 2, () => {
       if (this.#waiters.length === 0 || this.#ended) {
         timer.cancel()
         return
       }
-      if (clock.nowMs() - this.#heardMs < SILENCE_MS) return
-      this.#heardMs = clock.nowMs()
+      if (clock.nowMs() - this.#lastResponseMs < STALL_TIMEOUT_MS) return
+      this.#lastResponseMs = clock.nowMs()
       logger.warn('the etcd watch has stalled, switching to another member')
       this.#reopen(true)
     })
@@ -122,13 +122,13 @@ export class Watcher {
       finish()
       avoid()
       logger.debug('the etcd watch stream closed, reopening it', { reason })
-      this.#timer = clock.after(REOPEN_MS, () => this.#open())
+      this.#timer = clock.after(REOPEN_DELAY_MS, () => this.#open())
     }
     stream.on('error', (error: unknown) => broke(messageOf(error)))
     stream.on('end', () => broke('closed by etcd'))
     const take = (reply: EtcdWatchReply) => {
       try {
-        this.#take(reply, broke)
+        this.#handleReply(reply, broke)
       } catch (error) {
         this.end(error)
       }
@@ -147,7 +147,7 @@ export class Watcher {
     }
     let begun = false
     stream.on('data', (reply: EtcdWatchReply) => {
-      this.#heardMs = clock.nowMs()
+      this.#lastResponseMs = clock.nowMs()
       if (begun) return take(reply)
       begun = true
       stream.pause()
@@ -156,7 +156,7 @@ export class Watcher {
     stream.write({
       create: {
         key: keys.prefix,
-        rangeEnd: endOf(keys.prefix),
+        rangeEnd: prefixRangeEnd(keys.prefix),
         startRevision: this.#progress + 1,
         fragment: true,
       },
@@ -168,7 +168,7 @@ export class Watcher {
     this.#open()
   }
 
-  #take(reply: EtcdWatchReply, broke: (reason: string) => void): void {
+  #handleReply(reply: EtcdWatchReply, broke: (reason: string) => void): void {
     const { log, client } = this.#options
     if (reply.compactRevision > 0) {
       throw storeError('STORE_HISTORY_GONE', {
@@ -190,20 +190,20 @@ export class Watcher {
       let end = at
       while (end < events.length && events[end]?.kv?.modRevision === revision) end++
       // A reopened stream may repeat known revisions.
-      if (revision > this.#progress) this.#hand(revision, events.slice(at, end))
+      if (revision > this.#progress) this.#deliver(revision, events.slice(at, end))
       at = end
     }
     log.advance(this.#progress)
-    client.saw(this.#progress)
+    client.observeRevision(this.#progress)
     this.#settle()
   }
 
-  #hand(revision: number, events: readonly EtcdEvent[]): void {
-    const { keys, log, own } = this.#options
+  #deliver(revision: number, events: readonly EtcdEvent[]): void {
+    const { keys, log, ownTokenKey } = this.#options
     const changes: Change[] = []
     for (const { type, kv } of events) {
       const stored = kv?.key ?? ''
-      if (type === ETCD_EVENT_DELETE && stored === own) throw storeError('STORE_REPLACED', { revision })
+      if (type === ETCD_EVENT_DELETE && stored === ownTokenKey) throw storeError('STORE_REPLACED', { revision })
       const key = keys.keyOf(stored)
       if (key === undefined) continue
       keys.forgetEarly(key)
@@ -232,7 +232,9 @@ export class Watcher {
    */
   async replaced(revision: number): Promise<void> {
     const ended = this.reached(Number.POSITIVE_INFINITY).catch(() => {})
-    const timer = this.#options.clock.after(REPLACED_MS, () => this.end(storeError('STORE_REPLACED', { revision })))
+    const timer = this.#options.clock.after(REPLACEMENT_TIMEOUT_MS, () =>
+      this.end(storeError('STORE_REPLACED', { revision })),
+    )
     await ended
     timer.cancel()
   }

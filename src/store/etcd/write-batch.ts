@@ -13,7 +13,7 @@ import type { QueuedTransaction } from '../commit-queue.ts'
 import type { Transaction } from '../engine.ts'
 import { MAX_TRANSACTION_BYTES } from '../transaction.ts'
 import type { Generation } from './keyspace.ts'
-import { answerTo, expectRevision, foundBy, putOf, readOf, writeOf } from './operations.ts'
+import { expectRevision, keyValueAt, operationReply, putOf, readOf, writeOf } from './operations.ts'
 
 /** etcd's `--max-txn-ops`, which limits comparisons and operations separately. The fencing token uses one of each. */
 export const MAX_OPERATIONS = 128
@@ -84,7 +84,7 @@ export function encodeBatch(batch: readonly Transaction[], keys: Generation, tok
   const success: EtcdOperation[] = []
   const conditions = new Map<string, number>()
   const expect = (key: string, revision: number) => {
-    compare.push(expectRevision(keys.record(key), keys.inEtcd(key, revision)))
+    compare.push(expectRevision(keys.record(key), keys.etcdRevision(key, revision)))
   }
   for (const transaction of batch) {
     for (const { key, value, expect: revision } of transaction.writes) {
@@ -112,19 +112,19 @@ export function expectedKeys(batch: readonly Transaction[]): string[] {
  * Encodes a read of the mod revisions of at most MAX_OPERATIONS keys. @param revision - the revision to read at, or 0
  * for the latest
  */
-export function encodeQuestion(asked: readonly string[], keys: Generation, revision = 0): EtcdTxn {
+export function encodeRevisionRead(recordKeys: readonly string[], keys: Generation, revision = 0): EtcdTxn {
   return {
     compare: [],
-    success: asked.map((key) => readOf(keys.record(key), { keysOnly: true, revision })),
+    success: recordKeys.map((key) => readOf(keys.record(key), { keysOnly: true, revision })),
     failure: [],
   }
 }
 
 /** Returns the mod revision of each key in a revision read, or 0 if the key does not exist. */
-export function revisionsIn(question: EtcdTxn, reply: EtcdTxnReply): ReadonlyMap<string, number> {
+export function revisionsIn(request: EtcdTxn, reply: EtcdTxnReply): ReadonlyMap<string, number> {
   const revisions = new Map<string, number>()
-  for (const [position, operation] of (question.success ?? []).entries()) {
-    revisions.set(operation.range?.key ?? '', foundBy(reply, position)?.modRevision ?? 0)
+  for (const [position, operation] of (request.success ?? []).entries()) {
+    revisions.set(operation.range?.key ?? '', keyValueAt(reply, position)?.modRevision ?? 0)
   }
   return revisions
 }
@@ -136,7 +136,7 @@ export function conflictsOf(
   revisions: ReadonlyMap<string, number>,
 ): readonly string[] {
   return expectationsOf(transaction)
-    .filter(({ key, expect }) => (revisions.get(keys.record(key)) ?? 0) !== keys.inEtcd(key, expect))
+    .filter(({ key, expect }) => (revisions.get(keys.record(key)) ?? 0) !== keys.etcdRevision(key, expect))
     .map(({ key }) => key)
 }
 
@@ -144,5 +144,5 @@ export function conflictsOf(
 export function changedRecords(batch: readonly Transaction[], reply: EtcdTxnReply): boolean {
   const writes = batch.flatMap((transaction) => transaction.writes)
   if (writes.some(({ value }) => value !== null)) return true
-  return writes.some((_, position) => (answerTo(reply, position)?.delete?.deleted ?? 0) > 0)
+  return writes.some((_, position) => (operationReply(reply, position)?.delete?.deleted ?? 0) > 0)
 }

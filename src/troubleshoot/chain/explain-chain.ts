@@ -11,7 +11,7 @@ import type {
   RouteDestination,
 } from '#codec'
 import { type ChainFacts, entryKey } from './gather-chain.ts'
-import { matchWords } from './match-words.ts'
+import { describeMatch } from './match-words.ts'
 
 /** One line of the tree. The deeper lines that follow it are its children. */
 export interface ExplainedLine {
@@ -45,12 +45,12 @@ class Explanation {
 
   lines(): readonly ExplainedLine[] {
     const { chain } = this.#facts
-    this.#say(0, `${chain.ServiceName} uses protocol ${chain.Protocol}`, this.#sourceOfProtocol())
-    this.#follow(chain.ServiceName, chain.StartNode, 1)
+    this.#addLine(0, `${chain.ServiceName} uses protocol ${chain.Protocol}`, this.#sourceOfProtocol())
+    this.#visit(chain.ServiceName, chain.StartNode, 1)
     return this.#lines
   }
 
-  #say(Depth: number, Text: string, Source = ''): void {
+  #addLine(Depth: number, Text: string, Source = ''): void {
     this.#lines.push({ Depth, Text, Source })
   }
 
@@ -73,7 +73,7 @@ class Explanation {
   }
 
   /** @param service - the service name before any redirects */
-  #follow(service: string, key: string, depth: number): void {
+  #visit(service: string, key: string, depth: number): void {
     const node = this.#facts.chain.Nodes?.[key]
     if (!node) return
     if (node.Resolver) this.#resolver(this.#redirects(service, depth), node, node.Resolver)
@@ -87,9 +87,12 @@ class Explanation {
       const { Match, Destination } = route?.Definition ?? {}
       // The compiler adds the last route, a catch-all for requests that match none of the entry's routes.
       const isRest = at === routes.length - 1
-      const words = [isRest ? 'all other requests' : matchWords(Match?.HTTP ?? null), ...wordsOf(Destination ?? null)]
-      this.#say(depth, words.join(', '), isRest ? '' : `service-router/${service}`)
-      this.#follow(Destination?.Service || service, route?.NextNode ?? '', depth + 1)
+      const words = [
+        isRest ? 'all other requests' : describeMatch(Match?.HTTP ?? null),
+        ...describeDestination(Destination ?? null),
+      ]
+      this.#addLine(depth, words.join(', '), isRest ? '' : `service-router/${service}`)
+      this.#visit(Destination?.Service || service, route?.NextNode ?? '', depth + 1)
     }
   }
 
@@ -97,8 +100,8 @@ class Explanation {
     const service = Name.replace(/\.default\.default$/, '')
     for (const split of Splits ?? []) {
       if (!split) continue
-      this.#say(depth, `${Number(split.Weight.toFixed(2))} % of them`, `service-splitter/${service}`)
-      this.#follow(split.Definition?.Service || service, split.NextNode, depth + 1)
+      this.#addLine(depth, `${Number(split.Weight.toFixed(2))} % of them`, `service-splitter/${service}`)
+      this.#visit(split.Definition?.Service || service, split.NextNode, depth + 1)
     }
   }
 
@@ -112,7 +115,7 @@ class Explanation {
       if (!redirect) break
       const { Service, ServiceSubset, Datacenter } = redirect
       const place = `${Service || name}${ServiceSubset && `, subset ${ServiceSubset}`}${Datacenter && ` in ${Datacenter}`}`
-      this.#say(at, `redirected to ${place}`, `service-resolver/${name}`)
+      this.#addLine(at, `redirected to ${place}`, `service-resolver/${name}`)
       name = Service || name
       at++
     }
@@ -129,12 +132,12 @@ class Explanation {
     const isOwnTimeout = Number(this.#entry('service-resolver', target.Service)?.ConnectTimeout ?? 0) > 0
     const isCallers = Number(this.#facts.overrides.overrideConnectTimeoutNs ?? 0) === Number(resolver.ConnectTimeout)
     const timeout = `connect timeout ${formatDuration(resolver.ConnectTimeout)}`
-    this.#say(depth + 1, timeout, isCallers ? this.#caller : isOwnTimeout ? entry : '')
+    this.#addLine(depth + 1, timeout, isCallers ? this.#caller : isOwnTimeout ? entry : '')
     if (Number(resolver.RequestTimeout) > 0) {
-      this.#say(depth + 1, `request timeout ${formatDuration(resolver.RequestTimeout)}`, entry)
+      this.#addLine(depth + 1, `request timeout ${formatDuration(resolver.RequestTimeout)}`, entry)
     }
-    if (Number(resolver.RequestTimeout) < 0) this.#say(depth + 1, 'requests have no timeout', entry)
-    if (LoadBalancer?.Policy) this.#say(depth + 1, `load balancing policy ${LoadBalancer.Policy}`, entry)
+    if (Number(resolver.RequestTimeout) < 0) this.#addLine(depth + 1, 'requests have no timeout', entry)
+    if (LoadBalancer?.Policy) this.#addLine(depth + 1, `load balancing policy ${LoadBalancer.Policy}`, entry)
     for (const other of others) this.#target(depth + 1, 'failover if none is healthy: ', other, entry)
   }
 
@@ -143,12 +146,12 @@ class Explanation {
     const filter = Subset.Filter === '' ? '' : ` (${Subset.Filter})`
     const subset = ServiceSubset === '' ? '' : `, subset ${ServiceSubset}${filter}`
     const passing = Subset.OnlyPassing ? ', only passing instances' : ''
-    this.#say(depth, `${when}instances of ${Service} in ${Datacenter}${subset}${passing}`, source)
+    this.#addLine(depth, `${when}instances of ${Service} in ${Datacenter}${subset}${passing}`, source)
     if (Datacenter === this.#facts.question.datacenter) return
-    this.#say(depth + 1, this.#way(target), this.#sourceOfGateway(target))
+    this.#addLine(depth + 1, this.#gatewayPath(target), this.#sourceOfGateway(target))
   }
 
-  #way({ MeshGateway: { Mode }, Datacenter }: DiscoveryTarget): string {
+  #gatewayPath({ MeshGateway: { Mode }, Datacenter }: DiscoveryTarget): string {
     if (Mode === 'remote') return `through the mesh gateways of ${Datacenter}`
     if (Mode !== 'local') return 'directly, without a mesh gateway'
     return `through the mesh gateways of ${this.#facts.question.datacenter}, then those of ${Datacenter}`
@@ -163,7 +166,7 @@ class Explanation {
 }
 
 /** Describes a route's rewrite, timeout and retries. */
-function wordsOf(destination: RouteDestination | null): readonly string[] {
+function describeDestination(destination: RouteDestination | null): readonly string[] {
   if (!destination) return []
   const { PrefixRewrite, RequestTimeout, NumRetries } = destination
   return [

@@ -14,13 +14,13 @@ import {
   ServiceSpecificRequest,
 } from '#codec'
 import { configEntry, discoveryChain, health } from '#endpoints'
-import type { UpstreamQuestion } from '#mesh'
-import type { Asker } from '../asker.ts'
-import { type Asked, answerOr, type CallQuestion } from '../facts.ts'
-import { chainQuestionOf, upstreamOf } from '../upstream.ts'
+import type { UpstreamQuery } from '#mesh'
+import type { TroubleshootClient } from '../asker.ts'
+import { type CallQuery, type Fetched, valueOr } from '../facts.ts'
+import { findUpstream, upstreamQueryOf } from '../upstream.ts'
 
 /** The destination and the caller. An empty `source` means any caller. */
-export type ChainQuestion = Pick<CallQuestion, 'source' | 'destination' | 'datacenter' | 'target'>
+export type ExplainQuery = Pick<CallQuery, 'source' | 'destination' | 'datacenter' | 'target'>
 
 /** Maximum number of services whose entries are read. Lines about other services name no source. */
 const MAX_SERVICES = 100
@@ -29,13 +29,13 @@ export interface FoundChain {
   /** The ID of the caller's upstream. */
   readonly id: string
   /** The caller's overrides. */
-  readonly overrides: UpstreamQuestion['chain']
-  readonly chain: Asked<CompiledDiscoveryChain>
+  readonly overrides: UpstreamQuery['chain']
+  readonly chain: Fetched<CompiledDiscoveryChain>
 }
 
 /** A chain and the entries that it was compiled from. */
 export interface ChainFacts extends Omit<FoundChain, 'chain'> {
-  readonly question: ChainQuestion
+  readonly question: ExplainQuery
   readonly chain: CompiledDiscoveryChain
   /** Keyed by entryKey(). */
   readonly entries: ReadonlyMap<string, ConfigEntry>
@@ -45,12 +45,12 @@ export const entryKey = (kind: ConfigEntryKind, name: string): string => `${kind
 
 /** Fetches the chain that a caller's sidecar gets, or would get. */
 export async function gatherChain(
-  asker: Asker,
-  question: ChainQuestion,
+  client: TroubleshootClient,
+  question: ExplainQuery,
   { sidecar, trustDomain }: { readonly sidecar: NodeService | undefined; readonly trustDomain: string },
 ): Promise<FoundChain> {
-  const defaults = await defaultsOf(asker, question, sidecar)
-  const { id, chain: overrides } = chainQuestionOf(sidecar, question, { trustDomain, defaults })
+  const defaults = await defaultsOf(client, question, sidecar)
+  const { id, chain: overrides } = upstreamQueryOf(sidecar, question, { trustDomain, defaults })
   const args = DiscoveryChainRequest.of({
     Name: overrides.service,
     Datacenter: question.datacenter,
@@ -59,13 +59,13 @@ export async function gatherChain(
     OverrideProtocol: overrides.overrideProtocol ?? '',
     OverrideConnectTimeout: Number(overrides.overrideConnectTimeoutNs ?? 0),
   })
-  const asked = await asker.read(discoveryChain.get, args, ({ Chain }) => Chain ?? CompiledDiscoveryChain.of())
-  return { id, overrides, chain: asked }
+  const result = await client.read(discoveryChain.get, args, ({ Chain }) => Chain ?? CompiledDiscoveryChain.of())
+  return { id, overrides, chain: result }
 }
 
 async function defaultsOf(
-  asker: Asker,
-  { source, destination, datacenter }: ChainQuestion,
+  client: TroubleshootClient,
+  { source, destination, datacenter }: ExplainQuery,
   sidecar: NodeService | undefined,
 ): Promise<ServiceConfigResponse> {
   if (source === '') return ServiceConfigResponse.of()
@@ -76,8 +76,8 @@ async function defaultsOf(
     MeshGateway: { Mode: sidecar?.Proxy.MeshGateway.Mode ?? '' },
     UpstreamServiceNames: [{ ServiceName: { Name: destination }, Peer: '' }],
   })
-  return answerOr(
-    await asker.read(configEntry.resolveServiceConfig, args, (reply) => reply),
+  return valueOr(
+    await client.read(configEntry.resolveServiceConfig, args, (reply) => reply),
     ServiceConfigResponse.of(),
   )
 }
@@ -87,14 +87,14 @@ async function defaultsOf(
  *
  * @throws the error of the chain query
  */
-export async function gatherExplained(asker: Asker, question: ChainQuestion): Promise<ChainFacts> {
-  const sidecar = question.source === '' ? undefined : await sidecarOf(asker, question)
-  const { id, overrides, chain } = await gatherChain(asker, question, { sidecar, trustDomain: '' })
+export async function gatherChainFacts(client: TroubleshootClient, question: ExplainQuery): Promise<ChainFacts> {
+  const sidecar = question.source === '' ? undefined : await sidecarOf(client, question)
+  const { id, overrides, chain } = await gatherChain(client, question, { sidecar, trustDomain: '' })
   if (!('value' in chain)) throw chain.error
   const entries = new Map<string, ConfigEntry>()
   const read = async (kind: ConfigEntryKind, name: string) => {
     const args = ConfigEntryQuery.of({ Kind: kind, Name: name, Datacenter: question.datacenter })
-    const entry = answerOr(await asker.read(configEntry.get, args, ({ Entry }) => Entry), null)
+    const entry = valueOr(await client.read(configEntry.get, args, ({ Entry }) => Entry), null)
     if (entry) entries.set(entryKey(kind, name), entry)
     return entry
   }
@@ -109,15 +109,15 @@ export async function gatherExplained(asker: Asker, question: ChainQuestion): Pr
   return { question, id, overrides, chain: chain.value, entries }
 }
 
-async function sidecarOf(asker: Asker, question: ChainQuestion): Promise<NodeService | undefined> {
+async function sidecarOf(client: TroubleshootClient, question: ExplainQuery): Promise<NodeService | undefined> {
   const args = ServiceSpecificRequest.of({
     Datacenter: question.datacenter,
     ServiceName: question.source,
     Connect: true,
   })
-  const found = answerOr(await asker.read(health.serviceNodes, args, ({ Nodes }) => Nodes ?? []), [])
+  const found = valueOr(await client.read(health.serviceNodes, args, ({ Nodes }) => Nodes ?? []), [])
   const sidecars = found.flatMap(({ Service }) => (Service?.Kind === 'connect-proxy' ? [Service] : []))
-  return sidecars.find((each) => upstreamOf(each, question)) ?? sidecars[0]
+  return sidecars.find((each) => findUpstream(each, question)) ?? sidecars[0]
 }
 
 /** Returns the services that a chain references, starting with the destination. */

@@ -15,20 +15,20 @@ type Condition = { readonly Name: string; readonly Invert?: boolean } & {
 }
 
 /** Describes the requests that a route matches. */
-export function matchWords(match: RouteHttpMatch | null): string {
+export function describeMatch(match: RouteHttpMatch | null): string {
   const { PathExact, PathPrefix, PathRegex, Methods, Header, QueryParam } = match ?? {}
   const conditions = [
     (Methods ?? []).join(' or '),
     PathExact && `path ${PathExact}`,
     PathPrefix && `path ${PathPrefix}…`,
     PathRegex && `path matching ${PathRegex}`,
-    ...(Header ?? []).map((each) => `header ${conditionWords(each)}`),
-    ...(QueryParam ?? []).map((each) => `parameter ${conditionWords(each)}`),
+    ...(Header ?? []).map((each) => `header ${describeCondition(each)}`),
+    ...(QueryParam ?? []).map((each) => `parameter ${describeCondition(each)}`),
   ].filter((text) => text)
   return conditions.length === 0 ? 'all requests' : `requests with ${conditions.join(', ')}`
 }
 
-function conditionWords(condition: Condition): string {
+function describeCondition(condition: Condition): string {
   const tests = TESTS.flatMap(([name, words]) => (condition[name] ? [`${words} ${condition[name]}`] : []))
   const { Name, Invert = false } = condition
   if (tests.length === 0) return `${Name} is ${Invert ? 'absent' : 'present'}`

@@ -9,7 +9,7 @@ import { createFileRegistry, fromBinary, fromJson, type JsonValue, toJson } from
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt'
 import { ProxyDefaults } from '#codec'
 import { DESCRIPTORS } from '../definitions/descriptors.ts'
-import { type Bootstrap, type BootstrapOptions, bootstrapOf } from './bootstrap.ts'
+import { type Bootstrap, type BootstrapOptions, buildBootstrap } from './bootstrap.ts'
 
 type Json = Readonly<Record<string, unknown>>
 
@@ -40,7 +40,7 @@ const plain = (message: unknown): Json =>
  * half a minute before it looks for one that is back.
  */
 function ours(options: BootstrapOptions): Json {
-  const { dynamic_resources: dynamic, static_resources: fixed, ...rest } = bootstrapOf(options)
+  const { dynamic_resources: dynamic, static_resources: fixed, ...rest } = buildBootstrap(options)
   const [server, ...clusters] = fixed?.clusters ?? []
   const { upstream_connection_options: connection, ...plainServer } = server ?? {}
   assert.ok(connection?.tcp_keepalive)
@@ -126,7 +126,7 @@ function withoutParsedTags({ stats_config: stats, ...rest }: Json): Json {
   return { ...rest, stats_config: { ...more, ...(tags && { stats_tags: tags.filter((tag) => !('regex' in tag)) }) } }
 }
 
-const sinksOf = (config: Json, environment = {}) => bootstrapOf({ ...FRONT, config, environment }).stats_sinks
+const sinksOf = (config: Json, environment = {}) => buildBootstrap({ ...FRONT, config, environment }).stats_sinks
 
 test('metrics go where a URL or a variable says', () => {
   const address = { socket_address: { address: '10.0.0.9', port_value: 8125, protocol: 'UDP' } }
@@ -142,7 +142,7 @@ test('metrics go where a URL or a variable says', () => {
 
 test('a program of its own adds metrics where a port is given', () => {
   const prometheus = { backendPort: 20_100, path: '/all' }
-  const { static_resources: made } = bootstrapOf({
+  const { static_resources: made } = buildBootstrap({
     ...FRONT,
     prometheus,
     config: { envoy_prometheus_bind_addr: '0.0.0.0:20200' },
@@ -157,7 +157,7 @@ test('a program of its own adds metrics where a port is given', () => {
 test('a server with TLS is known by its names, and looked up where it has one', () => {
   const tls = { roots: 'PEM', names: ['server.dc1.consul', '10.0.0.1'] }
   const options = { ...FRONT, server: { at: { host: 'consul.example', port: 8503 }, token: '', tls } }
-  const made: Bootstrap = bootstrapOf(options)
+  const made: Bootstrap = buildBootstrap(options)
   plain(made)
   const [server] = made.static_resources?.clusters ?? []
   assert.equal(server?.type, 'STRICT_DNS')
@@ -170,12 +170,12 @@ test('a server with TLS is known by its names, and looked up where it has one', 
       ],
     },
   })
-  const socket = bootstrapOf({ ...FRONT, server: { at: '/run/grpc.sock', token: '' } })
+  const socket = buildBootstrap({ ...FRONT, server: { at: '/run/grpc.sock', token: '' } })
   assert.match(JSON.stringify(socket.static_resources?.clusters), /"address":\{"pipe":\{"path":"\/run\/grpc.sock"/)
 })
 
 test('deprecated labels can be left out', () => {
-  const tags = bootstrapOf({ ...FRONT, omitDeprecatedTags: true }).stats_config?.stats_tags ?? []
+  const tags = buildBootstrap({ ...FRONT, omitDeprecatedTags: true }).stats_config?.stats_tags ?? []
   const names = tags.map(({ tag_name: name = '' }) => name)
   assert.ok(names.includes('consul.destination.service') && names.includes('consul.upstream.service'))
   assert.ok(!names.includes('consul.service'))
@@ -193,6 +193,6 @@ for (const [key, value, problem] of [
   ['envoy_bootstrap_json_tpl', '{}', /templates are not supported/],
 ] as const) {
   test(`refuses ${key} ${JSON.stringify(value)}`, () => {
-    assert.throws(() => bootstrapOf({ ...FRONT, config: { [key]: value } }), problem)
+    assert.throws(() => buildBootstrap({ ...FRONT, config: { [key]: value } }), problem)
   })
 }

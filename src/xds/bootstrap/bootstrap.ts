@@ -9,8 +9,8 @@ import type { AccessLogsConfig } from '#codec'
 import { type Message, typed } from '../messages.ts'
 import { filterLogs } from '../resources/access-logs.ts'
 import type { Cluster, Listener, Route } from '../resources/kinds.ts'
-import { mergedMetrics, OWN_METRICS, type ServiceMetrics } from './merged-metrics.ts'
-import { BootstrapSettings, type Environment, invalid } from './settings.ts'
+import { ENVOY_METRICS_PATH, mergedMetrics, type ServiceMetrics } from './merged-metrics.ts'
+import { BootstrapSettings, type Environment, invalidSetting } from './settings.ts'
 import { addressAt, clusterAt, HTTP1, HTTP2, pathListener } from './static-resources.ts'
 import { statsSinks } from './stats-sinks.ts'
 import { fixedTags, parsedTags } from './stats-tags.ts'
@@ -47,7 +47,7 @@ export interface BootstrapOptions {
   /**
    * Whether the readiness listener also serves consul-dataplane's lifecycle endpoints (graceful startup and shutdown).
    */
-  readonly answersLifecycle?: boolean
+  readonly servesLifecycle?: boolean
   readonly prometheus: {
     readonly path: string
     /** The port of a local process that serves Envoy's metrics merged with others. */
@@ -77,16 +77,16 @@ const TEMPLATE = 'envoy_bootstrap_json_tpl'
  *
  * @throws BOOTSTRAP_SETTING
  */
-export function bootstrapOf(options: BootstrapOptions): Bootstrap {
+export function buildBootstrap(options: BootstrapOptions): Bootstrap {
   const { admin, config, environment, proxyId, service, node } = options
   const settings = new BootstrapSettings(config, environment)
   if (settings.text(TEMPLATE) !== undefined) {
-    throw invalid(
+    throw invalidSetting(
       TEMPLATE,
       'templates are not supported; use the envoy_…_json keys to extend the bootstrap configuration',
     )
   }
-  const shown = shownPaths(options, settings)
+  const shown = adminPathListeners(options, settings)
   const { sinks, clusters: sinkClusters } = statsSinks(settings, proxyId)
   const listeners: readonly Listener[] = [
     ...shown.map(pathListener),
@@ -108,7 +108,7 @@ export function bootstrapOf(options: BootstrapOptions): Bootstrap {
     static_resources: {
       clusters: [
         serverCluster(options.server),
-        ...ownClusters(options, new Set(shown.map(({ cluster }) => cluster))),
+        ...localClusters(options, new Set(shown.map(({ cluster }) => cluster))),
         ...sinkClusters,
         ...settings.messages('envoy_extra_static_clusters_json'),
       ],
@@ -165,7 +165,7 @@ const LIFECYCLE: readonly Route[] = [
 ]
 
 /** Returns the listeners that expose selected paths of the admin interface. */
-function shownPaths({ ready, answersLifecycle, prometheus }: BootstrapOptions, settings: BootstrapSettings) {
+function adminPathListeners({ ready, servesLifecycle, prometheus }: BootstrapOptions, settings: BootstrapSettings) {
   const metrics = settings.address('envoy_prometheus_bind_addr')
   const stats = settings.address('envoy_stats_bind_addr')
   const shown = (
@@ -185,13 +185,13 @@ function shownPaths({ ready, answersLifecycle, prometheus }: BootstrapOptions, s
       'envoy_prometheus_metrics',
       metrics,
       { path },
-      OWN_METRICS,
+      ENVOY_METRICS_PATH,
       backend,
     ).map((each) => ({ ...each, filters })),
     ...shown('envoy_metrics_listener', 'envoy_metrics', stats, { prefix: '/stats' }, '/stats'),
     ...shown('envoy_ready_listener', 'envoy_ready', ready, { path: '/ready' }, '/ready').map((each) =>
       // Jobs call 127.0.0.1, in IPv6 pods too.
-      answersLifecycle === true ? { ...each, besides: LIFECYCLE, acceptsIPv4: true } : each,
+      servesLifecycle === true ? { ...each, besides: LIFECYCLE, acceptsIPv4: true } : each,
     ),
   ]
 }
@@ -199,7 +199,7 @@ function shownPaths({ ready, answersLifecycle, prometheus }: BootstrapOptions, s
 const endpointAt = (at: HostPort | string) => (typeof at === 'string' ? { pipe: { path: at } } : addressAt(at))
 
 /** Returns the local clusters that those listeners route to. */
-function ownClusters({ admin, prometheus }: BootstrapOptions, wanted: ReadonlySet<string>): Cluster[] {
+function localClusters({ admin, prometheus }: BootstrapOptions, wanted: ReadonlySet<string>): Cluster[] {
   const own = { ignore_health_on_host_removal: false, connect_timeout: '5s', ...HTTP1 }
   const backend = { host: '127.0.0.1', port: prometheus.backendPort ?? 0 }
   const { service } = prometheus

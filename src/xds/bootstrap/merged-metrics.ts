@@ -7,7 +7,7 @@ import { typed } from '../messages.ts'
 import type { HttpFilter } from '../resources/kinds.ts'
 
 /** The Prometheus path of Envoy's admin interface. */
-export const OWN_METRICS = '/stats/prometheus'
+export const ENVOY_METRICS_PATH = '/stats/prometheus'
 /** Timeout for each of the two requests. Prometheus times out after ten seconds. */
 const TIMEOUT_MS = 4_000
 
@@ -46,7 +46,7 @@ function ask(handle, cluster, path)
 end
 function envoy_on_request(handle)
   if string.gsub(handle:headers():get(":path"), "%?.*", "") ~= ${quoted(path)} then return end
-  local status, text = ask(handle, "${own}", "${OWN_METRICS}")
+  local status, text = ask(handle, "${own}", "${ENVOY_METRICS_PATH}")
   if status ~= "200" then
     handle:respond({[":status"] = "503"}, text)
     return

@@ -10,15 +10,15 @@ import { addressOf } from '../resources/values.ts'
 type Address = Message<'envoy.config.core.v3.Address'>
 
 const HTTP_OPTIONS = 'envoy.extensions.upstreams.http.v3.HttpProtocolOptions'
-const speaking = (
+const protocolOptions = (
   explicit_http_config: NonNullable<Message<typeof HTTP_OPTIONS>['explicit_http_config']>,
 ): Partial<Cluster> => ({
   typed_extension_protocol_options: { [HTTP_OPTIONS]: typed(HTTP_OPTIONS, { explicit_http_config }) },
 })
 /** Protocol options for gRPC clusters. */
-export const HTTP2 = speaking({ http2_protocol_options: {} })
+export const HTTP2 = protocolOptions({ http2_protocol_options: {} })
 /** Protocol options for Envoy's admin interface. */
-export const HTTP1 = speaking({ http_protocol_options: {} })
+export const HTTP1 = protocolOptions({ http_protocol_options: {} })
 
 export const addressAt = ({ host, port }: HostPort): Address => addressOf({ Address: host, Port: port })
 
@@ -34,7 +34,7 @@ export function clusterAt(name: string, address: Address, more: Partial<Cluster>
 }
 
 /** A listener that exposes one path of a local cluster. */
-export interface ShownPath {
+export interface AdminPathListener {
   readonly name: string
   readonly statPrefix: string
   readonly at: HostPort
@@ -42,7 +42,7 @@ export interface ShownPath {
   readonly cluster: string
   readonly path: string
   /** Additional routes. */
-  readonly besides?: readonly Route[]
+  readonly extraRoutes?: readonly Route[]
   /** HTTP filters that respond instead of the cluster. */
   readonly filters?: readonly HttpFilter[]
   /** Whether a listener on `::` accepts IPv4 too, which is not Envoy's default. */
@@ -50,11 +50,11 @@ export interface ShownPath {
 }
 
 /** Returns a listener that serves only the given paths, so that the rest of the admin interface stays private. */
-export function pathListener(shown: ShownPath): Listener {
-  const { name, statPrefix, at, match, cluster, path, besides = [], filters = [] } = shown
+export function pathListener(options: AdminPathListener): Listener {
+  const { name, statPrefix, at, match, cluster, path, extraRoutes = [], filters = [] } = options
   const routes = [
     { match, route: { cluster, prefix_rewrite: path } },
-    ...besides,
+    ...extraRoutes,
     { match: { prefix: '/' }, direct_response: { status: 404 } },
   ]
   const manager = typed('envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager', {
@@ -69,7 +69,7 @@ export function pathListener(shown: ShownPath): Listener {
   const bothFamilies = { socket_address: { address: at.host, port_value: at.port, ipv4_compat: true } }
   return {
     name,
-    address: shown.acceptsIPv4 && at.host === '::' ? bothFamilies : addressAt(at),
+    address: options.acceptsIPv4 && at.host === '::' ? bothFamilies : addressAt(at),
     filter_chains: [{ filters: [{ name: 'envoy.filters.network.http_connection_manager', typed_config: manager }] }],
   }
 }

@@ -5,7 +5,7 @@ import { isIP } from 'node:net'
 import { collectorSocket } from '#mesh'
 import { type Message, typed } from '../messages.ts'
 import type { Cluster } from '../resources/kinds.ts'
-import { type BootstrapSettings, invalid } from './settings.ts'
+import { type BootstrapSettings, invalidSetting } from './settings.ts'
 import { clusterAt, HTTP2 } from './static-resources.ts'
 
 type StatsSink = Message<'envoy.config.metrics.v3.StatsSink'>
@@ -70,7 +70,7 @@ function sinkAddress(settings: BootstrapSettings, key: string): Address | undefi
   if (url.protocol === 'unix:' && key === 'envoy_dogstatsd_url') return { pipe: { path: url.pathname } }
   const host = url.hostname.replace(/^\[|\]$/g, '')
   if (url.protocol !== 'udp:' || isIP(host) === 0 || url.port === '') {
-    throw invalid(key, `"${url.href}" is not a udp:// URL with an IP address and a port`)
+    throw invalidSetting(key, `"${url.href}" is not a udp:// URL with an IP address and a port`)
   }
   return { socket_address: { address: host, port_value: Number(url.port), protocol: 'UDP' } }
 }

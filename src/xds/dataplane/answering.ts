@@ -5,7 +5,7 @@
 import { aclError } from '#acl'
 import { HanseError, messageOf } from '#base'
 import { codecError } from '#codec'
-import type { Endpoints, Rights } from '#endpoints'
+import type { AclPermissions, Endpoints } from '#endpoints'
 import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler, type GrpcStatus } from '#net'
 
 /** The gRPC metadata key for the ACL token. */
@@ -22,8 +22,8 @@ export const tokenOf = (call: Pick<GrpcCall, 'metadata'>): string => call.metada
  *
  * @throws GrpcError for an anonymous client; ACL_NOT_FOUND
  */
-export async function requireToken(endpoints: Endpoints, call: GrpcCall): Promise<Rights> {
-  const rights = await endpoints.rightsOf(tokenOf(call), call.remote.address)
+export async function requireToken(endpoints: Endpoints, call: GrpcCall): Promise<AclPermissions> {
+  const rights = await endpoints.permissionsOf(tokenOf(call), call.remote.address)
   if (endpoints.acl.enabled && !rights.authenticated) throw new GrpcError(GRPC_STATUS.unauthenticated, NO_TOKEN)
   return rights
 }
@@ -33,7 +33,7 @@ export async function requireToken(endpoints: Endpoints, call: GrpcCall): Promis
  *
  * @throws GrpcError
  */
-export function requireDefaults({
+export function requireDefaultTenancy({
   Namespace,
   Partition,
 }: {
@@ -47,12 +47,12 @@ export function requireDefaults({
 }
 
 /** Creates the handler for a unary method. */
-export const answering = (answer: (call: GrpcCall) => Promise<Buffer> | Buffer): GrpcHandler =>
-  telling(async function* (call) {
-    yield await answer(call)
+export const unaryHandler = (response: (call: GrpcCall) => Promise<Buffer> | Buffer): GrpcHandler =>
+  withGrpcStatus(async function* (call) {
+    yield await response(call)
   })
 
-interface Followed {
+interface Indexed {
   readonly Index: number
 }
 
@@ -60,27 +60,27 @@ interface Followed {
  * Creates the handler for an authenticated watch method. It repeats a blocking query, and sends the first result and
  * each result whose encoding differs from the previous one.
  */
-export const following = <R extends Followed>(
+export const watchHandler = <R extends Indexed>(
   endpoints: Endpoints,
-  ask: (wait: { readonly MinQueryIndex: number; readonly MaxQueryTime: number }, call: GrpcCall) => Promise<R>,
+  query: (wait: { readonly MinQueryIndex: number; readonly MaxQueryTime: number }, call: GrpcCall) => Promise<R>,
   encode: (reply: R, call: GrpcCall) => Buffer | undefined,
 ): GrpcHandler =>
-  telling(async function* (call) {
+  withGrpcStatus(async function* (call) {
     let last: Buffer | undefined
     for (let MinQueryIndex = 0; !call.signal.aborted; ) {
-      const reply = await ask({ MinQueryIndex, MaxQueryTime: WAIT_NS }, call)
+      const reply = await query({ MinQueryIndex, MaxQueryTime: WAIT_NS }, call)
       // The token may have been deleted since the last response.
       await requireToken(endpoints, call)
-      const answer = encode(reply, call)
-      if (answer && !last?.equals(answer)) yield answer
-      last = answer ?? last
+      const response = encode(reply, call)
+      if (response && !last?.equals(response)) yield response
+      last = response ?? last
       MinQueryIndex = Math.max(1, reply.Index)
     }
     throw call.signal.reason
   })
 
 /** Maps a handler's errors to gRPC status codes. */
-const telling = (handler: GrpcHandler): GrpcHandler =>
+const withGrpcStatus = (handler: GrpcHandler): GrpcHandler =>
   async function* (call) {
     try {
       yield* handler(call)

@@ -16,7 +16,7 @@ import { resolveServiceConfig } from '#mesh'
 import { GRPC_STATUS, GrpcError, type GrpcHandler } from '#net'
 import type { State } from '#state'
 import { filterLogs } from '../resources/access-logs.ts'
-import { answering, requireDefaults, requireToken } from './answering.ts'
+import { requireDefaultTenancy, requireToken, unaryHandler } from './answering.ts'
 
 /** Feature enum values: server discovery, edge certificate management, Envoy bootstrap configuration. */
 const SUPPORTED = [1, 2, 3]
@@ -25,7 +25,7 @@ const FIPS = 4
 
 /** Handles GetSupportedDataplaneFeatures. */
 export const supportedFeatures = (endpoints: Endpoints): GrpcHandler =>
-  answering(async (call) => {
+  unaryHandler(async (call) => {
     await requireToken(endpoints, call)
     const Features = [...SUPPORTED, FIPS].map((Feature) => ({ Feature, Supported: Feature !== FIPS }))
     return DataplaneFeatures.encode({ Features })
@@ -36,15 +36,15 @@ export const supportedFeatures = (endpoints: Endpoints): GrpcHandler =>
  * service.
  */
 export const envoyBootstrap = (endpoints: Endpoints, state: State): GrpcHandler =>
-  answering(async (call) => {
+  unaryHandler(async (call) => {
     const rights = await requireToken(endpoints, call)
     const request = EnvoyBootstrapRequest.decode(call.message)
-    requireDefaults(request)
+    requireDefaultTenancy(request)
     const { node, proxy, defaults } = state.read((tx) => {
       const found = request.NodeID === '' ? tx.nodes.get(request.NodeName) : tx.nodes.byId(request.NodeID.toLowerCase())
       const service = found && tx.services.get(found.Node, request.ProxyID || request.ServiceID)
-      const question = { service: service ? serviceOf(service) : '', mode: '', meshGatewayMode: '', upstreams: [] }
-      return { node: found, proxy: service, defaults: resolveServiceConfig(entrySource(tx), question) }
+      const query = { service: service ? serviceOf(service) : '', mode: '', meshGatewayMode: '', upstreams: [] }
+      return { node: found, proxy: service, defaults: resolveServiceConfig(entrySource(tx), query) }
     }).value
     // A client that may not read the service must not learn that it exists.
     if (!node || !proxy || !rights.allows.serviceRead(serviceOf(proxy))) {

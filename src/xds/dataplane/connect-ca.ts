@@ -4,11 +4,11 @@
 import { CASignRequest, DCSpecificRequest, GrpcSignRequest, GrpcSignResponse, WatchRootsResponse } from '#codec'
 import { connectCa, type Endpoints } from '#endpoints'
 import type { GrpcHandler } from '#net'
-import { answering, following, requireToken, tokenOf } from './answering.ts'
+import { requireToken, tokenOf, unaryHandler, watchHandler } from './answering.ts'
 
 /** Handles WatchRoots: sends all trusted roots immediately and after each change. */
 export const watchRoots = (endpoints: Endpoints): GrpcHandler =>
-  following(
+  watchHandler(
     endpoints,
     (wait, call) => {
       const { signal, remote } = call
@@ -32,7 +32,7 @@ export const watchRoots = (endpoints: Endpoints): GrpcHandler =>
 
 /** Handles Sign: signs a CSR if the token is authorized for the identity in it. */
 export const sign = (endpoints: Endpoints): GrpcHandler =>
-  answering(async (call) => {
+  unaryHandler(async (call) => {
     await requireToken(endpoints, call)
     const { CSR } = GrpcSignRequest.decode(call.message)
     const args = CASignRequest.of({ CSR, Datacenter: endpoints.datacenter, Token: tokenOf(call) })

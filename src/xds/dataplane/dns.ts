@@ -4,20 +4,20 @@
  */
 import { GrpcDnsRequest, GrpcDnsResponse } from '#codec'
 import { GRPC_STATUS, GrpcError, type GrpcHandler } from '#net'
-import { answering, tokenOf } from './answering.ts'
+import { tokenOf, unaryHandler } from './answering.ts'
 
 /** Answers one DNS message; returns undefined if the message must be dropped. */
 export type AnswerDns = (
   message: Buffer,
   transport: 'tcp' | 'udp',
-  asker: string,
+  clientAddress: string,
   token: string,
 ) => Buffer | Promise<Buffer> | undefined
 
 const TCP = 1
 
 export const queryDns = (answer: AnswerDns): GrpcHandler =>
-  answering(async (call) => {
+  unaryHandler(async (call) => {
     const { Message, Protocol } = GrpcDnsRequest.decode(call.message)
     const transport = Protocol === TCP ? 'tcp' : 'udp'
     const Answer = await answer(Message ?? Buffer.alloc(0), transport, call.remote.address, tokenOf(call))

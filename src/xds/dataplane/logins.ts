@@ -5,14 +5,14 @@ import { aclError } from '#acl'
 import { ACLLoginRequest, ACLLogoutRequest, GrpcLoginRequest, GrpcLoginResponse, GrpcLogoutRequest } from '#codec'
 import { acl, type Endpoints } from '#endpoints'
 import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler } from '#net'
-import { answering, requireDefaults } from './answering.ts'
+import { requireDefaultTenancy, unaryHandler } from './answering.ts'
 
 const callerOf = ({ signal, remote }: GrpcCall) => ({ signal, remoteAddress: remote.address })
 
 export const login = (endpoints: Endpoints): GrpcHandler =>
-  answering(async (call) => {
+  unaryHandler(async (call) => {
     const request = GrpcLoginRequest.decode(call.message)
-    requireDefaults(request)
+    requireDefaultTenancy(request)
     const { AuthMethod, BearerToken, Meta, Datacenter } = request
     const args = ACLLoginRequest.of({ Datacenter, Auth: { AuthMethod, BearerToken, Meta } })
     const token = await endpoints.call(acl.login, args, callerOf(call)).catch((error: unknown) => {
@@ -25,7 +25,7 @@ export const login = (endpoints: Endpoints): GrpcHandler =>
 
 /** Destroys the token named in the request. */
 export const logout = (endpoints: Endpoints): GrpcHandler =>
-  answering(async (call) => {
+  unaryHandler(async (call) => {
     const { Token, Datacenter } = GrpcLogoutRequest.decode(call.message)
     await endpoints.call(acl.logout, ACLLogoutRequest.of({ Datacenter, Token }), callerOf(call))
     return Buffer.alloc(0)

@@ -4,14 +4,14 @@
 import { ServiceSpecificRequest, WatchServersRequest, WatchServersResponse } from '#codec'
 import { type Endpoints, health } from '#endpoints'
 import type { GrpcHandler } from '#net'
-import { following } from './answering.ts'
+import { watchHandler } from './answering.ts'
 
 /** The catalog service that all servers are registered under. */
 const SERVERS = 'consul'
 
 /** Handles WatchServers: sends the healthy servers immediately and after each change. */
 export const watchServers = (endpoints: Endpoints): GrpcHandler =>
-  following(
+  watchHandler(
     endpoints,
     (wait, { signal, remote }) => {
       const args = ServiceSpecificRequest.of({ ...wait, ServiceName: SERVERS })

@@ -5,10 +5,10 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
 import type { ResourceKind } from '../resources/kinds.ts'
-import { DeltaStream, PENDING_MS, STALL_MS, WARMING_MS } from './delta-stream.ts'
+import { CDS_ACK_WAIT_MS, DeltaStream, PENDING_ENDPOINTS_WAIT_MS, WARMING_TIMEOUT_MS } from './delta-stream.ts'
 import { CHILD_KIND } from './encoder.ts'
-import type { DeltaRequest, DeltaResponse, EncodedResource, EncodedResources, Treatment } from './exchange.ts'
-import { FAILING_CLOSED } from './treatment.ts'
+import type { DeltaRequest, DeltaResponse, EncodedResource, EncodedResources, FallbackPolicy } from './exchange.ts'
+import { FAIL_CLOSED_POLICY } from './treatment.ts'
 
 const KINDS: readonly ResourceKind[] = ['secrets', 'clusters', 'endpoints', 'listeners', 'routes']
 
@@ -31,7 +31,7 @@ function resources(told: Readonly<Partial<Record<ResourceKind, readonly string[]
   return { secrets: secrets!, clusters: clusters!, endpoints: endpoints!, listeners: listeners!, routes: routes! }
 }
 
-const KEEPING: Treatment = { ...FAILING_CLOSED, failsClosed: () => false }
+const KEEPING: FallbackPolicy = { ...FAIL_CLOSED_POLICY, failsClosed: () => false }
 
 const asks = (kind: ResourceKind, change: Partial<DeltaRequest> = {}): DeltaRequest => ({
   kind,
@@ -39,7 +39,7 @@ const asks = (kind: ResourceKind, change: Partial<DeltaRequest> = {}): DeltaRequ
   unsubscribe: [],
   initialVersions: {},
   responseNonce: '',
-  refusal: undefined,
+  errorDetail: undefined,
   ...change,
 })
 /** What was said, as `kind +name:version -name`. */
@@ -108,7 +108,7 @@ function telling(stream: DeltaStream, wrong: readonly string[]) {
     answers.push(...said(responses))
     for (const { kind, nonce, resources: added } of responses) {
       const isWrong = added.some(({ name, version }) => wrong.includes(`${name}:${version}`))
-      const refusal = stream.request(asks(kind, { responseNonce: nonce, refusal: isWrong ? 'bad' : undefined }))
+      const refusal = stream.request(asks(kind, { responseNonce: nonce, errorDetail: isWrong ? 'bad' : undefined }))
       if (refusal) refusals.push(`${refusal.kind} ${refusal.names.join(' ')}: ${refusal.reason}`)
     }
   }
@@ -129,12 +129,12 @@ test('one wrong resource is found among others, which Envoy gets; it is not told
     ],
     refusals: ['clusters c: bad'],
   })
-  assert.deepEqual(stream.refusals, [{ kind: 'clusters', names: ['c'], reason: 'bad' }])
+  assert.deepEqual(stream.nacks, [{ kind: 'clusters', names: ['c'], reason: 'bad' }])
   stream.update(resources({ clusters: ['a:2', 'b', 'c', 'd'] }))
   assert.deepEqual(taking(stream), ['clusters +a:2'])
   stream.update(resources({ clusters: ['a:2', 'b', 'c:2', 'd'] }))
   assert.deepEqual(taking(stream), ['clusters +c:2'])
-  assert.deepEqual(stream.refusals, [])
+  assert.deepEqual(stream.nacks, [])
 })
 
 test('a listener that Envoy refuses is replaced, or taken away with what it had before', () => {
@@ -145,7 +145,7 @@ test('a listener that Envoy refuses is replaced, or taken away with what it had 
   const changed = resources({ listeners: ['in:2', 'out'] })
   stream.update(changed)
   assert.deepEqual(said(stream.next()), ['listeners +in:2'])
-  stream.request(asks('listeners', { responseNonce: '00000002', refusal: 'bad' }))
+  stream.request(asks('listeners', { responseNonce: '00000002', errorDetail: 'bad' }))
   stream.update(changed, resources({ listeners: ['in:3', 'out:3'] }))
   assert.deepEqual(telling(stream, ['in:3']), {
     answers: ['listeners +in:3', 'listeners -in'],
@@ -165,10 +165,10 @@ test('what Envoy refused is tried again when somebody asks for it, and it keeps 
     answers: ['clusters +a:1', 'listeners +in:1', 'listeners +in:2'],
     refusals: [],
   })
-  assert.deepEqual(stream.refusals, [{ kind: 'listeners', names: ['in'], reason: 'bad' }], 'it is no news, and stays')
+  assert.deepEqual(stream.nacks, [{ kind: 'listeners', names: ['in'], reason: 'bad' }], 'it is no news, and stays')
   stream.retry()
   assert.deepEqual(taking(stream), ['listeners +in:1'])
-  assert.deepEqual(stream.refusals, [])
+  assert.deepEqual(stream.nacks, [])
 })
 
 test('a listener that decides about nobody stays as it was where Envoy refuses another', () => {
@@ -214,7 +214,7 @@ test('a name that is asked for again is told again, one that is not asked for is
 type Told = Parameters<typeof resources>[0]
 
 /** A stream whose Envoy has ACKed some resources, and subscribes to all their endpoints and routes. */
-function started(told: Told, treatment?: Treatment): DeltaStream {
+function started(told: Told, treatment?: FallbackPolicy): DeltaStream {
   const stream = new DeltaStream()
   const all = resources(told)
   for (const kind of ['clusters', 'listeners'] as const) stream.request(asks(kind))
@@ -237,12 +237,12 @@ test('intentions do not wait for a cluster that they do not name, and briefly fo
   const stream = started({ clusters: ['app'], listeners: ['!in@app', '!gateway@app', 'out@app'] })
   stream.update(resources({ clusters: ['app', 'dns'], listeners: ['!in:2@app', '!gateway:2@dns', 'out:2@dns'] }))
   assert.deepEqual(whileWarming(stream, 0), ['clusters +dns:1', 'listeners +in:2'])
-  assert.equal(stream.hasTaken('listeners', 'in'), false)
-  assert.equal(stream.wakeMs, STALL_MS)
-  assert.deepEqual(whileWarming(stream, STALL_MS), ['listeners +gateway:2'])
-  assert.equal(stream.hasTaken('listeners', 'in'), true)
-  assert.equal(stream.wakeMs, WARMING_MS)
-  assert.deepEqual(whileWarming(stream, WARMING_MS), ['listeners +out:2'])
+  assert.equal(stream.isAcked('listeners', 'in'), false)
+  assert.equal(stream.wakeMs, CDS_ACK_WAIT_MS)
+  assert.deepEqual(whileWarming(stream, CDS_ACK_WAIT_MS), ['listeners +gateway:2'])
+  assert.equal(stream.isAcked('listeners', 'in'), true)
+  assert.equal(stream.wakeMs, WARMING_TIMEOUT_MS)
+  assert.deepEqual(whileWarming(stream, WARMING_TIMEOUT_MS), ['listeners +out:2'])
 })
 
 test('other clusters and routes go on changing while a cluster of DNS warms in place of one that works', () => {
@@ -251,7 +251,7 @@ test('other clusters and routes go on changing while a cluster of DNS warms in p
   assert.deepEqual(whileWarming(stream, 0), ['clusters +dns:2'])
   stream.update(resources({ clusters: ['dns:2', 'api:2'], routes: ['shared:2@dns'] }))
   assert.deepEqual(whileWarming(stream, 1), [])
-  assert.deepEqual(whileWarming(stream, STALL_MS), ['clusters +api:2', 'routes +shared:2'])
+  assert.deepEqual(whileWarming(stream, CDS_ACK_WAIT_MS), ['clusters +api:2', 'routes +shared:2'])
 })
 
 test('intentions do not wait for the ACK of other listeners and routes', () => {
@@ -267,8 +267,8 @@ test('a cluster that never gets warm is removed without its ACK', () => {
   stream.update(resources({ clusters: ['dns'] }))
   whileWarming(stream, 0)
   stream.update(resources({}))
-  assert.deepEqual(whileWarming(stream, STALL_MS), [])
-  assert.deepEqual(whileWarming(stream, WARMING_MS), ['clusters -dns'])
+  assert.deepEqual(whileWarming(stream, CDS_ACK_WAIT_MS), [])
+  assert.deepEqual(whileWarming(stream, WARMING_TIMEOUT_MS), ['clusters -dns'])
 })
 
 test('a subscription to a name that is gone gets one response, though clusters are not ACKed', () => {
@@ -286,13 +286,13 @@ test('an aggregate takes the name of a working cluster after its members are war
   const [members] = stream.next()
   assert.deepEqual(said([members!]), ['clusters +first:1'])
   stream.request(asks('endpoints', { subscribe: ['first'] }))
-  assert.deepEqual(whileWarming(stream, STALL_MS), ['endpoints +first:1'])
+  assert.deepEqual(whileWarming(stream, CDS_ACK_WAIT_MS), ['endpoints +first:1'])
   stream.request(asks('clusters', { responseNonce: members!.nonce }))
   assert.deepEqual(taking(stream), ['clusters +api:2', 'endpoints -api'])
 })
 
 test('endpoints that are not known replace none that Envoy has, and a new Envoy gets none after a while', () => {
-  const treatment = { ...FAILING_CLOSED, pending: new Set(['far']) }
+  const treatment = { ...FAIL_CLOSED_POLICY, pending: new Set(['far']) }
   const placeholders = resources({ clusters: ['far:none'], endpoints: ['far:none'] })
   const back = new DeltaStream()
   back.request(asks('clusters', { initialVersions: { far: '1' } }))
@@ -300,7 +300,7 @@ test('endpoints that are not known replace none that Envoy has, and a new Envoy 
   const staying = started({ clusters: ['far'], endpoints: ['far'] })
   for (const stream of [back, staying]) {
     stream.update(placeholders, undefined, treatment)
-    assert.deepEqual([...stream.next(0), ...stream.next(10 * PENDING_MS)], [])
+    assert.deepEqual([...stream.next(0), ...stream.next(10 * PENDING_ENDPOINTS_WAIT_MS)], [])
     stream.update(resources({ clusters: ['far'], endpoints: ['far:2'] }))
     assert.deepEqual(taking(stream), ['endpoints +far:2'])
   }
@@ -309,7 +309,7 @@ test('endpoints that are not known replace none that Envoy has, and a new Envoy 
   assert.deepEqual(whileWarming(fresh, 0), ['clusters +far:none'])
   fresh.request(asks('endpoints', { subscribe: ['far'] }))
   assert.deepEqual(whileWarming(fresh, 0), [])
-  assert.deepEqual(whileWarming(fresh, PENDING_MS), ['endpoints +far:none'])
+  assert.deepEqual(whileWarming(fresh, PENDING_ENDPOINTS_WAIT_MS), ['endpoints +far:none'])
 })
 
 test('the last good version of a listener keeps its cluster until it is replaced', () => {
@@ -317,7 +317,7 @@ test('the last good version of a listener keeps its cluster until it is replaced
   stream.update(resources({ clusters: ['new'], listeners: ['out:2@new'] }), undefined, KEEPING)
   assert.deepEqual(telling(stream, ['out:2']).answers, ['clusters +new:1', 'listeners +out:2'])
   stream.retry()
-  assert.equal(stream.refusals.length, 1, 'it is reported until Envoy accepts it')
+  assert.equal(stream.nacks.length, 1, 'it is reported until Envoy accepts it')
   assert.deepEqual(taking(stream), ['listeners +out:2', 'endpoints -old', 'clusters -old'])
 })
 
@@ -332,7 +332,7 @@ function reconnected(): DeltaStream {
 
 test('a last good version from an earlier stream keeps its clusters, and an inbound one is removed', () => {
   const changed = resources({ listeners: ['!in:2', 'out:2'] })
-  const treatment: Treatment = { ...FAILING_CLOSED, failsClosed: (_, { enforces }) => enforces }
+  const treatment: FallbackPolicy = { ...FAIL_CLOSED_POLICY, failsClosed: (_, { enforces }) => enforces }
   const removals = (stream: DeltaStream) => {
     stream.update(changed, undefined, treatment)
     return telling(stream, ['in:2', 'out:2']).answers.flatMap((each) => each.match(/-\w+/g) ?? [])
@@ -352,7 +352,7 @@ test('a last good version from an earlier stream keeps its clusters, and an inbo
 test('the placeholder of an invalid upstream replaces no listener, and holds back no intentions', () => {
   const stream = reconnected()
   const placeholders = resources({ clusters: ['invalid'], listeners: ['!in:2', 'out:2@invalid', 'new@invalid'] })
-  stream.update(placeholders, undefined, { ...FAILING_CLOSED, pending: new Set(['out', 'new']) })
+  stream.update(placeholders, undefined, { ...FAIL_CLOSED_POLICY, pending: new Set(['out', 'new']) })
   assert.deepEqual(taking(stream), ['clusters +invalid:1', 'listeners +in:2', 'listeners +new:1'])
 })
 

@@ -10,35 +10,35 @@
  * Source: docs/protocol/xds.md §3, §8.
  */
 import type { ResourceKind } from '../resources/kinds.ts'
-import { isDivisible, PROBE } from './divided.ts'
+import { isDivisible, PROBE_LISTENER } from './divided.ts'
 import { CHILD_KIND } from './encoder.ts'
-import type { DeltaRequest, DeltaResponse, EncodedResource, EncodedResources, Refusal } from './exchange.ts'
+import type { DeltaRequest, DeltaResponse, EncodedResource, EncodedResources, Nack } from './exchange.ts'
 import { Fallbacks } from './fallbacks.ts'
 import type { ResourceCodec, Trial } from './isolation.ts'
 import { Subscription } from './subscription.ts'
-import { FAILING_CLOSED } from './treatment.ts'
+import { FAIL_CLOSED_POLICY } from './treatment.ts'
 
 const ORDER: readonly ResourceKind[] = ['secrets', 'clusters', 'endpoints', 'listeners', 'routes']
 /** The resource types that other resources reference, in removal order. */
-const REFERRED: readonly ResourceKind[] = ['endpoints', 'clusters', 'secrets']
+const REMOVAL_ORDER: readonly ResourceKind[] = ['endpoints', 'clusters', 'secrets']
 
 /** How long intention updates and further cluster changes wait for the CDS ACK. */
-export const STALL_MS = 250
+export const CDS_ACK_WAIT_MS = 250
 /** How long other resources wait for a new cluster to warm. */
-export const WARMING_MS = 10_000
+export const WARMING_TIMEOUT_MS = 10_000
 /** How long a new cluster is left warming while its endpoints are pending. Envoy's startup waits for this. */
-export const PENDING_MS = 3_000
+export const PENDING_ENDPOINTS_WAIT_MS = 3_000
 /** Maximum number of unACKed CDS responses. */
-const MAX_IN_FLIGHT = 128
+const MAX_CDS_IN_FLIGHT = 128
 /** Maximum number of unACKed LDS or RDS responses. All but the first contain only intention updates. */
-const MAX_AHEAD = 4
+const MAX_LDS_RDS_IN_FLIGHT = 4
 
 /** The state of one stream. */
 export class DeltaStream {
   readonly #subscriptions = new Map<ResourceKind, Subscription>()
   readonly #fallbacks = new Fallbacks()
   #resources: EncodedResources | undefined
-  #treatment = FAILING_CLOSED
+  #policy = FAIL_CLOSED_POLICY
   #sent = 0
   #nowMs = 0
   #wakeMs = Infinity
@@ -58,25 +58,25 @@ export class DeltaStream {
   update(
     resources: EncodedResources,
     substitutes?: EncodedResources,
-    treatment = FAILING_CLOSED,
+    policy = FAIL_CLOSED_POLICY,
     codec?: ResourceCodec,
   ): void {
-    for (const kind of ['clusters', 'endpoints'] as const) this.#keepLeaving(kind, resources, treatment.pending)
-    for (const name of this.#pendingSinceMs.keys()) if (!treatment.pending.has(name)) this.#pendingSinceMs.delete(name)
+    for (const kind of ['clusters', 'endpoints'] as const) this.#keepLeaving(kind, resources, policy.pending)
+    for (const name of this.#pendingSinceMs.keys()) if (!policy.pending.has(name)) this.#pendingSinceMs.delete(name)
     this.#resources = resources
-    this.#treatment = treatment
-    this.#fallbacks.update({ resources, substitutes, treatment, codec }, this.#subscriptions)
+    this.#policy = policy
+    this.#fallbacks.update({ resources, substitutes, policy, codec }, this.#subscriptions)
   }
 
   #keepLeaving(kind: ResourceKind, resources: EncodedResources, pending: ReadonlySet<string>): void {
     const subscription = this.#subscriptions.get(kind)
     const before = this.#resources?.[kind]
-    if (!subscription || !before || (before === resources[kind] && pending === this.#treatment.pending)) return
+    if (!subscription || !before || (before === resources[kind] && pending === this.#policy.pending)) return
     const { leaving, known, names } = subscription
     const isThere = (name: string) => resources[kind].has(name) && !pending.has(name)
     for (const name of leaving.keys()) if (isThere(name)) leaving.delete(name)
     for (const [name, resource] of before) {
-      if (isThere(name) || this.#treatment.pending.has(name)) continue
+      if (isThere(name) || this.#policy.pending.has(name)) continue
       if (known.has(name) || names.has(name)) leaving.set(name, resource)
     }
   }
@@ -89,11 +89,11 @@ export class DeltaStream {
   }
 
   /** The desired resources that Envoy currently rejects. */
-  get refusals(): readonly Refusal[] {
-    return this.#fallbacks.refusals(this.#subscriptions)
+  get nacks(): readonly Nack[] {
+    return this.#fallbacks.nacks(this.#subscriptions)
   }
 
-  get hasRefusals(): boolean {
+  get hasNacks(): boolean {
     return this.#fallbacks.isolates || [...this.#subscriptions.values()].some(({ rejections }) => rejections.size > 0)
   }
 
@@ -114,8 +114,8 @@ export class DeltaStream {
    *
    * @returns a new NACK, if there is one. After a NACK of several resources the invalid one is not known yet.
    */
-  request(request: DeltaRequest): Refusal | undefined {
-    const { kind, responseNonce, refusal: reason } = request
+  request(request: DeltaRequest): Nack | undefined {
+    const { kind, responseNonce, errorDetail: reason } = request
     const known = this.#subscriptions.get(kind)
     const subscription = known ?? new Subscription(request)
     this.#subscriptions.set(kind, subscription)
@@ -138,7 +138,7 @@ export class DeltaStream {
   }
 
   /** Returns the parts of listeners and route configurations that were found to be invalid since the last call. */
-  takeFaults(): readonly Refusal[] {
+  takeFaults(): readonly Nack[] {
     return this.#fallbacks.takeFaults()
   }
 
@@ -155,7 +155,7 @@ export class DeltaStream {
     responses.push(...this.#probe(resources))
     if (!this.#holdsIntentions) this.#intentionsHeldSinceMs = undefined
     if (responses.length > 0 || this.#isHolding || !this.#mayRemove()) return responses
-    for (const kind of REFERRED) {
+    for (const kind of REMOVAL_ORDER) {
       const subscription = this.#subscriptions.get(kind)
       const removed = [...(subscription?.known.keys() ?? [])].filter((name) => !resources[kind].has(name))
       if (removed.length === 0) continue
@@ -170,7 +170,7 @@ export class DeltaStream {
    * Whether Envoy has a resource and has ACKed everything that enforces intentions. Call this after next() has returned
    * nothing.
    */
-  hasTaken(kind: ResourceKind, name: string): boolean {
+  isAcked(kind: ResourceKind, name: string): boolean {
     const isBusy = this.#holdsIntentions || this.#isInFlight(['listeners', 'routes'])
     return !isBusy && this.#subscriptions.get(kind)?.has(name) === true
   }
@@ -182,7 +182,9 @@ export class DeltaStream {
   #mayRemove(): boolean {
     if (this.#isInFlight(['secrets', 'endpoints', 'listeners', 'routes'])) return false
     const inFlight = this.#subscriptions.get('clusters')?.inFlight ?? []
-    return inFlight.length < MAX_IN_FLIGHT && !inFlight.some(({ sentMs }) => this.#isBefore(sentMs + WARMING_MS))
+    return (
+      inFlight.length < MAX_CDS_IN_FLIGHT && !inFlight.some(({ sentMs }) => this.#isBefore(sentMs + WARMING_TIMEOUT_MS))
+    )
   }
 
   #isInFlight(kinds: readonly ResourceKind[]): boolean {
@@ -211,7 +213,7 @@ export class DeltaStream {
     // Envoy would wait for these until its timeout, and withhold the CDS ACK in the meantime.
     const awaited = subscription.inFlight.length === 0 ? [...subscription.awaited] : []
     const missing = awaited.filter((name) => !all[kind].has(name) && !subscription.leaving.has(name))
-    const isFirst = subscription.isWildcard && !subscription.isAnswered && subscription.known.size === 0
+    const isFirst = subscription.isWildcard && !subscription.hasResponded && subscription.known.size === 0
     const isEmpty = resources.length + removed.length + missing.length === 0
     if (isEmpty && !(isFirst && unsent.length === 0)) return undefined
     return this.#send(kind, subscription, resources, [...removed, ...missing])
@@ -222,7 +224,7 @@ export class DeltaStream {
    * requests.
    */
   #intentionsAhead(kind: ResourceKind, subscription: Subscription, all: EncodedResources): DeltaResponse | undefined {
-    if (subscription.inFlight.length >= MAX_AHEAD || subscription.isBisecting) return undefined
+    if (subscription.inFlight.length >= MAX_LDS_RDS_IN_FLIGHT || subscription.isBisecting) return undefined
     // A new listener may depend on the removal of the listener whose address it takes over.
     const urgent = this.#unsent(kind, subscription, all).filter(
       (each) => each.enforces && (kind === 'routes' || subscription.has(each.name)),
@@ -233,7 +235,7 @@ export class DeltaStream {
 
   #mayPipeline({ inFlight }: Subscription): boolean {
     const sinceMs = Math.min(inFlight[0]?.sentMs ?? 0, this.#intentionsHeldSinceMs ?? Infinity)
-    return inFlight.length < MAX_IN_FLIGHT && !this.#isBefore(sinceMs + STALL_MS)
+    return inFlight.length < MAX_CDS_IN_FLIGHT && !this.#isBefore(sinceMs + CDS_ACK_WAIT_MS)
   }
 
   #listenersOrRoutes(
@@ -245,7 +247,7 @@ export class DeltaStream {
     const { known, accepted } = subscription
     const ready = unsent.filter((each) => !this.#waitsForClusters(each, all))
     const closed = [...known.keys()].filter((name) => this.#fallbacks.isClosed(kind, subscription, name))
-    const isGone = (name: string) => !all[kind].has(name) && !(name === PROBE && this.#fallbacks.isSearching)
+    const isGone = (name: string) => !all[kind].has(name) && !(name === PROBE_LISTENER && this.#fallbacks.isSearching)
     const gone = [...known.keys()].filter(isGone)
     if (ready.length === unsent.length) return { ready, removed: [...closed, ...gone] }
     if (kind === 'routes') return { ready, removed: [] }
@@ -304,7 +306,7 @@ export class DeltaStream {
     name: string,
     all: EncodedResources,
   ): EncodedResource | undefined {
-    const isPending = kind !== 'secrets' && this.#treatment.pending.has(name) && !all[kind].get(name)?.enforces
+    const isPending = kind !== 'secrets' && this.#policy.pending.has(name) && !all[kind].get(name)?.enforces
     if (isPending && subscription.has(name)) return undefined
     const isMissing = isPending || !all[kind].has(name)
     // A cluster that is still in use may be warming, and must not become active without its endpoints.
@@ -314,7 +316,7 @@ export class DeltaStream {
     if (isPending && kind === 'endpoints') {
       const sinceMs = this.#pendingSinceMs.get(name) ?? this.#nowMs
       this.#pendingSinceMs.set(name, sinceMs)
-      if (this.#isBefore(sinceMs + PENDING_MS)) return undefined
+      if (this.#isBefore(sinceMs + PENDING_ENDPOINTS_WAIT_MS)) return undefined
     }
     return this.#fallbacks.offered(kind, subscription, name)
   }
@@ -334,7 +336,7 @@ export class DeltaStream {
     if (!clusters.some((name) => this.#isWarming(name, all))) return false
     if (enforces) {
       this.#intentionsHeldSinceMs ??= this.#nowMs
-      if (!this.#isBefore(this.#intentionsHeldSinceMs + STALL_MS)) return false
+      if (!this.#isBefore(this.#intentionsHeldSinceMs + CDS_ACK_WAIT_MS)) return false
       this.#holdsIntentions = true
     }
     this.#isHolding = true
@@ -348,18 +350,18 @@ export class DeltaStream {
     const cluster = this.#offered('clusters', clusters, name, all)
     if (cluster && clusters.known.get(name) !== cluster.version) {
       const [oldest] = clusters.inFlight
-      if (!clusters.has(name) || (oldest && this.#isBefore(oldest.sentMs + STALL_MS))) return true
+      if (!clusters.has(name) || (oldest && this.#isBefore(oldest.sentMs + CDS_ACK_WAIT_MS))) return true
     }
     const endpoints = this.#subscriptions.get('endpoints')?.inFlight ?? []
     const isFresh = [...clusters.inFlight, ...endpoints].some(
-      ({ fresh, sentMs }) => fresh.has(name) && this.#isBefore(sentMs + WARMING_MS),
+      ({ fresh, sentMs }) => fresh.has(name) && this.#isBefore(sentMs + WARMING_TIMEOUT_MS),
     )
     if (isFresh) return true
     return clusters.inFlight.some(
       ({ response, sentMs }) =>
-        this.#nowMs < sentMs + STALL_MS &&
+        this.#nowMs < sentMs + CDS_ACK_WAIT_MS &&
         response.resources.some((each) => each.name === name) &&
-        this.#isBefore(sentMs + STALL_MS),
+        this.#isBefore(sentMs + CDS_ACK_WAIT_MS),
     )
   }
 }

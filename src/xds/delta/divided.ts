@@ -17,7 +17,7 @@ type RouteMatch = NonNullable<Route['match']>
 export const isDivisible = (kind: ResourceKind): kind is DivisibleKind => kind === 'listeners' || kind === 'routes'
 
 /** One part of a resource. The first part is the frame: all fields that belong to no other part. */
-export interface Part {
+export interface ResourcePart {
   /** Identifies the part in reports and across versions of the resource. */
   readonly label: string
   /** The index of the enclosing part; undefined for the frame. */
@@ -28,25 +28,25 @@ export interface Part {
 }
 
 /** The variant chosen for each part, by index; undefined omits the part. */
-export type Choice = readonly (object | undefined)[]
+export type PartChoice = readonly (object | undefined)[]
 
-export interface Divided {
-  readonly parts: readonly Part[]
-  readonly assemble: (choice: Choice) => DivisibleResource
+export interface SplitResource {
+  readonly parts: readonly ResourcePart[]
+  readonly assemble: (choice: PartChoice) => DivisibleResource
   /** Whether a resource with these parts is better than no resource. */
-  readonly serves: (choice: Choice) => boolean
+  readonly serves: (choice: PartChoice) => boolean
 }
 
-export const divided = (kind: DivisibleKind, resource: DivisibleResource): Divided =>
-  kind === 'listeners' ? dividedListener(resource) : dividedRoutes(resource)
+export const splitResource = (kind: DivisibleKind, resource: DivisibleResource): SplitResource =>
+  kind === 'listeners' ? splitListener(resource) : splitRoutes(resource)
 
 /** Whether a part is present and not closed. */
-export const isOpen = ({ closed }: Part, form: object | undefined): boolean =>
+export const isOpen = ({ closed }: ResourcePart, form: object | undefined): boolean =>
   form !== undefined && !closed.includes(form)
 
 /** Returns the resource with every part closed for which `write` throws; undefined if nothing usable remains. */
 export function withWritableParts(
-  { parts, assemble, serves }: Divided,
+  { parts, assemble, serves }: SplitResource,
   write: (resource: DivisibleResource) => unknown,
 ): DivisibleResource | undefined {
   const choice: (object | undefined)[] = []
@@ -69,8 +69,8 @@ const CLOSE = {
   typed_config: typed('envoy.extensions.filters.network.direct_response.v3.Config', {}),
 }
 
-function dividedListener({ filter_chains: chains = [], ...frame }: Listener): Divided {
-  const parts: Part[] = [
+function splitListener({ filter_chains: chains = [], ...frame }: Listener): SplitResource {
+  const parts: ResourcePart[] = [
     { label: 'the listener', parent: undefined, value: frame, closed: [] },
     ...chains.map((chain) => {
       const { name, filter_chain_match } = chain
@@ -95,8 +95,8 @@ function chainLabel({ filter_chain_match: match, filters = [] }: FilterChain): s
 
 const UNAVAILABLE = { direct_response: { status: 503 } }
 
-function dividedRoutes({ virtual_hosts: hosts = [], ...frame }: RouteConfiguration): Divided {
-  const parts: Part[] = [{ label: 'the route table', parent: undefined, value: frame, closed: [] }]
+function splitRoutes({ virtual_hosts: hosts = [], ...frame }: RouteConfiguration): SplitResource {
+  const parts: ResourcePart[] = [{ label: 'the route table', parent: undefined, value: frame, closed: [] }]
   const claims = Map.groupBy(
     hosts.flatMap(({ domains = [] }) => [...new Set(domains.map((each) => each.toLowerCase()))]),
     (domain) => domain,
@@ -125,7 +125,7 @@ function dividedRoutes({ virtual_hosts: hosts = [], ...frame }: RouteConfigurati
     }
     return { at, end: parts.length }
   })
-  const hostOf = (choice: Choice, { at, end }: (typeof ranges)[number]): VirtualHost[] => {
+  const hostOf = (choice: PartChoice, { at, end }: (typeof ranges)[number]): VirtualHost[] => {
     const host = choice[at]
     if (!isOpen(parts[at]!, host)) return host ? [host] : []
     const routes = choice.slice(at + 1, end).filter((each) => each !== undefined)
@@ -192,20 +192,24 @@ function withWidenedMoved(routes: readonly Route[], widened: ReadonlySet<Route>)
 }
 
 /** The name of the probe listener, which is used to have Envoy validate parts. */
-export const PROBE = 'hanse_validation_probe'
+export const PROBE_LISTENER = 'hanse_validation_probe'
 
 /** The probe binds no socket and receives no connections, so it does not affect traffic. */
-const UNREACHABLE = { name: PROBE, address: addressOf({ Address: '127.255.255.254', Port: 1 }), bind_to_port: false }
+const UNREACHABLE = {
+  name: PROBE_LISTENER,
+  address: addressOf({ Address: '127.255.255.254', Port: 1 }),
+  bind_to_port: false,
+}
 
 /** Builds a listener that Envoy accepts if and only if the resource's content is valid. */
-export function probeOf(kind: DivisibleKind, resource: DivisibleResource): Listener {
+export function probeListenerFor(kind: DivisibleKind, resource: DivisibleResource): Listener {
   if (kind === 'listeners') {
     const { additional_addresses: _, filter_chains: chains = [], ...frame }: Listener = resource
     return { ...frame, ...UNREACHABLE, filter_chains: chains.length > 0 ? chains : [{ filters: [CLOSE] }] }
   }
   const routes: RouteConfiguration = resource
   const manager = typed('envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager', {
-    stat_prefix: PROBE,
+    stat_prefix: PROBE_LISTENER,
     // The default of `validate_clusters` differs between inline and RDS routes.
     route_config: { validate_clusters: false, ...routes },
     http_filters: [

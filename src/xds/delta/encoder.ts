@@ -9,11 +9,11 @@ import { createHash, hash } from 'node:crypto'
 import { messageOf } from '#base'
 import { MessageWriter } from '../messages.ts'
 import { type ProxyResources, RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
-import { type DivisibleResource, divided, isDivisible, withWritableParts } from './divided.ts'
-import type { DivisibleKind, EncodedResource, EncodedResources, Refusal, Treatment } from './exchange.ts'
+import { type DivisibleResource, isDivisible, splitResource, withWritableParts } from './divided.ts'
+import type { DivisibleKind, EncodedResource, EncodedResources, FallbackPolicy, Nack } from './exchange.ts'
 import { LoadAssignmentWriter } from './load-assignment.ts'
 import { referencesOf } from './references.ts'
-import { FAILING_CLOSED } from './treatment.ts'
+import { FAIL_CLOSED_POLICY } from './treatment.ts'
 import { messageBytes, resourceBytes } from './wire.ts'
 
 /** The child resource type of each type: EDS for clusters, RDS for listeners. */
@@ -23,9 +23,9 @@ export const CHILD_KIND: Readonly<Partial<Record<ResourceKind, ResourceKind>>> =
 }
 
 /** Maximum number of encoded resources in the LRU cache, which outlives the streams that used them. */
-const MAX_KEPT = 10_000
+const MAX_CACHED_RESOURCES = 10_000
 /** Maximum size of the cache. The endpoints of one large service can take hundreds of kilobytes per change. */
-const MAX_KEPT_BYTES = 32 * 1024 * 1024
+const MAX_CACHED_BYTES = 32 * 1024 * 1024
 
 /** Encodes the resources of all proxies of a server. */
 export class ResourceEncoder {
@@ -34,8 +34,8 @@ export class ResourceEncoder {
   /** Memoized by the resource's object identity. */
   readonly #known = new WeakMap<object, EncodedResource>()
   /** LRU cache by version, most recently used last. */
-  readonly #kept = new Map<string, EncodedResource>()
-  #keptBytes = 0
+  readonly #cache = new Map<string, EncodedResource>()
+  #cachedBytes = 0
   /** The most recently encoded set of resources, keyed by its first resource. */
   readonly #last = new WeakMap<EncodedResource, ReadonlyMap<string, EncodedResource>>()
   readonly #assignments: LoadAssignmentWriter
@@ -58,10 +58,10 @@ export class ResourceEncoder {
   encode(
     resources: ProxyResources,
     before: EncodedResources | undefined,
-    onProblem: (problem: Refusal) => void,
-    treatment = FAILING_CLOSED,
+    onProblem: (problem: Nack) => void,
+    policy = FAIL_CLOSED_POLICY,
   ): EncodedResources {
-    const of = (kind: ResourceKind) => this.encodeKind(kind, resources[kind], before, onProblem, treatment)
+    const of = (kind: ResourceKind) => this.encodeKind(kind, resources[kind], before, onProblem, policy)
     return {
       secrets: of('secrets'),
       clusters: of('clusters'),
@@ -76,8 +76,8 @@ export class ResourceEncoder {
     kind: K,
     resources: ProxyResources[K],
     before: EncodedResources | undefined,
-    onProblem: (problem: Refusal) => void,
-    treatment = FAILING_CLOSED,
+    onProblem: (problem: Nack) => void,
+    policy = FAIL_CLOSED_POLICY,
   ): ReadonlyMap<string, EncodedResource> {
     const all = new Map<string, EncodedResource>()
     for (const resource of resources) {
@@ -88,7 +88,7 @@ export class ResourceEncoder {
         onProblem({ kind, names: [name], reason: messageOf(error) })
         const earlier = before?.[kind].get(name)
         const instead = isDivisible(kind)
-          ? this.#instead(kind, resource as DivisibleResource, earlier, treatment)
+          ? this.#fallback(kind, resource as DivisibleResource, earlier, policy)
           : earlier
         if (instead) all.set(name, instead)
       }
@@ -111,16 +111,16 @@ export class ResourceEncoder {
   }
 
   /** Returns the fallback for a listener or route configuration that cannot be encoded. */
-  #instead(
+  #fallback(
     kind: DivisibleKind,
     resource: DivisibleResource,
     earlier: EncodedResource | undefined,
-    { failsClosed, isShared }: Treatment,
+    { failsClosed, isShared }: FallbackPolicy,
   ): EncodedResource | undefined {
     const lastGood = earlier && !failsClosed(kind, earlier) ? earlier : undefined
     if (lastGood && kind === 'routes' && !isShared(lastGood.name)) return lastGood
     const write = (each: DivisibleResource) => this.messages.bytes(RESOURCE_KINDS[kind].message, each)
-    const rest = withWritableParts(divided(kind, resource), write)
+    const rest = withWritableParts(splitResource(kind, resource), write)
     return rest ? this.encodeOne(kind, rest) : lastGood
   }
 
@@ -140,28 +140,28 @@ export class ResourceEncoder {
     // For endpoints, encoding and hashing the bytes is faster than JSON.stringify().
     const message = kind === 'endpoints' ? this.#assignments.parts(resource) : undefined
     const version = message ? hashOf(message) : hash('sha256', `${kind} ${JSON.stringify(resource)}`)
-    const encoded = this.#kept.get(version) ?? this.#made(kind, name, version, resource, message)
+    const encoded = this.#cache.get(version) ?? this.#encodeNew(kind, name, version, resource, message)
     this.#known.set(resource, encoded)
-    this.#keep(encoded)
+    this.#touch(encoded)
     return encoded
   }
 
-  #keep(encoded: EncodedResource): void {
+  #touch(encoded: EncodedResource): void {
     const forget = ({ version, bytes }: EncodedResource) => {
-      if (this.#kept.delete(version)) this.#keptBytes -= bytes.length
+      if (this.#cache.delete(version)) this.#cachedBytes -= bytes.length
     }
     forget(encoded)
-    this.#kept.set(encoded.version, encoded)
-    this.#keptBytes += encoded.bytes.length
-    while (this.#kept.size > MAX_KEPT || this.#keptBytes > MAX_KEPT_BYTES) {
-      const [oldest] = this.#kept.values()
+    this.#cache.set(encoded.version, encoded)
+    this.#cachedBytes += encoded.bytes.length
+    while (this.#cache.size > MAX_CACHED_RESOURCES || this.#cachedBytes > MAX_CACHED_BYTES) {
+      const [oldest] = this.#cache.values()
       if (!oldest) return
       forget(oldest)
     }
   }
 
   /** @throws XDS_MESSAGE_INVALID */
-  #made(
+  #encodeNew(
     kind: ResourceKind,
     name: string,
     version: string,

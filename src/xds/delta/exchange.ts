@@ -21,7 +21,7 @@ export interface EncodedResource {
 export type DivisibleKind = Extract<ResourceKind, 'listeners' | 'routes'>
 
 /** How one proxy's resources are handled when they are incomplete or Envoy rejects them. */
-export interface Treatment {
+export interface FallbackPolicy {
   /** Whether a rejected listener or route configuration must fail closed instead of keeping its last good version. */
   readonly failsClosed: (kind: DivisibleKind, resource: EncodedResource) => boolean
   /** Whether a route configuration contains the routes of several services. */
@@ -45,7 +45,7 @@ export interface DeltaRequest {
   readonly initialVersions: Readonly<Record<string, string>>
   readonly responseNonce: string
   /** The error detail of a NACK; undefined for an ACK. */
-  readonly refusal: string | undefined
+  readonly errorDetail: string | undefined
 }
 
 /** One response to Envoy. */
@@ -57,7 +57,7 @@ export interface DeltaResponse {
 }
 
 /** A NACK from Envoy, or a resource that could not be generated or encoded. */
-export interface Refusal {
+export interface Nack {
   readonly kind: ResourceKind
   readonly names: readonly string[]
   readonly reason: string

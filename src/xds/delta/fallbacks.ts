@@ -7,21 +7,28 @@
  *    configuration that enforces intentions is closed.
  */
 import type { ResourceKind } from '../resources/kinds.ts'
-import { closedRoutes, divided, isDivisible } from './divided.ts'
-import type { DeltaResponse, DivisibleKind, EncodedResource, EncodedResources, Refusal, Treatment } from './exchange.ts'
+import { closedRoutes, isDivisible, splitResource } from './divided.ts'
+import type {
+  DeltaResponse,
+  DivisibleKind,
+  EncodedResource,
+  EncodedResources,
+  FallbackPolicy,
+  Nack,
+} from './exchange.ts'
 import { Isolation, type ResourceCodec, type Trial } from './isolation.ts'
 import type { Subscription } from './subscription.ts'
 
 type Subscriptions = ReadonlyMap<ResourceKind, Subscription>
 
 /** How long a search for invalid parts may leave stale intentions in effect. */
-export const SEARCH_MS = 400
+export const SEARCH_TIMEOUT_MS = 400
 
 /** The desired state of a proxy. */
 interface Desired {
   readonly resources: EncodedResources
   readonly substitutes: EncodedResources | undefined
-  readonly treatment: Treatment
+  readonly policy: FallbackPolicy
   readonly codec: ResourceCodec | undefined
 }
 
@@ -35,7 +42,7 @@ interface Isolated {
   /** The faults that takeFaults() has already returned. */
   reported: ReadonlySet<string>
   /** Whether a probe has found a fault since the last takeFaults(). */
-  hasNews: boolean
+  hasNewFaults: boolean
 }
 
 const keyOf = (kind: ResourceKind, name: string) => `${kind} ${name}`
@@ -103,7 +110,7 @@ export class Fallbacks {
   /** Returns an interim version that replaces stale intentions when the search takes too long. */
   #interim(isolated: Isolated, subscription: Subscription): EncodedResource | undefined {
     const { isolation, searchingSinceMs = Infinity } = isolated
-    if (this.#nowMs < searchingSinceMs + SEARCH_MS) return undefined
+    if (this.#nowMs < searchingSinceMs + SEARCH_TIMEOUT_MS) return undefined
     const { interim } = isolation
     if (!interim) return undefined
     isolated.version = interim.version
@@ -116,7 +123,7 @@ export class Fallbacks {
    */
   isClosed(kind: DivisibleKind, subscription: Subscription, name: string): boolean {
     const wanted = this.#desired?.resources[kind].get(name)
-    if (kind !== 'listeners' || !wanted || !this.#desired?.treatment.failsClosed(kind, wanted)) return false
+    if (kind !== 'listeners' || !wanted || !this.#desired?.policy.failsClosed(kind, wanted)) return false
     return !this.offered(kind, subscription, name) && !this.#isolated.get(keyOf(kind, name))?.isolation.isSearching
   }
 
@@ -127,9 +134,9 @@ export class Fallbacks {
     plain: EncodedResource | undefined,
   ): Isolated | undefined {
     if (!this.#desired?.codec) return undefined
-    const { codec, treatment } = this.#desired
+    const { codec, policy } = this.#desired
     const { name } = wanted
-    const failsClosed = treatment.failsClosed(kind, wanted)
+    const failsClosed = policy.failsClosed(kind, wanted)
     const keepsLastGood = kind === 'listeners' && !failsClosed
     const versions = { wanted, plain, accepted: accepted.get(name), keepsLastGood }
     const known = this.#isolated.get(keyOf(kind, name))
@@ -137,10 +144,10 @@ export class Fallbacks {
     if (known) return known
     // One upstream's routes are not split, unless Envoy would otherwise have none.
     const isWhole =
-      kind === 'routes' ? !failsClosed && accepted.has(name) && !treatment.isShared(name) : !isShared(wanted, codec)
+      kind === 'routes' ? !failsClosed && accepted.has(name) && !policy.isShared(name) : !isShared(wanted, codec)
     if (isWhole) return undefined
     const isolation = new Isolation(kind, codec, versions)
-    const isolated = { kind, name, isolation, reported: new Set<string>(), hasNews: false }
+    const isolated = { kind, name, isolation, reported: new Set<string>(), hasNewFaults: false }
     this.#isolated.set(keyOf(kind, name), isolated)
     return isolated
   }
@@ -176,7 +183,7 @@ export class Fallbacks {
       if (!trial || !maySend(trial.probe)) continue
       const settle = (reason: string | undefined) => {
         const isFound = trial.settle(reason)
-        isolated.hasNews ||= isFound
+        isolated.hasNewFaults ||= isFound
         return isFound
       }
       return { probe: trial.probe, settle }
@@ -184,18 +191,18 @@ export class Fallbacks {
     return undefined
   }
 
-  takeFaults(): readonly Refusal[] {
+  takeFaults(): readonly Nack[] {
     return [...this.#isolated.values()].flatMap((isolated) => {
-      const { kind, name, isolation, reported, hasNews } = isolated
-      if (!hasNews || isolation.isSearching) return []
+      const { kind, name, isolation, reported, hasNewFaults } = isolated
+      if (!hasNewFaults || isolation.isSearching) return []
       const { faults } = isolation
-      isolated.hasNews = false
+      isolated.hasNewFaults = false
       isolated.reported = new Set(faults)
       return faults.filter((each) => !reported.has(each)).map((reason) => ({ kind, names: [name], reason }))
     })
   }
 
-  refusals(subscriptions: Subscriptions): readonly Refusal[] {
+  nacks(subscriptions: Subscriptions): readonly Nack[] {
     const parts = [...this.#isolated.values()].flatMap(({ kind, name, isolation }) =>
       isolation.faults.map((reason) => ({ kind, names: [name], reason })),
     )
@@ -217,7 +224,7 @@ export class Fallbacks {
       const subscription = subscriptions.get(kind)
       if (!subscription) continue
       for (const [name, resource] of subscription.accepted) {
-        const isPending = this.#desired?.treatment.pending.has(name)
+        const isPending = this.#desired?.policy.pending.has(name)
         if (!isPending && !subscription.rejections.has(name) && !this.#isolated.has(keyOf(kind, name))) continue
         // A version from an earlier stream may reference any cluster of that stream.
         for (const each of resource?.clusters ?? earlierClusters(subscriptions)) names.add(each)
@@ -238,7 +245,7 @@ function isShared(listener: EncodedResource, codec: ResourceCodec): boolean {
   let shared = sharedListeners.get(listener)
   if (shared === undefined) {
     const decoded = codec.decode('listeners', listener)
-    shared = divided('listeners', decoded).parts.length > ('default_filter_chain' in decoded ? 1 : 2)
+    shared = splitResource('listeners', decoded).parts.length > ('default_filter_chain' in decoded ? 1 : 2)
     sharedListeners.set(listener, shared)
   }
   return shared

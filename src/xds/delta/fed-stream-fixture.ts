@@ -6,14 +6,14 @@ import type { GrpcCall } from '#net'
 import type { Listener, RouteConfiguration } from '../resources/kinds.ts'
 import { DeltaStream } from './delta-stream.ts'
 import { ResourceEncoder } from './encoder.ts'
-import { FAILING_CLOSED } from './treatment.ts'
+import { FAIL_CLOSED_POLICY } from './treatment.ts'
 import { readRequest, responseBytes } from './wire.ts'
 
 export { httpManager } from '../resources/http-manager.ts'
 export type { FilterChain, Route, RouteConfiguration } from '../resources/kinds.ts'
 export { addressOf } from '../resources/values.ts'
 
-const OUTBOUND = { ...FAILING_CLOSED, failsClosed: () => false }
+const OUTBOUND = { ...FAIL_CLOSED_POLICY, failsClosed: () => false }
 
 /** Treats all listeners as outbound, so that they do not fail closed. */
 export class FedStream {

@@ -3,14 +3,14 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { tcpProxyToAny } from '../resources/http-manager.ts'
+import { tcpProxyWithRetries } from '../resources/http-manager.ts'
 import type { Listener } from '../resources/kinds.ts'
 import { addressOf } from '../resources/values.ts'
 import { DeltaStream } from './delta-stream.ts'
-import { PROBE } from './divided.ts'
+import { PROBE_LISTENER } from './divided.ts'
 import { ResourceEncoder } from './encoder.ts'
-import { SEARCH_MS } from './fallbacks.ts'
-import { FAILING_CLOSED } from './treatment.ts'
+import { SEARCH_TIMEOUT_MS } from './fallbacks.ts'
+import { FAIL_CLOSED_POLICY } from './treatment.ts'
 
 const ROUND_TRIP_MS = 20
 const REQUEST = { kind: 'listeners', subscribe: [], unsubscribe: [], initialVersions: {} } as const
@@ -19,7 +19,7 @@ const REQUEST = { kind: 'listeners', subscribe: [], unsubscribe: [], initialVers
 async function slowEnvoy(initialVersions: Record<string, string> = {}) {
   const encoder = await ResourceEncoder.load()
   const stream = new DeltaStream()
-  stream.request({ ...REQUEST, initialVersions, responseNonce: '', refusal: undefined })
+  stream.request({ ...REQUEST, initialVersions, responseNonce: '', errorDetail: undefined })
   let nowMs = 0
   let probes = 0
   /** Sends a listener with these chains. @returns each version that Envoy has ACKed, and when */
@@ -28,11 +28,11 @@ async function slowEnvoy(initialVersions: Record<string, string> = {}) {
       ...{ name: 'gateway', address: addressOf({ Address: '127.0.0.1', Port: 1 }), traffic_direction: 'INBOUND' },
       filter_chains: names.map((name, at) => ({
         filter_chain_match: { server_names: [`service-${at}`] },
-        filters: [tcpProxyToAny(name, { cluster: 'any' })],
+        filters: [tcpProxyWithRetries(name, { cluster: 'any' })],
       })),
     }
     const all = { secrets: [], clusters: [], endpoints: [], listeners: [listener], routes: [] }
-    stream.update(encoder.encode(all, undefined, assert.ifError), undefined, FAILING_CLOSED, encoder)
+    stream.update(encoder.encode(all, undefined, assert.ifError), undefined, FAIL_CLOSED_POLICY, encoder)
     const startMs = nowMs
     const acked: { readonly afterMs: number; readonly chains: readonly unknown[] }[] = []
     for (let [response] = stream.next(nowMs); response; [response] = stream.next(nowMs)) {
@@ -41,12 +41,13 @@ async function slowEnvoy(initialVersions: Record<string, string> = {}) {
       const chains = (decoded.filter_chains ?? []).map(
         ({ filters }) => filters?.[0]?.typed_config?.['stat_prefix'] ?? 'closed',
       )
-      const isRejected = chains.includes('bad') || (resource?.name === PROBE && chains.includes(rejectedInProbes))
+      const isRejected =
+        chains.includes('bad') || (resource?.name === PROBE_LISTENER && chains.includes(rejectedInProbes))
       const refusal = isRejected ? 'bad' : undefined
-      if (resource?.name === PROBE) probes++
+      if (resource?.name === PROBE_LISTENER) probes++
       else if (resource && !refusal) acked.push({ afterMs: nowMs - startMs, chains })
       nowMs += ROUND_TRIP_MS
-      stream.request({ ...REQUEST, responseNonce: response.nonce, refusal })
+      stream.request({ ...REQUEST, responseNonce: response.nonce, errorDetail: refusal })
     }
     return acked
   }
@@ -66,9 +67,9 @@ test('many faults are found with few probes, and outdated intentions do not stay
       [...many('closed'), 'denies', 'unchanged'],
     ],
   )
-  assert.ok(acked[0]!.afterMs < 2 * SEARCH_MS)
+  assert.ok(acked[0]!.afterMs < 2 * SEARCH_TIMEOUT_MS)
   assert.ok(probes() < 600, `${probes()} probes`)
-  assert.equal(stream.refusals.length, 100)
+  assert.equal(stream.nacks.length, 100)
 })
 
 test('the search after a reconnect closes no healthy chain', async () => {

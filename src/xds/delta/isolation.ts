@@ -9,14 +9,21 @@
  * Source: docs/protocol/xds.md §8.
  */
 import { hash } from 'node:crypto'
-import { type Divided, divided, isOpen, type Part, PROBE, probeOf } from './divided.ts'
+import {
+  isOpen,
+  PROBE_LISTENER,
+  probeListenerFor,
+  type ResourcePart,
+  type SplitResource,
+  splitResource,
+} from './divided.ts'
 import type { ResourceEncoder } from './encoder.ts'
 import type { DivisibleKind, EncodedResource } from './exchange.ts'
 
 export type ResourceCodec = Pick<ResourceEncoder, 'encodeOne' | 'decode'>
 
 /** One variant of a part. */
-interface Form {
+interface Variant {
   /** A content hash that is stable across versions of the resource. */
   readonly id: string
   readonly value: object
@@ -46,7 +53,7 @@ export interface Trial {
 }
 
 /** A split resource, with each part's ID and a key that identifies the part in other versions. */
-interface Analysis extends Divided {
+interface Analysis extends SplitResource {
   readonly ids: readonly string[]
   readonly keys: readonly string[]
 }
@@ -55,7 +62,7 @@ interface Analysis extends Divided {
 const analyses = new WeakMap<EncodedResource, Analysis>()
 
 /** Envoy's error starts with the probe listener's name, which would be confusing in a report. */
-const PROBE_PREFIX = new RegExp(`^Error adding/updating listener\\(s\\) ${PROBE}: `)
+const PROBE_PREFIX = new RegExp(`^Error adding/updating listener\\(s\\) ${PROBE_LISTENER}: `)
 
 const hashOf = (value: unknown): string => hash('sha256', JSON.stringify(value), 'base64')
 
@@ -76,7 +83,7 @@ export class Isolation {
   #versions: Versions
   #analysis: Analysis
   /** The variants of each part, best first. A part is omitted if Envoy accepts none of them. */
-  #forms: readonly (readonly Form[])[] = []
+  #variants: readonly (readonly Variant[])[] = []
   #valid = new Set<string>()
   /** Envoy's error message by variant ID. */
   #rejected = new Map<string, string>()
@@ -101,7 +108,7 @@ export class Isolation {
     this.#codec = codec
     this.#versions = versions
     this.#analysis = this.#analysisOf(versions.wanted)
-    this.#listForms(true)
+    this.#listVariants(true)
   }
 
   /** Keeps the results for parts that have not changed. */
@@ -112,7 +119,7 @@ export class Isolation {
     if (isSame && accepted === before.accepted) return
     this.#versions = versions
     this.#analysis = this.#analysisOf(wanted)
-    this.#listForms(accepted !== before.accepted)
+    this.#listVariants(accepted !== before.accepted)
   }
 
   get isSearching(): boolean {
@@ -141,7 +148,7 @@ export class Isolation {
     if (!this.hasFaults) return this.#versions.wanted
     if (!this.#candidate) {
       const { assemble, serves } = this.#analysis
-      const choice = this.#chosen().map((form) => form?.value)
+      const choice = this.#chosen().map((variant) => variant?.value)
       this.#candidate = { resource: serves(choice) ? this.#codec.encodeOne(this.#kind, assemble(choice)) : undefined }
     }
     return this.#candidate.resource
@@ -158,8 +165,8 @@ export class Isolation {
     if (this.#interim?.wanted !== wanted) {
       const { parts, assemble } = this.#analysis
       const kept = new Set([...this.#valid, ...this.#analysisOf(accepted).ids])
-      const choice = chosen.map((form, at) => {
-        if (!form || at === 0 || kept.has(form.id) || !isOpen(parts[at]!, form.value)) return form?.value
+      const choice = chosen.map((variant, at) => {
+        if (!variant || at === 0 || kept.has(variant.id) || !isOpen(parts[at]!, variant.value)) return variant?.value
         return parts[at]!.closed[0]
       })
       this.#interim = { wanted, resource: this.#codec.encodeOne(this.#kind, assemble(choice)) }
@@ -212,13 +219,13 @@ export class Isolation {
     })
   }
 
-  #retrial(chosen: readonly (Form | undefined)[]): Trial | undefined {
+  #retrial(chosen: readonly (Variant | undefined)[]): Trial | undefined {
     if (this.#due.size === 0) return undefined
-    for (const [index, forms] of this.#forms.entries()) {
-      const form = forms.find((each) => each === chosen[index] || this.#due.has(each.id))
-      if (!form || form === chosen[index] || !this.#isContained(chosen, index)) continue
-      return this.#trial(chosen.with(index, form), [index], () => {
-        this.#due.delete(form.id)
+    for (const [index, variants] of this.#variants.entries()) {
+      const variant = variants.find((each) => each === chosen[index] || this.#due.has(each.id))
+      if (!variant || variant === chosen[index] || !this.#isContained(chosen, index)) continue
+      return this.#trial(chosen.with(index, variant), [index], () => {
+        this.#due.delete(variant.id)
         return false
       })
     }
@@ -228,15 +235,15 @@ export class Isolation {
 
   /** @param tried - the parts that the probe includes in addition to the valid ones */
   #trial(
-    chosen: readonly (Form | undefined)[],
+    chosen: readonly (Variant | undefined)[],
     tried: readonly number[],
     onRejected: (reason: string) => boolean,
   ): Trial {
     const added = new Set([0, ...tried, ...tried.map((index) => this.#analysis.parts[index]?.parent ?? 0)])
-    const choice = chosen.map((form, at) =>
-      form && (added.has(at) || this.#valid.has(form.id)) ? form.value : undefined,
+    const choice = chosen.map((variant, at) =>
+      variant && (added.has(at) || this.#valid.has(variant.id)) ? variant.value : undefined,
     )
-    const probe = this.#codec.encodeOne('listeners', probeOf(this.#kind, this.#analysis.assemble(choice)))
+    const probe = this.#codec.encodeOne('listeners', probeListenerFor(this.#kind, this.#analysis.assemble(choice)))
     const settle = (reason: string | undefined): boolean => {
       // After one half is ACKed the span stays the same, because the invalid part is in the other half.
       if (this.#span === 0 || (this.#span !== undefined && reason !== undefined)) this.#span = Infinity
@@ -252,51 +259,51 @@ export class Isolation {
     return { probe, settle }
   }
 
-  #chosen(): (Form | undefined)[] {
-    return this.#forms.map((forms) => forms.find(({ id }) => !this.#rejected.has(id)))
+  #chosen(): (Variant | undefined)[] {
+    return this.#variants.map((variants) => variants.find(({ id }) => !this.#rejected.has(id)))
   }
 
-  #isSuspect(chosen: readonly (Form | undefined)[], index: number): boolean {
-    const form = chosen[index]
-    return form !== undefined && !this.#valid.has(form.id) && this.#isContained(chosen, index)
+  #isSuspect(chosen: readonly (Variant | undefined)[], index: number): boolean {
+    const variant = chosen[index]
+    return variant !== undefined && !this.#valid.has(variant.id) && this.#isContained(chosen, index)
   }
 
   /** Whether all ancestors of a part are open, so that the part appears in the resource. */
-  #isContained(chosen: readonly (Form | undefined)[], index: number): boolean {
+  #isContained(chosen: readonly (Variant | undefined)[], index: number): boolean {
     const { parts } = this.#analysis
     const parent = parts[index]?.parent
     return parent === undefined || (isOpen(parts[parent]!, chosen[parent]?.value) && this.#isContained(chosen, parent))
   }
 
   /** @param isNewlyAccepted - whether to mark the parts of the accepted version as valid */
-  #listForms(isNewlyAccepted: boolean): void {
+  #listVariants(isNewlyAccepted: boolean): void {
     const { plain, accepted, keepsLastGood } = this.#versions
     const { parts, ids, keys } = this.#analysis
     const others = [
-      this.#formsByKey(plain, 'is sent without access logs and optional extensions'),
-      this.#formsByKey(keepsLastGood ? accepted : undefined, 'keeps its last good version'),
+      this.#variantsByKey(plain, 'is sent without access logs and optional extensions'),
+      this.#variantsByKey(keepsLastGood ? accepted : undefined, 'keeps its last good version'),
     ]
-    this.#forms = parts.map(({ value, closed }, index) => {
+    this.#variants = parts.map(({ value, closed }, index) => {
       const id = ids[index]!
-      const forms = [
+      const variants = [
         { id, value, outcome: '' },
         ...others.flatMap((byKey) => byKey.get(keys[index]!) ?? []),
         ...closed.map((each, at) => ({ id: `${id} closed ${at}`, value: each, outcome: 'is closed' })),
       ]
-      return forms.filter((form, at) => forms.findIndex((each) => each.id === form.id) === at)
+      return variants.filter((variant, at) => variants.findIndex((each) => each.id === variant.id) === at)
     })
-    const present = new Set(this.#forms.flat().map(({ id }) => id))
+    const present = new Set(this.#variants.flat().map(({ id }) => id))
     const acked = isNewlyAccepted && accepted ? this.#analysisOf(accepted).ids : []
     this.#valid = new Set([...this.#valid, ...acked].filter((id) => present.has(id) && !this.#rejected.has(id)))
     this.#rejected = new Map([...this.#rejected].filter(([id]) => present.has(id)))
     this.#candidate = undefined
   }
 
-  #formsByKey(resource: EncodedResource | undefined, outcome: string): ReadonlyMap<string, Form> {
+  #variantsByKey(resource: EncodedResource | undefined, outcome: string): ReadonlyMap<string, Variant> {
     if (!resource) return new Map()
     const { parts, ids, keys } = this.#analysisOf(resource)
     // A part that is closed in that version is not an open variant of this part.
-    const isClosed = ({ value, closed }: Part) => closed.some((each) => hashOf(each) === hashOf(value))
+    const isClosed = ({ value, closed }: ResourcePart) => closed.some((each) => hashOf(each) === hashOf(value))
     return new Map(
       parts.flatMap((part, at) => (isClosed(part) ? [] : [[keys[at]!, { id: ids[at]!, value: part.value, outcome }]])),
     )
@@ -305,7 +312,7 @@ export class Isolation {
   #analysisOf(resource: EncodedResource): Analysis {
     const known = analyses.get(resource)
     if (known) return known
-    const division = divided(this.#kind, this.#codec.decode(this.#kind, resource))
+    const division = splitResource(this.#kind, this.#codec.decode(this.#kind, resource))
     const { parts } = division
     const hashes = parts.map(({ value }) => hashOf(value))
     // A route is validated together with its virtual host.

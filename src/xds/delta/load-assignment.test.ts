@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
-import type { RulesetEndpoint } from '#mesh'
+import type { ResolvedEndpoint } from '#mesh'
 import { MessageWriter } from '../messages.ts'
 import { assignments } from '../resources/discovery.ts'
 import { LoadAssignmentWriter } from './load-assignment.ts'
@@ -13,11 +13,11 @@ test('endpoints that change are written as if nothing had been kept', async () =
   const messages = await MessageWriter.load()
   const writer = new LoadAssignmentWriter(messages)
   const random = seededRandom(1)
-  const endpoint = (): RulesetEndpoint => ({
+  const endpoint = (): ResolvedEndpoint => ({
     Address: random.int(2) === 0 ? `10.0.0.${random.int(255)}` : `fd00::${random.int(9_999)}`,
     ...{ Port: 1 + random.int(65_535), Healthy: random.int(4) > 0, Weight: 1 + random.int(300) },
   })
-  let endpoints: readonly RulesetEndpoint[] = []
+  let endpoints: readonly ResolvedEndpoint[] = []
   for (let change = 0; change < 200; change++) {
     const removed = random.int(change % 20 === 19 ? 300 : 3)
     const added = Array.from({ length: random.int(change % 20 === 0 ? 500 : 3) }, endpoint)

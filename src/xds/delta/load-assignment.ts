@@ -8,7 +8,7 @@
  * (LocalityLbEndpoints.lb_endpoints).
  */
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
-import { MadeInStretches } from '#base'
+import { ChunkedMemo } from '#base'
 import type { Message, MessageWriter } from '../messages.ts'
 import type { LoadAssignment } from '../resources/kinds.ts'
 import { lengthOf } from './wire.ts'
@@ -27,7 +27,7 @@ export class LoadAssignmentWriter {
   readonly #messages: MessageWriter
   /** Memoized bytes of each endpoint, including its tag and length. */
   readonly #endpoints = new WeakMap<object, Uint8Array>()
-  readonly #stretches = new MadeInStretches((endpoints: readonly LbEndpoint[]) => [
+  readonly #stretches = new ChunkedMemo((endpoints: readonly LbEndpoint[]) => [
     Buffer.concat(endpoints.map((each) => this.#endpoint(each))),
   ])
 

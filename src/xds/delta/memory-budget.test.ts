@@ -8,10 +8,10 @@ import { type TestContext, test } from 'node:test'
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 import { systemClock as clock, Metrics, silentLogger } from '#base'
 import { GRPC_STATUS, serveGrpc } from '#net'
-import type { Rulesets } from '#rulesets'
+import type { ProxyConfigWatcher } from '#rulesets'
 import { federation } from '../../endpoints/datacenters-fixture.ts'
 import { GrpcTestCall, grpcSession } from '../../net/grpc-fixture.ts'
-import { rulesetsOf } from '../../rulesets/rulesets-fixture.ts'
+import { proxyWatcherFor } from '../../rulesets/rulesets-fixture.ts'
 import { ConnectedProxies } from '../connected-proxies.ts'
 import { typeUrlOf } from '../messages.ts'
 import { DELTA_PATH } from '../on-demand.ts'
@@ -31,17 +31,17 @@ const EXHAUSTED = String(GRPC_STATUS.resourceExhausted)
 /** A server whose only valid token is `proxy`. */
 async function served(context: TestContext) {
   const datacenters = await federation(['dc1'], { clock })
-  const rulesets: Rulesets = rulesetsOf(datacenters.of('dc1')).proxies
-  rulesets.writerOf = async (token) => (token === 'proxy' ? token : undefined)
+  const proxyConfigs: ProxyConfigWatcher = proxyWatcherFor(datacenters.of('dc1')).proxies
+  proxyConfigs.writerOf = async (token) => (token === 'proxy' ? token : undefined)
   const proxies = new ConnectedProxies({ clock, metrics: new Metrics() })
   const encoder = ResourceEncoder.load()
-  const dependencies = { rulesets, proxies, encoder: () => encoder, clock, log: silentLogger }
+  const dependencies = { proxyConfigs, proxies, encoder: () => encoder, clock, log: silentLogger }
   const options = { remote: { address: '127.0.0.1', port: 0 }, streamed: new Set([DELTA_PATH]) }
   const server = createServer((socket) => serveGrpc(socket, (call) => serveDelta(dependencies, call), options))
   await once(server.listen(0, '127.0.0.1'), 'listening')
   context.after(() => {
     server.close()
-    rulesets.close()
+    proxyConfigs.close()
     return datacenters.close()
   })
   return (token = '') => {
@@ -80,7 +80,7 @@ test('streams without a token are ended at their limits, and a large Envoy with 
 
 test('a request has a limited number of names, and the reason of a NACK is cut', () => {
   assert.throws(() => readRequest(Buffer.concat(Array(MAX_NAMES_PER_REQUEST + 1).fill(text(3, '')))), /more than/)
-  assert.equal(readRequest(text(7, text(2, 'x'.repeat(100_000)))).refusal?.length, MAX_REASON_BYTES)
+  assert.equal(readRequest(text(7, text(2, 'x'.repeat(100_000)))).errorDetail?.length, MAX_REASON_BYTES)
 })
 
 test('the client that holds the most makes room for another, and cannot open more streams', () => {
@@ -98,7 +98,7 @@ test('the client that holds the most makes room for another, and cannot open mor
 
 test('a proxy is not charged for the names of its own configuration, but for others', () => {
   const memory = new StreamMemory(new StreamBudgets(), 'proxy', true, () => assert.fail('it is alone'))
-  memory.granted(100_000)
-  memory.keeps(2 * AUTHENTICATED_LIMITS.streamBytes)
-  assert.throws(() => memory.keeps(5 * AUTHENTICATED_LIMITS.streamBytes), /too much memory/)
+  memory.onGranted(100_000)
+  memory.onProcessed(2 * AUTHENTICATED_LIMITS.streamBytes)
+  assert.throws(() => memory.onProcessed(5 * AUTHENTICATED_LIMITS.streamBytes), /too much memory/)
 })

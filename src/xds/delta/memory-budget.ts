@@ -143,7 +143,7 @@ export class StreamMemory {
    *
    * @throws GrpcError
    */
-  receives(bytes: number): void {
+  onIncoming(bytes: number): void {
     this.#incomingBytes = this.#isAnonymous || bytes > ORDINARY_REQUEST_BYTES ? bytes : 0
     this.#hold()
   }
@@ -154,14 +154,14 @@ export class StreamMemory {
    * @param bytes - the total client input that the stream retains
    * @throws GrpcError
    */
-  keeps(bytes: number): void {
+  onProcessed(bytes: number): void {
     this.#incomingBytes = 0
     this.#keptBytes = bytes
     this.#hold()
   }
 
   /** Raises the allowance after the stream is granted a configuration with this many resources. */
-  granted(resources: number): void {
+  onGranted(resources: number): void {
     // It never shrinks: Envoy unsubscribes only after it has been sent the removals.
     this.#allowedBytes = Math.max(this.#allowedBytes ?? 0, resources * BYTES_PER_RESOURCE)
     if (this.#isAnonymous) {

@@ -14,14 +14,14 @@ export function referencesOf(kind: ResourceKind, name: string, resource: object)
   if (kind === 'secrets' || kind === 'endpoints') return NONE
   if (kind === 'clusters') {
     const { type, eds_cluster_config: eds, cluster_type: custom }: Cluster = resource
-    return { ...found(custom), children: type === 'EDS' ? [eds?.service_name || name] : NONE.children }
+    return { ...findReferences(custom), children: type === 'EDS' ? [eds?.service_name || name] : NONE.children }
   }
   const { traffic_direction: direction }: Listener = resource
-  const references = found(resource)
+  const references = findReferences(resource)
   return { ...references, enforces: references.enforces || direction === 'INBOUND' || name === OPEN_CONNECTIONS }
 }
 
-function found(root: unknown): References {
+function findReferences(root: unknown): References {
   const children = new Set<string>()
   const clusters = new Set<string>()
   let enforces = false

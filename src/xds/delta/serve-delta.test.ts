@@ -10,7 +10,7 @@ import { entryFromValue, storedEntry } from '#mesh'
 import { GRPC_STATUS, type GrpcCall, GrpcError } from '#net'
 import { StoredRoots } from '#state'
 import { federation } from '../../endpoints/datacenters-fixture.ts'
-import { registerSidecar, rulesetsOf } from '../../rulesets/rulesets-fixture.ts'
+import { proxyWatcherFor, registerSidecar } from '../../rulesets/rulesets-fixture.ts'
 import { ConnectedProxies } from '../connected-proxies.ts'
 import { DELTA_PATH } from '../on-demand.ts'
 import { OPEN_CONNECTIONS } from '../revocation/tcp-close.ts'
@@ -21,7 +21,7 @@ test('an Envoy is sent elsewhere when the server began to stop while the answers
   timeout: 10_000,
 }, async (context) => {
   const datacenters = await federation(['dc1'], { clock })
-  const { proxies: rulesets } = rulesetsOf(datacenters.of('dc1'))
+  const { proxies: proxyConfigs } = proxyWatcherFor(datacenters.of('dc1'))
   context.after(() => datacenters.close())
   const proxies = new ConnectedProxies({ clock, metrics: new Metrics() })
   const node = new BinaryWriter().tag(1, WireType.LengthDelimited).string('web-sidecar-proxy').finish()
@@ -32,7 +32,7 @@ test('an Envoy is sent elsewhere when the server began to stop while the answers
     ...{ path: DELTA_PATH, message: Buffer.alloc(0), messages, metadata: () => '' },
     ...{ signal: AbortSignal.abort(stops), remote: { address: '127.0.0.1', port: 1 } },
   }
-  const answers = serveDelta({ rulesets, proxies, encoder: ResourceEncoder.load, clock, log: silentLogger }, call)
+  const answers = serveDelta({ proxyConfigs, proxies, encoder: ResourceEncoder.load, clock, log: silentLogger }, call)
   await assert.rejects(answers.next(), stops)
   assert.equal(proxies.count, 0)
 })
@@ -60,11 +60,11 @@ test('denied connections are closed though the stream broke between the new inte
 }, async (context) => {
   const datacenters = await federation(['dc1'], { clock })
   const dc1 = datacenters.of('dc1')
-  const { proxies: rulesets } = rulesetsOf(dc1, clock, true)
+  const { proxies: proxyConfigs } = proxyWatcherFor(dc1, clock, true)
   const stop = new AbortController()
   context.after(() => {
     stop.abort()
-    rulesets.close()
+    proxyConfigs.close()
     return datacenters.close()
   })
   await registerSidecar(dc1, 'web')
@@ -81,7 +81,7 @@ test('denied connections are closed though the stream broke between the new inte
       ...{ path: DELTA_PATH, message: Buffer.alloc(0), messages, metadata: () => '' },
       ...{ signal: stop.signal, remote: { address: '127.0.0.1', port: 1 } },
     }
-    const dependencies = { rulesets, proxies, encoder: ResourceEncoder.load, clock, log: silentLogger }
+    const dependencies = { proxyConfigs, proxies, encoder: ResourceEncoder.load, clock, log: silentLogger }
     for await (const response of serveDelta(dependencies, call)) {
       for (const resource of fieldsOf(response, 2)) {
         yield { version: fieldsOf(resource, 1)[0], closes: resource.includes('/web') }

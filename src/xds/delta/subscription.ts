@@ -51,7 +51,7 @@ export class Subscription {
   /** Oldest first. */
   readonly inFlight: InFlight[] = []
   /** Whether Envoy has received a response, even an empty one. */
-  isAnswered = false
+  hasResponded = false
   #nameBytes = 0
   /** The initial versions that are still in `known`, with their sizes. */
   #initial: Map<string, number> | undefined
@@ -137,7 +137,7 @@ export class Subscription {
       this.awaited.delete(name)
     }
     for (const name of removed) this.#drop(name)
-    this.isAnswered = true
+    this.hasResponded = true
     this.inFlight.push({ response, sentMs, fresh: new Set(fresh.map(({ name }) => name)), ...(trial ? { trial } : {}) })
   }
 

@@ -21,7 +21,7 @@ export interface EnvoyNode {
 }
 
 /** A decoded request. The node stays undecoded, since it is the same in every request. */
-export interface ReadRequest extends Omit<DeltaRequest, 'kind'> {
+export interface DecodedRequest extends Omit<DeltaRequest, 'kind'> {
   /** Undefined for a type that is not served. */
   readonly kind: ResourceKind | undefined
   readonly typeUrl: string
@@ -71,11 +71,11 @@ function readFields(bytes: Uint8Array, fields: Fields): void {
  *
  * @throws Error if the bytes are malformed
  */
-export function readRequest(bytes: Uint8Array): ReadRequest {
+export function readRequest(bytes: Uint8Array): DecodedRequest {
   let node: Uint8Array | undefined
   let typeUrl = ''
   let responseNonce = ''
-  let refusal: string | undefined
+  let errorDetail: string | undefined
   const subscribe: string[] = []
   const unsubscribe: string[] = []
   const initialVersions: Record<string, string> = {}
@@ -100,8 +100,8 @@ export function readRequest(bytes: Uint8Array): ReadRequest {
     },
     6: (reader) => (responseNonce = reader.string()),
     7: (reader) => {
-      refusal = ''
-      readFields(reader.bytes(), { 2: (each) => (refusal = truncated(each.bytes(), MAX_REASON_BYTES)) })
+      errorDetail = ''
+      readFields(reader.bytes(), { 2: (each) => (errorDetail = truncated(each.bytes(), MAX_REASON_BYTES)) })
     },
   })
   return {
@@ -112,7 +112,7 @@ export function readRequest(bytes: Uint8Array): ReadRequest {
     unsubscribe,
     initialVersions,
     responseNonce,
-    refusal,
+    errorDetail,
   }
 }
 

@@ -7,46 +7,49 @@
 import { messageOf } from '#base'
 import {
   allExposed,
-  type EntranceRuleset,
-  type ReadExtension,
-  type RulesetExtension,
-  readExtension,
-  type SidecarRuleset,
-  seesRequests,
+  type IngressConfig,
+  isL7Protocol,
+  type ParsedExtension,
+  type ProxyExtension,
+  parseExtension,
+  type SidecarConfig,
 } from '#mesh'
 import { LOCAL_APP } from '../resources/inbound.ts'
 import type { ProxyResources, ResourceKind } from '../resources/kinds.ts'
 import { allUpstreams, routesNames } from '../resources/outbound.ts'
-import { isFrom, type RenderContext } from '../resources/render-context.ts'
+import { isVersionAtLeast, type RenderContext } from '../resources/render-context.ts'
 import { extAuthz } from './ext-authz.ts'
-import type { Direction, ExtendedProxy, Extension, PlacedResource } from './extension.ts'
+import type { ClassifiedResource, Direction, ExtendedProxy, Extension } from './extension.ts'
 import { lambda } from './lambda.ts'
 import { lua } from './lua.ts'
 import { otelAccessLogging } from './otel-access-logging.ts'
 import { propertyOverride } from './property-override.ts'
 import { localRateLimit } from './rate-limit.ts'
-import { takesModules, wasm } from './wasm.ts'
+import { supportsWasm, wasm } from './wasm.ts'
 
 /** @param publicListener - the name of the inbound mTLS listener */
-export const extendedSidecar = (ruleset: SidecarRuleset, publicListener: string): ExtendedProxy => ({
-  extensions: ruleset.Extensions,
-  upstreams: allUpstreams(ruleset),
-  clusters: ruleset.Clusters,
+export const extendedSidecar = (proxyConfig: SidecarConfig, publicListener: string): ExtendedProxy => ({
+  extensions: proxyConfig.Extensions,
+  upstreams: allUpstreams(proxyConfig),
+  clusters: proxyConfig.Clusters,
   listeners: new Set([publicListener]),
-  inbound: new Set([LOCAL_APP, ...allExposed(ruleset).map(({ LocalPathPort }) => `exposed_cluster_${LocalPathPort}`)]),
-  protocol: ruleset.Public.Protocol,
-  callsFunctions: true,
+  inbound: new Set([
+    LOCAL_APP,
+    ...allExposed(proxyConfig).map(({ LocalPathPort }) => `exposed_cluster_${LocalPathPort}`),
+  ]),
+  protocol: proxyConfig.Public.Protocol,
+  supportsLambda: true,
 })
 
 /** On a gateway, the listeners and routes for traffic from outside the mesh count as inbound. */
-export const extendedGateway = ({ Extensions, Upstreams, Clusters, Listeners }: EntranceRuleset): ExtendedProxy => ({
+export const extendedGateway = ({ Extensions, Upstreams, Clusters, Listeners }: IngressConfig): ExtendedProxy => ({
   extensions: Extensions,
   upstreams: Upstreams,
   clusters: Clusters,
   listeners: new Set(Listeners.map(({ Name }) => Name)),
   inbound: new Set(Listeners.map(({ Port }) => String(Port))),
-  protocol: Listeners.find(({ Protocol }) => seesRequests(Protocol))?.Protocol ?? 'tcp',
-  callsFunctions: false,
+  protocol: Listeners.find(({ Protocol }) => isL7Protocol(Protocol))?.Protocol ?? 'tcp',
+  supportsLambda: false,
 })
 
 /** Returns a proxy's resources with its extensions applied. */
@@ -55,7 +58,7 @@ export function withExtensions(
   resources: ProxyResources,
   context: RenderContext,
 ): ProxyResources {
-  const places = new Places(proxy)
+  const classifier = new ResourceClassifier(proxy)
   // Callers apply an upstream's Lambda extension: once per service, even if several upstreams point to it.
   const called = new Map(proxy.upstreams.map((upstream) => [upstream.Name, upstream]))
   const ofUpstreams = [...called.values()].flatMap(({ Name, Chain }) =>
@@ -63,37 +66,46 @@ export function withExtensions(
       .filter((each) => each.Name === 'builtin/aws/lambda')
       .map((each) => ({ said: { ...each, Arguments: { ...each.Arguments } }, upstream: Name })),
   )
-  if (!proxy.callsFunctions) {
-    for (const { said, upstream } of ofUpstreams) {
+  if (!proxy.supportsLambda) {
+    for (const { said: configured, upstream } of ofUpstreams) {
       context.onProblem({
         kind: 'clusters',
         names: [],
-        reason: `not supported: extension "${said.Name}" of "${upstream}"`,
+        reason: `not supported: extension "${configured.Name}" of "${upstream}"`,
       })
     }
   }
   const own = proxy.extensions.filter(({ Name }) => Name !== 'builtin/aws/lambda')
-  const all = [...own.map((said) => ({ said, upstream: '' })), ...(proxy.callsFunctions ? ofUpstreams : [])]
-  return all.reduce((told, { said, upstream }) => applied(said, told, { proxy, places, context, upstream }), resources)
+  const all = [
+    ...own.map((configured) => ({ said: configured, upstream: '' })),
+    ...(proxy.supportsLambda ? ofUpstreams : []),
+  ]
+  return all.reduce(
+    (current, { said: configured, upstream }) =>
+      applyExtension(configured, current, { proxy, classifier, context, upstream }),
+    resources,
+  )
 }
 
 /** The context in which one extension is applied. */
 interface Scope {
   readonly proxy: ExtendedProxy
-  readonly places: Places
+  readonly classifier: ResourceClassifier
   readonly context: RenderContext
   /** The upstream that the extension is configured on; empty for the proxy's own extensions. */
   readonly upstream: string
 }
 
-function applied(said: RulesetExtension, resources: ProxyResources, scope: Scope): ProxyResources {
-  const { places, context, upstream } = scope
+function applyExtension(configured: ProxyExtension, resources: ProxyResources, scope: Scope): ProxyResources {
+  const { classifier, context, upstream } = scope
   const fail = (kind: ResourceKind, names: readonly string[], reason: string) =>
-    context.onProblem({ kind, names, reason: `extension "${said.Name}": ${reason}` })
-  const isClosed = (placed: PlacedResource) =>
-    placed.kind === 'listeners' && placed.direction === directionOf(said, upstream)
+    context.onProblem({ kind, names, reason: `extension "${configured.Name}": ${reason}` })
+  const isClosed = (placed: ClassifiedResource) =>
+    placed.kind === 'listeners' && placed.direction === directionOf(configured, upstream)
   const withoutEffect = (reason: string): ProxyResources => {
-    const closed = said.Required ? resources.listeners.filter((each) => places.some('listeners', each, isClosed)) : []
+    const closed = configured.Required
+      ? resources.listeners.filter((each) => classifier.some('listeners', each, isClosed))
+      : []
     fail(
       'listeners',
       closed.map(({ name = '' }) => name),
@@ -102,26 +114,26 @@ function applied(said: RulesetExtension, resources: ProxyResources, scope: Scope
     return { ...resources, listeners: resources.listeners.filter((each) => !closed.includes(each)) }
   }
 
-  if (!isForVersion(said.EnvoyVersion, context.envoy.version)) {
-    const reason = `requires Envoy ${said.EnvoyVersion}, but the version is ${context.envoy.version || 'unknown'}`
-    return said.Required ? withoutEffect(reason) : resources
+  if (!satisfiesVersion(configured.EnvoyVersion, context.envoy.version)) {
+    const reason = `requires Envoy ${configured.EnvoyVersion}, but the version is ${context.envoy.version || 'unknown'}`
+    return configured.Required ? withoutEffect(reason) : resources
   }
-  if (said.Name === 'builtin/wasm' && !takesModules(context.envoy.version, said)) {
+  if (configured.Name === 'builtin/wasm' && !supportsWasm(context.envoy.version, configured)) {
     const risk = `Envoy ${context.envoy.version || 'of an unknown version'} may crash when it loads its first Wasm module at runtime`
     return withoutEffect(`${risk}: use 1.39 or newer, or accept the risk with "EnvoyVersion": ">= 1.36"`)
   }
-  const read = readExtension(said)
+  const read = parseExtension(configured)
   if ('problems' in read) return withoutEffect(read.problems.join('; '))
   let extension: Extension
   try {
-    extension = extensionOf(read.extension, said.Required, scope)
+    extension = extensionOf(read.extension, configured.Required, scope)
   } catch (error) {
     return withoutEffect(messageOf(error))
   }
   let isUsed = false
   const changed = <K extends ResourceKind>(kind: K): ProxyResources[K] =>
     resources[kind].flatMap((resource) => {
-      const placed = places.of(kind, resource)
+      const placed = classifier.of(kind, resource)
       if (!placed) return [resource]
       try {
         const next = extension.change(placed)
@@ -130,7 +142,7 @@ function applied(said: RulesetExtension, resources: ProxyResources, scope: Scope
       } catch (error) {
         fail(kind, [nameOf(resource)], messageOf(error))
         isUsed = true
-        return said.Required ? [] : [resource]
+        return configured.Required ? [] : [resource]
       }
     }) as unknown as ProxyResources[K]
   const next: ProxyResources = {
@@ -140,13 +152,13 @@ function applied(said: RulesetExtension, resources: ProxyResources, scope: Scope
     listeners: changed('listeners'),
     routes: changed('routes'),
   }
-  if (!isUsed) return said.Required ? withoutEffect('it matches no resource of this proxy') : resources
+  if (!isUsed) return configured.Required ? withoutEffect('it matches no resource of this proxy') : resources
   const known = new Set(next.clusters.map(({ name }) => name))
   const added = (extension.clusters ?? []).filter(({ name }) => !known.has(name))
   return { ...next, clusters: [...next.clusters, ...added] }
 }
 
-function extensionOf(read: ReadExtension, isRequired: boolean, scope: Scope): Extension {
+function extensionOf(read: ParsedExtension, isRequired: boolean, scope: Scope): Extension {
   const { proxy, context, upstream } = scope
   switch (read.name) {
     case 'builtin/lua':
@@ -172,7 +184,7 @@ function extensionOf(read: ReadExtension, isRequired: boolean, scope: Scope): Ex
 /**
  * Returns the direction of the listeners that an extension targets. Works on invalid arguments too, as far as possible.
  */
-export function directionOf({ Arguments }: RulesetExtension, upstream: string): Direction {
+export function directionOf({ Arguments }: ProxyExtension, upstream: string): Direction {
   const type = Arguments['ListenerType'] ?? Arguments['Listener']
   return upstream !== '' || type === 'outbound' ? 'outbound' : 'inbound'
 }
@@ -180,14 +192,14 @@ export function directionOf({ Arguments }: RulesetExtension, upstream: string): 
 const CONSTRAINT = /^(>=|<=|>|<|=|!=|~>)?\s*v?(\d+(?:\.\d+)*)$/
 
 /** Whether a version satisfies all constraints, such as `>= 1.36, < 1.41`. A malformed constraint matches nothing. */
-export function isForVersion(constraints: string, version: string): boolean {
+export function satisfiesVersion(constraints: string, version: string): boolean {
   return constraints.split(',').every((constraint) => {
     if (constraint.trim() === '') return true
     const [, operator = '=', text = ''] = CONSTRAINT.exec(constraint.trim()) ?? []
     if (text === '' || version === '') return false
     const wanted = text.split('.').map(Number)
-    const isAtLeast = isFrom(version, wanted)
-    const isEqual = isAtLeast && isFrom(text, version.split('.').map(Number))
+    const isAtLeast = isVersionAtLeast(version, wanted)
+    const isEqual = isAtLeast && isVersionAtLeast(text, version.split('.').map(Number))
     if (operator === '=') return isEqual
     if (operator === '!=') return !isEqual
     if (operator === '>=') return isAtLeast
@@ -196,7 +208,7 @@ export function isForVersion(constraints: string, version: string): boolean {
     if (operator === '<=') return !isAtLeast || isEqual
     // `~> 1.36` means below 2, and `~> 1.36.2` means below 1.37.
     const end = wanted.slice(0, -1)
-    return isAtLeast && !isFrom(version, [...end.slice(0, -1), (end.at(-1) ?? 0) + 1])
+    return isAtLeast && !isVersionAtLeast(version, [...end.slice(0, -1), (end.at(-1) ?? 0) + 1])
   })
 }
 
@@ -204,7 +216,7 @@ const nameOf = (resource: object): string =>
   String('name' in resource ? resource.name : 'cluster_name' in resource ? resource.cluster_name : '')
 
 /** Classifies resources by direction, and outbound resources by upstream. */
-class Places {
+class ResourceClassifier {
   readonly #proxy: ExtendedProxy
   readonly #upstreams = new Map<string, string>()
 
@@ -221,20 +233,20 @@ class Places {
   }
 
   /** Returns undefined for a resource that is neither inbound nor outbound, such as a JWKS cluster. */
-  of<K extends ResourceKind>(kind: K, resource: ProxyResources[K][number]): PlacedResource | undefined {
+  of<K extends ResourceKind>(kind: K, resource: ProxyResources[K][number]): ClassifiedResource | undefined {
     const name = nameOf(resource)
     const upstream = this.#upstreams.get(name)
     const isInbound = (kind === 'listeners' ? this.#proxy.listeners : this.#proxy.inbound).has(name)
     const isOutbound =
       upstream !== undefined || ('traffic_direction' in resource && resource.traffic_direction === 'OUTBOUND')
     if (!isInbound && !isOutbound) return undefined
-    return { kind, resource, direction: isInbound ? 'inbound' : 'outbound', upstream } as PlacedResource
+    return { kind, resource, direction: isInbound ? 'inbound' : 'outbound', upstream } as ClassifiedResource
   }
 
   some<K extends ResourceKind>(
     kind: K,
     resource: ProxyResources[K][number],
-    fits: (placed: PlacedResource) => boolean,
+    fits: (placed: ClassifiedResource) => boolean,
   ): boolean {
     const placed = this.of(kind, resource)
     return placed !== undefined && fits(placed)

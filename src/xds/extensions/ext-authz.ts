@@ -5,13 +5,13 @@ import type { ExtAuthzArguments, TextMatch } from '#codec'
 import { type Message, typed } from '../messages.ts'
 import type { HttpFilter, Listener } from '../resources/kinds.ts'
 import {
-  type Asked,
-  askedBy,
   beforeLast,
   type ExtendedProxy,
   type Extension,
+  forListeners,
   grpcService,
-  ofListeners,
+  resolveTargetCluster,
+  type TargetCluster,
   withHttpFilters,
   withNetworkFilter,
 } from './extension.ts'
@@ -32,23 +32,23 @@ export function extAuthz(
 ): Extension {
   const target = Config.GrpcService?.Target ?? Config.HttpService?.Target
   if (!target) throw new Error('no authorization service is configured')
-  const asked = askedBy(target, proxy, { local: LOCAL, protocol: Config.GrpcService ? 'grpc' : 'http' })
-  const filter = requestFilter(Config, asked, isRequired)
+  const service = resolveTargetCluster(target, proxy, { local: LOCAL, protocol: Config.GrpcService ? 'grpc' : 'http' })
+  const filter = requestFilter(Config, service, isRequired)
   const insert = (filters: readonly HttpFilter[]) => inserted(filters, filter, InsertOptions)
   const change = (listener: Listener): Listener => {
     const changed = withHttpFilters(listener, insert)
-    return changed === listener ? withConnections(listener, Config, asked, isRequired) : changed
+    return changed === listener ? withConnections(listener, Config, service, isRequired) : changed
   }
-  return { ...ofListeners(ListenerType === 'outbound' ? 'outbound' : 'inbound', change), clusters: asked.clusters }
+  return { ...forListeners(ListenerType === 'outbound' ? 'outbound' : 'inbound', change), clusters: service.clusters }
 }
 
-function requestFilter(config: Config, asked: Asked, isRequired: boolean): HttpFilter {
+function requestFilter(config: Config, service: TargetCluster, isRequired: boolean): HttpFilter {
   const { WithRequestBody: body } = config
   return {
     name: 'envoy.filters.http.ext_authz',
     typed_config: typed('envoy.extensions.filters.http.ext_authz.v3.ExtAuthz', {
-      ...(config.GrpcService ? { grpc_service: grpcService(config.GrpcService, asked) } : {}),
-      ...(config.HttpService ? { http_service: httpService(config.HttpService, asked) } : {}),
+      ...(config.GrpcService ? { grpc_service: grpcService(config.GrpcService, service) } : {}),
+      ...(config.HttpService ? { http_service: httpService(config.HttpService, service) } : {}),
       ...(isRequired ? {} : { failure_mode_allow: true }),
       ...(config.StatusOnError === 0
         ? {}
@@ -76,7 +76,7 @@ function requestFilter(config: Config, asked: Asked, isRequired: boolean): HttpF
   }
 }
 
-function httpService(service: NonNullable<Config['HttpService']>, { cluster, timeout }: Asked): HttpService {
+function httpService(service: NonNullable<Config['HttpService']>, { cluster, timeout }: TargetCluster): HttpService {
   const { AuthorizationRequest: request, AuthorizationResponse: response, PathPrefix, Target } = service
   const answered: HttpService['authorization_response'] = {
     ...matchers('allowed_upstream_headers', response.AllowedUpstreamHeaders),
@@ -127,13 +127,13 @@ function matcher({
  *
  * @throws Error if no gRPC service is configured
  */
-function withConnections(listener: Listener, config: Config, asked: Asked, isRequired: boolean): Listener {
+function withConnections(listener: Listener, config: Config, service: TargetCluster, isRequired: boolean): Listener {
   if (!config.GrpcService) throw new Error('a TCP (L4) listener requires a GrpcService')
   return withNetworkFilter(listener, {
     name: 'envoy.filters.network.ext_authz',
     typed_config: typed('envoy.extensions.filters.network.ext_authz.v3.ExtAuthz', {
       stat_prefix: config.StatPrefix || STAT_PREFIX,
-      grpc_service: grpcService(config.GrpcService, asked),
+      grpc_service: grpcService(config.GrpcService, service),
       failure_mode_allow: !isRequired,
       include_peer_certificate: config.IncludePeerCertificate,
       transport_api_version: 'V3',

@@ -2,7 +2,7 @@
  * Building blocks for Envoy extensions: changes to individual resources, and the clusters that they need.
  */
 import type { ExtensionTarget, GrpcTarget } from '#codec'
-import type { RulesetCluster, RulesetExtension, RulesetUpstream } from '#mesh'
+import type { ProxyExtension, ResolvedCluster, ResolvedUpstream } from '#mesh'
 import type { Message } from '../messages.ts'
 import { http2Options } from '../resources/inbound.ts'
 import type { Cluster, Filter, HttpFilter, Listener, ProxyResources, ResourceKind } from '../resources/kinds.ts'
@@ -13,10 +13,10 @@ export type Direction = 'inbound' | 'outbound'
 
 /** The view of a proxy that extensions need. */
 export interface ExtendedProxy {
-  readonly extensions: readonly RulesetExtension[]
+  readonly extensions: readonly ProxyExtension[]
   /** All of its upstreams. */
-  readonly upstreams: readonly RulesetUpstream[]
-  readonly clusters: readonly RulesetCluster[]
+  readonly upstreams: readonly ResolvedUpstream[]
+  readonly clusters: readonly ResolvedCluster[]
   /** The names of its inbound listeners. */
   readonly listeners: ReadonlySet<string>
   /** The names of its other inbound resources. */
@@ -24,11 +24,11 @@ export interface ExtendedProxy {
   /** The inbound protocol. */
   readonly protocol: string
   /** Whether upstreams can be AWS Lambda functions. */
-  readonly callsFunctions: boolean
+  readonly supportsLambda: boolean
 }
 
 /** A resource with its direction and upstream. */
-export type PlacedResource = {
+export type ClassifiedResource = {
   readonly [K in ResourceKind]: {
     readonly kind: K
     readonly resource: ProxyResources[K][number]
@@ -45,7 +45,7 @@ export interface Extension {
    *
    * @throws Error if the change cannot be applied
    */
-  change<P extends PlacedResource>(placed: P): P['resource']
+  change<P extends ClassifiedResource>(placed: P): P['resource']
   readonly clusters?: readonly Cluster[]
 }
 
@@ -55,7 +55,7 @@ const TIMEOUT_MS = 1_000
 export const millisecondsOf = (ns: number | bigint): number => Number(ns) / NS_PER_MS
 
 /** Creates a change that applies only to the listeners of one direction. */
-export const ofListeners = (
+export const forListeners = (
   direction: Direction,
   change: (listener: Listener, upstream: string | undefined) => Listener,
 ): Pick<Extension, 'change'> => ({
@@ -102,7 +102,7 @@ export const withNetworkFilter = (listener: Listener, added: Filter): Listener =
   )
 
 /** The service that an extension calls: its cluster name, and any cluster that must be added for it. */
-export interface Asked {
+export interface TargetCluster {
   readonly cluster: string
   readonly timeout: string
   readonly clusters: readonly Cluster[]
@@ -114,11 +114,11 @@ export interface Asked {
  * @param local - the cluster name to use for a local address
  * @throws Error if the service is not an upstream of the proxy
  */
-export function askedBy(
+export function resolveTargetCluster(
   { Service, URI, Timeout }: ExtensionTarget,
   { upstreams }: ExtendedProxy,
   { local, protocol }: { readonly local: string; readonly protocol: 'http' | 'grpc' },
-): Asked {
+): TargetCluster {
   const timeout = seconds(millisecondsOf(Timeout) || TIMEOUT_MS)
   if (Service?.Name) {
     const upstream = upstreams.find(({ Name }) => Name === Service.Name)
@@ -142,7 +142,7 @@ export function askedBy(
 /** Builds Envoy's GrpcService message for a target. */
 export const grpcService = (
   { Authority, InitialMetadata }: GrpcTarget,
-  { cluster, timeout }: Asked,
+  { cluster, timeout }: TargetCluster,
 ): Message<'envoy.config.core.v3.GrpcService'> => ({
   envoy_grpc: { cluster_name: cluster, ...(Authority === '' ? {} : { authority: Authority }) },
   timeout,

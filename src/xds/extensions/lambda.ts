@@ -3,7 +3,7 @@
  * their host or container.
  */
 import type { LambdaArguments } from '#codec'
-import { LAMBDA_ARN, type RulesetUpstream } from '#mesh'
+import { LAMBDA_ARN, type ResolvedUpstream } from '#mesh'
 import { typed } from '../messages.ts'
 import type { Cluster, Filter } from '../resources/kinds.ts'
 import { managerOf } from '../resources/listener-settings.ts'
@@ -17,7 +17,7 @@ const CONNECT_TIMEOUT_MS = 5_000
 /** @param upstreams - all upstreams that point to the function's service */
 export function lambda(
   { ARN, PayloadPassthrough, InvocationMode, Region }: LambdaArguments,
-  upstreams: readonly RulesetUpstream[],
+  upstreams: readonly ResolvedUpstream[],
 ): Extension {
   // One listener may serve many upstreams, which are distinguished by their route configuration names.
   const routes = new Set(upstreams.flatMap(routesNames))
@@ -46,7 +46,7 @@ export function lambda(
 }
 
 /** Returns the clusters of the upstream's own service, excluding other services that its chain routes to. */
-const ownClusters = ({ Name, Chain, ClusterOfNode }: RulesetUpstream): readonly string[] =>
+const ownClusters = ({ Name, Chain, ClusterOfNode }: ResolvedUpstream): readonly string[] =>
   Object.entries(ClusterOfNode).flatMap(([node, cluster]) => {
     const target = Chain.Targets?.[Chain.Nodes?.[node]?.Resolver?.Target ?? '']
     return target?.Service === Name ? [cluster] : []

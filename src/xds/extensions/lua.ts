@@ -3,10 +3,10 @@
  */
 import type { LuaArguments } from '#codec'
 import { typed } from '../messages.ts'
-import { beforeLast, type Extension, ofListeners, withHttpFilters } from './extension.ts'
+import { beforeLast, type Extension, forListeners, withHttpFilters } from './extension.ts'
 
 export const lua = ({ ListenerType, Listener, Script }: ReturnType<typeof LuaArguments.of>): Extension =>
-  ofListeners((ListenerType || Listener) === 'outbound' ? 'outbound' : 'inbound', (listener) =>
+  forListeners((ListenerType || Listener) === 'outbound' ? 'outbound' : 'inbound', (listener) =>
     withHttpFilters(listener, (filters) =>
       beforeLast(filters, {
         name: 'envoy.filters.http.lua',

@@ -5,7 +5,14 @@ import type { OtelAccessLoggingArguments } from '#codec'
 import { type AnyMessage, typed, typeUrlOf } from '../messages.ts'
 import { withChains } from '../resources/listener-settings.ts'
 import { seconds } from '../resources/values.ts'
-import { askedBy, type ExtendedProxy, type Extension, grpcService, millisecondsOf, ofListeners } from './extension.ts'
+import {
+  type ExtendedProxy,
+  type Extension,
+  forListeners,
+  grpcService,
+  millisecondsOf,
+  resolveTargetCluster,
+} from './extension.ts'
 import { retryPolicy } from './wasm.ts'
 
 const LOCAL = 'local_otel_collector'
@@ -21,14 +28,14 @@ export function otelAccessLogging(
   proxy: ExtendedProxy,
 ): Extension {
   if (!config.GrpcService) throw new Error('no collector is configured')
-  const asked = askedBy(config.GrpcService.Target, proxy, { local: LOCAL, protocol: 'grpc' })
+  const collector = resolveTargetCluster(config.GrpcService.Target, proxy, { local: LOCAL, protocol: 'grpc' })
   const flushMs = millisecondsOf(config.BufferFlushInterval)
   const log = {
     name: 'envoy.access_loggers.open_telemetry',
     typed_config: typed('envoy.extensions.access_loggers.open_telemetry.v3.OpenTelemetryAccessLogConfig', {
       common_config: {
         log_name: config.LogName || LOG_NAME,
-        grpc_service: grpcService(config.GrpcService, asked),
+        grpc_service: grpcService(config.GrpcService, collector),
         transport_api_version: 'V3',
         ...(flushMs > 0 ? { buffer_flush_interval: seconds(flushMs) } : {}),
         ...(config.BufferSizeBytes > 0 ? { buffer_size_bytes: config.BufferSizeBytes } : {}),
@@ -39,11 +46,11 @@ export function otelAccessLogging(
       },
     }),
   }
-  const logging = (said: AnyMessage): AnyMessage => ({
-    ...said,
-    access_log: [...(Array.isArray(said['access_log']) ? said['access_log'] : []), log],
+  const logging = (filterConfig: AnyMessage): AnyMessage => ({
+    ...filterConfig,
+    access_log: [...(Array.isArray(filterConfig['access_log']) ? filterConfig['access_log'] : []), log],
   })
-  const change = ofListeners(ListenerType === 'outbound' ? 'outbound' : 'inbound', (listener) =>
+  const change = forListeners(ListenerType === 'outbound' ? 'outbound' : 'inbound', (listener) =>
     withChains(listener, (chain) => ({
       ...chain,
       filters: (chain.filters ?? []).map((filter) =>
@@ -53,5 +60,5 @@ export function otelAccessLogging(
       ),
     })),
   )
-  return { ...change, clusters: asked.clusters }
+  return { ...change, clusters: collector.clusters }
 }

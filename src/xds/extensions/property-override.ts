@@ -6,7 +6,7 @@
 import type { PropertyPatch } from '#codec'
 import type { MessageWriter } from '../messages.ts'
 import { RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
-import type { Extension, PlacedResource } from './extension.ts'
+import type { ClassifiedResource, Extension } from './extension.ts'
 
 const KIND_OF_TYPE: Readonly<Record<string, ResourceKind>> = {
   cluster: 'clusters',
@@ -22,7 +22,7 @@ export function propertyOverride(
   return {
     change: (placed) =>
       patches
-        .filter((patch) => isAbout(patch, placed))
+        .filter((patch) => appliesTo(patch, placed))
         .reduce<object>(
           (resource, { Op, Path, Value }) =>
             messages.patched(
@@ -36,7 +36,10 @@ export function propertyOverride(
   }
 }
 
-function isAbout({ ResourceFilter: filter }: PropertyPatch, { kind, direction, upstream }: PlacedResource): boolean {
+function appliesTo(
+  { ResourceFilter: filter }: PropertyPatch,
+  { kind, direction, upstream }: ClassifiedResource,
+): boolean {
   const names = (filter.Services ?? []).map(({ Name }) => Name)
   return (
     KIND_OF_TYPE[filter.ResourceType] === kind &&

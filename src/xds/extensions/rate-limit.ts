@@ -3,7 +3,7 @@
  */
 import type { LocalRateLimitArguments } from '#codec'
 import { rateLimit } from '../resources/rate-limits.ts'
-import { beforeLast, type Extension, ofListeners, withHttpFilters } from './extension.ts'
+import { beforeLast, type Extension, forListeners, withHttpFilters } from './extension.ts'
 
 const FILTER = 'envoy.filters.http.local_ratelimit'
 
@@ -21,7 +21,7 @@ export function localRateLimit({
     enabled: FilterEnabled ?? 100,
     enforced: FilterEnforced ?? 100,
   })
-  return ofListeners('inbound', (listener) =>
+  return forListeners('inbound', (listener) =>
     withHttpFilters(listener, (filters) => beforeLast(filters, { name: FILTER, typed_config })),
   )
 }

@@ -2,18 +2,18 @@
  * `builtin/wasm`: runs a user-supplied Wasm module on connections or requests.
  */
 import type { ExtensionRetryPolicy, WasmArguments } from '#codec'
-import { type RulesetExtension, seesRequests } from '#mesh'
+import { isL7Protocol, type ProxyExtension } from '#mesh'
 import { type AnyMessage, type Message, typed } from '../messages.ts'
-import { isFrom } from '../resources/render-context.ts'
+import { isVersionAtLeast } from '../resources/render-context.ts'
 import { seconds } from '../resources/values.ts'
 import {
-  type Asked,
-  askedBy,
   beforeLast,
   type ExtendedProxy,
   type Extension,
+  forListeners,
   millisecondsOf,
-  ofListeners,
+  resolveTargetCluster,
+  type TargetCluster,
   withHttpFilters,
   withNetworkFilter,
 } from './extension.ts'
@@ -31,8 +31,8 @@ const FIRST_VERSION = [1, 39]
  * Whether it is safe to send Wasm modules to an Envoy version. An explicit `EnvoyVersion` constraint overrides the
  * check.
  */
-export const takesModules = (version: string, said: RulesetExtension): boolean =>
-  said.EnvoyVersion !== '' || isFrom(version, FIRST_VERSION)
+export const supportsWasm = (version: string, extension: ProxyExtension): boolean =>
+  extension.EnvoyVersion !== '' || isVersionAtLeast(version, FIRST_VERSION)
 
 /** @param isRequired - whether to fail closed while the module is not running */
 export function wasm(
@@ -41,10 +41,10 @@ export function wasm(
   isRequired: boolean,
 ): Extension {
   const remote = PluginConfig.VmConfig.Code.Remote
-  const asked = remote ? askedBy(remote.HttpURI, proxy, { local: LOCAL, protocol: 'http' }) : undefined
-  const config = pluginOf(PluginConfig, asked, isRequired)
-  const change = ofListeners(ListenerType === 'outbound' ? 'outbound' : 'inbound', (listener) =>
-    (Protocol || (seesRequests(proxy.protocol) ? 'http' : 'tcp')) === 'http'
+  const source = remote ? resolveTargetCluster(remote.HttpURI, proxy, { local: LOCAL, protocol: 'http' }) : undefined
+  const config = pluginOf(PluginConfig, source, isRequired)
+  const change = forListeners(ListenerType === 'outbound' ? 'outbound' : 'inbound', (listener) =>
+    (Protocol || (isL7Protocol(proxy.protocol) ? 'http' : 'tcp')) === 'http'
       ? withHttpFilters(listener, (filters) =>
           beforeLast(filters, {
             name: 'envoy.filters.http.wasm',
@@ -56,10 +56,10 @@ export function wasm(
           typed_config: typed('envoy.extensions.filters.network.wasm.v3.Wasm', { config }),
         }),
   )
-  return { ...change, clusters: asked?.clusters ?? [] }
+  return { ...change, clusters: source?.clusters ?? [] }
 }
 
-function pluginOf(plugin: PluginArguments, asked: Asked | undefined, isRequired: boolean): Plugin {
+function pluginOf(plugin: PluginArguments, source: TargetCluster | undefined, isRequired: boolean): Plugin {
   const { Name, RootID, VmConfig, Configuration, CapabilityRestrictionConfiguration: capabilities } = plugin
   const { VmID, Runtime, Code, EnvironmentVariables: variables } = VmConfig
   const allowed = Object.keys(capabilities.AllowedCapabilities ?? {})
@@ -69,7 +69,7 @@ function pluginOf(plugin: PluginArguments, asked: Asked | undefined, isRequired:
     vm_config: {
       vm_id: VmID,
       runtime: `envoy.wasm.runtime.${Runtime || RUNTIME}`,
-      code: Code.Local ? { local: { filename: Code.Local.Filename } } : { remote: remoteCode(Code.Remote!, asked!) },
+      code: Code.Local ? { local: { filename: Code.Local.Filename } } : { remote: remoteCode(Code.Remote!, source!) },
       ...(VmConfig.Configuration === '' ? {} : { configuration: textValue(VmConfig.Configuration) }),
       ...(variables.HostEnvKeys?.length || variables.KeyValues
         ? {
@@ -96,7 +96,7 @@ const textValue = (value: string): AnyMessage => ({ '@type': 'type.googleapis.co
 
 const remoteCode = (
   { HttpURI, SHA256, RetryPolicy }: NonNullable<PluginArguments['VmConfig']['Code']['Remote']>,
-  { cluster, timeout }: Asked,
+  { cluster, timeout }: TargetCluster,
 ): Message<'envoy.config.core.v3.RemoteDataSource'> => ({
   http_uri: { uri: HttpURI.URI, cluster, timeout },
   sha256: SHA256,

@@ -9,7 +9,7 @@ type AccessLog = Message<'envoy.config.accesslog.v3.AccessLog'>
 type Format = Message<'envoy.config.core.v3.SubstitutionFormatString'>
 
 /** The default log format: Envoy's default fields, as JSON. */
-const FACTS: Readonly<Record<string, string>> = {
+const DEFAULT_JSON_FORMAT: Readonly<Record<string, string>> = {
   authority: '%REQ(:AUTHORITY)%',
   bytes_received: '%BYTES_RECEIVED%',
   bytes_sent: '%BYTES_SENT%',
@@ -67,7 +67,7 @@ function loggerOf(logs: AccessLogs): AnyMessage {
 function formatOf({ JSONFormat, TextFormat }: AccessLogs): Format {
   // Envoy does not append a newline.
   if (TextFormat !== '') return { text_format_source: { inline_string: TextFormat.replace(/\n?$/, '\n') } }
-  return { json_format: jsonObject(JSONFormat) ?? FACTS }
+  return { json_format: jsonObject(JSONFormat) ?? DEFAULT_JSON_FORMAT }
 }
 
 /** Parses a JSON object; returns undefined for anything else. */

@@ -5,7 +5,7 @@
  * protocol would send its greeting to any caller, so the handshake already rejects denied callers. A caller whose name
  * has unusual characters passes the handshake and is evaluated by RBAC.
  */
-import { type CallersSaid, OTHERS, ToldCallers } from '#mesh'
+import { CallerMatrix, type CallerPolicy, OTHER_CALLERS } from '#mesh'
 import type { SubjectNames } from './tls.ts'
 
 const ANY = '[^/]*'
@@ -24,8 +24,8 @@ export const anyService = (trustDomain: string): SubjectNames => [
 ]
 
 /** Returns the SAN matchers for the callers that the TLS handshake admits. */
-export function callerNames(said: CallersSaid, trustDomain: string): SubjectNames {
-  const callers = new ToldCallers(said)
+export function callerSanMatchers(policy: CallerPolicy, trustDomain: string): SubjectNames {
+  const callers = new CallerMatrix(policy)
   /** Groups datacenters by the regex for their allowed services. */
   const datacenters = new Map<string, string[]>()
   for (const datacenter of callers.datacenters) {
@@ -36,7 +36,7 @@ export function callerNames(said: CallersSaid, trustDomain: string): SubjectName
   const expressions = [...datacenters].flatMap(([services, alike]) => {
     if (services === '') return []
     const others = [...callers.datacenters].filter((each) => !alike.includes(each))
-    const place = alike.includes(OTHERS) ? allBut(others) : oneOf(alike)
+    const place = alike.includes(OTHER_CALLERS) ? allBut(others) : oneOf(alike)
     return [`^spiffe://${quoted(trustDomain)}/ns/default/dc/(?i:${place})/svc/(?i:${services})$`]
   })
   if (expressions.length === 0) return NOBODY
@@ -44,8 +44,8 @@ export function callerNames(said: CallersSaid, trustDomain: string): SubjectName
 }
 
 /** Returns a regex for a datacenter's allowed services; empty if none is allowed. */
-function servicesIn(callers: ToldCallers, datacenter: string): string {
-  const areOthersAllowed = callers.allows(OTHERS, datacenter)
+function servicesIn(callers: CallerMatrix, datacenter: string): string {
+  const areOthersAllowed = callers.allows(OTHER_CALLERS, datacenter)
   const different = [...callers.services].filter((name) => callers.allows(name, datacenter) !== areOthersAllowed)
   return areOthersAllowed ? allBut(different.filter((name) => USUAL.test(name))) : oneOf(different)
 }

@@ -1,9 +1,9 @@
 /**
  * Envoy clusters (CDS) and endpoints (EDS) for the targets of an upstream's discovery chain.
  */
-import { MadeOnce } from '#base'
+import { IdentityMemo } from '#base'
 import type { LoadBalancer } from '#codec'
-import type { RulesetCluster, RulesetTarget, RulesetUpstream, SidecarRuleset } from '#mesh'
+import type { ResolvedCluster, ResolvedTarget, ResolvedUpstream, SidecarConfig } from '#mesh'
 import { typed } from '../messages.ts'
 import { assignments, discoveryOf } from './discovery.ts'
 import { http2Options } from './inbound.ts'
@@ -14,37 +14,37 @@ import { RETRY_BUDGET, upstreamLimits } from './upstream-limits.ts'
 import { HEALTHY_ONLY, seconds } from './values.ts'
 
 /** The proxy config fields of any proxy that has upstreams. */
-type Caller = Pick<SidecarRuleset, 'Service' | 'Datacenter' | 'TLS' | 'Upstreams' | 'Clusters'>
+type Caller = Pick<SidecarConfig, 'Service' | 'Datacenter' | 'TLS' | 'Upstreams' | 'Clusters'>
 
 /** Returns the deduplicated clusters of all upstreams. */
-export function upstreamClusters(ruleset: Caller): Cluster[] {
-  const byName = new Map(ruleset.Clusters.map((cluster) => [cluster.Name, cluster]))
-  return ruleset.Upstreams.flatMap((upstream) =>
+export function upstreamClusters(proxyConfig: Caller): Cluster[] {
+  const byName = new Map(proxyConfig.Clusters.map((cluster) => [cluster.Name, cluster]))
+  return proxyConfig.Upstreams.flatMap((upstream) =>
     Object.entries(upstream.ClusterOfNode).flatMap(([node, name]) => {
       const cluster = byName.get(name)
       byName.delete(name)
       const balancer = upstream.Chain.Nodes?.[node]?.LoadBalancer ?? null
-      return cluster ? clustersOf(ruleset, cluster, upstream, balancer) : []
+      return cluster ? clustersOf(proxyConfig, cluster, upstream, balancer) : []
     }),
   )
 }
 
 /** Returns one cluster per target, plus an aggregate cluster for failover if there are several targets. */
 function clustersOf(
-  ruleset: Caller,
-  cluster: RulesetCluster,
-  upstream: RulesetUpstream,
+  proxyConfig: Caller,
+  cluster: ResolvedCluster,
+  upstream: ResolvedUpstream,
   balancer: LoadBalancer | null,
 ): Cluster[] {
-  const outliers = targetOutliers(ruleset.Datacenter, cluster, upstream)
+  const outliers = targetOutliers(proxyConfig.Datacenter, cluster, upstream)
   const targets = cluster.Targets.map(
     (target, index): Cluster => ({
-      ...targetCluster(ruleset, target, upstream, balancer),
+      ...targetCluster(proxyConfig, target, upstream, balancer),
       outlier_detection: outliers[index]!,
     }),
   )
   if (targets.length === 1) return targets
-  const over: Cluster = {
+  const aggregate: Cluster = {
     name: cluster.Name,
     connect_timeout: seconds(cluster.ConnectTimeoutMs),
     lb_policy: 'CLUSTER_PROVIDED',
@@ -61,13 +61,13 @@ function clustersOf(
   const members = targets.map((member) =>
     member.load_assignment ? { ...member, load_assignment: { ...member.load_assignment, ...NO_SPILLOVER } } : member,
   )
-  return [...members, over]
+  return [...members, aggregate]
 }
 
 function targetCluster(
   { Service, Datacenter, TLS }: Caller,
-  target: RulesetTarget,
-  upstream: RulesetUpstream,
+  target: ResolvedTarget,
+  upstream: ResolvedUpstream,
   balancer: LoadBalancer | null,
 ): Cluster {
   const { Name, SNI, SpiffeIDs, ConnectTimeoutMs, Endpoints } = target
@@ -76,7 +76,7 @@ function targetCluster(
     name: Name,
     ...discoveryOf(Name, Endpoints),
     connect_timeout: seconds(ConnectTimeoutMs),
-    ...balancing(balancer),
+    ...loadBalancingConfig(balancer),
     circuit_breakers: Object.keys(thresholds).length === 0 ? {} : { thresholds: [thresholds] },
     transport_socket: upstreamTls(Service, SNI, SpiffeIDs, TLS.Outgoing),
     ...HEALTHY_ONLY,
@@ -86,7 +86,7 @@ function targetCluster(
 }
 
 /** Returns the upstream whose settings apply to a cluster: the first that routes to it. */
-export const upstreamOfCluster = (upstreams: readonly RulesetUpstream[], name: string): RulesetUpstream | undefined =>
+export const upstreamOfCluster = (upstreams: readonly ResolvedUpstream[], name: string): ResolvedUpstream | undefined =>
   upstreams.find(({ ClusterOfNode }) => Object.values(ClusterOfNode).includes(name))
 
 /** Returns the endpoints of all EDS clusters. */
@@ -95,11 +95,11 @@ export const upstreamEndpoints = ({ Clusters }: Caller): LoadAssignment[] => Clu
 /** A target keeps all requests while it has a healthy endpoint. By default Envoy fails over a share of them below 72 % health. */
 const NO_SPILLOVER: Pick<LoadAssignment, 'policy'> = { policy: { overprovisioning_factor: 100_000 } }
 
-const made = new MadeOnce<readonly LoadAssignment[]>()
+const endpointsCache = new IdentityMemo<readonly LoadAssignment[]>()
 
 /** Returns the endpoints of one cluster. Memoized, so that all proxies with the cluster share the same objects. */
-export const clusterEndpoints = (cluster: RulesetCluster): readonly LoadAssignment[] =>
-  made.get([cluster], () => {
+export const clusterEndpoints = (cluster: ResolvedCluster): readonly LoadAssignment[] =>
+  endpointsCache.get([cluster], () => {
     const all = cluster.Targets.flatMap(({ Name, Endpoints }) => assignments(Name, Endpoints))
     return cluster.Targets.length === 1 ? all : all.map((assignment) => ({ ...assignment, ...NO_SPILLOVER }))
   })
@@ -112,7 +112,7 @@ const POLICIES: Readonly<Record<string, NonNullable<Cluster['lb_policy']>>> = {
 }
 
 /** The load balancing policy of a cluster, from a service's resolver. */
-export function balancing(balancer: LoadBalancer | null): Partial<Cluster> {
+export function loadBalancingConfig(balancer: LoadBalancer | null): Partial<Cluster> {
   const policy = POLICIES[balancer?.Policy ?? '']
   if (!balancer || !policy) return {}
   const { LeastRequestConfig: least, RingHashConfig: ring } = balancer

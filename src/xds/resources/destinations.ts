@@ -3,17 +3,17 @@
  * IP destination by address, and a host name by SNI or Host header.
  */
 import { isIP } from 'node:net'
-import { datacenterSni, type SidecarRuleset, seesRequests, type TransparentDestination } from '#mesh'
+import { datacenterSni, isL7Protocol, type SidecarConfig, type TransparentDestination } from '#mesh'
 import { type Message, typed } from '../messages.ts'
 import { assignments, discoveryOf } from './discovery.ts'
-import { httpManager, tcpProxyToAny } from './http-manager.ts'
+import { httpManager, tcpProxyWithRetries } from './http-manager.ts'
 import { http2Options } from './inbound.ts'
 import type { Cluster, FilterChain, LoadAssignment, RouteConfiguration } from './kinds.ts'
 import { gatewayOutliers } from './outlier-detection.ts'
-import { RETRIED } from './routes.ts'
+import { DEFAULT_RETRIES } from './routes.ts'
 import { upstreamTls } from './tls.ts'
 import { RETRY_BUDGET } from './upstream-limits.ts'
-import { ELSEWHERE, HEALTHY_ONLY, NO_TIMEOUTS, routeTimeout, seconds } from './values.ts'
+import { HEALTHY_ONLY, NO_TIMEOUTS, PASSTHROUGH_CLUSTER, routeTimeout, seconds } from './values.ts'
 
 type Action = Message<'envoy.config.route.v3.RouteAction'>
 type ListenerFilter = Message<'envoy.config.listener.v3.ListenerFilter'>
@@ -22,7 +22,7 @@ type Predicate = Message<'envoy.config.listener.v3.ListenerFilterChainMatchPredi
 /** Matches only plaintext HTTP. TLS traffic to the same port is not intercepted. */
 const PLAIN_REQUESTS = { transport_protocol: 'raw_buffer', application_protocols: ['http/1.0', 'http/1.1', 'h2c'] }
 
-const isHttp = ({ Protocol }: TransparentDestination) => seesRequests(Protocol)
+const isHttp = ({ Protocol }: TransparentDestination) => isL7Protocol(Protocol)
 const isNamed = ({ Address }: TransparentDestination) => isIP(Address) === 0
 const portsOf = (destinations: readonly TransparentDestination[]) => [...new Set(destinations.map(({ Port }) => Port))]
 
@@ -30,8 +30,8 @@ const portsOf = (destinations: readonly TransparentDestination[]) => [...new Set
  * Returns one filter chain per L4 destination, and one per port for all HTTP destinations, which are distinguished by
  * Host header.
  */
-export function destinationChains(ruleset: SidecarRuleset): FilterChain[] {
-  const { Destinations } = ruleset.Transparent
+export function destinationChains(proxyConfig: SidecarConfig): FilterChain[] {
+  const { Destinations } = proxyConfig.Transparent
   const byConnection = Destinations.filter((each) => !isHttp(each)).map((each): FilterChain => {
     const { Address, Port, Target } = each
     const where = isNamed(each)
@@ -39,11 +39,11 @@ export function destinationChains(ruleset: SidecarRuleset): FilterChain[] {
       : { prefix_ranges: [{ address_prefix: Address, prefix_len: isIP(Address) === 6 ? 128 : 32 }] }
     return {
       filter_chain_match: { destination_port: Port, ...where },
-      filters: [tcpProxyToAny(`upstream.${Target.Name}`, { cluster: Target.Name })],
+      filters: [tcpProxyWithRetries(`upstream.${Target.Name}`, { cluster: Target.Name })],
     }
   })
   const byRequest = portsOf(Destinations.filter(isHttp)).map((port): FilterChain => {
-    const routes = routesName(ruleset, port)
+    const routes = routesName(proxyConfig, port)
     return {
       filter_chain_match: { destination_port: port, ...PLAIN_REQUESTS },
       filters: [httpManager({ statPrefix: `upstream.${routes}`, protocol: 'http', routes })],
@@ -52,26 +52,26 @@ export function destinationChains(ruleset: SidecarRuleset): FilterChain[] {
   return [...byConnection, ...byRequest]
 }
 
-const routesName = ({ TrustDomain, Datacenter }: SidecarRuleset, port: number) =>
+const routesName = ({ TrustDomain, Datacenter }: SidecarConfig, port: number) =>
   `destination.${port}.~http.default.${datacenterSni(TrustDomain, Datacenter)}`
 
 /**
  * Returns each port's routes by host. Requests for other hosts pass through to their original destination, unless only
  * mesh destinations are allowed.
  */
-export function destinationRoutes(ruleset: SidecarRuleset): RouteConfiguration[] {
-  const { Destinations, MeshOnly } = ruleset.Transparent
+export function destinationRoutes(proxyConfig: SidecarConfig): RouteConfiguration[] {
+  const { Destinations, MeshOnly } = proxyConfig.Transparent
   const requests = Destinations.filter(isHttp)
   return portsOf(requests).map((port) => {
     const hosts = requests
       .filter(({ Port }) => Port === port)
       .map(({ Address, Target, RequestTimeoutMs }) =>
-        hostOf(Target.Name, Address, { ...RETRIED, ...routeTimeout('timeout', RequestTimeoutMs) }),
+        hostOf(Target.Name, Address, { ...DEFAULT_RETRIES, ...routeTimeout('timeout', RequestTimeoutMs) }),
       )
     return {
-      name: routesName(ruleset, port),
+      name: routesName(proxyConfig, port),
       // Requests to other hosts must not get timeouts just because they share a port with a destination.
-      virtual_hosts: [...hosts, ...(MeshOnly ? [] : [hostOf(ELSEWHERE, '*', NO_TIMEOUTS)])],
+      virtual_hosts: [...hosts, ...(MeshOnly ? [] : [hostOf(PASSTHROUGH_CLUSTER, '*', NO_TIMEOUTS)])],
       validate_clusters: true,
       ignore_port_in_host_matching: true,
     }
@@ -107,7 +107,7 @@ function exceptAt(ports: readonly number[]): Predicate {
 }
 
 /** Returns one cluster per destination address. Its SNI tells the terminating gateway where to connect. */
-export const destinationClusters = ({ Service, Transparent, TLS }: SidecarRuleset): Cluster[] =>
+export const destinationClusters = ({ Service, Transparent, TLS }: SidecarConfig): Cluster[] =>
   Transparent.Destinations.map(({ Protocol, Target: { Name, SNI, SpiffeIDs, ConnectTimeoutMs, Endpoints } }) => ({
     name: Name,
     ...discoveryOf(Name, Endpoints),
@@ -121,5 +121,5 @@ export const destinationClusters = ({ Service, Transparent, TLS }: SidecarRulese
   }))
 
 /** Returns the terminating gateway endpoints of each destination. */
-export const destinationEndpoints = ({ Transparent }: SidecarRuleset): LoadAssignment[] =>
+export const destinationEndpoints = ({ Transparent }: SidecarConfig): LoadAssignment[] =>
   Transparent.Destinations.flatMap(({ Target: { Name, Endpoints } }) => assignments(Name, Endpoints))

@@ -2,8 +2,8 @@
  * Service discovery type of a cluster: EDS for IP addresses, and DNS resolution by Envoy for host names.
  */
 import { isIP } from 'node:net'
-import { MadeInStretches } from '#base'
-import type { RulesetEndpoint } from '#mesh'
+import { ChunkedMemo } from '#base'
+import type { ResolvedEndpoint } from '#mesh'
 import { type Message, typed } from '../messages.ts'
 import type { Cluster, LoadAssignment } from './kinds.ts'
 import { ADS, addressOf } from './values.ts'
@@ -12,36 +12,39 @@ import { ADS, addressOf } from './values.ts'
  * How a host name with several addresses is treated: as one endpoint per address (STRICT_DNS), or as a single endpoint
  * (LOGICAL_DNS).
  */
-export type NameMeaning = 'STRICT_DNS' | 'LOGICAL_DNS'
+export type DnsDiscoveryType = 'STRICT_DNS' | 'LOGICAL_DNS'
 
 /** Returns a gateway's configured `envoy_dns_discovery_type`, or `otherwise` if none is set. */
-export function nameMeaning(config: Readonly<Record<string, unknown>>, otherwise: NameMeaning): NameMeaning {
-  const said = String(config['envoy_dns_discovery_type'] ?? '').toUpperCase()
-  return said === 'STRICT_DNS' || said === 'LOGICAL_DNS' ? said : otherwise
+export function dnsDiscoveryType(
+  config: Readonly<Record<string, unknown>>,
+  otherwise: DnsDiscoveryType,
+): DnsDiscoveryType {
+  const configured = String(config['envoy_dns_discovery_type'] ?? '').toUpperCase()
+  return configured === 'STRICT_DNS' || configured === 'LOGICAL_DNS' ? configured : otherwise
 }
 
-const named = new MadeInStretches((endpoints: readonly RulesetEndpoint[]) =>
+const named = new ChunkedMemo((endpoints: readonly ResolvedEndpoint[]) =>
   endpoints.filter(({ Address }) => isIP(Address) === 0),
 )
-const isNamed = (endpoints: readonly RulesetEndpoint[]) => named.get(endpoints).length > 0
+const hasHostNames = (endpoints: readonly ResolvedEndpoint[]) => named.get(endpoints).length > 0
 
 /** Returns a cluster's discovery settings. */
 export function discoveryOf(
   name: string,
-  endpoints: readonly RulesetEndpoint[],
-  meaning: NameMeaning = 'STRICT_DNS',
-  lookUp: (meaning: NameMeaning, endpoints: LoadAssignment) => Partial<Cluster> = lookedUp,
+  endpoints: readonly ResolvedEndpoint[],
+  dnsType: DnsDiscoveryType = 'STRICT_DNS',
+  lookUp: (dnsType: DnsDiscoveryType, endpoints: LoadAssignment) => Partial<Cluster> = dnsCluster,
 ): Partial<Cluster> {
-  if (!isNamed(endpoints)) return { type: 'EDS', eds_cluster_config: { eds_config: ADS } }
-  return lookUp(endpoints.length === 1 ? meaning : 'STRICT_DNS', loadAssignment(name, endpoints))
+  if (!hasHostNames(endpoints)) return { type: 'EDS', eds_cluster_config: { eds_config: ADS } }
+  return lookUp(endpoints.length === 1 ? dnsType : 'STRICT_DNS', loadAssignment(name, endpoints))
 }
 
 /** Many hosts have no route to the IPv6 addresses that they resolve. */
 const FAMILY = 'V4_PREFERRED'
 
 /** Settings for a cluster that Envoy resolves with DNS. */
-export const lookedUp = (
-  type: NameMeaning,
+export const dnsCluster = (
+  type: DnsDiscoveryType,
   load_assignment: LoadAssignment,
 ): Pick<Cluster, 'type' | 'load_assignment' | 'dns_lookup_family'> => ({
   type,
@@ -50,40 +53,40 @@ export const lookedUp = (
 })
 
 /** Settings for a DNS cluster whose addresses change frequently: Envoy resolves it every second. */
-export const lookedUpOften = (meaning: NameMeaning, load_assignment: LoadAssignment): Partial<Cluster> => ({
+export const fastDnsCluster = (dnsType: DnsDiscoveryType, load_assignment: LoadAssignment): Partial<Cluster> => ({
   cluster_type: {
     name: 'envoy.clusters.dns',
     typed_config: typed('envoy.extensions.clusters.dns.v3.DnsCluster', {
       dns_refresh_rate: '1s',
       dns_lookup_family: FAMILY,
-      all_addresses_in_single_endpoint: meaning === 'LOGICAL_DNS',
+      all_addresses_in_single_endpoint: dnsType === 'LOGICAL_DNS',
     }),
   },
   load_assignment,
 })
 
 /** Returns a cluster's EDS resource; none for a DNS cluster, whose endpoints are inline. */
-export const assignments = (name: string, endpoints: readonly RulesetEndpoint[]): LoadAssignment[] =>
-  isNamed(endpoints) ? [] : [loadAssignment(name, endpoints)]
+export const assignments = (name: string, endpoints: readonly ResolvedEndpoint[]): LoadAssignment[] =>
+  hasHostNames(endpoints) ? [] : [loadAssignment(name, endpoints)]
 
-const made = new WeakMap<RulesetEndpoint, Message<'envoy.config.endpoint.v3.LbEndpoint'>>()
+const lbEndpointCache = new WeakMap<ResolvedEndpoint, Message<'envoy.config.endpoint.v3.LbEndpoint'>>()
 
 /** Memoized per endpoint, because typically only one of a cluster's thousands of endpoints changes. */
-function lbEndpoint(endpoint: RulesetEndpoint): Message<'envoy.config.endpoint.v3.LbEndpoint'> {
-  const known = made.get(endpoint)
+function lbEndpoint(endpoint: ResolvedEndpoint): Message<'envoy.config.endpoint.v3.LbEndpoint'> {
+  const known = lbEndpointCache.get(endpoint)
   if (known) return known
   const lb = {
     endpoint: { address: addressOf(endpoint) },
     health_status: endpoint.Healthy ? ('HEALTHY' as const) : ('UNHEALTHY' as const),
     load_balancing_weight: endpoint.Weight,
   }
-  made.set(endpoint, lb)
+  lbEndpointCache.set(endpoint, lb)
   return lb
 }
 
-const lbEndpoints = new MadeInStretches((endpoints: readonly RulesetEndpoint[]) => endpoints.map(lbEndpoint))
+const lbEndpoints = new ChunkedMemo((endpoints: readonly ResolvedEndpoint[]) => endpoints.map(lbEndpoint))
 
-function loadAssignment(name: string, endpoints: readonly RulesetEndpoint[]): LoadAssignment {
+function loadAssignment(name: string, endpoints: readonly ResolvedEndpoint[]): LoadAssignment {
   const lb_endpoints = lbEndpoints.get(endpoints)
   return { cluster_name: name, ...(lb_endpoints.length === 0 ? {} : { endpoints: [{ lb_endpoints }] }) }
 }

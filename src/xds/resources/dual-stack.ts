@@ -4,7 +4,7 @@
  * It is opt-in because Envoy rejects a listener if it cannot bind one of its addresses, as on a host without IPv6.
  */
 import { isIPv6 } from 'node:net'
-import type { SidecarRuleset } from '#mesh'
+import type { SidecarConfig } from '#mesh'
 import type { Listener } from './kinds.ts'
 import { addressOf } from './values.ts'
 
@@ -12,7 +12,7 @@ import { addressOf } from './values.ts'
  * Also binds the listener in the other IP family: to the loopback address for a loopback listener, otherwise to the
  * wildcard address.
  */
-export function withBothFamilies({ Config }: SidecarRuleset, listener: Listener): Listener {
+export function withBothFamilies({ Config }: SidecarConfig, listener: Listener): Listener {
   const { address = '', port_value: Port = 0 } = listener.address?.socket_address ?? {}
   if (String(Config['dual_stack']) !== 'true' || address === '') return listener
   const [loopback, all] = isIPv6(address) ? ['127.0.0.1', '0.0.0.0'] : ['::1', '::']

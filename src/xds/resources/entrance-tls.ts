@@ -2,7 +2,7 @@
  * TLS termination on ingress and API gateways, for external clients that need no client certificate.
  */
 import { dirname } from 'node:path'
-import { type EntranceListener, type EntranceRuleset, seesRequests } from '#mesh'
+import { type IngressConfig, type IngressListenerConfig, isL7Protocol } from '#mesh'
 import { typed } from '../messages.ts'
 import type { Secret, TransportSocket } from './kinds.ts'
 import { leafName, ROOTS, tlsParameters } from './tls.ts'
@@ -14,7 +14,7 @@ const secretName = (certificate: string) => `certificate:${certificate}`
  * Returns SDS secrets for the gateway's configured certificates. Envoy reads certificate files itself and reloads them
  * when they change.
  */
-export const entranceCertificates = ({ Certificates }: EntranceRuleset): Secret[] =>
+export const ingressSecrets = ({ Certificates }: IngressConfig): Secret[] =>
   Certificates.map(({ Name, AreFiles, Certificate, PrivateKey }) => ({
     name: secretName(Name),
     tls_certificate: AreFiles
@@ -27,9 +27,9 @@ export const entranceCertificates = ({ Certificates }: EntranceRuleset): Secret[
   }))
 
 /** Terminates TLS with the listener's certificates, or with the gateway's leaf certificate if it has none. */
-export function entranceTls({ Service }: EntranceRuleset, { Protocol, TLS }: EntranceListener): TransportSocket {
+export function ingressTls({ Service }: IngressConfig, { Protocol, TLS }: IngressListenerConfig): TransportSocket {
   const names = TLS.Certificates.length === 0 ? [leafName(Service)] : TLS.Certificates.map(secretName)
-  const alpn = !seesRequests(Protocol) ? [] : speaksHttp2(Protocol) ? ['h2', 'http/1.1'] : ['http/1.1']
+  const alpn = !isL7Protocol(Protocol) ? [] : speaksHttp2(Protocol) ? ['h2', 'http/1.1'] : ['http/1.1']
   return {
     name: 'tls',
     typed_config: typed('envoy.extensions.transport_sockets.tls.v3.DownstreamTlsContext', {

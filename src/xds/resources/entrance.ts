@@ -5,14 +5,14 @@
  * Source: docs/protocol/xds.md §4.
  */
 import {
-  type EntranceHost,
-  type EntranceListener,
-  type EntranceRuleset,
-  type RulesetUpstream,
-  seesRequests,
+  type IngressConfig,
+  type IngressHost,
+  type IngressListenerConfig,
+  isL7Protocol,
+  type ResolvedUpstream,
 } from '#mesh'
 import { upstreamClusters, upstreamEndpoints } from './clusters.ts'
-import { entranceCertificates, entranceTls } from './entrance-tls.ts'
+import { ingressSecrets, ingressTls } from './entrance-tls.ts'
 import { inboundManager, type MeshHttp } from './inbound-http.ts'
 import type { Filter, Listener, ProxyResources, RouteConfiguration } from './kinds.ts'
 import { upstreamFilter } from './outbound.ts'
@@ -21,24 +21,27 @@ import { secretsOf } from './tls.ts'
 import { addressOf } from './values.ts'
 
 /** Returns all resources of an ingress or API gateway. */
-export function entranceResources(ruleset: EntranceRuleset): ProxyResources {
-  const upstreams = new Map(ruleset.Upstreams.map((upstream) => [upstream.ID, upstream]))
+export function ingressResources(proxyConfig: IngressConfig): ProxyResources {
+  const upstreams = new Map(proxyConfig.Upstreams.map((upstream) => [upstream.ID, upstream]))
   return {
-    secrets: [...secretsOf({ [ruleset.Service]: ruleset.Leaf }, ruleset.Roots), ...entranceCertificates(ruleset)],
-    clusters: upstreamClusters(ruleset),
-    endpoints: upstreamEndpoints(ruleset),
-    listeners: ruleset.Listeners.flatMap((listener) => {
-      const filter = filterOf(listener, upstreams, ruleset.HTTP)
-      return filter ? [entranceListener(ruleset, listener, filter)] : []
+    secrets: [
+      ...secretsOf({ [proxyConfig.Service]: proxyConfig.Leaf }, proxyConfig.Roots),
+      ...ingressSecrets(proxyConfig),
+    ],
+    clusters: upstreamClusters(proxyConfig),
+    endpoints: upstreamEndpoints(proxyConfig),
+    listeners: proxyConfig.Listeners.flatMap((listener) => {
+      const filter = filterOf(listener, upstreams, proxyConfig.HTTP)
+      return filter ? [ingressListener(proxyConfig, listener, filter)] : []
     }),
-    routes: ruleset.Listeners.filter(({ Protocol }) => seesRequests(Protocol)).map((listener) =>
+    routes: proxyConfig.Listeners.filter(({ Protocol }) => isL7Protocol(Protocol)).map((listener) =>
       routesAt(listener, upstreams),
     ),
   }
 }
 
-function entranceListener(ruleset: EntranceRuleset, listener: EntranceListener, filter: Filter): Listener {
-  const tls = listener.TLS.Enabled ? { transport_socket: entranceTls(ruleset, listener) } : {}
+function ingressListener(proxyConfig: IngressConfig, listener: IngressListenerConfig, filter: Filter): Listener {
+  const tls = listener.TLS.Enabled ? { transport_socket: ingressTls(proxyConfig, listener) } : {}
   return {
     name: listener.Name,
     address: addressOf(listener),
@@ -47,14 +50,14 @@ function entranceListener(ruleset: EntranceRuleset, listener: EntranceListener, 
   }
 }
 
-type Upstreams = ReadonlyMap<string, RulesetUpstream>
+type Upstreams = ReadonlyMap<string, ResolvedUpstream>
 
 function filterOf(
-  { Port, Protocol, Hosts }: EntranceListener,
+  { Port, Protocol, Hosts }: IngressListenerConfig,
   upstreams: Upstreams,
   mesh: MeshHttp,
 ): Filter | undefined {
-  if (seesRequests(Protocol)) {
+  if (isL7Protocol(Protocol)) {
     const handling = { statPrefix: `ingress_upstream_${Port}`, protocol: Protocol, routes: String(Port) }
     return inboundManager({ ...handling, mesh, access: undefined, forwardsCaller: false })
   }
@@ -62,13 +65,13 @@ function filterOf(
   return upstream && upstreamFilter({ ...upstream, Protocol })
 }
 
-const routesAt = ({ Port, Hosts }: EntranceListener, upstreams: Upstreams): RouteConfiguration => ({
+const routesAt = ({ Port, Hosts }: IngressListenerConfig, upstreams: Upstreams): RouteConfiguration => ({
   name: String(Port),
   virtual_hosts: Hosts.map((host) => virtualHost(host, upstreams.get(host.Upstream))),
   validate_clusters: true,
 })
 
-const virtualHost = (host: EntranceHost, upstream: RulesetUpstream | undefined) => ({
+const virtualHost = (host: IngressHost, upstream: ResolvedUpstream | undefined) => ({
   name: host.Name,
   domains: host.Domains,
   routes: upstream ? routesOf(upstream) : [],

@@ -4,26 +4,26 @@
  */
 import { isIP } from 'node:net'
 import { dirname } from 'node:path'
-import type { ExitService } from '#mesh'
+import type { LinkedServiceConfig } from '#mesh'
 import { typed } from '../messages.ts'
 import type { Secret, TransportSocket } from './kinds.ts'
 import { ADS } from './values.ts'
 
-const authorityName = ({ Name }: ExitService) => `authority:${Name}`
-const certificateName = ({ Name }: ExitService) => `client:${Name}`
+const caSecretName = ({ Name }: LinkedServiceConfig) => `authority:${Name}`
+const certificateName = ({ Name }: LinkedServiceConfig) => `client:${Name}`
 
 /** Returns the SDS secrets for a service's CA file and client certificate. */
-export function exitSecrets(service: ExitService): Secret[] {
+export function originationSecrets(service: LinkedServiceConfig): Secret[] {
   const { CAFile, CertFile, KeyFile } = service
   if (CAFile === '') return []
-  const authority = { trusted_ca: { filename: CAFile }, watched_directory: { path: dirname(CAFile) } }
+  const ca = { trusted_ca: { filename: CAFile }, watched_directory: { path: dirname(CAFile) } }
   const own = {
     certificate_chain: { filename: CertFile },
     private_key: { filename: KeyFile },
     watched_directory: { path: dirname(CertFile) },
   }
   return [
-    { name: authorityName(service), validation_context: authority },
+    { name: caSecretName(service), validation_context: ca },
     ...(CertFile === '' ? [] : [{ name: certificateName(service), tls_certificate: own }]),
   ]
 }
@@ -32,7 +32,7 @@ export function exitSecrets(service: ExitService): Secret[] {
  * Originates TLS to a service. Its certificate must be signed by the configured CA, and must match the SNI if one is
  * set.
  */
-export function exitTls(service: ExitService): TransportSocket {
+export function originationTls(service: LinkedServiceConfig): TransportSocket {
   const { CertFile, SNI } = service
   const san_type = isIP(SNI) === 0 ? ('DNS' as const) : ('IP_ADDRESS' as const)
   return {
@@ -46,7 +46,7 @@ export function exitTls(service: ExitService): TransportSocket {
         combined_validation_context: {
           default_validation_context:
             SNI === '' ? {} : { match_typed_subject_alt_names: [{ san_type, matcher: { exact: SNI } }] },
-          validation_context_sds_secret_config: { name: authorityName(service), sds_config: ADS },
+          validation_context_sds_secret_config: { name: caSecretName(service), sds_config: ADS },
         },
       },
       ...(SNI === '' ? {} : { sni: SNI }),

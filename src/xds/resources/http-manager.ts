@@ -74,7 +74,7 @@ export const tcpProxy = (statPrefix: string, destination: TcpDestination): Filte
 const CONNECT_ATTEMPTS = 4
 
 /** Builds a TCP proxy filter that retries failed connects on other endpoints. */
-export const tcpProxyToAny = (statPrefix: string, destination: TcpDestination): Filter =>
+export const tcpProxyWithRetries = (statPrefix: string, destination: TcpDestination): Filter =>
   tcpProxy(statPrefix, { max_connect_attempts: CONNECT_ATTEMPTS, ...destination })
 
 /** Builds a route configuration that sends all requests to one cluster. */

@@ -5,8 +5,8 @@
  */
 import type { PublicListener } from '#mesh'
 import { type HttpHandling, httpManager } from './http-manager.ts'
-import { type Access, requestAccess } from './intentions.ts'
-import { tokenFilter } from './json-web-tokens.ts'
+import { type Access, httpRbacFilter } from './intentions.ts'
+import { jwtAuthnFilter } from './json-web-tokens.ts'
 import type { Filter, HttpFilter } from './kinds.ts'
 import type { Manager } from './listener-settings.ts'
 import { REQUEST_READER, requestReader } from './request-reader.ts'
@@ -65,9 +65,9 @@ export function inboundOverrides(manager: Manager, listener: Access & MeshHttp):
 
 function accessFilters(access: Access, rbacName?: string): HttpFilter[] {
   return [
-    ...tokenFilter(access),
+    ...jwtAuthnFilter(access),
     requestReader(access.Rules),
-    { ...requestAccess(access), ...(rbacName ? { name: rbacName } : {}) },
+    { ...httpRbacFilter(access), ...(rbacName ? { name: rbacName } : {}) },
   ]
 }
 

@@ -6,20 +6,20 @@ import {
   allExposed,
   type ExposedCheck,
   type ExposedPath,
+  isL7Protocol,
   type PublicListener,
-  type SidecarRuleset,
-  seesRequests,
+  type SidecarConfig,
 } from '#mesh'
 import { typed } from '../messages.ts'
-import { anyService, callerNames } from './caller-names.ts'
+import { anyService, callerSanMatchers } from './caller-names.ts'
 import { httpManager, oneRoute, tcpProxy } from './http-manager.ts'
 import { inboundManager } from './inbound-http.ts'
-import { networkAccess } from './intentions.ts'
-import { keyClusters } from './json-web-tokens.ts'
+import { networkRbacFilter } from './intentions.ts'
+import { jwksClusters } from './json-web-tokens.ts'
 import type { Cluster, Filter, FilterChain, HttpFilter, Listener, TransportSocket } from './kinds.ts'
-import { limited, rateLimitFilter } from './rate-limits.ts'
+import { rateLimitFilter, withRateLimits } from './rate-limits.ts'
 import { downstreamTls } from './tls.ts'
-import { addressOf, balanced, ORIGINAL_DESTINATION, seconds, speaksHttp2, TLS_INSPECTOR } from './values.ts'
+import { addressOf, connectionBalance, ORIGINAL_DESTINATION, seconds, speaksHttp2, TLS_INSPECTOR } from './values.ts'
 
 export const LOCAL_APP = 'local_app'
 const PUBLIC = 'public_listener'
@@ -31,8 +31,8 @@ const CALLER = '.*URI=spiffe://([^/]+.[^/]+)(?:/ap/([^/]+))?/ns/([^/]+)/dc/([^/]
 const CALLER_PARTS = ['trust-domain', 'partition', 'namespace', 'datacenter', 'service']
 
 /** Builds the public listener, which accepts mTLS connections from the mesh. */
-export function publicListener(ruleset: SidecarRuleset): Listener {
-  const { Public, Config } = ruleset
+export function publicListener(proxyConfig: SidecarConfig): Listener {
+  const { Public, Config } = proxyConfig
   const atOwnPort: FilterChain = {
     filter_chain_match: { destination_port: Public.LocalApp.Port },
     filters: [tcpProxy('permissive_public_listener', { cluster: LOCAL_APP })],
@@ -44,20 +44,24 @@ export function publicListener(ruleset: SidecarRuleset): Listener {
   return {
     name: Public.Name,
     address: addressOf(Public),
-    filter_chains: [wholeChain(ruleset), ...namedPortChains(ruleset), ...(Public.Permissive ? [atOwnPort] : [])],
+    filter_chains: [
+      defaultPortChain(proxyConfig),
+      ...namedPortChains(proxyConfig),
+      ...(Public.Permissive ? [atOwnPort] : []),
+    ],
     ...(listener_filters.length > 0 ? { listener_filters } : {}),
     traffic_direction: 'INBOUND',
-    ...balanced(Config['balance_inbound_connections']),
+    ...connectionBalance(Config['balance_inbound_connections']),
   }
 }
 
 /** The filter chain for connections that select no named port. */
-function wholeChain(ruleset: SidecarRuleset): FilterChain {
-  const { Public, Service, TLS, Config, TrustDomain } = ruleset
-  const callers = seesRequests(Public.Protocol) ? anyService(TrustDomain) : callerNames(Public, TrustDomain)
+function defaultPortChain(proxyConfig: SidecarConfig): FilterChain {
+  const { Public, Service, TLS, Config, TrustDomain } = proxyConfig
+  const callers = isL7Protocol(Public.Protocol) ? anyService(TrustDomain) : callerSanMatchers(Public, TrustDomain)
   return {
-    filters: publicFilters(Public, Config, { namesCaller: isCallerRead(ruleset) }),
-    transport_socket: downstreamTls(Service, protocolsOf(Public), TLS.Incoming, callers),
+    filters: publicFilters(Public, Config, { namesCaller: isCallerRead(proxyConfig) }),
+    transport_socket: downstreamTls(Service, alpnProtocols(Public), TLS.Incoming, callers),
   }
 }
 
@@ -65,7 +69,7 @@ function wholeChain(ruleset: SidecarRuleset): FilterChain {
  * Whether anything could use the components of the caller's identity: extensions, or log and tracing formats that use
  * metadata. Parsing the identity costs more than everything else that a sidecar does per request.
  */
-const isCallerRead = ({ Extensions, AccessLogs, Config }: SidecarRuleset): boolean =>
+const isCallerRead = ({ Extensions, AccessLogs, Config }: SidecarConfig): boolean =>
   Extensions.length > 0 ||
   [AccessLogs.JSONFormat, AccessLogs.TextFormat, Config['envoy_listener_tracing_json']].some((text) =>
     /metadata/i.test(String(text)),
@@ -75,30 +79,30 @@ const isCallerRead = ({ Extensions, AccessLogs, Config }: SidecarRuleset): boole
  * Filter chains for named ports. The default port gets the same L7 filters as the service. Other ports are proxied at
  * L4, so they are closed if a required extension has to see the requests.
  */
-function namedPortChains(ruleset: SidecarRuleset): FilterChain[] {
-  const { Public, Service, TLS, Config, TrustDomain } = ruleset
-  const isGuarded = ruleset.Extensions.some(({ Required }) => Required)
+function namedPortChains(proxyConfig: SidecarConfig): FilterChain[] {
+  const { Public, Service, TLS, Config, TrustDomain } = proxyConfig
+  const isGuarded = proxyConfig.Extensions.some(({ Required }) => Required)
   const named = Public.Ports.flatMap(({ Name, SNI, Port }): FilterChain[] => {
     const filter_chain_match = { server_names: [SNI.toLowerCase()] }
-    if (Port === Public.LocalApp.Port) return [{ filter_chain_match, ...wholeChain(ruleset) }]
+    if (Port === Public.LocalApp.Port) return [{ filter_chain_match, ...defaultPortChain(proxyConfig) }]
     if (isGuarded) return []
     const filters = publicFilters({ ...Public, Protocol: 'tcp' }, Config, { cluster: portCluster(Name) })
-    const transport_socket = downstreamTls(Service, [], TLS.Incoming, callerNames(Public, TrustDomain))
+    const transport_socket = downstreamTls(Service, [], TLS.Incoming, callerSanMatchers(Public, TrustDomain))
     return [{ filter_chain_match, filters, transport_socket }]
   })
-  return [...named, ...closedPorts(ruleset)]
+  return [...named, ...closedPorts(proxyConfig)]
 }
 
 /** A filter chain that denies callers who select a named port that no other chain serves. */
-export function closedPorts({ Public, Service, TLS, TrustDomain }: SidecarRuleset): FilterChain[] {
+export function closedPorts({ Public, Service, TLS, TrustDomain }: SidecarConfig): FilterChain[] {
   const [first] = Public.Ports
   if (!first) return []
   const nobody = { ...Public, Protocol: 'tcp', DefaultAllow: false, Rules: [] }
   return [
     {
       filter_chain_match: { server_names: [`*${first.SNI.slice(first.Name.length).toLowerCase()}`] },
-      filters: [networkAccess(nobody), tcpProxy(PUBLIC, { cluster: LOCAL_APP })],
-      transport_socket: downstreamTls(Service, [], TLS.Incoming, callerNames(nobody, TrustDomain)),
+      filters: [networkRbacFilter(nobody), tcpProxy(PUBLIC, { cluster: LOCAL_APP })],
+      transport_socket: downstreamTls(Service, [], TLS.Incoming, callerSanMatchers(nobody, TrustDomain)),
     },
   ]
 }
@@ -107,12 +111,12 @@ export function closedPorts({ Public, Service, TLS, TrustDomain }: SidecarRulese
 export const portCluster = (name: string) => `${LOCAL_APP}_${name}`
 
 /** The ALPN protocols that an L7 listener offers. */
-export const protocolsOf = ({ Protocol }: PublicListener): readonly string[] =>
-  !seesRequests(Protocol) ? [] : speaksHttp2(Protocol) ? ['h2', 'http/1.1'] : ['http/1.1']
+export const alpnProtocols = ({ Protocol }: PublicListener): readonly string[] =>
+  !isL7Protocol(Protocol) ? [] : speaksHttp2(Protocol) ? ['h2', 'http/1.1'] : ['http/1.1']
 
 function publicFilters(
   listener: PublicListener,
-  config: SidecarRuleset['Config'],
+  config: SidecarConfig['Config'],
   { cluster = LOCAL_APP, namesCaller = false },
 ): Filter[] {
   const { Protocol, LocalApp, MaxInboundConnections, RateLimits } = listener
@@ -128,7 +132,7 @@ function publicFilters(
             }),
           },
         ]
-  if (!seesRequests(Protocol)) return [...limit, networkAccess(listener), tcpProxy(PUBLIC, { cluster })]
+  if (!isL7Protocol(Protocol)) return [...limit, networkRbacFilter(listener), tcpProxy(PUBLIC, { cluster })]
   const forwardsCaller = Protocol !== 'grpc'
   // A timeout configured as 0 is disabled; an unset timeout uses Envoy's default.
   const isTimed = LocalApp.RequestTimeoutMs > 0 || 'local_request_timeout_ms' in config
@@ -136,7 +140,7 @@ function publicFilters(
   const manager = inboundManager({
     statPrefix: PUBLIC,
     protocol: Protocol,
-    routes: limited(
+    routes: withRateLimits(
       oneRoute(PUBLIC, PUBLIC, LOCAL_APP, {
         ...(isTimed ? { timeout: seconds(LocalApp.RequestTimeoutMs) } : {}),
         ...(isIdleTimed ? { idle_timeout: seconds(LocalApp.IdleTimeoutMs) } : {}),
@@ -169,8 +173,8 @@ const callerToMetadata = (): HttpFilter => ({
 })
 
 /** Returns the clusters for the local application: its main port, its named ports, and the ports of exposed paths. */
-export function applicationClusters(ruleset: SidecarRuleset): Cluster[] {
-  const { Public } = ruleset
+export function applicationClusters(proxyConfig: SidecarConfig): Cluster[] {
+  const { Public } = proxyConfig
   const { LocalApp, MaxInboundConnections, Protocol } = Public
   const app = {
     ...staticCluster(LOCAL_APP, addressOf(LocalApp), LocalApp.ConnectTimeoutMs, Protocol),
@@ -178,7 +182,7 @@ export function applicationClusters(ruleset: SidecarRuleset): Cluster[] {
       ? {}
       : { circuit_breakers: { thresholds: [{ max_connections: MaxInboundConnections }] } }),
   }
-  const others = allExposed(ruleset).filter((path) => !isAsked(Public, path))
+  const others = allExposed(proxyConfig).filter((path) => !usesLocalAppCluster(Public, path))
   const ports = new Map(others.map((path) => [path.LocalPathPort, path.Protocol]))
   const exposed = [...ports].map(([Port, protocol]) => ({
     ...staticCluster(
@@ -192,7 +196,7 @@ export function applicationClusters(ruleset: SidecarRuleset): Cluster[] {
   const named = Public.Ports.filter(({ Port }) => Port !== LocalApp.Port).map(({ Name, Port }) =>
     staticCluster(portCluster(Name), addressOf({ Address: LocalApp.Address, Port }), LocalApp.ConnectTimeoutMs, 'tcp'),
   )
-  return [app, ...named, ...exposed, ...keyClusters(Public)]
+  return [app, ...named, ...exposed, ...jwksClusters(Public)]
 }
 
 /** A static cluster for one local address. */
@@ -230,7 +234,7 @@ const exposedCluster = (port: number) => `exposed_cluster_${port}`
  * Whether an exposed path can use the main application cluster: it has the same port, no TLS, and does not need HTTP/2
  * when the application uses HTTP/1.1.
  */
-const isAsked = ({ LocalApp, Protocol }: PublicListener, path: ExposedPath): boolean =>
+const usesLocalAppCluster = ({ LocalApp, Protocol }: PublicListener, path: ExposedPath): boolean =>
   path.LocalPathPort === LocalApp.Port &&
   path.Protocol !== 'https' &&
   (speaksHttp2(Protocol) || !speaksHttp2(path.Protocol))
@@ -244,9 +248,9 @@ const ANY_CERTIFICATE: TransportSocket = {
 }
 
 /** Returns one listener per exposed path. These paths are reachable without mTLS. */
-export function exposedListeners(ruleset: SidecarRuleset): Listener[] {
-  const { Public } = ruleset
-  return allExposed(ruleset).map((path) => {
+export function exposedListeners(proxyConfig: SidecarConfig): Listener[] {
+  const { Public } = proxyConfig
+  return allExposed(proxyConfig).map((path) => {
     const short = path.Path.replace(/[^a-zA-Z0-9]/g, '')
     const name = `exposed_path_filter_${short}_${path.ListenerPort}`
     return {
@@ -270,7 +274,7 @@ function callersOf({ Callers }: ExposedCheck): Pick<FilterChain, 'filter_chain_m
 
 function exposedFilter(path: ExposedPath, name: string, listener: PublicListener): Filter {
   const { Path, LocalPathPort, Protocol } = path
-  const cluster = isAsked(listener, path) ? LOCAL_APP : exposedCluster(LocalPathPort)
+  const cluster = usesLocalAppCluster(listener, path) ? LOCAL_APP : exposedCluster(LocalPathPort)
   const routes = [{ match: { path: Path }, route: { cluster } }]
   return httpManager({
     statPrefix: name,

@@ -8,18 +8,18 @@ import { ConnectProxyConfig, Node, NodeService, ServiceConfigResponse } from '#c
 import {
   authorizeConnection,
   authorizeRequest,
-  buildSidecarRuleset,
+  buildSidecarConfig,
   EntrySet,
   entryFromValue,
   matchIntentions,
-  type SidecarRuleset,
+  type SidecarConfig,
   serviceSpiffeId,
   storedEntry,
 } from '#mesh'
 import type { Message } from '../messages.ts'
-import { type Asked, fits, passes } from './access-fixture.ts'
-import { callerNames } from './caller-names.ts'
-import { networkAccess, requestAccess } from './intentions.ts'
+import { matchesString, passes, type RbacRequest } from './access-fixture.ts'
+import { callerSanMatchers } from './caller-names.ts'
+import { httpRbacFilter, networkRbacFilter } from './intentions.ts'
 import type { Filter, HttpFilter } from './kinds.ts'
 import { REQUEST_READER } from './request-reader.ts'
 
@@ -27,9 +27,9 @@ const TRUST_DOMAIN = 't.consul'
 const uri = (service: string, datacenter = 'dc1') => serviceSpiffeId(TRUST_DOMAIN, datacenter, service)
 
 /** What the sidecar of front must know when there are such entries. */
-function rulesetOf(entries: readonly object[], protocol: string, defaultAllow: boolean): SidecarRuleset {
+function rulesetOf(entries: readonly object[], protocol: string, defaultAllow: boolean): SidecarConfig {
   const source = new EntrySet(entries.map((entry) => storedEntry(entryFromValue(entry))))
-  return buildSidecarRuleset({
+  return buildSidecarConfig({
     datacenter: 'dc1',
     trustDomain: TRUST_DOMAIN,
     proxy: NodeService.of({ Kind: 'connect-proxy', Proxy: ConnectProxyConfig.of({ DestinationServiceName: 'front' }) }),
@@ -89,17 +89,17 @@ test('whatever intentions there are, Envoy lets those requests pass that the bui
     const isDefaultAllow = random.int(2) === 0
     const http = rulesetOf(entries, 'http', isDefaultAllow)
     const tcp = rulesetOf(entries, 'tcp', isDefaultAllow)
-    const names = callerNames(tcp.Public, TRUST_DOMAIN)
+    const names = callerSanMatchers(tcp.Public, TRUST_DOMAIN)
     for (const caller of CALLERS) {
       const about = `${caller}, default ${isDefaultAllow}: ${JSON.stringify(entries)}`
-      const whole = passes(rulesOf(networkAccess(tcp.Public)), { caller: caller })
+      const whole = passes(rulesOf(networkRbacFilter(tcp.Public)), { caller: caller })
       assert.equal(whole, authorizeConnection(tcp, caller).allowed, about)
       // Names with unusual letters may be judged later.
-      const isLetIn = names.some(({ matcher }) => fits(matcher ?? {}, caller))
+      const isLetIn = names.some(({ matcher }) => matchesString(matcher ?? {}, caller))
       assert.equal(isLetIn, whole || (isLetIn && caller.includes('%')), `TLS with ${about}`)
       for (const path of PATHS) {
         for (const method of METHODS) {
-          const passed = passes(rulesOf(requestAccess(http.Public)), { caller: caller, path, method })
+          const passed = passes(rulesOf(httpRbacFilter(http.Public)), { caller: caller, path, method })
           const wanted = authorizeRequest(http, caller, { method, target: path, headers: new Map() })
           assert.equal(passed, wanted, `${method} ${path} of ${about}`)
         }
@@ -117,7 +117,7 @@ test('a connection whose requests are judged later may be made by all of whom so
     ]),
   ]
   for (const isDefaultAllow of [false, true]) {
-    const rules = rulesOf(networkAccess(rulesetOf(entries, 'http', isDefaultAllow).Public, true))
+    const rules = rulesOf(networkRbacFilter(rulesetOf(entries, 'http', isDefaultAllow).Public, true))
     const connects = (name: string) => passes(rules, { caller: uri(name) })
     assert.deepEqual([connects('web'), connects('job'), connects('other')], [true, false, isDefaultAllow])
   }
@@ -141,14 +141,14 @@ const OF_ADMIN = needs({ Name: 'idp', VerifyClaims: [{ Path: ['perms', 'role'], 
 
 for (const isDefaultAllow of [false, true]) {
   const by = `default ${isDefaultAllow ? 'allow' : 'deny'}`
-  const asker = (entries: readonly object[]) => {
-    const rules = rulesOf(requestAccess(rulesetOf([IDP, FAR, ...entries], 'http', isDefaultAllow).Public))
-    return (path: string, more: Partial<Asked> = {}) =>
+  const client = (entries: readonly object[]) => {
+    const rules = rulesOf(httpRbacFilter(rulesetOf([IDP, FAR, ...entries], 'http', isDefaultAllow).Public))
+    return (path: string, more: Partial<RbacRequest> = {}) =>
       passes(rules, { caller: uri('web'), path, method: 'GET', ...more })
   }
 
   test(`a service that needs a token is called with one alone: ${by}`, () => {
-    const asks = asker([intentions([{ Name: 'web', Action: 'allow' }], OF_ADMIN)])
+    const asks = client([intentions([{ Name: 'web', Action: 'allow' }], OF_ADMIN)])
     assert.deepEqual([asks('/'), asks('/', GUEST), asks('/', STRANGER), asks('/', ADMIN)], [false, false, false, true])
   })
 
@@ -158,7 +158,7 @@ for (const isDefaultAllow of [false, true]) {
       { Action: 'allow', HTTP: { PathPrefix: '/b' }, ...needs({ Name: 'idp' }, { Name: 'far' }) },
       { Action: 'allow', HTTP: { PathPrefix: '/' } },
     ]
-    const asks = asker([intentions([{ Name: 'web', Permissions }])])
+    const asks = client([intentions([{ Name: 'web', Permissions }])])
     assert.deepEqual([asks('/a'), asks('/a', GUEST), asks('/a', ADMIN)], [false, false, true])
     assert.deepEqual([asks('/b'), asks('/b', GUEST), asks('/b', BY_FAR)], [false, true, true])
     assert.equal(asks('/c'), true)
@@ -169,7 +169,7 @@ for (const isDefaultAllow of [false, true]) {
       { Action: 'allow', HTTP: { PathPrefix: '/a' }, ...OF_ADMIN },
       { Action: 'allow', HTTP: { PathPrefix: '/' } },
     ]
-    const asks = asker([intentions([{ Name: 'web', Permissions }])])
+    const asks = client([intentions([{ Name: 'web', Permissions }])])
     const read = (exact: string, generous: string, { metadata } = token({})) =>
       asks(exact, { metadata: { ...metadata, [REQUEST_READER]: { exact, generous } } })
     assert.deepEqual([read('//a', '/a'), read('/a%2Fb', '/a/b'), read('/a%2Fb', '/a/b', ADMIN)], [false, false, true])
@@ -178,13 +178,13 @@ for (const isDefaultAllow of [false, true]) {
 
   test(`where service and permission ask for tokens, both are needed: ${by}`, () => {
     const Permissions = [{ Action: 'allow', HTTP: { PathPrefix: '/a' }, ...needs({ Name: 'far' }) }]
-    const asks = asker([intentions([{ Name: 'web', Permissions }], OF_ADMIN)])
+    const asks = client([intentions([{ Name: 'web', Permissions }], OF_ADMIN)])
     const both = token({ ...ADMIN.metadata['envoy.filters.http.jwt_authn'], jwt_header_far: { alg: 'RS256' } })
     assert.deepEqual([asks('/a', ADMIN), asks('/a', BY_FAR), asks('/a', both)], [false, false, true])
   })
 
   test(`a token of a provider that nobody knows any more allows nothing: ${by}`, () => {
-    const asks = asker([intentions([{ Name: 'web', Action: 'allow' }], needs({ Name: 'gone' }))])
+    const asks = client([intentions([{ Name: 'web', Action: 'allow' }], needs({ Name: 'gone' }))])
     assert.deepEqual([asks('/'), asks('/', ADMIN)], [false, false])
   })
 }

@@ -7,7 +7,7 @@
  */
 import { foldCase } from '#base'
 import type { IntentionPermission, JwtProvider, JwtRequirement } from '#codec'
-import { type IntentionRule, type PublicListener, seesRequests } from '#mesh'
+import { type IntentionRule, isL7Protocol, type PublicListener } from '#mesh'
 import { type Message, typed } from '../messages.ts'
 import { tokenConditions } from './json-web-tokens.ts'
 import type { Filter, HttpFilter } from './kinds.ts'
@@ -25,30 +25,30 @@ export type Access = Pick<PublicListener, 'Rules' | 'DefaultAllow' | 'Protocol' 
  * How callers with L7 permissions are handled: this filter evaluates each request, a later filter does, or the listener
  * is L4 and such callers are denied.
  */
-type Requests = 'judged here' | 'judged later' | 'not seen'
+type L7Handling = 'judged here' | 'judged later' | 'not seen'
 
 /**
  * Builds the network (L4) RBAC filter.
  *
- * @param areJudged - whether an HTTP RBAC filter evaluates each request afterwards
+ * @param hasL7Filter - whether an HTTP RBAC filter evaluates each request afterwards
  */
-export const networkAccess = (listener: Access, areJudged = false): Filter => ({
+export const networkRbacFilter = (listener: Access, hasL7Filter = false): Filter => ({
   name: 'envoy.filters.network.rbac',
   typed_config: typed('envoy.extensions.filters.network.rbac.v3.RBAC', {
-    rules: accessRules(listener, areJudged ? 'judged later' : 'not seen'),
+    rules: accessRules(listener, hasL7Filter ? 'judged later' : 'not seen'),
     stat_prefix: 'connect_authz',
   }),
 })
 
 /** Builds the HTTP (L7) RBAC filter. */
-export const requestAccess = (listener: Access): HttpFilter => ({
+export const httpRbacFilter = (listener: Access): HttpFilter => ({
   name: 'envoy.filters.http.rbac',
   typed_config: typed('envoy.extensions.filters.http.rbac.v3.RBAC', {
-    rules: accessRules(listener, seesRequests(listener.Protocol) ? 'judged here' : 'not seen'),
+    rules: accessRules(listener, isL7Protocol(listener.Protocol) ? 'judged here' : 'not seen'),
   }),
 })
 
-function accessRules(access: Access, requests: Requests): Rules {
+function accessRules(access: Access, requests: L7Handling): Rules {
   const { Rules: rules, DefaultAllow, JwtProviders } = access
   const whole: Principal[] = []
   const policies: Record<string, Message<'envoy.config.rbac.v3.Policy'>> = {}
@@ -59,7 +59,7 @@ function accessRules(access: Access, requests: Requests): Rules {
       if (rule.Action === (DefaultAllow ? 'deny' : 'allow')) whole.push(callers)
     } else if (requests !== 'judged here') {
       if (DefaultAllow === (requests === 'not seen')) whole.push(callers)
-    } else if (isAboutAll(rule.Permissions)) {
+    } else if (isJwtOnly(rule.Permissions)) {
       const token = tokenPrincipal(rule, rule.Permissions[0]!, JwtProviders)
       whole.push({ and_ids: { ids: [callers, DefaultAllow ? { not_id: token } : token] } })
     } else {
@@ -75,7 +75,7 @@ function accessRules(access: Access, requests: Requests): Rules {
 }
 
 /** Whether the permissions allow every request that has a valid JWT. */
-const isAboutAll = (permissions: readonly IntentionPermission[]): boolean =>
+const isJwtOnly = (permissions: readonly IntentionPermission[]): boolean =>
   permissions.length === 1 && permissions.every(({ Action, HTTP, JWT }) => Action === 'allow' && HTTP === null && JWT)
 
 const identity = ({ Principal: regex, Source }: IntentionRule): Principal => ({
@@ -113,7 +113,7 @@ const includes = (rule: IntentionRule, other: IntentionRule): boolean =>
   (rule.SourceDatacenter === '' || rule.SourceDatacenter === other.SourceDatacenter)
 
 /** Whether two rules have any caller in common. */
-const meet = (a: IntentionRule, b: IntentionRule): boolean =>
+const overlaps = (a: IntentionRule, b: IntentionRule): boolean =>
   (a.Source === '*' || b.Source === '*' || isSameSource(a, b)) &&
   (a.SourceDatacenter === '' || b.SourceDatacenter === '' || a.SourceDatacenter === b.SourceDatacenter)
 
@@ -122,7 +122,7 @@ const meet = (a: IntentionRule, b: IntentionRule): boolean =>
  * there are none.
  */
 function callersOf(rule: IntentionRule, rules: readonly IntentionRule[]): Principal | undefined {
-  const before = rules.filter((other) => isBefore(other, rule) && meet(other, rule))
+  const before = rules.filter((other) => isBefore(other, rule) && overlaps(other, rule))
   if (before.some((other) => includes(other, rule))) return undefined
   if (before.length === 0) return identity(rule)
   return { and_ids: { ids: [identity(rule), ...before.map((each) => ({ not_id: identity(each) }))] } }

@@ -29,7 +29,7 @@ const headerOf = (provider: string) => `jwt_header_${provider}`
 const clusterOf = (provider: string) => `jwks_cluster_${provider}`
 
 /** Returns the jwt_authn filter for the providers that the intentions reference; empty if there are none. */
-export function tokenFilter({ JwtProviders }: Pick<PublicListener, 'JwtProviders'>): HttpFilter[] {
+export function jwtAuthnFilter({ JwtProviders }: Pick<PublicListener, 'JwtProviders'>): HttpFilter[] {
   if (JwtProviders.length === 0) return []
   const each = JwtProviders.map(
     ({ Name }): Requirement => ({
@@ -50,10 +50,10 @@ export function tokenFilter({ JwtProviders }: Pick<PublicListener, 'JwtProviders
 
 function providerOf(provider: JwtProvider): Provider {
   const { Name, Issuer, Audiences, Forwarding, CacheConfig, ClockSkewSeconds } = provider
-  const places = (provider.Locations ?? []).filter((place) => place !== null)
-  const headers = places.flatMap(({ Header }) => Header ?? [])
-  const parameters = places.flatMap(({ QueryParam }) => QueryParam?.Name ?? [])
-  const cookies = places.flatMap(({ Cookie }) => Cookie?.Name ?? [])
+  const locations = (provider.Locations ?? []).filter((place) => place !== null)
+  const headers = locations.flatMap(({ Header }) => Header ?? [])
+  const parameters = locations.flatMap(({ QueryParam }) => QueryParam?.Name ?? [])
+  const cookies = locations.flatMap(({ Cookie }) => Cookie?.Name ?? [])
   return {
     ...(Issuer === '' ? { header_in_metadata: headerOf(Name) } : { issuer: Issuer }),
     ...(Audiences?.length ? { audiences: Audiences } : {}),
@@ -99,33 +99,40 @@ function keysOf({ Name, JSONWebKeySet: keys }: JwtProvider): Pick<Provider, 'loc
 }
 
 function backOff(
-  said: NonNullable<RemoteKeys['RetryPolicy']>['RetryPolicyBackOff'],
+  configured: NonNullable<RemoteKeys['RetryPolicy']>['RetryPolicyBackOff'],
 ): Pick<Message<'envoy.config.core.v3.RetryPolicy'>, 'retry_back_off'> {
-  const [base, max] = [Number(said?.BaseInterval ?? 0) / NS_PER_MS, Number(said?.MaxInterval ?? 0) / NS_PER_MS]
+  const [base, max] = [
+    Number(configured?.BaseInterval ?? 0) / NS_PER_MS,
+    Number(configured?.MaxInterval ?? 0) / NS_PER_MS,
+  ]
   if (base <= 0) return {}
   return { retry_back_off: { base_interval: seconds(base), ...(max > 0 ? { max_interval: seconds(max) } : {}) } }
 }
 
 /** Returns the clusters for remote JWKS endpoints. */
-export const keyClusters = ({ JwtProviders }: Pick<PublicListener, 'JwtProviders'>): Cluster[] =>
+export const jwksClusters = ({ JwtProviders }: Pick<PublicListener, 'JwtProviders'>): Cluster[] =>
   JwtProviders.flatMap(({ Name, JSONWebKeySet }) => {
     const remote = JSONWebKeySet?.Remote
-    return remote && URL.canParse(remote.URI) ? [keyCluster(clusterOf(Name), new URL(remote.URI), remote)] : []
+    return remote && URL.canParse(remote.URI) ? [jwksCluster(clusterOf(Name), new URL(remote.URI), remote)] : []
   })
 
-function keyCluster(name: string, { protocol, hostname, port }: URL, { JWKSCluster: said }: RemoteKeys): Cluster {
+function jwksCluster(
+  name: string,
+  { protocol, hostname, port }: URL,
+  { JWKSCluster: configured }: RemoteKeys,
+): Cluster {
   const host = hostname.replace(/^\[|\]$/g, '')
   const isSecure = protocol === 'https:'
-  const wanted = DISCOVERY.find((type) => type === said?.DiscoveryType) ?? DISCOVERY[0]
+  const wanted = DISCOVERY.find((type) => type === configured?.DiscoveryType) ?? DISCOVERY[0]
   const address = addressOf({ Address: host, Port: Number(port) || (isSecure ? 443 : 80) })
   return {
     name,
     // A host name needs DNS, even if STATIC is configured.
     type: wanted === 'STATIC' && isIP(host) === 0 ? DISCOVERY[0] : wanted,
-    connect_timeout: seconds(Number(said?.ConnectTimeout || 0) / NS_PER_MS || CONNECT_TIMEOUT_MS),
+    connect_timeout: seconds(Number(configured?.ConnectTimeout || 0) / NS_PER_MS || CONNECT_TIMEOUT_MS),
     load_assignment: { cluster_name: name, endpoints: [{ lb_endpoints: [{ endpoint: { address } }] }] },
     // Keys are accepted only from a server whose certificate is valid for this host.
-    ...(isSecure ? { transport_socket: publicTls(host, rootsOf(said)) } : {}),
+    ...(isSecure ? { transport_socket: publicTls(host, rootsOf(configured)) } : {}),
   }
 }
 

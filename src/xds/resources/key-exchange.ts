@@ -5,7 +5,7 @@
 import type { Message } from '../messages.ts'
 import type { Cluster, Listener, ProxyResources, TransportSocket } from './kinds.ts'
 import { withChains } from './listener-settings.ts'
-import { type EnvoyBuild, isFrom } from './render-context.ts'
+import { type EnvoyBuild, isVersionAtLeast } from './render-context.ts'
 
 const GROUPS = ['X25519MLKEM768', 'X25519', 'P-256']
 /**
@@ -18,15 +18,15 @@ const LIBRARY = 'BoringSSL'
 
 /** Adds the key exchange groups to every TLS context that does not set its own, if this Envoy supports them. */
 export function withHybridKeys(resources: ProxyResources, { version, tls }: EnvoyBuild): ProxyResources {
-  if (tls !== LIBRARY || !isFrom(version, KNOWN_SINCE)) return resources
+  if (tls !== LIBRARY || !isVersionAtLeast(version, KNOWN_SINCE)) return resources
   return {
     ...resources,
     clusters: resources.clusters.map(
-      (cluster): Cluster => (cluster.transport_socket ? { ...cluster, ...offering(cluster, NEWEST) } : cluster),
+      (cluster): Cluster => (cluster.transport_socket ? { ...cluster, ...withGroups(cluster, NEWEST) } : cluster),
     ),
     listeners: resources.listeners.map(
       (listener): Listener =>
-        withChains(listener, (chain) => (chain.transport_socket ? { ...chain, ...offering(chain) } : chain)),
+        withChains(listener, (chain) => (chain.transport_socket ? { ...chain, ...withGroups(chain) } : chain)),
     ),
   }
 }
@@ -38,15 +38,15 @@ type Parameters = NonNullable<Context['tls_params']>
 const NEWEST: Parameters = { tls_maximum_protocol_version: 'TLSv1_3' }
 
 /** @param more - defaults that apply unless the user set a version, or cipher suites, which imply TLS 1.2 */
-function offering(
+function withGroups(
   { transport_socket: socket }: { readonly transport_socket?: TransportSocket },
   more: Parameters = {},
 ): { readonly transport_socket?: TransportSocket } {
   const config = socket?.typed_config
   const common = config?.['common_tls_context'] as Context | undefined
-  const said = common?.tls_params
-  if (!config || !common || said?.ecdh_curves) return socket ? { transport_socket: socket } : {}
-  const tls_params = { ...(said?.cipher_suites ? {} : more), ...said, ecdh_curves: GROUPS }
+  const configured = common?.tls_params
+  if (!config || !common || configured?.ecdh_curves) return socket ? { transport_socket: socket } : {}
+  const tls_params = { ...(configured?.cipher_suites ? {} : more), ...configured, ecdh_curves: GROUPS }
   const common_tls_context: Context = { ...common, tls_params }
   return { transport_socket: { ...socket, typed_config: { ...config, common_tls_context } } }
 }

@@ -4,12 +4,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { AccessLogs } from '#codec'
-import type { MeshGatewayRuleset } from '#mesh'
+import type { MeshGatewayProxyConfig } from '#mesh'
 import type { Cluster } from './kinds.ts'
 import { meshGatewayResources } from './mesh-gateway.ts'
 
 const endpoint = (Address: string) => ({ Address, Port: 443, Healthy: true, Weight: 1 })
-const ruleset: MeshGatewayRuleset = {
+const proxyConfig: MeshGatewayProxyConfig = {
   ...{ Kind: 'mesh-gateway', ProxyID: 'gw', Service: 'mesh-gateway', Datacenter: 'dc1', Domain: 'consul.' },
   ...{ TrustDomain: 'one.consul', Address: '10.0.0.1', Port: 443, ConnectTimeoutMs: 0, Config: {} },
   AccessLogs: AccessLogs.of(),
@@ -30,8 +30,8 @@ function discovery({ type, cluster_type }: Cluster): unknown {
 }
 
 /** The clusters with how Envoy finds their endpoints, and where each name leads. */
-function told(change: Partial<MeshGatewayRuleset> = {}) {
-  const { clusters, listeners } = meshGatewayResources({ ...ruleset, ...change })
+function told(change: Partial<MeshGatewayProxyConfig> = {}) {
+  const { clusters, listeners } = meshGatewayResources({ ...proxyConfig, ...change })
   return {
     clusters: Object.fromEntries(clusters.map((cluster) => [cluster.name, discovery(cluster)])),
     names: (listeners[0]?.filter_chains ?? []).flatMap((chain) => chain.filter_chain_match?.server_names ?? ['any']),

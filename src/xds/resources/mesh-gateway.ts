@@ -9,13 +9,13 @@ import {
   datacenterSni,
   type GatewayBind,
   isFreebind,
-  type MeshGatewayRuleset,
-  type RulesetEndpoint,
+  type MeshGatewayProxyConfig,
+  type ResolvedEndpoint,
   serverSni,
 } from '#mesh'
 import { typed } from '../messages.ts'
-import { assignments, discoveryOf, lookedUpOften, nameMeaning } from './discovery.ts'
-import { tcpProxyToAny } from './http-manager.ts'
+import { assignments, discoveryOf, dnsDiscoveryType, fastDnsCluster } from './discovery.ts'
+import { tcpProxyWithRetries } from './http-manager.ts'
 import type { Cluster, Filter, FilterChain, Listener, ProxyResources } from './kinds.ts'
 import { instanceOutliers } from './outlier-detection.ts'
 import { addressOf, HEALTHY_ONLY, seconds, TLS_INSPECTOR } from './values.ts'
@@ -23,10 +23,10 @@ import { addressOf, HEALTHY_ONLY, seconds, TLS_INSPECTOR } from './values.ts'
 const CONNECT_TIMEOUT_MS = 5_000
 
 /** Short enough that the last of several remote gateways is tried before the caller's sidecar times out. */
-const AWAY_CONNECT_TIMEOUT_MS = 1_000
+const REMOTE_CONNECT_TIMEOUT_MS = 1_000
 
 /** Cluster settings that recover quickly when a remote gateway moves or disappears. */
-export const MOVING: Partial<Cluster> = {
+export const REMOTE_GATEWAY_SETTINGS: Partial<Cluster> = {
   // An unreachable gateway is ejected, at first for only a second because it may not be listening yet. Panic mode
   // applies if most are ejected.
   outlier_detection: {
@@ -38,26 +38,31 @@ export const MOVING: Partial<Cluster> = {
 }
 
 /** Returns all resources of a mesh gateway. */
-export function meshGatewayResources(ruleset: MeshGatewayRuleset): ProxyResources {
-  const away = [...elsewhere(ruleset), ...serversElsewhere(ruleset)]
-  const servers = serversHere(ruleset)
-  const services = ruleset.Services.map(({ SNI, Endpoints }) => ({ name: SNI.toLowerCase(), endpoints: Endpoints }))
-  const chains = [...away, ...servers].flatMap(({ asked, name, statistics }): FilterChain[] =>
-    asked === undefined
+export function meshGatewayResources(proxyConfig: MeshGatewayProxyConfig): ProxyResources {
+  const remote = [...remoteServices(proxyConfig), ...remoteServers(proxyConfig)]
+  const servers = localServers(proxyConfig)
+  const services = proxyConfig.Services.map(({ SNI, Endpoints }) => ({ name: SNI.toLowerCase(), endpoints: Endpoints }))
+  const chains = [...remote, ...servers].flatMap(({ asked: sniPattern, name, statistics }): FilterChain[] =>
+    sniPattern === undefined
       ? []
-      : [{ filter_chain_match: { server_names: [asked] }, filters: [tcpProxyToAny(statistics, { cluster: name })] }],
+      : [
+          {
+            filter_chain_match: { server_names: [sniPattern] },
+            filters: [tcpProxyWithRetries(statistics, { cluster: name })],
+          },
+        ],
   )
-  const clusters = [...services, ...away, ...servers]
+  const clusters = [...services, ...remote, ...servers]
   return {
     secrets: [],
     clusters: [
-      ...away.map((each) => movingCluster(ruleset, each)),
-      ...[...services, ...servers].map((each) => passingCluster(ruleset, each)),
+      ...remote.map((each) => remoteCluster(proxyConfig, each)),
+      ...[...services, ...servers].map((each) => localCluster(proxyConfig, each)),
     ],
     endpoints: clusters.flatMap(({ name, endpoints }) => assignments(name, endpoints)),
-    listeners: ruleset.Binds.map((bind) => ({
-      ...passingListener(bind, [...chains, { filters: bySni(STATISTICS) }]),
-      ...(isFreebind(bind, ruleset.Config) && { freebind: true }),
+    listeners: proxyConfig.Binds.map((bind) => ({
+      ...sniListener(bind, [...chains, { filters: bySni(STATISTICS) }]),
+      ...(isFreebind(bind, proxyConfig.Config) && { freebind: true }),
     })),
     routes: [],
   }
@@ -66,7 +71,7 @@ export function meshGatewayResources(ruleset: MeshGatewayRuleset): ProxyResource
 /** A cluster and its endpoints. */
 interface Destination {
   readonly name: string
-  readonly endpoints: readonly RulesetEndpoint[]
+  readonly endpoints: readonly ResolvedEndpoint[]
 }
 
 interface NamedDestination extends Destination {
@@ -78,7 +83,7 @@ interface NamedDestination extends Destination {
 const STATISTICS = 'mesh_gateway_local.default'
 
 /** One destination per remote datacenter, which sends all of its services to its gateways. */
-function elsewhere({ TrustDomain, OtherDatacenters }: MeshGatewayRuleset): NamedDestination[] {
+function remoteServices({ TrustDomain, OtherDatacenters }: MeshGatewayProxyConfig): NamedDestination[] {
   if (TrustDomain === '') return []
   return OtherDatacenters.filter(({ Gateways }) => Gateways.length > 0).map(({ Name, Gateways }) => {
     const name = datacenterSni(TrustDomain, Name).toLowerCase()
@@ -87,7 +92,7 @@ function elsewhere({ TrustDomain, OtherDatacenters }: MeshGatewayRuleset): Named
 }
 
 /** The servers of other datacenters. */
-function serversElsewhere({ Domain, ExposesServers, OtherDatacenters }: MeshGatewayRuleset): NamedDestination[] {
+function remoteServers({ Domain, ExposesServers, OtherDatacenters }: MeshGatewayProxyConfig): NamedDestination[] {
   const known = OtherDatacenters.filter(({ ServerGateways }) => ExposesServers && ServerGateways.length > 0)
   return known.map(({ Name, ServerGateways }) => {
     const name = serverSni(Domain, Name)
@@ -99,7 +104,7 @@ function serversElsewhere({ Domain, ExposesServers, OtherDatacenters }: MeshGate
  * The local servers: one destination per server, and one for any server, for clients that do not know a server's name
  * yet.
  */
-function serversHere({ Datacenter, Domain, ExposesServers, Servers }: MeshGatewayRuleset): NamedDestination[] {
+function localServers({ Datacenter, Domain, ExposesServers, Servers }: MeshGatewayProxyConfig): NamedDestination[] {
   if (!ExposesServers || Servers.length === 0) return []
   const statistics = `mesh_gateway_local_server.default.${Datacenter}`
   const all = Servers.map(({ Node, Address, Port }) => ({
@@ -112,19 +117,19 @@ function serversHere({ Datacenter, Domain, ExposesServers, Servers }: MeshGatewa
   ]
 }
 
-const passingCluster = (ruleset: MeshGatewayRuleset, { name, endpoints }: Destination): Cluster => ({
+const localCluster = (proxyConfig: MeshGatewayProxyConfig, { name, endpoints }: Destination): Cluster => ({
   name,
-  ...discoveryOf(name, endpoints, nameMeaning(ruleset.Config, 'STRICT_DNS')),
-  connect_timeout: seconds(ruleset.ConnectTimeoutMs || CONNECT_TIMEOUT_MS),
+  ...discoveryOf(name, endpoints, dnsDiscoveryType(proxyConfig.Config, 'STRICT_DNS')),
+  connect_timeout: seconds(proxyConfig.ConnectTimeoutMs || CONNECT_TIMEOUT_MS),
   outlier_detection: instanceOutliers(endpoints),
   ...HEALTHY_ONLY,
 })
 
-const movingCluster = (ruleset: MeshGatewayRuleset, { name, endpoints }: Destination): Cluster => ({
+const remoteCluster = (proxyConfig: MeshGatewayProxyConfig, { name, endpoints }: Destination): Cluster => ({
   name,
-  ...discoveryOf(name, endpoints, nameMeaning(ruleset.Config, 'STRICT_DNS'), lookedUpOften),
-  connect_timeout: seconds(ruleset.ConnectTimeoutMs || AWAY_CONNECT_TIMEOUT_MS),
-  ...MOVING,
+  ...discoveryOf(name, endpoints, dnsDiscoveryType(proxyConfig.Config, 'STRICT_DNS'), fastDnsCluster),
+  connect_timeout: seconds(proxyConfig.ConnectTimeoutMs || REMOTE_CONNECT_TIMEOUT_MS),
+  ...REMOTE_GATEWAY_SETTINGS,
 })
 
 /** Filters that forward a connection to the cluster named by its SNI. */
@@ -133,11 +138,11 @@ const bySni = (statistics: string): Filter[] => [
     name: 'envoy.filters.network.sni_cluster',
     typed_config: typed('envoy.extensions.filters.network.sni_cluster.v3.SniCluster', {}),
   },
-  tcpProxyToAny(statistics, { cluster: '' }),
+  tcpProxyWithRetries(statistics, { cluster: '' }),
 ]
 
 /** Builds a listener that inspects the SNI. */
-export const passingListener = (bind: GatewayBind, chains: readonly FilterChain[]): Listener => ({
+export const sniListener = (bind: GatewayBind, chains: readonly FilterChain[]): Listener => ({
   name: `${bind.Name}:${bind.Address}:${bind.Port}`,
   address: addressOf(bind),
   filter_chains: chains,

@@ -1,49 +1,49 @@
 /**
  * A sidecar's outbound resources: one local listener and route configuration per upstream.
  */
-import { PREPARED_QUERY, type RulesetUpstream, type SidecarRuleset, seesRequests } from '#mesh'
-import { httpManager, type TcpDestination, tcpProxyToAny } from './http-manager.ts'
+import { isL7Protocol, PREPARED_QUERY_PREFIX, type ResolvedUpstream, type SidecarConfig } from '#mesh'
+import { httpManager, type TcpDestination, tcpProxyWithRetries } from './http-manager.ts'
 import type { Filter, Listener, RouteConfiguration } from './kinds.ts'
 import { chainRoutes } from './routes.ts'
-import { addressOf, balanced } from './values.ts'
+import { addressOf, connectionBalance } from './values.ts'
 
 /** Returns all upstreams: explicit ones with their own listeners, and implicit ones that are reached by virtual IP. */
-export const allUpstreams = ({ Upstreams, Collector, Transparent }: SidecarRuleset): readonly RulesetUpstream[] => [
+export const allUpstreams = ({ Upstreams, Collector, Transparent }: SidecarConfig): readonly ResolvedUpstream[] => [
   ...Upstreams,
   ...(Collector ? [Collector] : []),
   ...Transparent.Upstreams.map(({ Upstream }) => Upstream),
 ]
 
 /** The listener of an upstream. */
-export const upstreamListener = (ruleset: SidecarRuleset, upstream: RulesetUpstream): Listener => ({
+export const upstreamListener = (proxyConfig: SidecarConfig, upstream: ResolvedUpstream): Listener => ({
   name: upstream.Listener.Name,
   address: addressOf(upstream.Listener),
-  filter_chains: [{ filters: [upstreamFilter(upstream, routesName(ruleset, upstream))] }],
+  filter_chains: [{ filters: [upstreamFilter(upstream, routesName(proxyConfig, upstream))] }],
   traffic_direction: 'OUTBOUND',
-  ...balanced(upstream.Config['balance_outbound_connections']),
+  ...connectionBalance(upstream.Config['balance_outbound_connections']),
 })
 
 /**
  * The route configuration of an upstream. Listeners always get it by RDS, under a name that no config entry changes. With inline
  * routes, a changed chain would replace the listener, and open connections would keep routing to clusters that are removed.
  */
-export function upstreamRoutes(ruleset: SidecarRuleset, upstream: RulesetUpstream): RouteConfiguration[] {
-  if (!seesRequests(upstream.Protocol)) return []
+export function upstreamRoutes(proxyConfig: SidecarConfig, upstream: ResolvedUpstream): RouteConfiguration[] {
+  if (!isL7Protocol(upstream.Protocol)) return []
   const host = upstream.Chain.Default ? hostOf(upstream) : upstream.Name
-  return [chainRoutes(upstream, routesName(ruleset, upstream), host)]
+  return [chainRoutes(upstream, routesName(proxyConfig, upstream), host)]
 }
 
 /**
  * The two possible names of an upstream's route configuration: its ID, or a unique name if another upstream has the
  * same ID.
  */
-export const routesNames = ({ ID, Listener }: RulesetUpstream): readonly [shared: string, own: string] => [
+export const routesNames = ({ ID, Listener }: ResolvedUpstream): readonly [shared: string, own: string] => [
   ID,
   Listener.Name === ID ? `${ID}:transparent` : Listener.Name,
 ]
 
 /** Upstreams with one ID may differ in connect timeout or mesh gateway mode, and so in their clusters. */
-export function routesName({ Upstreams, Datacenter }: SidecarRuleset, upstream: RulesetUpstream): string {
+export function routesName({ Upstreams, Datacenter }: SidecarConfig, upstream: ResolvedUpstream): string {
   const [shared, own] = routesNames(upstream)
   const first = Upstreams.find(({ ID }) => ID === upstream.ID)
   if (!first || first.Listener.Name === upstream.Listener.Name) return shared
@@ -52,13 +52,13 @@ export function routesName({ Upstreams, Datacenter }: SidecarRuleset, upstream: 
   return isLocalTransparent ? shared : own
 }
 
-const hostOf = ({ ID, Name, Datacenter, Chain }: RulesetUpstream) =>
-  ID.startsWith(PREPARED_QUERY)
+const hostOf = ({ ID, Name, Datacenter, Chain }: ResolvedUpstream) =>
+  ID.startsWith(PREPARED_QUERY_PREFIX)
     ? ID
     : `${Name}.${Chain.Namespace || 'default'}.${Chain.Partition || 'default'}.${Datacenter}`
 
 /** The prefix of an upstream's Envoy statistics. */
-export const upstreamStatPrefix = (upstream: RulesetUpstream): string =>
+export const upstreamStatPrefix = (upstream: ResolvedUpstream): string =>
   `upstream.${hostOf(upstream).replace(':', '_')}`
 
 /**
@@ -66,14 +66,14 @@ export const upstreamStatPrefix = (upstream: RulesetUpstream): string =>
  *
  * @param routes - the name of its route configuration
  */
-export function upstreamFilter(upstream: RulesetUpstream, routes = upstream.ID): Filter {
+export function upstreamFilter(upstream: ResolvedUpstream, routes = upstream.ID): Filter {
   const { Protocol, Splits } = upstream
   const statPrefix = upstreamStatPrefix(upstream)
-  if (!seesRequests(Protocol)) return tcpProxyToAny(statPrefix, tcpDestination(Splits))
+  if (!isL7Protocol(Protocol)) return tcpProxyWithRetries(statPrefix, tcpDestination(Splits))
   return httpManager({ statPrefix, protocol: Protocol, routes })
 }
 
-function tcpDestination(splits: RulesetUpstream['Splits']): TcpDestination {
+function tcpDestination(splits: ResolvedUpstream['Splits']): TcpDestination {
   if (splits.length === 1) return { cluster: splits[0]!.Cluster }
   return {
     weighted_clusters: {

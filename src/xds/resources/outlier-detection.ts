@@ -5,13 +5,13 @@
  * it applies `max_ejection_percent`. So the limits here depend on how many endpoints are healthy, and always spare one of them, unless
  * a failover target can take the requests.
  */
-import { MadeInStretches } from '#base'
-import type { RulesetCluster, RulesetEndpoint, RulesetTarget, RulesetUpstream } from '#mesh'
+import { ChunkedMemo } from '#base'
+import type { ResolvedCluster, ResolvedEndpoint, ResolvedTarget, ResolvedUpstream } from '#mesh'
 import type { Cluster } from './kinds.ts'
 import { passiveHealthCheck } from './upstream-limits.ts'
 
 type OutlierDetection = NonNullable<Cluster['outlier_detection']>
-type Endpoints = readonly RulesetEndpoint[]
+type Endpoints = readonly ResolvedEndpoint[]
 
 const ENVOY_DEFAULT_PERCENT = 10
 const ALL = 100
@@ -44,14 +44,14 @@ export const instanceOutliers = (endpoints: Endpoints): OutlierDetection => spar
 export const gatewayOutliers = (endpoints: Endpoints): OutlierDetection => sparingOne(endpoints, UNREACHABLE)
 
 /** Whether a target is in a different datacenter than the proxy. */
-export const isRemote = (datacenter: string, { SNI }: RulesetTarget): boolean =>
+export const isRemote = (datacenter: string, { SNI }: ResolvedTarget): boolean =>
   SNI.includes('.internal.') && !SNI.includes(`.${datacenter}.internal.`)
 
 /** The outlier detection of each target of an upstream's cluster, in failover order. */
 export function targetOutliers(
   datacenter: string,
-  { Targets }: RulesetCluster,
-  upstream: Pick<RulesetUpstream, 'Config'>,
+  { Targets }: ResolvedCluster,
+  upstream: Pick<ResolvedUpstream, 'Config'>,
 ): OutlierDetection[] {
   const configured = passiveHealthCheck(upstream)
   const isConfigured = Object.keys(configured).length > 0
@@ -74,7 +74,7 @@ export function targetOutliers(
  * The inputs of outlier detection. If they are equal for two versions of a cluster, so is its outlier detection under
  * any configuration.
  */
-export const outlierInputs = ({ Targets }: RulesetCluster): readonly (readonly number[])[] =>
+export const outlierInputs = ({ Targets }: ResolvedCluster): readonly (readonly number[])[] =>
   Targets.map(({ Endpoints }) => [Math.min(healthyCount(Endpoints), 2), safePercent(Endpoints)])
 
 /** Without this setting, Envoy ejects nothing from a cluster of fewer than ten endpoints. */
@@ -101,7 +101,7 @@ interface HostCounts {
 }
 
 const counted = new WeakMap<Endpoints, HostCounts>()
-const addresses = new MadeInStretches((endpoints: Endpoints) =>
+const addresses = new ChunkedMemo((endpoints: Endpoints) =>
   endpoints.map(({ Address, Port, Healthy }) => ({ address: `${Address}:${Port}`, Healthy })),
 )
 

@@ -6,12 +6,12 @@
  * have been more restrictive than the intentions.
  */
 import { messageOf } from '#base'
-import { type PublicListener, type SidecarRuleset, seesRequests } from '#mesh'
+import { isL7Protocol, type PublicListener, type SidecarConfig } from '#mesh'
 import type { MessageName } from '../messages.ts'
-import { anyService, callerNames } from './caller-names.ts'
-import { closedPorts, LOCAL_APP, protocolsOf } from './inbound.ts'
+import { anyService, callerSanMatchers } from './caller-names.ts'
+import { alpnProtocols, closedPorts, LOCAL_APP } from './inbound.ts'
 import { inboundOverrides, RESERVED_FILTERS } from './inbound-http.ts'
-import { networkAccess } from './intentions.ts'
+import { networkRbacFilter } from './intentions.ts'
 import type { Cluster, Listener, LoadAssignment, ProxyResources } from './kinds.ts'
 import { type Manager, managerOf, withChains } from './listener-settings.ts'
 import type { RenderContext } from './render-context.ts'
@@ -26,8 +26,8 @@ const CLUSTER = 'envoy.config.cluster.v3.Cluster'
  *
  * @returns the resources, and the resulting name of the public listener
  */
-export function withOwnResources(
-  ruleset: SidecarRuleset,
+export function withEscapeHatches(
+  proxyConfig: SidecarConfig,
   resources: ProxyResources,
   context: RenderContext,
 ): ProxyResources & { readonly publicListener: string } {
@@ -55,16 +55,16 @@ export function withOwnResources(
     }
   }
 
-  const { Config, Public, Upstreams, Clusters } = ruleset
+  const { Config, Public, Upstreams, Clusters } = proxyConfig
   const ofListeners = ['listeners', LISTENER, listeners] as const
   const ofClusters = ['clusters', CLUSTER, clusters] as const
   const ownPublic = replace(ofListeners, Public.Name, Config['envoy_public_listener_json'], (own) =>
-    guarded(own, ruleset),
+    withIntentions(own, proxyConfig),
   )
   replace(ofClusters, LOCAL_APP, Config['envoy_local_cluster_json'], (own) => own)
-  for (const { Listener: place, ClusterOfNode, Config: said, ID } of Upstreams) {
-    replace(ofListeners, place.Name, said['envoy_listener_json'], (own) => own)
-    const text = said['envoy_cluster_json']
+  for (const { Listener: place, ClusterOfNode, Config: upstreamConfig, ID } of Upstreams) {
+    replace(ofListeners, place.Name, upstreamConfig['envoy_listener_json'], (own) => own)
+    const text = upstreamConfig['envoy_cluster_json']
     if (typeof text !== 'string' || text === '') continue
     const [name = '', ...others] = new Set(Object.values(ClusterOfNode))
     if (others.length > 0 || Clusters.some(({ Name, Targets }) => Name === name && Targets.length > 1)) {
@@ -72,7 +72,7 @@ export function withOwnResources(
       context.onProblem({ kind: 'clusters', names: [name], reason })
       continue
     }
-    const own = replace(ofClusters, name, text, (cluster, replaced) => inMesh(cluster, replaced))
+    const own = replace(ofClusters, name, text, (cluster, replaced) => withMeshTls(cluster, replaced))
     const known = endpoints.get(name)
     endpoints.delete(name)
     if (own?.type === 'EDS' && known) {
@@ -90,7 +90,7 @@ export function withOwnResources(
 }
 
 /** A custom upstream cluster uses the mesh's mTLS unless it sets its own transport socket. */
-const inMesh = (own: Cluster, replaced: Cluster | undefined): Cluster => ({
+const withMeshTls = (own: Cluster, replaced: Cluster | undefined): Cluster => ({
   ...(replaced?.transport_socket ? { transport_socket: replaced.transport_socket } : {}),
   ...own,
 })
@@ -100,43 +100,43 @@ const inMesh = (own: Cluster, replaced: Cluster | undefined): Cluster => ({
  *
  * @throws Error if intentions cannot be enforced on the listener
  */
-function guarded(own: Listener, ruleset: SidecarRuleset): Listener {
-  const { Public, Service, TLS, TrustDomain } = ruleset
+function withIntentions(own: Listener, proxyConfig: SidecarConfig): Listener {
+  const { Public, Service, TLS, TrustDomain } = proxyConfig
   const reserved = RESERVED_FILTERS.find((name) => hasKey(own, name))
   if (reserved) throw new Error(`"${reserved}" is reserved for the filters that enforce intentions`)
   if (own.udp_listener_config || own.address?.socket_address?.protocol === 'UDP') {
     throw new Error('UDP listeners are not supported: the mesh and its intentions apply only to TCP')
   }
-  const judged = withChains(own, (chain) => {
+  const enforced = withChains(own, (chain) => {
     const filters = chain.filters ?? []
-    const areJudged = seesRequests(Public.Protocol) && filters.some((filter) => managerOf(filter))
-    const callers = areJudged ? anyService(TrustDomain) : callerNames(Public, TrustDomain)
+    const hasL7Filter = isL7Protocol(Public.Protocol) && filters.some((filter) => managerOf(filter))
+    const callers = hasL7Filter ? anyService(TrustDomain) : callerSanMatchers(Public, TrustDomain)
     return {
       ...chain,
-      transport_socket: downstreamTls(Service, protocolsOf(Public), TLS.Incoming, callers),
+      transport_socket: downstreamTls(Service, alpnProtocols(Public), TLS.Incoming, callers),
       filters: [
-        networkAccess(Public, areJudged),
+        networkRbacFilter(Public, hasL7Filter),
         ...filters.map((filter) => {
           const manager = managerOf(filter)
-          return manager ? { ...filter, typed_config: { ...manager, ...judging(manager, Public) } } : filter
+          return manager ? { ...filter, typed_config: { ...manager, ...intentionOverrides(manager, Public) } } : filter
         }),
       ],
     }
   })
   // A custom listener ignores named ports, so callers that select one are denied.
-  const closed = closedPorts(ruleset)
-  if (closed.length === 0 || own.filter_chain_matcher) return judged
+  const closed = closedPorts(proxyConfig)
+  if (closed.length === 0 || own.filter_chain_matcher) return enforced
   return {
-    ...judged,
-    filter_chains: [...(judged.filter_chains ?? []), ...closed],
-    listener_filters: [...(judged.listener_filters ?? []), TLS_INSPECTOR],
+    ...enforced,
+    filter_chains: [...(enforced.filter_chains ?? []), ...closed],
+    listener_filters: [...(enforced.listener_filters ?? []), TLS_INSPECTOR],
   }
 }
 
 /**
  * Inserts the intention filters before all other HTTP filters, including the separate filters of upgraded connections.
  */
-function judging(manager: Manager, listener: PublicListener): Manager {
+function intentionOverrides(manager: Manager, listener: PublicListener): Manager {
   if (manager.rds || manager.scoped_routes) {
     throw new Error('routes must be inline in the listener: routes from RDS could disable intentions')
   }

@@ -50,7 +50,7 @@ export const rateLimitFilter = (limits: readonly RateLimit[]): HttpFilter[] =>
       ]
 
 /** Adds the limits to a route configuration. Each path with its own limit becomes a separate route. */
-export const limited = (routes: RouteConfiguration, limits: readonly RateLimit[]): RouteConfiguration => ({
+export const withRateLimits = (routes: RouteConfiguration, limits: readonly RateLimit[]): RouteConfiguration => ({
   ...routes,
   virtual_hosts: (routes.virtual_hosts ?? []).map((host) => ({
     ...host,

@@ -1,7 +1,7 @@
 /**
  * Inputs for rendering one Envoy's resources, other than its proxy config.
  */
-import type { Refusal } from '../delta/exchange.ts'
+import type { Nack } from '../delta/exchange.ts'
 import type { MessageWriter } from '../messages.ts'
 
 /** The build information that an Envoy reports. */
@@ -16,11 +16,11 @@ export interface RenderContext {
   readonly envoy: EnvoyBuild
   readonly messages: Pick<MessageWriter, 'read' | 'patched'>
   /** Called for each user-supplied setting that cannot be applied, with the affected resources. */
-  readonly onProblem: (problem: Refusal) => void
+  readonly onProblem: (problem: Nack) => void
 }
 
 /** Whether a version is at least `first`. An unknown version is not. */
-export function isFrom(version: string, first: readonly number[]): boolean {
+export function isVersionAtLeast(version: string, first: readonly number[]): boolean {
   if (version === '') return false
   const numbers = version.split('.').map(Number)
   for (const [index, wanted] of first.entries()) {

@@ -1,12 +1,12 @@
 /**
  * Renders a proxy config as xDS resources. Pure: equal configs produce equal resources.
  */
-import type { ProxyRuleset, SidecarRuleset } from '#mesh'
+import type { ProxyConfig, SidecarConfig } from '#mesh'
 import { upstreamClusters, upstreamEndpoints } from './clusters.ts'
 import { destinationEndpoints, destinationRoutes } from './destinations.ts'
 import { withBothFamilies } from './dual-stack.ts'
-import { entranceResources } from './entrance.ts'
-import { exitResources } from './exit.ts'
+import { ingressResources } from './entrance.ts'
+import { terminatingGatewayResources } from './exit.ts'
 import { applicationClusters, exposedListeners, publicListener } from './inbound.ts'
 import type { ProxyResources, RouteConfiguration } from './kinds.ts'
 import { meshGatewayResources } from './mesh-gateway.ts'
@@ -15,30 +15,32 @@ import { secretsOf } from './tls.ts'
 import { transparentClusters, transparentListeners } from './transparent.ts'
 
 /** Returns all resources of a proxy. */
-export function resourcesOf(ruleset: ProxyRuleset): ProxyResources {
-  if (ruleset.Kind === 'connect-proxy') return sidecarResources(ruleset)
-  if (ruleset.Kind === 'mesh-gateway') return meshGatewayResources(ruleset)
-  return ruleset.Kind === 'terminating-gateway' ? exitResources(ruleset) : entranceResources(ruleset)
+export function renderResources(proxyConfig: ProxyConfig): ProxyResources {
+  if (proxyConfig.Kind === 'connect-proxy') return sidecarResources(proxyConfig)
+  if (proxyConfig.Kind === 'mesh-gateway') return meshGatewayResources(proxyConfig)
+  return proxyConfig.Kind === 'terminating-gateway'
+    ? terminatingGatewayResources(proxyConfig)
+    : ingressResources(proxyConfig)
 }
 
-function sidecarResources(ruleset: SidecarRuleset): ProxyResources {
+function sidecarResources(proxyConfig: SidecarConfig): ProxyResources {
   // Explicit upstreams come first, because they carry the user's upstream settings.
-  const Upstreams = allUpstreams(ruleset)
-  const called = { ...ruleset, Upstreams }
+  const Upstreams = allUpstreams(proxyConfig)
+  const called = { ...proxyConfig, Upstreams }
   return {
-    secrets: secretsOf({ [ruleset.Service]: ruleset.Leaf }, ruleset.Roots),
-    clusters: [...applicationClusters(ruleset), ...upstreamClusters(called), ...transparentClusters(ruleset)],
-    endpoints: [...upstreamEndpoints(ruleset), ...destinationEndpoints(ruleset)],
+    secrets: secretsOf({ [proxyConfig.Service]: proxyConfig.Leaf }, proxyConfig.Roots),
+    clusters: [...applicationClusters(proxyConfig), ...upstreamClusters(called), ...transparentClusters(proxyConfig)],
+    endpoints: [...upstreamEndpoints(proxyConfig), ...destinationEndpoints(proxyConfig)],
     listeners: [
-      withBothFamilies(ruleset, publicListener(ruleset)),
-      ...exposedListeners(ruleset),
-      ...ruleset.Upstreams.map((upstream) => upstreamListener(ruleset, upstream)),
-      ...(ruleset.Collector ? [upstreamListener(ruleset, ruleset.Collector)] : []),
-      ...transparentListeners(ruleset).map((listener) => withBothFamilies(ruleset, listener)),
+      withBothFamilies(proxyConfig, publicListener(proxyConfig)),
+      ...exposedListeners(proxyConfig),
+      ...proxyConfig.Upstreams.map((upstream) => upstreamListener(proxyConfig, upstream)),
+      ...(proxyConfig.Collector ? [upstreamListener(proxyConfig, proxyConfig.Collector)] : []),
+      ...transparentListeners(proxyConfig).map((listener) => withBothFamilies(proxyConfig, listener)),
     ],
     routes: distinct([
-      ...Upstreams.flatMap((upstream) => upstreamRoutes(ruleset, upstream)),
-      ...destinationRoutes(ruleset),
+      ...Upstreams.flatMap((upstream) => upstreamRoutes(proxyConfig, upstream)),
+      ...destinationRoutes(proxyConfig),
     ]),
   }
 }

@@ -11,7 +11,7 @@ import type {
   RouteDestination,
   RouteHttpMatch,
 } from '#codec'
-import { type RulesetUpstream, withoutDisclosure } from '#mesh'
+import { type ResolvedUpstream, withoutDisclosure } from '#mesh'
 import { type Message, typed } from '../messages.ts'
 import type { Route, RouteConfiguration } from './kinds.ts'
 import { headerMatch, methodMatch } from './matches.ts'
@@ -26,7 +26,7 @@ const TOTAL_WEIGHT = 10_000
 const ALL: Match = { prefix: '/' }
 
 /** The route configuration of an upstream. */
-export function chainRoutes(upstream: RulesetUpstream, name: string, host: string): RouteConfiguration {
+export function chainRoutes(upstream: ResolvedUpstream, name: string, host: string): RouteConfiguration {
   return {
     name,
     virtual_hosts: [{ name: host, domains: ['*'], routes: routesOf(upstream) }],
@@ -36,7 +36,7 @@ export function chainRoutes(upstream: RulesetUpstream, name: string, host: strin
 }
 
 /** Returns a chain's routes in match order. */
-export function routesOf(upstream: RulesetUpstream): Route[] {
+export function routesOf(upstream: ResolvedUpstream): Route[] {
   const nodes = upstream.Chain.Nodes ?? {}
   const start = nodes[upstream.Chain.StartNode]
   if (!start) return []
@@ -44,13 +44,13 @@ export function routesOf(upstream: RulesetUpstream): Route[] {
   return (start.Routes ?? []).flatMap((route) => (route ? routerRoute(upstream, route) : []))
 }
 
-function routerRoute(upstream: RulesetUpstream, { Definition, NextNode }: DiscoveryRoute): Route[] {
+function routerRoute(upstream: ResolvedUpstream, { Definition, NextNode }: DiscoveryRoute): Route[] {
   const destination = Definition?.Destination ?? undefined
   return routeTo(upstream, NextNode, matchOf(Definition?.Match?.HTTP ?? null), destination)
 }
 
 function routeTo(
-  upstream: RulesetUpstream,
+  upstream: ResolvedUpstream,
   nodeName: string,
   match: Match,
   destination: RouteDestination | undefined,
@@ -77,7 +77,7 @@ interface SplitGroup {
 
 /** Groups a splitter's splits. Groups with zero weight are omitted, because Envoy rejects them. */
 function splitGroups(
-  { Chain, ClusterOfNode }: RulesetUpstream,
+  { Chain, ClusterOfNode }: ResolvedUpstream,
   splits: readonly (DiscoverySplit | null)[],
   destination: RouteDestination | undefined,
 ): SplitGroup[] {
@@ -154,7 +154,7 @@ function actionOf(destination: RouteDestination | undefined, { Resolver, LoadBal
 type RetryPolicy = NonNullable<Action['retry_policy']>
 
 /** Retries a failed request on a different instance, if there is one. */
-const ELSEWHERE: RetryPolicy = {
+const RETRY_OTHER_HOST: RetryPolicy = {
   retry_host_predicate: [
     {
       name: 'envoy.retry_host_predicates.previous_hosts',
@@ -167,10 +167,12 @@ const ELSEWHERE: RetryPolicy = {
  * The default retry policy: retry a request that failed to connect. An instance may have just stopped, or a gateway may
  * be gone.
  */
-export const RETRIED: Action = { retry_policy: { retry_on: 'connect-failure', num_retries: 3, ...ELSEWHERE } }
+export const DEFAULT_RETRIES: Action = {
+  retry_policy: { retry_on: 'connect-failure', num_retries: 3, ...RETRY_OTHER_HOST },
+}
 
 function retryPolicy(destination: RouteDestination | undefined): Action {
-  if (!destination) return RETRIED
+  if (!destination) return DEFAULT_RETRIES
   const { NumRetries, RetryOnConnectFailure, RetryOn, RetryOnStatusCodes } = destination
   const codes = RetryOnStatusCodes ?? []
   const conditions = [
@@ -178,10 +180,10 @@ function retryPolicy(destination: RouteDestination | undefined): Action {
     ...(RetryOnConnectFailure ? ['connect-failure'] : []),
     ...(codes.length > 0 ? ['retriable-status-codes'] : []),
   ]
-  if (conditions.length === 0 && NumRetries === 0) return RETRIED
+  if (conditions.length === 0 && NumRetries === 0) return DEFAULT_RETRIES
   return {
     retry_policy: {
-      ...ELSEWHERE,
+      ...RETRY_OTHER_HOST,
       // Without a condition Envoy retries nothing, whatever NumRetries is.
       retry_on: conditions.join(',') || 'connect-failure',
       ...(NumRetries > 0 ? { num_retries: NumRetries } : {}),

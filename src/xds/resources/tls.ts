@@ -3,7 +3,7 @@
  * cluster and closes no connection.
  */
 import { isIP } from 'node:net'
-import type { RulesetLeaf, TlsDemands } from '#mesh'
+import type { MeshTlsParams, ProxyLeaf } from '#mesh'
 import { CIPHER_SUITES } from '#net'
 import { type Message, typed } from '../messages.ts'
 import type { Secret, TransportSocket } from './kinds.ts'
@@ -19,22 +19,20 @@ export const leafName = (service: string) => `leaf:${service}`
  * available yet, as while the CA initializes, are omitted: Envoy waits for a missing secret, but would reject an empty
  * one.
  */
-export function secretsOf(leafs: Readonly<Record<string, RulesetLeaf>>, roots: readonly string[]): Secret[] {
+export function secretsOf(leafs: Readonly<Record<string, ProxyLeaf>>, roots: readonly string[]): Secret[] {
   const known = Object.entries(leafs).filter(([, { CertPEM, PrivateKeyPEM }]) => CertPEM !== '' && PrivateKeyPEM !== '')
   const own = known.map(([service, { CertPEM, PrivateKeyPEM }]) => ({
     name: leafName(service),
     tls_certificate: { certificate_chain: { inline_string: CertPEM }, private_key: { inline_string: PrivateKeyPEM } },
   }))
-  const authorities = roots.join('')
-  return authorities === ''
-    ? own
-    : [...own, { name: ROOTS, validation_context: { trusted_ca: { inline_string: authorities } } }]
+  const pem = roots.join('')
+  return pem === '' ? own : [...own, { name: ROOTS, validation_context: { trusted_ca: { inline_string: pem } } }]
 }
 
 /** The TLS settings common to client and server. */
 type CommonContext = Message<'envoy.extensions.transport_sockets.tls.v3.CommonTlsContext'>
-const ownLeaf = (service: string, demands: TlsDemands | undefined): CommonContext => ({
-  tls_params: demands ? tlsParameters(demands) : {},
+const ownLeaf = (service: string, params: MeshTlsParams | undefined): CommonContext => ({
+  tls_params: params ? tlsParameters(params) : {},
   tls_certificate_sds_secret_configs: [{ name: leafName(service), sds_config: ADS }],
 })
 
@@ -50,8 +48,8 @@ const VERSIONS = ['TLS_AUTO', 'TLSv1_0', 'TLSv1_1', 'TLSv1_2', 'TLSv1_3'] as con
  * Converts the TLS settings of the `mesh` config entry. If Envoy supports none of the cipher suites, they are sent
  * unchanged and Envoy rejects them.
  */
-export function tlsParameters({ MinVersion, MaxVersion, CipherSuites }: TlsDemands): TlsParameters {
-  const [min, max] = [MinVersion, MaxVersion].map((said) => VERSIONS.find((version) => version === said))
+export function tlsParameters({ MinVersion, MaxVersion, CipherSuites }: MeshTlsParams): TlsParameters {
+  const [min, max] = [MinVersion, MaxVersion].map((configured) => VERSIONS.find((version) => version === configured))
   const known = CipherSuites.flatMap((name) => CIPHER_SUITES[name] ?? []).filter((name) => !UNKNOWN_TO_ENVOY.test(name))
   return {
     ...(min ? { tls_minimum_protocol_version: min } : {}),
@@ -73,14 +71,14 @@ export type SubjectNames = NonNullable<
 export function downstreamTls(
   service: string,
   protocols: readonly string[],
-  demands: TlsDemands | undefined,
+  params: MeshTlsParams | undefined,
   callers: SubjectNames,
 ): TransportSocket {
   return {
     name: 'tls',
     typed_config: typed('envoy.extensions.transport_sockets.tls.v3.DownstreamTlsContext', {
       common_tls_context: {
-        ...ownLeaf(service, demands),
+        ...ownLeaf(service, params),
         combined_validation_context: {
           default_validation_context: { match_typed_subject_alt_names: callers },
           validation_context_sds_secret_config: { name: ROOTS, sds_config: ADS },
@@ -101,13 +99,13 @@ export function upstreamTls(
   service: string,
   sni: string,
   spiffeIds: readonly string[],
-  demands?: TlsDemands,
+  params?: MeshTlsParams,
 ): TransportSocket {
   return {
     name: 'tls',
     typed_config: typed('envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext', {
       common_tls_context: {
-        ...ownLeaf(service, demands),
+        ...ownLeaf(service, params),
         combined_validation_context: {
           default_validation_context: {
             match_typed_subject_alt_names: spiffeIds.map((exact) => ({ san_type: 'URI', matcher: { exact } })),

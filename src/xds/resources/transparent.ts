@@ -3,13 +3,13 @@
  * which routes them by original destination.
  */
 import { isIP } from 'node:net'
-import { type SidecarRuleset, serviceSni, serviceSpiffeId, type TransparentUpstream } from '#mesh'
+import { type SidecarConfig, serviceSni, serviceSpiffeId, type TransparentUpstream } from '#mesh'
 import { destinationChains, destinationClusters, inspectors } from './destinations.ts'
-import { tcpProxy, tcpProxyToAny } from './http-manager.ts'
+import { tcpProxy, tcpProxyWithRetries } from './http-manager.ts'
 import type { Cluster, FilterChain, Listener } from './kinds.ts'
 import { routesName, upstreamFilter, upstreamStatPrefix } from './outbound.ts'
 import { upstreamTls } from './tls.ts'
-import { addressOf, ELSEWHERE, ORIGINAL_DESTINATION, seconds } from './values.ts'
+import { addressOf, ORIGINAL_DESTINATION, PASSTHROUGH_CLUSTER, seconds } from './values.ts'
 
 /** The iptables or nftables rules redirect to loopback. */
 const ADDRESS = '127.0.0.1'
@@ -19,13 +19,13 @@ const CONNECT_TIMEOUT_MS = 5_000
  * Returns the listener for redirected connections. Envoy rejects a listener without filter chains, so in that case
  * there is none and connections are refused.
  */
-export function transparentListeners(ruleset: SidecarRuleset): Listener[] {
-  const { Port, MeshOnly, Upstreams, Destinations } = ruleset.Transparent
-  const inMesh = Upstreams.flatMap((each) => upstreamChains(ruleset, each))
-  const outside = destinationChains(ruleset)
+export function transparentListeners(proxyConfig: SidecarConfig): Listener[] {
+  const { Port, MeshOnly, Upstreams, Destinations } = proxyConfig.Transparent
+  const inMesh = Upstreams.flatMap((each) => upstreamChains(proxyConfig, each))
+  const outside = destinationChains(proxyConfig)
   const chains = [...inMesh, ...repeatedAtPorts(inMesh, outside), ...outside]
   if (Port === 0 || (MeshOnly && chains.length === 0)) return []
-  const passing = { filters: [tcpProxy(`upstream.${ELSEWHERE}`, { cluster: ELSEWHERE })] }
+  const passing = { filters: [tcpProxy(`upstream.${PASSTHROUGH_CLUSTER}`, { cluster: PASSTHROUGH_CLUSTER })] }
   return [
     {
       name: `outbound_listener:${ADDRESS}:${Port}`,
@@ -59,27 +59,27 @@ const prefixes = (addresses: readonly string[]) =>
   addresses.map((address) => ({ address_prefix: address, prefix_len: isIP(address) === 6 ? 128 : 32 }))
 
 function upstreamChains(
-  ruleset: SidecarRuleset,
+  proxyConfig: SidecarConfig,
   { Upstream, Addresses, InstanceAddresses }: TransparentUpstream,
 ): FilterChain[] {
-  const { TrustDomain, Datacenter } = ruleset
-  const filter = upstreamFilter(Upstream, routesName(ruleset, Upstream))
+  const { TrustDomain, Datacenter } = proxyConfig
+  const filter = upstreamFilter(Upstream, routesName(proxyConfig, Upstream))
   const whole = { filter_chain_match: { prefix_ranges: prefixes(Addresses) }, filters: [filter] }
   if (InstanceAddresses.length === 0) return [whole]
   const cluster = instancesName(serviceSni(TrustDomain, { service: Upstream.Name, subset: '', datacenter: Datacenter }))
-  const filters = [tcpProxyToAny(upstreamStatPrefix(Upstream), { cluster })]
+  const filters = [tcpProxyWithRetries(upstreamStatPrefix(Upstream), { cluster })]
   return [whole, { filter_chain_match: { prefix_ranges: prefixes(InstanceAddresses) }, filters }]
 }
 
 /** Returns the clusters that only redirected connections use. */
-export function transparentClusters(ruleset: SidecarRuleset): Cluster[] {
-  const { Port, MeshOnly, Upstreams } = ruleset.Transparent
+export function transparentClusters(proxyConfig: SidecarConfig): Cluster[] {
+  const { Port, MeshOnly, Upstreams } = proxyConfig.Transparent
   if (Port === 0) return []
   const direct = Upstreams.filter(({ InstanceAddresses }) => InstanceAddresses.length > 0)
   return [
-    ...(MeshOnly ? [] : [originalDestination(ELSEWHERE)]),
-    ...direct.map(({ Upstream: { Name } }) => instancesCluster(ruleset, Name)),
-    ...destinationClusters(ruleset),
+    ...(MeshOnly ? [] : [originalDestination(PASSTHROUGH_CLUSTER)]),
+    ...direct.map(({ Upstream: { Name } }) => instancesCluster(proxyConfig, Name)),
+    ...destinationClusters(proxyConfig),
   ]
 }
 
@@ -93,7 +93,7 @@ const originalDestination = (name: string): Cluster => ({
 
 const instancesName = (sni: string) => `passthrough~${sni}`
 
-function instancesCluster({ Service, TrustDomain, Datacenter, TLS }: SidecarRuleset, service: string): Cluster {
+function instancesCluster({ Service, TrustDomain, Datacenter, TLS }: SidecarConfig, service: string): Cluster {
   const sni = serviceSni(TrustDomain, { service, subset: '', datacenter: Datacenter })
   const identity = serviceSpiffeId(TrustDomain, Datacenter, service)
   return {

@@ -4,18 +4,18 @@
  * Registrations spell these settings in snake_case, and config entries in CamelCase.
  */
 import { parseNanoseconds } from '#base'
-import { type RulesetUpstream, spelledAlike } from '#mesh'
+import { type ResolvedUpstream, withNormalizedKeys } from '#mesh'
 import type { Cluster } from './kinds.ts'
 import { seconds } from './values.ts'
 
 const NS_PER_MS = 1e6
 
-type Configured = Pick<RulesetUpstream, 'Config'>
+type Configured = Pick<ResolvedUpstream, 'Config'>
 type Thresholds = NonNullable<NonNullable<Cluster['circuit_breakers']>['thresholds']>[number]
 
 /** The circuit breaker thresholds that are configured for an upstream. */
 export function upstreamLimits({ Config }: Configured): Thresholds {
-  const limits = spelledAlike(Config['limits'])
+  const limits = withNormalizedKeys(Config['limits'])
   return {
     ...number('max_connections', limits['maxconnections']),
     ...number('max_pending_requests', limits['maxpendingrequests']),
@@ -25,7 +25,7 @@ export function upstreamLimits({ Config }: Configured): Thresholds {
 
 /** The outlier detection that is configured for an upstream; empty if there is none. */
 export function passiveHealthCheck({ Config }: Configured): NonNullable<Cluster['outlier_detection']> {
-  const health = spelledAlike(Config['passive_health_check'])
+  const health = withNormalizedKeys(Config['passive_health_check'])
   return {
     ...number('consecutive_5xx', health['maxfailures'] || undefined),
     ...time('interval', health['interval'] || undefined),

@@ -48,8 +48,8 @@ export const speaksHttp2 = (protocol: string): boolean => protocol === 'http2' |
 export const HEALTHY_ONLY: Pick<Cluster, 'common_lb_config'> = { common_lb_config: { healthy_panic_threshold: {} } }
 
 /** Balances connections exactly across Envoy's worker threads, if configured. */
-export const balanced = (said: unknown): Pick<Listener, 'connection_balance_config'> =>
-  said === 'exact_balance' ? { connection_balance_config: { exact_balance: {} } } : {}
+export const connectionBalance = (setting: unknown): Pick<Listener, 'connection_balance_config'> =>
+  setting === 'exact_balance' ? { connection_balance_config: { exact_balance: {} } } : {}
 
 /** Restores the original destination of a redirected connection. */
 export const ORIGINAL_DESTINATION: Message<'envoy.config.listener.v3.ListenerFilter'> = {
@@ -64,4 +64,4 @@ export const TLS_INSPECTOR: Message<'envoy.config.listener.v3.ListenerFilter'> =
 }
 
 /** The name of the passthrough cluster, which forwards a redirected connection to its original destination. */
-export const ELSEWHERE = 'original-destination'
+export const PASSTHROUGH_CLUSTER = 'original-destination'

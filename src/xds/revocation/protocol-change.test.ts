@@ -3,26 +3,26 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ProxyRuleset } from '#mesh'
+import type { ProxyConfig } from '#mesh'
 import { LOCAL_APP, portCluster } from '../resources/inbound.ts'
-import { besideEarlier, startingToBeRead } from './protocol-change.ts'
+import { servicesChangedToL7, withLegacyClusters } from './protocol-change.ts'
 
 const sidecar = (Protocol: string, ...ports: readonly string[]) => {
   const Ports = ports.map((Name, index) => ({ Name, Port: 9_000 + index }))
   const Public = { Protocol, Ports, LocalApp: { Port: 8_080 }, DefaultAllow: true, Rules: [] }
-  return { Kind: 'connect-proxy', Service: 'shop', Public } as unknown as ProxyRuleset
+  return { Kind: 'connect-proxy', Service: 'shop', Public } as unknown as ProxyConfig
 }
 
 test('connections end when their service begins to speak HTTP, and not when it loses a named port', () => {
-  assert.deepEqual([...startingToBeRead(sidecar('tcp', 'admin'), sidecar('http', 'admin'))], [[LOCAL_APP, 'shop']])
-  assert.deepEqual([...startingToBeRead(sidecar('tcp', 'admin'), sidecar('tcp'))], [])
-  assert.deepEqual([...startingToBeRead(sidecar('http', 'admin', 'db'), sidecar('http', 'db'))], [])
+  assert.deepEqual([...servicesChangedToL7(sidecar('tcp', 'admin'), sidecar('http', 'admin'))], [[LOCAL_APP, 'shop']])
+  assert.deepEqual([...servicesChangedToL7(sidecar('tcp', 'admin'), sidecar('tcp'))], [])
+  assert.deepEqual([...servicesChangedToL7(sidecar('http', 'admin', 'db'), sidecar('http', 'db'))], [])
 })
 
 test('the cluster that takes requests meanwhile is not that of a named port', () => {
   const clusters = [{ name: LOCAL_APP }, { name: portCluster('next') }]
   const resources = { secrets: [], clusters, endpoints: [], listeners: [], routes: [] }
   const earlier = { services: new Set(['shop']), clusters: [{ name: LOCAL_APP }], endpoints: [] }
-  const names = besideEarlier(sidecar('http', 'next'), resources, earlier).clusters.map(({ name }) => name)
+  const names = withLegacyClusters(sidecar('http', 'next'), resources, earlier).clusters.map(({ name }) => name)
   assert.equal(new Set(names).size, 3)
 })

@@ -4,13 +4,13 @@
  * are closed like those of denied callers (tcp-close.ts). Until then their clusters stay unchanged, and new requests
  * use renamed copies.
  */
-import type { ProxyRuleset } from '#mesh'
+import type { ProxyConfig } from '#mesh'
 import { LOCAL_APP } from '../resources/inbound.ts'
 import type { Cluster, LoadAssignment, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
-import { isGuard, judgedClusters, OPEN_CONNECTIONS, openingsFor } from './tcp-close.ts'
+import { enforcesIntentions, healthCheckResources, l4Clusters, OPEN_CONNECTIONS } from './tcp-close.ts'
 
 /** The resources that connections from before a protocol change need until they are closed. */
-export interface EarlierConnections {
+export interface LegacyConnections {
   /** The destination services of those connections. */
   readonly services: ReadonlySet<string>
   readonly clusters: readonly Cluster[]
@@ -18,25 +18,25 @@ export interface EarlierConnections {
 }
 
 /** The services that have changed from L4 to L7, keyed by the clusters that their L4 connections use. */
-export function startingToBeRead(before: ProxyRuleset, now: ProxyRuleset): ReadonlyMap<string, string> {
-  if (!isGuard(now)) return new Map()
-  const still = judgedClusters(now)
+export function servicesChangedToL7(before: ProxyConfig, now: ProxyConfig): ReadonlyMap<string, string> {
+  if (!enforcesIntentions(now)) return new Map()
+  const still = l4Clusters(now)
   const services = new Set(still.values())
   // All connections to a service close together, so removing a named port or a subset must not count as a protocol
   // change.
-  const isRead = ([cluster, service]: readonly [string, string]) =>
+  const isNowL7 = ([cluster, service]: readonly [string, string]) =>
     now.Kind === 'connect-proxy' ? cluster === LOCAL_APP && !still.has(cluster) : !services.has(service)
-  return new Map([...judgedClusters(before)].filter(isRead))
+  return new Map([...l4Clusters(before)].filter(isNowL7))
 }
 
 /**
  * Extracts the clusters and endpoints that the L4 connections use. @param resources - the resources from before the
  * protocol change
  */
-export function earlierConnections(
+export function legacyConnections(
   services: ReadonlyMap<string, string>,
   resources: ProxyResources,
-): EarlierConnections | undefined {
+): LegacyConnections | undefined {
   const clusters = resources.clusters.filter(({ name = '', health_checks }) => services.has(name) && health_checks)
   if (clusters.length === 0) return undefined
   const asked = new Set(clusters.map(assignmentOf))
@@ -45,7 +45,7 @@ export function earlierConnections(
 }
 
 /** Merges two sets. Of two clusters with the same name the older one wins, because Envoy has that one. */
-export function bothEarlier(older: EarlierConnections, newer: EarlierConnections): EarlierConnections {
+export function mergeLegacyConnections(older: LegacyConnections, newer: LegacyConnections): LegacyConnections {
   const clusters = new Set(older.clusters.map(({ name }) => name))
   const endpoints = new Set(older.endpoints.map((each) => each.cluster_name))
   return {
@@ -58,49 +58,49 @@ export function bothEarlier(older: EarlierConnections, newer: EarlierConnections
 const assignmentOf = ({ name = '', eds_cluster_config: asked }: Cluster): string => asked?.service_name || name
 
 /** Adds the clusters of the old connections to `resources`, and renames the new clusters that have the same names. */
-export function besideEarlier(
-  ruleset: ProxyRuleset,
+export function withLegacyClusters(
+  proxyConfig: ProxyConfig,
   resources: ProxyResources,
-  earlier: EarlierConnections,
+  legacy: LegacyConnections,
 ): ProxyResources {
-  const kept = new Set(earlier.clusters.map(({ name }) => name))
-  const keptEndpoints = new Set(earlier.endpoints.map((each) => each.cluster_name))
+  const kept = new Set(legacy.clusters.map(({ name }) => name))
+  const keptEndpoints = new Set(legacy.endpoints.map((each) => each.cluster_name))
   // With one underscore the name would collide with the cluster of a port named "next".
-  const beside = (name = '') => `${name}__next`
+  const renamed = (name = '') => `${name}__next`
   const clusters = resources.clusters.map((cluster): Cluster => {
     if (!kept.has(cluster.name)) return cluster
     const asked = assignmentOf(cluster)
     return {
       ...cluster,
-      name: beside(cluster.name),
+      name: renamed(cluster.name),
       // Keeps the statistics under the cluster's final name.
       alt_stat_name: cluster.alt_stat_name || cluster.name || '',
       ...(cluster.eds_cluster_config && keptEndpoints.has(asked)
-        ? { eds_cluster_config: { ...cluster.eds_cluster_config, service_name: beside(asked) } }
+        ? { eds_cluster_config: { ...cluster.eds_cluster_config, service_name: renamed(asked) } }
         : {}),
     }
   })
   const endpoints = resources.endpoints.map((each) =>
-    keptEndpoints.has(each.cluster_name) ? { ...each, cluster_name: beside(each.cluster_name) } : each,
+    keptEndpoints.has(each.cluster_name) ? { ...each, cluster_name: renamed(each.cluster_name) } : each,
   )
-  const leading = (routes: RouteConfiguration): RouteConfiguration => ({
+  const reroute = (routes: RouteConfiguration): RouteConfiguration => ({
     ...routes,
     virtual_hosts: (routes.virtual_hosts ?? []).map((host) => ({
       ...host,
       routes: (host.routes ?? []).map((each) =>
         each.route?.cluster && kept.has(each.route.cluster)
-          ? { ...each, route: { ...each.route, cluster: beside(each.route.cluster) } }
+          ? { ...each, route: { ...each.route, cluster: renamed(each.route.cluster) } }
           : each,
       ),
     })),
   })
-  const isAsked = resources.listeners.some(({ name }) => name === OPEN_CONNECTIONS)
-  const openings = isAsked ? { listeners: [], routes: [] } : openingsFor(ruleset)
+  const hasCheckListener = resources.listeners.some(({ name }) => name === OPEN_CONNECTIONS)
+  const checkResources = hasCheckListener ? { listeners: [], routes: [] } : healthCheckResources(proxyConfig)
   return {
     ...resources,
-    clusters: [...clusters, ...earlier.clusters],
-    endpoints: [...endpoints, ...earlier.endpoints],
-    listeners: [...resources.listeners, ...openings.listeners],
-    routes: [...resources.routes.map(leading), ...openings.routes],
+    clusters: [...clusters, ...legacy.clusters],
+    endpoints: [...endpoints, ...legacy.endpoints],
+    listeners: [...resources.listeners, ...checkResources.listeners],
+    routes: [...resources.routes.map(reroute), ...checkResources.routes],
   }
 }

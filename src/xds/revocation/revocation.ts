@@ -8,22 +8,22 @@
  *
  * Reasons and alternatives: docs/decisions/0015-revocation.md.
  */
-import type { ProxyRuleset } from '#mesh'
+import type { ProxyConfig } from '#mesh'
 import type { ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
 import {
-  besideEarlier,
-  bothEarlier,
-  type EarlierConnections,
-  earlierConnections,
-  startingToBeRead,
+  type LegacyConnections,
+  legacyConnections,
+  mergeLegacyConnections,
+  servicesChangedToL7,
+  withLegacyClusters,
 } from './protocol-change.ts'
-import { withRulesInRoutes } from './route-rbac.ts'
-import { EndedConnections } from './schedule.ts'
-import { endableServices, openConnections, servicesLosingCallers, withEndableConnections } from './tcp-close.ts'
+import { withRouteRbac } from './route-rbac.ts'
+import { CloseSchedule } from './schedule.ts'
+import { healthCheckRoutes, revocableServices, servicesLosingCallers, withTcpClose } from './tcp-close.ts'
 
 /** Adds the routes, health checks and listener that revocation needs to a proxy's resources. */
-export const withRevocation = (config: ProxyRuleset, resources: ProxyResources): ProxyResources =>
-  withEndableConnections(config, withRulesInRoutes(resources))
+export const withRevocation = (config: ProxyConfig, resources: ProxyResources): ProxyResources =>
+  withTcpClose(config, withRouteRbac(resources))
 
 /** The result of advancing the schedule. */
 export interface RevocationStep {
@@ -35,8 +35,8 @@ export interface RevocationStep {
 
 /** The revocation state of one xDS stream. */
 export class Revocation {
-  readonly #schedule = new EndedConnections()
-  #legacy: EarlierConnections | undefined
+  readonly #schedule = new CloseSchedule()
+  #legacy: LegacyConnections | undefined
   #resumedVersion: string | undefined
 
   /** The memory that this object retains of Envoy's requests. */
@@ -49,21 +49,21 @@ export class Revocation {
    *
    * @param renderPrevious - renders `previous`; called only if a service has changed from TCP to HTTP
    */
-  configChanged(previous: ProxyRuleset, current: ProxyRuleset, renderPrevious: () => ProxyResources): void {
+  configChanged(previous: ProxyConfig, current: ProxyConfig, renderPrevious: () => ProxyResources): void {
     this.#schedule.add(servicesLosingCallers(previous, current))
-    const services = startingToBeRead(previous, current)
+    const services = servicesChangedToL7(previous, current)
     if (services.size === 0) return
-    const legacy = earlierConnections(services, withRevocation(previous, renderPrevious()))
+    const legacy = legacyConnections(services, withRevocation(previous, renderPrevious()))
     if (!legacy) return
     // Connections to another service may still be open, and could never be closed without their clusters.
-    this.#legacy = this.#legacy ? bothEarlier(this.#legacy, legacy) : legacy
+    this.#legacy = this.#legacy ? mergeLegacyConnections(this.#legacy, legacy) : legacy
     this.#schedule.add(legacy.services)
   }
 
   /** Like withRevocation(), and also keeps the clusters of connections that predate a protocol change. */
-  apply(config: ProxyRuleset, resources: ProxyResources): ProxyResources {
+  apply(config: ProxyConfig, resources: ProxyResources): ProxyResources {
     const revocable = withRevocation(config, resources)
-    return this.#legacy ? besideEarlier(config, revocable, this.#legacy) : revocable
+    return this.#legacy ? withLegacyClusters(config, revocable, this.#legacy) : revocable
   }
 
   /** Records the version of the health check's route table that Envoy had when it connected. */
@@ -78,17 +78,17 @@ export class Revocation {
    * @param version - of the health check's route table for `config`, with no revocation in progress
    * @returns whether Envoy has missed a change
    */
-  catchUp(config: ProxyRuleset, version: string | undefined): boolean {
+  catchUp(config: ProxyConfig, version: string | undefined): boolean {
     if (version === undefined || this.#resumedVersion === undefined) return false
     const hasMissed = version !== this.#resumedVersion
-    if (hasMissed) this.#schedule.add(endableServices(config))
+    if (hasMissed) this.#schedule.add(revocableServices(config))
     this.#resumedVersion = undefined
     return hasMissed
   }
 
   /** The route table that replaces the health check's normal one while a revocation is in progress. */
-  activeRoutes(config: ProxyRuleset): RouteConfiguration | undefined {
-    return this.#schedule.isOver ? undefined : openConnections(config, this.#schedule.now, true)
+  activeRoutes(config: ProxyConfig): RouteConfiguration | undefined {
+    return this.#schedule.isIdle ? undefined : healthCheckRoutes(config, this.#schedule.current, true)
   }
 
   /**
@@ -97,12 +97,12 @@ export class Revocation {
    * @param isAcked - whether Envoy has ACKed the current intentions
    */
   step(nowMs: number, isAcked: boolean): RevocationStep {
-    const before = this.#schedule.now
+    const before = this.#schedule.current
     const nextMs = this.#schedule.step(nowMs, isAcked)
-    if (this.#legacy && this.#schedule.isOver) {
+    if (this.#legacy && this.#schedule.isIdle) {
       this.#legacy = undefined
       return { changed: 'all', nextMs }
     }
-    return { changed: this.#schedule.now === before ? 'nothing' : 'routes', nextMs }
+    return { changed: this.#schedule.current === before ? 'nothing' : 'routes', nextMs }
   }
 }

@@ -11,45 +11,45 @@ import { type Manager, managerOf, withChains } from '../resources/listener-setti
 import { REQUEST_READER } from '../resources/request-reader.ts'
 import { ADS } from '../resources/values.ts'
 
-const RULES = typeUrlOf('envoy.extensions.filters.http.rbac.v3.RBAC')
+const RBAC_TYPE_URL = typeUrlOf('envoy.extensions.filters.http.rbac.v3.RBAC')
 
 /** Moves the inline routes of listeners with RBAC filters to RDS, and adds the RBAC policy to those route tables. */
-export function withRulesInRoutes(resources: ProxyResources): ProxyResources {
+export function withRouteRbac(resources: ProxyResources): ProxyResources {
   const routes: RouteConfiguration[] = []
   /** The RBAC overrides for route tables that already use RDS, by table name. */
-  const asked = new Map<string, PerFilter>()
+  const rdsOverrides = new Map<string, PerFilter>()
   const listeners = resources.listeners.map((listener) => {
     let position = 0
-    const apart = (filter: Filter): Filter => {
+    const toRds = (filter: Filter): Filter => {
       const manager = managerOf(filter)
-      const rules = manager && rulesOf(manager)
-      if (manager?.rds?.route_config_name && rules) asked.set(manager.rds.route_config_name, rules)
+      const rules = manager && rbacOverridesOf(manager)
+      if (manager?.rds?.route_config_name && rules) rdsOverrides.set(manager.rds.route_config_name, rules)
       if (!manager?.route_config || !rules) return filter
       const { route_config: inside, ...rest } = manager
       const name = `${listener.name}#${position++}`
-      routes.push(withRules({ ...inside, name }, rules))
+      routes.push(withOverrides({ ...inside, name }, rules))
       return { ...filter, typed_config: { ...rest, rds: { config_source: ADS, route_config_name: name } } }
     }
-    return withChains(listener, (chain) => (chain.filters ? { ...chain, filters: chain.filters.map(apart) } : chain))
+    return withChains(listener, (chain) => (chain.filters ? { ...chain, filters: chain.filters.map(toRds) } : chain))
   })
-  if (routes.length === 0 && asked.size === 0) return resources
-  const judged = resources.routes.map((each) => {
-    const rules = asked.get(each.name ?? '')
-    return rules ? withRules(each, rules) : each
+  if (routes.length === 0 && rdsOverrides.size === 0) return resources
+  const updated = resources.routes.map((each) => {
+    const rules = rdsOverrides.get(each.name ?? '')
+    return rules ? withOverrides(each, rules) : each
   })
-  return { ...resources, listeners, routes: [...judged, ...routes] }
+  return { ...resources, listeners, routes: [...updated, ...routes] }
 }
 
 type PerFilter = NonNullable<RouteConfiguration['typed_per_filter_config']>
 
 /** Per-route overrides for a listener's authorization filters, by filter name; undefined if it has none. */
-function rulesOf({ http_filters: filters = [] }: Manager): PerFilter | undefined {
+function rbacOverridesOf({ http_filters: filters = [] }: Manager): PerFilter | undefined {
   const found = filters.flatMap(({ name = '', typed_config: config }): (readonly [string, AnyMessage])[] => {
     if (name === REQUEST_READER) {
       const { default_source_code: source_code } = config as Message<'envoy.extensions.filters.http.lua.v3.Lua'>
       return source_code ? [[name, typed('envoy.extensions.filters.http.lua.v3.LuaPerRoute', { source_code })]] : []
     }
-    if (config?.['@type'] !== RULES) return []
+    if (config?.['@type'] !== RBAC_TYPE_URL) return []
     const { '@type': _, ...rbac } = config as Message<'envoy.extensions.filters.http.rbac.v3.RBAC'> & {
       '@type': string
     }
@@ -59,7 +59,7 @@ function rulesOf({ http_filters: filters = [] }: Manager): PerFilter | undefined
 }
 
 /** An existing override on a virtual host or route is more specific, and wins. */
-const withRules = (routes: RouteConfiguration, rules: PerFilter): RouteConfiguration => ({
+const withOverrides = (routes: RouteConfiguration, rules: PerFilter): RouteConfiguration => ({
   ...routes,
   virtual_hosts: (routes.virtual_hosts ?? []).map((host) => ({
     ...host,

@@ -3,37 +3,37 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { EndedConnections } from './schedule.ts'
+import { CloseSchedule } from './schedule.ts'
 
 test('connections end when Envoy has the new rules, and only for a while', () => {
-  const ended = new EndedConnections()
+  const ended = new CloseSchedule()
   assert.equal(ended.step(0, true), undefined)
   ended.add(['api'])
   assert.equal(ended.step(5_000, false), undefined, 'callers would come back under the old rules')
-  assert.deepEqual([...ended.now], [])
+  assert.deepEqual([...ended.current], [])
   assert.equal(ended.step(5_100, true), 8_100)
-  assert.deepEqual([...ended.now], ['api'])
+  assert.deepEqual([...ended.current], ['api'])
   assert.equal(ended.step(8_100, true), undefined)
-  assert.deepEqual([...ended.now], [])
+  assert.deepEqual([...ended.current], [])
 })
 
 test('connections that have to end meanwhile end after a pause, in which Envoy sees that others go on', () => {
-  const ended = new EndedConnections()
+  const ended = new CloseSchedule()
   ended.step(0, true)
   ended.add(['api'])
   ended.step(1_000, true)
   ended.add(['db'])
   assert.equal(ended.step(1_500, true), 2_000)
   assert.equal(ended.step(2_000, true), 3_000)
-  assert.deepEqual([...ended.now], [])
+  assert.deepEqual([...ended.current], [])
   ended.step(3_000, true)
-  assert.deepEqual([...ended.now], ['db'])
+  assert.deepEqual([...ended.current], ['db'])
 })
 
 test('an Envoy that has just started hears nothing yet', () => {
-  const ended = new EndedConnections()
+  const ended = new CloseSchedule()
   ended.add(['api'])
   assert.equal(ended.step(5_000, false), undefined)
   assert.equal(ended.step(6_000, true), 7_000)
-  assert.deepEqual([...ended.now], [])
+  assert.deepEqual([...ended.current], [])
 })

@@ -6,15 +6,15 @@
  */
 
 /** How long the health check fails: several intervals (tcp-close.ts), so that a late check still sees it. */
-const END_MS = 3_000
+const ROUND_MS = 3_000
 /** The shorter duration used when another round is waiting. */
-const SHORT_MS = 1_000
+const SHORT_ROUND_MS = 1_000
 const PAUSE_MS = 1_000
 
 /** The services whose connections are being closed, and those that wait for the next round. */
-export class EndedConnections {
+export class CloseSchedule {
   readonly #waiting = new Set<string>()
-  #now: ReadonlySet<string> = new Set()
+  #current: ReadonlySet<string> = new Set()
   /** When the current round or pause began; undefined until Envoy has ACKed its first intentions. */
   #sinceMs: number | undefined
 
@@ -24,39 +24,39 @@ export class EndedConnections {
   }
 
   /** The services of the current round. The set is replaced, never mutated. */
-  get now(): ReadonlySet<string> {
-    return this.#now
+  get current(): ReadonlySet<string> {
+    return this.#current
   }
 
   /** Whether no round is running or waiting. */
-  get isOver(): boolean {
-    return this.#now.size === 0 && this.#waiting.size === 0
+  get isIdle(): boolean {
+    return this.#current.size === 0 && this.#waiting.size === 0
   }
 
   /**
    * Advances the schedule.
    *
-   * @param hasRules - whether Envoy has ACKed the current intentions
+   * @param isAcked - whether Envoy has ACKed the current intentions
    * @returns when to step again; undefined if the next step does not depend on time
    */
-  step(nowMs: number, hasRules: boolean): number | undefined {
+  step(nowMs: number, isAcked: boolean): number | undefined {
     if (this.#sinceMs === undefined) {
-      if (!hasRules) return undefined
+      if (!isAcked) return undefined
       this.#sinceMs = nowMs
     }
-    if (this.#now.size > 0) {
-      const until = this.#sinceMs + (this.#waiting.size > 0 ? SHORT_MS : END_MS)
+    if (this.#current.size > 0) {
+      const until = this.#sinceMs + (this.#waiting.size > 0 ? SHORT_ROUND_MS : ROUND_MS)
       if (nowMs < until) return until
-      this.#now = new Set()
+      this.#current = new Set()
       this.#sinceMs = nowMs
     }
     if (this.#waiting.size === 0) return undefined
     const from = this.#sinceMs + PAUSE_MS
     if (nowMs < from) return from
-    if (!hasRules) return undefined
-    this.#now = new Set(this.#waiting)
+    if (!isAcked) return undefined
+    this.#current = new Set(this.#waiting)
     this.#waiting.clear()
     this.#sinceMs = nowMs
-    return nowMs + END_MS
+    return nowMs + ROUND_MS
   }
 }

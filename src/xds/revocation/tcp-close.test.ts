@@ -3,20 +3,20 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ProxyRuleset } from '#mesh'
+import type { ProxyConfig } from '#mesh'
 import type { Cluster } from '../resources/kinds.ts'
-import { withEndableConnections } from './tcp-close.ts'
+import { withTcpClose } from './tcp-close.ts'
 
 const Public = { Protocol: 'tcp', Ports: [], LocalApp: { Port: 5432 }, DefaultAllow: true, Rules: [] }
-const ruleset = {
+const proxyConfig = {
   ...{ Kind: 'connect-proxy', Service: 'db', ProxyID: 'db-proxy', Node: 'n1', Datacenter: 'dc1' },
   ...{ TrustDomain: 'c.consul', Public },
-} as unknown as ProxyRuleset
+} as unknown as ProxyConfig
 
 test('an application whose cluster finds it by itself is asked nothing', () => {
   const isChecked = (cluster: Cluster) => {
     const resources = { secrets: [], clusters: [cluster], endpoints: [], listeners: [], routes: [] }
-    return withEndableConnections(ruleset, resources).clusters[0]?.health_checks !== undefined
+    return withTcpClose(proxyConfig, resources).clusters[0]?.health_checks !== undefined
   }
   const address = { socket_address: { address: '127.0.0.1', port_value: 5432 } }
   const load_assignment = { cluster_name: 'local_app', endpoints: [{ lb_endpoints: [{ endpoint: { address } }] }] }
@@ -27,8 +27,8 @@ test('an application whose cluster finds it by itself is asked nothing', () => {
 
 test('the port at which Envoy asks itself is none of the application', () => {
   const portWith = (Ports: readonly object[]) => {
-    const of = { ...ruleset, Public: { ...Public, LocalApp: { Port: 20_700 }, Ports } } as unknown as ProxyRuleset
-    const { listeners } = withEndableConnections(of, {
+    const of = { ...proxyConfig, Public: { ...Public, LocalApp: { Port: 20_700 }, Ports } } as unknown as ProxyConfig
+    const { listeners } = withTcpClose(of, {
       secrets: [],
       clusters: [],
       endpoints: [],

@@ -9,12 +9,12 @@
  */
 import { hash } from 'node:crypto'
 import {
-  type CallersSaid,
-  type ExitRuleset,
-  losesCallers,
-  type ProxyRuleset,
-  type SidecarRuleset,
-  seesRequests,
+  type CallerPolicy,
+  isL7Protocol,
+  type ProxyConfig,
+  revokesCallers,
+  type SidecarConfig,
+  type TerminatingGatewayConfig,
 } from '#mesh'
 import { type Message, typed } from '../messages.ts'
 import { httpManager } from '../resources/http-manager.ts'
@@ -25,70 +25,74 @@ import { addressOf, seconds } from '../resources/values.ts'
 /** The name of the health check listener and of its route table. */
 export const OPEN_CONNECTIONS = 'open_connections'
 /** The health check interval, which bounds how quickly connections close. */
-const CHECK_MS = 500
+const HEALTH_CHECK_INTERVAL_MS = 500
 /** The port of the health check listener, unless the application uses it. */
-const ASKED_PORT = 20_700
+const HEALTH_CHECK_PORT = 20_700
 /**
  * The unhealthy threshold for timeouts. Only a 503 closes connections; a missing response, as while Envoy starts or
  * stops, must not.
  */
-const NEVER = 1_000_000
+const UNREACHABLE_THRESHOLD = 1_000_000
 
 /** A service that is authorized per connection (L4), and the clusters that its connections use. */
-interface JudgedOnce {
+interface L4Service {
   readonly service: string
-  readonly said: CallersSaid
+  readonly said: CallerPolicy
   readonly clusters: readonly string[]
 }
 
-type Guard = SidecarRuleset | ExitRuleset
+type EnforcingConfig = SidecarConfig | TerminatingGatewayConfig
 
-function judgedOnce(ruleset: Guard): readonly JudgedOnce[] {
-  if (ruleset.Kind === 'terminating-gateway') {
-    const services = ruleset.Services.filter(({ Protocol }) => !seesRequests(Protocol))
-    return services.map((said) => ({ service: said.Name, said, clusters: said.Targets.map(({ SNI }) => SNI) }))
+function l4Services(proxyConfig: EnforcingConfig): readonly L4Service[] {
+  if (proxyConfig.Kind === 'terminating-gateway') {
+    const services = proxyConfig.Services.filter(({ Protocol }) => !isL7Protocol(Protocol))
+    return services.map((inbound) => ({
+      service: inbound.Name,
+      said: inbound,
+      clusters: inbound.Targets.map(({ SNI }) => SNI),
+    }))
   }
-  const { Public, Service } = ruleset
+  const { Public, Service } = proxyConfig
   const clusters = [
-    ...(seesRequests(Public.Protocol) ? [] : [LOCAL_APP]),
+    ...(isL7Protocol(Public.Protocol) ? [] : [LOCAL_APP]),
     ...Public.Ports.filter(({ Port }) => Port !== Public.LocalApp.Port).map(({ Name }) => portCluster(Name)),
   ]
   return clusters.length === 0 ? [] : [{ service: Service, said: Public, clusters }]
 }
 
 /** Whether the proxy enforces intentions on inbound traffic: a sidecar or a terminating gateway. */
-export const isGuard = (ruleset: ProxyRuleset): ruleset is Guard =>
-  ruleset.Kind === 'connect-proxy' || ruleset.Kind === 'terminating-gateway'
+export const enforcesIntentions = (proxyConfig: ProxyConfig): proxyConfig is EnforcingConfig =>
+  proxyConfig.Kind === 'connect-proxy' || proxyConfig.Kind === 'terminating-gateway'
 
 /** The services whose open connections can be closed. */
-export const endableServices = (ruleset: ProxyRuleset): readonly string[] =>
-  isGuard(ruleset) ? judgedOnce(ruleset).map(({ service }) => service) : []
+export const revocableServices = (proxyConfig: ProxyConfig): readonly string[] =>
+  enforcesIntentions(proxyConfig) ? l4Services(proxyConfig).map(({ service }) => service) : []
 
 /** Maps each cluster behind an L4 listener to its service. */
-export const judgedClusters = (ruleset: ProxyRuleset): ReadonlyMap<string, string> =>
+export const l4Clusters = (proxyConfig: ProxyConfig): ReadonlyMap<string, string> =>
   new Map(
-    isGuard(ruleset)
-      ? judgedOnce(ruleset).flatMap(({ service, clusters }) => clusters.map((name) => [name, service] as const))
+    enforcesIntentions(proxyConfig)
+      ? l4Services(proxyConfig).flatMap(({ service, clusters }) => clusters.map((name) => [name, service] as const))
       : [],
   )
 
 /** The L4 services that denied at least one previously allowed caller. */
-export function servicesLosingCallers(before: ProxyRuleset, now: ProxyRuleset): readonly string[] {
-  if (!isGuard(before) || !isGuard(now)) return []
-  const earlier = new Map(judgedOnce(before).map(({ service, said }) => [service, said]))
-  return judgedOnce(now).flatMap(({ service, said }) => {
+export function servicesLosingCallers(before: ProxyConfig, now: ProxyConfig): readonly string[] {
+  if (!enforcesIntentions(before) || !enforcesIntentions(now)) return []
+  const earlier = new Map(l4Services(before).map(({ service, said: inbound }) => [service, inbound]))
+  return l4Services(now).flatMap(({ service, said: inbound }) => {
     const old = earlier.get(service)
-    return old && losesCallers(old, said) ? [service] : []
+    return old && revokesCallers(old, inbound) ? [service] : []
   })
 }
 
 /** Adds the health checks, listener and route table that let the server close open TCP connections. */
-export function withEndableConnections(ruleset: ProxyRuleset, resources: ProxyResources): ProxyResources {
-  const services = isGuard(ruleset) && ruleset.TrustDomain !== '' ? judgedOnce(ruleset) : []
-  if (!isGuard(ruleset) || services.length === 0) return resources
-  const socket = socketOf(ruleset)
-  const byCluster = judgedClusters(ruleset)
-  const asking = ({ endpoints = [], ...rest }: LoadAssignment): LoadAssignment => ({
+export function withTcpClose(proxyConfig: ProxyConfig, resources: ProxyResources): ProxyResources {
+  const services = enforcesIntentions(proxyConfig) && proxyConfig.TrustDomain !== '' ? l4Services(proxyConfig) : []
+  if (!enforcesIntentions(proxyConfig) || services.length === 0) return resources
+  const socket = socketOf(proxyConfig)
+  const byCluster = l4Clusters(proxyConfig)
+  const withCheckAddress = ({ endpoints = [], ...rest }: LoadAssignment): LoadAssignment => ({
     ...rest,
     endpoints: endpoints.map(({ lb_endpoints = [], ...locality }) => ({
       ...locality,
@@ -98,7 +102,7 @@ export function withEndableConnections(ruleset: ProxyRuleset, resources: ProxyRe
       })),
     })),
   })
-  const asked = new Set(resources.endpoints.map((each) => each.cluster_name))
+  const edsNames = new Set(resources.endpoints.map((each) => each.cluster_name))
   const checked = new Set<string>()
   const clusters = resources.clusters.map((cluster) => {
     const service = byCluster.get(cluster.name ?? '')
@@ -106,45 +110,48 @@ export function withEndableConnections(ruleset: ProxyRuleset, resources: ProxyRe
     if (service === undefined || cluster.health_checks) return cluster
     const name = cluster.eds_cluster_config?.service_name || cluster.name || ''
     // An escape-hatch cluster may also discover endpoints elsewhere; the check would then hit the application.
-    if (!cluster.load_assignment && !asked.has(name)) return cluster
+    if (!cluster.load_assignment && !edsNames.has(name)) return cluster
     checked.add(name)
     return {
       ...withCheck(cluster, service),
-      ...(cluster.load_assignment ? { load_assignment: asking(cluster.load_assignment) } : {}),
+      ...(cluster.load_assignment ? { load_assignment: withCheckAddress(cluster.load_assignment) } : {}),
     }
   })
-  const { listeners, routes } = openingsFor(ruleset)
+  const { listeners, routes } = healthCheckResources(proxyConfig)
   return {
     ...resources,
     clusters,
-    endpoints: resources.endpoints.map((each) => (checked.has(each.cluster_name ?? '') ? asking(each) : each)),
+    endpoints: resources.endpoints.map((each) =>
+      checked.has(each.cluster_name ?? '') ? withCheckAddress(each) : each,
+    ),
     listeners: [...resources.listeners, ...listeners],
     routes: [...resources.routes, ...routes],
   }
 }
 
 /** The loopback listener that answers the health checks, and its route table. */
-export const openingsFor = (ruleset: ProxyRuleset): Pick<ProxyResources, 'listeners' | 'routes'> =>
-  isGuard(ruleset)
-    ? { listeners: [listenerAt(socketOf(ruleset))], routes: [openConnections(ruleset)] }
+export const healthCheckResources = (proxyConfig: ProxyConfig): Pick<ProxyResources, 'listeners' | 'routes'> =>
+  enforcesIntentions(proxyConfig)
+    ? { listeners: [listenerAt(socketOf(proxyConfig))], routes: [healthCheckRoutes(proxyConfig)] }
     : { listeners: [], routes: [] }
 
-const socketOf = (ruleset: Guard) => addressOf({ Address: loopbackOf(ruleset), Port: portBeside(ruleset) })
+const socketOf = (proxyConfig: EnforcingConfig) =>
+  addressOf({ Address: loopbackOf(proxyConfig), Port: freePortOf(proxyConfig) })
 
 /**
  * A loopback address that no other Envoy on the host is likely to use. A Unix socket would be simpler, but Envoy
  * crashes in `/config_dump?include_eds` when a health check address is one.
  */
-function loopbackOf({ TrustDomain, Datacenter, Node, ProxyID }: Guard): string {
+function loopbackOf({ TrustDomain, Datacenter, Node, ProxyID }: EnforcingConfig): string {
   const [a = 0, b = 0, c = 0] = hash('sha256', JSON.stringify([TrustDomain, Datacenter, Node, ProxyID]), 'buffer')
   // The last byte avoids the network address, the broadcast address and 127.0.0.1.
   return `127.${a}.${b}.${2 + (c % 253)}`
 }
 
-function portBeside(ruleset: Guard): number {
-  const ports = ruleset.Kind === 'connect-proxy' ? [ruleset.Public.LocalApp, ...ruleset.Public.Ports] : []
+function freePortOf(proxyConfig: EnforcingConfig): number {
+  const ports = proxyConfig.Kind === 'connect-proxy' ? [proxyConfig.Public.LocalApp, ...proxyConfig.Public.Ports] : []
   const taken = new Set(ports.map(({ Port }) => Port))
-  let port = ASKED_PORT
+  let port = HEALTH_CHECK_PORT
   while (taken.has(port)) port++
   return port
 }
@@ -170,8 +177,12 @@ const withCheck = (cluster: Cluster, service: string): Cluster => ({
   health_checks: [
     {
       http_health_check: { path: pathOf(service), host: OPEN_CONNECTIONS },
-      ...{ interval: seconds(CHECK_MS), no_traffic_interval: seconds(CHECK_MS), timeout: seconds(10 * CHECK_MS) },
-      ...{ healthy_threshold: 1, unhealthy_threshold: NEVER },
+      ...{
+        interval: seconds(HEALTH_CHECK_INTERVAL_MS),
+        no_traffic_interval: seconds(HEALTH_CHECK_INTERVAL_MS),
+        timeout: seconds(10 * HEALTH_CHECK_INTERVAL_MS),
+      },
+      ...{ healthy_threshold: 1, unhealthy_threshold: UNREACHABLE_THRESHOLD },
       ...(cluster.transport_socket ? { transport_socket_match_criteria: PLAIN } : {}),
     },
   ],
@@ -196,19 +207,21 @@ const withCheck = (cluster: Cluster, service: string): Cluster => ({
  * that a server can detect that a reconnecting Envoy has missed a change. It must not change for any other reason: that
  * would close all connections.
  *
- * @param ended - the services whose connections are being closed
+ * @param closing - the services whose connections are being closed
  * @param isUnfinished - marks the table until all denied connections are closed, so that another server finishes the
  *   job if this one stops
  */
-export function openConnections(
-  ruleset: ProxyRuleset,
-  ended: Iterable<string> = [],
+export function healthCheckRoutes(
+  proxyConfig: ProxyConfig,
+  closing: Iterable<string> = [],
   isUnfinished = false,
 ): RouteConfiguration {
-  const rules = (isGuard(ruleset) ? judgedOnce(ruleset) : []).map(({ service, said: { DefaultAllow, Rules } }) => [
-    ...[service, DefaultAllow],
-    Rules.map(({ Source, SourceDatacenter, Precedence, Action }) => [Source, SourceDatacenter, Precedence, Action]),
-  ])
+  const rules = (enforcesIntentions(proxyConfig) ? l4Services(proxyConfig) : []).map(
+    ({ service, said: { DefaultAllow, Rules } }) => [
+      ...[service, DefaultAllow],
+      Rules.map(({ Source, SourceDatacenter, Precedence, Action }) => [Source, SourceDatacenter, Precedence, Action]),
+    ],
+  )
   return {
     name: OPEN_CONNECTIONS,
     virtual_hosts: [
@@ -216,7 +229,7 @@ export function openConnections(
         name: hash('sha256', JSON.stringify(rules)),
         domains: ['*'],
         routes: [
-          ...[...ended].map((service) => ({ match: { path: pathOf(service) }, direct_response: { status: 503 } })),
+          ...[...closing].map((service) => ({ match: { path: pathOf(service) }, direct_response: { status: 503 } })),
           { ...(isUnfinished ? { name: 'revoking' } : {}), match: { prefix: '/' }, direct_response: { status: 200 } },
         ],
       },

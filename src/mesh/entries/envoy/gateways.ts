@@ -7,10 +7,10 @@ import { tlsVersionProblems } from '../defaults.ts'
 import { controlCharacterProblem, portProblem } from '../field-checks.ts'
 import { healthCheckProblems, upstreamLimitProblems } from './proxies.ts'
 import {
-  bothHeaderProblems,
   cipherSuitesProblem,
   type EntryCheck,
   field,
+  headerModifierProblems,
   items,
   type Problems,
   required,
@@ -52,7 +52,7 @@ export function* ingressProblems({ TLS, Defaults, Listeners }: IngressGateway, c
     yield* linkProblems(services, check)
     yield* hostProblems(name, listener)
     for (const [at, service] of services) {
-      yield* bothHeaderProblems(at, service)
+      yield* headerModifierProblems(at, service)
       yield* limitProblems(at, service)
     }
   }

@@ -8,7 +8,7 @@
 import { canonicalHost, parseNanoseconds } from '#base'
 import type { AccessLogs, Mesh, NodeService, ProxyDefaults, ServiceDefaults, Upstream } from '#codec'
 import { destinationSni } from '../../names.ts'
-import { spelledAlike } from '../../plain.ts'
+import { withNormalizedKeys } from '../../plain.ts'
 import { controlCharacterProblem, portProblem, rangeProblem } from '../field-checks.ts'
 import { formatStringProblem } from '../format-string.ts'
 import {
@@ -20,8 +20,8 @@ import {
   items,
   MAX_DURATION_MS,
   MAX_UINT32,
+  PLACEHOLDER_TRUST_DOMAIN,
   type Problems,
-  SOME_TRUST_DOMAIN,
   serverNameProblem,
 } from './values.ts'
 
@@ -106,7 +106,7 @@ function* proxyConfigProblems(name: string, config: Readonly<Record<string, unkn
     `${name}.envoy_gateway_bind_addresses`,
     config?.['envoy_gateway_bind_addresses'],
   )) {
-    yield* numberProblems(at, spelledAlike(bind), { port: [0, MAX_PORT] })
+    yield* numberProblems(at, withNormalizedKeys(bind), { port: [0, MAX_PORT] })
   }
 }
 
@@ -160,7 +160,7 @@ export function* serviceDefaultsProblems(entry: ServiceDefaults, check: EntryChe
   }
   const seen = new Map<string, string>()
   for (const [at, address] of items('Destination.Addresses', entry.Destination?.Addresses)) {
-    const sni = destinationSni(SOME_TRUST_DOMAIN, entry.Name, check.datacenter, address)
+    const sni = destinationSni(PLACEHOLDER_TRUST_DOMAIN, entry.Name, check.datacenter, address)
     const keys = [canonicalHost(address), sni.toLowerCase()]
     const other = keys.map((key) => seen.get(key)).find(Boolean)
     const collision =

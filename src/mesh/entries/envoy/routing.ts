@@ -17,11 +17,11 @@ import { controlCharacterProblem, headerNameProblem, methodProblem, rangeProblem
 import { domainProblem } from './gateways.ts'
 import {
   addedHeaderCountProblems,
-  bothHeaderProblems,
   durationProblem,
   type EntryCheck,
   field,
   headerChangeProblems,
+  headerModifierProblems,
   items,
   type Problems,
   required,
@@ -88,14 +88,14 @@ export function* routerProblems(entry: ServiceRouter, check: EntryCheck): Proble
     yield* check.service(`${at}.Service`, Destination.Service || entry.Name, { subset: Destination.ServiceSubset })
     yield* field(`${at}.PrefixRewrite`, controlCharacterProblem(Destination.PrefixRewrite))
     yield* retryProblems(at, Destination)
-    yield* bothHeaderProblems(at, Destination)
+    yield* headerModifierProblems(at, Destination)
   }
 }
 
 export function* splitterProblems(entry: ServiceSplitter, check: EntryCheck): Problems {
   for (const [at, split] of items('Splits', entry.Splits)) {
     yield* check.service(`${at}.Service`, split.Service || entry.Name, { subset: split.ServiceSubset })
-    yield* bothHeaderProblems(at, split)
+    yield* headerModifierProblems(at, split)
   }
 }
 

@@ -2,7 +2,7 @@
  * Value checks shared by several config entry kinds and by proxy registrations. Each yields `<field> <reason>`.
  */
 import { formatDuration, ipToBytes, type Nanoseconds } from '#base'
-import { FilterWork, type HeaderModifiers } from '#codec'
+import { FilterBudget, type HeaderModifiers } from '#codec'
 import { CIPHER_SUITES } from '#net'
 import { serviceSni } from '../../names.ts'
 import {
@@ -29,12 +29,12 @@ const MAX_SNI_BYTES = 255
 const MAX_PATTERN_STEPS = 20_000_000
 const MAX_SHOWN_CHARACTERS = 100
 /** Placeholder for length checks; all trust domains have the same length. */
-export const SOME_TRUST_DOMAIN = '00000000-0000-0000-0000-000000000000.consul'
+export const PLACEHOLDER_TRUST_DOMAIN = '00000000-0000-0000-0000-000000000000.consul'
 
 /** State for the validation of one entry. */
 export class EntryCheck {
   readonly datacenter: string
-  readonly #work = new FilterWork(MAX_PATTERN_STEPS)
+  readonly #work = new FilterBudget(MAX_PATTERN_STEPS)
   readonly #patterns = new Map<string, string | undefined>()
 
   constructor(datacenter: string) {
@@ -85,7 +85,7 @@ export function serverNameProblem(name: string): string | undefined {
 
 /** Checks that a service name is usable in the mesh, where it becomes part of an SNI. */
 export const serviceNameProblem = (service: string, datacenter: string, subset = ''): string | undefined =>
-  serverNameProblem(serviceSni(SOME_TRUST_DOMAIN, { service, subset, datacenter }))
+  serverNameProblem(serviceSni(PLACEHOLDER_TRUST_DOMAIN, { service, subset, datacenter }))
 
 /** Checks an IP address or a host name. */
 export function addressProblem(address: string): string | undefined {
@@ -114,7 +114,7 @@ export function* addedHeaderCountProblems(name: string, all: readonly HeaderModi
 }
 
 /** Checks `RequestHeaders` and `ResponseHeaders`. */
-export function* bothHeaderProblems(
+export function* headerModifierProblems(
   name: string,
   changes: { readonly RequestHeaders: HeaderModifiers | null; readonly ResponseHeaders: HeaderModifiers | null },
 ): Problems {
