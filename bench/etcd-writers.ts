@@ -4,7 +4,7 @@
  *
  * Arguments: the endpoints, separated by commas, and a name that no other such process has.
  */
-import { BareWriter, bareClient } from '../src/store/etcd/bare-fixture.ts'
+import { BareWriter, bareClient } from '../src/store/etcd/testing/bare-fixture.ts'
 
 export interface Order {
   readonly writers: number

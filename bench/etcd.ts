@@ -12,7 +12,7 @@
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { setTimeout as delay } from 'node:timers/promises'
-import { BareWriter, bareClient, barePut, bareWatch } from '../src/store/etcd/bare-fixture.ts'
+import { BareWriter, bareClient, barePut, bareWatch } from '../src/store/etcd/testing/bare-fixture.ts'
 import { leaderOf } from '../test/etcd/admin.ts'
 import { Servers } from '../test/etcd/servers.ts'
 import { EtcdCluster } from '../test/support/etcd.ts'

@@ -2,7 +2,7 @@
  * For bench/pods.ts: what the controller does about pods, in a process of its own.
  */
 import { readFileSync } from 'node:fs'
-import { type PodTasksOptions, startPodTasks } from '../src/kubernetes/pod-duties-fixture.ts'
+import { type PodTasksOptions, startPodTasks } from '../src/kubernetes/testing/pod-duties-fixture.ts'
 
 /** What it has used so far; told for each message. */
 export interface Used {

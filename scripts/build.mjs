@@ -31,9 +31,9 @@ const ENTRIES = [
   'src/cli/main.ts',
   'src/gossip/thread.ts',
   'src/store/sqlite-thread.ts',
-  'src/api/readers/reader-thread.ts',
+  'src/api/workers/worker-thread.ts',
   'src/local/demo-service.ts',
-  'src/codec/re2-engine.ts',
+  'src/codec/regex/re2-engine.ts',
 ]
 /**
  * grpc-js needs this package only for channelz and load reports. It is stubbed out, because V8 keeps all loaded source

@@ -5,8 +5,8 @@
 import type { Decision, ServicePair } from './intentions/decisions.ts'
 import type { NodeCoordinate } from './nodes/round-trips.tsx'
 import type { Health } from './parts/health.tsx'
-import type { ChainTarget, DiscoveryChain } from './server/answers.ts'
-import type { TargetHealth } from './services/reach.ts'
+import type { ChainTarget, DiscoveryChain } from './server/responses.ts'
+import type { TargetHealth } from './services/target-health.ts'
 
 /** An extremely long name, to test overflow. */
 export const LONG = 'a-name-that-somebody-has-made-by-a-program-'.repeat(5)

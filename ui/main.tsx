@@ -3,7 +3,7 @@
  */
 import { render } from 'preact'
 import { Frame } from './frame.tsx'
-import { interceptLinks } from './parts/address.ts'
+import { interceptLinks } from './parts/router.ts'
 import { applyColours } from './server/settings.ts'
 
 applyColours()

@@ -1,7 +1,7 @@
 /**
  * The icons of the pages in the navigation.
  */
-import type { PageName } from './parts/address.ts'
+import type { PageName } from './parts/router.ts'
 
 /** One SVG path per icon, in a 16 by 16 view box. */
 const LINES: Readonly<Record<PageName, string>> = {

@@ -9,7 +9,7 @@ import type { Authorizer } from './authorizer.ts'
 import { globalManagementPolicy, globalReadOnlyPolicy } from './builtin.ts'
 import { compileAuthorizer, manageAll } from './compile-authorizer.ts'
 import { type AccessLevel, parseRules } from './rules.ts'
-import { AuthorizerCache } from './shared-authorizers.ts'
+import { AuthorizerCache } from './authorizer-cache.ts'
 
 function authorizer(...rules: readonly string[]): Authorizer {
   return compileAuthorizer(rules.map(parseRules), { defaultPolicy: 'deny' })

@@ -28,7 +28,7 @@ export { httpsTransport } from './http-transport.ts'
 export { syntheticPolicy } from './identities.ts'
 export { KUBERNETES_IDENTITY_SCHEMA, serviceAccountIdentity } from './kubernetes-login.ts'
 export { loginToken } from './login-token.ts'
-export { allowsMoreWithout } from './lost-denials.ts'
+export { allowsMoreWithout } from './privilege-escalation.ts'
 export { checkPolicyDelete, preparePolicy, prepareRole } from './prepare-policy.ts'
 export {
   checkBootstrapSecret,
@@ -48,6 +48,6 @@ export {
   policiesForDatacenter,
 } from './resolve.ts'
 export { type PolicyRules, parseRules } from './rules.ts'
-export { AuthorizerCache } from './shared-authorizers.ts'
+export { AuthorizerCache } from './authorizer-cache.ts'
 export { checkLookupId, type StoredObjects } from './stored-objects.ts'
 export { checkTemplateVariables, templatedPolicies, templatedPolicy } from './templated-policies.ts'

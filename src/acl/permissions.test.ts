@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ANONYMOUS_ACCESSOR } from './builtin-ids.ts'
 import { aclError } from './errors.ts'
-import { recordedExchanges } from './fixture.ts'
+import { recordedExchanges } from './testing/fixture.ts'
 import { permissionDenied, requirePermission } from './permissions.ts'
 
 const LACKS =

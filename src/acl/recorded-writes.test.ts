@@ -7,7 +7,7 @@ import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
 import { ACLPolicy, ACLRole, ACLToken, type Kind, parseGoJson } from '#codec'
 import { builtinPolicies } from './builtin.ts'
-import { type Exchange, MemoryObjects, recordedExchanges } from './fixture.ts'
+import { type Exchange, MemoryObjects, recordedExchanges } from './testing/fixture.ts'
 import { checkPolicyDelete, preparePolicy, prepareRole } from './prepare-policy.ts'
 import {
   checkTokenDelete,

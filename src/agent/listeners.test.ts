@@ -16,7 +16,7 @@ import { isResumed } from '../../test/support/resumption.ts'
 import { loadConfig } from './config/load.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
 import { dnsSettings, openPorts, tlsOptions } from './listeners.ts'
-import { fixture } from './services/fixture.ts'
+import { fixture } from './services/testing/fixture.ts'
 
 function config(context: TestContext, text: string): RuntimeConfig {
   const folder = mkdtempSync(join(tmpdir(), 'hanse-ports-'))

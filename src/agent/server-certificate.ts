@@ -5,7 +5,7 @@
 import { type Clock, type Logger, messageOf, sleep } from '#base'
 import type { GrpcTls, TlsIdentity } from '#net'
 import type { CoreOptions } from './core/options.ts'
-import type { LeafCache } from './leafs.ts'
+import type { LeafCache } from './leaf-cache.ts'
 
 /** Wait time of each blocking query for a renewed certificate. */
 const WAIT_MS = 600_000

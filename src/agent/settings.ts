@@ -3,7 +3,7 @@
  */
 import type { Clock } from '#base'
 import type { RuntimeConfig } from './config/runtime.ts'
-import { type ConfiguredIdentities, readConfiguredFiles } from './named-files.ts'
+import { type ConfiguredIdentities, readConfiguredFiles } from './configured-files.ts'
 
 /** The current configuration, with the TLS identities that it refers to. */
 export interface Settings extends ConfiguredIdentities {

@@ -8,8 +8,8 @@ import type { CoreDependencies, CoreOptions } from './core/options.ts'
 import type { ServerCore } from './core/server-core.ts'
 import { usesFastPath } from './http-fast-path.ts'
 import { dnsSettings, type OpenPorts, openPorts } from './listeners.ts'
-import { mayUseWorkers, startWorkerScaling } from './reader-threads.ts'
-import type { ComponentStack } from './started.ts'
+import { mayUseWorkers, startWorkerScaling } from './worker-scaling.ts'
+import type { ComponentStack } from './component-stack.ts'
 
 export interface UserServers {
   readonly http: HttpServer

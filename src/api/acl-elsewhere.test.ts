@@ -8,7 +8,7 @@ import { globalManagementPolicy } from '#acl'
 import { Metrics, seededRandom, silentLogger, systemClock, systemRandom } from '#base'
 import { ACLToken, ACLTokenGetRequest, encode } from '#codec'
 import { seedAcls } from '#endpoints'
-import { emptyAgent, httpRequest, twoDatacenters } from './fixture.ts'
+import { emptyAgent, httpRequest, twoDatacenters } from './testing/fixture.ts'
 import { httpApi } from './http-api.ts'
 
 const MANAGEMENT = 'aaaaaaaa-0000-4000-8000-00000000000a'

@@ -19,7 +19,7 @@ import type {
   UserEvent,
 } from '#codec'
 import type { CallOptions, Registration } from '#endpoints'
-import type { ProxyConfigOptions, ProxyConfigSnapshot, ProxyName } from '#rulesets'
+import type { ProxyConfigOptions, ProxyConfigSnapshot, ProxyName } from '#proxy-watch'
 import type { Watch } from '#state'
 
 /** One member of a gossip pool, in the JSON form of /v1/agent/members. `Status`: 1 alive, 2 leaving, 3 left, 4 failed. */
@@ -154,7 +154,7 @@ export interface AgentPort {
     },
   ): Promise<{ readonly certificate: IssuedCert; readonly index: number }>
 
-  /** See Rulesets.get() in rulesets/. */
+  /** See ProxyConfigWatcher.get() in proxy-watch/. */
   proxyConfig(name: ProxyName, options: ProxyConfigOptions): Promise<ProxyConfigSnapshot>
   /** Reports that a local sidecar is stopping. It counts as critical until a proxy requests its config again. */
   reportProxyStopping(proxyId: string, token: string): Promise<void>

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { seededRandom } from '#base'
-import { httpRequest, type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from './fixture.ts'
+import { httpRequest, type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from './testing/fixture.ts'
 
 let federation: TwoDatacenters
 let server: ServedApi

@@ -7,7 +7,7 @@ import { HIDDEN_SECRET } from '#acl'
 import { systemClock, systemRandom } from '#base'
 import { ACLToken } from '#codec'
 import { seedAcls } from '#endpoints'
-import { httpRequest, type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from './fixture.ts'
+import { httpRequest, type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from './testing/fixture.ts'
 
 const AGENTS = 'aaaaaaaa-0000-4000-8000-00000000000a'
 

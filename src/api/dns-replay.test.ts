@@ -24,7 +24,7 @@ import { catalog, preparedQuery } from '#endpoints'
 import { entryFromValue, storedEntry } from '#mesh'
 import { DnsServer } from './dns/server.ts'
 import type { DnsSettings } from './dns/settings.ts'
-import { type Datacenter, type TwoDatacenters, twoDatacenters } from './fixture.ts'
+import { type Datacenter, type TwoDatacenters, twoDatacenters } from './testing/fixture.ts'
 
 interface Decoded {
   readonly type: string

@@ -6,7 +6,7 @@ import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import { decodeUserEvent, UserEvent } from '#codec'
 import { eventually } from '../../test/support/eventually.ts'
 import type { AgentPort } from './agent-port.ts'
-import { emptyAgent, type HttpReply, httpRequest, type TwoDatacenters, twoDatacenters } from './fixture.ts'
+import { emptyAgent, type HttpReply, httpRequest, type TwoDatacenters, twoDatacenters } from './testing/fixture.ts'
 import type { HttpServer } from './http/server.ts'
 import { httpApi } from './http-api.ts'
 

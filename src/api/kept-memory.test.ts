@@ -9,8 +9,8 @@ import { runInNewContext } from 'node:vm'
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import { HealthCheck, Node } from '#codec'
 import { DnsServer } from './dns/server.ts'
-import { serveApi, type TwoDatacenters, twoDatacenters } from './fixture.ts'
-import { get, open } from './http/raw-client-fixture.ts'
+import { serveApi, type TwoDatacenters, twoDatacenters } from './testing/fixture.ts'
+import { get, open } from './http/testing/raw-client-fixture.ts'
 import { ADMIT_AT } from './repeat-filter.ts'
 
 const oracle: { encode(packet: object): Buffer } = createRequire(import.meta.url)('dns-packet')

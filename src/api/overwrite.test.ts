@@ -6,7 +6,7 @@ import { after, before, test } from 'node:test'
 import { systemClock, systemRandom } from '#base'
 import { ACLAuthMethod, ACLAuthMethodSetRequest } from '#codec'
 import { acl, seedAcls } from '#endpoints'
-import { httpRequest, serveApi, type TwoDatacenters, twoDatacenters } from './fixture.ts'
+import { httpRequest, serveApi, type TwoDatacenters, twoDatacenters } from './testing/fixture.ts'
 
 const MANAGEMENT = 'aaaaaaaa-0000-4000-8000-00000000000a'
 const WRITERS = 8

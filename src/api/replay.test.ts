@@ -20,7 +20,7 @@ import {
   httpRequest,
   type TwoDatacenters,
   twoDatacenters,
-} from './fixture.ts'
+} from './testing/fixture.ts'
 import type { Listener } from './http/ports.ts'
 import type { HttpServer } from './http/server.ts'
 import { httpApi } from './http-api.ts'

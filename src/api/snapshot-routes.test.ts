@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
-import { emptyAgent, type HttpReply, httpRequest, type TwoDatacenters, twoDatacenters } from './fixture.ts'
+import { emptyAgent, type HttpReply, httpRequest, type TwoDatacenters, twoDatacenters } from './testing/fixture.ts'
 import type { HttpServer } from './http/server.ts'
 import { httpApi } from './http-api.ts'
 

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { gunzipSync } from 'node:zlib'
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
-import { emptyAgent, httpRequest, type TwoDatacenters, twoDatacenters } from './fixture.ts'
+import { emptyAgent, httpRequest, type TwoDatacenters, twoDatacenters } from './testing/fixture.ts'
 import type { HttpServer } from './http/server.ts'
 import { httpApi } from './http-api.ts'
 

@@ -28,8 +28,8 @@ export { formatDuration, type Nanoseconds, parseDuration, parseNanoseconds } fro
 export { environment } from './environment.ts'
 export { codeOf, type ErrorCode, type ErrorFacts, errorTable, HanseError, messageOf } from './errors.ts'
 export { surviveUncaughtErrors } from './failures.ts'
-export { FairSlots } from './fair-places.ts'
-export { TickBudget } from './fair-turns.ts'
+export { FairSlots } from './fair-slots.ts'
+export { TickBudget } from './tick-budget.ts'
 export { foldCase } from './fold-case.ts'
 export {
   LOG_LEVELS,
@@ -41,16 +41,16 @@ export {
   parseLogLevel,
   silentLogger,
 } from './log.ts'
-export { ChunkedMemo } from './made-in-stretches.ts'
-export { IdentityMemo } from './made-once.ts'
+export { ChunkedMemo } from './chunked-memo.ts'
+export { IdentityMemo } from './identity-memo.ts'
 export { type Labels, Metrics, type SampleSeries } from './metrics.ts'
 export { type InNetworks, isNetwork, networksOf } from './networks.ts'
-export { lazy } from './on-first-use.ts'
+export { lazy } from './lazy.ts'
 export { Pause } from './pause.ts'
 export { CORES, eventLoopUtilization, openFileLimit, ProcessUse, residentBytes } from './process-use.ts'
 export { FirstBytes, killGroupOnExit, type ProgramExit, runProgram } from './program.ts'
 export { type Random, seededRandom, shuffled, systemRandom, uuid } from './random.ts'
-export { collectWhenIdle, ownHeap, youngCollector } from './resting-heap.ts'
+export { collectWhenIdle, ownHeap, youngCollector } from './idle-gc.ts'
 export { SharedBytes } from './shared-bytes.ts'
 export { BUILD_DATE, CONSUL_VERSION, HANSE_VERSION, PROTOCOL_VERSION } from './version.ts'
 export { visibleText } from './visible-text.ts'

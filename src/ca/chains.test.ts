@@ -16,7 +16,7 @@ import { systemClock } from '#base'
 import { IndexedCARoots, splitPem, summarizeCertificate } from '#codec'
 import { rootsResponse } from './authority.ts'
 import { certificateId, rootRow } from './certificates.ts'
-import { Authorities, ChainChecker, configured, type SignedLeaf } from './fixture.ts'
+import { Authorities, ChainChecker, configured, type SignedLeaf } from './testing/fixture.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'hanse-ca-'))
 after(() => rmSync(directory, { recursive: true }))

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { systemClock } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { CertificateExpiries } from './expiry.ts'
-import { Authorities, configured } from './fixture.ts'
+import { Authorities, configured } from './testing/fixture.ts'
 
 const DAY_MS = 86_400_000
 

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { HanseError, type Random, seededRandom } from '#base'
 import { CARoot } from '#codec'
 import { rootsResponse } from './authority.ts'
-import { Authorities, configured, makeKey } from './fixture.ts'
+import { Authorities, configured, makeKey } from './testing/fixture.ts'
 import { stepLeafs } from './leaf-manager.ts'
 import { stepSecondary } from './secondary.ts'
 

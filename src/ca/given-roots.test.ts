@@ -11,7 +11,7 @@ import { systemClock } from '#base'
 import { IndexedCARoots, signerFromPem } from '#codec'
 import { keyPem, MAX_ROOTS, rootsResponse } from './authority.ts'
 import { rootRow } from './certificates.ts'
-import { Authorities, configured, makeKey, type SignedLeaf } from './fixture.ts'
+import { Authorities, configured, makeKey, type SignedLeaf } from './testing/fixture.ts'
 import { secondaryWakeAtMs } from './secondary.ts'
 
 const DAY_MS = 86_400_000

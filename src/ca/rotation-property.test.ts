@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Authorities, ChainChecker, configured, type SignedLeaf } from './fixture.ts'
+import { Authorities, ChainChecker, configured, type SignedLeaf } from './testing/fixture.ts'
 
 const HOUR_MS = 3_600_000
 

@@ -6,7 +6,7 @@ import { X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
 import { inspect } from 'node:util'
 import { summarizeCertificate } from '#codec'
-import { Authorities, configured, subjectsOf, verifies } from './fixture.ts'
+import { Authorities, configured, subjectsOf, verifies } from './testing/fixture.ts'
 import { primaryWakeAtMs } from './primary.ts'
 
 const HOUR_MS = 3_600_000

@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { IndexedCARoots, parseCertificateRequest, summarizeCertificate } from '#codec'
 import { rootsResponse } from './authority.ts'
-import { Authorities, configured, makeKey, subjectsOf, verifies } from './fixture.ts'
+import { Authorities, configured, makeKey, subjectsOf, verifies } from './testing/fixture.ts'
 import { type SecondaryInput, secondaryWakeAtMs, stepSecondary } from './secondary.ts'
 
 const HOUR_MS = 3_600_000

@@ -50,7 +50,7 @@ import {
   type RootsResponse,
   rootOf,
   withPublishedRoots,
-} from './secondary-rows.ts'
+} from './secondary-roots.ts'
 
 /** Backoff after a rejection. What is missing, such as a replication token, is often provided within minutes. */
 const RETRY: BackoffLimits = { minMs: 1_000, maxMs: 60_000 }

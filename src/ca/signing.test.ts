@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
 import { createCertificateRequest } from '#codec'
-import { Authorities, configured, makeKey, verifies } from './fixture.ts'
+import { Authorities, configured, makeKey, verifies } from './testing/fixture.ts'
 
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS

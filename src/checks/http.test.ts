@@ -9,7 +9,7 @@ import { type TestContext, test } from 'node:test'
 import type { AgentCheckType } from '#codec'
 import { probeHttp } from './http.ts'
 import { probeTimeoutMs } from './probe.ts'
-import { check, dependencies, identity, listening, runProbe, SECOND } from './probe-fixture.ts'
+import { check, dependencies, identity, listening, runProbe, SECOND } from './testing/probe-fixture.ts'
 import { MAX_OUTPUT_BYTES, truncateOutput } from './results.ts'
 import { probeTcp } from './tcp.ts'
 

@@ -9,7 +9,7 @@ import { Server, ServerCredentials, type ServerUnaryCall, type sendUnaryData, st
 import { seededRandom } from '#base'
 import { GrpcHealthReply, GrpcHealthRequest } from '#codec'
 import { healthProblem, probeGrpc, probeH2Ping } from './http2.ts'
-import { identity, listening, runProbe } from './probe-fixture.ts'
+import { identity, listening, runProbe } from './testing/probe-fixture.ts'
 import { probeUdp } from './udp.ts'
 
 const HALF_A_SECOND = 500_000_000

@@ -8,7 +8,7 @@ import { type TestContext, test } from 'node:test'
 import { ManualClock, seededRandom } from '#base'
 import { eventually } from '../../test/support/eventually.ts'
 import { DockerStreamDecoder, probeDocker } from './docker.ts'
-import { runProbe } from './probe-fixture.ts'
+import { runProbe } from './testing/probe-fixture.ts'
 import { probeOsService, probeScript } from './programs.ts'
 
 const env = { PATH: process.env.PATH }

@@ -13,7 +13,7 @@ const CLIENT_FACES = ['#base', '#client', '#codec', '#snapshot', '#watch']
 /** Files that are a part of the server, or make what it takes (`import()` inside a command is not loading). */
 const SERVER_FILES = [
   'agent.ts',
-  'connect/envoy-program.ts',
+  'connect/envoy-binary.ts',
   'connect/envoy-run.ts',
   'connect/gateway-run.ts',
   'connect/proxy-run.ts',

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { systemClock } from '#base'
 import type { ClusterTools, Finding } from '#kubernetes'
 import type { CommandContext, FlagSpecs } from './command.ts'
-import { humanDuration } from './lengths.ts'
+import { humanDuration } from './human-duration.ts'
 
 /** Path of the bundled Helm chart, in either the source checkout or the release. */
 export const BUNDLED_CHART_PATH = fileURLToPath(new URL('../../charts/hanse', import.meta.url))

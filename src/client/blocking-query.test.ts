@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { codeOf, systemClock } from '#base'
-import { BlockingServer } from './blocking-fixture.ts'
+import { BlockingServer } from './testing/blocking-fixture.ts'
 import { type BlockingQuery, blockingResponses, type SendQuery } from './index.ts'
 
 const index = (value: string) => ({ 'X-Consul-Index': value })

@@ -8,7 +8,7 @@
 import { type Clock, sleep } from '#base'
 import { clientError } from './errors.ts'
 import type { ClientResponse, HttpClient, Query } from './http-client.ts'
-import type { ApiResource } from './questions.ts'
+import type { ApiResource } from './resources.ts'
 
 const DEFAULT_WAIT = '300s'
 /** Minimum interval between requests when the response is unchanged, in case the agent does not block. */

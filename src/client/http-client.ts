@@ -9,7 +9,7 @@ import { pipeline, Readable } from 'node:stream'
 import { codeOf, messageOf } from '#base'
 import { codecError, parseGoJson } from '#codec'
 import { clientError } from './errors.ts'
-import type { ApiResource } from './questions.ts'
+import type { ApiResource } from './resources.ts'
 
 /** Maximum response size. */
 export const MAX_RESPONSE_BYTES = 256 * 1024 * 1024

@@ -1,11 +1,11 @@
 /**
  * client/: the HTTP API client that everything except the server uses, and blocking-query watches.
  */
-export * from './answers.ts'
+export * from './response-schemas.ts'
 export { type BlockingQuery, blockingResponses, type SendQuery, watchValues } from './blocking-query.ts'
 export { type RequestHeaders, withBodyLength } from './body-length.ts'
 export { clientError } from './errors.ts'
-export { watchWithRetry } from './follow.ts'
+export { watchWithRetry } from './watch-with-retry.ts'
 export {
   type ClientResponse,
   type ClientTls,
@@ -16,4 +16,4 @@ export {
   type RequestOptions,
 } from './http-client.ts'
 export { LoginClient, type LoginOptions } from './login-client.ts'
-export * from './questions.ts'
+export * from './resources.ts'

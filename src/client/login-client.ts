@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs'
 import { textOf } from '#codec'
 import { clientError } from './errors.ts'
 import { type ClientResponse, HttpClient, type HttpClientOptions, type RequestOptions } from './http-client.ts'
-import { LOGIN } from './questions.ts'
+import { LOGIN } from './resources.ts'
 
 /** The auth method to log in with, and the location of its credential. */
 export interface LoginOptions {

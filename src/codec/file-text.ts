@@ -3,7 +3,7 @@
  * encodings are rejected, because a misread name would be stored as a different name.
  */
 import { isUtf8 } from 'node:buffer'
-import { textError } from './hcl-errors.ts'
+import { textError } from './hcl/hcl-errors.ts'
 
 const LINE_END = 0x0a
 const NUL = 0

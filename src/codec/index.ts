@@ -2,23 +2,23 @@
  * Pure encoders and decoders: the wire protocol's msgpack dialect, protobuf, schemas, LZW, certificates, HCL and
  * filters.
  */
-export { checkFilterSyntax, compileFilter, type Filter, type FilterFields } from './bexpr.ts'
-export { compileRegex } from './bexpr-regex.ts'
-export { FilterBudget } from './bexpr-work.ts'
+export { checkFilterSyntax, compileFilter, type Filter, type FilterFields } from './bexpr/bexpr.ts'
+export { compileRegex } from './bexpr/bexpr-regex.ts'
+export { FilterBudget } from './bexpr/bexpr-budget.ts'
 export { codecError } from './errors.ts'
 export { pemTextOf, textOf } from './file-text.ts'
-export { goJson, goJsonError, parseGoJson, parseJson } from './go-json.ts'
-export type { JsonObject, JsonValue } from './go-json-reader.ts'
-export { parseHcl } from './hcl.ts'
+export { goJson, goJsonError, parseGoJson, parseJson } from './json/go-json.ts'
+export type { JsonObject, JsonValue } from './json/go-json-reader.ts'
+export { parseHcl } from './hcl/hcl.ts'
 export { compressLzw, decompressLzw } from './lzw.ts'
-export { MAX_DEPTH, MSGPACK_REQUEST_LIMITS, MsgpackReader, type OnUnreadable } from './msgpack-reader.ts'
-export { type MsgpackValue, writeValue } from './msgpack-value.ts'
-export { MsgpackWriter } from './msgpack-writer.ts'
-export { withLegacyForm, withoutDatacenters } from './older-form.ts'
-export type { MessageOf, ProtobufMessage } from './protobuf-message.ts'
-export { checkProxyRegex, proxyRegexMatches } from './proxy-regex.ts'
-export { RegexCompileError } from './re2-parse.ts'
-export { compileGroups } from './regex-groups.ts'
+export { MAX_DEPTH, MSGPACK_REQUEST_LIMITS, MsgpackReader, type OnUnreadable } from './msgpack/msgpack-reader.ts'
+export { type MsgpackValue, writeValue } from './msgpack/msgpack-value.ts'
+export { MsgpackWriter } from './msgpack/msgpack-writer.ts'
+export { withLegacyForm, withoutDatacenters } from './schema/legacy-form.ts'
+export type { MessageOf, ProtobufMessage } from './protobuf/protobuf-message.ts'
+export { checkProxyRegex, proxyRegexMatches } from './regex/proxy-regex.ts'
+export { RegexCompileError } from './regex/re2-parse.ts'
+export { compileGroups } from './regex/regex-groups.ts'
 export {
   any,
   bool,
@@ -44,9 +44,9 @@ export {
   uint64,
   wireOmitEmpty,
   ZERO_TIME,
-} from './schema.ts'
+} from './schema/schema.ts'
 export * from './shapes/acl.ts'
-export * from './shapes/acl-calls.ts'
+export * from './shapes/acl-rpc.ts'
 export * from './shapes/agent.ts'
 export * from './shapes/catalog.ts'
 export * from './shapes/catalog-replies.ts'
@@ -89,10 +89,10 @@ export {
   createCertificate,
   createCertificateAuthority,
   type PemPair,
-} from './x509.ts'
-export { EMPTY_NAME } from './x509-build.ts'
-export { checkTlsIdentity } from './x509-check.ts'
-export { chainProblem, maxPathLength } from './x509-constraints.ts'
+} from './x509/x509.ts'
+export { EMPTY_NAME } from './x509/x509-build.ts'
+export { checkTlsIdentity } from './x509/x509-check.ts'
+export { chainProblem, maxPathLength } from './x509/x509-constraints.ts'
 export {
   issueMeshCertificate,
   issueSelfSigned,
@@ -102,17 +102,17 @@ export {
   serialBytes,
   signerFrom,
   signerFromPem,
-} from './x509-issue.ts'
+} from './x509/x509-issue.ts'
 export {
   certificateNames,
   certificatesFromPem,
   privateKeyFromPem,
   splitPem,
   summarizeCertificate,
-} from './x509-read.ts'
+} from './x509/x509-read.ts'
 export {
   type CertificateRequest,
   createCertificateRequest,
   parseCertificateRequest,
   type RequestOptions,
-} from './x509-request.ts'
+} from './x509/x509-request.ts'

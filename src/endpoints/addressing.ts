@@ -3,7 +3,7 @@
  * datacenters return.
  */
 import type { DatacenterField, Scope } from './operation.ts'
-import type { AuthorizationContext } from './rights.ts'
+import type { AuthorizationContext } from './permissions.ts'
 
 /** The fields of an operation that determine which token authorizes a request. */
 export interface TokenSelector<A> {

@@ -5,10 +5,10 @@ import type { Clock, Logger, Metrics, Random } from '#base'
 import type { OnUnreadable } from '#codec'
 import type { State } from '#state'
 import type { AclPort } from './acl-port.ts'
-import type { QueryCacheLimits } from './live-answers.ts'
+import type { QueryCacheLimits } from './query-cache.ts'
 import type { AnyOperation } from './operation.ts'
 import type { Ports, Router } from './ports.ts'
-import type { QueryTimeouts } from './waits.ts'
+import type { QueryTimeouts } from './timeouts.ts'
 
 export interface EndpointsOptions {
   readonly datacenter: string

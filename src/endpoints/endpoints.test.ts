@@ -17,7 +17,7 @@ import {
   writeValue,
 } from '#codec'
 import { UnknownMethodError } from '#net'
-import { type Datacenter, type Federation, federation } from './fixture.ts'
+import { type Datacenter, type Federation, federation } from './testing/fixture.ts'
 import * as families from './index.ts'
 import { allOperations, catalog, federationState, health, kvs, status } from './index.ts'
 import { readOperation } from './operation.ts'

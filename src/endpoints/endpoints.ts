@@ -18,10 +18,10 @@ import type { CallOptions, EndpointsOptions, WireContext } from './endpoints-opt
 import { endpointError } from './errors.ts'
 import { type ForwardableOperation, Forwarder } from './forwarder.ts'
 import { ALWAYS_FRESH, catchUp, type LeaderContact, withLeaderContact } from './freshness.ts'
-import { withAclPreconditions } from './grounds.ts'
+import { withAclPreconditions } from './acl-preconditions.ts'
 import { DEFAULT_MAX_VALUE_BYTES } from './kv/kvs.ts'
 import { DEFAULT_MIN_TTL_MS } from './kv/session.ts'
-import type { CachedResult } from './live-answers.ts'
+import type { CachedResult } from './query-cache.ts'
 import type {
   AnyOperation,
   CallContext,
@@ -33,10 +33,10 @@ import type {
 } from './operation.ts'
 import { recordLatency } from './operation-times.ts'
 import { allOperations } from './operations.ts'
-import { PrimaryVerifier } from './primary-word.ts'
-import { sourceNodeOf } from './question-key.ts'
-import { LocalReads, resolveRequestPermissions } from './read-answers.ts'
-import { type AclPermissions, ALL_PERMISSIONS, type AuthorizationContext } from './rights.ts'
+import { PrimaryVerifier } from './primary-verifier.ts'
+import { sourceNodeOf } from './query-key.ts'
+import { LocalReads, resolveRequestPermissions } from './local-reads.ts'
+import { type AclPermissions, ALL_PERMISSIONS, type AuthorizationContext } from './permissions.ts'
 import {
   checkCaller,
   forwardingTarget,
@@ -46,8 +46,8 @@ import {
 } from './routing.ts'
 import { Snapshots } from './snapshot/snapshots.ts'
 import { TokenResolver } from './token-resolver.ts'
-import { clientKeyOf, type WaiterSlots } from './wait-places.ts'
-import { DEFAULT_QUERY_TIMEOUTS } from './waits.ts'
+import { clientKeyOf, type WaiterSlots } from './waiter-slots.ts'
+import { DEFAULT_QUERY_TIMEOUTS } from './timeouts.ts'
 
 /** Runs operations for this server's own components and for incoming RPC calls. */
 export class Endpoints {

@@ -8,7 +8,7 @@ import { ACLToken, ACLTokenGetRequest, ACLTokenResponse, decode, encode } from '
 import { netError } from '#net'
 import { Forwarder } from './forwarder.ts'
 import type { Router } from './ports.ts'
-import { DEFAULT_QUERY_TIMEOUTS } from './waits.ts'
+import { DEFAULT_QUERY_TIMEOUTS } from './timeouts.ts'
 
 const nowhere = () => assert.fail('not asked here')
 

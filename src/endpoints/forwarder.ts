@@ -22,8 +22,8 @@ import { endpointError } from './errors.ts'
 import { DEFAULT_STALENESS_MS } from './freshness.ts'
 import type { DatacenterField, WireCall } from './operation.ts'
 import type { ForwardRequest, Ports, Router } from './ports.ts'
-import { RemoteBlockingQueries } from './remote-waits.ts'
-import { forwardedWait, type QueryTimeouts } from './waits.ts'
+import { RemoteBlockingQueries } from './remote-blocking-queries.ts'
+import { forwardedWait, type QueryTimeouts } from './timeouts.ts'
 
 /** Prefix added to a remote error, once per hop. */
 const HOP_PREFIX = 'rpc error making call: '

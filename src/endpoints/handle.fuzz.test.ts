@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
 import { decode } from '#codec'
-import { type Federation, federation } from './fixture.ts'
+import { type Federation, federation } from './testing/fixture.ts'
 import { allOperations } from './index.ts'
 
 interface Call {

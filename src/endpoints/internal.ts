@@ -9,7 +9,7 @@ export {
   intentionUpstreamsDestination,
   serviceGateways,
 } from './catalog/gateway-services.ts'
-export { assignManualServiceVips } from './catalog/manual-virtual-addresses.ts'
+export { assignManualServiceVips } from './catalog/manual-virtual-ips.ts'
 export { intentionUpstreams, serviceTopology } from './catalog/service-topology.ts'
 export { keyringOperation } from './operator/keyring.ts'
 export { exportedPeeredServices, exportedServicesForPeer, peeredUpstreams } from './operator/peers.ts'

@@ -14,13 +14,13 @@ import {
   VirtualAddress,
 } from '#codec'
 import { type Engine, openMemory } from '#store'
-import { lagging } from '../store/lagging-fixture.ts'
+import { lagging } from '../store/testing/lagging-fixture.ts'
 import { authMethodDelete, authMethodSet, bindingRuleSet } from './acl/auth-methods.ts'
 import { seedAcls } from './acl/bootstrap.ts'
 import { login, logout } from './acl/login.ts'
 import { tokenDelete, tokenSet } from './acl/tokens.ts'
-import { assignVirtualIps } from './catalog/virtual-addresses.ts'
-import { type Datacenter, federation } from './fixture.ts'
+import { assignVirtualIps } from './catalog/virtual-ips.ts'
+import { type Datacenter, federation } from './testing/fixture.ts'
 import { kvs, txn } from './index.ts'
 
 const Token = 'aaaaaaaa-0000-4000-8000-00000000000a'

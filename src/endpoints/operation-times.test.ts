@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DirEntry } from '#codec'
-import { federation } from './fixture.ts'
+import { federation } from './testing/fixture.ts'
 import { kvs } from './index.ts'
 import { LATENCY_METRICS } from './operation-times.ts'
 import { allOperations } from './operations.ts'

@@ -20,10 +20,10 @@ import type {
 import type { LimitedLog } from '#net'
 import type { ReadTx } from '#state'
 import type { AclPort } from './acl-port.ts'
-import type { CallState } from './grounds.ts'
+import type { CallState } from './acl-preconditions.ts'
 import type { Ports, Router } from './ports.ts'
-import type { QueryArgs, UnfilteredArgs } from './question-key.ts'
-import type { AclPermissions, AuthorizationContext, FilteredReply, SharedPermissions } from './rights.ts'
+import type { QueryArgs, UnfilteredArgs } from './query-key.ts'
+import type { AclPermissions, AuthorizationContext, FilteredReply, SharedPermissions } from './permissions.ts'
 
 /**
  * Where an operation runs:

@@ -8,7 +8,7 @@
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { compileAuthorizer, type PolicyRules } from '#acl'
 import type { AclPort } from './acl-port.ts'
-import { AclPermissions } from './rights.ts'
+import { AclPermissions } from './permissions.ts'
 
 /**
  * Returns the permissions of an agent recovery token, or undefined for any other token.

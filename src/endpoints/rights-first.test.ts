@@ -23,7 +23,7 @@ import {
 import { seedAcls } from './acl/bootstrap.ts'
 import * as catalog from './catalog/catalog.ts'
 import * as health from './catalog/health.ts'
-import { type Federation, federation } from './fixture.ts'
+import { type Federation, federation } from './testing/fixture.ts'
 import * as kvs from './kv/kvs.ts'
 import { allOperations } from './operations.ts'
 

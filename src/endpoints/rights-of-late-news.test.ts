@@ -29,11 +29,11 @@ import {
   TxnReadRequest,
 } from '#codec'
 import { type Engine, openMemory } from '#store'
-import { lagging } from '../store/lagging-fixture.ts'
+import { lagging } from '../store/testing/lagging-fixture.ts'
 import { login } from './acl/login.ts'
 import * as connectCa from './ca/connect-ca.ts'
 import * as intentions from './config/intention.ts'
-import { type Federation, federation } from './fixture.ts'
+import { type Federation, federation } from './testing/fixture.ts'
 import * as internal from './internal.ts'
 import * as kvs from './kv/kvs.ts'
 import * as txn from './kv/txn.ts'

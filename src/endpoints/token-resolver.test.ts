@@ -24,7 +24,7 @@ import * as acl from './acl/acl.ts'
 import { seedAcls } from './acl/bootstrap.ts'
 import type { AclPort } from './acl-port.ts'
 import * as catalog from './catalog/catalog.ts'
-import { type Datacenter, type Federation, federation } from './fixture.ts'
+import { type Datacenter, type Federation, federation } from './testing/fixture.ts'
 import * as kvs from './kv/kvs.ts'
 import { UNKNOWN_TOKEN_LIMITS } from './token-resolver.ts'
 

@@ -11,7 +11,7 @@
  * unknown tokens are therefore queued, separately from known tokens.
  *
  * While the primary is not the one that this datacenter replicates from, known tokens also stay valid and unknown
- * tokens are not found: see primary-word.ts.
+ * tokens are not found: see primary-verifier.ts.
  *
  * Source: docs/protocol/rpc.md §10 "ACL"; docs/protocol/federation.md §11.
  */
@@ -32,10 +32,10 @@ import type { ACLPolicy, ACLRole, ACLToken, ACLTokenResponse } from '#codec'
 import type { ReadTx, State, Watch } from '#state'
 import { type AclPort, hasTokenReplication } from './acl-port.ts'
 import { endpointError } from './errors.ts'
-import { aclPreconditionsOf } from './grounds.ts'
-import { isTokenNotFound, type PrimaryVerifier } from './primary-word.ts'
-import { AclPermissions, ALL_PERMISSIONS } from './rights.ts'
-import { FairSemaphore, type SemaphoreLimits } from './turns.ts'
+import { aclPreconditionsOf } from './acl-preconditions.ts'
+import { isTokenNotFound, type PrimaryVerifier } from './primary-verifier.ts'
+import { AclPermissions, ALL_PERMISSIONS } from './permissions.ts'
+import { FairSemaphore, type SemaphoreLimits } from './fair-semaphore.ts'
 
 /** Maximum cached tokens. The least recently used is evicted. */
 export const MAX_RESOLVED_TOKENS = 8192

@@ -9,8 +9,8 @@ import { configEntry, followPrimary } from '#endpoints'
 import { entryFromValue, storedEntry } from '#mesh'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
-import { federation } from '../endpoints/datacenters-fixture.ts'
-import { createReplicators } from './replication/copies-fixture.ts'
+import { federation } from '../endpoints/testing/datacenters-fixture.ts'
+import { createReplicators } from './replication/testing/copies-fixture.ts'
 import { PrimaryIdentity } from './replication/primary-identity.ts'
 
 const [FORMER, PRIMARY] = ['11111111-1111-1111-1111-111111111111', '22222222-2222-2222-2222-222222222222']

@@ -24,7 +24,7 @@ import {
   type ReplicatingPair,
   replicatingPair,
   tokenReplicationAcl,
-} from './replication/copies-fixture.ts'
+} from './replication/testing/copies-fixture.ts'
 import { PrimaryIdentity } from './replication/primary-identity.ts'
 
 const Token = '00000000-0000-0000-0000-00000000bbbb'

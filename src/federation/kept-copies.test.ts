@@ -23,8 +23,8 @@ import {
 import { acl, followPrimary, seedAcls } from '#endpoints'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
-import { type Datacenter, type Federation, federation } from '../endpoints/datacenters-fixture.ts'
-import { createReplicators } from './replication/copies-fixture.ts'
+import { type Datacenter, type Federation, federation } from '../endpoints/testing/datacenters-fixture.ts'
+import { createReplicators } from './replication/testing/copies-fixture.ts'
 import type { Replicators } from './replication/replicators.ts'
 
 const Token = '00000000-0000-0000-0000-00000000bbbb'

@@ -10,7 +10,7 @@ import { ACLPolicy, ACLToken, FollowPrimaryRequest } from '#codec'
 import { followPrimary, seedAcls } from '#endpoints'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
-import { type Datacenter, type Federation, federation } from '../endpoints/datacenters-fixture.ts'
+import { type Datacenter, type Federation, federation } from '../endpoints/testing/datacenters-fixture.ts'
 import { PrimaryIdentity } from './replication/primary-identity.ts'
 import { Replicators } from './replication/replicators.ts'
 

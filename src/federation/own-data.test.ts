@@ -24,7 +24,7 @@ import { acl, configEntry, followPrimary, seedAcls } from '#endpoints'
 import { entryFromValue, normalizeEntry } from '#mesh'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
-import { type Datacenter, type Federation, federation } from '../endpoints/datacenters-fixture.ts'
+import { type Datacenter, type Federation, federation } from '../endpoints/testing/datacenters-fixture.ts'
 import { PrimaryIdentity } from './replication/primary-identity.ts'
 import { Replicators } from './replication/replicators.ts'
 

@@ -9,7 +9,7 @@ export { type NormalizedRequest, normalizeRequest, normalizesRequests, XFCC } fr
 export { MAX_DECODINGS, pathConditions } from './calls/request-path.ts'
 export { KNOWN_RETRY_CONDITIONS, type RequestRoute, routedNode, routeRequest } from './calls/route.ts'
 export type { TextCondition } from './calls/text-match.ts'
-export { CallerMatrix, type CallerPolicy, OTHER_CALLERS, revokesCallers } from './calls/told-callers.ts'
+export { CallerMatrix, type CallerPolicy, OTHER_CALLERS, revokesCallers } from './calls/caller-matrix.ts'
 export { compileChain } from './chains/compile.ts'
 export { serviceProtocol } from './chains/context.ts'
 export { resolveServiceConfig } from './chains/service-config.ts'
@@ -33,7 +33,7 @@ export { ENTRY_KINDS, entryKind } from './entries/kinds.ts'
 export { entryHash, normalizeEntry, storedEntry } from './entries/normalize.ts'
 export { validateEntry } from './entries/validate.ts'
 export { meshError } from './errors.ts'
-export { LAMBDA_ARN, type ParsedExtension, parseExtension } from './extensions/read-extension.ts'
+export { LAMBDA_ARN, type ParsedExtension, parseExtension } from './extensions/parse-extension.ts'
 export {
   createLegacyIntention,
   removeIntention,
@@ -67,17 +67,17 @@ export {
   serviceSpiffeId,
   upstreamId,
 } from './names.ts'
-export { withNormalizedKeys } from './plain.ts'
-export { apiGatewayListeners, apiGatewayPlan } from './rulesets/api-gateway.ts'
-export { buildLinkedService, buildTerminatingGatewayConfig } from './rulesets/build-exit.ts'
-export { buildGatewayService, buildMeshGatewayConfig, type MeshGatewayServiceInputs } from './rulesets/build-gateway.ts'
-export { buildQueryUpstream, preparedQueryUpstreams } from './rulesets/build-query-upstream.ts'
+export { withNormalizedKeys } from './opaque-config.ts'
+export { apiGatewayListeners, apiGatewayPlan } from './proxy-config/api-gateway.ts'
+export { buildLinkedService, buildTerminatingGatewayConfig } from './proxy-config/build-terminating-gateway.ts'
+export { buildGatewayService, buildMeshGatewayConfig, type MeshGatewayServiceInputs } from './proxy-config/build-mesh-gateway.ts'
+export { buildQueryUpstream, preparedQueryUpstreams } from './proxy-config/build-query-upstream.ts'
 export {
   buildSidecarConfig,
   type SidecarInputs,
   sidecarClusters,
   sidecarConfigWithoutClusters,
-} from './rulesets/build-sidecar.ts'
+} from './proxy-config/build-sidecar.ts'
 export {
   type BuiltUpstream,
   buildChainClusters,
@@ -85,29 +85,29 @@ export {
   type ChainClusters,
   chainQuery,
   upstreamOf,
-} from './rulesets/build-upstream.ts'
-export { collectorQuery, collectorSocket } from './rulesets/collector.ts'
-export type * from './rulesets/edge-ruleset.ts'
-export { type EndpointSources, gatewayOf, wholeService } from './rulesets/endpoints.ts'
-export { buildIngressConfig, type IngressPlan } from './rulesets/entrance.ts'
-export { allExposed, applicationId, exposesChecks } from './rulesets/exposed.ts'
-export { FREEBIND_WAN, isFreebind } from './rulesets/gateway-binds.ts'
-export { ingressPlan } from './rulesets/ingress.ts'
-export { intentionRules } from './rulesets/intention-rules.ts'
-export { type ProxyConfig, proxyConfigJson } from './rulesets/proxy-ruleset.ts'
-export type * from './rulesets/ruleset.ts'
-export { MeshGatewayProxyConfig, SidecarConfig } from './rulesets/schema.ts'
-export { withDistinctServerNames } from './rulesets/server-names.ts'
+} from './proxy-config/build-upstream.ts'
+export { collectorQuery, collectorSocket } from './proxy-config/collector.ts'
+export type * from './proxy-config/edge-gateway-types.ts'
+export { type EndpointSources, gatewayOf, wholeService } from './proxy-config/endpoints.ts'
+export { buildIngressConfig, type IngressPlan } from './proxy-config/build-ingress.ts'
+export { allExposed, applicationId, exposesChecks } from './proxy-config/exposed.ts'
+export { FREEBIND_WAN, isFreebind } from './proxy-config/gateway-binds.ts'
+export { ingressPlan } from './proxy-config/ingress-gateway.ts'
+export { intentionRules } from './proxy-config/intention-rules.ts'
+export { type ProxyConfig, proxyConfigJson } from './proxy-config/proxy-config.ts'
+export type * from './proxy-config/types.ts'
+export { MeshGatewayProxyConfig, SidecarConfig } from './proxy-config/schema.ts'
+export { withDistinctServerNames } from './proxy-config/server-names.ts'
 export {
   implicitUpstreamQuery,
   isTransparent,
   type TransparentInputs,
   transparentMemoKey,
-} from './rulesets/transparent.ts'
-export { isPlaceholderChain, placeholderChain, upstreamChain } from './rulesets/upstream-chain.ts'
+} from './proxy-config/transparent.ts'
+export { isPlaceholderChain, placeholderChain, upstreamChain } from './proxy-config/upstream-chain.ts'
 export {
   gatewayDatacenters,
   type UpstreamContext,
   type UpstreamQuery,
   upstreamQueries,
-} from './rulesets/upstreams.ts'
+} from './proxy-config/upstreams.ts'

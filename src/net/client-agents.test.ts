@@ -18,7 +18,7 @@ import {
   type Signer,
   signerFromPem,
 } from '#codec'
-import { meshRootsIn } from './client-authority.ts'
+import { meshRootsIn } from './client-ca.ts'
 import { ServerPort } from './server-port.ts'
 import type { ConnectionInfo } from './server-port-options.ts'
 

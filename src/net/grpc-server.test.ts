@@ -7,7 +7,7 @@ import { connect, createServer, type Socket } from 'node:net'
 import { after, test } from 'node:test'
 import { aborted, ManualClock } from '#base'
 import { eventually } from '../../test/support/eventually.ts'
-import { framed, GrpcTestCall, grpcSession } from './grpc-fixture.ts'
+import { framed, GrpcTestCall, grpcSession } from './testing/grpc-fixture.ts'
 import {
   GRPC_STATUS,
   type GrpcCall,

@@ -2,7 +2,7 @@
  * The network layer: TLS with SNI and ALPN, yamux sessions, RPC and gRPC calls, WAN packets, and the port that
  * multiplexes these protocols.
  */
-export { type UdpRequestOptions, udpRequest } from './ask-by-udp.ts'
+export { type UdpRequestOptions, udpRequest } from './udp-request.ts'
 export { CollectedBytes } from './chunks.ts'
 export { type ClientHello, parseClientHello } from './client-hello.ts'
 export {
@@ -23,7 +23,7 @@ export { LimitedLog, limitedLogger } from './limited-log.ts'
 export { listenError, listeningAddress, listenOn } from './listen.ts'
 export { encodePacketFrame, PACKET_ALPN, receivePackets } from './packets.ts'
 export { PendingConnections } from './pending-connections.ts'
-export { MAX_PENDING_CONNECTIONS, PendingSlots } from './pending-places.ts'
+export { MAX_PENDING_CONNECTIONS, PendingSlots } from './pending-slots.ts'
 export { RequestMemory } from './request-memory.ts'
 export { RpcConnectionPool } from './rpc-pool.ts'
 export { serveRpcStream } from './rpc-server.ts'

@@ -1,11 +1,11 @@
 /**
  * Tracks accepted connections that have not yet completed their handshake or sent their first request.
  *
- * Each has a fixed deadline, however much it sends, and their number is limited (see pending-places.ts).
+ * Each has a fixed deadline, however much it sends, and their number is limited (see pending-slots.ts).
  */
 import type { Socket } from 'node:net'
 import { type Clock, networkOf, type Timer } from '#base'
-import { type Pending, PendingSlots } from './pending-places.ts'
+import { type Pending, PendingSlots } from './pending-slots.ts'
 
 /** The reason for closing a connection, as it appears in logs and metrics. */
 export type PendingConnectionRefusal = 'no handshake in time' | 'too many connections without a handshake'

@@ -3,7 +3,7 @@
  */
 import type { Duplex } from 'node:stream'
 import type { Clock, Logger, Metrics } from '#base'
-import { MAX_PENDING_CONNECTIONS } from './pending-places.ts'
+import { MAX_PENDING_CONNECTIONS } from './pending-slots.ts'
 import type { RequestMemory } from './request-memory.ts'
 import type { RpcRemote } from './rpc-server.ts'
 import type { TlsIdentity } from './tls-identity.ts'

@@ -22,7 +22,7 @@ import {
   TickBudget,
 } from '#base'
 import { summarizeCertificate } from '#codec'
-import { isSignedByMeshCa, type MeshRoots, meshRootsIn } from './client-authority.ts'
+import { isSignedByMeshCa, type MeshRoots, meshRootsIn } from './client-ca.ts'
 import { LimitedLog } from './limited-log.ts'
 import { listeningAddress, listenOn } from './listen.ts'
 import { PendingConnections } from './pending-connections.ts'

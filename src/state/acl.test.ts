@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ACLAuthMethod, ACLBindingRule, ACLPolicy, ACLRole, ACLToken } from '#codec'
-import { stateOver, withState } from './test-state.ts'
+import { stateOver, withState } from './testing/test-state.ts'
 
 const ACCESSOR = 'aaaaaaaa-0000-4000-8000-000000000001'
 const SECRET = 'bbbbbbbb-0000-4000-8000-000000000001'

@@ -6,9 +6,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DirEntry, Session } from '#codec'
 import { openMemory } from '#store'
-import { lagging } from '../store/lagging-fixture.ts'
+import { lagging } from '../store/testing/lagging-fixture.ts'
 import type { State } from './state.ts'
-import { check, entry, node, service, stateOver } from './test-state.ts'
+import { check, entry, node, service, stateOver } from './testing/test-state.ts'
 import type { WriteTx } from './transactions.ts'
 
 const session = Session.of({ ID: 's1', Node: 'n1', NodeChecks: ['c1'] })

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Mesh, ProxyDefaults, ServiceDefaults, ServiceIntentions, SourceIntention } from '#codec'
 import { openMemory } from '#store'
-import { stateOver, withState } from './test-state.ts'
+import { stateOver, withState } from './testing/test-state.ts'
 
 const defaults = (Name: string, Protocol = 'http') => ServiceDefaults.of({ Name, Protocol, Meta: { owner: 'a' } })
 const proxy = ProxyDefaults.of({ Name: 'global', Config: { protocol: 'http', nested: { a: [1, 'two', true] } } })

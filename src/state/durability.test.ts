@@ -10,7 +10,7 @@ import { HanseError, seededRandom } from '#base'
 import { encode, NodeService } from '#codec'
 import { type Engine, openMemory, openSqlite, storeError } from '#store'
 import { eventually } from '../../test/support/eventually.ts'
-import { check, entry, node, service, stateOver, withState } from './test-state.ts'
+import { check, entry, node, service, stateOver, withState } from './testing/test-state.ts'
 import type { ReadTx } from './transactions.ts'
 
 async function withDirectory(use: (directory: string) => Promise<void>): Promise<void> {

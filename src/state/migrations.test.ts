@@ -5,12 +5,12 @@ import { type LogFields, type Logger, silentLogger } from '#base'
 import { ServiceDefaults, ServiceIntentions, Session, SourceIntention } from '#codec'
 import { type Engine, type KeyValueRecord, openMemory } from '#store'
 import { configEntriesTable } from './config-entry-declarations.ts'
-import { earlierNode } from './earlier-fixture.ts'
+import { earlierNode } from './testing/earlier-fixture.ts'
 import { encodeHeader, HEADER_KEY, SCHEMA } from './index-base.ts'
 import { encodeRecord } from './records.ts'
 import { RecordCheck } from './restore.ts'
 import type { State } from './state.ts'
-import { entry, stateOver, withState } from './test-state.ts'
+import { entry, stateOver, withState } from './testing/test-state.ts'
 
 const defaults = (name: string, Meta: Record<string, string> | null = null): KeyValueRecord => ({
   key: `config-entries/service-defaults\0${name.toLowerCase()}`,

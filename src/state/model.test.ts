@@ -7,7 +7,7 @@ import { test } from 'node:test'
 import { type Random, seededRandom } from '#base'
 import { openMemory } from '#store'
 import type { State } from './state.ts'
-import { check, entry, node, service, stateOver } from './test-state.ts'
+import { check, entry, node, service, stateOver } from './testing/test-state.ts'
 import type { ReadTx, WriteTx } from './transactions.ts'
 
 const NODES = ['n1', 'n2', 'n3']

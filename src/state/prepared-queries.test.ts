@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PreparedQuery, Session } from '#codec'
 import { openMemory } from '#store'
-import { node, stateOver } from './test-state.ts'
+import { node, stateOver } from './testing/test-state.ts'
 
 const query = (ID: string, more: Partial<PreparedQuery> = {}) => PreparedQuery.of({ ID, ...more })
 

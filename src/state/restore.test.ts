@@ -8,7 +8,7 @@ import { type ChangeBatch, type Engine, type KeyValueRecord, openMemory, openSql
 import { StoredAuthority } from './ca-declarations.ts'
 import { RecordCheck } from './restore.ts'
 import type { State } from './state.ts'
-import { check, entry, node, service, stateOver, withState } from './test-state.ts'
+import { check, entry, node, service, stateOver, withState } from './testing/test-state.ts'
 import type { ReadTx } from './transactions.ts'
 
 async function dumped(state: State): Promise<{ records: KeyValueRecord[]; index: number }> {

@@ -7,7 +7,7 @@ import { test } from 'node:test'
 import { DirEntry, Session } from '#codec'
 import { type ChangeBatch, MAX_KEY_BYTES } from '#store'
 import type { State } from './state.ts'
-import { check, entry, node, service, withState } from './test-state.ts'
+import { check, entry, node, service, withState } from './testing/test-state.ts'
 import type { WriteTx } from './transactions.ts'
 
 const LARGE_BYTES = 400_000

@@ -7,7 +7,7 @@ import { type Random, seededRandom } from '#base'
 import { DirEntry, Session } from '#codec'
 import { type Engine, openMemory, storeError } from '#store'
 import type { State } from './state.ts'
-import { check, node, stateOver } from './test-state.ts'
+import { check, node, stateOver } from './testing/test-state.ts'
 import type { WriteTx } from './transactions.ts'
 
 const NODES = ['n1', 'n2']

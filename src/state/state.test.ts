@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { openMemory } from '#store'
 import { MAX_PENDING_WRITES } from './state.ts'
-import { check, entry, node, service, stateOver, withState } from './test-state.ts'
+import { check, entry, node, service, stateOver, withState } from './testing/test-state.ts'
 
 const ID = 'eeeeeeee-0000-4000-8000-000000000001'
 

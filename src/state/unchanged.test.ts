@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DirEntry, ServiceDefaults } from '#codec'
-import { check, node, service, withState } from './test-state.ts'
+import { check, node, service, withState } from './testing/test-state.ts'
 
 const base = DirEntry.of({ Key: 'k', Value: Buffer.from('v'), Flags: 7 })
 const BYTES: readonly DirEntry[] = [

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { State } from './state.ts'
-import { check, entry, node, service, withState } from './test-state.ts'
+import { check, entry, node, service, withState } from './testing/test-state.ts'
 import type { ReadTx, WriteTx } from './transactions.ts'
 
 /** Everything that can be asked about a catalog with nodes n1, n2 and services web, api. */

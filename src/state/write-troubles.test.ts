@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LogSink } from '#base'
 import { openMemory } from '#store'
-import { entry, stateOver } from './test-state.ts'
+import { entry, stateOver } from './testing/test-state.ts'
 
 test('a store that is full is in the log once, and once more when it takes writes again', async () => {
   const lines: string[] = []

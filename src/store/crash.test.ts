@@ -17,7 +17,7 @@ import {
   verifyReplacement,
   verifyWrites,
   WRITER,
-} from './crash-fixture.ts'
+} from './testing/crash-fixture.ts'
 import { openSqlite } from './sqlite-engine.ts'
 
 const ROUNDS = rounds(10, 100)

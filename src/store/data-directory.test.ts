@@ -15,7 +15,7 @@ import { checkHeader } from './sqlite-file.ts'
 import { packTransactions, unpackRecords } from './sqlite-wire.ts'
 
 const MAX_BYTES = 1 << 30
-const WRITER = fileURLToPath(new URL('./crash-writer.ts', import.meta.url))
+const WRITER = fileURLToPath(new URL('./testing/crash-writer.ts', import.meta.url))
 
 function temporary(t: TestContext): string {
   const root = mkdtempSync(join(tmpdir(), 'hanse-directory-'))

@@ -22,7 +22,7 @@ export type { EtcdTlsFiles } from './etcd/member-arguments.ts'
 export { type EtcdBinary, inspectEtcd } from './etcd/member-binary.ts'
 export { EtcdMemberProcess } from './etcd/member-process.ts'
 export { EtcdMembership, type KnownMember, type MembershipCall } from './etcd/membership.ts'
-export { EtcdMaintenance } from './etcd/upkeep.ts'
+export { EtcdMaintenance } from './etcd/maintenance.ts'
 export { NO_MEMBERS, type StoreMember, type StoreMembers } from './members.ts'
 
 export { openMemory, openSqlite } from './sqlite-engine.ts'

@@ -8,7 +8,7 @@
 import { type BackoffLimits, type Clock, messageOf, type Random } from '#base'
 import { blockingResponses, type ClientResponse, type SendQuery, watchWithRetry } from '#client'
 import { goJson, type JsonValue } from '#codec'
-import type { WatchQuery } from './question.ts'
+import type { WatchQuery } from './watch-types.ts'
 
 /** A long backoff, as in Consul's watches, since handlers are not latency-sensitive. */
 const RETRY: BackoffLimits = { minMs: 5_000, maxMs: 180_000 }

@@ -3,7 +3,7 @@
  * change has no effect.
  */
 import type { Clock, Metrics } from '#base'
-import type { Nack } from './delta/exchange.ts'
+import type { Nack } from './delta/types.ts'
 
 /** An Envoy with an open xDS stream. */
 export interface ConnectedProxy {

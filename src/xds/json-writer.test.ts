@@ -17,7 +17,7 @@ import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt'
 import { DESCRIPTORS } from './definitions/descriptors.ts'
 import { JsonWriter } from './json-writer.ts'
 import { RESOURCE_KINDS, type ResourceKind } from './resources/kinds.ts'
-import { readScenario, SCENARIOS } from './scenario-fixture.ts'
+import { readScenario, SCENARIOS } from './testing/scenario-fixture.ts'
 
 const registry = createFileRegistry(fromBinary(FileDescriptorSetSchema, Buffer.from(DESCRIPTORS, 'base64')))
 const writer = new JsonWriter(registry)

@@ -6,4 +6,4 @@
 export const DELTA_PATH = '/envoy.service.discovery.v3.AggregatedDiscoveryService/DeltaAggregatedResources'
 
 /** Loads the handlers for the gRPC ports. */
-export const loadXdsHandlers = () => import('./answers.ts')
+export const loadXdsHandlers = () => import('./handlers.ts')

@@ -3,13 +3,13 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Nack } from './delta/exchange.ts'
+import type { Nack } from './delta/types.ts'
 import { satisfiesVersion } from './extensions/apply.ts'
 import { typed } from './messages.ts'
 import type { Listener, ProxyResources } from './resources/kinds.ts'
 import { managerOf } from './resources/listener-settings.ts'
 import type { EnvoyBuild } from './resources/render-context.ts'
-import { readScenario, replay, type Scenario } from './scenario-fixture.ts'
+import { readScenario, replay, type Scenario } from './testing/scenario-fixture.ts'
 
 const PORT = 20_000
 const LISTENER = `public_listener:10.1.0.10:${PORT}`

@@ -11,7 +11,7 @@ import { jsonObject } from './resources/access-logs.ts'
 import { withHybridKeys } from './resources/key-exchange.ts'
 import type { ProxyResources } from './resources/kinds.ts'
 import { type ListenerSettings, withListenerSettings } from './resources/listener-settings.ts'
-import { withEscapeHatches } from './resources/own-resources.ts'
+import { withEscapeHatches } from './resources/escape-hatches.ts'
 import { renderResources } from './resources/render.ts'
 import type { RenderContext } from './resources/render-context.ts'
 

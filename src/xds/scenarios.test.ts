@@ -4,11 +4,11 @@
 import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
 import { test } from 'node:test'
-import { canonicalResources } from './compared-fixture.ts'
+import { canonicalResources } from './testing/compared-fixture.ts'
 import type { ResourceKind } from './resources/kinds.ts'
 import { REMOTE_GATEWAY_SETTINGS } from './resources/mesh-gateway.ts'
 import { ADS, HEALTHY_ONLY, NO_TIMEOUTS } from './resources/values.ts'
-import { readScenario, replay, SCENARIOS, type Scenario } from './scenario-fixture.ts'
+import { readScenario, replay, SCENARIOS, type Scenario } from './testing/scenario-fixture.ts'
 
 /**
  * The resources of a scenario as they should have been. Mesh gateways of the original call instances that are not ready where there are no

@@ -18,7 +18,7 @@ import {
   httpManager,
   type Route,
   type RouteConfiguration,
-} from '../../src/xds/delta/fed-stream-fixture.ts'
+} from '../../src/xds/delta/testing/fed-stream-fixture.ts'
 import { ENVOY, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'

@@ -6,7 +6,7 @@ import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { createRequire } from 'node:module'
 import { after, before, test } from 'node:test'
-import { get, open } from '../../src/api/http/raw-client-fixture.ts'
+import { get, open } from '../../src/api/http/testing/raw-client-fixture.ts'
 import { ServerProcess } from './server-process.ts'
 
 const MANAGEMENT = '3b6e41c8-26ef-4a7b-9c3e-3f2d1a8b6c50'

@@ -4,7 +4,7 @@
  * Arguments: PREFIX COUNT ENDPOINT….
  */
 import { argv } from 'node:process'
-import { committed, put } from '../../src/store/contract-fixture.ts'
+import { committed, put } from '../../src/store/testing/contract-fixture.ts'
 import { openEngine } from './storm.ts'
 
 const [, , prefix = '', count = '', ...endpoints] = argv

@@ -9,7 +9,7 @@ import {
   verifyReplacement,
   verifyWrites,
   WRITER,
-} from '../../src/store/crash-fixture.ts'
+} from '../../src/store/testing/crash-fixture.ts'
 import { EtcdCluster } from '../support/etcd.ts'
 import { eventually } from '../support/eventually.ts'
 import { rounds } from '../support/long.ts'

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
-import { get, open, put } from '../../src/api/http/raw-client-fixture.ts'
+import { get, open, put } from '../../src/api/http/testing/raw-client-fixture.ts'
 import { ServerProcess } from '../e2e-agent/server-process.ts'
 import { EtcdCluster } from '../support/etcd.ts'
 import { rounds } from '../support/long.ts'

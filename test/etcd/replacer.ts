@@ -4,7 +4,7 @@
  * Arguments: PREFIX KEY ENDPOINT….
  */
 import { argv } from 'node:process'
-import { content, inBatches } from '../../src/store/contract-fixture.ts'
+import { content, inBatches } from '../../src/store/testing/contract-fixture.ts'
 import { openEngine } from './storm.ts'
 
 const [, , prefix = '', key = '', ...endpoints] = argv

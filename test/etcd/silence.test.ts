@@ -1,7 +1,7 @@
 /** An etcd that answers a write and dies before it tells of it: who wrote is not kept waiting until it comes back. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { hasErrorCode, loaded } from '../../src/store/contract-fixture.ts'
+import { hasErrorCode, loaded } from '../../src/store/testing/contract-fixture.ts'
 import { EtcdCluster } from '../support/etcd.ts'
 import { eventually } from '../support/eventually.ts'
 import { leaderOf } from './admin.ts'

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
-import { runningPod } from '../../src/kubernetes/injection/running-pod-fixture.ts'
+import { runningPod } from '../../src/kubernetes/injection/testing/running-pod-fixture.ts'
 import { eventually } from '../support/eventually.ts'
 import { Programs } from '../support/programs.ts'
 import { Machine, makeNetwork } from './machine.ts'

@@ -114,6 +114,6 @@ test('strayTables() finds a table outside of errors.ts', () => {
 
 test('tableFolder() finds the folder of a table', () => {
   assert.equal(tableFolder('src/net/errors.ts'), 'net')
-  assert.equal(tableFolder('src/codec/x509-errors.ts'), 'codec')
-  assert.equal(tableFolder('src/codec/x509.ts'), undefined)
+  assert.equal(tableFolder('src/codec/x509/x509-errors.ts'), 'codec')
+  assert.equal(tableFolder('src/codec/x509/x509.ts'), undefined)
 })

@@ -58,7 +58,7 @@ const COMPARISON = /(?:(?<![.\w])codeOf\([^)]*\)|\.code) [!=]== '([A-Z][A-Z0-9_]
 /** Places that compare the code of an error as text, where the type checker cannot refuse one that there is not. */
 export function textComparisons(tree: Tree): string[] {
   return [...tree].flatMap(([path, source]) => {
-    if (/(\.test|\bfixture|\bcontract-[\w-]+)\.ts$/.test(path)) return []
+    if (/\.test\.ts$|\/testing\//.test(path)) return []
     return [...source.matchAll(COMPARISON)].flatMap(({ 1: code = '' }) =>
       SYSTEM_CODE.test(code) ? [] : [`${path}: ask the error table: is(error, '${code}')`],
     )

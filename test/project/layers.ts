@@ -24,7 +24,7 @@ export const LAYERS = [
   'ca',
   'mesh',
   'endpoints',
-  'rulesets',
+  'proxy-watch',
   'troubleshoot',
   'federation',
   'xds',
@@ -146,8 +146,8 @@ export function faceViolations(imports: Readonly<Record<string, unknown>>, folde
 const isLayer = (name: string): boolean => layerOf(name) !== -1
 const layerOf = (name: string): number => (LAYERS as readonly string[]).indexOf(name)
 const isTest = (path: string): boolean => !path.startsWith('src/') || /\.(test|suite)\.ts$/.test(path)
-/** What tests share, wherever they stand: the programs that they start, and the fixtures of a folder. */
-const isShared = (path: string): boolean => path.startsWith('test/support/') || path.endsWith('-fixture.ts')
+/** Code that only tests may import, from any folder: test support, and the fixtures in `testing/` folders. */
+const isShared = (path: string): boolean => path.startsWith('test/support/') || path.includes('/testing/')
 const folderOf = (path: string): string | undefined => (path.startsWith('src/') ? path.split('/')[1] : undefined)
 
 function nameViolations(path: string): string[] {
@@ -157,6 +157,7 @@ function nameViolations(path: string): string[] {
   if (path.split('/').length < 3) found.push(`${path}: a source file belongs in a folder of src/`)
   else if (!isLayer(folder)) found.push(`${path}: the folder "${folder}" is not in LAYERS`)
   if (/(^|\/)(utils?|helpers?)\b[^/]*(\/|$)/.test(path)) found.push(`${path}: name it for what it does`)
+  if (path.endsWith('fixture.ts') && !isShared(path)) found.push(`${path}: a fixture belongs in a testing/ folder`)
   if (/^src\/[^/]+\/.+\/index\.ts$/.test(path)) found.push(`${path}: one face per folder, none inside`)
   return found
 }
@@ -186,6 +187,7 @@ function relativeViolation(path: string, specifier: string, tree: Tree): string 
   if (path === 'src/base/version.ts' && target === 'package.json') return undefined
   if ((isTest(path) || isShared(path)) && isShared(target))
     return tree.has(target) ? undefined : 'there is no such file (write the ending)'
+  if (isShared(target)) return 'only tests and fixtures may import a fixture'
   if (folderOf(target) !== folderOf(path)) return 'another folder is reached through its face, "#folder"'
   if (!isTest(path) && /^src\/[^/]+\/index\.ts$/.test(target)) return 'the face is for other folders'
   if (folderOf(target) !== undefined && !tree.has(target)) return 'there is no such file (write the ending)'

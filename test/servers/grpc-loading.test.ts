@@ -8,7 +8,7 @@ import { test } from 'node:test'
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 import { parseHostPort } from '#base'
 import { DELTA_PATH } from '#xds'
-import { GrpcTestCall, grpcSession } from '../../src/net/grpc-fixture.ts'
+import { GrpcTestCall, grpcSession } from '../../src/net/testing/grpc-fixture.ts'
 import { testServers } from '../support/servers.ts'
 
 const CLUSTERS = 'type.googleapis.com/envoy.config.cluster.v3.Cluster'

@@ -9,7 +9,7 @@ import { connect as connectTls, type TLSSocket } from 'node:tls'
 import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 import { parseHostPort } from '#base'
 import { DELTA_PATH } from '#xds'
-import { GrpcTestCall, grpcSession } from '../../src/net/grpc-fixture.ts'
+import { GrpcTestCall, grpcSession } from '../../src/net/testing/grpc-fixture.ts'
 import { eventually } from '../support/eventually.ts'
 import { type TestServer, testServers } from '../support/servers.ts'
 

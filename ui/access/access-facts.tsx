@@ -2,7 +2,7 @@
  * Read-only details of a token, policy or role, and the tokens and roles that use it.
  */
 import { useState } from 'preact/hooks'
-import { pathTo } from '../parts/address.ts'
+import { pathTo } from '../parts/router.ts'
 import { Copyable, DefinitionList, RelativeTime } from '../parts/parts.tsx'
 import { useLive } from '../server/live.ts'
 import { apiPath, withQuery } from '../server/request.ts'

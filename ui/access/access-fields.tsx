@@ -3,7 +3,7 @@
  */
 
 import { useDatacenters } from '../federation/federation.ts'
-import { MultiSelect } from '../parts/chosen.tsx'
+import { MultiSelect } from '../parts/multi-select.tsx'
 import { CodeField } from '../parts/code-field.tsx'
 import type { Problem } from '../parts/languages.ts'
 import { useLive } from '../server/live.ts'

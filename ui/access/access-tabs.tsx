@@ -2,7 +2,7 @@
  * The tabs shown above each of the ACL list pages.
  */
 
-import { pathTo } from '../parts/address.ts'
+import { pathTo } from '../parts/router.ts'
 import { ACCESS_KINDS } from './access.ts'
 
 /** @param props.current - the active tab's URL segment */

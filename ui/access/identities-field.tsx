@@ -4,7 +4,7 @@
 
 import { useDatacenters } from '../federation/federation.ts'
 import { AddMenu } from '../parts/add-menu.tsx'
-import { MultiSelect } from '../parts/chosen.tsx'
+import { MultiSelect } from '../parts/multi-select.tsx'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import type { Identities } from './access.ts'

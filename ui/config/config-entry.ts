@@ -1,7 +1,7 @@
 /**
  * Helpers for editing a config entry as JSON and writing it with check-and-set.
  */
-import type { ConfigEntry } from '../server/answers.ts'
+import type { ConfigEntry } from '../server/responses.ts'
 import { facts } from '../server/facts.ts'
 import { isSame } from '../server/overwrite.ts'
 import { apiPath, apiRequest, existsAt, withQuery } from '../server/request.ts'

@@ -2,7 +2,7 @@
  * The datacenter selector. Switching datacenters stays on the same page.
  */
 import { useRef } from 'preact/hooks'
-import { currentRoute, samePageIn } from '../parts/address.ts'
+import { currentRoute, samePageIn } from '../parts/router.ts'
 import { HealthMark } from '../parts/health.tsx'
 import { facts } from '../server/facts.ts'
 import { healthOfDatacenter, useDatacenters, useOwnStatus } from './federation.ts'

@@ -1,7 +1,7 @@
 /**
  * Summary of the services and nodes with failing health checks in any datacenter.
  */
-import { pathTo } from '../parts/address.ts'
+import { pathTo } from '../parts/router.ts'
 import { HealthMark } from '../parts/health.tsx'
 import { pluralize } from '../parts/parts.tsx'
 import { useLives } from '../server/live.ts'

@@ -9,7 +9,7 @@ import { pluralize } from '../parts/parts.tsx'
 import { msText, rateText } from '../parts/units.tsx'
 import { type Link, rateOf } from './directions.ts'
 import { healthOfDatacenter } from './federation.ts'
-import { type Halves, halvesBetween, type MapSizes, type Point, positionsFor, sizesFor } from './map-places.ts'
+import { type Halves, halvesBetween, type MapSizes, type Point, positionsFor, sizesFor } from './map-layout.ts'
 
 /** With more datacenters the lines cross, so only the selected link is labeled. */
 const MAX_LABELLED = 3

@@ -3,7 +3,7 @@
  */
 
 import { isManagedByKubernetes } from '../parts/kubernetes.tsx'
-import type { Intention } from '../server/answers.ts'
+import type { Intention } from '../server/responses.ts'
 import { useLive } from '../server/live.ts'
 import { withQuery } from '../server/request.ts'
 import { appliesToDatacenter, isSameName } from './intention.ts'

@@ -1,7 +1,7 @@
 /**
  * Form row for an HTTP header match in an L7 intention.
  */
-import type { HeaderCondition } from '../server/answers.ts'
+import type { HeaderCondition } from '../server/responses.ts'
 
 /** Header match types, keyed by their API field. */
 const COMPARISONS = {

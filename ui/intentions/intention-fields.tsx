@@ -3,7 +3,7 @@
  */
 
 import { useDatacenters } from '../federation/federation.ts'
-import type { ServiceSummary } from '../server/answers.ts'
+import type { ServiceSummary } from '../server/responses.ts'
 import { useLives } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import type { IntentionDraft } from './intention.ts'

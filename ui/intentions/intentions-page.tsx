@@ -2,14 +2,14 @@
  * The list page for intentions, which are stored in the primary and apply in all datacenters.
  */
 import { useMemo } from 'preact/hooks'
-import { goTo, pathTo } from '../parts/address.ts'
+import { goTo, pathTo } from '../parts/router.ts'
 import { isManagedByKubernetes } from '../parts/kubernetes.tsx'
 import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
 import { FilteredRows, Search, searchText, selectedValue } from '../parts/search.tsx'
-import type { Intention } from '../server/answers.ts'
+import type { Intention } from '../server/responses.ts'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
-import { IntentionCheck } from './call-question.tsx'
+import { IntentionCheck } from './intention-check.tsx'
 import { callersOf, intentionUrl, nameOf } from './intention.ts'
 
 const CALLS = {

@@ -2,8 +2,8 @@
  * Form field for an intention's L7 permissions, which allow or deny requests and are evaluated in order.
  */
 
-import { MultiSelect } from '../parts/chosen.tsx'
-import type { HeaderCondition, Permission, RequestConditions } from '../server/answers.ts'
+import { MultiSelect } from '../parts/multi-select.tsx'
+import type { HeaderCondition, Permission, RequestConditions } from '../server/responses.ts'
 import { HeaderRow } from './header-field.tsx'
 
 const METHODS = ['GET', 'HEAD', 'POST', 'PUT', 'PATCH', 'DELETE', 'OPTIONS', 'CONNECT', 'TRACE']

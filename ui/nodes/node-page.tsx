@@ -1,12 +1,12 @@
 /**
  * The node detail page, with tabs for health checks, service instances, round-trip times, lock sessions and metadata.
  */
-import { pathTo } from '../parts/address.ts'
+import { pathTo } from '../parts/router.ts'
 import { Checks, HEALTH_LABELS, HealthMark, healthOfChecks } from '../parts/health.tsx'
 import { Copyable, DefinitionList, Notice, Page, QueryResult } from '../parts/parts.tsx'
 import { Rows } from '../parts/rows.tsx'
 import { Tabs } from '../parts/tabs.tsx'
-import type { Check, NodeServices } from '../server/answers.ts'
+import type { Check, NodeServices } from '../server/responses.ts'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import { hostPort } from '../services/instances.tsx'

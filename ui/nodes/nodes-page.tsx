@@ -2,11 +2,11 @@
  * The list page for a datacenter's nodes, which marks servers and the leader.
  */
 import { useMemo } from 'preact/hooks'
-import { pathTo } from '../parts/address.ts'
+import { pathTo } from '../parts/router.ts'
 import { FailingChecks, HEALTH_LABELS, HealthMark, healthOf, worstFirst } from '../parts/health.tsx'
 import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
 import { type Choice, FilteredRows, Search, searchText, selectedValue } from '../parts/search.tsx'
-import type { NodeSummary } from '../server/answers.ts'
+import type { NodeSummary } from '../server/responses.ts'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 

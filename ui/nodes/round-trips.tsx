@@ -3,7 +3,7 @@
  */
 import { useMemo } from 'preact/hooks'
 import { type Coordinate, distanceMs } from '../federation/round-trip.ts'
-import { pathTo } from '../parts/address.ts'
+import { pathTo } from '../parts/router.ts'
 import { Notice, QueryResult } from '../parts/parts.tsx'
 import { Rows } from '../parts/rows.tsx'
 import { msText } from '../parts/units.tsx'

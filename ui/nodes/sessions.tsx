@@ -5,7 +5,7 @@ import { useState } from 'preact/hooks'
 import { Dialog } from '../parts/dialog.tsx'
 import { CopyButton, Notice, QueryResult } from '../parts/parts.tsx'
 import { Rows } from '../parts/rows.tsx'
-import type { Session } from '../server/answers.ts'
+import type { Session } from '../server/responses.ts'
 import { useLive } from '../server/live.ts'
 import { apiPath, apiRequest } from '../server/request.ts'
 

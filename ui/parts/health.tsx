@@ -3,7 +3,7 @@
  */
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
-import type { Check, CheckCounts } from '../server/answers.ts'
+import type { Check, CheckCounts } from '../server/responses.ts'
 import { pluralize } from './parts.tsx'
 
 /** A health status. `unknown` means that it cannot be determined. */

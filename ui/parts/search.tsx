@@ -1,7 +1,7 @@
 /**
  * Search, filters and sorting for lists. The state is stored in the URL, so that it can be shared.
  */
-import { currentRoute, setParameter } from './address.ts'
+import { currentRoute, setParameter } from './router.ts'
 import { countOfTotal } from './parts.tsx'
 import { Rows, type RowsProps } from './rows.tsx'
 

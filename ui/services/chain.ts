@@ -3,7 +3,7 @@
  *
  * A branch that skips a column passes through it in its own lane, so that no line is hidden behind a step.
  */
-import type { ChainNode, ChainTarget, DiscoveryChain } from '../server/answers.ts'
+import type { ChainNode, ChainTarget, DiscoveryChain } from '../server/responses.ts'
 import { matchText } from '../server/route-match.ts'
 
 /** A step of the chain, and the config entry that defines it. */

@@ -1,7 +1,7 @@
 /**
  * The services behind an ingress or terminating gateway.
  */
-import { pathTo } from '../parts/address.ts'
+import { pathTo } from '../parts/router.ts'
 import { Notice, QueryResult } from '../parts/parts.tsx'
 import { Rows } from '../parts/rows.tsx'
 import { useLive } from '../server/live.ts'

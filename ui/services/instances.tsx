@@ -4,15 +4,15 @@
 import { Fragment } from 'preact'
 import { useMemo } from 'preact/hooks'
 import { useDatacenters } from '../federation/federation.ts'
-import { pathTo } from '../parts/address.ts'
+import { pathTo } from '../parts/router.ts'
 import { HEALTH_LABELS, HealthMark, healthOf, worstFirst } from '../parts/health.tsx'
 import { countOfTotal, Notice, QueryResult } from '../parts/parts.tsx'
 import { Rows } from '../parts/rows.tsx'
 import { type Choice, NothingFound, Search, searchText, selectedValue } from '../parts/search.tsx'
-import type { InstanceSummary } from '../server/answers.ts'
+import type { InstanceSummary } from '../server/responses.ts'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
-import { targetHealthText, useTargetHealth } from './reach.ts'
+import { targetHealthText, useTargetHealth } from './target-health.ts'
 
 const HEALTH: Choice = { name: 'health', label: 'Health', options: { any: 'any', ...HEALTH_LABELS } }
 /** Lists up to this length have no search field. */

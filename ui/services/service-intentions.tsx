@@ -4,10 +4,10 @@
 
 import { appliesToDatacenter } from '../intentions/intention.ts'
 import { IntentionRow } from '../intentions/intentions-page.tsx'
-import { goTo, pathTo } from '../parts/address.ts'
+import { goTo, pathTo } from '../parts/router.ts'
 import { QueryResult } from '../parts/parts.tsx'
 import { Rows } from '../parts/rows.tsx'
-import type { Intention } from '../server/answers.ts'
+import type { Intention } from '../server/responses.ts'
 import { useLive } from '../server/live.ts'
 import { apiPath, withQuery } from '../server/request.ts'
 

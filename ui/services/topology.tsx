@@ -5,11 +5,11 @@
 import { useState } from 'preact/hooks'
 import { useDatacenters } from '../federation/federation.ts'
 import { type Decision, type ServicePair, useDecisions, type Verdict } from '../intentions/decisions.ts'
-import { pathTo } from '../parts/address.ts'
+import { pathTo } from '../parts/router.ts'
 import { Curves } from '../parts/curves.tsx'
 import { type Health, HealthMark, healthOf, worstFirst } from '../parts/health.tsx'
 import { Notice, QueryResult } from '../parts/parts.tsx'
-import type { ServiceSummary } from '../server/answers.ts'
+import type { ServiceSummary } from '../server/responses.ts'
 import { type Live, useLives } from '../server/live.ts'
 import { describeCall, EdgeIntention } from './edge-intention.tsx'
 

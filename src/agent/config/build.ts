@@ -4,7 +4,7 @@
  */
 import { parseLogLevel } from '#base'
 import { buildAcl } from './build-acl.ts'
-import { buildCaConfig, buildClusterId } from './build-authority.ts'
+import { buildCaConfig, buildClusterId } from './build-ca.ts'
 import {
   buildAddresses,
   buildDns,

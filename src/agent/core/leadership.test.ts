@@ -6,7 +6,7 @@ import { type TestContext, test } from 'node:test'
 import { LogSink, Metrics, systemClock } from '#base'
 import type { Engine, Lease } from '#store'
 import { openMemory } from '#store'
-import { until } from '../services/fixture.ts'
+import { until } from '../services/testing/fixture.ts'
 import { holderText, type LeaderServer, Leadership, parseHolder } from './leadership.ts'
 
 const server = (name: string): LeaderServer => ({

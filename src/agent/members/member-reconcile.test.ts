@@ -8,7 +8,7 @@ import { HealthCheck, NodeService, RegisterRequest } from '#codec'
 import { catalog } from '#endpoints'
 import type { GossipEvent, GossipPool, Member, MemberEventType } from '#gossip'
 import { eventually } from '../../../test/support/eventually.ts'
-import { countedCatalog, fixture, NODE, pumped } from '../services/fixture.ts'
+import { countedCatalog, fixture, NODE, pumped } from '../services/testing/fixture.ts'
 import { MemberReconciler } from './member-reconcile.ts'
 
 const id = (digit: number) => `0000000${digit}-0000-4000-8000-000000000000`

@@ -5,7 +5,7 @@ import { type Clock, ManualClock, seededRandom, silentLogger } from '#base'
 import { DeregisterRequest, HealthCheck, NodeService, RegisterRequest, Weights } from '#codec'
 import { catalog } from '#endpoints'
 import { CatalogSync } from './catalog-sync.ts'
-import { countedCatalog, type Fixture, fixture, held, NODE, pumped, until } from './fixture.ts'
+import { countedCatalog, type Fixture, fixture, held, NODE, pumped, until } from './testing/fixture.ts'
 
 /** An agent's records, a catalog whose calls are counted and can be made to fail. */
 async function setting(context: TestContext) {

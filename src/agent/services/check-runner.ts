@@ -2,7 +2,7 @@
  * Schedules an agent's health checks: periodic probes, TTL expiry, and success and failure thresholds.
  *
  * The first probe runs soon after registration, and later probes are spread over the interval with jitter. Concurrency
- * is bounded and shared fairly among services (probe-places.ts). Until the first success, probes run more often than
+ * is bounded and shared fairly among services (probe-limiter.ts). Until the first success, probes run more often than
  * the interval, because a service is often registered while it is still starting. Alias checks are not run here (see
  * alias-checks.ts).
  */
@@ -19,7 +19,7 @@ import {
 } from '#checks'
 import { LimitedLog } from '#net'
 import type { CheckSpec } from './definitions.ts'
-import { ProbeLimiter } from './probe-places.ts'
+import { ProbeLimiter } from './probe-limiter.ts'
 
 /** Maximum concurrent probes, of which one service may use at most half. Further probes wait for a slot. */
 export const MAX_CONCURRENT_PROBES = 512

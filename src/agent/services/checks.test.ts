@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { HealthCheck, NodeService, RegisterRequest } from '#codec'
 import { catalog, type Endpoints } from '#endpoints'
-import { checkOf, fixture, held, keep, serviceOf, until } from './fixture.ts'
+import { checkOf, fixture, held, keep, serviceOf, until } from './testing/fixture.ts'
 
 async function target(context: TestContext, answer: () => number): Promise<Server & { url: string }> {
   const server = createServer((_, response) => response.writeHead(answer()).end('body'))

@@ -6,7 +6,7 @@ import { createServer } from 'node:http'
 import { test } from 'node:test'
 import { ProxyDefaults, ServiceDefaults } from '#codec'
 import { listenOn } from '#net'
-import { fixture, held, keep, serviceOf, until } from './fixture.ts'
+import { fixture, held, keep, serviceOf, until } from './testing/fixture.ts'
 
 /** The sidecar's own address, where no other test listens. */
 const SIDECAR = '127.7.7.7'

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { LogSink, messageOf } from '#base'
 import { type LoadedConfig, loadConfig } from '../config/load.ts'
-import { checkOf, fixture, keep, serviceOf, until } from './fixture.ts'
+import { checkOf, fixture, keep, serviceOf, until } from './testing/fixture.ts'
 
 const machine = {
   hostname: () => 'host',

@@ -8,7 +8,7 @@ import { test } from 'node:test'
 import { seededRandom } from '#base'
 import { HealthCheck, NodeService, ProxyDefaults, RegisterRequest } from '#codec'
 import { catalog } from '#endpoints'
-import { checkOf, fixture, held, keep, NODE, serviceOf, until } from './fixture.ts'
+import { checkOf, fixture, held, keep, NODE, serviceOf, until } from './testing/fixture.ts'
 import type { RegisteredServices } from './registered-services.ts'
 
 test('registerService() is in the catalog, with its checks and sidecar, when it resolves', async (context) => {

@@ -8,7 +8,7 @@ import { test } from 'node:test'
 import { ManualClock } from '#base'
 import { ACLPolicy, ACLToken, Node, NodeService } from '#codec'
 import { authorizeRegistration, type Registration } from '#endpoints'
-import { checkOf, fixture, held, keep, pumped, replaceAll, serviceOf, until } from './fixture.ts'
+import { checkOf, fixture, held, keep, pumped, replaceAll, serviceOf, until } from './testing/fixture.ts'
 
 const ids = (records: readonly { readonly CheckID: string }[]) => records.map(({ CheckID }) => CheckID).sort()
 

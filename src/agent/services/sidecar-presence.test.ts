@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { ManualClock, silentLogger } from '#base'
-import { fixture, held, keep, NODE, pumped, serviceOf, until } from './fixture.ts'
+import { fixture, held, keep, NODE, pumped, serviceOf, until } from './testing/fixture.ts'
 import { SIDECAR_ABSENT_MS, SidecarPresence } from './sidecar-presence.ts'
 
 const PROXY = 'web-sidecar-proxy'

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { NodeService, RegisterRequest } from '#codec'
 import { catalog } from '#endpoints'
-import { type Fixture, fixture, held, keep, NODE, serviceOf, until } from './fixture.ts'
+import { type Fixture, fixture, held, keep, NODE, serviceOf, until } from './testing/fixture.ts'
 
 const body = { Name: 'db', Port: 1, Tags: ['starting'], EnableTagOverride: true, Check: { TTL: '1h' } }
 const inCatalog = (data: Fixture) => held(data).services.find(({ ID }) => ID === 'db')

@@ -5,7 +5,7 @@
 import { aborted, type Logger } from '#base'
 import { type EtcdEngine, type EtcdIdentity, openEtcd, type StoreMembers } from '#store'
 import { etcdIdentity } from '../etcd/certificates.ts'
-import { ManagedEtcd } from '../etcd/own-etcd.ts'
+import { ManagedEtcd } from '../etcd/managed-etcd.ts'
 import { moveToEtcd } from './location.ts'
 import type { OpenStore, SharedStoreDependencies, StoreDependencies, StoreOptions } from './options.ts'
 

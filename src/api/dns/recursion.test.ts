@@ -10,7 +10,7 @@ import { after, before, beforeEach, test } from 'node:test'
 import { type Clock, ManualClock, Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import { ACLToken, NodeService, PreparedQuery, PreparedQueryRequest, RegisterRequest, ServiceQuery } from '#codec'
 import { catalog, preparedQuery } from '#endpoints'
-import { type TwoDatacenters, twoDatacenters } from '../fixture.ts'
+import { type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
 import { MAX_PENDING, Responder } from './responder.ts'
 import { DEFAULT_DNS_SETTINGS, type DnsSettings } from './settings.ts'
 

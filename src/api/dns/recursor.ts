@@ -9,7 +9,7 @@ import { type Clock, type HostPort, parseHostPort, type Random, shuffled } from 
 import { udpRequest } from '#net'
 import type { Transport } from './fit.ts'
 import { HEADER_BYTES, MAX_MESSAGE_BYTES, RCODE } from './message.ts'
-import { type RecursorClient, RecursorSlots } from './question-places.ts'
+import { type RecursorClient, RecursorSlots } from './recursor-slots.ts'
 import type { DnsSettings } from './settings.ts'
 
 const DNS_PORT = 53

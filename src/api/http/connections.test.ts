@@ -10,7 +10,7 @@ import { ManualClock, Metrics, seededRandom, silentLogger, systemClock } from '#
 import { createCertificate, createCertificateAuthority, DirEntry, KVSRequest } from '#codec'
 import { kvs } from '#endpoints'
 import { eventually } from '../../../test/support/eventually.ts'
-import { emptyAgent, httpRequest, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
+import { emptyAgent, httpRequest, type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
 import { httpApi } from '../http-api.ts'
 import { ADMIT_AT } from '../repeat-filter.ts'
 import { MAX_BODY_CHUNKS, MAX_UNAUTHORIZED_BODY_BYTES } from './incoming.ts'

@@ -4,8 +4,8 @@
  * Source: RFC 1952, and RFC 1951 for concatenated blocks.
  */
 import { constants, crc32, deflateRawSync, gzipSync } from 'node:zlib'
-import type { HeaderList } from './answer.ts'
-import type { Steps } from './long-work.ts'
+import type { HeaderList } from './response.ts'
+import type { Steps } from './time-slicer.ts'
 
 /** Smaller bodies are not worth compressing. Consul's handler uses the same threshold. */
 export const GZIP_MIN_BYTES = 1400

@@ -2,7 +2,7 @@
  * Sanitizes external text for use in HTTP header values, which allow fewer characters than names do.
  */
 import { validateHeaderName } from 'node:http'
-import type { HeaderList } from './answer.ts'
+import type { HeaderList } from './response.ts'
 
 /** Control characters and characters outside Latin-1. */
 const INVALID_HEADER_CHARACTERS = /[^\t\x20-\x7e\x80-\xff]/gu

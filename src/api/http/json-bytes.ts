@@ -1,7 +1,7 @@
 /**
  * Encodes replies as Consul-compatible JSON, with Go's escaping and the indented `?pretty` format.
  */
-import type { Steps } from './long-work.ts'
+import type { Steps } from './time-slicer.ts'
 
 /** Characters that Go escapes and JSON.stringify does not. In JSON text they occur only inside strings. */
 const GO_ESCAPED = /[<>&\u2028\u2029]/

@@ -7,9 +7,9 @@ import { Server as NetServer, type Socket } from 'node:net'
 import { type Logger, messageOf, type Random, sleep, systemClock } from '#base'
 import { listenOn, listenOnSocket, type SocketFile } from '#net'
 import { type HttpsOptions, renewTls } from './port-tls.ts'
-import { KEEP_ALIVE_TIMEOUT_MS } from './raw-answer.ts'
-import type { OnIdle } from './short-way.ts'
-import type { InFlightCounts } from './turns.ts'
+import { KEEP_ALIVE_TIMEOUT_MS } from './raw-response.ts'
+import type { OnIdle } from './fast-path.ts'
+import type { InFlightCounts } from './request-queue.ts'
 
 /** The listen backlog, sized for thousands of clients reconnecting at once. */
 const BACKLOG = 1024

@@ -16,10 +16,10 @@ import {
   type Validity,
   type WaitCallbacks,
 } from '#endpoints'
-import { API_HEADERS, type ApiResponse, errorResponse, type HeaderList } from './answer.ts'
+import { API_HEADERS, type ApiResponse, errorResponse, type HeaderList } from './response.ts'
 import { GZIP_MIN_BYTES, gzipHeaders, gzipInSteps } from './gzip.ts'
 import { jsonBytes, jsonListBytes } from './json-bytes.ts'
-import { andThen, type TimeSlicer } from './long-work.ts'
+import { andThen, type TimeSlicer } from './time-slicer.ts'
 
 type ReadArgs = QueryOptions & { readonly Datacenter: string }
 

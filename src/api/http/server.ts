@@ -3,7 +3,7 @@
  *
  * A repeated GET is recognized by its bytes and served from its cached plan (read-plan.ts). Every other request goes
  * through path parsing, routing, method and access checks, parameter parsing and its handler, whether it was parsed by
- * node:http or, for simple requests, by the fast path (short-way.ts).
+ * node:http or, for simple requests, by the fast path (fast-path.ts).
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
@@ -20,22 +20,22 @@ import {
 import { endpointError } from '#endpoints'
 import { limitedLogger } from '#net'
 import { apiError } from '../errors.ts'
-import { API_HEADERS, type ApiResponse, errorResponse, NO_BODY, TEXT_TYPE } from './answer.ts'
-import { ResponseWriter } from './answer-writer.ts'
-import { ParsedRequest, rejectEnterpriseParams } from './asked.ts'
+import { API_HEADERS, type ApiResponse, errorResponse, NO_BODY, TEXT_TYPE } from './response.ts'
+import { ResponseWriter } from './response-writer.ts'
+import { ParsedRequest, rejectEnterpriseParams } from './parsed-request.ts'
 import { Connections, DEFAULT_MAX_CONNECTIONS_PER_CLIENT, HTTP_LIMITS, type HttpLimits } from './connections.ts'
 import type { DirectExchange } from './direct.ts'
 import type { Exchange } from './exchange.ts'
 import { configuredHeaders } from './header-text.ts'
 import { Incoming, type IncomingOptions } from './incoming.ts'
-import type { CachedRequest } from './known-requests.ts'
+import type { CachedRequest } from './request-cache.ts'
 import { type PathReading, readPath } from './path.ts'
 import type { HttpsOptions } from './port-tls.ts'
 import { HttpPorts, type ListenAddress, type Listener } from './ports.ts'
 import { datacenterOf, isSet, tokenOf } from './request.ts'
 import { RequestTimes } from './request-times.ts'
 import { allowOf, type CallHandler, type Route, type RouteMatch, RouteTable, type StreamHandler } from './route.ts'
-import { FastPath } from './short-way.ts'
+import { FastPath } from './fast-path.ts'
 import { MAX_WHOLE_HEAD_BYTES } from './whole-request.ts'
 
 const NOT_FOUND_TEXT = 'Invalid URL path: not a recognized HTTP API endpoint\n'

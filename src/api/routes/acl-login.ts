@@ -20,11 +20,11 @@ import {
   ACLToken,
 } from '#codec'
 import { acl } from '#endpoints'
-import { EMPTY_RESPONSE, jsonResponse } from '../http/answer.ts'
+import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { asJson, asJsonList } from '../http/read-plan.ts'
 import { call, type Handler, type ReadHandler, type Route } from '../http/route.ts'
 import { aclBody, requireMatchingId } from './acl-bodies.ts'
-import { withCasParameter } from './overwrite.ts'
+import { withCasParameter } from './cas-parameter.ts'
 import { nameOf, type RouteContext, readRoute } from './read-route.ts'
 
 const META = { metaOnError: true }

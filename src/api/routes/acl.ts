@@ -46,12 +46,12 @@ import {
 } from '#codec'
 import { acl } from '#endpoints'
 import { apiError } from '../errors.ts'
-import { type ApiResponse, jsonResponse } from '../http/answer.ts'
+import { type ApiResponse, jsonResponse } from '../http/response.ts'
 import { asJson, asJsonList } from '../http/read-plan.ts'
 import { type ApiRequest, isSet } from '../http/request.ts'
 import { call, type Handler, type PlanRequest, type ReadHandler, type Route } from '../http/route.ts'
 import { aclBody, jsonBody, requireMatchingId } from './acl-bodies.ts'
-import { withCasParameter } from './overwrite.ts'
+import { withCasParameter } from './cas-parameter.ts'
 import { type RouteContext, readRoute } from './read-route.ts'
 
 const META = { metaOnError: true }

@@ -6,7 +6,7 @@
 import type { Watch } from '#state'
 import type { AgentPort } from '../agent-port.ts'
 import { apiError } from '../errors.ts'
-import { type ApiResponse, jsonResponse } from '../http/answer.ts'
+import { type ApiResponse, jsonResponse } from '../http/response.ts'
 import { readOptions } from '../http/read-options.ts'
 import type { ApiRequest } from '../http/request.ts'
 import { agentServiceJson, contentHashOf } from './agent-json.ts'

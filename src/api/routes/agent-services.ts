@@ -16,7 +16,7 @@ import { type AclPermissions, authorizeRegistration, healthCheckFields } from '#
 import type { AgentPort, AuthorizeRegistration, CheckStatus } from '../agent-port.ts'
 import { validateCheckDefinition, validateServiceDefinition } from '../definition-rules.ts'
 import { apiError } from '../errors.ts'
-import { API_HEADERS, type ApiResponse, EMPTY_RESPONSE, jsonResponse } from '../http/answer.ts'
+import { API_HEADERS, type ApiResponse, EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { headerText } from '../http/header-text.ts'
 import { jsonBytes } from '../http/json-bytes.ts'
 import { type ApiRequest, decodeBody, isSet, MAX_JSON_BODY_BYTES, parseBool } from '../http/request.ts'
@@ -30,7 +30,7 @@ import {
   guarded,
   guardedBlockingQuery,
   requestPermissions,
-} from './agent-rights.ts'
+} from './agent-acl.ts'
 import { waitForHash } from './agent-service-wait.ts'
 import type { RouteContext } from './read-route.ts'
 

@@ -5,10 +5,10 @@ import { aclError } from '#acl'
 import { string, struct } from '#codec'
 import type { AgentPort } from '../agent-port.ts'
 import { apiError } from '../errors.ts'
-import { EMPTY_RESPONSE } from '../http/answer.ts'
+import { EMPTY_RESPONSE } from '../http/response.ts'
 import { call, type Route } from '../http/route.ts'
 import { aclBody } from './acl-bodies.ts'
-import { agentAclChecks, guardedAction } from './agent-rights.ts'
+import { agentAclChecks, guardedAction } from './agent-acl.ts'
 import type { RouteContext } from './read-route.ts'
 
 const TokenBody = struct('agentToken', { Token: string })

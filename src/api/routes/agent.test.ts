@@ -9,7 +9,7 @@ import { NodeService } from '#codec'
 import type { Watch } from '#state'
 import { eventually } from '../../../test/support/eventually.ts'
 import type { AgentPort } from '../agent-port.ts'
-import { emptyAgent, httpRequest, serveApi, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
+import { emptyAgent, httpRequest, serveApi, type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
 import type { HttpServer } from '../http/server.ts'
 
 let federation: TwoDatacenters

@@ -6,7 +6,7 @@ import { parseLogLevel } from '#base'
 import { compileFilter } from '#codec'
 import type { AgentMember, AgentPort } from '../agent-port.ts'
 import { apiError } from '../errors.ts'
-import { API_HEADERS, type ApiResponse, EMPTY_RESPONSE, errorResponse, jsonResponse, NO_BODY } from '../http/answer.ts'
+import { API_HEADERS, type ApiResponse, EMPTY_RESPONSE, errorResponse, jsonResponse, NO_BODY } from '../http/response.ts'
 import { type ApiRequest, isSet } from '../http/request.ts'
 import { type CallHandler, call, type Handler, type Route, type StreamHandler } from '../http/route.ts'
 import { memberFields } from './agent-json.ts'
@@ -17,7 +17,7 @@ import {
   guarded,
   guardedAction,
   requestPermissions,
-} from './agent-rights.ts'
+} from './agent-acl.ts'
 import { agentServiceRoutes } from './agent-services.ts'
 import { metricsJson, prometheusText } from './metrics.ts'
 import type { RouteContext } from './read-route.ts'

@@ -22,7 +22,7 @@ import {
   string,
 } from '#codec'
 import { catalog, internal } from '#endpoints'
-import { jsonResponse } from '../http/answer.ts'
+import { jsonResponse } from '../http/response.ts'
 import { nodeMetaOf, sourceOf } from '../http/read-options.ts'
 import { asJson, asJsonList } from '../http/read-plan.ts'
 import { decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
 import { entryFromValue, storedEntry } from '#mesh'
-import { httpRequest, type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
+import { httpRequest, type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
 
 interface Exchange {
   readonly request: { readonly method: string; readonly path: string; readonly body: string }

@@ -11,10 +11,10 @@ import { ConnectAuthorizeRequest, type Intention, IntentionQueryRequest } from '
 import { allowsWithoutIntention, intention, requireServiceWrite } from '#endpoints'
 import { evaluateIntentions } from '#mesh'
 import { apiError } from '../errors.ts'
-import { jsonResponse } from '../http/answer.ts'
+import { jsonResponse } from '../http/response.ts'
 import { decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { call, type Route } from '../http/route.ts'
-import { requestPermissions } from './agent-rights.ts'
+import { requestPermissions } from './agent-acl.ts'
 import type { RouteContext } from './read-route.ts'
 
 const BODY = { type: 'structs.ConnectAuthorizeRequest', path: 'ConnectAuthorizeRequest' }

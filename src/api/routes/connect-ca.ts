@@ -13,12 +13,12 @@ import {
 } from '#codec'
 import { clientKeyOf, connectCa, internal, requireServiceWrite } from '#endpoints'
 import type { AgentPort } from '../agent-port.ts'
-import { bodylessResponse, EMPTY_RESPONSE, jsonResponse } from '../http/answer.ts'
+import { bodylessResponse, EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { readOptions } from '../http/read-options.ts'
 import { asJson, asJsonList } from '../http/read-plan.ts'
 import { decodeBody, isSet, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { type CallHandler, call, type Handler, type Route } from '../http/route.ts'
-import { type AclCheck, guardedBlockingQuery, requestPermissions } from './agent-rights.ts'
+import { type AclCheck, guardedBlockingQuery, requestPermissions } from './agent-acl.ts'
 import { type RouteContext, readRoute } from './read-route.ts'
 
 export function connectCaRoutes(context: RouteContext, agent: AgentPort): Route[] {

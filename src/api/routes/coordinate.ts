@@ -10,7 +10,7 @@ import {
   QuerySource,
 } from '#codec'
 import { coordinate } from '#endpoints'
-import { EMPTY_RESPONSE, jsonResponse } from '../http/answer.ts'
+import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { asJson, asJsonList, type Presented } from '../http/read-plan.ts'
 import { decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { call, type Handler, type PlanRequest, type Route } from '../http/route.ts'

@@ -16,10 +16,10 @@ import {
 import { type AclPermissions, clientKeyOf, internal } from '#endpoints'
 import type { AgentPort } from '../agent-port.ts'
 import { apiError } from '../errors.ts'
-import { jsonResponse } from '../http/answer.ts'
+import { jsonResponse } from '../http/response.ts'
 import { readOptions } from '../http/read-options.ts'
 import { call, type Handler, type Route } from '../http/route.ts'
-import { filteredHeaders, requestPermissions } from './agent-rights.ts'
+import { filteredHeaders, requestPermissions } from './agent-acl.ts'
 import type { RouteContext } from './read-route.ts'
 
 /**

@@ -17,11 +17,11 @@ import {
 import { federationState, followPrimary, status } from '#endpoints'
 import type { AgentPort } from '../agent-port.ts'
 import { apiError } from '../errors.ts'
-import { EMPTY_RESPONSE, jsonResponse } from '../http/answer.ts'
+import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { asJson, asJsonList, type Presented } from '../http/read-plan.ts'
 import { decodeBody } from '../http/request.ts'
 import { call, type Handler, type Route } from '../http/route.ts'
-import { recoveryCallOptions } from './agent-rights.ts'
+import { recoveryCallOptions } from './agent-acl.ts'
 import { nameOf, type RouteContext, readRoute } from './read-route.ts'
 
 const UNKNOWN_DATACENTER: Presented = { kind: 'bare', status: 404, meta: false }

@@ -12,11 +12,11 @@ import {
 } from '#codec'
 import { intention as intentions } from '#endpoints'
 import { apiError } from '../errors.ts'
-import { jsonResponse } from '../http/answer.ts'
+import { jsonResponse } from '../http/response.ts'
 import { asJson, asJsonList } from '../http/read-plan.ts'
 import { type ApiRequest, decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { call, type Handler, type Route } from '../http/route.ts'
-import { withCasParameter } from './overwrite.ts'
+import { withCasParameter } from './cas-parameter.ts'
 import { nameOf, type RouteContext, readRoute } from './read-route.ts'
 
 const BODY = { type: 'structs.Intention', path: 'Intention' }

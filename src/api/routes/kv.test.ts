@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { httpRequest, serveApi, twoDatacenters } from '../fixture.ts'
+import { httpRequest, serveApi, twoDatacenters } from '../testing/fixture.ts'
 
 test('an empty store has an empty list of keys; a prefix that nothing begins with is not found', async () => {
   const federation = await twoDatacenters()

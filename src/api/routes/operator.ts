@@ -19,7 +19,7 @@ import {
 } from '#codec'
 import { catalog, operator } from '#endpoints'
 import { apiError } from '../errors.ts'
-import { EMPTY_RESPONSE, jsonResponse } from '../http/answer.ts'
+import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { readOptions } from '../http/read-options.ts'
 import { metaFields, metaHeaders } from '../http/read-plan.ts'
 import { type ApiRequest, decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'

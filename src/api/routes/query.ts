@@ -13,7 +13,7 @@ import {
 } from '#codec'
 import { preparedQuery } from '#endpoints'
 import { apiError } from '../errors.ts'
-import { type ApiResponse, EMPTY_RESPONSE, errorResponse, jsonResponse } from '../http/answer.ts'
+import { type ApiResponse, EMPTY_RESPONSE, errorResponse, jsonResponse } from '../http/response.ts'
 import { readOptions, sourceOf } from '../http/read-options.ts'
 import { ERROR_META, metaFields, metaHeaders } from '../http/read-plan.ts'
 import { type ApiRequest, decodeBody, MAX_JSON_BODY_BYTES, parseBool } from '../http/request.ts'

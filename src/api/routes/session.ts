@@ -4,7 +4,7 @@
 import { type IndexedSessions, NodeSpecificRequest, Session, SessionRequest, SessionSpecificRequest } from '#codec'
 import { session } from '#endpoints'
 import { DEFAULT_LOCK_DELAY_NS } from '#state'
-import { jsonResponse, textResponse } from '../http/answer.ts'
+import { jsonResponse, textResponse } from '../http/response.ts'
 import { asJsonList, type Presented } from '../http/read-plan.ts'
 import { type ApiRequest, decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { call, type Handler, type PlanRequest, type Route } from '../http/route.ts'

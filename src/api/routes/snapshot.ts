@@ -2,7 +2,7 @@
  * /v1/snapshot: saves and restores a datacenter's snapshot. Both directions stream, with no size limit on the request.
  */
 import { pipeline } from 'node:stream'
-import { bodylessResponse, DEFAULT_POLICY_HEADER } from '../http/answer.ts'
+import { bodylessResponse, DEFAULT_POLICY_HEADER } from '../http/response.ts'
 import { call, type Route, type StreamHandler } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 

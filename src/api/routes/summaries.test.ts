@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ConnectProxyConfig, HealthCheck, Node, NodeService, Upstream } from '#codec'
-import { httpRequest, serveApi, twoDatacenters } from '../fixture.ts'
+import { httpRequest, serveApi, twoDatacenters } from '../testing/fixture.ts'
 
 test('services and nodes are summed up, of this datacenter and of another one', async (t) => {
   const all = await twoDatacenters()

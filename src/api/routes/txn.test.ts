@@ -12,7 +12,7 @@ import {
   serveApi,
   type TwoDatacenters,
   twoDatacenters,
-} from '../fixture.ts'
+} from '../testing/fixture.ts'
 
 let all: TwoDatacenters
 let server: ServedApi

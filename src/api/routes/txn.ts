@@ -16,7 +16,7 @@ import {
 } from '#codec'
 import { endpointError, txn } from '#endpoints'
 import { apiError } from '../errors.ts'
-import { type ApiResponse, jsonResponse } from '../http/answer.ts'
+import { type ApiResponse, jsonResponse } from '../http/response.ts'
 import { readOptions } from '../http/read-options.ts'
 import { call, type Route } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'

@@ -7,7 +7,7 @@ import { after, before, test } from 'node:test'
 import { ConnectProxyConfig, HealthCheck, Node, NodeService, ServiceSpecificRequest, Upstream } from '#codec'
 import { internal } from '#endpoints'
 import { entryFromValue, storedEntry } from '#mesh'
-import { httpRequest, type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from '../fixture.ts'
+import { httpRequest, type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
 
 interface Exchange {
   readonly request: { readonly method: string; readonly path: string }

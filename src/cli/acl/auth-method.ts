@@ -8,7 +8,7 @@ import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { readText } from '../input.ts'
-import { FRESH_READ, retryOnCasConflict } from '../overwrite.ts'
+import { FRESH_READ, retryOnCasConflict } from '../read-modify-write.ts'
 import { authMethodLines, authMethodListLines, FORMAT_FLAGS, printFormatted } from './text.ts'
 
 const stubs = listOf(ACLAuthMethodListStub)

@@ -7,7 +7,7 @@ import { type AgentApi, withAgent } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
-import { FRESH_READ, retryOnCasConflict } from '../overwrite.ts'
+import { FRESH_READ, retryOnCasConflict } from '../read-modify-write.ts'
 import { expandIdPrefix } from './ids.ts'
 import { bindingRuleLines, bindingRuleListLines, FORMAT_FLAGS, printFormatted } from './text.ts'
 

@@ -8,7 +8,7 @@ import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, FlagSpecs } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { readText } from '../input.ts'
-import { primaryReadQuery, retryOnCasConflict } from '../overwrite.ts'
+import { primaryReadQuery, retryOnCasConflict } from '../read-modify-write.ts'
 import { deleteCommand, findObject, idOrNameFlags, type NamedObjects, readCommand } from './named-object.ts'
 import { FORMAT_FLAGS, policyLines, policyListLines, printFormatted } from './text.ts'
 

@@ -8,7 +8,7 @@ import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 import { readText } from '../input.ts'
-import { FRESH_READ, primaryReadQuery, retryOnCasConflict } from '../overwrite.ts'
+import { FRESH_READ, primaryReadQuery, retryOnCasConflict } from '../read-modify-write.ts'
 import { expandIdPrefix, expandLinkIds } from './ids.ts'
 import {
   LINK_FLAGS,

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { testServers } from '../../../test/support/servers.ts'
-import { terminalOf } from '../troubleshoot/mesh-fixture.ts'
+import { terminalOf } from '../troubleshoot/testing/mesh-fixture.ts'
 
 const ENTRIES = [
   { Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http' }, MeshGateway: { Mode: 'local' } },

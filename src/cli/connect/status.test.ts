@@ -9,8 +9,8 @@ import { parseHostPort } from '#base'
 import { DELTA_PATH } from '#xds'
 import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
-import { GrpcTestCall, grpcSession } from '../../net/grpc-fixture.ts'
-import { terminalOf } from '../troubleshoot/mesh-fixture.ts'
+import { GrpcTestCall, grpcSession } from '../../net/testing/grpc-fixture.ts'
+import { terminalOf } from '../troubleshoot/testing/mesh-fixture.ts'
 
 const LISTENERS = 'type.googleapis.com/envoy.config.listener.v3.Listener'
 const PORTS = { http: 0, dns: -1, server: 0, serf_lan: 0, serf_wan: -1, grpc: 0 }

@@ -8,7 +8,7 @@ import { withAgent } from '../agent-api.ts'
 import { CLIENT_FLAGS } from '../api-flags.ts'
 import { columns } from '../columns.ts'
 import type { Command } from '../command.ts'
-import { formatSeconds, humanDuration } from '../lengths.ts'
+import { formatSeconds, humanDuration } from '../human-duration.ts'
 import { changesTable, trafficTable } from './history.ts'
 
 const ERROR_PREFIX = 'Error querying federation status'

@@ -8,7 +8,7 @@ import { API_FLAGS } from '../api-flags.ts'
 import type { Command, CommandContext, Flags } from '../command.ts'
 import { readEntryText } from '../entry-text.ts'
 import { cliError } from '../errors.ts'
-import { primaryReadQuery } from '../overwrite.ts'
+import { primaryReadQuery } from '../read-modify-write.ts'
 import {
   EXACT_PATH,
   formatIntention,

@@ -10,7 +10,7 @@ import { test } from 'node:test'
 import { freePorts } from '#local'
 import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
-import { runSidecar, terminalOf } from './mesh-fixture.ts'
+import { runSidecar, terminalOf } from './testing/mesh-fixture.ts'
 
 const TITLES = /^(.*)\n(?: {2}(?!\$)(.*)\n)?(?: {2}\$ hanse (.*)\n)?/
 

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { freePorts } from '#local'
 import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
-import { runSidecar, terminalOf } from './mesh-fixture.ts'
+import { runSidecar, terminalOf } from './testing/mesh-fixture.ts'
 
 const MANAGEMENT = '11111111-2222-4333-8444-555555555555'
 

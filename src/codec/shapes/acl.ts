@@ -7,7 +7,7 @@
  * Source: docs/protocol/rpc.md §10 "ACL"; JSON as in test/vectors/http-acl.json.
  */
 import { formatDuration, parseDuration } from '#base'
-import { goJsonError } from '../go-json-errors.ts'
+import { goJsonError } from '../json/go-json-errors.ts'
 import {
   any,
   bool,
@@ -23,7 +23,7 @@ import {
   time,
   uint,
   withJson,
-} from '../schema.ts'
+} from '../schema/schema.ts'
 import { raftIndex, waitNs } from './common.ts'
 
 /**

@@ -5,8 +5,8 @@
  * also accepts the documented snake_case names (`snakeToDefinition()`), which files use and request bodies may use.
  */
 import { parseDuration } from '#base'
-import { goJsonError } from '../go-json.ts'
-import { any, bool, int, type Kind, list, map, pointer, string, struct, uint, withJson } from '../schema.ts'
+import { goJsonError } from '../json/go-json.ts'
+import { any, bool, int, type Kind, list, map, pointer, string, struct, uint, withJson } from '../schema/schema.ts'
 import { ConnectProxyConfig, Locality, ServiceAddress, ServicePort, Weights } from './catalog.ts'
 import { waitNs } from './common.ts'
 

@@ -2,7 +2,7 @@
  * Response schemas of the catalog, health and dump RPCs.
  */
 
-import { bool, int, jsonOmitEmpty, list, map, pointer, string, struct } from '../schema.ts'
+import { bool, int, jsonOmitEmpty, list, map, pointer, string, struct } from '../schema/schema.ts'
 import {
   CheckServiceNode,
   HealthCheck,

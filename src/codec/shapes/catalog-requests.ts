@@ -2,7 +2,7 @@
  * Request schemas of the catalog and health RPCs.
  */
 
-import { bool, int, list, map, pointer, string, struct, wireOnly } from '../schema.ts'
+import { bool, int, list, map, pointer, string, struct, wireOnly } from '../schema/schema.ts'
 import { HealthCheck, Locality, NodeService } from './catalog.ts'
 import { QuerySource, queryOptions, raftIndex } from './common.ts'
 

@@ -16,7 +16,7 @@ import {
   wireOmitEmpty,
   wireOnly,
   withJson,
-} from '../schema.ts'
+} from '../schema/schema.ts'
 import { HealthCheckDefinition } from './check-definition.ts'
 import { raftIndex } from './common.ts'
 

@@ -3,7 +3,7 @@
  */
 import { formatDuration, type Nanoseconds, parseNanoseconds } from '#base'
 import { codecError } from '../errors.ts'
-import { bool, jsonOmitEmpty, type Kind, list, map, string, struct, uint, withJson } from '../schema.ts'
+import { bool, jsonOmitEmpty, type Kind, list, map, string, struct, uint, withJson } from '../schema/schema.ts'
 import { durationNs } from './common.ts'
 
 /** Nanoseconds. JSON uses "10s" or a number of nanoseconds. */

@@ -4,7 +4,7 @@
  * Source: docs/protocol/rpc.md §6.
  */
 import type { Nanoseconds } from '#base'
-import { bool, capped, int, int64, type Kind, map, string, struct, wireOnly } from '../schema.ts'
+import { bool, capped, int, int64, type Kind, map, string, struct, wireOnly } from '../schema/schema.ts'
 
 /** A duration in nanoseconds, exact over the full 64-bit range. For values that are stored and returned. */
 export const durationNs: Kind<Nanoseconds> = { ...int64, kindName: 'duration' }

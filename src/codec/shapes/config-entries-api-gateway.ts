@@ -1,8 +1,8 @@
 /**
  * Config entry schemas for the API gateway: listeners, the routes bound to them, and certificates.
  */
-import { checkNestingDepth, type Kind, setKey } from '../kind.ts'
-import { pointer } from '../schema.ts'
+import { checkNestingDepth, type Kind, setKey } from '../schema/kind.ts'
+import { pointer } from '../schema/schema.ts'
 import { ServiceName } from './catalog-replies.ts'
 import { entryTail } from './config-entries-defaults.ts'
 import { JwtRequirement } from './config-entries-intentions.ts'

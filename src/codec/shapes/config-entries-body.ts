@@ -3,9 +3,9 @@
  *
  * Source: docs/protocol/rpc.md §4.
  */
-import { checkNestingDepth, type Kind } from '../kind.ts'
-import type { MsgpackReader } from '../msgpack-reader.ts'
-import { MsgpackWriter } from '../msgpack-writer.ts'
+import { checkNestingDepth, type Kind } from '../schema/kind.ts'
+import type { MsgpackReader } from '../msgpack/msgpack-reader.ts'
+import { MsgpackWriter } from '../msgpack/msgpack-writer.ts'
 
 export function rawBody<T>(
   kindName: string,

@@ -1,7 +1,7 @@
 /**
  * Schemas of the compiled discovery chain: a graph from a service name to its targets.
  */
-import { bool, jsonOmitEmpty, list, map, pointer, string, struct } from '../schema.ts'
+import { bool, jsonOmitEmpty, list, map, pointer, string, struct } from '../schema/schema.ts'
 import { Locality } from './catalog.ts'
 import { queryMeta, queryOptions, waitNs } from './common.ts'
 import { EnvoyExtension, FailoverPolicy, MeshGatewayMode, TransparentProxySettings } from './config-entries-defaults.ts'

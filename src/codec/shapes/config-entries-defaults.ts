@@ -3,8 +3,8 @@
  *
  * Fields are in the order of Consul's JSON.
  */
-import { withLegacyForm } from '../older-form.ts'
-import { jsonOnly, pointer, wireOnly } from '../schema.ts'
+import { withLegacyForm } from '../schema/legacy-form.ts'
+import { jsonOnly, pointer, wireOnly } from '../schema/schema.ts'
 import {
   constant,
   durationNumber,

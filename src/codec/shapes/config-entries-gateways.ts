@@ -5,7 +5,7 @@
  * A datacenter stores and replicates all of these, even kinds that it does not act on. They must be declared, because
  * decoding drops entries of undeclared kinds.
  */
-import { jsonOnly, pointer, bytes as rawBytes, withJson } from '../schema.ts'
+import { jsonOnly, pointer, bytes as rawBytes, withJson } from '../schema/schema.ts'
 import { entryTail, PassiveHealthCheck } from './config-entries-defaults.ts'
 import { HeaderModifiers } from './config-entries-routing.ts'
 import {

@@ -2,7 +2,7 @@
  * Schemas of intentions: the service-intentions config entry, and individual intentions as the API returns them.
  */
 import { foldCase } from '#base'
-import { withLegacyForm, withoutDatacenters } from '../older-form.ts'
+import { withLegacyForm, withoutDatacenters } from '../schema/legacy-form.ts'
 import {
   bool,
   bytes,
@@ -16,7 +16,7 @@ import {
   struct,
   time,
   wireOmitEmpty,
-} from '../schema.ts'
+} from '../schema/schema.ts'
 import { queryMeta, queryOptions } from './common.ts'
 import { entryTail } from './config-entries-defaults.ts'
 import { constant, lenientBool, lenientInt, lenientTime, list, map, omit, record, text } from './config-entry-fields.ts'

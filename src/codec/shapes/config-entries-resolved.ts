@@ -1,8 +1,8 @@
 /**
  * Request and response of ConfigEntry.ResolveServiceConfig: the merged defaults for one service's proxy.
  */
-import type { Kind } from '../kind.ts'
-import { any, list, map, string, struct } from '../schema.ts'
+import type { Kind } from '../schema/kind.ts'
+import { any, list, map, string, struct } from '../schema/schema.ts'
 import { queryMeta, queryOptions } from './common.ts'
 import { rawBody } from './config-entries-body.ts'
 import {

@@ -1,7 +1,7 @@
 /**
  * Config entry schemas for traffic management: service-router, service-splitter and service-resolver.
  */
-import { pointer } from '../schema.ts'
+import { pointer } from '../schema/schema.ts'
 import { entryTail, FailoverPolicy, PrioritizeByLocality } from './config-entries-defaults.ts'
 import {
   constant,

@@ -6,11 +6,11 @@
  *
  * Source: docs/protocol/rpc.md §4.
  */
-import type { Kind } from '../kind.ts'
-import { MsgpackReader } from '../msgpack-reader.ts'
-import type { MsgpackValue } from '../msgpack-value.ts'
-import type { MsgpackWriter } from '../msgpack-writer.ts'
-import { bool, encode, list, type Struct, string, struct } from '../schema.ts'
+import type { Kind } from '../schema/kind.ts'
+import { MsgpackReader } from '../msgpack/msgpack-reader.ts'
+import type { MsgpackValue } from '../msgpack/msgpack-value.ts'
+import type { MsgpackWriter } from '../msgpack/msgpack-writer.ts'
+import { bool, encode, list, type Struct, string, struct } from '../schema/schema.ts'
 import { QueryMeta, queryMeta, queryOptions } from './common.ts'
 import {
   ApiGateway,

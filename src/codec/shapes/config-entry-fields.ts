@@ -7,10 +7,10 @@
  */
 import { formatDuration, type Nanoseconds, parseNanoseconds } from '#base'
 import { codecError } from '../errors.ts'
-import { goJsonError } from '../go-json-errors.ts'
-import { type JsonReadOptions, type Kind, setKey } from '../kind.ts'
-import type { MsgpackValue } from '../msgpack-value.ts'
-import * as schema from '../schema.ts'
+import { goJsonError } from '../json/go-json-errors.ts'
+import { type JsonReadOptions, type Kind, setKey } from '../schema/kind.ts'
+import type { MsgpackValue } from '../msgpack/msgpack-value.ts'
+import * as schema from '../schema/schema.ts'
 
 /** Decoding problems, with their paths: unknown keys and invalid values. */
 export interface ReadProblems {

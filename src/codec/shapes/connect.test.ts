@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { decode, encode, type Kind, string } from '../schema.ts'
+import { decode, encode, type Kind, string } from '../schema/schema.ts'
 import { DCSpecificRequest, Empty } from './common.ts'
 import { CAConfiguration, CARequest, CASignRequest, IndexedCARoots, IssuedCert } from './connect.ts'
 

@@ -18,7 +18,7 @@ import {
   uint64,
   wireOmitEmpty,
   wireOnly,
-} from '../schema.ts'
+} from '../schema/schema.ts'
 import { queryMeta, raftIndex } from './common.ts'
 
 /**

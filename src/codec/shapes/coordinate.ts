@@ -1,7 +1,7 @@
 /**
  * Network coordinates (Vivaldi) of nodes and of datacenters.
  */
-import { float, jsonOmitEmpty, list, pointer, string, struct } from '../schema.ts'
+import { float, jsonOmitEmpty, list, pointer, string, struct } from '../schema/schema.ts'
 import { queryMeta } from './common.ts'
 
 /** A network coordinate. All dimensions are in seconds. */

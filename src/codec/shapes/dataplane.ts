@@ -15,7 +15,7 @@ import {
   textMap,
   texts,
   uint64,
-} from '../protobuf-message.ts'
+} from '../protobuf/protobuf-message.ts'
 
 export const WatchServersRequest = message({ Wan: flag(1) })
 export const WatchServersResponse = message({

@@ -3,7 +3,7 @@
  *
  * Source: protobuf's descriptor.proto.
  */
-import { encodedList, message, messages, text } from '../protobuf-message.ts'
+import { encodedList, message, messages, text } from '../protobuf/protobuf-message.ts'
 
 /** A FileDescriptorSet, with its files left encoded. */
 export const DescriptorSet = message({ files: encodedList(1) })

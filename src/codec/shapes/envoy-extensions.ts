@@ -3,7 +3,7 @@
  *
  * Source: HashiCorp's reference of each extension, under "Envoy extensions" of Consul's documentation.
  */
-import { any, pointer } from '../schema.ts'
+import { any, pointer } from '../schema/schema.ts'
 import {
   duration,
   lenientBool,

@@ -17,7 +17,7 @@ import {
   text,
   texts,
   uint64,
-} from '../protobuf-message.ts'
+} from '../protobuf/protobuf-message.ts'
 
 export const EtcdHeader = message({ cluster: uint64(1), member: uint64(2), revision: count(3), term: count(4) })
 

@@ -3,7 +3,7 @@
  *
  * Source: docs/protocol/federation.md §5.
  */
-import { bool, list, map, pointer, string, struct, time, uint, wireOmitEmpty, wireOnly } from '../schema.ts'
+import { bool, list, map, pointer, string, struct, time, uint, wireOmitEmpty, wireOnly } from '../schema/schema.ts'
 import { CheckServiceNode } from './catalog.ts'
 import { queryMeta, queryOptions, raftIndex } from './common.ts'
 

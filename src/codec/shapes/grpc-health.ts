@@ -3,7 +3,7 @@
  *
  * Source: the gRPC specification "GRPC Health Checking Protocol" (grpc.health.v1).
  */
-import { count, message, text } from '../protobuf-message.ts'
+import { count, message, text } from '../protobuf/protobuf-message.ts'
 
 export const GrpcHealthRequest = message({ service: text(1) })
 export const GrpcHealthReply = message({ status: count(1) })

@@ -1,7 +1,7 @@
 /**
  * Schemas of KV store entries, requests and responses.
  */
-import { bytes, capped, jsonOmitEmpty, list, string, struct, uint64 } from '../schema.ts'
+import { bytes, capped, jsonOmitEmpty, list, string, struct, uint64 } from '../schema/schema.ts'
 import { queryMeta, queryOptions, raftIndex } from './common.ts'
 
 /** A KV entry. `Session` is set while a session holds its lock. */

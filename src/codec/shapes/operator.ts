@@ -1,7 +1,7 @@
 /**
  * RPC schemas for keyring operations, user events and snapshots.
  */
-import { bool, bytes, int, jsonOmitEmpty, list, map, string, struct, uint } from '../schema.ts'
+import { bool, bytes, int, jsonOmitEmpty, list, map, string, struct, uint } from '../schema/schema.ts'
 import { queryMeta, queryOptions } from './common.ts'
 
 /**

@@ -3,7 +3,7 @@
  *
  * Source: docs/protocol/rpc.md §4; the public reference of /v1/query.
  */
-import { bool, int, jsonOmitEmpty, jsonOnly, list, map, pointer, string, struct } from '../schema.ts'
+import { bool, int, jsonOmitEmpty, jsonOnly, list, map, pointer, string, struct } from '../schema/schema.ts'
 import { CheckServiceNode } from './catalog.ts'
 import { QuerySource, queryMeta, queryOptions, raftIndex } from './common.ts'
 

@@ -2,7 +2,7 @@
  * Hanse extension: status schemas for the Envoy and built-in proxies that get their configuration from a datacenter's
  * servers.
  */
-import { int, list, string, struct } from '../schema.ts'
+import { int, list, string, struct } from '../schema/schema.ts'
 import { queryOptions } from './common.ts'
 
 /** An xDS update that Envoy rejected (NACK). `Kind` is secrets, clusters, endpoints, listeners or routes. */

@@ -5,7 +5,7 @@
  * Source: the public reference of /v1/operator; test/vectors/cli.txt (`operator raft`, `operator autopilot`).
  */
 import { formatDuration, type Nanoseconds, parseNanoseconds } from '#base'
-import { goJsonError } from '../go-json.ts'
+import { goJsonError } from '../json/go-json.ts'
 import {
   any,
   bool,
@@ -20,7 +20,7 @@ import {
   uint,
   wireOmitEmpty,
   withJson,
-} from '../schema.ts'
+} from '../schema/schema.ts'
 import { durationNs, queryOptions, raftIndex } from './common.ts'
 
 /** Nanoseconds; "10s" in JSON. */

@@ -5,8 +5,8 @@
  * a small number of seconds, as Consul's clients send.
  */
 import { parseDuration } from '#base'
-import { goJsonError } from '../go-json-errors.ts'
-import { jsonOmitEmpty, type Kind, list, string, struct, withJson } from '../schema.ts'
+import { goJsonError } from '../json/go-json-errors.ts'
+import { jsonOmitEmpty, type Kind, list, string, struct, withJson } from '../schema/schema.ts'
 import { queryMeta, queryOptions, raftIndex, waitNs } from './common.ts'
 
 /** Numbers below this threshold are seconds; all others are nanoseconds. */

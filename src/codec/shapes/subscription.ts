@@ -7,7 +7,7 @@
  *
  * Source: docs/protocol/rpc.md §12; test/vectors/grpc-subscribe.json.
  */
-import { structField } from '../protobuf-any.ts'
+import { structField } from '../protobuf/protobuf-struct.ts'
 import {
   count,
   encoded,
@@ -23,7 +23,7 @@ import {
   text,
   textMap,
   texts,
-} from '../protobuf-message.ts'
+} from '../protobuf/protobuf-message.ts'
 import type { CheckServiceNode, HealthCheck, Node, NodeService } from './catalog.ts'
 
 export const TOPIC = { serviceHealth: 1, serviceHealthConnect: 2 } as const

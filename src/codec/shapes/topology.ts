@@ -1,7 +1,7 @@
 /**
  * Schemas of a service's topology: its upstreams and downstreams in the mesh.
  */
-import { bool, list, map, pointer, string, struct } from '../schema.ts'
+import { bool, list, map, pointer, string, struct } from '../schema/schema.ts'
 import { CheckServiceNode } from './catalog.ts'
 import { queryMeta } from './common.ts'
 

@@ -4,7 +4,7 @@
  * On the wire, a KV operation nests its entry. In the HTTP API's JSON, the entry's fields are next to the verb
  * (TxnBodyOp).
  */
-import { goJsonError } from '../go-json-errors.ts'
+import { goJsonError } from '../json/go-json-errors.ts'
 import {
   any,
   bool,
@@ -18,7 +18,7 @@ import {
   struct,
   uint64,
   withJson,
-} from '../schema.ts'
+} from '../schema/schema.ts'
 import { HealthCheck, Node, NodeService } from './catalog.ts'
 import { queryOptions, waitNs } from './common.ts'
 import { DirEntry } from './kv.ts'

@@ -1,7 +1,7 @@
 /**
  * Schemas of usage reports: a datacenter's node, service and instance counts.
  */
-import { bool, int, map, string, struct } from '../schema.ts'
+import { bool, int, map, string, struct } from '../schema/schema.ts'
 import { QuerySource, queryMeta, queryOptions } from './common.ts'
 
 /** Queries a datacenter's usage. With `Global`, the agent queries every datacenter. */

@@ -6,7 +6,7 @@
  *
  * Source: docs/protocol/gossip.md §15.
  */
-import { bytes, decode, int, string, struct, uint } from '../schema.ts'
+import { bytes, decode, int, string, struct, uint } from '../schema/schema.ts'
 
 /** A user event. The filters are regular expressions that select the target nodes. */
 export const UserEvent = struct('UserEvent', {

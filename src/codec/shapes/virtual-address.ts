@@ -1,7 +1,7 @@
 /**
  * Schemas of virtual IPs, which identify a service to clients that use transparent proxy.
  */
-import { bool, list, pointer, string, struct, wireOmitEmpty } from '../schema.ts'
+import { bool, list, pointer, string, struct, wireOmitEmpty } from '../schema/schema.ts'
 import { queryMeta, queryOptions, raftIndex } from './common.ts'
 import { DestinationConfig } from './config-entries-defaults.ts'
 import { PeeredServiceName } from './config-entries-resolved.ts'

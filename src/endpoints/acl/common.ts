@@ -15,7 +15,7 @@ import type { ReadTx } from '#state'
 import { hasTokenReplication } from '../acl-port.ts'
 import { endpointError } from '../errors.ts'
 import type { CallContext } from '../operation.ts'
-import type { AclPermissions, AuthorizationContext } from '../rights.ts'
+import type { AclPermissions, AuthorizationContext } from '../permissions.ts'
 import { expandTokenLinks } from '../token-resolver.ts'
 
 /** Requires `acl:read`. @throws HanseError ACL_DISABLED, PERMISSION_DENIED */

@@ -18,7 +18,7 @@ import {
   USER_EVENT_VERSION,
   UserEvent,
 } from '#codec'
-import { type Federation, federation } from '../fixture.ts'
+import { type Federation, federation } from '../testing/fixture.ts'
 import { eventFire } from '../internal.ts'
 import type { AnyOperation } from '../operation.ts'
 import { allOperations } from '../operations.ts'

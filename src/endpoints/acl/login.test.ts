@@ -20,7 +20,7 @@ import {
   RegisterRequest,
 } from '#codec'
 import * as catalog from '../catalog/catalog.ts'
-import { type Datacenter, type Federation, federation } from '../fixture.ts'
+import { type Datacenter, type Federation, federation } from '../testing/fixture.ts'
 import * as acl from './acl.ts'
 import { seedAcls } from './bootstrap.ts'
 import { LOGIN_LIMITS } from './login.ts'

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ACLPolicy, ACLPreviewRequest, ACLToken } from '#codec'
-import { federation } from '../fixture.ts'
+import { federation } from '../testing/fixture.ts'
 import { preview } from './preview.ts'
 
 const POLICY = 'bbbbbbbb-0000-4000-8000-00000000000b'

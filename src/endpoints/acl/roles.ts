@@ -18,7 +18,7 @@ import {
 } from '#codec'
 import type { ReadTx } from '#state'
 import { callOperation, readOperation, writeOperation } from '../operation.ts'
-import { checkCasIndex } from '../overtaken.ts'
+import { checkCasIndex } from '../check-and-set.ts'
 import { byName, requireAclRead, requireAclWrite, resolveTokenLinks, storedObjects } from './common.ts'
 
 /** Returns the role with the current names of its policies. */

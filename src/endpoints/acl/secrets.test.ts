@@ -16,7 +16,7 @@ import {
   ACLTokenListRequest,
   createCertificateAuthority,
 } from '#codec'
-import { type Datacenter, federation } from '../fixture.ts'
+import { type Datacenter, federation } from '../testing/fixture.ts'
 import { authMethodRead, authMethodSet } from './auth-methods.ts'
 import { bootstrapTokens, seedAcls } from './bootstrap.ts'
 import { tokenList, tokenRead } from './tokens.ts'

@@ -35,8 +35,8 @@ import {
 import type { ReadTx, WriteTx } from '#state'
 import { readCARoots } from '../ca/connect-ca.ts'
 import { type CallContext, readOperation, writeOperation } from '../operation.ts'
-import { checkCasIndex } from '../overtaken.ts'
-import type { AuthorizationContext, FilteredReply, SharedPermissions } from '../rights.ts'
+import { checkCasIndex } from '../check-and-set.ts'
+import type { AuthorizationContext, FilteredReply, SharedPermissions } from '../permissions.ts'
 import { expandTokenLinks } from '../token-resolver.ts'
 import { methodName, objectsForToken, requireAclRead, requireAclWrite, supportsLocalTokens } from './common.ts'
 

@@ -18,8 +18,8 @@ import { newRegistrationProblem } from '#mesh'
 import type { WriteTx } from '#state'
 import { endpointError } from '../errors.ts'
 import { writeOperation } from '../operation.ts'
-import { authorizeCatalogRegistration, authorizeDeregistration, SERF_HEALTH } from './registration-rights.ts'
-import { withAllocatedVirtualIps } from './virtual-addresses.ts'
+import { authorizeCatalogRegistration, authorizeDeregistration, SERF_HEALTH } from './registration-acl.ts'
+import { withAllocatedVirtualIps } from './virtual-ips.ts'
 
 /** More checks would not fit in one transaction. */
 const MAX_CHECKS_PER_REQUEST = 60

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { Coordinate, HealthCheck, Node, NodeService, QuerySource, type RegisterRequest } from '#codec'
-import { type Datacenter, type Federation, federation } from '../fixture.ts'
+import { type Datacenter, type Federation, federation } from '../testing/fixture.ts'
 import { catalog, coordinate, health, internal } from '../index.ts'
 
 let all: Federation

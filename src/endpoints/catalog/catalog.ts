@@ -26,14 +26,14 @@ import { withCentralConfig } from '../config/central-config.ts'
 import { endpointError } from '../errors.ts'
 import { nodeFields, nodeServiceFields, serviceNodeFields } from '../filter-fields.ts'
 import { callOperation, readOperation, type SelectContext } from '../operation.ts'
-import { type FilteredReply, filterVisible, type SharedPermissions } from '../rights.ts'
+import { type FilteredReply, filterVisible, type SharedPermissions } from '../permissions.ts'
 import { filtered, hasMetadata, nearestFirst, tagTest } from '../selection.ts'
-import { anyReach, canReadInstance, nodeReach, serviceReach } from '../visible.ts'
+import { anyReach, canReadInstance, nodeReach, serviceReach } from '../acl-filters.ts'
 import { linkedGateways } from './gateway-links.ts'
 
 export { deregister, register } from './catalog-write.ts'
 export { gatewayServices } from './gateway-services.ts'
-export { virtualIpForService } from './virtual-addresses.ts'
+export { virtualIpForService } from './virtual-ips.ts'
 export { virtualUpstreams } from './virtual-upstreams.ts'
 
 /** Lists all known datacenters, nearest first, including unreachable ones. */

@@ -13,7 +13,7 @@ import {
 import { isValidCoordinate } from '#gossip'
 import { endpointError } from '../errors.ts'
 import { callOperation, readOperation, writeOperation } from '../operation.ts'
-import { filterVisible } from '../rights.ts'
+import { filterVisible } from '../permissions.ts'
 import { toGossipCoordinate } from './distances.ts'
 
 /**

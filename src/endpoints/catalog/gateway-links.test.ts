@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Node, NodeService } from '#codec'
 import { entryFromValue, storedEntry } from '#mesh'
-import { federation } from '../fixture.ts'
+import { federation } from '../testing/fixture.ts'
 import { gatewayLinks, linkedGateways } from './gateway-links.ts'
 
 const SERVICES = ['web', 'Api', 'db', 'consul']

@@ -13,7 +13,7 @@ import {
 import { serviceProtocol } from '#mesh'
 import type { ReadTx } from '#state'
 import { entrySource } from '../config/entry-source.ts'
-import type { SharedPermissions } from '../rights.ts'
+import type { SharedPermissions } from '../permissions.ts'
 
 const WILDCARD = '*'
 /** The service of the servers, which the "*" wildcard does not match. */

@@ -20,8 +20,8 @@ import type { ReadTx } from '#state'
 import { entrySource } from '../config/entry-source.ts'
 import { endpointError } from '../errors.ts'
 import { readOperation } from '../operation.ts'
-import { filterVisible } from '../rights.ts'
-import { canReadInstance, requireServiceRead, visibleInstances } from '../visible.ts'
+import { filterVisible } from '../permissions.ts'
+import { canReadInstance, requireServiceRead, visibleInstances } from '../acl-filters.ts'
 import { canReadLink, gatewayLinks, linkedGatewayInstances } from './gateway-links.ts'
 
 function requireGatewayName(args: ServiceSpecificRequest): void {

@@ -16,7 +16,7 @@ import { endpointError } from '../errors.ts'
 import { checkServiceNodeFields, healthCheckFields } from '../filter-fields.ts'
 import { readOperation, type SelectContext } from '../operation.ts'
 import { filtered, hasMetadata, nearestFirst, tagTest } from '../selection.ts'
-import { anyReach, nodeReach, serviceReach, visibleChecks, visibleInstances } from '../visible.ts'
+import { anyReach, nodeReach, serviceReach, visibleChecks, visibleInstances } from '../acl-filters.ts'
 import { instancesInMesh, linkedGatewayInstances } from './gateway-links.ts'
 
 /** Values of `HealthFilterType`. */

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HealthCheck } from '#codec'
 import { openMemory } from '#store'
-import { lagging } from '../../store/lagging-fixture.ts'
-import { type Federation, federation } from '../fixture.ts'
+import { lagging } from '../../store/testing/lagging-fixture.ts'
+import { type Federation, federation } from '../testing/fixture.ts'
 import { catalog } from '../index.ts'
 
 function register(server: Federation, statuses: Readonly<Record<string, string>>): Promise<unknown> {

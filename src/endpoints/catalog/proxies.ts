@@ -10,8 +10,8 @@ import { decode, encode, ProxiesReply, ProxiesRequest, ProxyStatus, type Unrespo
 import type { ReadTx } from '#state'
 import { type CallContext, callOperation } from '../operation.ts'
 import type { ConnectedProxy, DatacenterServer, ServersPort } from '../ports.ts'
-import type { AclPermissions } from '../rights.ts'
-import { canReadInstance } from '../visible.ts'
+import type { AclPermissions } from '../permissions.ts'
+import { canReadInstance } from '../acl-filters.ts'
 import { logicalServiceName } from './service-topology.ts'
 
 /** Envoy quotes the rejected configuration in its error, which can be long. */

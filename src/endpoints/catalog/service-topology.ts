@@ -19,8 +19,8 @@ import type { ReadTx } from '#state'
 import { entrySource } from '../config/entry-source.ts'
 import { endpointError } from '../errors.ts'
 import { type ReadContext, readOperation } from '../operation.ts'
-import { filterVisible } from '../rights.ts'
-import { anyReach, canReadCheckedInstance, requireServiceRead } from '../visible.ts'
+import { filterVisible } from '../permissions.ts'
+import { anyReach, canReadCheckedInstance, requireServiceRead } from '../acl-filters.ts'
 
 /** Marks an upstream or downstream as derived from a sidecar registration. */
 const REGISTERED = 'proxy-registration'

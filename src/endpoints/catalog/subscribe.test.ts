@@ -19,7 +19,7 @@ import {
 } from '#codec'
 import { type GrpcCall, GrpcError } from '#net'
 import { seedAcls } from '../acl/bootstrap.ts'
-import { type Datacenter, type FederationOptions, federation } from '../fixture.ts'
+import { type Datacenter, type FederationOptions, federation } from '../testing/fixture.ts'
 import { MAX_BATCH_BYTES, SUBSCRIBE_PATH, serveSubscription } from './subscribe.ts'
 
 const NOTHING = SubscribeRequest.decode(new Uint8Array())

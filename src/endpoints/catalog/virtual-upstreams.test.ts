@@ -14,7 +14,7 @@ import {
 } from '#codec'
 import { entryFromValue } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
-import { type Datacenter, type FederationOptions, federation } from '../fixture.ts'
+import { type Datacenter, type FederationOptions, federation } from '../testing/fixture.ts'
 import { catalog, reconcileVirtualIps } from '../index.ts'
 
 const TOKEN = 'aaaaaaaa-0000-4000-8000-00000000000a'

@@ -12,7 +12,7 @@ import {
   ServiceIntentions,
   SourceIntention,
 } from '#codec'
-import { type Datacenter, type Federation, federation } from '../fixture.ts'
+import { type Datacenter, type Federation, federation } from '../testing/fixture.ts'
 import { configEntry, intention } from '../index.ts'
 import type { FederatedServer } from '../ports.ts'
 

@@ -17,7 +17,7 @@ import {
   ServiceSpecificRequest,
   Upstream,
 } from '#codec'
-import { type Datacenter, type Federation, federation } from '../fixture.ts'
+import { type Datacenter, type Federation, federation } from '../testing/fixture.ts'
 import { catalog, configEntry, health } from '../index.ts'
 
 let all: Federation

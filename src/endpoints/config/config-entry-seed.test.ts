@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { LogSink } from '#base'
 import { type ConfigEntryKind, configEntryFromJson } from '#codec'
-import { federation } from '../fixture.ts'
+import { federation } from '../testing/fixture.ts'
 import { seedConfigEntries } from './config-entry-seed.ts'
 
 const datacenters = await federation(['dc1'])

@@ -31,9 +31,9 @@ import {
   ServiceResolver,
   SourceIntention,
 } from '#codec'
-import { type Datacenter, type Federation, federation } from '../fixture.ts'
+import { type Datacenter, type Federation, federation } from '../testing/fixture.ts'
 import { AclPermissions, allOperations, configEntry, discoveryChain, intention } from '../index.ts'
-import { canReadEntry, requireRead, requireWrite } from './config-entry-rights.ts'
+import { canReadEntry, requireRead, requireWrite } from './config-entry-acl.ts'
 
 let all: Federation
 let dc1: Datacenter

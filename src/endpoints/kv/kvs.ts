@@ -7,7 +7,7 @@ import { stateError, type WriteTx } from '#state'
 import { MAX_KEY_BYTES as MAX_STORE_KEY_BYTES, MAX_TRANSACTION_BYTES } from '#store'
 import { endpointError } from '../errors.ts'
 import { readOperation, writeOperation } from '../operation.ts'
-import { type AclPermissions, type AuthorizationContext, filterVisible } from '../rights.ts'
+import { type AclPermissions, type AuthorizationContext, filterVisible } from '../permissions.ts'
 
 /** Default of `limits.kv_max_value_size`, in bytes. */
 export const DEFAULT_MAX_VALUE_BYTES = 512 * 1024

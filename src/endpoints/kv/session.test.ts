@@ -18,7 +18,7 @@ import {
   SessionSpecificRequest,
 } from '#codec'
 import { seedAcls } from '../acl/bootstrap.ts'
-import { type Datacenter, type Federation, federation } from '../fixture.ts'
+import { type Datacenter, type Federation, federation } from '../testing/fixture.ts'
 import { catalog, kvs, session } from '../index.ts'
 
 let all: Federation

@@ -17,7 +17,7 @@ import {
 import { stateError } from '#state'
 import { endpointError } from '../errors.ts'
 import { readOperation, writeOperation } from '../operation.ts'
-import { type AclPermissions, type FilteredReply, filterVisible, type SharedPermissions } from '../rights.ts'
+import { type AclPermissions, type FilteredReply, filterVisible, type SharedPermissions } from '../permissions.ts'
 
 /** Bounds of a session TTL, which always elapses in full. The lower bound is the default of `session_ttl_min`. */
 export const DEFAULT_MIN_TTL_MS = 10_000

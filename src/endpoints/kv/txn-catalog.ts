@@ -10,9 +10,9 @@ import {
   authorizeRegistration,
   catalogRecordsOf,
   requireNodeWrite,
-} from '../catalog/registration-rights.ts'
-import { withAllocatedVirtualIps } from '../catalog/virtual-addresses.ts'
-import { type TxnContext, type TxnOpResults, txnOpError, unknownVerb } from './txn-parts.ts'
+} from '../catalog/registration-acl.ts'
+import { withAllocatedVirtualIps } from '../catalog/virtual-ips.ts'
+import { type TxnContext, type TxnOpResults, txnOpError, unknownVerb } from './txn-context.ts'
 
 /** Write verbs for nodes, services and checks. */
 const WRITES: ReadonlySet<string> = new Set(['set', 'cas', 'delete', 'delete-cas'])

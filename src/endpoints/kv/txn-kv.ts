@@ -7,7 +7,7 @@
 import type { DirEntry, TxnKVOp } from '#codec'
 import type { ReadTx, WriteTx } from '#state'
 import { checkEntry, kvWrite } from './kvs.ts'
-import { type TxnContext, type TxnOpResults, txnOpError, unknownVerb } from './txn-parts.ts'
+import { type TxnContext, type TxnOpResults, txnOpError, unknownVerb } from './txn-context.ts'
 
 type Read = (tx: ReadTx, entry: DirEntry, txnContext: TxnContext) => readonly DirEntry[]
 

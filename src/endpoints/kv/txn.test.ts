@@ -21,7 +21,7 @@ import {
   type TxnResult,
 } from '#codec'
 import { seedAcls } from '../acl/bootstrap.ts'
-import { type Datacenter, type Federation, federation } from '../fixture.ts'
+import { type Datacenter, type Federation, federation } from '../testing/fixture.ts'
 import { txn } from '../index.ts'
 
 const ROOT = 'aaaaaaaa-0000-4000-8000-00000000000a'

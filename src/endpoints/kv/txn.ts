@@ -23,7 +23,7 @@ import {
   writesCatalog,
 } from './txn-catalog.ts'
 import { readKv, writeKv, writesKv } from './txn-kv.ts'
-import { type TxnContext, type TxnOpResults, txnOpError } from './txn-parts.ts'
+import { type TxnContext, type TxnOpResults, txnOpError } from './txn-context.ts'
 
 /** Maximum operations per transaction. */
 export const MAX_TXN_OPERATIONS = 128

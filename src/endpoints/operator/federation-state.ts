@@ -18,8 +18,8 @@ import {
 } from '#codec'
 import { endpointError } from '../errors.ts'
 import { ANY_DATACENTER, type ReadContext, readOperation, writeOperation } from '../operation.ts'
-import { type AclPermissions, filterVisible } from '../rights.ts'
-import { canReadCheckedInstance } from '../visible.ts'
+import { type AclPermissions, filterVisible } from '../permissions.ts'
+import { canReadCheckedInstance } from '../acl-filters.ts'
 
 /** Writes or deletes one datacenter's federation state in the primary. */
 export const apply = writeOperation({

@@ -3,7 +3,7 @@
  * retains its data (federation/replication/primary-identity.ts). Consul has no such operation.
  *
  * The operator must authenticate with this datacenter itself, with a token stored here or a server's recovery token
- * (api/routes/federation.ts), because the new primary is not trusted yet (primary-word.ts). Requests to the primary use
+ * (api/routes/federation.ts), because the new primary is not trusted yet (primary-verifier.ts). Requests to the primary use
  * a token that the primary knows.
  *
  * Local tokens remain, and they link to policies and roles that the primary does not have. The decision record
@@ -17,8 +17,8 @@ import type { ReadTx } from '#state'
 import { roots } from '../ca/connect-ca.ts'
 import { endpointError } from '../errors.ts'
 import { writeOperation } from '../operation.ts'
-import { hasKeptCopies, matchesPrimary, NO_REPLICATED_PRIMARY, primaryFingerprintOf } from './copied-primary.ts'
-import { migrateOwnData, primaryCaller } from './keep-own-data.ts'
+import { hasKeptCopies, matchesPrimary, NO_REPLICATED_PRIMARY, primaryFingerprintOf } from './known-primary.ts'
+import { migrateOwnData, primaryCaller } from './migrate-own-data.ts'
 import { fetchKeptCopies, linkToCopies, prepareCopyRefresh } from './kept-copies.ts'
 import { losesDenial } from './lost-denials.ts'
 import { ownData } from './own-data.ts'

@@ -7,7 +7,7 @@ import { Metrics, silentLogger, systemClock } from '#base'
 import { ACLPolicy, ACLToken, CopiedAclIds, FollowedPrimary } from '#codec'
 import { State } from '#state'
 import { openMemory } from '#store'
-import { federation } from '../datacenters-fixture.ts'
+import { federation } from '../testing/datacenters-fixture.ts'
 import { linkToCopies } from './kept-copies.ts'
 import { losesDenial } from './lost-denials.ts'
 

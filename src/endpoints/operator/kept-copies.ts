@@ -1,5 +1,5 @@
 /**
- * Fetches the primary's copies of this datacenter's own policies and roles (keep-own-data.ts) and relinks tokens to
+ * Fetches the primary's copies of this datacenter's own policies and roles (migrate-own-data.ts) and relinks tokens to
  * them. The copies replace the originals once the primary is followed.
  */
 import { builtinPolicyById, policiesForDatacenter, policyHash, roleHash, tokenHash } from '#acl'
@@ -10,10 +10,10 @@ import { readInBatches } from '../acl/batch-reads.ts'
 import { policyBatchRead } from '../acl/policies.ts'
 import { roleBatchRead } from '../acl/roles.ts'
 import { endpointError } from '../errors.ts'
-import type { CallState } from '../grounds.ts'
+import type { CallState } from '../acl-preconditions.ts'
 import type { CallContext } from '../operation.ts'
-import { hasKeptCopies } from './copied-primary.ts'
-import { primaryCaller } from './keep-own-data.ts'
+import { hasKeptCopies } from './known-primary.ts'
+import { primaryCaller } from './migrate-own-data.ts'
 import { type PrimaryAclObjects, relinked } from './lost-denials.ts'
 
 /** Tokens relinked per transaction. The batch is small because descriptions can be long. */

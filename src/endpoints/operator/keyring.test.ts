@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { type Federation, federation, KEY } from '../fixture.ts'
+import { type Federation, federation, KEY } from '../testing/fixture.ts'
 import { internal } from '../index.ts'
 
 let all: Federation

@@ -27,7 +27,7 @@ import type { State } from '#state'
 import { endpointError } from '../errors.ts'
 import { type CallContext, callOperation, writeOperation } from '../operation.ts'
 import type { DatacenterServer, Ports, ServersPort } from '../ports.ts'
-import type { AclPermissions } from '../rights.ts'
+import type { AclPermissions } from '../permissions.ts'
 
 export { usage } from '../catalog/usage.ts'
 

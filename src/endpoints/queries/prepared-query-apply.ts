@@ -12,7 +12,7 @@ import { encode, PreparedQuery, PreparedQueryRequest, string } from '#codec'
 import { hasName, type WriteTx } from '#state'
 import { endpointError } from '../errors.ts'
 import { writeOperation } from '../operation.ts'
-import type { AclPermissions } from '../rights.ts'
+import type { AclPermissions } from '../permissions.ts'
 import { isQueryId, MAX_QUERY_NAME } from './query-lookup.ts'
 import { checkTemplate } from './query-template.ts'
 

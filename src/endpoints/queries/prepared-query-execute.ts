@@ -21,9 +21,9 @@ import type { ReadTx } from '#state'
 import { instancesInMesh } from '../catalog/gateway-links.ts'
 import { catchUp, freshEnough, leaderContactOf, withLeaderContact } from '../freshness.ts'
 import { type CallContext, callOperation, type ReadArgs, type WireCall } from '../operation.ts'
-import type { AclPermissions } from '../rights.ts'
+import type { AclPermissions } from '../permissions.ts'
 import { hasMetadata } from '../selection.ts'
-import { visibleInstances } from '../visible.ts'
+import { visibleInstances } from '../acl-filters.ts'
 import { findQuery } from './query-lookup.ts'
 
 /** Timeout per failover datacenter. DNS clients wait only five seconds in total. */

@@ -13,7 +13,7 @@ import {
 import { hasName } from '#state'
 import { endpointError } from '../errors.ts'
 import { readOperation } from '../operation.ts'
-import { type AclPermissions, filterVisible, type SharedPermissions } from '../rights.ts'
+import { type AclPermissions, filterVisible, type SharedPermissions } from '../permissions.ts'
 import { HIDDEN_TOKEN } from './prepared-query-apply.ts'
 import { findQuery } from './query-lookup.ts'
 

@@ -27,7 +27,7 @@ import {
   Session,
 } from '#codec'
 import { seedAcls } from '../acl/bootstrap.ts'
-import { type Federation, federation } from '../fixture.ts'
+import { type Federation, federation } from '../testing/fixture.ts'
 import { preparedQuery } from '../index.ts'
 
 const MANAGEMENT = 'aaaaaaaa-0000-4000-8000-00000000000a'

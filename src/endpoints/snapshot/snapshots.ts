@@ -22,7 +22,7 @@ import {
 } from '#snapshot'
 import { RecordCheck, SCHEMA, type State } from '#state'
 import type { Router } from '../ports.ts'
-import type { AclPermissions } from '../rights.ts'
+import type { AclPermissions } from '../permissions.ts'
 import { requestRemoteSnapshot, type SavedSnapshot } from './snapshot-call.ts'
 import { SnapshotRun, withIdleTimeout } from './snapshot-run.ts'
 

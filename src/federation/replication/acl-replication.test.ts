@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ZERO_TIME } from '#codec'
-import { samePolicy } from './access-control-copies.ts'
+import { samePolicy } from './acl-replica-writer.ts'
 import { aclReplicationStatus, compareByHash } from './acl-replication.ts'
 
 const item = (id: string, hash: string, ModifyIndex: number) => ({ id, Hash: Buffer.from(hash), ModifyIndex })

@@ -2,7 +2,7 @@
  * ACL replication: a secondary replicates the primary's policies, roles and global tokens.
  *
  * Objects are matched by ID. The primary's index shows which may have changed since the last round, and the hash shows
- * whether they did. Differences are written together (access-control-copies.ts). Local tokens belong to their
+ * whether they did. Differences are written together (acl-replica-writer.ts). Local tokens belong to their
  * datacenter and are never compared. If the primary redacts secrets for the replication token, tokens are deleted but
  * not written, because incomplete replicas would lock out valid users.
  *
@@ -26,14 +26,14 @@ import {
   sameRole,
   sameToken,
   storedGlobalTokens,
-} from './access-control-copies.ts'
+} from './acl-replica-writer.ts'
 import {
   type ListedToken,
   listPolicies,
   listRoles,
   type PrimaryDependencies,
   type TokenSource,
-} from './primary-access-control.ts'
+} from './primary-acl.ts'
 import {
   listed,
   type PrimaryList,

@@ -10,8 +10,8 @@ import { ACLPolicy, ACLToken, ACLTokenDeleteRequest, FollowPrimaryRequest } from
 import { acl, followPrimary, seedAcls } from '#endpoints'
 import { StoredRoots } from '#state'
 import { eventually } from '../../../test/support/eventually.ts'
-import { type Datacenter, type Federation, federation } from '../../endpoints/datacenters-fixture.ts'
-import { createReplicators } from './copies-fixture.ts'
+import { type Datacenter, type Federation, federation } from '../../endpoints/testing/datacenters-fixture.ts'
+import { createReplicators } from './testing/copies-fixture.ts'
 import type { Replicators } from './replicators.ts'
 
 const MANAGEMENT = '00000000-0000-0000-0000-00000000bbbb'

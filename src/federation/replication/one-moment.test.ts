@@ -11,9 +11,9 @@ import type { ACLToken } from '#codec'
 import { seedAcls } from '#endpoints'
 import type { ReadTx, WriteTx } from '#state'
 import { eventually } from '../../../test/support/eventually.ts'
-import { federation } from '../../endpoints/datacenters-fixture.ts'
-import { allowed, id, POLICIES, ROLES, randomAclGenerator, rulesOf } from '../chance-fixture.ts'
-import { createReplicators } from './copies-fixture.ts'
+import { federation } from '../../endpoints/testing/datacenters-fixture.ts'
+import { allowed, id, POLICIES, ROLES, randomAclGenerator, rulesOf } from '../testing/chance-fixture.ts'
+import { createReplicators } from './testing/copies-fixture.ts'
 
 const MANAGEMENT = '00000000-0000-0000-0000-00000000bbbb'
 const acl = {

@@ -8,7 +8,7 @@
  *
  * Replicas never regress to older data. A full resync uses a consistent read, because a server cut off from its store
  * serves stale data. Nothing is written once another server in this datacenter has taken over replication
- * (copying-term.ts).
+ * (replication-term.ts).
  *
  * Source: docs/protocol/rpc.md §11.
  */
@@ -24,7 +24,7 @@ import {
 } from '#base'
 import type { QueryMeta } from '#codec'
 import { federationError } from '../errors.ts'
-import type { ReplicationTerm } from './copying-term.ts'
+import type { ReplicationTerm } from './replication-term.ts'
 import { LastingFailure } from './lasting-failure.ts'
 
 export interface ReplicationDiff<T> {

@@ -17,7 +17,7 @@ import type { State } from '#state'
 import { federationError } from '../errors.ts'
 import { replicatedFederationStates } from '../gateways/federation-states.ts'
 import type { GatewayLocator } from '../gateways/gateway-locator.ts'
-import { AclReplicaWriter } from './access-control-copies.ts'
+import { AclReplicaWriter } from './acl-replica-writer.ts'
 import {
   aclReplicationStatus,
   anonymousTokenSource,
@@ -26,8 +26,8 @@ import {
   replicatedTokens,
 } from './acl-replication.ts'
 import { replicatedConfigEntries } from './config-entries.ts'
-import { ReplicationTerm } from './copying-term.ts'
-import { globalTokens } from './primary-access-control.ts'
+import { ReplicationTerm } from './replication-term.ts'
+import { globalTokens } from './primary-acl.ts'
 import type { PrimaryIdentity } from './primary-identity.ts'
 import {
   listed,

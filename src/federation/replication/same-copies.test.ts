@@ -7,7 +7,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { policyHash, roleHash, tokenHash } from '#acl'
 import { seededRandom } from '#base'
 import { ACLPolicy, ACLRole, ACLToken } from '#codec'
-import { samePolicy, sameRole, sameToken } from './access-control-copies.ts'
+import { samePolicy, sameRole, sameToken } from './acl-replica-writer.ts'
 
 const PAIRS = 8_000
 const random = seededRandom(6)

@@ -25,8 +25,8 @@ import {
   sameRole,
   sameToken,
   storedGlobalTokens,
-} from './access-control-copies.ts'
-import type { ReplicationTerm } from './copying-term.ts'
+} from './acl-replica-writer.ts'
+import type { ReplicationTerm } from './replication-term.ts'
 import { changes, writeReplicas } from './replicated-writes.ts'
 import type { ReplicationRound } from './replication.ts'
 

@@ -22,7 +22,7 @@ import {
   struct,
   uint,
 } from '#codec'
-import { internBytes } from '../swim/kept-bytes.ts'
+import { internBytes } from '../swim/intern-bytes.ts'
 import { port } from '../swim/messages.ts'
 import type { Coordinate } from './coordinates.ts'
 

@@ -8,7 +8,7 @@
  * Source: SWIM (Das et al., 2002) §4.2; docs/protocol/gossip.md §8.
  */
 import { bytesToIp, ipToBytes } from '#base'
-import { internBytes } from './kept-bytes.ts'
+import { internBytes } from './intern-bytes.ts'
 import {
   Alive,
   Dead,

@@ -18,7 +18,7 @@ import { gatewayFindings } from './gateway-status.ts'
 import { podChecks } from './pod-checks.ts'
 import { type EventObject, podFindings, type Workload } from './pod-status.ts'
 import { installedReleases } from './releases.ts'
-import { execInServer } from './server-questions.ts'
+import { execInServer } from './server-exec.ts'
 
 interface List<T> {
   readonly items: readonly T[]

@@ -7,7 +7,7 @@ import { int, string, struct } from '#codec'
 import type { EdgeGateway } from '../controller/settings.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
-import { execInServer, type ServerExecTarget } from './server-questions.ts'
+import { execInServer, type ServerExecTarget } from './server-exec.ts'
 
 /** The fields read from ingress and terminating gateway config entries. */
 const GatewayEntry = struct('GatewayEntry', {

@@ -7,7 +7,7 @@ import { registrarOf, type SelectingService } from '../injection/pod-instances.t
 import type { InjectablePod } from '../injection/pods.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import { installedRelease } from './releases.ts'
-import { execInServer } from './server-questions.ts'
+import { execInServer } from './server-exec.ts'
 
 /** Identifies a call from a pod to a service. */
 export interface PodCall {

@@ -14,7 +14,7 @@ import { isNamespaceAllowed } from '../injection/pod-options.ts'
 import type { Container } from '../injection/pods.ts'
 import type { ClusterTools } from './cluster-tools.ts'
 import type { Finding } from './finding.ts'
-import { execInServer, type ServerExecTarget } from './server-questions.ts'
+import { execInServer, type ServerExecTarget } from './server-exec.ts'
 
 /** Grace period for a new pod's Envoy to receive its first configuration. */
 const STARTUP_GRACE_MS = 60_000

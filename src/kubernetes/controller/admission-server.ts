@@ -2,7 +2,7 @@
  * The components that every controller replica runs, leader or not: the admission webhook with its certificate and
  * `caBundle`, and the liveness and readiness probes.
  */
-import { Informer, type InformerDependencies } from '../api/object-cache.ts'
+import { Informer, type InformerDependencies } from '../api/informer.ts'
 import { secretNames } from '../api/object-names.ts'
 import { MUTATING_WEBHOOKS, PODS, type Pod, VALIDATING_WEBHOOKS } from '../api/resources.ts'
 import { isExemptInReleaseNamespace } from '../injection/admission.ts'

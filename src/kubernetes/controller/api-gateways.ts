@@ -8,7 +8,7 @@ import { clientError, type HttpClient } from '#client'
 import { type ConfigEntry, configEntryName as nameOf } from '#codec'
 import { entryHash } from '#mesh'
 import type { KubeObject, Resource } from '../api/kube-api.ts'
-import { Informer, type InformerDependencies } from '../api/object-cache.ts'
+import { Informer, type InformerDependencies } from '../api/informer.ts'
 import {
   DEPLOYMENTS,
   EXCLUDE_HELM_SECRETS,

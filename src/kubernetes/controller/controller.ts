@@ -9,7 +9,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { type Clock, type Logger, type Random, uuid } from '#base'
 import { type HttpClient, OWN_TOKEN } from '#client'
 import type { KubeApi } from '../api/kube-api.ts'
-import { Informer, type InformerDependencies } from '../api/object-cache.ts'
+import { Informer, type InformerDependencies } from '../api/informer.ts'
 import { namesOfSecrets } from '../api/object-names.ts'
 import { hasStartedWith, PODS, type Pod } from '../api/resources.ts'
 import { CUSTOM_RESOURCES, type CustomObject } from '../definitions/custom-resources.ts'
@@ -30,10 +30,10 @@ import {
 import { AdmissionServer } from './admission-server.ts'
 import { reconcileServerCertificates } from './certificates.ts'
 import { reconcileConfigEntries } from './config-entries.ts'
-import { LeaderTasks } from './duties.ts'
-import { GatewayTasks } from './gateway-duties.ts'
+import { LeaderTasks } from './leader-tasks.ts'
+import { GatewayTasks } from './gateway-tasks.ts'
 import { reconcileGossipKey } from './gossip-key.ts'
-import { podsBlockingRollout } from './held-up-servers.ts'
+import { podsBlockingRollout } from './stuck-rollout.ts'
 import { whileLeading } from './leader.ts'
 import { type LinkedServices, linkedServices } from './linked-services.ts'
 import { probeLogin, probeSecondaries } from './login-probe.ts'
@@ -264,7 +264,7 @@ class Leader {
     return { caPem: this.#options.clusterCaPem, jwt }
   }
 
-  /** Deletes server pods that block a rolling upgrade (held-up-servers.ts). */
+  /** Deletes server pods that block a rolling upgrade (stuck-rollout.ts). */
   #replaceServers(): void {
     const { namespace, release } = this.#options.settings
     const { api, clock, log } = this.#tasks.dependencies

@@ -7,11 +7,11 @@
 
 import { aborted } from '#base'
 import type { KubeApi } from '../api/kube-api.ts'
-import { Informer, type InformerDependencies } from '../api/object-cache.ts'
+import { Informer, type InformerDependencies } from '../api/informer.ts'
 import { EXCLUDE_HELM_SECRETS, SECRETS, type Secret, secretData, secretValue } from '../api/resources.ts'
 import type { Release } from '../commands/releases.ts'
 import { kubernetesError } from '../errors.ts'
-import { fieldManagerOf } from './made-secrets.ts'
+import { fieldManagerOf } from './secret-ownership.ts'
 import type { SecretKey } from './settings.ts'
 
 /** Label on the Secrets that the controller creates; the same as in Consul's chart. */

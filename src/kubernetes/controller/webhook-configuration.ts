@@ -5,7 +5,7 @@
  * clears the field.
  */
 import type { KubeObject, Resource } from '../api/kube-api.ts'
-import { Informer, type InformerDependencies } from '../api/object-cache.ts'
+import { Informer, type InformerDependencies } from '../api/informer.ts'
 import { Reconciler } from './reconciler.ts'
 
 /** Bounds the outage if the watch fails silently. */

@@ -9,7 +9,7 @@ import { type AddressInfo, connect, createServer } from 'node:net'
 import { test } from 'node:test'
 import { silentLogger } from '#base'
 import { createCertificate, createCertificateAuthority } from '#codec'
-import { MAX_REVIEWS } from './open-reviews.ts'
+import { MAX_REVIEWS } from './in-flight-reviews.ts'
 import { Webhook } from './webhook.ts'
 
 async function freePort(): Promise<number> {

@@ -22,7 +22,7 @@ import {
 import { type AdmissionResponse, admitEphemeralContainers } from '../injection/admission.ts'
 import type { InjectablePod } from '../injection/pods.ts'
 import { FINALIZER } from './config-entries.ts'
-import { InFlightReviews } from './open-reviews.ts'
+import { InFlightReviews } from './in-flight-reviews.ts'
 
 /** Kubernetes limits an object to 1.5 MiB, and a review contains both the old and the new object. */
 const MAX_REVIEW_BYTES = 4 * 1024 * 1024

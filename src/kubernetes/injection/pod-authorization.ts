@@ -8,7 +8,7 @@ import { foldCase } from '#base'
 import type { KubeObject } from '../api/kube-api.ts'
 import { INIT_CONTAINER } from './injected-pod.ts'
 import { SIDECAR_SUFFIX } from './instance-ids.ts'
-import type { LoginPermissions, PodLogin } from './login-rights.ts'
+import type { LoginPermissions, PodLogin } from './login-permissions.ts'
 import type { InjectablePod } from './pods.ts'
 
 /**

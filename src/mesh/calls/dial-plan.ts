@@ -7,7 +7,7 @@
  * endpoint.
  */
 import type { Random } from '#base'
-import type { ResolvedCluster, ResolvedEndpoint, ResolvedTarget } from '../rulesets/ruleset.ts'
+import type { ResolvedCluster, ResolvedEndpoint, ResolvedTarget } from '../proxy-config/types.ts'
 
 /** Maximum number of endpoints of one target that are tried for a connection. */
 export const MAX_ATTEMPTS_PER_TARGET = 3

@@ -2,7 +2,7 @@
  * Request normalization in the built-in sidecar. Applies the HTTP settings of the `mesh` config entry to an inbound
  * request before intentions are evaluated, as Envoy's HTTP connection manager does.
  */
-import type { InboundHttp } from '../rulesets/inbound-http.ts'
+import type { InboundHttp } from '../proxy-config/inbound-http.ts'
 import type { CallRequest } from './request-headers.ts'
 import { normalizedPath } from './request-path.ts'
 

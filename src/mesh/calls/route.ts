@@ -8,7 +8,7 @@
  */
 import type { Random } from '#base'
 import type { CompiledDiscoveryChain, DiscoveryRoute, HeaderModifiers, RouteDestination, RouteHttpMatch } from '#codec'
-import type { ResolvedUpstream } from '../rulesets/ruleset.ts'
+import type { ResolvedUpstream } from '../proxy-config/types.ts'
 import { pickWeighted } from './dial-plan.ts'
 import { type CallRequest, routeHeaderValues } from './request-headers.ts'
 import { isPresenceOnly, matchesCondition, matchesWhole } from './text-match.ts'

@@ -7,7 +7,7 @@ import { type ConfigEntry, type ConfigEntryKind, configEntryName, type ServiceDe
 import { compileChain } from '../chains/compile.ts'
 import { meshError } from '../errors.ts'
 import { isL7Protocol } from '../names.ts'
-import { newProblem } from './consul-refusals.ts'
+import { newProblem } from './consul-validation.ts'
 import { type EntryChange, type EntrySource, withChange } from './entry-source.ts'
 import { newEnvoyProblem } from './envoy/new-problems.ts'
 import { frozen } from './frozen.ts'

@@ -9,7 +9,7 @@ import {
   type ServiceDefaults,
   type UpstreamConfig,
 } from '#codec'
-import { EXTENSION_NAMES } from '../extensions/read-extension.ts'
+import { EXTENSION_NAMES } from '../extensions/parse-extension.ts'
 import type { EntryKind } from './kind.ts'
 import { multierror } from './multierror.ts'
 

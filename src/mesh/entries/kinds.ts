@@ -15,7 +15,7 @@ import { ingressGateway, terminatingGateway } from './gateways.ts'
 import { serviceIntentions } from './intentions.ts'
 import { jwtProvider } from './jwt-provider.ts'
 import type { EntryKind } from './kind.ts'
-import { exportedServices, samenessGroup } from './partners.ts'
+import { exportedServices, samenessGroup } from './peering.ts'
 import { serviceResolver } from './resolver.ts'
 import { serviceRouter, serviceSplitter } from './routes.ts'
 

@@ -29,7 +29,7 @@ import {
   validateEntry,
 } from '../index.ts'
 import { serviceSpiffeId } from '../names.ts'
-import { intentionRules } from '../rulesets/intention-rules.ts'
+import { intentionRules } from '../proxy-config/intention-rules.ts'
 
 const TRUST_DOMAIN = 't.consul'
 const CALLERS = ['web', 'shop'].flatMap((name) => ['dc1', 'dc2', 'dc3'].map((datacenter) => ({ name, datacenter })))

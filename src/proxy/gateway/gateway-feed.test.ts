@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { systemClock } from '#base'
 import { MeshGatewayProxyConfig } from '#mesh'
-import { BlockingServer } from '../../client/blocking-fixture.ts'
+import { BlockingServer } from '../../client/testing/blocking-fixture.ts'
 import { gatewayFeed } from './gateway-feed.ts'
 
 test('gatewayFeed() gives the ruleset that is there, then each other one, until a question fails', async () => {

@@ -4,7 +4,7 @@
 import { type Clock, sleep } from '#base'
 import { type HttpClient, segment, watchValues } from '#client'
 import { MeshGatewayProxyConfig } from '#mesh'
-import { gatherRoutes, isLegacyServer } from './earlier-server.ts'
+import { gatherRoutes, isLegacyServer } from './legacy-server.ts'
 import type { GatewaySource } from './mesh-gateway.ts'
 
 /** Wait time of each blocking query. */

@@ -17,7 +17,7 @@ import {
 } from '#base'
 import { watchWithRetry } from '#client'
 import type { MeshGatewayProxyConfig } from '#mesh'
-import { throwIfUnsupportedServer } from '../foreign-server.ts'
+import { throwIfUnsupportedServer } from '../unsupported-server.ts'
 import { routesFor } from './routes.ts'
 import { SniGateway, type SniGatewayOptions } from './sni-passthrough.ts'
 

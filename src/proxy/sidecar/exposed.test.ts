@@ -11,7 +11,7 @@ import { test } from 'node:test'
 import { codeOf, ManualClock, systemClock, systemRandom } from '#base'
 import { createCertificateAuthority } from '#codec'
 import type { ExposedPath } from '#mesh'
-import { freePort, LOOPBACK, listening, sidecar, sidecarConfigOf } from './sidecar-fixture.ts'
+import { freePort, LOOPBACK, listening, sidecar, sidecarConfigOf } from './testing/sidecar-fixture.ts'
 
 const app = await listening(createServer((asked, answer) => answer.end(`app ${asked.url}`)))
 

@@ -16,8 +16,8 @@ import { after, test } from 'node:test'
 import { ManualClock } from '#base'
 import { CompiledDiscoveryChain } from '#codec'
 import { PING_TIMEOUT_MS } from './http2-sessions.ts'
-import { freePort, LOOPBACK, listening, pair, sidecar, sidecarConfigOf, spiffe } from './sidecar-fixture.ts'
-import { AVOID_MS } from './silent-endpoints.ts'
+import { freePort, LOOPBACK, listening, pair, sidecar, sidecarConfigOf, spiffe } from './testing/sidecar-fixture.ts'
+import { AVOID_MS } from './unreachable-endpoints.ts'
 
 const closers: (() => void)[] = []
 after(() => {

@@ -27,7 +27,7 @@ import type { ProxyDependencies } from './dependencies.ts'
 import { MAX_CONNECTIONS } from './inbound.ts'
 import { Http1Requests, type RequestsConnection, type RequestsContext } from './requests.ts'
 import { serveHttp2 } from './requests-http2.ts'
-import { UnreachableEndpoints } from './silent-endpoints.ts'
+import { UnreachableEndpoints } from './unreachable-endpoints.ts'
 
 /** How long L4 connections may drain after their upstream's protocol has changed to L7. */
 const PROTOCOL_CHANGE_DRAIN_MS = 60_000

@@ -11,7 +11,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { systemRandom } from '#base'
-import { LOOPBACK, pair, rule, sidecarConfigOf } from './sidecar-fixture.ts'
+import { LOOPBACK, pair, rule, sidecarConfigOf } from './testing/sidecar-fixture.ts'
 
 const PUBLIC = [
   {

@@ -10,7 +10,7 @@ import { HttpClient } from '#client'
 import { SidecarConfig } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
 import { type ConfigConsumer, watchSidecarConfig, withKnownEndpoints } from './sidecar-feed.ts'
-import { LOOPBACK, listening, sidecarConfigOf } from './sidecar-fixture.ts'
+import { LOOPBACK, listening, sidecarConfigOf } from './testing/sidecar-fixture.ts'
 
 test('watchSidecarConfig() closes the sidecar a minute after its rights were taken, and opens it when it has them again', async () => {
   const text = JSON.stringify(SidecarConfig.toJson(sidecarConfigOf({ service: 'web', port: 1 })))

@@ -5,8 +5,8 @@ import { type BackoffLimits, type Clock, HanseError, type Logger, messageOf, typ
 import { type HttpClient, segment, watchValues, watchWithRetry } from '#client'
 import { type ResolvedTarget, SidecarConfig } from '#mesh'
 import { proxyError } from '../errors.ts'
-import { throwIfUnsupportedServer } from '../foreign-server.ts'
-import { type Grace, ProxyConfigExpiry } from './ruleset-expiry.ts'
+import { throwIfUnsupportedServer } from '../unsupported-server.ts'
+import { type Grace, ProxyConfigExpiry } from './config-expiry.ts'
 
 /** A restarted agent is back within seconds, and its sidecars must reconnect promptly. */
 const RETRY: BackoffLimits = { minMs: 250, maxMs: 10_000 }

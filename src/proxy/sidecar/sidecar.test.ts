@@ -23,7 +23,7 @@ import {
   sidecar,
   sidecarConfigOf,
   spiffe,
-} from './sidecar-fixture.ts'
+} from './testing/sidecar-fixture.ts'
 
 test('a call passes both sidecars in both directions, its half-close included', async () => {
   const { upstreamPort } = await pair()

@@ -7,7 +7,7 @@ import { LogSink, Metrics, systemClock, systemRandom } from '#base'
 import { CompiledDiscoveryChain } from '#codec'
 import type { SidecarConfig } from '#mesh'
 import { Sidecar } from './sidecar.ts'
-import { freePort, sidecarConfigOf, spiffe } from './sidecar-fixture.ts'
+import { freePort, sidecarConfigOf, spiffe } from './testing/sidecar-fixture.ts'
 import { unsupportedSettings } from './unsupported.ts'
 
 const plain = sidecarConfigOf({

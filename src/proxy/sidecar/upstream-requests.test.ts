@@ -11,7 +11,7 @@ import { ManualClock } from '#base'
 import { CompiledDiscoveryChain } from '#codec'
 import type { SidecarConfig } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
-import { freePort, LOOPBACK, listening, sidecar, sidecarConfigOf, spiffe } from './sidecar-fixture.ts'
+import { freePort, LOOPBACK, listening, sidecar, sidecarConfigOf, spiffe } from './testing/sidecar-fixture.ts'
 
 interface Change {
   readonly protocol?: string

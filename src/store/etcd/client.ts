@@ -2,7 +2,7 @@
  * The etcd gRPC client. It fails over from member to member until one responds or the caller's deadline passes.
  *
  * Every call is safe to retry: reads have no effect, and writes carry comparisons that make a duplicate a no-op (see
- * commits.ts). A lost response is therefore retried here, and callers need not track which member is alive.
+ * committer.ts). A lost response is therefore retried here, and callers need not track which member is alive.
  *
  * The first response pins the cluster ID. A member of another cluster, or a member that has been rolled back, is
  * skipped. If that applies to all members, the call fails with STORE_OTHER_ETCD.

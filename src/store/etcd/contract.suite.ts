@@ -4,8 +4,8 @@
 import { after } from 'node:test'
 import { silentLogger, systemClock, systemRandom } from '#base'
 import { EtcdCluster, etcdBinary, oldEtcd } from '../../../test/support/etcd.ts'
-import type { EngineUnderTest } from '../contract-fixture.ts'
-import { engineContract } from '../engine-contract.ts'
+import type { EngineUnderTest } from '../testing/contract-fixture.ts'
+import { engineContract } from '../testing/engine-contract.ts'
 import { openEtcd } from './engine.ts'
 
 /** The latest etcd, plus an old version if the suite command has installed it. */

@@ -1,7 +1,7 @@
 /**
  * The high-availability storage engine: implements ../engine.ts on etcd.
  *
- * Writes are batched into etcd transactions (commits.ts). All changes, including this server's own, come back through
+ * Writes are batched into etcd transactions (committer.ts). All changes, including this server's own, come back through
  * one watch (watcher.ts), so every server sees the same stream. A commit resolves once the watch has delivered its
  * batch. keyspace.ts defines the key layout.
  *
@@ -24,8 +24,8 @@ import type {
 import { storeError } from '../errors.ts'
 import { checkTransaction } from '../transaction.ts'
 import { EtcdClient, type EtcdIdentity, isCompacted } from './client.ts'
-import { EtcdCommitter } from './commits.ts'
-import { GenerationTracker } from './following.ts'
+import { EtcdCommitter } from './committer.ts'
+import { GenerationTracker } from './generation-tracker.ts'
 import { claimPrefix, raiseVersion } from './identity.ts'
 import { type Generation, Keyspace } from './keyspace.ts'
 import { EtcdLeases } from './leases.ts'

@@ -5,7 +5,7 @@
  * - `generation`: the number of the current generation; other generations are being written by a restore, or deleted
  * - `draft/<generation>`: marks, under a lease, a generation that is being written
  * - `g/<generation>/r/<key>`: the records
- * - `g/<generation>/w/<writer>`: each server's fencing token, updated by each of its commits (see commits.ts); the
+ * - `g/<generation>/w/<writer>`: each server's fencing token, updated by each of its commits (see committer.ts); the
  *   highest of their revisions is the revision of the latest commit
  * - `lease/<name>`: the holder of a lease, rewritten on each renewal
  *

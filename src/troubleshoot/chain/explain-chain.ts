@@ -11,7 +11,7 @@ import type {
   RouteDestination,
 } from '#codec'
 import { type ChainFacts, entryKey } from './gather-chain.ts'
-import { describeMatch } from './match-words.ts'
+import { describeMatch } from './describe-match.ts'
 
 /** One line of the tree. The deeper lines that follow it are its children. */
 export interface ExplainedLine {

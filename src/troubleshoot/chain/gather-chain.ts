@@ -15,7 +15,7 @@ import {
 } from '#codec'
 import { configEntry, discoveryChain, health } from '#endpoints'
 import type { UpstreamQuery } from '#mesh'
-import type { TroubleshootClient } from '../asker.ts'
+import type { TroubleshootClient } from '../client.ts'
 import { type CallQuery, type Fetched, valueOr } from '../facts.ts'
 import { findUpstream, upstreamQueryOf } from '../upstream.ts'
 

@@ -16,7 +16,7 @@ import { resolveServiceConfig } from '#mesh'
 import { GRPC_STATUS, GrpcError, type GrpcHandler } from '#net'
 import type { State } from '#state'
 import { filterLogs } from '../resources/access-logs.ts'
-import { requireDefaultTenancy, requireToken, unaryHandler } from './answering.ts'
+import { requireDefaultTenancy, requireToken, unaryHandler } from './handlers.ts'
 
 /** Feature enum values: server discovery, edge certificate management, Envoy bootstrap configuration. */
 const SUPPORTED = [1, 2, 3]

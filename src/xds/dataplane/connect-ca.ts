@@ -4,7 +4,7 @@
 import { CASignRequest, DCSpecificRequest, GrpcSignRequest, GrpcSignResponse, WatchRootsResponse } from '#codec'
 import { connectCa, type Endpoints } from '#endpoints'
 import type { GrpcHandler } from '#net'
-import { requireToken, tokenOf, unaryHandler, watchHandler } from './answering.ts'
+import { requireToken, tokenOf, unaryHandler, watchHandler } from './handlers.ts'
 
 /** Handles WatchRoots: sends all trusted roots immediately and after each change. */
 export const watchRoots = (endpoints: Endpoints): GrpcHandler =>

@@ -4,7 +4,7 @@
  */
 import { GrpcDnsRequest, GrpcDnsResponse } from '#codec'
 import { GRPC_STATUS, GrpcError, type GrpcHandler } from '#net'
-import { tokenOf, unaryHandler } from './answering.ts'
+import { tokenOf, unaryHandler } from './handlers.ts'
 
 /** Answers one DNS message; returns undefined if the message must be dropped. */
 export type AnswerDns = (

@@ -5,7 +5,7 @@ import { aclError } from '#acl'
 import { ACLLoginRequest, ACLLogoutRequest, GrpcLoginRequest, GrpcLoginResponse, GrpcLogoutRequest } from '#codec'
 import { acl, type Endpoints } from '#endpoints'
 import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler } from '#net'
-import { requireDefaultTenancy, unaryHandler } from './answering.ts'
+import { requireDefaultTenancy, unaryHandler } from './handlers.ts'
 
 const callerOf = ({ signal, remote }: GrpcCall) => ({ signal, remoteAddress: remote.address })
 

@@ -4,7 +4,7 @@
 import { ServiceSpecificRequest, WatchServersRequest, WatchServersResponse } from '#codec'
 import { type Endpoints, health } from '#endpoints'
 import type { GrpcHandler } from '#net'
-import { watchHandler } from './answering.ts'
+import { watchHandler } from './handlers.ts'
 
 /** The catalog service that all servers are registered under. */
 const SERVERS = 'consul'

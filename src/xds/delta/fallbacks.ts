@@ -7,7 +7,7 @@
  *    configuration that enforces intentions is closed.
  */
 import type { ResourceKind } from '../resources/kinds.ts'
-import { closedRoutes, isDivisible, splitResource } from './divided.ts'
+import { closedRoutes, isDivisible, splitResource } from './resource-parts.ts'
 import type {
   DeltaResponse,
   DivisibleKind,
@@ -15,7 +15,7 @@ import type {
   EncodedResources,
   FallbackPolicy,
   Nack,
-} from './exchange.ts'
+} from './types.ts'
 import { Isolation, type ResourceCodec, type Trial } from './isolation.ts'
 import type { Subscription } from './subscription.ts'
 

@@ -16,9 +16,9 @@ import {
   type ResourcePart,
   type SplitResource,
   splitResource,
-} from './divided.ts'
+} from './resource-parts.ts'
 import type { ResourceEncoder } from './encoder.ts'
-import type { DivisibleKind, EncodedResource } from './exchange.ts'
+import type { DivisibleKind, EncodedResource } from './types.ts'
 
 export type ResourceCodec = Pick<ResourceEncoder, 'encodeOne' | 'decode'>
 

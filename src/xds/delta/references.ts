@@ -4,7 +4,7 @@
  */
 import type { Cluster, Listener, ResourceKind } from '../resources/kinds.ts'
 import { OPEN_CONNECTIONS } from '../revocation/tcp-close.ts'
-import type { EncodedResource } from './exchange.ts'
+import type { EncodedResource } from './types.ts'
 
 type References = Pick<EncodedResource, 'children' | 'clusters' | 'enforces'>
 

@@ -1,8 +1,8 @@
 /**
  * The state of one resource type on one stream: what Envoy subscribes to, what it was sent, and what it has ACKed or NACKed. Pure.
  */
-import { isDivisible } from './divided.ts'
-import type { DeltaRequest, DeltaResponse, EncodedResource } from './exchange.ts'
+import { isDivisible } from './resource-parts.ts'
+import type { DeltaRequest, DeltaResponse, EncodedResource } from './types.ts'
 import type { Trial } from './isolation.ts'
 
 const WILDCARD = '*'

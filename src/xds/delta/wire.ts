@@ -7,7 +7,7 @@
 import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
 import { typeUrlOf } from '../messages.ts'
 import { RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
-import type { DeltaRequest, DeltaResponse } from './exchange.ts'
+import type { DeltaRequest, DeltaResponse } from './types.ts'
 
 /** The identity that a proxy reports. */
 export interface EnvoyNode {

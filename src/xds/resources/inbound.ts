@@ -11,7 +11,7 @@ import {
   type SidecarConfig,
 } from '#mesh'
 import { typed } from '../messages.ts'
-import { anyService, callerSanMatchers } from './caller-names.ts'
+import { anyService, callerSanMatchers } from './caller-sans.ts'
 import { httpManager, oneRoute, tcpProxy } from './http-manager.ts'
 import { inboundManager } from './inbound-http.ts'
 import { networkRbacFilter } from './intentions.ts'

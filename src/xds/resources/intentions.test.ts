@@ -17,8 +17,8 @@ import {
   storedEntry,
 } from '#mesh'
 import type { Message } from '../messages.ts'
-import { matchesString, passes, type RbacRequest } from './access-fixture.ts'
-import { callerSanMatchers } from './caller-names.ts'
+import { matchesString, passes, type RbacRequest } from './testing/access-fixture.ts'
+import { callerSanMatchers } from './caller-sans.ts'
 import { httpRbacFilter, networkRbacFilter } from './intentions.ts'
 import type { Filter, HttpFilter } from './kinds.ts'
 import { REQUEST_READER } from './request-reader.ts'

@@ -1,7 +1,7 @@
 /**
  * Inputs for rendering one Envoy's resources, other than its proxy config.
  */
-import type { Nack } from '../delta/exchange.ts'
+import type { Nack } from '../delta/types.ts'
 import type { MessageWriter } from '../messages.ts'
 
 /** The build information that an Envoy reports. */

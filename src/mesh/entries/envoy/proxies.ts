@@ -8,7 +8,7 @@
 import { canonicalHost, parseNanoseconds } from '#base'
 import type { AccessLogs, Mesh, NodeService, ProxyDefaults, ServiceDefaults, Upstream } from '#codec'
 import { destinationSni } from '../../names.ts'
-import { withNormalizedKeys } from '../../plain.ts'
+import { withNormalizedKeys } from '../../opaque-config.ts'
 import { controlCharacterProblem, portProblem, rangeProblem } from '../field-checks.ts'
 import { formatStringProblem } from '../format-string.ts'
 import {

@@ -1,0 +1,49 @@
+/**
+ * The leader tasks: background work that only the datacenter's leader runs, listed in start order.
+ */
+import type { CADriver } from '#ca'
+import { expireSessions, reconcileVirtualIps } from '#endpoints'
+import type { Federation } from '#federation'
+import type { Gossip } from '#gossip'
+import type { State } from '#state'
+import type { StoreMembers } from '#store'
+import { raiseCommonSchema } from '../members/common-schema.ts'
+import type { DatacenterServers } from '../members/datacenter-servers.ts'
+import { removeDeadServers } from '../members/dead-servers.ts'
+import { startAcls } from './acls.ts'
+import type { Leadership } from './leadership.ts'
+import type { CoreDependencies, CoreOptions } from './options.ts'
+
+export interface LeaderTaskDependencies {
+  readonly state: State
+  readonly gossip: Gossip
+  readonly federation: Federation
+  /** Undefined if the service mesh (`connect`) is disabled. */
+  readonly ca: CADriver | undefined
+  readonly servers: DatacenterServers
+  readonly members: StoreMembers
+}
+
+/** Registers the leader tasks. They start when this server becomes the leader. */
+export async function registerLeaderTasks(
+  leadership: Leadership,
+  options: CoreOptions,
+  dependencies: CoreDependencies,
+  { state, gossip, federation, ca, servers, members }: LeaderTaskDependencies,
+): Promise<void> {
+  const { config } = options
+  const { clock, metrics, logSink } = dependencies
+  const watched = { servers, members, state, clock, log: logSink.logger('agent.server.autopilot'), metrics }
+  if (config.acl.enabled) await leadership.addTask('access control', () => startAcls(options, dependencies, state))
+  await leadership.addTask('sessions', () => expireSessions(state, { clock, log: logSink.logger('agent.sessions') }))
+  if (config.datacenter === config.primaryDatacenter) {
+    await leadership.addTask('federation identity', () => federation.identity.forget())
+  }
+  await leadership.addTask('federation', (signal) => federation.lead(signal))
+  const named = { clock, log: logSink.logger('agent.virtual-addresses') }
+  await leadership.addTask('virtual IPs', () => reconcileVirtualIps(state, named))
+  if (ca) await leadership.addTask('certificate authority', () => ca.lead())
+  await leadership.addTask('dead servers', () => removeDeadServers(watched, { expected: config.bootstrapExpect }))
+  const shared = { lan: gossip.lan, state, clock, log: logSink.logger('agent.store') }
+  await leadership.addTask('store schema', () => raiseCommonSchema(shared, config.bootstrapExpect))
+}

@@ -1,0 +1,87 @@
+/**
+ * Lists the Envoy and built-in proxies that are connected to this server, for the status and troubleshooting endpoints.
+ */
+import { formatHostPort } from '#base'
+import type { ProxyUpstream } from '#codec'
+import type { ConnectedProxy } from '#endpoints'
+import type { ProxyConfig, ResolvedCluster, ResolvedUpstream } from '#mesh'
+import type { ProxyConfigWatcher, ProxySubscriber } from '#proxy-watch'
+import type { ConnectedProxies } from '#xds'
+
+/** The components that track connected proxies. */
+export interface ProxySources {
+  /** This server's node name, used for proxies that do not specify a node. */
+  readonly nodeName: string
+  readonly proxyConfigs: Pick<ProxyConfigWatcher, 'subscribers'>
+  readonly envoys: Pick<ConnectedProxies, 'list'>
+}
+
+/**
+ * Lists connected proxies. The endpoints are created before the components that track proxies, so the list is empty
+ * until `connect()` is called.
+ */
+export class ProxyInventory {
+  #sources: ProxySources | undefined
+
+  connect(sources: ProxySources): void {
+    this.#sources = sources
+  }
+
+  list(): readonly ConnectedProxy[] {
+    if (!this.#sources) return []
+    const { nodeName, proxyConfigs, envoys } = this.#sources
+    const followers = new Map(proxyConfigs.subscribers().map((each) => [keyOf(each), each]))
+    // Each Envoy also appears as a proxy config subscriber. List it only once.
+    const connected = envoys.list().map((envoy) => {
+      const proxy = { ...envoy, node: envoy.node || nodeName, refusals: envoy.refusals.map(nackOf) }
+      const follower = followers.get(keyOf(proxy))
+      followers.delete(keyOf(proxy))
+      return { ...proxy, dataPlane: 'envoy' as const, told: () => follower && summarizeConfig(follower.proxyConfig) }
+    })
+    return [...connected, ...[...followers.values()].filter(({ isEnvoy }) => !isEnvoy).map(builtIn)]
+  }
+}
+
+const keyOf = ({ id, node }: { readonly id: string; readonly node: string }) => JSON.stringify([node, id])
+
+function builtIn({ id, node, sinceMs, proxyConfig }: ProxySubscriber): ConnectedProxy {
+  return {
+    id,
+    node,
+    dataPlane: 'built-in',
+    version: '',
+    sinceMs,
+    refusals: [],
+    told: () => summarizeConfig(proxyConfig),
+  }
+}
+
+type EnvoyNack = ReturnType<ConnectedProxies['list']>[number]['refusals'][number]
+
+function nackOf({ kind, names, reason }: EnvoyNack): ConnectedProxy['refusals'][number] {
+  return { Kind: kind, Names: names, Reason: reason }
+}
+
+function summarizeConfig(proxyConfig: ProxyConfig): NonNullable<ReturnType<ConnectedProxy['told']>> {
+  if (proxyConfig.Kind !== 'connect-proxy') return { certificateEnds: '', upstreams: [] }
+  const clusters = new Map(proxyConfig.Clusters.map((cluster) => [cluster.Name, cluster]))
+  return {
+    certificateEnds: proxyConfig.Leaf.ValidBefore,
+    upstreams: proxyConfig.Upstreams.map((upstream) => upstreamOf(upstream, clusters)),
+  }
+}
+
+function upstreamOf(
+  { ID, Listener: { SocketPath, Address, Port }, ClusterOfNode }: ResolvedUpstream,
+  clusters: ReadonlyMap<string, ResolvedCluster>,
+): ProxyUpstream {
+  const names = [...new Set(Object.values(ClusterOfNode))]
+  return {
+    ID,
+    Listener: SocketPath || formatHostPort(Address, Port),
+    Clusters: names.map((Name) => {
+      const endpoints = (clusters.get(Name)?.Targets ?? []).flatMap(({ Endpoints }) => Endpoints)
+      return { Name, Endpoints: endpoints.length, Healthy: endpoints.filter(({ Healthy }) => Healthy).length }
+    }),
+  }
+}

@@ -1,0 +1,110 @@
+/**
+ * Starts the components for this agent's local services: registrations, health checks, leaf certificates and proxy
+ * config.
+ */
+import { environment } from '#base'
+import { allowsWithoutIntention } from '#endpoints'
+import { ProxyConfigWatcher } from '#proxy-watch'
+import { ConnectedProxies } from '#xds'
+import { agentError } from './agent-errors.ts'
+import type { CoreDependencies, CoreOptions } from './core/options.ts'
+import type { ServerCore } from './core/server-core.ts'
+import { LeafCache } from './leaf-cache.ts'
+import { RegisteredServices } from './services/registered-services.ts'
+import { SidecarPresence } from './services/sidecar-presence.ts'
+import type { Settings } from './settings.ts'
+import type { ComponentStack } from './component-stack.ts'
+import { UserEvents } from './user-events.ts'
+
+export interface LocalServiceComponents {
+  readonly local: RegisteredServices
+  readonly events: UserEvents
+  /** Undefined if the service mesh (`connect`) is disabled. */
+  readonly leafs: LeafCache | undefined
+  readonly proxies: ProxyConfigWatcher
+  /** The Envoy proxies that get their xDS configuration from this server. */
+  readonly envoys: ConnectedProxies
+}
+
+/** Restores the agent's local services and starts their supporting components. @throws LOCAL_FILE_UNWRITABLE */
+export async function startLocalServices(
+  options: CoreOptions,
+  dependencies: CoreDependencies,
+  core: ServerCore,
+  settings: Settings,
+  started: ComponentStack,
+): Promise<LocalServiceComponents> {
+  const { nodeName } = options.config
+  const log = dependencies.logSink.logger('agent')
+  const local = started.add(makeRegisteredServices(options, dependencies, core, settings), (running) => running.stop())
+  await local.start()
+  const events = new UserEvents(nodeName, {
+    lan: core.gossip.lan,
+    services: () => local.services(),
+    log: log.named('event'),
+    metrics: dependencies.metrics,
+  })
+  started.add(events, (running) => running.stop())
+  const leafs = makeLeafCache(options, dependencies, core)
+  if (leafs) started.add(leafs, (running) => running.stop()).start()
+  const proxies = started.add(makeProxyConfigWatcher(options, dependencies, core, local, leafs), (running) =>
+    running.close(),
+  )
+  return { local, events, leafs, proxies, envoys: new ConnectedProxies(dependencies) }
+}
+
+function makeRegisteredServices(
+  { config, dataDir }: CoreOptions,
+  dependencies: CoreDependencies,
+  { endpoints, state }: ServerCore,
+  settings: Settings,
+): RegisteredServices {
+  const { clock, random, metrics, logSink } = dependencies
+  const identity = () => (settings.config.agentTlsForChecks ? settings.server : undefined)
+  const discardsOutput = () => settings.config.discardCheckOutput
+  return new RegisteredServices(
+    {
+      nodeName: config.nodeName,
+      dataDir,
+      checkUpdateIntervalMs: config.checkUpdateIntervalMs,
+      checkOutputMaxBytes: config.checkOutputMaxBytes,
+      discardsOutput,
+      scriptChecks: config.scriptChecks,
+      probes: { env: environment(), identity },
+      services: config.services,
+      checks: config.checks,
+    },
+    { endpoints, state, clock, random, log: logSink.logger('agent.local'), metrics },
+  )
+}
+
+function makeLeafCache(
+  { config }: CoreOptions,
+  { clock, random, logSink }: CoreDependencies,
+  { endpoints, state }: ServerCore,
+): LeafCache | undefined {
+  if (!config.connect.enabled) return undefined
+  return new LeafCache(config.datacenter, { endpoints, state, clock, random, log: logSink.logger('agent.leaf') })
+}
+
+function makeProxyConfigWatcher(
+  { config }: CoreOptions,
+  { clock, random, logSink }: CoreDependencies,
+  core: ServerCore,
+  local: RegisteredServices,
+  leafs: LeafCache | undefined,
+): ProxyConfigWatcher {
+  const { datacenter, domain, nodeName, acl } = config
+  const log = logSink.logger('agent')
+  return new ProxyConfigWatcher(
+    { datacenter, domain, nodeName, defaultAllow: allowsWithoutIntention(acl) },
+    {
+      ...core,
+      presence: new SidecarPresence(nodeName, { board: local, clock, log }),
+      leafs: leafs ?? { get: () => Promise.reject(agentError('CONNECT_OFF', {})) },
+      clock,
+      random,
+      log: log.named('proxies'),
+    },
+  )
+}

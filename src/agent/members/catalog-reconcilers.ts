@@ -1,0 +1,61 @@
+/**
+ * Starts the reconcilers for catalog data that a server maintains: its own node, the other gossip members, and the
+ * bootstrap config entries.
+ */
+import { CONSUL_VERSION } from '#base'
+import { seedConfigEntries } from '#endpoints'
+import type { RuntimeConfig } from '../config/runtime.ts'
+import type { CoreDependencies, CoreOptions } from '../core/options.ts'
+import type { ServerCore } from '../core/server-core.ts'
+import type { Settings } from '../settings.ts'
+import type { ComponentStack } from '../component-stack.ts'
+import { MemberReconciler } from './member-reconcile.ts'
+import type { OwnNode } from './member-registration.ts'
+import { publishCoordinate } from './own-coordinate.ts'
+
+/** Starts reconciling the catalog with the LAN pool and the configuration. Only the leader reconciles other nodes. */
+export async function startCatalogReconcilers(
+  { config }: CoreOptions,
+  { clock, logSink }: CoreDependencies,
+  core: ServerCore,
+  settings: Settings,
+  started: ComponentStack,
+): Promise<void> {
+  const log = logSink.logger('agent')
+  const { leadership, gossip } = core
+  const dependencies = { ...core, lan: gossip.lan, clock }
+  const options = { own: ownNodeOf(config), reconnectTimeoutMs: config.reconnectTimeoutLanMs }
+  const members = new MemberReconciler(options, { ...dependencies, log: log.named('members') })
+  await started.add(members, (running) => running.stop()).start({ leading: leadership.leading })
+  await leadership.addTask('members', () => members.lead())
+  await leadership.addTask('config entries', async () => {
+    await seedEntries(settings.config, core, logSink)
+    return () => {}
+  })
+  if (!config.disableCoordinates) {
+    started.add(publishCoordinate(config.nodeName, { ...dependencies, log }), (stop) => stop())
+  }
+}
+
+/** Creates missing bootstrap config entries in the primary. A secondary replicates them instead. */
+export async function seedEntries(
+  config: RuntimeConfig,
+  { state }: Pick<ServerCore, 'state'>,
+  logSink: CoreDependencies['logSink'],
+): Promise<void> {
+  const { configEntries: entries, datacenter, primaryDatacenter } = config
+  if (datacenter !== primaryDatacenter) return
+  await seedConfigEntries(state, { entries, datacenter, log: logSink.logger('agent') })
+}
+
+/** Returns this node's catalog fields from the configuration, including those that gossip does not carry. */
+export function ownNodeOf(config: RuntimeConfig): OwnNode {
+  const { nodeName: name, advertiseAddress: lan, advertiseAddressWan: wan } = config
+  const family = (address: string) => (address.includes(':') ? 'ipv6' : 'ipv4')
+  return {
+    name,
+    address: lan,
+    taggedAddresses: { lan, [`lan_${family(lan)}`]: lan, wan, [`wan_${family(wan)}`]: wan },
+    meta: { 'consul-network-segment': '', 'consul-version': CONSUL_VERSION, ...config.nodeMeta },
+  }
+}

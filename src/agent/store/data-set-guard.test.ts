@@ -1,0 +1,37 @@
+/**
+ * A server that has said that it shares the data may be restarted with others, under the same name, address and ID.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setImmediate as turn } from 'node:timers/promises'
+import { ManualClock, silentLogger } from '#base'
+import { DataSet, encode } from '#codec'
+import type { GossipEvent, GossipPool, Member } from '#gossip'
+import { DataSetGuard } from './data-set-guard.ts'
+
+const tags = { role: 'consul', dc: 'dc1', id: 'two', port: '8300', vsn: '2', build: '1.20.0:x', raft_vsn: '3' }
+const other = { name: 's2', address: '127.0.0.1', port: 8301, status: 'alive', tags } as unknown as Member
+
+for (const isTold of [true, false]) {
+  test(`older data of a server that was restarted are noticed ${isTold ? 'when gossip tells of it' : 'within a minute'}`, async () => {
+    const clock = new ManualClock()
+    let theirs = DataSet.of({ ID: 'shared', SinceMs: 2_000 })
+    let tell = (_: GossipEvent) => {}
+    const on = (listener: typeof tell) => {
+      tell = listener
+      return () => {}
+    }
+    const lan = { members: () => [other], on } as unknown as GossipPool
+    const calls = { call: async () => encode(DataSet, theirs) }
+    const one = new DataSetGuard({ datacenter: 'dc1', nodeId: 'one' }, { lan, calls, clock, log: silentLogger })
+    one.monitor(theirs)
+    await turn()
+    assert.equal(one.signal.aborted, false)
+    theirs = DataSet.of({ ID: 'other', SinceMs: 1_000 })
+    if (isTold) tell({ type: 'member-update', members: [other] })
+    else clock.advance(60_000)
+    await turn()
+    assert.equal(one.signal.reason?.code, 'OTHER_DATA')
+    one.stop()
+  })
+}

@@ -1,0 +1,73 @@
+/** Questions for addresses and their answers, with another program at the other end, and answers of strangers. */
+import assert from 'node:assert/strict'
+import { createRequire } from 'node:module'
+import { test } from 'node:test'
+import { HanseError, seededRandom } from '#base'
+import { readAddresses, writeAddressQuestion } from './address-query.ts'
+import { TYPE, wireName } from './message.ts'
+
+interface Packet {
+  readonly questions: readonly { readonly name: string; readonly type: string }[]
+  readonly flag_rd: boolean
+}
+const other: { encode(packet: object): Buffer; decode(message: Buffer): Packet } = createRequire(import.meta.url)(
+  'dns-packet',
+)
+
+const answers = [
+  { type: 'CNAME', name: 'db.example.com', ttl: 9, data: 'db1.eu.example.com' },
+  { type: 'TXT', name: 'db.example.com', ttl: 9, data: 'x' },
+  { type: 'A', name: 'db1.eu.example.com', ttl: 60, data: '10.9.9.1' },
+  { type: 'AAAA', name: 'db1.eu.example.com', ttl: 61, data: '2001:db8::1' },
+]
+const questions = [{ type: 'A', name: 'db.example.com' }]
+const answer = (more: object = {}) => other.encode({ type: 'response', id: 7, flags: 0, questions, answers, ...more })
+
+test('writeAddressQuestion() asks for one name, with recursion', () => {
+  const { questions: asked, flag_rd } = other.decode(writeAddressQuestion(wireName('db.example.com'), TYPE.AAAA))
+  assert.equal(flag_rd, true)
+  assert.deepEqual(
+    asked.map(({ name, type }) => [name, type]),
+    [['db.example.com', 'AAAA']],
+  )
+})
+
+test('readAddresses() returns addresses and the aliases on the way, in order', () => {
+  const { records, truncated } = readAddresses(answer())
+  assert.equal(truncated, false)
+  assert.deepEqual(
+    records.map(({ name, type, ttlSeconds }) => [name?.key, type, ttlSeconds]),
+    [
+      ['db.example.com', TYPE.CNAME, 9],
+      ['db1.eu.example.com', TYPE.A, 60],
+      ['db1.eu.example.com', TYPE.AAAA, 61],
+    ],
+  )
+  assert.deepEqual(records[1]?.data, { kind: 'bytes', bytes: Buffer.from([10, 9, 9, 1]) })
+  assert.equal(readAddresses(answer({ flags: 0x200 })).truncated, true)
+  assert.deepEqual(readAddresses(answer({ flags: 3 })).records, [])
+})
+
+test('readAddresses() reads a name that points to an earlier one', () => {
+  const question = writeAddressQuestion(wireName('db.example.com'), TYPE.A)
+  const record = Buffer.from([0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 5, 0, 4, 10, 0, 0, 1])
+  question.writeUInt16BE(1, 6)
+  assert.equal(readAddresses(Buffer.concat([question, record])).records[0]?.name?.key, 'db.example.com')
+  record[1] = question.length
+  assert.throws(() => readAddresses(Buffer.concat([question, record])), /a name points forward/)
+})
+
+test('readAddresses() survives changed and random messages with its own error only', () => {
+  const random = seededRandom(23)
+  for (let run = 0; run < 20_000; run++) {
+    const message = run % 4 === 0 ? random.bytes(random.int(80)) : answer()
+    for (let change = random.int(5); change > 0 && message.length > 0; change--) {
+      message[random.int(message.length)] = random.int(256)
+    }
+    try {
+      readAddresses(message.subarray(0, random.int(3) === 0 ? random.int(message.length + 1) : message.length))
+    } catch (thrown) {
+      assert.ok(thrown instanceof HanseError && thrown.code === 'DNS_MESSAGE', String(thrown))
+    }
+  }
+})

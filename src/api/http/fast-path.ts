@@ -1,0 +1,238 @@
+/**
+ * The HTTP fast path, which bypasses node:http. A request found in the request cache is served immediately, and a
+ * simple request that arrived in one piece (whole-request.ts) goes straight to its handler.
+ *
+ * Everything else, and anything doubtful, takes the slow path through node:http. So does each connection's first
+ * request, because that sets up the idle timeout and checks the per-client connection limit.
+ */
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { Socket } from 'node:net'
+import type { Random } from '#base'
+import { RepeatFilter } from '../repeat-filter.ts'
+import { DirectExchange, type DirectOptions } from './direct.ts'
+import { type CachedRequest, isCacheable, RequestCache, requestCacheKey } from './request-cache.ts'
+import { type InFlightCounts, RequestQueue, WriteBatcher } from './request-queue.ts'
+import { parseWholeRequest } from './whole-request.ts'
+
+const HEAD_END = '\r\n\r\n'
+const SPACE = 0x20
+const FIRST_OF_PUT_AND_POST = 0x50
+
+export interface FastPathOptions extends DirectOptions {
+  readonly random: Random
+  /** Maximum size of a request head on the fast path. */
+  readonly maxHeadBytes: number
+  /** Writes the cached response if it is still valid. @returns false if the request must take the slow path */
+  readonly answer: (request: CachedRequest, socket: Socket) => boolean
+  /** Runs the handler, which may respond asynchronously. @returns false if the request must take the slow path */
+  readonly handle: (exchange: DirectExchange, cached: CachedRequest | undefined) => boolean
+}
+
+/** Called whenever all of a connection's requests have been served, with the last request if it was cached. */
+export type OnIdle = (last: CachedRequest | undefined) => void
+
+export class FastPath {
+  readonly #options: FastPathOptions
+  readonly #requests = new RequestCache()
+  readonly #repeats = new RepeatFilter()
+  readonly #connections = new WeakMap<Socket, Connection>()
+  readonly #writeBatcher = new WriteBatcher()
+  /** The connection whose bytes node:http is currently parsing. */
+  #read: Connection | undefined
+  /** The fraction of existing connections to close, so that they reconnect to other threads. */
+  #rebalance = { share: 0, time: 0 }
+  #cacheHits = 0
+  /** In-flight requests on the fast path. */
+  readonly due: InFlightCounts = { requests: 0, writes: 0 }
+
+  /** The number of requests served from the request cache. */
+  get answers(): number {
+    return this.#cacheHits
+  }
+
+  constructor(options: FastPathOptions) {
+    this.#options = options
+  }
+
+  /** Intercepts the data of a connection that node:http has just set up. */
+  attach(socket: Socket, onIdle?: OnIdle): void {
+    const [toParser, ...others] = socket.listeners('data')
+    if (toParser === undefined || others.length > 0) return
+    const connection = new Connection(this.#rebalance.time, onIdle)
+    this.#connections.set(socket, connection)
+    socket.removeListener('data', toParser as (chunk: Buffer) => void)
+    const read = (chunk: Buffer) => {
+      // node:http frees the parser of a connection that it closes, unaware of the bytes still queued here.
+      if (socket.destroyed) return
+      const bytes = connection.isAtStart ? requestCacheKey(chunk) : ''
+      const cached = bytes === '' ? undefined : this.#requests.get(bytes)
+      const leaves =
+        connection.mustClose || (connection.rebalanceRound < this.#rebalance.time && this.#leaves(connection))
+      // Backpressure: a client that does not read takes the slow path, where node:http stops reading from it.
+      if (!leaves && connection.isFree && !socket.writableNeedDrain) {
+        if (cached !== undefined && this.#options.answer(cached, socket)) {
+          this.#cacheHits++
+          onIdle?.(cached)
+          return
+        }
+        const exchange = this.#handled(chunk, socket, cached)
+        if (exchange !== undefined) {
+          if (bytes !== '' && exchange.known !== undefined) this.#cache(bytes, exchange.known)
+          queue.take(exchange, () => onIdle?.(cached))
+          return
+        }
+      }
+      connection.begin(cached, leaves)
+      this.#read = connection
+      toParser.call(socket, chunk)
+      this.#read = undefined
+      connection.passed(chunk)
+      if (bytes !== '' && connection.answered !== undefined && connection.tookOne)
+        this.#cache(bytes, connection.answered)
+    }
+    const beginsWrite = (chunk: Buffer) => chunk[0] === FIRST_OF_PUT_AND_POST && connection.isFree
+    const queue: RequestQueue = new RequestQueue(socket, {
+      due: this.due,
+      gathering: this.#writeBatcher,
+      read,
+      beginsWrite,
+    })
+    timeIdleOnly(socket, () => queue.isPending || (onIdle !== undefined && connection.isFree))
+  }
+
+  #cache(bytes: string, request: CachedRequest): void {
+    const isAdmitted = this.#requests.get(bytes) !== undefined || (isCacheable(bytes) && this.#repeats.admits(bytes))
+    if (isAdmitted) this.#requests.store(bytes, request)
+  }
+
+  #handled(chunk: Buffer, socket: Socket, cached: CachedRequest | undefined): DirectExchange | undefined {
+    const request = parseWholeRequest(chunk, this.#options.maxHeadBytes)
+    if (request === undefined) return undefined
+    const exchange = new DirectExchange(request, socket, this.#options)
+    return this.#options.handle(exchange, cached) ? exchange : undefined
+  }
+
+  /** Closes a fraction of the open connections after their next response. */
+  rebalance(share: number): void {
+    this.#rebalance = { share, time: this.#rebalance.time + 1 }
+  }
+
+  closeAfterResponse(socket: Socket): void {
+    const connection = this.#connections.get(socket)
+    if (connection !== undefined) connection.mustClose = true
+  }
+
+  #leaves(connection: Connection): boolean {
+    connection.rebalanceRound = this.#rebalance.time
+    return this.#options.random.float() < this.#rebalance.share
+  }
+
+  /** Signals that node:http has parsed a request's head. @returns the request's cache entry, if any */
+  arrived(request: IncomingMessage, response: ServerResponse): CachedRequest | undefined {
+    return this.#read?.arrived(request, response)
+  }
+
+  /** Records how the current request was served, so that an identical request can take the fast path. */
+  answered(response: ServerResponse, by: CachedRequest): void {
+    this.#read?.answers(response, by)
+  }
+}
+
+/**
+ * Tracks request boundaries on a connection. node:http's parser decides whether a request is complete. It does not
+ * report whether the chunk also held the start of another request, so bytes are counted as well. If the two ever
+ * disagree, the connection stays on the slow path permanently.
+ */
+class Connection {
+  /** Bytes still expected of the current request; NaN once request boundaries are lost. */
+  #missing = 0
+  #arrived = 0
+  #request: IncomingMessage | undefined
+  #response: ServerResponse | undefined
+  #cached: CachedRequest | undefined
+  #leaves = false
+  readonly #onIdle: OnIdle | undefined
+  answered: CachedRequest | undefined
+  /** The last rebalancing round that this connection has been considered for. */
+  rebalanceRound: number
+  mustClose = false
+
+  constructor(rebalanceRound: number, onIdle: OnIdle | undefined) {
+    this.rebalanceRound = rebalanceRound
+    this.#onIdle = onIdle
+  }
+
+  /** Whether the next bytes begin a request. */
+  get isAtStart(): boolean {
+    return this.#missing === 0
+  }
+
+  /** Whether, in addition, all earlier requests have been served. */
+  get isFree(): boolean {
+    return this.isAtStart && this.#response?.writableFinished === true
+  }
+
+  /** Whether the last chunk was exactly one complete request. */
+  get tookOne(): boolean {
+    return this.#arrived === 1 && this.#missing === 0
+  }
+
+  begin(cached: CachedRequest | undefined, leaves: boolean): void {
+    this.#cached = cached
+    this.#leaves = leaves
+    this.#arrived = 0
+    this.answered = undefined
+  }
+
+  arrived(request: IncomingMessage, response: ServerResponse): CachedRequest | undefined {
+    this.#arrived++
+    this.#request = request
+    this.#response = response
+    if (this.#leaves) response.shouldKeepAlive = false
+    const onIdle = this.#onIdle
+    const cached = this.#cached
+    if (onIdle !== undefined) {
+      response.once('finish', () => {
+        if (response === this.#response && this.isFree) onIdle(cached)
+      })
+    }
+    return cached
+  }
+
+  answers(response: ServerResponse, by: CachedRequest): void {
+    if (response === this.#response && response.shouldKeepAlive) this.answered = by
+  }
+
+  /** Call after node:http has parsed `chunk`. */
+  passed(chunk: Buffer): void {
+    const isBody = this.#missing > 0
+    if (isBody) this.#missing = this.#arrived === 0 ? this.#missing - chunk.length : Number.NaN
+    else if (this.#missing === 0) this.#missing = this.#left(chunk)
+    // `headers` can omit a header that the parser obeys: some versions of Node drop all after the 1,000th.
+    if (this.#missing < 0 || (this.#missing === 0) !== this.#request?.complete) this.#missing = Number.NaN
+    // A response may be sent before the request's body has arrived.
+    if (isBody && this.isFree) this.#onIdle?.(undefined)
+  }
+
+  /** Returns the bytes still expected of the request that starts with `chunk`. */
+  #left(chunk: Buffer): number {
+    const { headers } = this.#request ?? {}
+    if (this.#arrived !== 1 || headers === undefined || headers['transfer-encoding'] !== undefined) return Number.NaN
+    // node:http skips empty lines before a request, and they could be mistaken for the end of its head.
+    if ((chunk[0] ?? 0) <= SPACE) return Number.NaN
+    return chunk.indexOf(HEAD_END) + HEAD_END.length + Number(headers['content-length'] ?? 0) - chunk.length
+  }
+}
+
+/**
+ * Suppresses node:http's idle timeout while `isManagedElsewhere` returns true. node:http is unaware of fast-path requests, and a
+ * worker thread that forwards a connection also serves requests on it and enforces the idle timeout itself.
+ */
+function timeIdleOnly(socket: Socket, isManagedElsewhere: () => boolean): void {
+  const [onTimeout] = socket.listeners('timeout')
+  if (onTimeout === undefined) return
+  socket.removeListener('timeout', onTimeout as () => void)
+  socket.on('timeout', () => {
+    if (!isManagedElsewhere()) onTimeout.call(socket)
+  })
+}

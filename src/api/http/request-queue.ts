@@ -1,0 +1,157 @@
+/**
+ * Per-connection request queue: one request runs at a time, so that responses are sent in request order. Pipelined
+ * bytes wait here unparsed.
+ *
+ * While writes are in flight, further writes are batched until all connections have been polled. Running them back to
+ * back is 10% cheaper, because kernel code does not evict their code from the CPU caches in between. A lone write is
+ * not delayed.
+ */
+import type { Socket } from 'node:net'
+import type { DirectExchange } from './direct.ts'
+import { halfCloseOf } from './half-close.ts'
+
+/** Backpressure threshold: reading pauses when a connection has queued this many bytes. */
+const MAX_QUEUED_BYTES = 64 * 1024
+
+/** Counts of in-flight requests, across all connections. */
+export interface InFlightCounts {
+  requests: number
+  /** The subset that are writes. */
+  writes: number
+}
+
+/** Batches writes and runs them back to back once all readable connections have been polled. */
+export class WriteBatcher {
+  #waiting: (() => void)[] = []
+
+  add(resume: () => void): void {
+    if (this.#waiting.push(resume) === 1) setImmediate(() => this.#flush())
+  }
+
+  #flush(): void {
+    const waiting = this.#waiting
+    this.#waiting = []
+    let begun = 0
+    try {
+      while (begun < waiting.length) waiting[begun++]?.()
+    } finally {
+      // The process survives an exception from one connection, so the others must not be left waiting.
+      for (const resume of waiting.slice(begun)) this.add(resume)
+    }
+  }
+}
+
+export interface RequestQueueOptions {
+  readonly due: InFlightCounts
+  readonly gathering: WriteBatcher
+  /** Receives data while no request is in flight. */
+  readonly read: (chunk: Buffer) => void
+  /** Returns whether these bytes start a write on a connection with no request in flight. */
+  readonly beginsWrite: (chunk: Buffer) => boolean
+}
+
+export class RequestQueue {
+  readonly #socket: Socket
+  readonly #inFlight: InFlightCounts
+  readonly #read: (chunk: Buffer) => void
+  #current: DirectExchange | undefined
+  /** Whether the queued data start with a write that is waiting for its batch. */
+  #isDeferred = false
+  #held: Buffer[] = []
+  #heldBytes = 0
+
+  constructor(socket: Socket, { due, gathering, read, beginsWrite }: RequestQueueOptions) {
+    this.#socket = socket
+    this.#inFlight = due
+    this.#read = read
+    const resume = () => this.#readDeferred()
+    socket.on('data', (chunk: Buffer) => {
+      if (this.#current !== undefined || this.#isDeferred) this.#hold(chunk)
+      else if (due.writes > 0 && beginsWrite(chunk)) {
+        this.#defer(chunk)
+        gathering.add(resume)
+      } else read(chunk)
+    })
+    socket.once('close', () => this.#close())
+  }
+
+  get isPending(): boolean {
+    return this.#isDeferred || this.#current?.isPending === true
+  }
+
+  /** Makes a request the current one until it is served. @param onFree - called then, unless more data have arrived */
+  take(exchange: DirectExchange, onFree: () => void): void {
+    if (exchange.hasResponded) {
+      onFree()
+      return
+    }
+    this.#current = exchange
+    this.#count(exchange.method !== 'GET', 1)
+    exchange.onResponded = () => {
+      if (this.#held.length === 0) {
+        this.#end()
+        onFree()
+        return
+      }
+      // The code that delivers the response may be in the middle of a change that the next request must not observe or
+      // re-enter.
+      process.nextTick(() => {
+        if (this.#end() !== undefined) this.#readHeld()
+      })
+    }
+  }
+
+  /** @returns the finished request, unless the connection has closed */
+  #end(): DirectExchange | undefined {
+    const current = this.#current
+    this.#current = undefined
+    if (current !== undefined) this.#count(current.method !== 'GET', -1)
+    return current
+  }
+
+  #count(isWrite: boolean, by: 1 | -1): void {
+    this.#inFlight.requests += by
+    if (isWrite) this.#inFlight.writes += by
+  }
+
+  #hold(chunk: Buffer): void {
+    this.#held.push(chunk)
+    this.#heldBytes += chunk.length
+    if (this.#heldBytes >= MAX_QUEUED_BYTES) this.#socket.pause()
+  }
+
+  #defer(chunk: Buffer): void {
+    this.#isDeferred = true
+    this.#count(true, 1)
+    this.#hold(chunk)
+    // With TLS or a Unix socket, the client's half-close may arrive in the same tick.
+    halfCloseOf(this.#socket).hold()
+  }
+
+  #readDeferred(): void {
+    this.#isDeferred = false
+    this.#count(true, -1)
+    const end = halfCloseOf(this.#socket)
+    // Write a response that needs no store access before handling the half-close, which has arrived or may be queued
+    // behind unread data.
+    if (this.#socket.readableEnded || this.#socket.isPaused()) setImmediate(() => end.release())
+    else end.release()
+    this.#readHeld()
+  }
+
+  #readHeld(): void {
+    const held = this.#held
+    const [first] = held
+    if (first === undefined) return
+    this.#held = []
+    this.#heldBytes = 0
+    // Resume before reading, because the reader may pause the socket again.
+    if (this.#socket.isPaused()) this.#socket.resume()
+    this.#read(held.length === 1 ? first : Buffer.concat(held))
+  }
+
+  #close(): void {
+    this.#held = []
+    this.#end()?.leave()
+  }
+}

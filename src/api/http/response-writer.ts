@@ -1,0 +1,139 @@
+/**
+ * Writes HTTP responses to the socket, adding the server-wide headers.
+ */
+import { type ServerResponse, STATUS_CODES, validateHeaderName, validateHeaderValue } from 'node:http'
+import type { Socket } from 'node:net'
+import { type Clock, type Logger, messageOf } from '#base'
+import { type ApiResponse, DEFAULT_POLICY_HEADER, type HeaderList, type SerializedHead } from './response.ts'
+import { MAX_SINGLE_WRITE_BYTES, RawResponseWriter } from './raw-response.ts'
+
+/**
+ * Header that a secondary adds to every response while its primary is unreachable, to signal that the data may be
+ * stale.
+ */
+export const DEGRADED_HEADER = 'X-Hanse-Degraded'
+
+/** Headers that node:http writes itself, and writes differently if the configuration also sets them. */
+const CONNECTION_HEADERS: ReadonlySet<string> = new Set(['date', 'connection', 'keep-alive'])
+
+export interface ResponseWriterOptions {
+  readonly clock: Clock
+  readonly log: Logger
+  readonly extraHeaders: HeaderList
+  /** The default ACL policy; undefined if ACLs are disabled. */
+  readonly defaultPolicy: string | undefined
+  /** Returns a description of the server's degraded state, if any. */
+  readonly degraded: (() => string | undefined) | undefined
+  /** Returns whether the server is shutting down. */
+  readonly ending: () => boolean
+  /** Called with a response that the client has not fully read yet. */
+  readonly onPending: (response: ServerResponse) => void
+}
+
+export class ResponseWriter {
+  readonly #options: ResponseWriterOptions
+  readonly #raw: RawResponseWriter
+  /** Whether responses can bypass node:http. */
+  readonly canWriteDirect: boolean
+
+  constructor(options: ResponseWriterOptions) {
+    this.#options = options
+    this.#raw = new RawResponseWriter(options.clock)
+    this.canWriteDirect = !options.extraHeaders.some(
+      (text, at) => at % 2 === 0 && CONNECTION_HEADERS.has(text.toLowerCase()),
+    )
+  }
+
+  /** Whether responses currently need no extra headers for shutdown or a degraded state. */
+  get isPlain(): boolean {
+    return this.canWriteDirect && !this.#options.ending() && this.#options.degraded?.() === undefined
+  }
+
+  /**
+   * Fast path: writes a response to a keep-alive connection, with the same bytes that node:http would write.
+   *
+   * @returns false if responses currently need extra headers
+   */
+  writeCached(response: ApiResponse, socket: Socket): boolean {
+    if (!this.isPlain) return false
+    this.#raw.write(socket, this.headOf(response), response.body)
+    return true
+  }
+
+  /**
+   * Writes the response to a request that bypassed node:http, with the same bytes that node:http would write.
+   *
+   * @returns whether the connection stays open
+   */
+  writeDirect(response: ApiResponse, socket: Socket): boolean {
+    const degraded = this.#options.degraded?.()
+    const keepAlive = !this.#options.ending()
+    try {
+      const head = this.headOf(response)
+      const whole = degraded === undefined ? head : head + headerLines([DEGRADED_HEADER, degraded])
+      this.#raw.write(socket, whole, response.body, keepAlive)
+    } catch (thrown) {
+      this.#options.log.error('failed to write an HTTP response', { error: messageOf(thrown) })
+      socket.destroy()
+      return false
+    }
+    if (!keepAlive) socket.destroySoon()
+    return keepAlive
+  }
+
+  /** Returns a response's status line and headers, except those that node:http adds. */
+  headOf(response: ApiResponse): string {
+    const wire = this.#wireOf(response)
+    wire.head ??= headText(response.status, wire.headers)
+    return wire.head
+  }
+
+  write(answer: ApiResponse, response: ServerResponse): void {
+    const { headers } = this.#wireOf(answer)
+    const degraded = this.#options.degraded?.()
+    // Close keep-alive connections, so that clients send their next request to another server.
+    if (this.#options.ending()) response.shouldKeepAlive = false
+    try {
+      response.writeHead(answer.status, degraded === undefined ? headers : [...headers, DEGRADED_HEADER, degraded])
+    } catch (thrown) {
+      // node:http rejected a header. The connection is unusable, but the server keeps running.
+      this.#options.log.error('failed to write an HTTP response', { error: messageOf(thrown) })
+      response.destroy()
+      return
+    }
+    // A string body is sent in one write with the headers. Large bodies are not worth the copy.
+    if (answer.body.length <= MAX_SINGLE_WRITE_BYTES) response.end(answer.body.toString('latin1'), 'latin1')
+    else response.end(answer.body)
+    if (response.writableLength > 0) this.#options.onPending(response)
+  }
+
+  #wireOf(response: ApiResponse): SerializedHead {
+    if (response.wire?.by === this) return response.wire
+    response.wire = { by: this, headers: this.#headersOf(response), head: undefined }
+    return response.wire
+  }
+
+  #headersOf({ headers, body }: ApiResponse): string[] {
+    const { extraHeaders, defaultPolicy } = this.#options
+    const wire = [...headers, ...extraHeaders, 'Content-Length', String(body.length)]
+    const policy = wire.indexOf(DEFAULT_POLICY_HEADER)
+    if (policy !== -1 && defaultPolicy !== undefined) wire[policy + 1] = defaultPolicy
+    return wire
+  }
+}
+
+function headText(status: number, headers: HeaderList): string {
+  return `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? 'unknown'}\r\n${headerLines(headers)}`
+}
+
+/** @throws for an invalid header name or value, as node:http does */
+function headerLines(headers: HeaderList): string {
+  let text = ''
+  for (let at = 0; at < headers.length; at += 2) {
+    const [name = '', value = ''] = [headers[at], headers[at + 1]]
+    validateHeaderName(name)
+    validateHeaderValue(name, value)
+    text += `${name}: ${value}\r\n`
+  }
+  return text
+}

@@ -1,0 +1,153 @@
+/**
+ * ACL checks for the /v1/agent routes. The agent's own data, pools, services and checks are not in the servers' state,
+ * so they are authorized here instead of in an RPC operation.
+ */
+import type { ServerResponse } from 'node:http'
+import { type AclPermissions, type CallOptions, recoveryPermissions, requireServiceWrite } from '#endpoints'
+import type { AgentPort } from '../agent-port.ts'
+import type { HeaderList } from '../http/response.ts'
+import { FILTERED_HEADER } from '../http/read-plan.ts'
+import type { ApiRequest } from '../http/request.ts'
+import { type CallHandler, call, type Handler, type StreamHandler } from '../http/route.ts'
+import type { RouteContext } from './read-route.ts'
+
+/** An ACL check for a request. @throws HanseError PERMISSION_DENIED */
+export type AclCheck = (permissions: AclPermissions, request: ApiRequest) => void
+
+/** Resolves a request's permissions, accepting this agent's recovery token. @throws HanseError ACL_NOT_FOUND */
+export function requestPermissions(
+  { endpoints }: RouteContext,
+  request: ApiRequest,
+): AclPermissions | Promise<AclPermissions> {
+  return (
+    recoveryPermissions(endpoints.acl, request.token) ?? endpoints.permissionsOf(request.token, request.remoteAddress)
+  )
+}
+
+/**
+ * Returns the call options for an operation that the recovery token may use. With that token the call runs as the
+ * server's own. The token is never forwarded, and is invalid for other datacenters.
+ *
+ * @param among - the set of recovery tokens to accept
+ */
+export function recoveryCallOptions({ endpoints }: RouteContext, request: ApiRequest, among?: 'ofFiles'): CallOptions {
+  const { datacenter, token, signal, remoteAddress } = request
+  const isHere = datacenter === '' || datacenter === endpoints.datacenter
+  if (!isHere || recoveryPermissions(endpoints.acl, token, among) === undefined) return request
+  return { signal, remoteAddress, internal: true }
+}
+
+/**
+ * Wraps a handler in an ACL check, if ACLs are enabled.
+ *
+ * Nothing can change between the check and the handler: both find the same service for the path, or both find none, in
+ * which case the handler rejects the request.
+ */
+export function guarded(context: RouteContext, need: AclCheck, handler: Handler): Handler {
+  if (!context.endpoints.acl.enabled || handler.kind === 'read') return handler
+  if (handler.kind === 'stream') {
+    const run: StreamHandler['run'] = async (request, response) => {
+      need(await requestPermissions(context, request), request)
+      // The client may have disconnected while the primary resolved the token, and then nothing would ever close the
+      // stream.
+      if (response.closed) return
+      closeOnRevocation(context, need, request, response)
+      await handler.run(request, response)
+    }
+    return { kind: 'stream', run }
+  }
+  const run: CallHandler['run'] = async (request) => {
+    need(await requestPermissions(context, request), request)
+    return handler.run(request)
+  }
+  return { kind: 'call', run }
+}
+
+/**
+ * Like `guarded()`, but with the latest permissions, for changes to the agent or its pools, where no transaction checks
+ * the token.
+ */
+export function guardedAction(context: RouteContext, need: AclCheck, handler: CallHandler): Handler {
+  const done = call(async (request) => {
+    const { acl } = context.endpoints
+    const isRecovery = recoveryPermissions(acl, request.token) !== undefined
+    if (acl.enabled && !isRecovery) need(await context.endpoints.latestPermissionsOf(request.token), request)
+    return handler.run(request)
+  })
+  return guarded(context, need, done)
+}
+
+/** Closes a stream as soon as its token loses the permission. */
+function closeOnRevocation(context: RouteContext, need: AclCheck, request: ApiRequest, response: ServerResponse): void {
+  let unwatch = () => {}
+  const recheck = async () => {
+    try {
+      need(await requestPermissions(context, request), request)
+      if (!response.closed) watch()
+    } catch {
+      response.destroy()
+    }
+  }
+  const watch = () => {
+    unwatch = context.endpoints.onPermissionsChange(request.token, () => void recheck())
+  }
+  watch()
+  response.once('close', () => unwatch())
+}
+
+/** Like `guarded()`, for blocking queries: the permission is checked again after the wait. */
+export function guardedBlockingQuery(context: RouteContext, need: AclCheck, handler: CallHandler): Handler {
+  const answered = call(async (request) => {
+    const response = await handler.run(request)
+    need(await requestPermissions(context, request), request)
+    return response
+  })
+  return guarded(context, need, answered)
+}
+
+export interface AgentAclChecks {
+  readonly agentRead: AclCheck
+  readonly agentWrite: AclCheck
+  readonly nodeWrite: AclCheck
+  readonly operatorRead: AclCheck
+  readonly operatorWrite: AclCheck
+  /** Checks the service whose ID is in the path. A missing service requires no permission. */
+  readonly serviceWrite: AclCheck
+  readonly serviceRead: AclCheck
+  readonly serviceReadByName: AclCheck
+  /** Requires write permission on the service of the check in the path, or on the node for a node check. */
+  readonly checkWrite: AclCheck
+}
+
+export function agentAclChecks(agent: AgentPort): AgentAclChecks {
+  const node = agent.nodeName
+  const nodeWrite: AclCheck = (permissions) => permissions.need(permissions.allows.nodeWrite(node), 'node:write', node)
+  return {
+    agentRead: (permissions) => permissions.need(permissions.allows.agentRead(node), 'agent:read', node),
+    agentWrite: (permissions) => permissions.need(permissions.allows.agentWrite(node), 'agent:write', node),
+    nodeWrite,
+    operatorRead: (permissions) => permissions.need(permissions.allows.operatorRead(), 'operator:read'),
+    operatorWrite: (permissions) => permissions.need(permissions.allows.operatorWrite(), 'operator:write'),
+    serviceWrite: (permissions, { rest }) => {
+      const service = agent.local.service(rest)
+      if (service !== undefined) requireServiceWrite(permissions, service.Service)
+    },
+    serviceRead: (permissions, { rest }) => {
+      const name = agent.local.service(rest)?.Service
+      if (name !== undefined) permissions.need(permissions.allows.serviceRead(name), 'service:read', name)
+    },
+    serviceReadByName: (permissions, { rest }) =>
+      permissions.need(permissions.allows.serviceRead(rest), 'service:read', rest),
+    checkWrite: (permissions, request) => {
+      const check = agent.local.check(request.rest)
+      if (check === undefined) return
+      if (check.ServiceName === '') nodeWrite(permissions, request)
+      else requireServiceWrite(permissions, check.ServiceName)
+    },
+  }
+}
+
+/** Returns the header that marks results as filtered by ACLs. Anonymous requests do not get it. */
+export function filteredHeaders(permissions: AclPermissions, all: number, shown: number): HeaderList {
+  return permissions.authenticated && shown < all ? FILTERED_HEADER : []
+}

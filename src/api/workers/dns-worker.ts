@@ -1,0 +1,156 @@
+/**
+ * DNS over UDP in a worker thread: serves the answers that the main thread has published, and forwards other queries to
+ * it.
+ */
+import { createSocket, type RemoteInfo, type Socket } from 'node:dgram'
+import type { Clock } from '#base'
+import { MAX_QUERY_BYTES } from '../dns/message.ts'
+import { type CacheHandle, type Generations, MAX_AGE_MS } from './generations.ts'
+import { DNS_CACHE_BYTES, type FromWorker, type ToWorker } from './messages.ts'
+
+const ID_BYTES = 2
+const MAX_QUESTION_BYTES = 320
+const RECEIVE_BUFFER_BYTES = 1024 * 1024
+/** Approximate size of a cache entry, and of each of its buffers, without their contents. */
+const OBJECT_BYTES = 192
+/** Record orders cached per load-balanced answer, and the number of hits after which one is regenerated. */
+const ORDERS = 8
+const RENEW_EVERY = 64
+/** Maximum queries pending in the main thread. Further queries are dropped, as by a full socket buffer. */
+const MAX_PENDING = 4096
+
+const bytesOf = (order: Buffer | undefined): number => (order === undefined ? 0 : OBJECT_BYTES + order.length)
+
+interface PendingQuery {
+  readonly socket: Socket
+  readonly from: RemoteInfo
+  readonly message: Buffer
+}
+
+interface CachedAnswer {
+  readonly cacheHandle: CacheHandle
+  readonly orders: Buffer[]
+  readonly maxOrders: number
+  uses: number
+  /** The number of orders received from the main thread. */
+  made: number
+}
+
+export class DnsWorker {
+  readonly #generations: Generations
+  readonly #clock: Clock
+  readonly #post: (message: FromWorker) => void
+  readonly #answers = new Map<string, CachedAnswer>()
+  #bytes = 0
+  #maxBytes = DNS_CACHE_BYTES
+  readonly #pending = new Map<number, PendingQuery>()
+  #lastId = 0
+
+  constructor(generations: Generations, clock: Clock, post: (message: FromWorker) => void) {
+    this.#generations = generations
+    this.#clock = clock
+    this.#post = post
+  }
+
+  socket(host: string): Socket {
+    const type = host.includes(':') ? 'udp6' : 'udp4'
+    const socket = createSocket({ type, reusePort: true, recvBufferSize: RECEIVE_BUFFER_BYTES })
+    socket.on('message', (message, from) => this.#receive(socket, host, message, from))
+    return socket
+  }
+
+  /** Limits the cache; with 0 every query goes to the main thread. */
+  limit(maxBytes: number): void {
+    this.#maxBytes = maxBytes
+    this.#evict()
+  }
+
+  onResponded({ id, answer, shared }: ToWorker & { readonly kind: 'datagram' }): void {
+    const pending = this.#pending.get(id)
+    if (pending === undefined) return
+    this.#pending.delete(id)
+    if (answer === undefined) return
+    const bytes = Buffer.from(answer.buffer)
+    send(pending, bytes)
+    if (shared === undefined) return
+    const question = pending.message.toString('latin1', ID_BYTES)
+    const known = this.#answers.get(question)
+    if (
+      known !== undefined &&
+      known.cacheHandle.slot === shared.cacheHandle.slot &&
+      known.cacheHandle.generation === shared.cacheHandle.generation
+    ) {
+      const order = known.made++ % known.maxOrders
+      this.#bytes += bytesOf(bytes) - bytesOf(known.orders[order])
+      known.orders[order] = bytes
+      this.#evict()
+      return
+    }
+    this.#drop(question)
+    this.#bytes += OBJECT_BYTES + question.length + bytesOf(bytes)
+    this.#answers.set(question, {
+      cacheHandle: shared.cacheHandle,
+      orders: [bytes],
+      maxOrders: shared.isBalanced ? ORDERS : 1,
+      uses: 1,
+      made: 1,
+    })
+    this.#evict()
+  }
+
+  #evict(): void {
+    while (this.#bytes > this.#maxBytes) {
+      const [oldest] = this.#answers.keys()
+      if (oldest === undefined) return
+      this.#drop(oldest)
+    }
+  }
+
+  #drop(question: string): void {
+    const known = this.#answers.get(question)
+    if (known === undefined) return
+    this.#bytes -= OBJECT_BYTES + question.length
+    for (const order of known.orders) this.#bytes -= bytesOf(order)
+    this.#answers.delete(question)
+  }
+
+  #receive(socket: Socket, host: string, message: Buffer, from: RemoteInfo): void {
+    // Source port 0 means that no reply is expected (RFC 768), and Node.js throws when sending to it.
+    if (from.port === 0 || this.#answer(socket, message, from) || this.#pending.size >= MAX_PENDING) return
+    const id = ++this.#lastId
+    // One extra byte is enough for the main thread to detect an oversized query.
+    const question = message.subarray(0, MAX_QUERY_BYTES + 1)
+    this.#pending.set(id, { socket, from, message: Buffer.from(question) })
+    this.#post({
+      kind: 'datagram',
+      id,
+      message: Uint8Array.from(question),
+      address: from.address,
+      port: from.port,
+      host,
+    })
+  }
+
+  #answer(socket: Socket, message: Buffer, from: RemoteInfo): boolean {
+    if (message.length > MAX_QUESTION_BYTES || this.#generations.ageMs(this.#clock) > MAX_AGE_MS) return false
+    const known = this.#answers.get(message.toString('latin1', ID_BYTES))
+    if (known === undefined || !this.#generations.isValid(known.cacheHandle)) return false
+    const use = known.uses++
+    const answer = known.orders[use % known.maxOrders]
+    // Regenerate even a single order, because the answer may contain the zone's SOA serial, which advances.
+    if (answer === undefined || use % RENEW_EVERY === RENEW_EVERY - 1) return false
+    this.#generations.used(known.cacheHandle)
+    send({ socket, from, message }, Buffer.from(answer))
+    return true
+  }
+}
+
+/** Sends an answer with the ID of its query. */
+function send({ socket, from, message }: PendingQuery, answer: Buffer): void {
+  answer[0] = message[0] ?? 0
+  answer[1] = message[1] ?? 0
+  // The socket may be closed by the time the answer arrives, in which case the answer is dropped.
+  try {
+    socket.send(answer, from.port, from.address, () => {})
+  } catch {}
+}

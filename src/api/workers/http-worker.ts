@@ -1,0 +1,289 @@
+/**
+ * HTTP in a worker thread: serves the responses that the main thread has published, and forwards other requests to it.
+ *
+ * The worker does not parse HTTP. It recognizes cached requests by their bytes and forwards all other bytes to the main
+ * thread, whose limits and timeouts apply to all connections. The main thread reports when it has served all of a
+ * connection's requests, which marks the next request boundary.
+ */
+import { createServer, type Server, type Socket } from 'node:net'
+import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls'
+import { type Clock, youngCollector } from '#base'
+import { PendingConnections } from '#net'
+import { requestCacheKey } from '../http/request-cache.ts'
+import { renewTls } from '../http/port-tls.ts'
+import type { SharedAddress } from '../http/ports.ts'
+import { KEEP_ALIVE_TIMEOUT_MS, MAX_SINGLE_WRITE_BYTES, RawResponseWriter } from '../http/raw-response.ts'
+import type { MainLink } from './main-link.ts'
+import { type CacheHandle, type Generations, MAX_AGE_MS, Pins } from './generations.ts'
+import {
+  type Address,
+  connectionPreamble,
+  HTTP_CACHE_BYTES,
+  type SharedResponse,
+  type ToWorker,
+  type WorkerThreadOptions,
+} from './messages.ts'
+
+/** Approximate size of a cache entry without its strings. */
+const ENTRY_BYTES = 384
+/** Cache TTL. It is needed because a token can expire in the main thread without an invalidation. */
+const CACHE_TTL_MS = 60_000
+/** Bytes of forwarded requests after which their buffers are collected. */
+const COLLECT_AFTER_BYTES = 1024 * 1024
+const HEAD_END = '\r\n\r\n'
+
+interface CachedResponse extends Pick<SharedResponse, 'cacheHandle' | 'head'> {
+  /** A view of shared memory, valid only while the entry is current or pinned. */
+  readonly body: Buffer
+  readonly untilMs: number
+}
+
+const bytesOf = (request: string, { head }: CachedResponse): number =>
+  ENTRY_BYTES + request.length + head[0].length + (head[1]?.length ?? 0)
+
+export class HttpWorker {
+  readonly #options: WorkerThreadOptions
+  readonly #clock: Clock
+  readonly #generations: Generations
+  readonly #pins: Pins
+  readonly #link: MainLink
+  readonly #raw: RawResponseWriter
+  readonly #responses = new Map<string, CachedResponse>()
+  #bytes = 0
+  #maxBytes = HTTP_CACHE_BYTES
+  readonly #connections = new Map<number, ClientConnection>()
+  #lastConnection = 0
+  readonly #secure: TlsServer[] = []
+  readonly #onForwarded = youngCollector(COLLECT_AFTER_BYTES)
+
+  constructor(options: WorkerThreadOptions, generations: Generations, link: MainLink, clock: Clock) {
+    this.#options = options
+    this.#generations = generations
+    this.#pins = new Pins(options.pins)
+    this.#link = link
+    this.#clock = clock
+    this.#raw = new RawResponseWriter(clock)
+  }
+
+  server({ port, tls }: SharedAddress): Server {
+    if (tls === undefined) {
+      return createServer({ allowHalfOpen: true, noDelay: true }, (socket) => this.#accept(socket, port))
+    }
+    // The main thread learns of a connection only after its TLS handshake.
+    const timeoutMs = this.#options.handshakeTimeoutMs
+    const handshakes = new PendingConnections({ clock: this.#clock, timeoutMs, onRefused: () => {} })
+    const options = { ...tls, ALPNProtocols: ['http/1.1'], noDelay: true, handshakeTimeout: timeoutMs }
+    const server = createTlsServer(options, (socket) => {
+      handshakes.markEstablished(socket)
+      // A client may half-close before the main thread has responded.
+      socket.allowHalfOpen = true
+      this.#accept(socket, port)
+    })
+    server.on('connection', (socket: Socket) => handshakes.add(socket))
+    server.on('tlsClientError', () => {})
+    this.#secure.push(server)
+    return server
+  }
+
+  renewTls(addresses: readonly SharedAddress[]): void {
+    const tls = addresses.find((address) => address.tls !== undefined)?.tls
+    if (tls !== undefined) for (const server of this.#secure) renewTls(server, tls)
+  }
+
+  /** Limits the cache; with 0 every request goes to the main thread. */
+  limit(maxBytes: number): void {
+    this.#maxBytes = maxBytes
+    this.#evict()
+  }
+
+  /** Resolves once all connections are closed, which the main thread does at shutdown. */
+  async finish(): Promise<void> {
+    await Promise.all([...this.#connections.values()].map(({ closed }) => closed))
+  }
+
+  onResponded(message: ToWorker & { readonly kind: 'answered' }): void {
+    const connection = this.#connections.get(message.connection)
+    const request = connection?.onResponded(message)
+    if (request !== undefined && message.shared !== undefined) this.#store(request, message.shared)
+  }
+
+  /** Writes the cached response to a request. Returns false on a miss. */
+  serveCached(request: string, socket: Socket): boolean {
+    const known = this.#responses.get(request)
+    if (known === undefined) return false
+    const ageMs = this.#generations.ageMs(this.#clock)
+    if (ageMs > MAX_AGE_MS) return false
+    const { cacheHandle: handle } = known
+    this.#pins.pin(handle)
+    if (!this.#generations.isValid(handle) || this.#clock.nowMs() > known.untilMs) {
+      this.#pins.unpin(handle)
+      this.#drop(request, known)
+      return false
+    }
+    const [before, after] = known.head
+    this.#raw.write(socket, after === undefined ? before : `${before}${Math.round(ageMs)}${after}`, known.body)
+    this.#generations.used(handle)
+    // A small body was copied; a large one is referenced until the kernel has it.
+    if (known.body.length <= MAX_SINGLE_WRITE_BYTES || socket.writableLength === 0) this.#pins.unpin(handle)
+    else this.#unpinWhenSent(handle, socket)
+    return true
+  }
+
+  /** Node calls back in the order of writes, also when the socket fails. */
+  #unpinWhenSent(handle: CacheHandle, socket: Socket): void {
+    socket.write('', () => this.#pins.unpin(handle))
+  }
+
+  #accept(socket: Socket, port: number): void {
+    socket.on('error', () => {})
+    const id = ++this.#lastConnection
+    const server = { host: socket.localAddress ?? '', port }
+    const line = connectionPreamble(this.#options.id, id, server, clientOf(socket))
+    this.#link.open(socket, line, (main) => {
+      const connection = new ClientConnection(this, socket, main, {
+        sent: Buffer.byteLength(line),
+        unreadTimeoutMs: this.#options.unreadTimeoutMs,
+        onForwarded: this.#onForwarded,
+      })
+      this.#connections.set(id, connection)
+      socket.once('close', () => this.#connections.delete(id))
+      return (text) => connection.receive(text)
+    })
+  }
+
+  #store(request: string, { cacheHandle: handle, head, offset, length }: SharedResponse): void {
+    const before = this.#responses.get(request)
+    if (before !== undefined) this.#drop(request, before)
+    const body = Buffer.from(this.#options.bodies, offset, length)
+    const serveCached = { cacheHandle: handle, head, body, untilMs: this.#clock.nowMs() + CACHE_TTL_MS }
+    this.#responses.set(request, serveCached)
+    this.#bytes += bytesOf(request, serveCached)
+    this.#evict()
+  }
+
+  /** Evicts the oldest entries. */
+  #evict(): void {
+    while (this.#bytes > this.#maxBytes) {
+      const [oldest] = this.#responses
+      if (oldest === undefined) return
+      this.#drop(...oldest)
+    }
+  }
+
+  #drop(request: string, serveCached: CachedResponse): void {
+    this.#responses.delete(request)
+    this.#bytes -= bytesOf(request, serveCached)
+  }
+}
+
+interface ConnectionOptions {
+  /** Bytes that were already written to the main thread. */
+  readonly sent: number
+  readonly onForwarded: (bytes: number) => void
+  /** How long the client may leave a response unread. */
+  readonly unreadTimeoutMs: number
+}
+
+/** A client connection, paired with the connection to the main thread that receives its cache misses. */
+class ClientConnection {
+  readonly #socket: Socket
+  readonly #main: Socket
+  readonly #unreadTimeoutMs: number
+  readonly #onForwarded: (bytes: number) => void
+  /** Bytes forwarded in each direction. */
+  #sent: number
+  #received = 0
+  /**
+   * The main thread's byte counts when it last had served all requests. It must see the first request, to check the
+   * connection limits.
+   */
+  #settled: { readonly read: number; readonly written: number }
+  /** The bytes received since then, if they arrived in one chunk. */
+  #lastRequest = ''
+
+  constructor(
+    worker: HttpWorker,
+    socket: Socket,
+    main: Socket,
+    { sent, unreadTimeoutMs, onForwarded }: ConnectionOptions,
+  ) {
+    this.#socket = socket
+    this.#main = main
+    this.#unreadTimeoutMs = unreadTimeoutMs
+    this.#onForwarded = onForwarded
+    this.#sent = sent
+    this.#settled = { read: this.#sent, written: -1 }
+    socket.on('data', (chunk) => {
+      const request = this.#isAtStart ? requestCacheKey(chunk) : ''
+      if (request !== '' && this.#isFree && worker.serveCached(request, socket)) {
+        this.#setTimeout()
+        return
+      }
+      this.#lastRequest = request
+      this.#forward(chunk)
+      this.#setTimeout()
+    })
+    socket.on('drain', () => {
+      this.#main.resume()
+      this.#setTimeout()
+    })
+    this.#main.on('drain', () => socket.resume())
+    if (socket.readableEnded) this.#main.end()
+    else socket.on('end', () => this.#main.end())
+    socket.on('close', () => this.#main.destroy())
+    // The main thread never half-closes a connection.
+    this.#main.on('close', () => {
+      socket.setTimeout(unreadTimeoutMs)
+      socket.destroySoon()
+    })
+    socket.on('timeout', () => socket.destroy())
+  }
+
+  /** Forwards the main thread's output to the client. */
+  receive(text: string): void {
+    this.#received += text.length
+    if (this.#socket.write(text, 'latin1')) return
+    this.#main.pause()
+    this.#setTimeout()
+  }
+
+  get closed(): Promise<void> {
+    return new Promise((resolve) => this.#socket.once('close', () => resolve()))
+  }
+
+  /** Whether the next bytes begin a request. */
+  get #isAtStart(): boolean {
+    return this.#sent === this.#settled.read
+  }
+
+  /** Whether, in addition, all earlier requests have been served and the client is reading. */
+  get #isFree(): boolean {
+    return this.#isAtStart && this.#received === this.#settled.written && !this.#socket.writableNeedDrain
+  }
+
+  /** @returns the last request, if it arrived alone and no other has arrived since */
+  onResponded({ read, written }: { readonly read: number; readonly written: number }): string | undefined {
+    if (read !== this.#sent) return undefined
+    this.#settled = { read, written }
+    this.#setTimeout()
+    const end = this.#lastRequest.indexOf(HEAD_END)
+    return end !== -1 && end + HEAD_END.length === this.#lastRequest.length ? this.#lastRequest : undefined
+  }
+
+  /** Sets the unread-response or idle timeout. Timeouts for pending requests are enforced by the main thread. */
+  #setTimeout(): void {
+    const idleMs = this.#isAtStart ? KEEP_ALIVE_TIMEOUT_MS : 0
+    const timeoutMs = this.#socket.writableNeedDrain ? this.#unreadTimeoutMs : idleMs
+    if (this.#socket.timeout !== timeoutMs) this.#socket.setTimeout(timeoutMs)
+  }
+
+  #forward(chunk: Buffer): void {
+    this.#sent += chunk.length
+    this.#onForwarded(chunk.length)
+    if (!this.#main.write(chunk)) this.#socket.pause()
+  }
+}
+
+function clientOf({ remoteAddress = '', remotePort = 0 }: Socket): Address {
+  return { host: remoteAddress, port: remotePort }
+}

@@ -1,0 +1,117 @@
+/**
+ * The control messages between the main thread and a worker thread. Connection data travel separately, over a Unix
+ * socket.
+ */
+import type { SharedAddress } from '../http/ports.ts'
+import type { CacheHandle } from './generations.ts'
+
+export interface WorkerThreadOptions {
+  /** The worker's ID in the main thread. */
+  readonly id: number
+  /** The main thread's socket, to which the worker forwards cache misses. */
+  readonly socket: MainSocket
+  readonly generations: SharedArrayBuffer
+  readonly pins: SharedArrayBuffer
+  readonly bodies: SharedArrayBuffer
+  /** How long a client may leave a response unread. */
+  readonly unreadTimeoutMs: number
+  /** The TLS handshake timeout. */
+  readonly handshakeTimeoutMs: number
+  readonly http: readonly SharedAddress[]
+  readonly dns: readonly Address[]
+}
+
+export interface MainSocket {
+  readonly path: string
+  /** The first bytes that the main thread writes to each connection; new for each socket. */
+  readonly secret: string
+}
+
+/** Total memory for the workers' cache entries, divided equally between them. HTTP bodies are stored separately. */
+export const HTTP_CACHE_BYTES = 16 * 1024 * 1024
+export const DNS_CACHE_BYTES = 8 * 1024 * 1024
+
+export interface Address {
+  readonly host: string
+  readonly port: number
+}
+
+/** An HTTP response that workers may serve. */
+export interface SharedResponse {
+  readonly cacheHandle: CacheHandle
+  /**
+   * The status line and headers, except Date and the connection headers. It has two parts if the staleness must be
+   * inserted between them.
+   */
+  readonly head: readonly [string] | readonly [string, string]
+  /** The body's location in shared memory, while the entry is valid. */
+  readonly offset: number
+  readonly length: number
+}
+
+/** A DNS answer that workers may serve for any query that differs only in its ID. */
+export interface SharedDatagram {
+  readonly cacheHandle: CacheHandle
+  /** Whether it is one of several record orders, to be served round-robin. */
+  readonly isBalanced: boolean
+}
+
+export type ToWorker =
+  /** All of a connection's requests so far have been served. */
+  | {
+      readonly kind: 'answered'
+      readonly connection: number
+      /** Bytes that the main thread has read from the connection, and written to it. */
+      readonly read: number
+      readonly written: number
+      /** The response to the last request, if it is cacheable. */
+      readonly shared: SharedResponse | undefined
+    }
+  | {
+      readonly kind: 'datagram'
+      readonly id: number
+      /** Undefined if the message gets no response. */
+      readonly answer: Uint8Array | undefined
+      readonly shared: SharedDatagram | undefined
+    }
+  /** The HTTPS certificates have changed. */
+  | { readonly kind: 'tls'; readonly http: readonly SharedAddress[] }
+  /** The number of workers that share the cache memory. */
+  | { readonly kind: 'share'; readonly workers: number }
+  /** The main thread has recreated its socket. */
+  | { readonly kind: 'socket'; readonly socket: MainSocket }
+  /**
+   * Tells the worker to close its ports, forward all requests, and report `drained` when its last connection has
+   * closed.
+   */
+  | { readonly kind: 'drain' }
+  /** Tells the worker to stop accepting connections. */
+  | { readonly kind: 'close' }
+  /** Tells the worker to flush the main thread's last output to its clients. */
+  | { readonly kind: 'finish' }
+
+export type FromWorker =
+  | { readonly kind: 'listening' }
+  | { readonly kind: 'failed'; readonly reason: string }
+  | {
+      readonly kind: 'datagram'
+      readonly id: number
+      readonly message: Uint8Array
+      /** The client's address and port. */
+      readonly address: string
+      readonly port: number
+      /** The local address of the socket that received it. */
+      readonly host: string
+    }
+  /** Connecting to the main thread's socket with this secret has failed. */
+  | { readonly kind: 'unreachable'; readonly code: string; readonly secret: string }
+  /** A client got status 503 because its connection could not be forwarded. */
+  | { readonly kind: 'rejected'; readonly code: string }
+  | { readonly kind: 'drained' }
+  /** Acknowledges the last `tls`, `close` or `finish` message. */
+  | { readonly kind: 'done' }
+
+/** Returns the preamble line of a connection that a worker forwards. */
+export function connectionPreamble(worker: number, connection: number, server: Address, client: Address): string {
+  return `${worker} ${connection} ${server.port} ${server.host} ${client.port} ${client.host}\n`
+}

@@ -1,0 +1,140 @@
+/**
+ * The shared response cache: the main thread's index of the responses that worker threads may serve until they are
+ * invalidated.
+ */
+import { type CacheHandle, type Generations, MAX_SHARED_ENTRIES } from './generations.ts'
+import { SharedBodies } from './shared-bodies.ts'
+
+const NO_BODY = Buffer.alloc(0)
+/** Lower bound of the eviction budget, in body bytes, for making room for a new body. */
+const EVICTION_BYTES = 64 * 1024
+
+export interface Publishable {
+  /** Identity key. Publishing the same response again reuses its slot. */
+  readonly answer: object
+  /** Stored in shared memory for the lifetime of the entry. */
+  readonly body?: Buffer
+  /** Calls back when the response is invalidated. @returns a function that cancels the subscription */
+  readonly onInvalidated: (callback: () => void) => () => void
+  /** Called periodically with the number of times that worker threads served the response. */
+  readonly used: (times: number) => void
+}
+
+/** An entry's handle and the offset of its body in shared memory. */
+export interface StoredEntry {
+  readonly cacheHandle: CacheHandle
+  readonly offset: number
+}
+
+interface SharedEntry extends StoredEntry, Pick<Publishable, 'used'> {
+  readonly body: Buffer
+  readonly unwatch: () => void
+}
+
+export class SharedCache {
+  readonly #generations: Generations
+  readonly #isPinned: (handle: CacheHandle) => boolean
+  readonly bodies: SharedBodies
+  readonly #free: number[] = []
+  /** The first slot that has never been used. */
+  #next = 0
+  /** In insertion order. */
+  readonly #entries = new Map<object, SharedEntry>()
+  /** Invalidated entries whose body a worker is still sending. They keep their slot and their memory. */
+  readonly #pinned: SharedEntry[] = []
+  #uses = 0
+
+  /** @param isPinned - returns whether any worker is sending the entry's body */
+  constructor(generations: Generations, isPinned: (handle: CacheHandle) => boolean, bodies = new SharedBodies()) {
+    this.#generations = generations
+    this.#isPinned = isPinned
+    this.bodies = bodies
+  }
+
+  get size(): number {
+    return this.#entries.size
+  }
+
+  /** The number of responses that workers have served, as of the last count. */
+  get uses(): number {
+    return this.#uses
+  }
+
+  /**
+   * Publishes a response, evicting the oldest entries if needed. @returns undefined if there is still no room; the main
+   * thread then serves it
+   */
+  publish({ answer, body = NO_BODY, onInvalidated, used }: Publishable): StoredEntry | undefined {
+    const known = this.#entries.get(answer)
+    if (known !== undefined) return known
+    if (this.#isFull) this.#evictOldest()
+    const offset = this.#isFull ? undefined : this.#store(body)
+    if (offset === undefined) return undefined
+    const handle = this.#generations.of(this.#free.pop() ?? this.#next++)
+    const entry = { cacheHandle: handle, offset, body, used, unwatch: onInvalidated(() => this.#invalidate(answer)) }
+    this.#entries.set(answer, entry)
+    return entry
+  }
+
+  /** Invalidates all entries, for a change that affects which client may get which response. */
+  invalidateAll(): void {
+    for (const answer of [...this.#entries.keys()]) this.#invalidate(answer)
+  }
+
+  countUses(): void {
+    for (const entry of this.#entries.values()) this.#count(entry)
+  }
+
+  /** Frees the invalidated entries that workers have finished sending. */
+  reclaim(): void {
+    for (const entry of this.#pinned.splice(0)) this.#release(entry)
+  }
+
+  get #isFull(): boolean {
+    return this.#free.length === 0 && this.#next === MAX_SHARED_ENTRIES
+  }
+
+  #store(body: Buffer): number | undefined {
+    // Eviction is bounded, or a large body that never fits between pinned bodies would empty the cache on every
+    // request.
+    let evictable = Math.max(EVICTION_BYTES, 2 * body.length)
+    for (;;) {
+      const offset = this.bodies.acquire(body)
+      if (offset !== undefined || evictable <= 0 || this.#entries.size === 0) return offset
+      evictable -= this.#evictOldest()
+    }
+  }
+
+  /** @returns the length of the evicted body */
+  #evictOldest(): number {
+    const [oldest] = this.#entries
+    if (oldest !== undefined) this.#invalidate(oldest[0])
+    return oldest?.[1].body.length ?? 0
+  }
+
+  #invalidate(answer: object): void {
+    const entry = this.#entries.get(answer)
+    if (entry === undefined) return
+    this.#entries.delete(answer)
+    this.#generations.invalidate(entry.cacheHandle)
+    entry.unwatch()
+    this.#count(entry)
+    this.#release(entry)
+  }
+
+  /** Call only after the generation has changed: see `Pins`. */
+  #release(entry: SharedEntry): void {
+    if (this.#isPinned(entry.cacheHandle)) {
+      this.#pinned.push(entry)
+      return
+    }
+    this.#free.push(entry.cacheHandle.slot)
+    this.bodies.release(entry.body)
+  }
+
+  #count({ cacheHandle: handle, used }: SharedEntry): void {
+    const times = this.#generations.takeUses(handle)
+    this.#uses += times
+    if (times > 0) used(times)
+  }
+}

@@ -1,0 +1,59 @@
+/**
+ * Lists that are made of others, stretch by stretch, and how little is made anew.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { CHUNK_ITEMS, ChunkedMemo } from './chunked-memo.ts'
+import { seededRandom } from './random.ts'
+
+interface Item {
+  readonly value: number
+}
+
+const items = (count: number): Item[] => Array.from({ length: count }, (_, value) => ({ value }))
+
+test('what is made of a list is what is made of its items, however the list changes', () => {
+  const random = seededRandom(1)
+  // Some items have nothing that is made of them, and some have two.
+  const doubled = new ChunkedMemo((all: readonly Item[]) =>
+    all.flatMap(({ value }) => Array.from({ length: value % 3 }, () => ({ value: value * 2 }))),
+  )
+  const text = new ChunkedMemo((all: readonly Item[]) => [{ text: all.map(({ value }) => `${value};`).join('') }])
+  let list = items(1_000)
+  for (let change = 0; change < 500; change++) {
+    const at = random.int(list.length + 1)
+    const removed = random.int(3) === 0 ? random.int(100) : random.int(2)
+    list = list.toSpliced(at, removed, ...items(random.int(removed + 2)))
+    if (change % 100 === 50) list = [...list].reverse()
+    const asked = change % 5 === 0 ? list.filter(({ value }) => value % 2 === 0) : list
+    const values = asked.flatMap(({ value }) => Array.from({ length: value % 3 }, () => value * 2))
+    const made = doubled.get(asked)
+    assert.deepEqual(
+      made.map(({ value }) => value),
+      values,
+    )
+    const joined = text.get(made).map((each) => each.text)
+    assert.equal(joined.join(''), values.map((value) => `${value};`).join(''))
+  }
+})
+
+test('a change makes little anew, at whichever place, also of what is made again', () => {
+  let looked = 0
+  const copied = new ChunkedMemo((all: readonly Item[]) => {
+    looked += all.length
+    return all.map(({ value }) => ({ value }))
+  })
+  const again = new ChunkedMemo((all: readonly Item[]) => {
+    looked += all.length
+    return [...all]
+  })
+  const random = seededRandom(2)
+  let list = items(10_000)
+  again.get(copied.get(list))
+  for (let change = 0; change < 1_000; change++) {
+    looked = 0
+    list = list.toSpliced(random.int(list.length), random.int(2), ...items(random.int(2)))
+    again.get(copied.get(list))
+    assert.ok(looked <= 2 * 3 * CHUNK_ITEMS, `${looked} items at change ${change}`)
+  }
+})

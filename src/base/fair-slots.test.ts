@@ -1,0 +1,41 @@
+/** Places are for everyone: whoever holds the most gives way. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { FairSlots } from './fair-slots.ts'
+import { seededRandom } from './random.ts'
+
+test('when all places are taken, the one who holds the most gives up the oldest of theirs', () => {
+  const places = new FairSlots<string>(4)
+  for (const item of ['g1', 'g2', 'g3']) assert.equal(places.take('greedy', item), undefined)
+  assert.equal(places.take('modest', 'm1'), undefined)
+  assert.equal(places.take('modest', 'm2'), 'g1')
+  assert.equal(places.take('greedy', 'g4'), 'g2')
+  assert.equal(places.taken, 4)
+  assert.equal(places.leave('greedy', 'g1'), false, 'it was given up')
+  assert.equal(places.leave('greedy', 'g3'), true)
+  assert.equal(places.take('third', 't1'), undefined)
+})
+
+test('one who holds few keeps them, however many others ask for', () => {
+  const places = new FairSlots<number>(1000)
+  const random = seededRandom(7)
+  const modest = new Set([1, 2, 3])
+  for (const item of modest) places.take('modest', item)
+  const held = new Map<number, string>()
+  for (let item = 10; item < 20_000; item++) {
+    const holder = `greedy ${random.int(20)}`
+    held.set(item, holder)
+    const gone = places.take(holder, item)
+    if (gone !== undefined) {
+      assert.ok(!modest.has(gone))
+      held.delete(gone)
+    }
+    if (random.int(3) === 0) {
+      const [[old, owner] = [0, '']] = held
+      assert.equal(places.leave(owner, old), true)
+      held.delete(old)
+    }
+    assert.equal(places.taken, held.size + modest.size)
+    assert.ok(places.taken <= places.limit)
+  }
+})

@@ -1,0 +1,30 @@
+/**
+ * When something is made again, and when not.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { IdentityMemo } from './identity-memo.ts'
+
+test('something is made once of the same values, and anew of others or of more', () => {
+  const made = new IdentityMemo<object>()
+  const [a, b] = [{}, {}]
+  const get = (...inputs: readonly object[]) => made.get(inputs, () => ({}))
+  const first = get(a, b)
+  assert.equal(get(a, b), first)
+  const all = new Set([first, get(), get(a), get(b), get(b, a), get(a, {}), get(a, b, a)])
+  assert.equal(all.size, 7)
+  assert.equal(get(a, b), first)
+})
+
+test('what throws is tried again', () => {
+  const made = new IdentityMemo<number>()
+  const input = {}
+  const fail = () => {
+    throw new Error('not yet')
+  }
+  assert.throws(() => made.get([input], fail), /not yet/)
+  assert.equal(
+    made.get([input], () => 1),
+    1,
+  )
+})

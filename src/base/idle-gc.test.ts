@@ -1,0 +1,41 @@
+/** When the garbage of a resting process is collected, and that it really goes. */
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { test } from 'node:test'
+import { ManualClock } from './clock.ts'
+import { collectWhenIdle, GARBAGE_BYTES, IDLE_CHECK_MS, MAX_HEAP_BYTES, ownHeap } from './idle-gc.ts'
+
+const LIVE_BYTES = 10 * GARBAGE_BYTES
+
+test('collectWhenIdle() collects only a small heap that has grown, and only at rest', () => {
+  const clock = new ManualClock()
+  const now = { bytes: LIVE_BYTES, share: 0, collected: false }
+  const collect = () => Object.assign(now, { bytes: Math.min(now.bytes, LIVE_BYTES), collected: true })
+  const timer = collectWhenIdle({ usedBytes: () => now.bytes, busyShare: () => now.share, collect }, clock)
+  const collects = (bytes: number, share = 0): boolean => {
+    Object.assign(now, { bytes, share, collected: false })
+    clock.advance(IDLE_CHECK_MS)
+    return now.collected
+  }
+  assert.equal(collects(LIVE_BYTES + 1), true, 'what the start has left')
+  assert.equal(collects(LIVE_BYTES + GARBAGE_BYTES - 1), false)
+  assert.equal(collects(LIVE_BYTES + GARBAGE_BYTES, 0.5), false)
+  assert.equal(collects(LIVE_BYTES + GARBAGE_BYTES), true)
+  assert.equal(collects(MAX_HEAP_BYTES + 1), false)
+  assert.equal(collects(LIVE_BYTES / 2), false)
+  assert.equal(collects(LIVE_BYTES / 2 + GARBAGE_BYTES), true, 'growth counts from where the heap has shrunk to')
+  timer.cancel()
+  assert.equal(collects(MAX_HEAP_BYTES), false)
+})
+
+test('ownHeap() collects where Node allows it, and is undefined elsewhere', () => {
+  assert.equal(ownHeap(), undefined)
+  const program = `const heap = require(${JSON.stringify(`${import.meta.dirname}/resting-heap.ts`)}).ownHeap()
+    let kept = Array.from({ length: 1e6 }, (_, at) => ({ at }))
+    const before = heap.usedBytes()
+    kept = undefined
+    heap.collect()
+    console.log(String(before - heap.usedBytes()))`
+  const freed = execFileSync(process.execPath, ['--no-warnings', '--expose-gc', '-e', program], { encoding: 'utf8' })
+  assert.ok(Number(freed) > 5 * GARBAGE_BYTES, freed)
+})

@@ -1,0 +1,25 @@
+/** Who asks for much waits for it, and nobody else does. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setImmediate as turn } from 'node:timers/promises'
+import { TickBudget } from './tick-budget.ts'
+
+test('tasks beyond those of one turn wait, and each asker has its turn', async () => {
+  const turns = new TickBudget(4)
+  const done: string[] = []
+  const ask = (client: string) => {
+    const wait = turns.wait(client)
+    if (wait === undefined) done.push(client)
+    else void wait.then(() => done.push(client))
+  }
+  for (let each = 0; each < 100; each++) ask('greedy')
+  assert.equal(done.length, 4)
+  ask('modest')
+  await turn()
+  assert.deepEqual(done.slice(4), ['greedy', 'modest', 'greedy', 'greedy'])
+  while (done.length < 101) await turn()
+  await turn()
+  await turn()
+  ask('modest')
+  assert.equal(done.length, 102, 'at once, when nobody waits')
+})

@@ -1,0 +1,117 @@
+/**
+ * Typed API resources that several clients use. Each is a path with the schema of its response.
+ *
+ * `HttpClient.get()` fetches a resource and `valuesOf()` watches it. A resource with only one user is declared next to
+ * that user.
+ */
+import {
+  ACLAuthMethod,
+  ACLBindingRule,
+  ACLPolicy,
+  ACLRole,
+  ACLToken,
+  CheckServiceNode,
+  Intention,
+  KeyringResponse,
+  type Kind,
+  list,
+  ProxiesReply,
+  ServiceNode,
+  string,
+} from '#codec'
+import { AgentSelf, CallDiagnosis, ExplainedChain, FederationStatus, listOf, Member, mapOf } from './response-schemas.ts'
+
+/** An API resource: its percent-encoded path, starting with "/v1/", and the schema of a successful response. */
+export interface ApiResource<T> {
+  readonly path: string
+  readonly kind: Kind<T>
+}
+
+/** Percent-encodes one path segment, so that a slash in a name does not start a new segment. */
+export function segment(text: string): string {
+  return encodeURIComponent(text)
+}
+
+/** The agent's own configuration and statistics. */
+export const AGENT_SELF: ApiResource<AgentSelf> = { path: '/v1/agent/self', kind: AgentSelf }
+
+/** The members of the LAN pool, or with `wan` the servers of all datacenters. */
+export const MEMBERS: ApiResource<readonly Member[]> = { path: '/v1/agent/members', kind: listOf(Member) }
+
+/** A datacenter's service names, each with the tags of its instances. */
+export const SERVICES = { path: '/v1/catalog/services', kind: mapOf(list(string)) } as const
+
+/** The instances of a service, regardless of health. */
+export const instancesOf = (service: string): ApiResource<readonly ServiceNode[]> => ({
+  path: `/v1/catalog/service/${segment(service)}`,
+  kind: listOf(ServiceNode),
+})
+
+/** The instances of a service with their checks. `passing` limits them to healthy instances. */
+export const healthOf = (service: string): ApiResource<readonly CheckServiceNode[]> => ({
+  path: `/v1/health/service/${segment(service)}`,
+  kind: listOf(CheckServiceNode),
+})
+
+/** All intentions of the mesh. */
+export const INTENTIONS: ApiResource<readonly Intention[]> = {
+  path: '/v1/connect/intentions',
+  kind: listOf(Intention),
+}
+
+/** The federation status. Only Hanse servers support it. */
+export const FEDERATION_STATUS: ApiResource<FederationStatus> = {
+  path: '/v1/internal/federation-status',
+  kind: FederationStatus,
+}
+
+/** The diagnosis of a call from `source` to `destination`. Only Hanse servers support it. */
+export const CALL_DIAGNOSIS: ApiResource<CallDiagnosis> = {
+  path: '/v1/internal/troubleshoot/call',
+  kind: CallDiagnosis,
+}
+
+/** A service's explained routing, optionally for one `source`. Only Hanse servers support it. */
+export const explainedChainOf = (service: string): ApiResource<ExplainedChain> => ({
+  path: `/v1/internal/troubleshoot/chain/${segment(service)}`,
+  kind: ExplainedChain,
+})
+
+/** The proxies connected to a datacenter's servers. Only Hanse servers support it. */
+export const PROXIES: ApiResource<ProxiesReply> = { path: '/v1/internal/proxies', kind: ProxiesReply }
+
+/** The gossip keys of every pool. */
+export const KEYRING: ApiResource<readonly KeyringResponse[]> = {
+  path: '/v1/operator/keyring',
+  kind: listOf(KeyringResponse),
+}
+
+/** The login endpoint. Send it with POST; the response is the new token. */
+export const LOGIN: ApiResource<ACLToken> = { path: '/v1/acl/login', kind: ACLToken }
+
+/** The request's own token. */
+export const OWN_TOKEN: ApiResource<ACLToken> = { path: '/v1/acl/token/self', kind: ACLToken }
+
+/** An ACL policy by name. */
+export const policyNamed = (name: string): ApiResource<ACLPolicy> => ({
+  path: `/v1/acl/policy/name/${segment(name)}`,
+  kind: ACLPolicy,
+})
+
+/** An ACL role by name. */
+export const roleNamed = (name: string): ApiResource<ACLRole> => ({
+  path: `/v1/acl/role/name/${segment(name)}`,
+  kind: ACLRole,
+})
+
+/** An auth method by name. */
+export const authMethodNamed = (name: string): ApiResource<ACLAuthMethod> => ({
+  path: `/v1/acl/auth-method/${segment(name)}`,
+  kind: ACLAuthMethod,
+})
+
+/** All binding rules, or with `authmethod` the rules of one auth method. */
+export const BINDING_RULES: ApiResource<readonly ACLBindingRule[]> = {
+  path: '/v1/acl/binding-rules',
+  kind: listOf(ACLBindingRule),
+}

@@ -1,0 +1,261 @@
+/**
+ * Compiles a `?filter=` expression and a record schema into a predicate.
+ *
+ * Selectors, operators and values are checked against the schema at compile time, so a misspelt name gives an error
+ * instead of an empty result. The predicate reads Consul's field names from plain records.
+ *
+ * Source: the public description of Consul's filter language; error texts as in test/vectors/http-operations.json.
+ */
+import { filterError } from './bexpr-errors.ts'
+import { type FilterNode, type FilterOperator, FilterSyntaxError, parseFilter } from './bexpr-parse.ts'
+import { compileRegex } from './bexpr-regex.ts'
+import { FilterBudget } from './bexpr-budget.ts'
+import { RegexCompileError } from '../regex/re2-parse.ts'
+
+/**
+ * The type of one field: `number` is an integer, `list` a list of strings, `map` a map of strings, `{…}` an object,
+ * `[{…}]` a list of objects (matches if any element matches), and `{'*': …}` a map whose values have the given type.
+ */
+export type FilterField =
+  | 'string'
+  | 'number'
+  | 'float'
+  | 'bool'
+  | 'list'
+  | 'map'
+  | FilterFields
+  | readonly [FilterFields]
+/** The fields that a filter may select, with their types. */
+export interface FilterFields {
+  readonly [name: string]: FilterField
+}
+
+/** Returns true if the record matches. Throws FILTER_TOO_COSTLY when the budget for the list is exhausted. */
+export type Filter = (record: unknown) => boolean
+
+/**
+ * Compiles a filter for one list. All records passed to the predicate share one work budget.
+ *
+ * @param text - an empty or blank expression matches every record
+ * @throws HanseError FILTER_INVALID with the same message as Consul
+ */
+export function compileFilter(text: string, fields: FilterFields): Filter {
+  if (text.trim() === '') return () => true
+  return withFilterError(() => compileNode(parseFilter(text), { fields, work: new FilterBudget() }))
+}
+
+/**
+ * Checks only the syntax, for filters whose records have no fixed schema (service-resolver subsets).
+ *
+ * @throws HanseError FILTER_INVALID, whose `problem` fact is the message without its prefix
+ */
+export function checkFilterSyntax(text: string): void {
+  withFilterError(() => parseFilter(text))
+}
+
+function withFilterError<T>(run: () => T): T {
+  try {
+    return run()
+  } catch (thrown) {
+    if (!(thrown instanceof FilterSyntaxError)) throw thrown
+    throw filterError('FILTER_INVALID', { problem: thrown.message })
+  }
+}
+
+interface CompileContext {
+  readonly fields: FilterFields
+  readonly work: FilterBudget
+}
+
+function compileNode(node: FilterNode, compiling: CompileContext): Filter {
+  switch (node.type) {
+    case 'and': {
+      const left = compileNode(node.left, compiling)
+      const right = compileNode(node.right, compiling)
+      return (record) => left(record) && right(record)
+    }
+    case 'or': {
+      const left = compileNode(node.left, compiling)
+      const right = compileNode(node.right, compiling)
+      return (record) => left(record) || right(record)
+    }
+    case 'not': {
+      const inner = compileNode(node.inner, compiling)
+      return (record) => !inner(record)
+    }
+    case 'match':
+      return compileMatch(node, compiling)
+  }
+}
+
+type MatchNode = FilterNode & { type: 'match' }
+
+function compileMatch(node: MatchNode, { fields, work }: CompileContext): Filter {
+  const name = node.selector.join('.')
+  let field: FilterField = fields
+  const steps: Step[] = []
+  for (const part of node.selector) {
+    if (isList(field)) {
+      steps.push(EACH)
+      field = field[0]
+    }
+    const inner: FilterField | undefined = field === 'map' ? 'string' : fieldOf(field, part)
+    if (inner === undefined) throw new FilterSyntaxError(`Selector "${name}" is not valid`)
+    steps.push({ key: part, optional: field === 'map' || !hasField(field, part) })
+    field = inner
+  }
+  const test = testOf(field, node, { name, work })
+  const counted: Filter = (value) => {
+    work.takeText(typeof value === 'string' || Array.isArray(value) ? value.length : 0)
+    return test(value)
+  }
+  return walk(steps, 0, counted, negative(node.operator))
+}
+
+const EACH = Symbol('each element')
+/**
+ * One step of a selector. `optional` marks a map key, which may be missing; a missing struct field has its zero value.
+ */
+type Step = typeof EACH | { readonly key: string; readonly optional: boolean }
+
+function hasField(field: FilterField, name: string): boolean {
+  return typeof field === 'object' && Object.hasOwn(field, name)
+}
+
+function isList(field: FilterField): field is readonly [FilterFields] {
+  return Array.isArray(field)
+}
+
+function fieldOf(field: FilterField, name: string): FilterField | undefined {
+  if (typeof field === 'string' || isList(field)) return undefined
+  if (Object.hasOwn(field, name)) return field[name]
+  return Object.hasOwn(field, '*') ? field['*'] : undefined
+}
+
+/** Returns an operator's result for a missing value: only the negated operators are true. */
+function negative(operator: FilterOperator): boolean {
+  return operator === 'Not Equal' || operator === 'Not In' || operator === 'Not Matches' || operator === 'Is Empty'
+}
+
+function walk(steps: readonly Step[], at: number, test: Filter, missing: boolean): Filter {
+  const step = steps[at]
+  if (step === undefined) return test
+  const next = walk(steps, at + 1, test, missing)
+  if (step === EACH) return (value) => (Array.isArray(value) ? value.some((item) => next(item)) : false)
+  const { key, optional } = step
+  return (value) => {
+    if (typeof value !== 'object' || value === null) return missing
+    if (Object.hasOwn(value, key)) return next(Reflect.get(value, key))
+    return optional ? missing : next(undefined)
+  }
+}
+
+const EQUALITY: readonly FilterOperator[] = ['Equal', 'Not Equal']
+const CONTAINS: readonly FilterOperator[] = ['In', 'Not In']
+const EMPTINESS: readonly FilterOperator[] = ['Is Empty', 'Is Not Empty']
+const MATCHES: readonly FilterOperator[] = ['Matches', 'Not Matches']
+const OPERATORS_OF: Readonly<Record<string, readonly FilterOperator[]>> = {
+  string: [...EQUALITY, ...CONTAINS, ...MATCHES],
+  number: EQUALITY,
+  float: EQUALITY,
+  bool: EQUALITY,
+  list: [...CONTAINS, ...EMPTINESS],
+  map: [...CONTAINS, ...EMPTINESS],
+  anyMap: [...CONTAINS, ...EMPTINESS],
+  objects: EMPTINESS,
+  object: [],
+}
+
+function kindOf(field: FilterField): string {
+  if (typeof field === 'string') return field
+  if (isList(field)) return 'objects'
+  return Object.hasOwn(field, '*') ? 'anyMap' : 'object'
+}
+
+function testOf(field: FilterField, node: MatchNode, { name, work }: { name: string; work: FilterBudget }): Filter {
+  const { operator, value } = node
+  const kind = kindOf(field)
+  if (!OPERATORS_OF[kind]?.includes(operator)) {
+    throw new FilterSyntaxError(`Invalid match operator "${operator}" for selector "${name}"`)
+  }
+  switch (operator) {
+    case 'Equal':
+      return equals(kind, value, name)
+    case 'Not Equal':
+      return inverted(equals(kind, value, name))
+    case 'In':
+      return contains(value)
+    case 'Not In':
+      return inverted(contains(value))
+    case 'Is Empty':
+      return isEmpty
+    case 'Is Not Empty':
+      return inverted(isEmpty)
+    case 'Matches':
+      return matches(value, name, work)
+    case 'Not Matches':
+      return inverted(matches(value, name, work))
+  }
+}
+
+function inverted(test: Filter): Filter {
+  return (value) => !test(value)
+}
+
+function equals(kind: string, text: string, name: string): Filter {
+  if (kind === 'string') return (value) => (value ?? '') === text
+  const wanted = coerce(kind, text, name)
+  if (kind === 'bool') return (value) => (value ?? false) === wanted
+  return (value) => (typeof value === 'bigint' ? value === BigInt(Number(wanted)) : (value ?? 0) === wanted)
+}
+
+const TRUE = new Set(['1', 't', 'T', 'TRUE', 'true', 'True'])
+const FALSE = new Set(['0', 'f', 'F', 'FALSE', 'false', 'False'])
+
+/** Converts the value to the field's type, or throws Go's conversion error. */
+function coerce(kind: string, text: string, name: string): number | boolean {
+  if (kind === 'bool') {
+    if (TRUE.has(text)) return true
+    if (FALSE.has(text)) return false
+    throw coercionProblem(text, name, 'ParseBool', 'invalid syntax')
+  }
+  const pattern = kind === 'float' ? /^[+-]?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?$/ : /^[+-]?\d+$/
+  if (!pattern.test(text))
+    throw coercionProblem(text, name, kind === 'float' ? 'ParseFloat' : 'ParseInt', 'invalid syntax')
+  const number = Number(text)
+  if (kind === 'number' && Math.abs(number) >= 2 ** 63) {
+    throw coercionProblem(text, name, 'ParseInt', 'value out of range')
+  }
+  return number
+}
+
+function coercionProblem(text: string, name: string, parser: string, problem: string): FilterSyntaxError {
+  const quoted = JSON.stringify(text)
+  return new FilterSyntaxError(
+    `Failed to coerce value ${quoted} for selector "${name}": strconv.${parser}: parsing ${quoted}: ${problem}`,
+  )
+}
+
+function contains(text: string): Filter {
+  return (value) => {
+    if (typeof value === 'string' || Array.isArray(value)) return value.includes(text)
+    return typeof value === 'object' && value !== null && Object.hasOwn(value, text)
+  }
+}
+
+function isEmpty(value: unknown): boolean {
+  if (value === null || value === undefined) return true
+  return Array.isArray(value) ? value.length === 0 : Object.keys(value).length === 0
+}
+
+function matches(pattern: string, name: string, work: FilterBudget): Filter {
+  try {
+    const regex = compileRegex(pattern, work)
+    return (value) => regex(typeof value === 'string' ? value : '')
+  } catch (thrown) {
+    if (!(thrown instanceof RegexCompileError)) throw thrown
+    throw new FilterSyntaxError(
+      `Failed to compile regular expression ${JSON.stringify(pattern)} for selector "${name}": error parsing regexp: ${thrown.message}`,
+    )
+  }
+}

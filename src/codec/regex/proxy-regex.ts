@@ -1,0 +1,97 @@
+/**
+ * The RE2 patterns of config entries, which Envoy compiles with C++ RE2 and the built-in sidecar with re2js.
+ * A pattern is valid only if both accept it.
+ */
+import { meteredMatcher } from '../bexpr/bexpr-regex.ts'
+import { FilterBudget } from '../bexpr/bexpr-budget.ts'
+import { parseRegex, RegexCompileError, type RegexLimits } from './re2-parse.ts'
+
+/** With its default memory limit of 8 MiB, C++ RE2 fails at about 700,000 instructions. */
+const LIMITS: RegexLimits = { characters: 16_384, states: 50_000, byteStates: 650_000 }
+
+/** Unicode classes of re2js that C++ RE2 lacks: properties, and scripts that are newer than its tables. */
+const UNKNOWN_TO_ENVOY = new Set(
+  `Cn LC Lc Ascii Assigned Unknown ASCII_Hex_Digit Alphabetic Dash Emoji Emoji_Component Emoji_Modifier Emoji_Modifier_Base
+  Emoji_Presentation Extended_Pictographic Hex_Digit Lowercase Math Quotation_Mark Terminal_Punctuation Uppercase White_Space
+  Beria_Erfe Garay Gurung_Khema Kirat_Rai Ol_Onal Sidetic Sunuwar Tai_Yo Todhri Tolong_Siki Tulu_Tigalari`.split(/\s+/),
+)
+/** Quoted text, a Unicode class, a hexadecimal or an octal escape, or any other escape. */
+const ESCAPE = /\\(?:Q.*?(?:\\E|$)|[pP]\{\^?(\w+)\}|x\{([0-9a-fA-F]+)\}|([0-7]{3})|.)/gs
+const MAX_BYTE = 0xff
+
+/**
+ * Checks that every supported Envoy and the built-in sidecar can compile a pattern.
+ *
+ * @param work - budget charged for the check; share one budget to bound the work across many patterns
+ * @throws RegexCompileError
+ */
+export function checkProxyRegex(pattern: string, work = new FilterBudget()): void {
+  parseRegex(pattern, { limits: LIMITS, work })
+  for (const [sequence, unicodeClass = '', hex = '0', octal = '0'] of pattern.matchAll(ESCAPE)) {
+    if (UNKNOWN_TO_ENVOY.has(unicodeClass))
+      throw new RegexCompileError(`invalid character class range: \`${sequence}\``)
+    if (Number.parseInt(hex, 16) > MAX_BYTE || Number.parseInt(octal, 8) > MAX_BYTE) {
+      throw new RegexCompileError(`invalid escape sequence, Envoy matches bytes: \`${sequence}\``)
+    }
+  }
+  // Newer Envoy versions read the pattern as Latin-1, and C++ RE2 applies its limit on nested repetition counts inside
+  // `{0}` too.
+  const strictest = Buffer.from(pattern)
+    .toString('latin1')
+    .replace(/(?<!\\x)\{0(?:,0)?\}/g, '{1}')
+  if (strictest !== pattern) parseRegex(strictest, { limits: { ...LIMITS, characters: strictest.length }, work })
+}
+
+/** Maximum bytes of DFA states per cached pattern. */
+const DFA_CACHE_BYTES = 1024 * 1024
+const MAX_CACHED_PATTERNS = 128
+const MAX_CACHED_STATES = 200_000
+
+interface CachedRegex {
+  readonly matches: ReturnType<typeof meteredMatcher> | RegexCompileError
+  readonly states: number
+}
+
+/** LRU cache, least recently used first. */
+const cache = new Map<string, CachedRegex>()
+let cachedStates = 0
+
+/**
+ * Whether a pattern matches the entire text. Compiled patterns are cached, because a proxy matches the same few against
+ * every request.
+ *
+ * @throws RegexCompileError
+ * @throws HanseError FILTER_TOO_COSTLY
+ */
+export function proxyRegexMatches(pattern: string, text: string): boolean {
+  const { matches } = cachedRegex(pattern)
+  if (matches instanceof RegexCompileError) throw matches
+  return matches(text, new FilterBudget())
+}
+
+function cachedRegex(pattern: string): CachedRegex {
+  const regex = cache.get(pattern) ?? compileWhole(pattern)
+  if (!cache.delete(pattern)) cachedStates += regex.states
+  for (const [oldest, { states }] of cache) {
+    if (cache.size < MAX_CACHED_PATTERNS && cachedStates <= MAX_CACHED_STATES) break
+    cache.delete(oldest)
+    cachedStates -= states
+  }
+  cache.set(pattern, regex)
+  return regex
+}
+
+function compileWhole(pattern: string): CachedRegex {
+  try {
+    const parsed = parseRegex(pattern, {
+      limits: LIMITS,
+      work: new FilterBudget(),
+      whole: true,
+      cacheBytes: DFA_CACHE_BYTES,
+    })
+    return { matches: meteredMatcher(parsed), states: parsed.states }
+  } catch (thrown) {
+    if (!(thrown instanceof RegexCompileError)) throw thrown
+    return { matches: thrown, states: 0 }
+  }
+}

@@ -1,0 +1,31 @@
+/**
+ * Capture groups of an RE2 pattern, with RE2's leftmost-first match semantics.
+ *
+ * Capturing cannot use the DFA, so the work is bounded by limiting the size of both pattern and text.
+ */
+import { FILTER_REGEX_LIMITS } from '../bexpr/bexpr-regex.ts'
+import { FilterBudget } from '../bexpr/bexpr-budget.ts'
+import { parseRegex, re2 } from './re2-parse.ts'
+
+/** Maximum states of a capturing pattern. Each state may carry its own captures across each character. */
+export const MAX_GROUP_STATES = 1000
+/** Maximum length of a matched text, in characters. */
+export const MAX_GROUP_TEXT = 1024
+
+/**
+ * Compiles a pattern with capture groups.
+ *
+ * @returns a function that returns the full match and each group (empty if the group did not participate), or undefined
+ *   if nothing matches or the text is longer than MAX_GROUP_TEXT
+ * @throws RegexCompileError
+ */
+export function compileGroups(pattern: string): (text: string) => readonly string[] | undefined {
+  parseRegex(pattern, { limits: { ...FILTER_REGEX_LIMITS, states: MAX_GROUP_STATES }, work: new FilterBudget() })
+  const regex = re2().RE2JS.compile(pattern)
+  return (text) => {
+    if (text.length > MAX_GROUP_TEXT) return undefined
+    const matcher = regex.matcher(text)
+    if (!matcher.find()) return undefined
+    return Array.from({ length: regex.groupCount() + 1 }, (_, group) => matcher.group(group) ?? '')
+  }
+}

@@ -1,0 +1,87 @@
+/**
+ * What few bytes may become: each decoder counts what it makes, because a byte or two can stand for a whole record.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { MAX_JSON_OBJECTS } from '../json/go-json-reader.ts'
+import { MAX_TEXT_VALUES } from '../hcl/hcl-positions.ts'
+import {
+  any,
+  decode,
+  encode,
+  HealthCheck,
+  list,
+  MSGPACK_REQUEST_LIMITS,
+  parseGoJson,
+  parseHcl,
+  RegisterRequest,
+  string,
+} from '../index.ts'
+import { MAX_PROTOBUF_MESSAGES } from '../protobuf/protobuf.ts'
+import { message, messages, text } from '../protobuf/protobuf-message.ts'
+
+const { records, values } = MSGPACK_REQUEST_LIMITS
+
+/** A list of `count` items of one byte each. */
+function msgpackList(count: number, item: number): Buffer {
+  const bytes = Buffer.alloc(5 + count, item)
+  bytes[0] = 0xdd
+  bytes.writeUInt32BE(count, 1)
+  return bytes
+}
+
+test('a request in msgpack holds a bounded number of records, be they nil or empty', () => {
+  const checks = list(HealthCheck)
+  assert.equal(decode(checks, msgpackList(records, 0xc0), MSGPACK_REQUEST_LIMITS)?.length, records)
+  const refused = { code: 'MSGPACK_LIMIT', message: /number of records .* above the limit of 16384/ }
+  for (const empty of [0xc0, 0x80]) {
+    assert.throws(() => decode(checks, msgpackList(records + 1, empty), MSGPACK_REQUEST_LIMITS), refused)
+    assert.throws(() => decode(checks, msgpackList(12_000_000, empty), MSGPACK_REQUEST_LIMITS), {
+      code: 'MSGPACK_LIMIT',
+      message: /number of values/,
+    })
+  }
+  // An answer holds whole tables.
+  assert.equal(decode(checks, msgpackList(records + 1, 0xc0))?.length, records + 1)
+})
+
+test('a request in msgpack holds a bounded number of values without a schema, counted over all lists and maps', () => {
+  const nested = Buffer.concat([Buffer.from([0x92]), msgpackList(values / 2, 0xc0), msgpackList(values / 2, 0xc0)])
+  for (const kind of [any, list(any), list(list(any))]) {
+    assert.throws(() => decode(kind, nested, MSGPACK_REQUEST_LIMITS), { code: 'MSGPACK_LIMIT' })
+  }
+  assert.throws(() => decode(list(string), msgpackList(values + 1, 0xa0), MSGPACK_REQUEST_LIMITS), {
+    code: 'MSGPACK_LIMIT',
+  })
+})
+
+test('one message after the other is counted from zero', () => {
+  const one = encode(RegisterRequest, RegisterRequest.of({ Node: 'a' }))
+  for (let each = 0; each < 2 * records; each++) decode(RegisterRequest, one, MSGPACK_REQUEST_LIMITS)
+})
+
+test('a message in protobuf holds a bounded number of messages', () => {
+  const item = message({ Name: text(1) })
+  const all = message({ Items: messages(1, item) })
+  const empties = (count: number) => Buffer.alloc(2 * count, Buffer.from([0x0a, 0x00]))
+  assert.equal(all.decode(empties(1000)).Items?.length, 1000)
+  assert.throws(() => all.decode(empties(MAX_PROTOBUF_MESSAGES)), { code: 'PROTOBUF_INVALID', message: /more than/ })
+  assert.equal(all.decode(empties(1000)).Items?.length, 1000)
+})
+
+test('a body in JSON holds a bounded number of objects and lists, unless the reader says otherwise', () => {
+  const empties = (count: number) => `[${Array(count).fill('{}').join()}]`
+  assert.ok(parseGoJson(empties(MAX_JSON_OBJECTS - 1)))
+  assert.throws(() => parseGoJson(empties(MAX_JSON_OBJECTS)), {
+    code: 'JSON_DECODE',
+    message: /more than 32768 objects/,
+  })
+  assert.ok(parseGoJson(empties(MAX_JSON_OBJECTS), Number.POSITIVE_INFINITY))
+})
+
+test('a text in HCL holds a bounded number of values', () => {
+  const source = { file: 'rules' }
+  const refused = { code: 'HCL_SYNTAX', message: /more than 500000 values/ }
+  assert.throws(() => parseHcl('a{}'.repeat(MAX_TEXT_VALUES + 1), source), refused)
+  assert.throws(() => parseHcl(`a=[${'0,'.repeat(MAX_TEXT_VALUES)}]`, source), refused)
+})

@@ -1,0 +1,46 @@
+/**
+ * Records as their schema reads them, whatever a peer sends.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { bool, decode, encode, int, MsgpackWriter, NodeService, string, struct } from '../index.ts'
+
+const Inner = struct('Inner', { Name: string, Port: int })
+const Outer = struct('Outer', { Active: bool, Name: string, Target: Inner })
+
+type SentField = readonly [name: string, write: (writer: MsgpackWriter) => void]
+
+const name = (value: string): SentField => ['Name', (writer) => writer.string(value)]
+const active = (value: boolean): SentField => ['Active', (writer) => writer.bool(value)]
+const target = (Name: string): SentField => ['Target', (writer) => Inner.write(writer, Inner.of({ Name }))]
+
+/** The record that a peer sends with these fields in this order. */
+function received(...fields: readonly SentField[]) {
+  const writer = new MsgpackWriter()
+  writer.mapHeader(fields.length)
+  for (const [field, write] of fields) {
+    writer.string(field)
+    write(writer)
+  }
+  return decode(Outer, writer.finish())
+}
+
+test('of fields that are sent twice the last one counts, also where it is empty', () => {
+  assert.deepEqual(received(name('a'), active(true), name('')), Outer.of({ Active: true }))
+  assert.deepEqual(received(name('a'), name('')), Outer.of())
+  assert.deepEqual(received(name('a'), active(true), name(''), target('')), Outer.of({ Active: true }))
+  assert.deepEqual(received(target('x'), active(true), active(false), name('b'), target('')), Outer.of({ Name: 'b' }))
+  assert.equal(received(target(''), name('b'), target('x')).Target.Name, 'x')
+})
+
+test('what records have in common nobody can change', () => {
+  const made = [
+    NodeService.of({ ID: 'a' }),
+    NodeService.zero(),
+    decode(NodeService, encode(NodeService, NodeService.of())),
+  ]
+  for (const record of made) {
+    assert.ok(Object.isFrozen(record.Proxy) && Object.isFrozen(record.Proxy.MeshGateway))
+    assert.ok(!Object.isFrozen(record))
+  }
+})

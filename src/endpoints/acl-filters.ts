@@ -1,0 +1,80 @@
+/**
+ * ACL filters for catalog results, shared by several operations.
+ *
+ * An instance is visible if both its node and its service are readable. A check is visible if its node and, for a
+ * service check, its service are readable. Hidden records are omitted without an error.
+ */
+import { isUuid, type ReadCoverage } from '#acl'
+import type { CheckServiceNode, HealthCheck, NodeInfo, ServiceSpecificRequest } from '#codec'
+import { type AclPermissions, type FilteredReply, filterVisible, type SharedPermissions } from './permissions.ts'
+
+export function canReadInstance({ allows }: SharedPermissions, node: string, service: string): boolean {
+  return allows.nodeRead(node) && allows.serviceRead(service)
+}
+
+/** Requires `service:read` on the requested service. @throws HanseError PERMISSION_DENIED */
+export function requireServiceRead({ ServiceName }: ServiceSpecificRequest, permissions: AclPermissions): void {
+  permissions.need(permissions.allows.serviceRead(ServiceName), 'service:read', ServiceName)
+}
+
+export function canReadCheck({ allows }: SharedPermissions, check: HealthCheck): boolean {
+  return allows.nodeRead(check.Node) && (check.ServiceName === '' || allows.serviceRead(check.ServiceName))
+}
+
+/** Returns whether the token may see a `CheckServiceNode`. */
+export function canReadCheckedInstance(permissions: SharedPermissions, { Node, Service }: CheckServiceNode): boolean {
+  return canReadInstance(permissions, Node?.Node ?? '', Service?.Service ?? '')
+}
+
+/**
+ * Returns how much of a node the token may see. A lookup by ID counts as full access, because IDs cannot be guessed.
+ */
+export function nodeReach({ Node }: { readonly Node: string }, { allows }: SharedPermissions): ReadCoverage {
+  return isUuid(Node) ? 'all' : allows.readCoverage('node', Node)
+}
+
+/** Returns how much of the whole catalog the token may see. */
+export function anyReach({ allows }: SharedPermissions): ReadCoverage {
+  return allows.nodeReadAll() && allows.serviceReadAll() ? 'all' : 'some'
+}
+
+/** Returns how much of a named service the token may see. */
+export function serviceReach(
+  { ServiceName }: { readonly ServiceName: string },
+  { allows }: SharedPermissions,
+): ReadCoverage {
+  return allows.readCoverage('service', ServiceName)
+}
+
+export function visibleChecks<R extends { readonly HealthChecks: readonly HealthCheck[] | null }>(
+  reply: R,
+  permissions: SharedPermissions,
+): FilteredReply<R> {
+  const { items, filtered } = filterVisible(reply.HealthChecks, (check) => canReadCheck(permissions, check))
+  return { reply: filtered ? { ...reply, HealthChecks: items } : reply, filtered }
+}
+
+export function visibleInstances<R extends { readonly Nodes: readonly CheckServiceNode[] | null }>(
+  reply: R,
+  permissions: SharedPermissions,
+): FilteredReply<R> {
+  const { items, filtered } = filterVisible(reply.Nodes, (instance) => canReadCheckedInstance(permissions, instance))
+  return { reply: filtered ? { ...reply, Nodes: items } : reply, filtered }
+}
+
+/** Removes the nodes, services and checks that the token may not see. */
+export function visibleNodeInfos<R extends { readonly Dump: readonly NodeInfo[] | null }>(
+  reply: R,
+  permissions: SharedPermissions,
+): FilteredReply<R> {
+  const nodes = filterVisible(reply.Dump, ({ Node }) => permissions.allows.nodeRead(Node))
+  let filtered = nodes.filtered
+  const Dump =
+    nodes.items?.map((info) => {
+      const services = filterVisible(info.Services, ({ Service }) => permissions.allows.serviceRead(Service))
+      const checks = filterVisible(info.Checks, (check) => canReadCheck(permissions, check))
+      filtered ||= services.filtered || checks.filtered
+      return services.filtered || checks.filtered ? { ...info, Services: services.items, Checks: checks.items } : info
+    }) ?? null
+  return { reply: filtered ? { ...reply, Dump } : reply, filtered }
+}

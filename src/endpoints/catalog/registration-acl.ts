@@ -1,0 +1,168 @@
+/**
+ * ACL checks for registering and deregistering nodes, services and checks. The catalog operations, transactions and
+ * agent registrations all use them.
+ *
+ * A record can affect more than its own name:
+ * - A proxy receives its destination's traffic, so it also requires write permission on the destination.
+ * - A mesh gateway is advertised to every datacenter. `service:write` is enough only for the conventional gateway name,
+ *   which no workload uses; any other name requires `mesh:write`.
+ * - A record that replaces another also requires write permission on the replaced record.
+ */
+import { manageAll } from '#acl'
+import { foldCase } from '#base'
+import type { HealthCheck, Node, NodeService, RegisterRequest } from '#codec'
+import type { ReadTx } from '#state'
+import type { AclPermissions } from '../permissions.ts'
+
+/** The default service name of mesh gateways. */
+const GATEWAY_SERVICE = 'mesh-gateway'
+/** ID of the check that reports whether a node's agent is alive. */
+export const SERF_HEALTH = 'serfHealth'
+/** Checks that always belong to the node, whichever service they name. */
+const NODE_CHECK_IDS: ReadonlySet<string> = new Set([SERF_HEALTH, '_node_maintenance'])
+
+type ServiceRecord = Pick<NodeService, 'ID' | 'Kind' | 'Service' | 'Port' | 'Proxy'>
+type CheckRecord = Pick<HealthCheck, 'CheckID' | 'ServiceID' | 'ServiceName'>
+/** The node or service whose status and check output an alias check mirrors. */
+export interface AliasTarget {
+  readonly node: string
+  /** The service name, or "" for the node itself. */
+  readonly service: string
+}
+
+/** The existing records on a node, which a new registration could replace. */
+export interface NodeRecords {
+  /** The node name, in its stored spelling. */
+  readonly node: string
+  services(id: string): readonly ServiceRecord[]
+  checks(id: string): readonly CheckRecord[]
+}
+
+/** The services and checks to register on a node, with their IDs filled in. */
+export interface Registration {
+  readonly services: readonly ServiceRecord[]
+  readonly checks: readonly (CheckRecord & { readonly follows?: AliasTarget | undefined })[]
+  readonly held: NodeRecords
+}
+
+/** Returns a node's existing records in the catalog. */
+export function catalogRecordsOf(tx: ReadTx, node: string): NodeRecords {
+  const known = <T>(record: T | undefined): readonly T[] => (record === undefined ? [] : [record])
+  return {
+    node: tx.nodes.get(node)?.Node ?? node,
+    services: (id) => known(tx.services.get(node, id)),
+    checks: (id) => known(tx.checks.get(node, id)),
+  }
+}
+
+/**
+ * Requires `service:write`, which is needed to register a service or get its certificate. @throws HanseError
+ * PERMISSION_DENIED
+ */
+export function requireServiceWrite(permissions: AclPermissions, name: string): void {
+  permissions.need(permissions.allows.serviceWrite(name), 'service:write', name)
+}
+
+/** Requires `node:write`. @throws HanseError PERMISSION_DENIED */
+export function requireNodeWrite(permissions: AclPermissions, name: string): void {
+  permissions.need(permissions.allows.nodeWrite(name), 'node:write', name)
+}
+
+/** Requires permission to register all of these services and checks. @throws HanseError PERMISSION_DENIED */
+export function authorizeRegistration(permissions: AclPermissions, registration: Registration): void {
+  authorizeServices(permissions, registration)
+  authorizeChecks(permissions, registration)
+}
+
+function authorizeServices(permissions: AclPermissions, { services, held: existing }: Registration): void {
+  for (const service of services) {
+    requireServiceWrite(permissions, service.Service)
+    if (service.Proxy.DestinationServiceName !== '')
+      requireServiceWrite(permissions, service.Proxy.DestinationServiceName)
+    if (service.Kind === 'mesh-gateway' && service.Service !== GATEWAY_SERVICE) {
+      permissions.need(permissions.allows.meshWrite(), 'mesh:write')
+    }
+    for (const { Service } of existing.services(service.ID)) requireServiceWrite(permissions, Service)
+  }
+}
+
+/**
+ * Requires read permission on an alias check's target, because the alias exposes the target's status to anyone who can
+ * read the alias.
+ */
+function authorizeAlias(permissions: AclPermissions, { node, service }: AliasTarget): void {
+  if (service === '') permissions.need(permissions.allows.nodeRead(node), 'node:read', node)
+  else permissions.need(permissions.allows.serviceRead(service), 'service:read', service)
+}
+
+function authorizeChecks(permissions: AclPermissions, { services, checks, held: existing }: Registration): void {
+  const ownerOf = (check: CheckRecord): string => {
+    if (check.ServiceID === '' || NODE_CHECK_IDS.has(check.CheckID)) return ''
+    const service = services.find(({ ID }) => ID === check.ServiceID) ?? existing.services(check.ServiceID)[0]
+    return service?.Service ?? check.ServiceName
+  }
+  for (const check of checks) {
+    if (check.follows) authorizeAlias(permissions, check.follows)
+    for (const owner of new Set([...existing.checks(check.CheckID), check].map(ownerOf))) {
+      if (owner === '') requireNodeWrite(permissions, existing.node)
+      else requireServiceWrite(permissions, owner)
+    }
+  }
+}
+
+/**
+ * Authorizes a whole catalog registration. Changing a node requires `node:write` on it, and on the node that currently
+ * has its ID and would be renamed.
+ *
+ * @throws HanseError PERMISSION_DENIED
+ */
+export function authorizeCatalogRegistration(permissions: AclPermissions, args: RegisterRequest, tx: ReadTx): void {
+  if (permissions.allows === manageAll) return
+  const services = args.Service === null ? [] : [{ ...args.Service, ID: args.Service.ID || args.Service.Service }]
+  const checks = (args.Checks ?? []).concat(args.Check ?? [])
+  const registration = {
+    services,
+    checks: checks.map((check) => ({ ...check, CheckID: check.CheckID || check.Name })),
+    held: catalogRecordsOf(tx, args.Node),
+  }
+  authorizeServices(permissions, registration)
+  const known = tx.nodes.get(args.Node)
+  if (changesNode(args, known)) {
+    const renamed = args.ID === '' ? undefined : tx.nodes.byId(args.ID)
+    for (const name of new Set([args.Node, (known ?? renamed)?.Node, renamed?.Node])) {
+      if (name !== undefined) requireNodeWrite(permissions, name)
+    }
+  }
+  authorizeChecks(permissions, registration)
+}
+
+/** Returns whether a registration would change its node. */
+function changesNode(args: RegisterRequest, known: Node | undefined): boolean {
+  if (known === undefined) return true
+  if (args.SkipNodeUpdate) return false
+  const { ID, Node: name, Address, TaggedAddresses, NodeMeta, Locality } = args
+  const requested = [name, Address, TaggedAddresses, NodeMeta, Locality, foldCase(ID) || known.ID]
+  const current = [known.Node, known.Address, known.TaggedAddresses, known.Meta, known.Locality, known.ID]
+  return JSON.stringify(requested) !== JSON.stringify(current)
+}
+
+/**
+ * Authorizes a catalog deregistration. `node:write` covers everything on the node, and `service:write` covers a service
+ * and its checks. A missing entry has no owner, so it requires `node:write`.
+ *
+ * @param target - the service or check to remove; the node itself if neither is set
+ * @throws HanseError PERMISSION_DENIED
+ */
+export function authorizeDeregistration(
+  permissions: AclPermissions,
+  target: { readonly Node: string; readonly ServiceID?: string; readonly CheckID?: string },
+  tx: ReadTx,
+): void {
+  const { ServiceID = '', CheckID = '' } = target
+  const node = tx.nodes.get(target.Node)?.Node ?? target.Node
+  if (permissions.allows.nodeWrite(node)) return
+  const id = ServiceID || (tx.checks.get(node, CheckID)?.ServiceID ?? '')
+  const service = id === '' || NODE_CHECK_IDS.has(CheckID) ? undefined : tx.services.get(node, id)
+  if (service === undefined) requireNodeWrite(permissions, node)
+  else requireServiceWrite(permissions, service.Service)
+}

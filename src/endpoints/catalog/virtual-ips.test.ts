@@ -1,0 +1,155 @@
+/** Who gets a virtual address, for how long, and that no two services share one. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { silentLogger, systemClock } from '#base'
+import {
+  AssignServiceManualVIPsRequest,
+  ConnectProxyConfig,
+  DiscoveryChainRequest,
+  Node,
+  NodeService,
+  RegisterRequest,
+  ServiceConnect,
+  ServiceDefaults,
+  ServiceSpecificRequest,
+  TerminatingGateway,
+  VirtualAddress,
+} from '#codec'
+import { eventually } from '../../../test/support/eventually.ts'
+import { federation } from '../testing/fixture.ts'
+import { catalog, discoveryChain, internal, reconcileVirtualIps } from '../index.ts'
+
+test('services of the mesh have an address each, until nothing of their name is left', async (context) => {
+  const all = await federation(['dc1', 'dc2'])
+  const { state, endpoints } = all.of('dc1')
+  const stop = reconcileVirtualIps(state, { clock: systemClock, log: silentLogger })
+  context.after(() => {
+    stop()
+    return all.close()
+  })
+  const addresses = () =>
+    Object.fromEntries(state.read((tx) => tx.virtualAddresses.all()).value.map((one) => [one.Service, one.Address]))
+  const has = (expected: object) => eventually('addresses are given out', () => assert.deepEqual(addresses(), expected))
+  const sidecarOf = (service: string) =>
+    NodeService.of({
+      ...{ Kind: 'connect-proxy', ID: `${service}-proxy`, Service: `${service}-proxy`, Port: 21_000 },
+      Proxy: ConnectProxyConfig.of({ DestinationServiceName: service }),
+    })
+
+  await state.write((tx) => {
+    tx.putNode(Node.of({ Node: 'n1', Address: '10.0.0.1' }))
+    for (const service of ['plain', 'web']) tx.putService('n1', NodeService.of({ ID: service, Service: service }))
+    tx.putService('n1', sidecarOf('web'))
+  })
+  await has({ web: '240.0.0.1' })
+  await state.write((tx) => tx.putConfigEntry(ServiceDefaults.of({ Name: 'db' })))
+  await has({ db: '240.0.0.2', web: '240.0.0.1' })
+
+  await state.write((tx) => tx.deleteService('n1', 'web-proxy'))
+  await state.write((tx) => tx.putService('n1', sidecarOf('api')))
+  await has({ api: '240.0.0.3', db: '240.0.0.2', web: '240.0.0.1' })
+  await state.write((tx) => tx.deleteService('n1', 'web'))
+  await has({ api: '240.0.0.3', db: '240.0.0.2' })
+
+  const ask = (ServiceName: string) =>
+    all
+      .of('dc2')
+      .endpoints.call(catalog.virtualIpForService, ServiceSpecificRequest.of({ Datacenter: 'dc1', ServiceName }))
+  assert.deepEqual([await ask('DB'), await ask('web')], ['240.0.0.2', ''])
+  const { Chain } = await endpoints.call(discoveryChain.get, DiscoveryChainRequest.of({ Name: 'db' }))
+  assert.deepEqual(Chain?.AutoVirtualIPs, ['240.0.0.2'])
+})
+
+test('many services at once have different addresses', async (context) => {
+  const all = await federation(['dc1'])
+  const { state } = all.of('dc1')
+  const names = Array.from({ length: 300 }, (_, index) => `s${index}`)
+  await state.write((tx) => {
+    for (const Name of names) tx.putConfigEntry(ServiceDefaults.of({ Name }))
+  })
+  const stop = reconcileVirtualIps(state, { clock: systemClock, log: silentLogger })
+  context.after(() => {
+    stop()
+    return all.close()
+  })
+  await eventually('all have one', () => {
+    const given = state.read((tx) => tx.virtualAddresses.all()).value.map(({ Address }) => Address)
+    assert.equal(new Set(given).size, names.length)
+    assert.ok(given.includes('240.0.1.44'), 'the last one is the 300th')
+  })
+})
+
+test('instances show their virtual addresses from their registration on, as recorded', async (context) => {
+  const all = await federation(['dc1', 'dc2'])
+  const { state, endpoints } = all.of('dc1')
+  context.after(() => all.close())
+  const register = (service: Partial<NodeService>) =>
+    endpoints.call(
+      catalog.register,
+      RegisterRequest.of({ Node: 'n1', Address: '10.0.0.1', Service: NodeService.of(service) }),
+    )
+  const tagsOf = async (ServiceName: string) => {
+    const request = ServiceSpecificRequest.of({ Datacenter: 'dc1', ServiceName })
+    const { ServiceNodes } = await all.of('dc2').endpoints.call(catalog.serviceNodes, request)
+    return ServiceNodes?.map(({ ServiceTaggedAddresses }) => ServiceTaggedAddresses)
+  }
+  const lan = { lan: { Address: '10.0.0.1', Port: 21_000 } }
+  const proxy = {
+    ...{ Kind: 'connect-proxy', Service: 'web-proxy', Port: 21_000, TaggedAddresses: lan },
+    Proxy: ConnectProxyConfig.of({ DestinationServiceName: 'web' }),
+  }
+  await register({ Service: 'web', Port: 80 })
+  await register(proxy)
+  await register({ Service: 'native', Port: 81, Connect: ServiceConnect.of({ Native: true }) })
+  const ofProxy = { ...lan, 'consul-virtual': { Address: '240.0.0.1', Port: 21_000 } }
+  assert.deepEqual(await tagsOf('web-proxy'), [ofProxy])
+  assert.deepEqual(await tagsOf('native'), [{ 'consul-virtual': { Address: '240.0.0.2', Port: 81 } }])
+  assert.deepEqual(await tagsOf('web'), [null])
+  const index = state.index
+  await register(proxy)
+  assert.equal(state.index, index, 'the same registration changes nothing')
+
+  await register({ Kind: 'terminating-gateway', Service: 'tg', Port: 8443 })
+  const plain = { CAFile: '', CertFile: '', KeyFile: '', SNI: '', DisableAutoHostRewrite: false }
+  const link = (...names: string[]) => {
+    const Services = names.map((Name) => ({ Name, ...plain }))
+    return state.write((tx) => tx.putConfigEntry(TerminatingGateway.of({ Name: 'tg', Services })))
+  }
+  const stop = reconcileVirtualIps(state, { clock: systemClock, log: silentLogger })
+  context.after(stop)
+  await link('redis', 'web')
+  await eventually('the gateway shows what is behind it', async () => {
+    const expected = {
+      'consul-virtual:redis': { Address: '240.0.0.3', Port: 0 },
+      'consul-virtual:web': { Address: '240.0.0.1', Port: 0 },
+    }
+    assert.deepEqual(await tagsOf('tg'), [expected])
+  })
+  await link('web')
+  await eventually('and no longer what is not', async () => {
+    assert.deepEqual(await tagsOf('tg'), [{ 'consul-virtual:web': { Address: '240.0.0.1', Port: 0 } }])
+  })
+})
+
+test('an address that a service is given is taken from who had it, and stands in the discovery chain', async (context) => {
+  const all = await federation(['dc1', 'dc2'])
+  context.after(() => all.close())
+  const { state, endpoints } = all.of('dc1')
+  await state.write((tx) => {
+    for (const [index, Service] of ['web', 'api'].entries()) {
+      tx.putVirtualAddress(VirtualAddress.of({ Service, Address: `240.0.0.${index + 1}` }))
+    }
+  })
+  const give = (Service: string, ...ManualVIPs: string[]) => {
+    const args = AssignServiceManualVIPsRequest.of({ Datacenter: 'dc1', Service, ManualVIPs })
+    return all.of('dc2').endpoints.call(internal.assignManualServiceVips, args)
+  }
+  const manualOf = async (Name: string) =>
+    (await endpoints.call(discoveryChain.get, DiscoveryChainRequest.of({ Name }))).Chain?.ManualVirtualIPs
+  assert.deepEqual(await manualOf('web'), [])
+  assert.deepEqual(await give('web', '10.96.0.7', '10.96.0.8'), { Found: true, UnassignedFrom: null })
+  const { UnassignedFrom } = await give('API', '10.96.0.8')
+  assert.deepEqual(UnassignedFrom, [{ ServiceName: { Name: 'web' }, Peer: '' }])
+  assert.deepEqual([await manualOf('web'), await manualOf('api')], [['10.96.0.7'], ['10.96.0.8']])
+  await assert.rejects(give('web', '::1'), /is not a valid IPv4 address/)
+})

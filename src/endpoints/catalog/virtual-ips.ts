@@ -1,0 +1,180 @@
+/**
+ * Virtual IP allocation. Each mesh service, and each of its named ports, gets an address from 240.0.0.1 upwards, which
+ * transparent proxy clients dial.
+ *
+ * A service gets its virtual IP when its first sidecar registers. The leader allocates virtual IPs for config entries
+ * and for services in other datacenters, and releases those that are no longer registered or configured. Each
+ * datacenter allocates independently, so the same address means different services in different datacenters.
+ */
+import { type Clock, foldCase, type Logger, messageOf, type Timer } from '#base'
+import { type NodeService, ServiceSpecificRequest, string, VirtualAddress } from '#codec'
+import { namedPorts, parseUpstreamId, servicePortName, upstreamId } from '#mesh'
+import type { ReadTx, ServiceInstance, State, Watch, WriteTx } from '#state'
+import { callOperation } from '../operation.ts'
+import { requireServiceRead } from '../acl-filters.ts'
+import { gatewayLinks } from './gateway-links.ts'
+import { logicalServiceName } from './service-topology.ts'
+import { acceptsMeshTraffic, withVirtualIpTags } from './virtual-ip-tags.ts'
+
+const FIRST_VIRTUAL_IP = 0xf000_0001
+const LAST_VIRTUAL_IP = 0xffff_fffd
+/** Maximum allocations, releases and instance updates per transaction. */
+const BATCH_SIZE = 64
+/** Debounce delay, so that a burst of catalog changes is reconciled once. */
+const DEBOUNCE_MS = 1_000
+const RETRY_MS = 5_000
+/** Config entry kinds that are named after a single service. */
+const PER_SERVICE_KINDS = [
+  'service-defaults',
+  'service-intentions',
+  'service-resolver',
+  'service-router',
+  'service-splitter',
+] as const
+
+/** Returns the virtual IP of a service or upstream ID, or an empty string if it has none. */
+export const virtualIpForService = callOperation({
+  name: 'Catalog.VirtualIPForService',
+  args: ServiceSpecificRequest,
+  reply: string,
+  scope: 'datacenter',
+  authorize: (args, permissions) =>
+    requireServiceRead({ ...args, ServiceName: parseUpstreamId(args.ServiceName, '').service }, permissions),
+  run: async ({ state }, { ServiceName }) =>
+    state.read((tx) => tx.virtualAddresses.get(ServiceName)?.Address ?? '').value,
+})
+
+interface PendingChanges {
+  /** Names that need a virtual IP. */
+  readonly missing: readonly string[]
+  /** Names whose virtual IP can be released. */
+  readonly unused: readonly string[]
+  /** Instances whose virtual IP tags are out of date. */
+  readonly staleTags: readonly ServiceInstance[]
+}
+
+function pendingChanges(tx: ReadTx, datacenter: string): PendingChanges {
+  const wanted = new Map(namesWithAddresses(tx, datacenter).map((name) => [foldCase(name), name]))
+  const held = tx.virtualAddresses.all().map(({ Service }) => Service)
+  const unused = held.filter((name) => !wanted.has(foldCase(name)) && tx.services.named(name).length === 0)
+  for (const name of held) wanted.delete(foldCase(name))
+  const hasStaleTags = (service: NodeService) => withVirtualIpTags(tx, service) !== service
+  // Usually no instance is out of date, so nodes are looked up only when needed.
+  const staleTags = tx.services.ofMesh().some(hasStaleTags)
+    ? tx.services.all().filter(({ service }) => hasStaleTags(service))
+    : []
+  return { missing: [...wanted.values()], unused, staleTags }
+}
+
+const hasChanges = ({ missing, unused, staleTags }: PendingChanges): boolean =>
+  missing.length + unused.length + staleTags.length > 0
+
+function namesWithAddresses(tx: ReadTx, here: string): readonly string[] {
+  const configured = PER_SERVICE_KINDS.flatMap((kind) => tx.configEntries.ofKind(kind).map(({ Name }) => Name))
+  const elsewhere = tx.federationStates
+    .all()
+    .flatMap(({ Datacenter, Services }) =>
+      Datacenter === here ? [] : (Services ?? []).map((name) => upstreamId(name, Datacenter, here)),
+    )
+  return [...servicesInMesh(tx), ...configured.filter((name) => name !== '' && name !== '*'), ...elsewhere]
+}
+
+/** Returns the names reached through an instance: its service and the service's named ports. */
+function namesOf(service: NodeService): readonly string[] {
+  const name = logicalServiceName(service)
+  return name === '' ? [] : [name, ...namedPorts(service).map(({ Name }) => servicePortName(name, Name))]
+}
+
+/**
+ * Returns the names reachable in this datacenter's mesh: services with sidecars and their named ports, connect-native
+ * services, and services behind terminating gateways.
+ */
+export function servicesInMesh(tx: ReadTx): readonly string[] {
+  const called = tx.services.ofMesh().filter(acceptsMeshTraffic).flatMap(namesOf)
+  const linked = tx.configEntries.ofKind('terminating-gateway').flatMap(({ Name }) => gatewayLinks(tx, Name))
+  return [...called, ...linked.map(({ Service }) => Service.Name)].filter((name) => name !== '')
+}
+
+/** Allocates and releases one batch of virtual IPs. @returns whether there was anything to do */
+export async function assignVirtualIps(state: State): Promise<boolean> {
+  return (await applyPendingChanges(state)) === undefined
+}
+
+/** @returns the read's watch if there was nothing to do */
+async function applyPendingChanges(state: State): Promise<Watch | undefined> {
+  const look = () => state.read((tx) => pendingChanges(tx, state.datacenter))
+  const seen = look()
+  // An address may only appear unused, because the commit does not validate the lists that were read.
+  if (seen.value.unused.length > 0) await state.consistent()
+  const { value: due, watch } = seen.watch.fired ? look() : seen
+  if (!hasChanges(due)) return watch
+  await state.write((tx) => {
+    for (const name of due.unused.slice(0, BATCH_SIZE)) tx.deleteVirtualAddress(name)
+    // A registration may have allocated the address in the meantime.
+    const missing = due.missing.slice(0, BATCH_SIZE).filter((name) => tx.virtualAddresses.get(name) === undefined)
+    allocate(tx, missing)
+    for (const { node, service } of due.staleTags.slice(0, BATCH_SIZE)) {
+      const known = tx.services.get(node.Node, service.ID)
+      if (known !== undefined) tx.putService(node.Node, withVirtualIpTags(tx, known))
+    }
+  })
+  return undefined
+}
+
+/** Allocates any virtual IPs that an instance's service lacks, and returns the instance with its virtual IP tags. */
+export function withAllocatedVirtualIps(tx: WriteTx, service: NodeService): NodeService {
+  const names = acceptsMeshTraffic(service) ? namesOf(service) : []
+  const missing = names.filter((name) => tx.virtualAddresses.get(name) === undefined)
+  if (missing.length > 0) allocate(tx, missing)
+  return withVirtualIpTags(tx, service)
+}
+
+function allocate(tx: WriteTx, names: readonly string[]): void {
+  const free = freeAddresses(new Set(tx.virtualAddresses.all().map(({ Address }) => Address)))
+  for (const Service of names) {
+    const { value: Address } = free.next()
+    if (Address !== undefined) tx.putVirtualAddress(VirtualAddress.of({ Service, Address }))
+  }
+}
+
+function* freeAddresses(used: ReadonlySet<string>): Generator<string, undefined> {
+  for (let number = FIRST_VIRTUAL_IP; number <= LAST_VIRTUAL_IP; number++) {
+    const address = [24, 16, 8, 0].map((shift) => (number >>> shift) & 255).join('.')
+    if (!used.has(address)) yield address
+  }
+  return undefined
+}
+
+/**
+ * Leader task that reconciles virtual IPs with the catalog and the config entries. @returns a function that stops the
+ * task
+ */
+export function reconcileVirtualIps(
+  state: State,
+  { clock, log }: { readonly clock: Clock; readonly log: Logger },
+): () => void {
+  let timer: Timer | undefined
+  let cancel = () => {}
+  let isStopped = false
+  const later = (ms: number) => {
+    if (!isStopped) timer = clock.after(ms, () => void look())
+  }
+  const look = async () => {
+    try {
+      let watch: Watch | undefined
+      while (!isStopped && watch === undefined) watch = await applyPendingChanges(state)
+      if (watch?.fired) later(DEBOUNCE_MS)
+      else if (watch) cancel = watch.onFire(() => later(DEBOUNCE_MS))
+      if (isStopped) cancel()
+    } catch (error) {
+      log.warn('failed to allocate virtual IPs, retrying', { error: messageOf(error) })
+      later(RETRY_MS)
+    }
+  }
+  void look()
+  return () => {
+    isStopped = true
+    timer?.cancel()
+    cancel()
+  }
+}

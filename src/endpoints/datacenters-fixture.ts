@@ -1,5 +1,0 @@
-/**
- * Re-exports the test federation of fixture.ts for the tests of modules that depend on endpoints/.
- */
-export { assignVirtualIps } from './catalog/virtual-addresses.ts'
-export { type Datacenter, type Federation, type FederationOptions, federation } from './fixture.ts'

@@ -1,0 +1,190 @@
+/**
+ * Serves local reads: resolves the token, fetches the result from the query cache, and blocks if requested.
+ * `endpoints.ts` has already routed the read to this datacenter.
+ */
+import type { Clock, Metrics, Random } from '#base'
+import type { QueryMeta } from '#codec'
+import type { State } from '#state'
+import { authorizingToken, type TokenSelector } from './addressing.ts'
+import type { CallOptions } from './endpoints-options.ts'
+import { catchUp, freshEnough, type LeaderContact, leaderContactOf } from './freshness.ts'
+import {
+  type CacheableQuery,
+  type CachedResult,
+  QUERY_CACHE_LIMITS,
+  QueryCache,
+  type QueryCacheLimits,
+  TokenScopedResult,
+  type WaitCallbacks,
+  waitForChange,
+} from './query-cache.ts'
+import type { ReadArgs, ReadContext, ReadOperation, RoutedArgs } from './operation.ts'
+import type { Ports } from './ports.ts'
+import { QueryBuilder } from './queries.ts'
+import { type AclPermissions, ALL_PERMISSIONS, type AuthorizationContext } from './permissions.ts'
+import type { TokenResolver } from './token-resolver.ts'
+import { clientKeyOf, type WaiterSlots } from './waiter-slots.ts'
+import { cappedWaitMs, type QueryTimeouts, withJitterMs } from './timeouts.ts'
+
+export interface LocalReadsDependencies {
+  readonly state: State
+  readonly ports: Ports
+  readonly clock: Clock
+  readonly random: Random
+  readonly metrics: Metrics
+  readonly limits?: Partial<QueryCacheLimits>
+  readonly waits: QueryTimeouts
+  readonly tokens: TokenResolver
+  readonly facts: AuthorizationContext
+  readonly context: ReadContext
+}
+
+/** Resolves the permissions of a request. @throws HanseError ACL_NOT_FOUND */
+export function resolveRequestPermissions<A extends RoutedArgs>(
+  tokens: TokenResolver,
+  operation: TokenSelector<A>,
+  args: A,
+  { internal, remoteAddress }: CallOptions,
+): AclPermissions | Promise<AclPermissions> {
+  return internal ? ALL_PERMISSIONS : tokens.resolve(authorizingToken(operation, args), remoteAddress)
+}
+
+export class LocalReads {
+  readonly #dependencies: LocalReadsDependencies
+  readonly #cache: QueryCache
+  readonly #queries: QueryBuilder
+
+  constructor(dependencies: LocalReadsDependencies) {
+    const { state, context, limits } = dependencies
+    this.#dependencies = dependencies
+    this.#cache = new QueryCache({ ...dependencies, limits: { ...QUERY_CACHE_LIMITS, ...limits } })
+    this.#queries = new QueryBuilder({ state, context, answers: this.#cache })
+  }
+
+  /** The slots for blocking queries. */
+  get waiterSlots(): WaiterSlots {
+    return this.#cache.places
+  }
+
+  /** Returns whether local state is fresh enough to serve this read without a round trip to the store. */
+  isFreshEnough(args: Pick<ReadArgs, 'RequireConsistent' | 'AllowStale' | 'MaxStaleDuration'>): boolean {
+    return freshEnough(this.#dependencies.ports.freshness, args)
+  }
+
+  /** Returns the current freshness metadata for a response. */
+  contact(): LeaderContact {
+    return leaderContactOf(this.#dependencies.ports.freshness)
+  }
+
+  /**
+   * Returns the cached result of a read that local state can serve, valid for as long as the token may see it.
+   *
+   * @returns undefined if the primary must resolve the token
+   * @throws HanseError from the operation
+   */
+  cached<A extends ReadArgs, R extends QueryMeta>(
+    operation: ReadOperation<A, R>,
+    args: A,
+  ): CachedResult<R> | undefined {
+    const permissions = this.#dependencies.tokens.resolveLocally(authorizingToken(operation, args))
+    return permissions && this.#tokenScoped(operation, args, permissions)
+  }
+
+  /**
+   * Like `resolveLocally()`, but waits for token resolution, for the requested consistency and, with `MinQueryIndex`, for a
+   * change.
+   */
+  async result<A extends ReadArgs, R extends QueryMeta>(
+    operation: ReadOperation<A, R>,
+    args: A,
+    options: CallOptions,
+  ): Promise<CachedResult<R>> {
+    const { state, clock, ports, metrics, tokens } = this.#dependencies
+    const known = resolveRequestPermissions(tokens, operation, args, options)
+    let permissions = known instanceof Promise ? await known : known
+    if (!this.isFreshEnough(args)) {
+      // Authorize first, so that a denied request causes no round trip to the store.
+      this.#authorizedQuery(operation, args, permissions)
+      await catchUp({ state, clock, freshness: ports.freshness }, args)
+      // Resolve again: the tables may now show that the token is deleted, or that the requested object exists or has a
+      // different owner.
+      permissions = await resolveRequestPermissions(tokens, operation, args, options)
+    }
+    const result = this.#tokenScoped(operation, args, permissions)
+    metrics.count('consul.rpc.query')
+    if (args.MinQueryIndex === 0) return result
+    const { remoteAddress, signal } = options
+    const wait = { timeoutMs: this.waitMs(args.MaxQueryTime), remoteAddress, signal, operation: operation.name }
+    return waitForChange(result, args.MinQueryIndex, wait)
+  }
+
+  /** Authorizes a read and builds its query. */
+  #authorizedQuery<A extends ReadArgs, R extends QueryMeta>(
+    operation: ReadOperation<A, R>,
+    args: A,
+    permissions: AclPermissions,
+  ): CacheableQuery<R> {
+    operation.authorize?.(args, permissions, this.#dependencies.facts)
+    return this.#queries.of(operation, args, permissions)
+  }
+
+  /** Returns the cached result, scoped to one token. */
+  #tokenScoped<A extends ReadArgs, R extends QueryMeta>(
+    operation: ReadOperation<A, R>,
+    args: A,
+    permissions: AclPermissions,
+  ): CachedResult<R> {
+    const query = this.#authorizedQuery(operation, args, permissions)
+    const result = this.#cache.get(query)
+    if (permissions === ALL_PERMISSIONS) return result
+    const { tokens } = this.#dependencies
+    const token = authorizingToken(operation, args)
+    const stands = () => tokens.isCurrent(token, permissions)
+    // The token may have lost access while blocked, because its permissions or the object's owner changed.
+    const reauthorize = (next: CachedResult<R>, remoteAddress: string): CachedResult<R> | Promise<CachedResult<R>> => {
+      if (!stands()) return this.result(operation, { ...args, MinQueryIndex: 0 }, { remoteAddress })
+      if (operation.authorize === undefined) return next
+      const allowed = this.#authorizedQuery(operation, args, permissions)
+      // The ACL check used the current state, so the result must be current too.
+      return next.validity.invalidated ? this.#cache.get(allowed) : next
+    }
+    return new TokenScopedResult(result, {
+      isCurrent: stands,
+      onChange: (callback) => tokens.onChange(token, callback),
+      wait: (minIndex, timeoutMs, remoteAddress, end) => {
+        const options = { timeoutMs, client: clientKeyOf(remoteAddress, permissions.accessor) }
+        return this.#cache.wait(query, minIndex, options, {
+          ended: (next) => complete(() => reauthorize(next, remoteAddress), end),
+          failed: (error) => end.failed(error),
+        })
+      },
+    })
+  }
+
+  /**
+   * Returns the timeout of a blocking query, without jitter.
+   *
+   * @param maxQueryTimeNs - the requested wait time; 0 for the default
+   */
+  cappedWaitMs(maxQueryTimeNs: number): number {
+    return cappedWaitMs(this.#dependencies.waits, maxQueryTimeNs)
+  }
+
+  /** `cappedWaitMs()` plus jitter, so that blocking queries do not all time out at once. */
+  waitMs(maxQueryTimeNs: number): number {
+    return withJitterMs(this.cappedWaitMs(maxQueryTimeNs), this.#dependencies.random)
+  }
+}
+
+/** Completes a blocking query with the result of `make`, which may be asynchronous. */
+function complete<R>(make: () => CachedResult<R> | Promise<CachedResult<R>>, end: WaitCallbacks<R>): void {
+  let made: CachedResult<R> | Promise<CachedResult<R>>
+  try {
+    made = make()
+  } catch (error) {
+    end.failed(error)
+    return
+  }
+  if (made instanceof Promise) void made.then(end.ended.bind(end), end.failed.bind(end))
+  else end.ended(made)
+}

@@ -1,0 +1,363 @@
+/**
+ * Implements `follow-primary -keep`: copies a datacenter's own data to the primary that it is about to follow, using
+ * the operator's token.
+ *
+ * The primary's existing objects are not overwritten. Permissions stay scoped to this datacenter: a policy that applied
+ * everywhere in a single-datacenter federation must not start to apply in all the other datacenters.
+ */
+import {
+  ANONYMOUS_ACCESSOR,
+  aclError,
+  type BindType,
+  builtinPolicies,
+  builtinPolicyById,
+  isExpired,
+  policyHash,
+  roleHash,
+  tokenHash,
+} from '#acl'
+import { foldCase, messageOf } from '#base'
+import {
+  type ACLPolicy,
+  ACLPolicyListRequest,
+  ACLPolicySetRequest,
+  type ACLRole,
+  ACLRoleListRequest,
+  ACLRoleSetRequest,
+  type ACLToken,
+  ACLTokenBatchGetRequest,
+  ACLTokenListRequest,
+  ACLTokenSetRequest,
+  type ConfigEntry,
+  ConfigEntryQuery,
+  ConfigEntryRequest,
+  type CopiedAclIds,
+  configEntryName,
+} from '#codec'
+import { entryHash } from '#mesh'
+import { policyList, policySet } from '../acl/policies.ts'
+import { roleList, roleSet } from '../acl/roles.ts'
+import { tokenBatchRead, tokenList, tokenSet } from '../acl/tokens.ts'
+import { apply, get } from '../config/config-entry.ts'
+import { endpointError } from '../errors.ts'
+import type { CallContext, WireCall } from '../operation.ts'
+import { findOrCreateInPrimary, indexObjects, type NamedAclObject, type ObjectIndex } from './primary-copy.ts'
+import type { OwnData } from './own-data.ts'
+
+const RPC_TIMEOUT_MS = 10_000
+/** Tokens that expire sooner are not copied, because the primary rejects tokens that live for less than a minute. */
+const MIN_REMAINING_TTL_MS = 120_000
+/** Maximum check-and-set attempts for a token that is being changed concurrently. */
+const MAX_ATTEMPTS = 8
+
+/** Makes an RPC call to the primary. */
+type CallPrimary = <A extends object, R>(wire: WireCall<A, R>, args: A) => Promise<R>
+
+/** Maps local policy or role IDs to their IDs in the primary. */
+type Ids = ReadonlyMap<string, string>
+
+interface Links {
+  readonly policies: Ids
+  readonly roles: Ids
+}
+
+export interface MigrationResult {
+  readonly copies: CopiedAclIds
+  /** The objects that conflict with a same-named object in the primary, or that the primary rejected. */
+  readonly conflicts: readonly string[]
+}
+
+/**
+ * Writes the objects that the primary does not have. It is idempotent.
+ *
+ * @throws if the primary rejects the whole request; some objects may have been written by then
+ */
+export async function migrateOwnData(context: CallContext, own: OwnData, Token: string): Promise<MigrationResult> {
+  const { datacenter } = context
+  const callPrimary = primaryCaller(context, Token)
+  const conflicts = await migrateEntries(callPrimary, own.entries)
+  const links = { policies: new Map<string, string>(), roles: new Map<string, string>() }
+  const rules = context.state.read((tx) => tx.aclBindingRules.all()).value
+  const isBound = (type: BindType, name: string) =>
+    rules.some(({ BindType, BindName }) => BindType === type && canExpandTo(BindName, name))
+  const isNeeded = (type: BindType, objects: readonly NamedAclObject[]) =>
+    objects.length > 0 || rules.some(({ BindType }) => BindType === type)
+  // Logins bound to a role also get the primary's version of the role's policies.
+  const ofBoundRoles = new Set(
+    own.roles.flatMap(({ Name, Policies }) => (isBound('role', Name) ? (Policies ?? []).map(({ ID }) => ID) : [])),
+  )
+
+  const living = own.tokens.filter((token) => !isExpired(token, context.wallMs() + MIN_REMAINING_TTL_MS))
+  const tokens =
+    living.length === 0
+      ? []
+      : ((await callPrimary(tokenList, ACLTokenListRequest.of({ IncludeGlobal: true }))).Tokens ?? [])
+  const known = new Map(tokens.map((token) => [token.AccessorID, token]))
+  // A setup may fix the accessor ID but let each datacenter generate its own secret.
+  const isSame = (token: ACLToken) => {
+    const there = known.get(token.AccessorID)
+    return there?.SecretID === token.SecretID && there.Hash?.equals(tokenHash(token)) === true
+  }
+  const joining = living.filter((token) => !isSame(token))
+  const idsOf = (links: readonly ACLToken['Policies'][]) =>
+    new Set(links.flatMap((some) => some ?? []).map(({ ID }) => ID))
+  const joiningPolicies = idsOf([...joining, ...own.roles].map(({ Policies }) => Policies))
+  const joiningRoles = idsOf(joining.map(({ Roles }) => Roles))
+
+  const ownPolicies = [...own.policies, ...copiesOfBuiltin(own, datacenter)]
+  const policies = indexObjects(
+    isNeeded('policy', ownPolicies) ? (await callPrimary(policyList, ACLPolicyListRequest.of())).Policies : [],
+  )
+  for (const policy of ownPolicies) {
+    const appliesHere = appliesIn(policy, datacenter)
+    const there = await findOrCreateInPrimary(policy, {
+      datacenter,
+      all: policies,
+      made: { ...policy, ID: '', Datacenters: appliesHere ? [datacenter] : policy.Datacenters },
+      hashOf: policyHash,
+      isBound: isBound('policy', policy.Name) || ofBoundRoles.has(policy.ID),
+      isNewlyLinked: joiningPolicies.has(policy.ID),
+      alike: (namesake) =>
+        appliesIn(namesake, datacenter) === appliesHere ? { ...policy, Datacenters: namesake.Datacenters } : policy,
+      write: (Policy) => callPrimary(policySet, ACLPolicySetRequest.of({ Policy })),
+    })
+    if (!there.isSame) conflicts.push(`policy "${policy.Name}"`)
+    // A policy scoped to other datacenters granted nothing here, so links to it are dropped.
+    if (appliesHere) links.policies.set(policy.ID, there.id)
+  }
+  const namesakes = new Map(own.policies.map(({ ID, Name }) => [ID, policies.byName.get(foldCase(Name))?.ID ?? '']))
+  const roles = indexObjects(
+    isNeeded('role', own.roles) ? (await callPrimary(roleList, ACLRoleListRequest.of())).Roles : [],
+  )
+  for (const role of own.roles) {
+    const there = await findOrCreateInPrimary(role, {
+      datacenter,
+      all: roles,
+      made: { ...linked(role, links, datacenter), ID: '' },
+      hashOf: roleHash,
+      isBound: isBound('role', role.Name),
+      isNewlyLinked: joiningRoles.has(role.ID),
+      alike: () => ({ ...role, Policies: linksTo(role.Policies, namesakes) }),
+      write: (Role) => callPrimary(roleSet, ACLRoleSetRequest.of({ Role })),
+    })
+    if (!there.isSame) conflicts.push(`role "${role.Name}"`)
+    links.roles.set(role.ID, there.id)
+  }
+  // A login bound to a name that does not exist locally gets nothing now, but would get the primary's object of that
+  // name.
+  const copied = new Set([...links.policies.values(), ...links.roles.values()])
+  const isGained = (type: BindType, { ID, Name }: NamedAclObject, here: NamedAclObject | undefined) =>
+    here === undefined && !copied.has(ID) && isBound(type, Name)
+  const gained = context.state.read((tx) => ({
+    policies: [...policies.byId.values()].filter((one) => isGained('policy', one, tx.aclPolicies.byName(one.Name))),
+    roles: [...roles.byId.values()].filter((one) => isGained('role', one, tx.aclRoles.byName(one.Name))),
+  })).value
+
+  for (const token of joining) {
+    const given = { ...linked(token, links, datacenter), Roles: linksTo(token.Roles, links.roles) }
+    const there = known.get(token.AccessorID)
+    if (there === undefined) {
+      const reason = await rejectionOf(
+        callPrimary,
+        callPrimary(tokenSet, ACLTokenSetRequest.of({ Create: true, ACLToken: given })),
+      )
+      if (reason !== undefined) conflicts.push(`token "${token.AccessorID}" (${reason})`)
+    } else if (token.AccessorID === ANONYMOUS_ACCESSOR) {
+      await addToAnonymous(callPrimary, given)
+    } else if (!isSame(given)) {
+      conflicts.push(`token "${token.AccessorID}"`)
+    }
+  }
+  // Append these last: a bind name variable may match more names than the error lists, and the objects at risk must be
+  // among those listed.
+  conflicts.push(
+    ...gained.policies.map(({ Name }) => `policy "${Name}"`),
+    ...gained.roles.map(({ Name }) => `role "${Name}"`),
+  )
+  const copies = { Policies: replacing(links.policies, policies), Roles: replacing(links.roles, roles) }
+  return { copies, conflicts }
+}
+
+/**
+ * Merges this datacenter's anonymous token into the primary's. Its permissions are scoped to this datacenter, so they
+ * can be added. Uses check-and-set, because a permission may be revoked or another datacenter may join concurrently.
+ */
+async function addToAnonymous(callPrimary: CallPrimary, given: ACLToken): Promise<void> {
+  for (let attempts = 1; ; attempts++) {
+    const asked = ACLTokenBatchGetRequest.of({ AccessorIDs: [ANONYMOUS_ACCESSOR] })
+    const there = (await callPrimary(tokenBatchRead, asked)).Tokens?.[0]
+    if (there === undefined) throw aclError('ACL_NOT_FOUND', { subject: 'anonymous token' })
+    try {
+      await callPrimary(tokenSet, ACLTokenSetRequest.of({ ACLToken: withLinksOf(there, given), CAS: true }))
+      return
+    } catch (error) {
+      if (attempts === MAX_ATTEMPTS || !endpointError.is(error, 'REMOTE_CHANGED')) throw error
+    }
+  }
+}
+
+/** Returns whether a binding rule's name template can expand to this name, for any values of its variables. */
+function canExpandTo(bindName: string, name: string): boolean {
+  const [start = '', ...more] = foldCase(bindName).split(/\$\{[^}]*\}/)
+  const end = more.at(-1)
+  const folded = foldCase(name)
+  return end === undefined ? folded === start : folded.startsWith(start) && folded.endsWith(end)
+}
+
+/** Returns a function that calls the primary with the operator's token. */
+export function primaryCaller(
+  { callRemote: callPrimary, primaryDatacenter: datacenter }: CallContext,
+  Token: string,
+): CallPrimary {
+  // Use consistent reads: a server cut off from its store would respond from memory, without the copies written since.
+  const how = { Token, Datacenter: datacenter, RequireConsistent: true }
+  return (wire, args) => callPrimary(wire, { ...args, ...how }, { datacenter, timeoutMs: RPC_TIMEOUT_MS })
+}
+
+/**
+ * Returns the reason why the primary rejected one object, so that the other objects can still be copied. @throws errors
+ * that are not about the object
+ */
+async function rejectionOf(callPrimary: CallPrimary, writing: Promise<unknown>): Promise<string | undefined> {
+  try {
+    await writing
+    return undefined
+  } catch (error) {
+    if (!endpointError.is(error, 'REMOTE_ERROR')) throw error
+    // Check that the primary can reach its store. If it cannot, the error is not about the object.
+    await callPrimary(get, ConfigEntryQuery.of({ Kind: 'mesh', Name: 'mesh', RequireConsistent: true }))
+    return messageOf(error)
+  }
+}
+
+/** Merges another token's links into a token, without duplicates. */
+function withLinksOf(token: ACLToken, other: ACLToken): ACLToken {
+  const both = <L>(links: readonly L[] | null, more: readonly L[] | null, keyOf: (link: L) => string) => [
+    ...new Map([...(links ?? []), ...(more ?? [])].map((link) => [keyOf(link), link])).values(),
+  ]
+  const idOf = ({ ID }: { readonly ID: string }) => ID
+  return {
+    ...token,
+    Policies: both(token.Policies, other.Policies, idOf),
+    Roles: both(token.Roles, other.Roles, idOf),
+    ServiceIdentities: both(token.ServiceIdentities, other.ServiceIdentities, JSON.stringify),
+    NodeIdentities: both(token.NodeIdentities, other.NodeIdentities, JSON.stringify),
+    TemplatedPolicies: both(token.TemplatedPolicies, other.TemplatedPolicies, JSON.stringify),
+  }
+}
+
+/**
+ * Built-in policies apply in every datacenter, so their holders get an equivalent policy that is scoped to this
+ * datacenter.
+ */
+function copiesOfBuiltin({ roles, tokens }: OwnData, datacenter: string): readonly ACLPolicy[] {
+  const linked = new Set([...roles, ...tokens].flatMap(({ Policies }) => Policies ?? []).map(({ ID }) => ID))
+  return builtinPolicies
+    .filter(({ ID }) => linked.has(ID))
+    .map((policy) => ({ ...policy, Name: `${policy.Name.replace('builtin/', '')}-${datacenter}` }))
+}
+
+/**
+ * Returns the copies that replace local objects. Objects that are built in or have the same ID in the primary survive
+ * replication and are excluded.
+ */
+function replacing(ids: Ids, { byId }: ObjectIndex<NamedAclObject>): Readonly<Record<string, string>> {
+  return Object.fromEntries([...ids].filter(([id]) => !byId.has(id) && builtinPolicyById(id) === undefined))
+}
+
+/**
+ * Writes the config entries that the primary does not have. Wildcard intentions come last, and a wildcard allow is
+ * written only if all its exceptions were. Otherwise it could allow in every datacenter what each of them denies.
+ *
+ * @returns the entries that conflict or were rejected
+ */
+async function migrateEntries(callPrimary: CallPrimary, entries: readonly ConfigEntry[]): Promise<string[]> {
+  const isIntention = ({ Kind }: ConfigEntry) => Kind === 'service-intentions'
+  const isForAll = (entry: ConfigEntry) => isIntention(entry) && configEntryName(entry) === '*'
+  const conflicts = await migrateInAnyOrder(
+    callPrimary,
+    entries.filter((entry) => !isIntention(entry)),
+  )
+  const exceptions = await migrateInAnyOrder(
+    callPrimary,
+    entries.filter((entry) => isIntention(entry) && !isForAll(entry)),
+  )
+  const forAll = entries.filter(isForAll)
+  const left =
+    exceptions.length === 0 || forAll.every(isDenial)
+      ? await migrateInAnyOrder(callPrimary, forAll)
+      : forAll.map(() => 'service-intentions "*" (its exceptions could not be copied)')
+  return [...conflicts, ...exceptions, ...left]
+}
+
+/** Returns whether an entry consists only of deny intentions. */
+function isDenial(entry: ConfigEntry): boolean {
+  return entry.Kind === 'service-intentions' && (entry.Sources ?? []).every((source) => source?.Action === 'deny')
+}
+
+/** Entries may depend on each other, so rejected entries are retried as long as each pass writes at least one. */
+async function migrateInAnyOrder(callPrimary: CallPrimary, entries: readonly ConfigEntry[]): Promise<string[]> {
+  const conflicts: string[] = []
+  let left = entries
+  while (left.length > 0) {
+    const refused: ConfigEntry[] = []
+    const reasons: string[] = []
+    for (const Entry of left) {
+      const [{ Kind }, Name] = [Entry, configEntryName(Entry)]
+      const given = { ...ConfigEntryRequest.zero(), Kind, Op: 'upsert-cas', Entry: { ...Entry, ModifyIndex: 0 } }
+      let isWritten = false
+      const reason = await rejectionOf(
+        callPrimary,
+        callPrimary(apply, given).then((written) => {
+          isWritten = written
+        }),
+      )
+      if (reason !== undefined) {
+        refused.push(Entry)
+        reasons.push(`${Kind} "${Name}" (${reason})`)
+      } else if (!isWritten) {
+        const there = (await callPrimary(get, ConfigEntryQuery.of({ Kind, Name }))).Entry
+        if (there === null || entryHash(there) !== entryHash(Entry)) conflicts.push(`${Kind} "${Name}"`)
+      }
+    }
+    if (refused.length === left.length) return [...conflicts, ...reasons]
+    left = refused
+  }
+  return conflicts
+}
+
+/**
+ * Translates links to the primary's IDs. Dangling links are dropped: the primary rejects them, and they grant nothing
+ * here either.
+ */
+function linksTo(links: ACLToken['Policies'], ids: Ids): ACLToken['Policies'] {
+  const target = (id: string) => ids.get(id) ?? builtinPolicyById(id)?.ID
+  return links?.map(({ ID, Name }) => ({ ID: target(ID) ?? '', Name })).filter(({ ID }) => ID !== '') ?? null
+}
+
+interface DatacenterScoped {
+  readonly Datacenters: readonly string[] | null
+}
+
+function appliesIn({ Datacenters }: DatacenterScoped, datacenter: string): boolean {
+  return !Datacenters?.length || Datacenters.includes(datacenter)
+}
+
+/**
+ * Returns a role or token with its links translated to the primary's IDs and its identities scoped to this datacenter.
+ */
+function linked<T extends Pick<ACLRole, 'Policies' | 'ServiceIdentities' | 'NodeIdentities' | 'TemplatedPolicies'>>(
+  object: T,
+  { policies }: Links,
+  datacenter: string,
+): T {
+  const here = <L extends DatacenterScoped>(links: readonly L[] | null) =>
+    links?.filter((link) => appliesIn(link, datacenter)).map((link) => ({ ...link, Datacenters: [datacenter] })) ?? null
+  return {
+    ...object,
+    Policies: linksTo(object.Policies, policies),
+    ServiceIdentities: here(object.ServiceIdentities),
+    NodeIdentities: object.NodeIdentities?.filter(({ Datacenter }) => Datacenter === datacenter) ?? null,
+    TemplatedPolicies: here(object.TemplatedPolicies),
+  }
+}

@@ -1,0 +1,98 @@
+/**
+ * Verifies that a token lookup was served by the primary that this datacenter replicates from. A different primary may
+ * be empty, with its bootstrap token available to anyone.
+ *
+ * A Hanse response identifies its datacenter. Responses of Consul and earlier releases do not, so they are trusted only
+ * if the primary's identity checks out both before and after, since it could lose or regain its data at any moment.
+ */
+import { aclError } from '#acl'
+import { type HanseError, messageOf } from '#base'
+import type { PrimaryRoots } from '#codec'
+import type { State } from '#state'
+import { isTrustedPrimary, knownPrimary } from './operator/known-primary.ts'
+
+/** A response that may carry the identity of the datacenter that served it. */
+export interface SourcedResponse {
+  readonly SourceRoots: PrimaryRoots | null
+}
+
+interface LookupOptions {
+  /** Whether the token was valid before. If so, only the trusted primary can declare it not found. */
+  readonly wasGood: boolean
+  /**
+   * Whether the calls count as this server's own, which have reserved slots. Set it only for calls that a client cannot
+   * trigger in bulk.
+   */
+  readonly own: boolean
+}
+
+export interface PrimaryVerifierOptions {
+  readonly primaryDatacenter: string
+  readonly state: Pick<State, 'read'>
+  /** Fetches the primary's identity. */
+  readonly fetchRoots: (own: boolean) => Promise<PrimaryRoots>
+}
+
+export class PrimaryVerifier {
+  readonly #options: PrimaryVerifierOptions
+
+  constructor(options: PrimaryVerifierOptions) {
+    this.#options = options
+  }
+
+  /**
+   * Runs a token lookup in the primary and verifies the primary's identity.
+   *
+   * @returns undefined if the response is not trusted
+   * @throws the lookup's error
+   */
+  async verifiedLookup<T extends SourcedResponse>(
+    lookup: () => Promise<T>,
+    { wasGood, own }: LookupOptions,
+  ): Promise<T | undefined> {
+    const isTrusted = async () => this.#isTrusted(await this.#options.fetchRoots(own))
+    try {
+      return await this.#lookup(lookup, isTrusted)
+    } catch (error) {
+      if (!wasGood || !isTokenNotFound(error)) throw error
+      if (!(await isTrusted())) return undefined
+      // The primary may have regained its data since the first lookup.
+      return this.#lookup(lookup, isTrusted)
+    }
+  }
+
+  /** @param isTrusted - checks whether the primary is the trusted one */
+  async #lookup<T extends SourcedResponse>(
+    lookup: () => Promise<T>,
+    isTrusted: () => Promise<boolean>,
+  ): Promise<T | undefined> {
+    const response = await lookup()
+    if (response.SourceRoots !== null) return this.#isTrusted(response.SourceRoots) ? response : undefined
+    if (!(await isTrusted())) return undefined
+    const between = await lookup()
+    return (await isTrusted()) ? between : undefined
+  }
+
+  /** Whether a different primary has been detected and no operator has decided to follow it yet. */
+  get isUndecided(): boolean {
+    const { state, primaryDatacenter } = this.#options
+    return (state.read((tx) => knownPrimary(tx, primaryDatacenter)?.Offered).value ?? '') !== ''
+  }
+
+  /** Returns the error for a locally unknown token while the primary is not trusted. */
+  refusal(): HanseError {
+    const { primaryDatacenter } = this.#options
+    const subject = `Primary "${primaryDatacenter}" is not the cluster that this datacenter replicates from (see "hanse federation status"), so only tokens stored in this datacenter are valid`
+    return aclError('ACL_NOT_FOUND', { subject })
+  }
+
+  #isTrusted(roots: PrimaryRoots): boolean {
+    const { state, primaryDatacenter } = this.#options
+    return state.read((tx) => isTrustedPrimary(tx, primaryDatacenter, roots)).value
+  }
+}
+
+/** Returns whether a local or remote error means that the token does not exist. */
+export function isTokenNotFound(error: unknown): boolean {
+  return aclError.is(error, 'ACL_NOT_FOUND') || /ACL not found/.test(messageOf(error))
+}

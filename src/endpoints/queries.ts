@@ -1,0 +1,112 @@
+/**
+ * Builds cacheable queries from read operations and a token's permissions.
+ *
+ * A query has two stages. The first reads the data and applies ACL filtering. The second applies the client's filters,
+ * sorting and limits to what remains, so that they reveal nothing about hidden records.
+ */
+import type { QueryMeta } from '#codec'
+import type { State, Watch } from '#state'
+import type { CacheableQuery, QueryCache } from './query-cache.ts'
+import type { ReadArgs, ReadContext, ReadOperation } from './operation.ts'
+import {
+  isUnfiltered,
+  queryArgsOf,
+  queryKey,
+  sourceNodeOf,
+  unfilteredArgsOf,
+  unfilteredQueryKey,
+} from './query-key.ts'
+import { type AclPermissions, ALL_PERMISSIONS } from './permissions.ts'
+
+export interface QueryBuilderOptions {
+  readonly state: State
+  readonly context: ReadContext
+  /** The query cache, which lets differently filtered requests share the first stage. */
+  readonly answers: QueryCache
+}
+
+export class QueryBuilder {
+  readonly #options: QueryBuilderOptions
+
+  constructor(options: QueryBuilderOptions) {
+    this.#options = options
+  }
+
+  /** Returns the query for a read. Tokens with equal permissions share its result. */
+  of<A extends ReadArgs, R extends QueryMeta>(
+    operation: ReadOperation<A, R>,
+    args: A,
+    permissions: AclPermissions,
+  ): CacheableQuery<R> {
+    operation.check?.(args)
+    const { select } = operation
+    const aclFiltered = this.#aclFiltered(operation, args, permissions)
+    if (select === undefined || isUnfiltered(args)) return aclFiltered
+    const { state, answers, context } = this.#options
+    return {
+      key: queryKey(operation, args) + keyOf(permissions),
+      operation: operation.name,
+      volatile: sourceNodeOf(args) !== '',
+      args,
+      run: () => {
+        // The ACL-filtered data are read once, however many different filters clients apply.
+        const from = answers.read(aclFiltered)
+        const narrowed = state.read((tx) => select(from.value, queryArgsOf(args), { ...context, permissions, tx }))
+        return { ...narrowed, index: Math.max(from.index, narrowed.index), watch: eitherOf(from.watch, narrowed.watch) }
+      },
+    }
+  }
+
+  /** Returns the first-stage query, which reads the data and applies ACL filtering. */
+  #aclFiltered<A extends ReadArgs, R extends QueryMeta>(
+    operation: ReadOperation<A, R>,
+    args: A,
+    permissions: AclPermissions,
+  ): CacheableQuery<R> {
+    const { query, filter, reach: reachOf, among } = operation
+    return {
+      // Tokens with equal permissions share a result. Without ACL filtering, all tokens do.
+      key: unfilteredQueryKey(operation, args) + (filter === undefined ? '' : keyOf(permissions)),
+      operation: operation.name,
+      volatile: false,
+      args,
+      run: () => {
+        const named = unfilteredArgsOf(args)
+        const reach = permissions === ALL_PERMISSIONS ? 'all' : (reachOf?.(named, permissions) ?? 'all')
+        const reading = this.#options.state.read((tx): R => {
+          if (reach === 'some') among?.(tx)
+          const found = query(tx, named, this.#options.context)
+          if (permissions === ALL_PERMISSIONS || filter === undefined) return found
+          const { reply, filtered } = filter(found, permissions, named)
+          return filtered || reach !== 'all' ? { ...reply, ResultsFilteredByACLs: permissions.authenticated } : reply
+        })
+        return reach === 'none' ? { value: reading.value, index: 1, watch: NEVER } : reading
+      },
+    }
+  }
+}
+
+/** A watch that never fires, for a token that may see nothing in the query's scope. */
+const NEVER: Watch = { fired: false, onFire: () => () => {} }
+
+const keyOf = ({ key }: AclPermissions): string => (key === '' ? '' : ` ${key}`)
+
+/** Returns a watch that fires when either of two watches fires. */
+function eitherOf(left: Watch, right: Watch): Watch {
+  return {
+    get fired() {
+      return left.fired || right.fired
+    },
+    onFire(callback) {
+      const ends: (() => void)[] = []
+      const once = () => {
+        for (const end of ends.splice(0)) end()
+        callback()
+      }
+      ends.push(left.onFire(once), right.onFire(once))
+      return () => {
+        for (const end of ends.splice(0)) end()
+      }
+    },
+  }
+}

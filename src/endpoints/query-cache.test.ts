@@ -1,0 +1,337 @@
+/**
+ * Shared answers with a question whose data the test changes itself: who shares, who is woken, what is bounded.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setImmediate as turn } from 'node:timers/promises'
+import { ManualClock, Metrics } from '#base'
+import { QueryMeta } from '#codec'
+import type { StateReadResult } from '#state'
+import { federation } from './testing/fixture.ts'
+import { get as kvsGet } from './kv/kvs.ts'
+import {
+  type CacheableQuery,
+  type ChangeOptions,
+  QUERY_CACHE_LIMITS,
+  QueryCache,
+  type QueryCacheLimits,
+  waitForChange,
+} from './query-cache.ts'
+
+/** Data that one question reads. */
+class Topic {
+  index = 7
+  runs = 0
+  failing = false
+  #listeners = new Set<() => void>()
+  #readings = new Set<() => void>()
+
+  question(key: string, volatile = false): CacheableQuery<QueryMeta> {
+    return { key, operation: 'Test.Read', volatile, run: () => this.#read() }
+  }
+
+  get watched(): number {
+    return this.#listeners.size
+  }
+
+  #read(): StateReadResult<QueryMeta> {
+    this.runs++
+    if (this.failing) throw new Error('cannot read')
+    let fired = false
+    const watch = {
+      get fired() {
+        return fired
+      },
+      onFire: (callback: () => void) => {
+        const listener = () => callback()
+        this.#listeners.add(listener)
+        return () => this.#listeners.delete(listener)
+      },
+    }
+    this.#readings.add(() => {
+      fired = true
+    })
+    return { value: QueryMeta.of(), index: this.index, watch }
+  }
+
+  /** Something that was read changes; `by` 0: the answer's index does not. */
+  change(by: number): void {
+    this.index += by
+    for (const fire of this.#readings) fire()
+    this.#readings.clear()
+    const listeners = [...this.#listeners]
+    this.#listeners.clear()
+    for (const listener of listeners) listener()
+  }
+}
+
+function fixture(limits: Partial<QueryCacheLimits> = {}) {
+  const clock = new ManualClock()
+  const answers = new QueryCache({ clock, metrics: new Metrics(), limits: { ...QUERY_CACHE_LIMITS, ...limits } })
+  return { clock, answers, topic: new Topic() }
+}
+
+async function turns(count: number): Promise<void> {
+  for (let i = 0; i < count; i++) await turn()
+}
+
+const MINUTE = { timeoutMs: 60_000, remoteAddress: 'somebody' }
+
+/** Waits for a change of the answer to a question. */
+const next = (
+  answers: QueryCache,
+  question: CacheableQuery<QueryMeta>,
+  minIndex: number,
+  options: Partial<ChangeOptions>,
+) => waitForChange(answers.get(question), minIndex, { ...MINUTE, operation: question.operation, ...options })
+
+test('get() gives the same answer to all until it changes, then a new one', () => {
+  const { answers, topic } = fixture()
+  const first = answers.get(topic.question('a'))
+  assert.equal(answers.get(topic.question('a')), first)
+  assert.equal(first.index, 7)
+  assert.equal(first.reply.Index, 7)
+  assert.equal(first.reply.KnownLeader, true)
+  topic.change(1)
+  assert.equal(first.validity.invalidated, true)
+  assert.equal(answers.size, 0)
+  assert.equal(answers.get(topic.question('a')).index, 8)
+  assert.equal(topic.runs, 2)
+})
+
+test('get() of an index below 1 says 1, which clients can wait for', () => {
+  const { answers, topic } = fixture()
+  topic.index = 0
+  assert.equal(answers.get(topic.question('a')).reply.Index, 1)
+})
+
+test('get() never shares an answer that depends on who asks', () => {
+  const { answers, topic } = fixture()
+  assert.notEqual(answers.get(topic.question('a', true)), answers.get(topic.question('a', true)))
+  assert.equal(answers.size, 0)
+})
+
+test('bytes() are made once per format', () => {
+  const { answers, topic } = fixture()
+  const answer = answers.get(topic.question('a'))
+  const json = answer.bytes('json', () => Buffer.from('{}'))
+  assert.equal(
+    answer.bytes('json', () => assert.fail('made again')),
+    json,
+  )
+  assert.notEqual(
+    answer.bytes('msgpack', () => Buffer.from([0x80])),
+    json,
+  )
+})
+
+test('waitForChange() answers at once where the index has passed already', async () => {
+  const { answers, topic } = fixture()
+  const answer = answers.get(topic.question('a'))
+  assert.equal(await next(answers, topic.question('a'), 6, MINUTE), answer)
+})
+
+test('waitForChange() wakes 5,000 waiters with one object from one run, a part per turn', async () => {
+  const { answers, topic } = fixture()
+  const woken: unknown[] = []
+  for (let i = 0; i < 5_000; i++) next(answers, topic.question('a'), 7, MINUTE).then((each) => woken.push(each))
+  assert.equal(answers.parked, 5_000)
+  topic.change(1)
+  await turns(2)
+  assert.ok(woken.length > 0 && woken.length < 5_000, `${woken.length} woken in the first turns`)
+  await turns(60)
+  assert.equal(woken.length, 5_000)
+  assert.equal(new Set(woken).size, 1)
+  assert.equal(topic.runs, 2)
+  assert.equal(answers.parked, 0)
+})
+
+test('waitForChange() sleeps on when what was read changed but the index did not pass', async () => {
+  const { clock, answers, topic } = fixture()
+  let woken = 0
+  const waiting = next(answers, topic.question('a'), 7, MINUTE)
+  waiting.then(() => woken++)
+  topic.change(0)
+  await turns(3)
+  assert.equal(woken, 0)
+  topic.change(1)
+  await turns(3)
+  assert.equal((await waiting).index, 8)
+  assert.equal(clock.nowMs(), 0)
+})
+
+test('waitForChange() gives the current answer when the time is over, also for an index of the future', async () => {
+  const { clock, answers, topic } = fixture()
+  const waiting = next(answers, topic.question('a'), 99_999_999, { ...MINUTE, timeoutMs: 1000 })
+  topic.change(1)
+  await turns(2)
+  clock.advance(1000)
+  assert.equal((await waiting).index, 8)
+  assert.equal(answers.parked, 0)
+})
+
+test('waitForChange() ends with its caller and leaves no watch behind', async () => {
+  const { answers, topic } = fixture({ answers: 0 })
+  const caller = new AbortController()
+  const waiting = next(answers, topic.question('a'), 7, { ...MINUTE, signal: caller.signal })
+  assert.equal(answers.parked, 1)
+  assert.equal(topic.watched, 1)
+  caller.abort()
+  await assert.rejects(waiting, { code: 'REQUEST_CANCELLED' })
+  assert.equal(answers.parked, 0)
+  const gone = next(answers, topic.question('a'), 7, { ...MINUTE, signal: caller.signal })
+  await assert.rejects(gone, { code: 'REQUEST_CANCELLED' })
+  assert.equal(topic.watched, 0)
+})
+
+test('waitForChange() above the limit ends the oldest wait of who has the most, and gives places back', async () => {
+  const { clock, answers, topic } = fixture({ parkedWaiters: 3 })
+  const by = (client: string, timeoutMs = 60_000) =>
+    next(answers, topic.question('a'), 7, { timeoutMs, remoteAddress: client })
+  const modest = by('modest')
+  const [oldest, second] = [by('greedy'), by('greedy', 10)]
+  const third = by('greedy')
+  await assert.rejects(oldest, {
+    code: 'TOO_MANY_WAITERS',
+    message:
+      'Cannot go on waiting for a change: 3 requests wait, that is the limit, and most of them are of this client',
+  })
+  clock.advance(10)
+  assert.equal((await second).index, 7)
+  assert.equal(answers.places.taken, 2)
+  const fourth = by('greedy')
+  clock.advance(60_000)
+  for (const wait of [modest, third, fourth]) assert.equal((await wait).index, 7)
+  assert.equal(answers.places.taken, 0)
+})
+
+test('waitForChange() fails for all waiters when the query cannot be run again', async () => {
+  const { answers, topic } = fixture()
+  const waiting = [next(answers, topic.question('a'), 7, MINUTE), next(answers, topic.question('a'), 7, MINUTE)]
+  topic.failing = true
+  topic.change(1)
+  for (const each of waiting) await assert.rejects(each, /cannot read/)
+  assert.equal(answers.parked, 0)
+})
+
+test('wait() ends by one call at most, and without one when whoever waits has gone', async () => {
+  const { clock, answers, topic } = fixture()
+  const ends: string[] = []
+  const wait = (name: string, timeoutMs: number) => {
+    const end = { ended: () => ends.push(name), failed: () => ends.push(`${name} failed`) }
+    return answers.get(topic.question('a')).wait(7, timeoutMs, '10.0.0.1', end)
+  }
+  const [gone] = [wait('gone', 100), wait('short', 100), wait('long', 200)]
+  gone()
+  gone()
+  clock.advance(100)
+  topic.change(1)
+  await turns(3)
+  clock.advance(200)
+  assert.deepEqual(ends, ['short', 'long'])
+  assert.deepEqual([answers.parked, answers.places.taken, topic.watched], [0, 0, 1])
+})
+
+test('answers kept are bounded by count and by rendered bytes, the least used go first', () => {
+  const { answers, topic } = fixture({ answers: 3, maxBytes: 100 })
+  const a = answers.get(topic.question('a'))
+  for (const key of ['b', 'c']) answers.get(topic.question(key))
+  assert.equal(answers.get(topic.question('a')), a)
+  answers.get(topic.question('d'))
+  assert.equal(answers.size, 3)
+  assert.equal(answers.get(topic.question('a')), a, 'used last but one')
+  answers.get(topic.question('d')).bytes('json', () => Buffer.alloc(60))
+  a.bytes('json', () => Buffer.alloc(60))
+  assert.equal(answers.size, 1, 'c and a went, d was used last')
+  assert.deepEqual(
+    a.bytes('json', () => assert.fail('made again')),
+    Buffer.alloc(60),
+  )
+})
+
+test('bytes that come in time are made once and count when they are there; those that fail are made anew', async () => {
+  const { answers, topic } = fixture({ answers: 3, maxBytes: 100 })
+  answers.get(topic.question('b')).bytes('json', () => Buffer.alloc(60))
+  const a = answers.get(topic.question('a'))
+  await assert.rejects(async () => a.bytes('json', () => Promise.reject(new Error('too long'))), /too long/)
+  const { promise, resolve } = Promise.withResolvers<Buffer>()
+  const again = () => a.bytes('json', () => assert.fail('made again'))
+  a.bytes('json', () => promise)
+  assert.equal(again(), promise)
+  assert.equal(answers.size, 2)
+  resolve(Buffer.alloc(60))
+  await promise
+  assert.deepEqual(again(), Buffer.alloc(60))
+  assert.equal(answers.size, 1)
+})
+
+test('the texts of questions and formats count, and one answer keeps few renderings', () => {
+  const { answers, topic } = fixture({ answers: 100, maxBytes: 100_000 })
+  for (let n = 0; n < 50; n++) answers.get(topic.question(`${n}`.padEnd(10_000)))
+  assert.equal(answers.size, 5)
+  const a = answers.get(topic.question('a'))
+  for (let n = 0; n < 50; n++) a.bytes(`${n}`.padEnd(1_000), () => Buffer.alloc(10))
+  assert.equal(answers.size, 5, 'the last renderings of "a" took the place of one question')
+  assert.deepEqual(
+    a.bytes('49'.padEnd(1_000), () => assert.fail('made again')),
+    Buffer.alloc(10),
+  )
+  assert.deepEqual(
+    a.bytes('0'.padEnd(1_000), () => Buffer.alloc(1)),
+    Buffer.alloc(1),
+  )
+  topic.change(1)
+  const empty = answers.get(topic.question('b'))
+  for (let n = 0; n < 5; n++) empty.bytes(`${n}`, () => Buffer.alloc(19_000))
+  assert.equal(answers.size, 1, 'what has gone is no longer counted')
+})
+
+test('the lists of a reply count although nothing is rendered, and one long list still fits', () => {
+  const { answers, topic } = fixture({ maxBytes: 1_000_000 })
+  const list = (key: string, length: number): CacheableQuery<QueryMeta> => {
+    const question = topic.question(key)
+    const value = { ...QueryMeta.of(), Nodes: Array.from({ length }, () => ({})) }
+    return { ...question, run: () => ({ ...question.run(), value }) }
+  }
+  for (let n = 0; n < 100; n++) answers.get(list(`${n}`, 380))
+  assert.equal(answers.size, 10)
+  assert.equal(answers.get(list('long', 10_000)).validity.invalidated, false)
+})
+
+test('arguments that are not in the key count', async (context) => {
+  const servers = await federation(['dc1'], { limits: { maxBytes: 100_000 } })
+  context.after(() => servers.close())
+  const read = (Key: string, Token: string) =>
+    servers.of('dc1').endpoints.cachedRead(kvsGet, kvsGet.args.of({ Key, Token }))?.validity
+  const first = read('first', '')
+  for (let n = 0; n < 10; n++) read(`short/${n}`, '')
+  assert.equal(first?.invalidated, false)
+  for (let n = 0; n < 10; n++) read(`long/${n}`, 'x'.repeat(10_000))
+  assert.equal(first?.invalidated, true)
+})
+
+test('an answer pushed out of the cache stays with its waiters', async () => {
+  const { answers, topic } = fixture({ answers: 1 })
+  const waiting = next(answers, topic.question('a'), 7, MINUTE)
+  answers.get(topic.question('b'))
+  topic.change(1)
+  assert.equal((await waiting).index, 8)
+})
+
+test('an answer that makes room for others is outdated for all who keep something of it, and is watched no more', async () => {
+  const { answers, topic } = fixture({ answers: 1 })
+  const { validity } = answers.get(topic.question('first'))
+  let told = 0
+  validity.onInvalidated(() => told++)
+  answers.get(new Topic().question('second'))
+  await turn()
+  assert.deepEqual([validity.invalidated, told, topic.watched], [true, 1, 0])
+})
+
+test('it is made and kept anew when it is asked for again, also while somebody waits for its change', () => {
+  const { answers, topic } = fixture({ answers: 1 })
+  const leave = answers.get(topic.question('first')).wait(7, 1_000, '', { ended() {}, failed() {} })
+  answers.get(new Topic().question('second'))
+  assert.equal(answers.get(topic.question('first')).validity.invalidated, false)
+  leave()
+})

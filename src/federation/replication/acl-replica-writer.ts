@@ -1,0 +1,403 @@
+/**
+ * Replicates ACL policies, roles and global tokens together. Invariant: if a token is denied something both before and
+ * after a change in the primary, it is denied at every point in between, even if the deny rule moves to another policy
+ * or role.
+ *
+ * When policies or roles change, all ACL changes are read as a consistent snapshot and written in one transaction.
+ * Tokens are replicated on their own only while their linked policies and roles are up to date.
+ */
+import { builtinPolicyById } from '#acl'
+import type { ACLPolicy, ACLPolicyListStub, ACLRole, ACLToken } from '#codec'
+import { endpointError } from '#endpoints'
+import type { ReadTx, State } from '#state'
+import { federationError } from '../errors.ts'
+import {
+  type Details,
+  detailsOf,
+  type ListedToken,
+  listPolicies,
+  listRoles,
+  type PrimaryDependencies,
+  readPolicies,
+  readRoles,
+  type TokenSource,
+} from './primary-acl.ts'
+import { changes, writeReplicas } from './replicated-writes.ts'
+import { type ReplicationDiff, type ReplicationRound, stringField } from './replication.ts'
+
+/** Objects per transaction when atomicity is not required. Each object uses a few of the transaction's keys. */
+const OBJECTS_PER_COMMIT = 16
+/** Maximum number of objects in one atomic change, which is close to the store's limit. */
+export const MAX_ATOMIC_OBJECTS = 900
+/**
+ * Maximum number of attempts to read a consistent snapshot. After that an inconsistent one is used: otherwise a primary
+ * whose policies change constantly would never have its revocations replicated.
+ */
+const MAX_SNAPSHOT_ATTEMPTS = 5
+
+interface Hashed {
+  readonly Hash: Uint8Array | null
+}
+type ListedPolicy = Pick<ACLPolicyListStub, 'ID' | 'Name' | 'Description' | 'Datacenters' | 'Hash'>
+type Linking = Pick<ACLToken, 'Policies' | 'Roles'>
+type Identified = Pick<ACLRole, 'ServiceIdentities' | 'NodeIdentities' | 'TemplatedPolicies'>
+type ListedRole = Pick<ACLRole, 'Name' | 'Description' | 'Policies' | 'Hash'> & Identified
+
+export function sameHash(left: Hashed, right: Hashed): boolean {
+  return left.Hash !== null && right.Hash !== null && Buffer.compare(left.Hash, right.Hash) === 0
+}
+
+/**
+ * Whether a replica equals the object that the primary lists. The hash alone is not enough: it covers the concatenated
+ * fields, so it cannot distinguish a description from rules, a node from a service, or a link to a deleted object from
+ * no link. So all listed fields are compared too.
+ */
+function isSame(own: Hashed & Partial<ListedFields>, theirs: Hashed & Partial<ListedFields>): boolean {
+  return sameHash(own, theirs) && listedFields(own) === listedFields(theirs)
+}
+
+type ListedFields = Linking & Identified & Pick<ACLPolicy, 'Name' | 'Description' | 'Datacenters'>
+
+function listedFields(object: Partial<ListedFields>): string {
+  const { Name, Description, Datacenters, ServiceIdentities, NodeIdentities, TemplatedPolicies } = object
+  // Compare links by ID only, since their names are resolved at read time.
+  const links = [object.Policies, object.Roles].map((some) => some?.map(({ ID }) => ID))
+  const all = { Name, Description, Datacenters, links, ServiceIdentities, NodeIdentities, TemplatedPolicies }
+  return JSON.stringify(all, (_, value: unknown) => (Array.isArray(value) && value.length === 0 ? null : value))
+}
+
+export const samePolicy = (own: ListedPolicy, theirs: ListedPolicy): boolean => isSame(own, theirs)
+export const sameRole = (own: ListedRole, theirs: ListedRole): boolean => isSame(own, theirs)
+
+/**
+ * Also compares CreateTime: replacing a secret means recreating the token under the same accessor, which the hash does
+ * not reflect.
+ */
+export function sameToken(own: ListedToken, theirs: ListedToken): boolean {
+  return Date.parse(own.CreateTime) === Date.parse(theirs.CreateTime) && isSame(own, theirs)
+}
+
+export function storedGlobalTokens(state: State): readonly ACLToken[] {
+  return state.read((tx) => tx.aclTokens.all().filter(({ Local }) => !Local)).value
+}
+
+/** The diff between the local objects of one kind and the primary's. */
+interface ObjectDiff<L, T> {
+  readonly gone: readonly T[]
+  /** Objects that exist locally with different contents. */
+  readonly changed: readonly L[]
+  readonly added: readonly L[]
+}
+
+/** A list from the primary, plus the keys of records that exist there but could not be decoded. */
+interface RemoteList<T> {
+  readonly items: readonly T[]
+  readonly unreadable: ReadonlySet<string>
+}
+
+interface Links {
+  readonly policies: RemoteList<ACLPolicyListStub>
+  readonly roles: RemoteList<ACLRole>
+}
+
+export interface AclReplicaWriterDependencies extends PrimaryDependencies {
+  readonly state: State
+  readonly tokens: TokenSource
+}
+
+export class AclReplicaWriter {
+  readonly #dependencies: AclReplicaWriterDependencies
+  /** Resolves when no write is in progress. */
+  #lock: Promise<void> = Promise.resolve()
+
+  constructor(dependencies: AclReplicaWriterDependencies) {
+    this.#dependencies = dependencies
+  }
+
+  /**
+   * Replicates all ACL objects that differ.
+   * @param isNeeded - checked after acquiring the lock; whether there is still a difference
+   */
+  replicateAll(round: ReplicationRound, isNeeded: () => boolean): Promise<void> {
+    return this.withLock(round, async () => {
+      if (isNeeded()) await this.#replicateAll(round)
+    })
+  }
+
+  /** Replicates the tokens that differ. Falls back to all ACL objects if their linked policies or roles differ too. */
+  replicateTokens({ deletions, upserts }: ReplicationDiff<ListedToken>, round: ReplicationRound): Promise<void> {
+    return this.withLock(round, async () => {
+      // Delete first, so that revocations apply even if the primary redacts secrets and the upserts fail.
+      const isDone =
+        (await this.#replicateTokens({ deletions, upserts: [] }, round)) &&
+        (await this.#replicateTokens({ deletions: [], upserts }, round))
+      if (!isDone) await this.#replicateAll(round)
+    })
+  }
+
+  /**
+   * Resolves when all previously queued writes have finished. A diff taken earlier could miss that a pending write has
+   * since been reverted in the primary, and the revert would never be replicated.
+   */
+  async untilWritten(signal: AbortSignal): Promise<void> {
+    await this.#lock
+    signal.throwIfAborted()
+  }
+
+  /** Runs `copy` with exclusive write access to the replicated ACL objects. */
+  async withLock(round: ReplicationRound, copy: () => Promise<void>): Promise<void> {
+    const before = this.#lock
+    const { promise, resolve } = Promise.withResolvers<void>()
+    this.#lock = promise
+    try {
+      await before
+      round.signal.throwIfAborted()
+      await copy()
+    } finally {
+      resolve()
+    }
+  }
+
+  /** @returns false if more than these tokens has changed */
+  async #replicateTokens(
+    { deletions, upserts }: ReplicationDiff<ListedToken>,
+    round: ReplicationRound,
+  ): Promise<boolean> {
+    const { state, tokens } = this.#dependencies
+    const here = indexed(storedGlobalTokens(state), 'AccessorID')
+    const isHere = (token: ListedToken) => {
+      const own = here.get(token.AccessorID)
+      return own !== undefined && sameToken(own, token)
+    }
+    // Some may have been replicated since the list was fetched.
+    const gone = deletions.flatMap(({ AccessorID }) => here.get(AccessorID) ?? [])
+    const wanted = upserts.filter((token) => !isHere(token))
+    if (gone.length + wanted.length === 0) return true
+    const [details, back, isCurrent] = await Promise.all([
+      detailsOf(wanted, 'AccessorID', tokens.read, round),
+      gone.length === 0
+        ? []
+        : tokens.read(
+            gone.map(({ AccessorID }) => AccessorID),
+            round,
+          ),
+      this.#hasLinksOf(wanted, round),
+    ])
+    // New tokens that have changed since the list are picked up by the next round.
+    if (isCurrent === false || details.staleIds.some((accessor) => here.has(accessor)) || back.length > 0) return false
+    await round.confirmPrimary()
+    const found =
+      isCurrent === undefined ? details.found.map((token) => this.#restrictIfLinksMissing(token)) : details.found
+    const all = [...this.#deletedTokens(gone), ...this.#putTokens(found, round)]
+    await writeReplicas(state, all, OBJECTS_PER_COMMIT, round)
+    return true
+  }
+
+  /**
+   * Strips all valid links and identities from a token if some of its policies or roles are missing locally and cannot
+   * be replicated. The token is then resolved in the primary, and while the primary is down it allows nothing that a
+   * missing policy might deny. Its hash is cleared, so that it is replicated again once the links arrive.
+   */
+  #restrictIfLinksMissing(token: ACLToken): ACLToken {
+    const { Policies, Roles } = this.#dependencies.state.read((tx) => {
+      const roles = (token.Roles ?? []).map((link) => ({ link, role: tx.aclRoles.get(link.ID) }))
+      const policies = [token, ...roles.flatMap(({ role }) => role ?? [])].flatMap((holder) => holder.Policies ?? [])
+      return {
+        Policies: policies.filter(({ ID }) => (tx.aclPolicies.get(ID) ?? builtinPolicyById(ID)) === undefined),
+        Roles: roles.flatMap(({ link, role }) => (role === undefined ? link : [])),
+      }
+    }).value
+    if (Policies.length + Roles.length === 0) return token
+    const nothing = { ServiceIdentities: null, NodeIdentities: null, TemplatedPolicies: null, Hash: null }
+    return { ...token, ...nothing, Policies, Roles }
+  }
+
+  /**
+   * Whether the linked policies and roles are up to date locally.
+   *
+   * @returns undefined if the primary denies access to them
+   */
+  async #hasLinksOf(holders: readonly Linking[], round: ReplicationRound): Promise<boolean | undefined> {
+    const { state } = this.#dependencies
+    const roleIds = new Set(holders.flatMap(({ Roles }) => Roles ?? []).map(({ ID }) => ID))
+    const own = state.read((tx) => [...roleIds].flatMap((ID) => tx.aclRoles.get(ID) ?? [])).value
+    const policyIds = new Set([...holders, ...own].flatMap(({ Policies }) => Policies ?? []).map(({ ID }) => ID))
+    try {
+      const [roles, policies] = await Promise.all([
+        readRoles(this.#dependencies, [...roleIds], round),
+        readPolicies(this.#dependencies, [...policyIds], round),
+      ])
+      const [rolesThere, policiesThere] = [indexed(roles, 'ID'), indexed(policies, 'ID')]
+      return state.read((tx) => {
+        const isPolicyHere = (ID: string) => isEqual(tx.aclPolicies.get(ID), policiesThere.get(ID), samePolicy)
+        const isRoleHere = (ID: string) => isEqual(tx.aclRoles.get(ID), rolesThere.get(ID), sameRole)
+        return [...policyIds].every((ID) => builtinPolicyById(ID) || isPolicyHere(ID)) && [...roleIds].every(isRoleHere)
+      }).value
+    } catch (error) {
+      // The anonymous token is replicated without a replication token; in that case there are no policies to wait for.
+      const isRefused =
+        federationError.is(error, 'REPLICATION_TOKEN_MISSING') || endpointError.is(error, 'REMOTE_REFUSED')
+      if (isRefused) return undefined
+      throw error
+    }
+  }
+
+  async #replicateAll(round: ReplicationRound): Promise<void> {
+    const { state } = this.#dependencies
+    const { policies, roles, tokens, rules, secrets } = await this.#readSnapshot(round)
+    const rulesById = indexed(rules, 'ID')
+    const secretsById = indexed(secrets, 'AccessorID')
+    const putPolicies = (some: readonly ACLPolicyListStub[]) =>
+      changes(
+        some.flatMap(({ ID }) => rulesById.get(ID) ?? []),
+        (tx, policy) => tx.putAclPolicy(asReplica(policy)),
+      )
+    const putRoles = (some: readonly ACLRole[]) => changes(some, (tx, role) => tx.putAclRole(asReplica(role)))
+    const putTokens = (some: readonly ListedToken[]) =>
+      this.#putTokens(
+        some.flatMap(({ AccessorID }) => secretsById.get(AccessorID) ?? []),
+        round,
+      )
+    const deletePolicies = (some: readonly ACLPolicy[]) => changes(some, (tx, { ID }) => tx.deleteAclPolicy(ID))
+    const denies = ({ Rules }: ACLPolicy) => /deny/i.test(Rules)
+    const deletedTokens = this.#deletedTokens(tokens.gone)
+    const newLinks = [...putPolicies(policies.added), ...putRoles(roles.added)]
+    // Only these changes affect existing objects, so they are committed atomically. If they exceed one transaction,
+    // they are applied in the primary's order, and policies with deny rules are deleted last.
+    const changed = [
+      ...[...putPolicies(policies.changed), ...putRoles(roles.changed), ...putTokens(tokens.changed)].sort(
+        (one, other) => one.record.ModifyIndex - other.record.ModifyIndex,
+      ),
+      ...deletePolicies(policies.gone.filter((policy) => !denies(policy))),
+      ...changes(roles.gone, (tx, { ID }) => tx.deleteAclRole(ID)),
+      ...deletePolicies(policies.gone.filter(denies)),
+    ]
+    const newTokens = putTokens(tokens.added)
+    await round.confirmPrimary()
+    const all = [...deletedTokens, ...newLinks, ...changed, ...newTokens]
+    if (all.length <= OBJECTS_PER_COMMIT) return writeReplicas(state, all, OBJECTS_PER_COMMIT, round)
+    await writeReplicas(state, [...deletedTokens, ...newLinks], OBJECTS_PER_COMMIT, round)
+    await writeReplicas(state, changed, MAX_ATOMIC_OBJECTS, round)
+    await writeReplicas(state, newTokens, OBJECTS_PER_COMMIT, round)
+  }
+
+  /** Fetches everything that differs from the primary, retrying until the responses form a consistent snapshot. */
+  async #readSnapshot(round: ReplicationRound) {
+    const { state, tokens: source } = this.#dependencies
+    let before = await this.#links(round)
+    for (let attempts = 1; ; attempts++) {
+      const there = await listRemote('AccessorID', round, async (subRound) => (await source.list(0, subRound)).items)
+      const own = state.read((tx) => ({ policies: tx.aclPolicies.all(), roles: tx.aclRoles.all() })).value
+      const policies = diffObjects(own.policies, before.policies, 'ID', samePolicy)
+      const roles = diffObjects(own.roles, before.roles, 'ID', sameRole)
+      const tokens = diffObjects(storedGlobalTokens(state), there, 'AccessorID', sameToken)
+      const [rules, secrets, after] = await Promise.all([
+        detailsOf<ACLPolicyListStub, ACLPolicy>(
+          [...policies.added, ...policies.changed],
+          'ID',
+          (ids, subRound) => readPolicies(this.#dependencies, ids, subRound),
+          round,
+        ),
+        this.#secretsOf([...tokens.added, ...tokens.changed], round),
+        this.#links(round),
+      ])
+      const isNew = new Set(tokens.added.map(({ AccessorID }) => AccessorID))
+      const isConsistent =
+        rules.staleIds.length === 0 &&
+        secrets.staleIds.every((accessor) => isNew.has(accessor)) &&
+        isUnchanged(before, after)
+      const all = { policies, roles, tokens }
+      if (isConsistent) return { ...all, rules: rules.found, secrets: secrets.found }
+      if (attempts === MAX_SNAPSHOT_ATTEMPTS) return { ...all, rules: rules.latest, secrets: secrets.latest }
+      before = after
+    }
+  }
+
+  async #links(round: ReplicationRound): Promise<Links> {
+    const [policies, roles] = await Promise.all([
+      listRemote('ID', round, async (subRound) => (await listPolicies(this.#dependencies, 0, subRound)).items),
+      listRemote('ID', round, async (subRound) => (await listRoles(this.#dependencies, 0, subRound)).items),
+    ])
+    return { policies, roles }
+  }
+
+  /**
+   * Policies and roles are replicated even if the primary redacts token secrets; the token replicator reports that
+   * error.
+   */
+  async #secretsOf(wanted: readonly ListedToken[], round: ReplicationRound): Promise<Details<ACLToken>> {
+    try {
+      return await detailsOf(wanted, 'AccessorID', this.#dependencies.tokens.read, round)
+    } catch (error) {
+      if (!federationError.is(error, 'REPLICATION_TOKEN_TOO_WEAK')) throw error
+      return { found: [], staleIds: [], latest: [] }
+    }
+  }
+
+  #putTokens(tokens: readonly ACLToken[], round: ReplicationRound) {
+    const isTaken = (tx: ReadTx, { AccessorID }: ACLToken) => tx.aclTokens.get(AccessorID)?.Local === true
+    const taken = this.#dependencies.state.read((tx) => tokens.filter((token) => isTaken(tx, token))).value
+    for (const token of taken) round.onUnreadable(token, federationError('ACCESSOR_TAKEN_HERE', {}))
+    return changes(tokens, (tx, token) => {
+      if (!isTaken(tx, token)) tx.putAclToken(asReplica(token))
+    })
+  }
+
+  #deletedTokens(tokens: readonly ACLToken[]) {
+    return changes(tokens, (tx, { AccessorID }) => {
+      if (tx.aclTokens.get(AccessorID)?.Local === false) tx.deleteAclToken(AccessorID)
+    })
+  }
+}
+
+async function listRemote<T>(
+  id: string,
+  round: ReplicationRound,
+  list: (subRound: ReplicationRound) => Promise<readonly T[]>,
+): Promise<RemoteList<T>> {
+  const unreadable = new Set<string>()
+  const items = await list({ ...round, onUnreadable: (record) => unreadable.add(stringField(record, id)) })
+  return { items, unreadable }
+}
+
+function diffObjects<L, T extends L>(
+  own: readonly T[],
+  { items, unreadable }: RemoteList<L>,
+  id: string,
+  isSame: (own: T, theirs: L) => boolean,
+): ObjectDiff<L, T> {
+  const here = indexed(own, id)
+  const there = new Set([...items.map((one) => stringField(one, id)), ...unreadable])
+  const isChanged = (one: L) => {
+    const known = here.get(stringField(one, id))
+    return known !== undefined && !isSame(known, one)
+  }
+  return {
+    // An undecodable record without a key could be any local record, so delete nothing.
+    gone: unreadable.has('') ? [] : own.filter((one) => !there.has(stringField(one, id))),
+    changed: items.filter(isChanged),
+    added: items.filter((one) => !here.has(stringField(one, id))),
+  }
+}
+
+function isUnchanged(before: Links, after: Links): boolean {
+  const versions = ({ policies, roles }: Links) =>
+    [...policies.items, ...roles.items]
+      .map(({ ID, ModifyIndex }) => `${ID} ${ModifyIndex}`)
+      .sort()
+      .join()
+  return versions(before) === versions(after)
+}
+
+function isEqual<L, T>(own: L | undefined, theirs: T | undefined, isSame: (own: L, theirs: T) => boolean): boolean {
+  return own === undefined || theirs === undefined ? own === theirs : isSame(own, theirs)
+}
+
+function indexed<T>(all: readonly T[], id: string): ReadonlyMap<string, T> {
+  return new Map(all.map((one) => [stringField(one, id), one]))
+}
+
+/** Returns a record without the primary's indexes, because the local commit sets them. */
+export function asReplica<T extends object>(record: T): T {
+  return { ...record, CreateIndex: 0, ModifyIndex: 0 }
+}

@@ -1,0 +1,177 @@
+/**
+ * The controller's reconcile tasks for gateways: Gateway API workloads, ACL objects, catalog registration and cleanup.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import { gossipKeyInUse } from '#federation'
+import { Informer } from '../api/informer.ts'
+import { PODS, type Pod, SERVICES, type Service } from '../api/resources.ts'
+import type { ServiceNamespaces } from '../injection/injector.ts'
+import { COMPONENT_METHOD } from './acl-objects.ts'
+import { reconcileApiGatewayAcl } from './acl-setup.ts'
+import { ApiGateways } from './api-gateways.ts'
+import type { LeaderTasks } from './leader-tasks.ts'
+import { reconcileFederationSecret } from './federation-secret.ts'
+import {
+  deregisterObsoleteGateways,
+  edgeInstances,
+  type GatewayInstance,
+  gatewayInstances,
+  reconcileGatewayInstances,
+} from './gateway-catalog.ts'
+import { Latch } from './latch.ts'
+import type { Reconciler } from './reconciler.ts'
+import type { EdgeGateway } from './settings.ts'
+
+const SECOND_MS = 1_000
+const MINUTE_MS = 60 * SECOND_MS
+const HOUR_MS = 60 * MINUTE_MS
+const MESH_GATEWAY = 'mesh-gateway'
+const EDGE_GATEWAYS = 'ingress-gateway,terminating-gateway,api-gateway'
+
+export class GatewayTasks {
+  readonly #tasks: LeaderTasks
+  #apiGateways: ApiGateways | undefined
+  readonly #apiGatewaysKnown: Latch
+  #podNamespaces: ServiceNamespaces = new Map()
+  readonly #podNamespacesKnown: Latch
+  #planning: Reconciler | undefined
+
+  constructor(tasks: LeaderTasks) {
+    this.#tasks = tasks
+    this.#apiGatewaysKnown = new Latch(tasks.dependencies.signal)
+    this.#podNamespacesKnown = new Latch(tasks.dependencies.signal)
+  }
+
+  start(): void {
+    const { meshGateway, apiGateways, injection, acls } = this.#tasks.settings
+    if (meshGateway.enabled) this.#startMeshGatewayTasks()
+    if (!injection.enabled) this.#podNamespacesKnown.resolve()
+    const access = acls.manage ? this.#reconcileAcl() : undefined
+    const dependents = [access, this.#startEdgeGatewayTask(), this.#startCleanupTasks()]
+    if (apiGateways.enabled) this.#startGatewayApiTasks(dependents)
+    else this.#apiGatewaysKnown.resolve()
+  }
+
+  /** Sets the namespaces of each service's pods. A route needs a ReferenceGrant for pods in other namespaces. */
+  setPodNamespaces(namespaces: ServiceNamespaces): void {
+    this.#podNamespacesKnown.resolve()
+    if (isDeepStrictEqual(namespaces, this.#podNamespaces)) return
+    this.#podNamespaces = namespaces
+    this.#planning?.trigger()
+  }
+
+  /** Separate from the ACL objects of the release's own components, so that no Gateway can block those. */
+  #reconcileAcl(): Reconciler {
+    const { settings } = this.#tasks
+    const everyMs = settings.apiGateways.enabled ? 30 * SECOND_MS : HOUR_MS
+    return this.#tasks.start('ACL objects of gateways', everyMs, async () => {
+      await Promise.all([this.#tasks.localAclReady.promise, this.#apiGatewaysKnown.promise])
+      await reconcileApiGatewayAcl(this.#tasks.management(), settings, this.#apiGateways?.wanted ?? [])
+    })
+  }
+
+  #startMeshGatewayTasks(): void {
+    const { settings } = this.#tasks
+    const { name, namespace, release, meshGateway, federation } = settings
+    const onChange = () => {
+      for (const task of [catalog, secret]) task?.trigger()
+    }
+    const labelSelector = `component=${MESH_GATEWAY},release=${release}`
+    const pods = new Informer<Pod>({ resource: PODS, namespace, labelSelector, onChange }, this.#tasks.dependencies)
+    const service = new Informer<Service>(
+      { resource: SERVICES, namespace, fieldSelector: `metadata.name=${name}-mesh-gateway`, onChange },
+      this.#tasks.dependencies,
+    )
+    const instances = async (): Promise<readonly GatewayInstance[]> => {
+      await Promise.all([pods.ready, service.ready, this.#tasks.secrets.ready])
+      return gatewayInstances(settings, pods.all, service.get(`${name}-mesh-gateway`))
+    }
+    const catalog = this.#tasks.start('mesh gateways in the catalog', 30 * SECOND_MS, async () => {
+      const found = await instances()
+      await this.#tasks.localAclReady.promise
+      const gateway = { kind: MESH_GATEWAY, name: meshGateway.service }
+      await reconcileGatewayInstances(this.#tasks.servers.as('local'), gateway, found)
+    })
+    const secret = federation.createSecret
+      ? this.#tasks.start('the federation secret', MINUTE_MS, async () => {
+          const gateways = await instances()
+          await this.#tasks.localAclReady.promise
+          const isEncrypted = this.#tasks.names.gossipKey.secretName !== ''
+          const gossipKey = isEncrypted ? await gossipKeyInUse(this.#tasks.management()) : undefined
+          await reconcileFederationSecret(settings, this.#tasks.names, gateways, gossipKey, this.#tasks.secrets)
+        })
+      : undefined
+    if (secret !== undefined) this.#tasks.secrets.onChange(() => secret.trigger())
+  }
+
+  /** Registers ingress, terminating and API gateways in the catalog. */
+  #startEdgeGatewayTask(): Reconciler | undefined {
+    const { name: prefix, namespace, release, gateways, apiGateways } = this.#tasks.settings
+    if (gateways.length === 0 && !apiGateways.enabled) return undefined
+    const query = { namespace, labelSelector: `component in (${EDGE_GATEWAYS}),release=${release}` }
+    const onChange = () => task.trigger()
+    const pods = new Informer<Pod>({ resource: PODS, ...query, onChange }, this.#tasks.dependencies)
+    const services = new Informer<Service>({ resource: SERVICES, ...query, onChange }, this.#tasks.dependencies)
+    const task = this.#tasks.start('edge gateways in the catalog', 30 * SECOND_MS, async () => {
+      await Promise.all([pods.ready, services.ready, this.#tasks.localAclReady.promise])
+      const problems: unknown[] = []
+      for (const gateway of this.edgeGateways) {
+        const own = pods.all.filter(({ metadata }) => metadata.labels?.['gateway'] === gateway.name)
+        const instances = edgeInstances(gateway, own, services.get(`${prefix}-${gateway.name}`))
+        // A failure for one gateway must not block the others.
+        await reconcileGatewayInstances(this.#tasks.servers.as('local'), gateway, instances).catch((error: unknown) =>
+          problems.push(error),
+        )
+      }
+      for (const problem of problems) throw problem
+    })
+    return task
+  }
+
+  /** The gateways listed in the Helm values, plus those defined through the Gateway API. */
+  get edgeGateways(): readonly EdgeGateway[] {
+    return [...this.#tasks.settings.gateways, ...(this.#apiGateways?.wanted ?? [])]
+  }
+
+  /** Cleans up the tokens and catalog entries of gateways that no longer exist. */
+  #startCleanupTasks(): Reconciler {
+    const { meshGateway, namespace, release } = this.#tasks.settings
+    const labelSelector = `component in (${MESH_GATEWAY},${EDGE_GATEWAYS}),release=${release}`
+    this.#tasks.startTokenCleanup('gateways', COMPONENT_METHOD, { labelSelector }, namespace)
+    return this.#tasks.start('the cleanup of deleted gateways', HOUR_MS, async () => {
+      await this.#tasks.localAclReady.promise
+      // Wait for the initial plan, or API gateways would be mistaken for deleted ones.
+      await this.#apiGatewaysKnown.promise
+      const names = () => [
+        ...(meshGateway.enabled ? [meshGateway.service] : []),
+        ...this.edgeGateways.map(({ name }) => name),
+      ]
+      await deregisterObsoleteGateways(this.#tasks.servers.as('local'), names)
+    })
+  }
+
+  /**
+   * Starts the Gateway API tasks.
+   * @param dependents - reconcilers to trigger when the set of gateways changes
+   */
+  #startGatewayApiTasks(dependents: readonly (Reconciler | undefined)[]): void {
+    const gateways = new ApiGateways(this.#tasks.settings, this.#tasks.dependencies, () => this.#planning?.trigger())
+    this.#apiGateways = gateways
+    this.#planning = this.#tasks.start('API gateways', 30 * SECOND_MS, async () => {
+      await this.#podNamespacesKnown.promise
+      if (await gateways.read(this.#podNamespaces)) for (const task of dependents) task?.trigger()
+      entries.trigger()
+      this.#apiGatewaysKnown.resolve()
+      try {
+        await gateways.run(true)
+      } finally {
+        await gateways.updateStatus()
+      }
+    })
+    const entries = this.#tasks.start('config entries of API gateways', 30 * SECOND_MS, async () => {
+      await this.#apiGatewaysKnown.promise
+      await this.#tasks.globalAclReady.promise
+      await gateways.write(this.#tasks.servers.as('global'))
+    })
+  }
+}

@@ -1,0 +1,114 @@
+/**
+ * Starts the leader's reconcile tasks and holds their shared context: settings, server clients, Secrets and ACL
+ * readiness.
+ */
+import { messageOf } from '#base'
+import type { HttpClient } from '#client'
+import type { ListQuery } from '../api/kube-api.ts'
+import type { InformerDependencies } from '../api/informer.ts'
+import { secretNames } from '../api/object-names.ts'
+import { PODS, type Pod, SERVICES } from '../api/resources.ts'
+import { deleteOrphanedTokens } from '../injection/pod-tokens.ts'
+import { reportTaskEvent } from './events.ts'
+import { Latch } from './latch.ts'
+import { Reconciler, type ReconcileTask } from './reconciler.ts'
+import type { Secrets } from './secrets.ts'
+import { ServerClients } from './servers.ts'
+import { type ControllerSettings, isSecondary } from './settings.ts'
+
+const TOKEN_CLEANUP_INTERVAL_MS = 10 * 60_000
+/** Minimum interval between ACL reconciliations triggered by "ACL not found" errors. */
+const ACL_RETRY_INTERVAL_MS = 5_000
+
+export class LeaderTasks {
+  readonly settings: ControllerSettings
+  readonly dependencies: InformerDependencies
+  readonly secrets: Secrets
+  readonly names
+  readonly servers: ServerClients
+  /** Resolve once components can log in: in this datacenter, and in the primary too. */
+  readonly localAclReady: Latch
+  readonly globalAclReady: Latch
+  readonly #all: Reconciler[] = []
+  #onAccessLost: (() => void) | undefined
+  #accessLostMs = Number.NEGATIVE_INFINITY
+
+  constructor(settings: ControllerSettings, dependencies: InformerDependencies, secrets: Secrets) {
+    this.settings = settings
+    this.dependencies = dependencies
+    this.secrets = secrets
+    this.names = secretNames(settings)
+    this.servers = new ServerClients(settings, this.names, secrets, dependencies.signal)
+    this.localAclReady = new Latch(dependencies.signal)
+    this.globalAclReady = new Latch(dependencies.signal)
+  }
+
+  get reconcilers(): readonly Reconciler[] {
+    return this.#all
+  }
+
+  /** Starts a reconcile task. Its failures are reported as a Kubernetes Event on the server Service. */
+  start(name: string, everyMs: number, run: ReconcileTask['run']): Reconciler {
+    const { name: prefix, namespace } = this.settings
+    const target = { resource: SERVICES, metadata: { name: `${prefix}-server`, namespace } }
+    // Serialize the writes, so that the Event shows the latest state.
+    let reported = Promise.resolve()
+    const onProblem = (problem: unknown) => {
+      reported = reported.then(() => reportTaskEvent(target, name, problem, this.dependencies))
+    }
+    const noticing: ReconcileTask['run'] = async (signal) => {
+      try {
+        await run(signal)
+      } catch (error) {
+        if (/ACL not found/.test(messageOf(error))) this.#accessLost()
+        throw error
+      }
+    }
+    const task = new Reconciler({ name, everyMs, run: noticing, onProblem }, this.dependencies)
+    this.#all.push(task)
+    return task
+  }
+
+  /**
+   * Registers a callback for when the servers no longer recognize a token, which suggests that they lost their data.
+   */
+  onAccessLost(callback: () => void): void {
+    this.#onAccessLost = callback
+  }
+
+  #accessLost(): void {
+    const nowMs = this.dependencies.clock.nowMs()
+    if (nowMs - this.#accessLostMs < ACL_RETRY_INTERVAL_MS) return
+    this.#accessLostMs = nowMs
+    this.#onAccessLost?.()
+  }
+
+  /** Resolves when all tasks have stopped. */
+  async stopped(): Promise<void> {
+    await Promise.all(this.#all.map(({ done }) => done))
+    await this.servers.close()
+  }
+
+  /**
+   * Returns a client with this datacenter's management token: the bootstrap token in the primary, the replication token
+   * in a secondary.
+   */
+  management(): HttpClient {
+    const { bootstrapToken, replicationToken } = this.names
+    return this.servers.as({ tokenIn: isSecondary(this.settings) ? replicationToken : bootstrapToken })
+  }
+
+  /**
+   * Starts a task that deletes the ACL tokens left behind by pods that logged in with `method`.
+   * @param namespace - the pods' namespace; by default all namespaces
+   */
+  startTokenCleanup(owners: string, method: string, query: ListQuery, namespace?: string): void {
+    if (!this.settings.acls.manage) return
+    const { api, clock } = this.dependencies
+    const pods = async () => (await api.list<Pod>(PODS, namespace, query)).items
+    this.start(`orphaned tokens of ${owners}`, TOKEN_CLEANUP_INTERVAL_MS, async () => {
+      await this.localAclReady.promise
+      await deleteOrphanedTokens(this.management(), method, pods, clock)
+    })
+  }
+}

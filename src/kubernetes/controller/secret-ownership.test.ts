@@ -1,0 +1,54 @@
+/**
+ * Whose the Secrets of a namespace are: an uninstallation deletes none that the release has not made.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { KubeObject } from '../api/kube-api.ts'
+import { fieldManagerOf, isLegacyGeneratedSecret, isManagedByRelease } from './secret-ownership.ts'
+import { ControllerSettings } from './settings.ts'
+
+const secret = (name: string, manager: string, metadata: Partial<KubeObject['metadata']> = {}): KubeObject => ({
+  metadata: { name, labels: { 'managed-by': 'consul-k8s' }, managedFields: [{ manager }], ...metadata },
+})
+const applied = { annotations: { 'kubectl.kubernetes.io/last-applied-configuration': '{}' } }
+const none = { secretName: '', secretKey: '' }
+const noNames = { dnsNames: [], ipAddresses: [] }
+
+const PRIMARY = ControllerSettings.of({
+  name: 'consul',
+  release: 'consul',
+  datacenter: 'dc1',
+  tls: { enabled: true, caCert: none, caKey: none, ...noNames },
+  gossip: { autoGenerate: true, key: none },
+  federation: { createSecret: true, k8sAuthMethodHost: '' },
+})
+const inSecret = (secretKey: string) => ({ secretName: 'consul-federation', secretKey })
+const SECONDARY = ControllerSettings.of({
+  ...PRIMARY,
+  datacenter: 'dc2',
+  primaryDatacenter: 'dc1',
+  tls: { enabled: true, caCert: inSecret('caCert'), caKey: inSecret('caKey'), ...noNames },
+  gossip: { autoGenerate: false, key: inSecret('gossipEncryptionKey') },
+  federation: { createSecret: false, k8sAuthMethodHost: '' },
+})
+
+test('isManagedByRelease() takes what the release wrote, and no copy of it', () => {
+  const made = secret('consul-ca-key', fieldManagerOf('consul'))
+  assert.equal(isManagedByRelease('consul', made), true)
+  assert.equal(isManagedByRelease('other', made), false)
+  assert.equal(isManagedByRelease('consul', secret('consul-ca-key', 'kubectl-create')), false)
+  assert.equal(isManagedByRelease('consul', secret('consul-federation', fieldManagerOf('consul'), applied)), false)
+})
+
+test('isLegacyGeneratedSecret() takes the Secrets of an earlier version by the names that its settings give', () => {
+  const isMade = (settings: ControllerSettings, name: string, manager = 'unknown', metadata = {}) =>
+    isLegacyGeneratedSecret(settings, secret(name, manager, metadata))
+  for (const name of ['consul-ca-key', 'consul-server-cert', 'consul-gossip-encryption-key', 'consul-federation']) {
+    assert.equal(isMade(PRIMARY, name), true, name)
+  }
+  assert.equal(isMade(PRIMARY, 'hashicorp-ca-key'), false)
+  assert.equal(isMade(PRIMARY, 'consul-bootstrap-acl-token', 'consul-k8s-control-plane'), false)
+  assert.equal(isMade(PRIMARY, 'consul-federation', 'kubectl-client-side-apply', applied), false)
+  assert.equal(isMade(SECONDARY, 'consul-federation'), false)
+  assert.equal(isMade(SECONDARY, 'consul-server-cert'), true)
+})

@@ -1,0 +1,56 @@
+/**
+ * Which servers an upgrade would wait for in vain.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { kubeTime, type Pod } from '../api/resources.ts'
+import { podsBlockingRollout } from './stuck-rollout.ts'
+
+const NOW_MS = Date.parse('2026-01-01T12:00:00Z')
+const LONG_AGO = kubeTime(NOW_MS - 60_000)
+const JUST_NOW = kubeTime(NOW_MS - 1_000)
+
+interface Given {
+  readonly revision: string
+  readonly ready?: boolean
+  /** Since when it is as it is. */
+  readonly since?: string
+  readonly servers?: number
+}
+
+/** Pods in the order of their numbers. */
+const podsOf = (...given: readonly Given[]): readonly Pod[] =>
+  given.map(({ revision, ready = false, since = LONG_AGO, servers = 3 }, number) => ({
+    metadata: {
+      name: `consul-server-${number}`,
+      labels: { 'controller-revision-hash': revision },
+      annotations: { 'hanse/servers': String(servers) },
+    },
+    status: {
+      conditions: [{ type: 'Ready', status: ready ? 'True' : 'False', lastTransitionTime: since }],
+      containerStatuses: [{ state: { running: { startedAt: since } } }],
+    },
+  }))
+
+const namesOf = (pods: readonly Pod[]) => podsBlockingRollout(pods, NOW_MS).map(({ metadata }) => metadata.name)
+
+test('podsBlockingRollout() finds those that never came up and wait for their replacement, which waits for them', () => {
+  const pods = podsOf({ revision: 'wrong' }, { revision: 'wrong' }, { revision: 'right' })
+  assert.deepEqual(namesOf(pods), ['consul-server-0', 'consul-server-1'])
+})
+
+test('podsBlockingRollout() finds the only server of before once those that join it have started', () => {
+  const before = { revision: 'one', ready: true, servers: 1 }
+  const three = { revision: 'three' }
+  assert.deepEqual(namesOf(podsOf(before, three, three)), ['consul-server-0'])
+  assert.deepEqual(namesOf(podsOf(before, three, { ...three, since: JUST_NOW })), [])
+})
+
+test('podsBlockingRollout() leaves everything alone while one serves, or has done so a moment ago', () => {
+  const [old, young] = [{ revision: 'old', ready: true }, { revision: 'young' }]
+  assert.deepEqual(namesOf(podsOf(old, old, young)), [])
+  assert.deepEqual(namesOf(podsOf({ ...old, ready: false }, old, young)), [])
+  assert.deepEqual(namesOf(podsOf({ ...old, ready: false, since: JUST_NOW }, { ...old, ready: false }, young)), [])
+  assert.deepEqual(namesOf(podsOf(young, young, young)), [])
+  assert.deepEqual(namesOf([]), [])
+})

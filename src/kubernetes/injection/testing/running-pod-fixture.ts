@@ -1,0 +1,38 @@
+/**
+ * Test fixture for running an injected pod without a cluster: provides its container commands and catalog
+ * registrations.
+ */
+import { injectedPod } from '../injected-pod.ts'
+import { InjectionSettings } from '../injection-settings.ts'
+import { registrarOf } from '../pod-instances.ts'
+import { podOptions } from '../pod-options.ts'
+import type { InjectablePod } from '../pods.ts'
+
+const SETTINGS = InjectionSettings.of({
+  ...{ enabled: true, allowNamespaces: ['*'], transparentProxy: true, redirectIPv6: true, nativeSidecars: true },
+  ...{ concurrency: 1, metrics: { enabled: true, scrapePort: 20_200, scrapePath: '/metrics', merged: false } },
+})
+
+/** A ready pod with port 8080 on node `n1`, and a Service of the same name. */
+export interface RunningPod {
+  readonly name: string
+  readonly podIPs: readonly string[]
+  readonly clusterIPs: readonly string[]
+  readonly hostIP: string
+  readonly servers: { readonly httpAddress: string; readonly grpcAddress: string }
+}
+
+export function runningPod({ name, podIPs, clusterIPs, hostIP, servers }: RunningPod) {
+  const metadata = { name, namespace: 'default', uid: name, labels: { app: name } }
+  const containers = [{ name, ports: [{ containerPort: 8080 }] }]
+  const written: InjectablePod = { metadata, spec: { containers, serviceAccountName: name, nodeName: 'n1' } }
+  const options = podOptions(written, {}, SETTINGS)
+  const pod = injectedPod(written, options, SETTINGS, { ...servers, caPem: '', authMethod: '' })
+  const conditions = [{ type: 'Ready', status: 'True' }]
+  const status = { podIP: podIPs[0], podIPs: podIPs.map((ip) => ({ ip })), hostIP, conditions }
+  const service = { metadata, spec: { selector: metadata.labels, clusterIP: clusterIPs[0], clusterIPs } }
+  const [init = '', envoy = ''] = (pod.spec.initContainers ?? []).map(({ command }) =>
+    (command as readonly string[]).join(' '),
+  )
+  return { init, envoy, registrations: registrarOf([service], SETTINGS)({ ...pod, status }) }
+}

@@ -1,0 +1,55 @@
+/**
+ * L4 access matrix of a service: groups all possible callers into the classes that its intentions distinguish, for data
+ * planes that need the decision for every caller up front.
+ * A caller with L7 permissions counts as denied at L4.
+ */
+import { foldCase } from '#base'
+import { winningRule } from '../intentions/view.ts'
+import type { IntentionRule, PublicListener } from '../proxy-config/types.ts'
+
+/** A service's intention rules and default policy. */
+export type CallerPolicy = Pick<PublicListener, 'Rules' | 'DefaultAllow'>
+
+/** Placeholder for all callers that no rule names. It is not a valid service or datacenter name. */
+export const OTHER_CALLERS = ''
+
+/** The L4 decision for each class of callers that the rules distinguish. Names are normalized with `foldCase()`. */
+export class CallerMatrix {
+  readonly #byService = new Map<string, IntentionRule[]>()
+  readonly #defaultAllow: boolean
+  /** The services that rules name, plus OTHERS. */
+  readonly services: ReadonlySet<string>
+  readonly datacenters: ReadonlySet<string>
+
+  constructor({ Rules, DefaultAllow }: CallerPolicy) {
+    this.#defaultAllow = DefaultAllow
+    const nameOf = ({ Source }: IntentionRule) => (Source === '*' ? OTHER_CALLERS : foldCase(Source))
+    this.services = new Set([OTHER_CALLERS, ...Rules.map(nameOf)])
+    this.datacenters = new Set([OTHER_CALLERS, ...Rules.map(({ SourceDatacenter }) => SourceDatacenter)])
+    for (const rule of Rules) {
+      // Preserves rule order: most specific first.
+      for (const name of rule.Source === '*' ? this.services : [nameOf(rule)]) {
+        const rules = this.#byService.get(name)
+        if (rules) rules.push(rule)
+        else this.#byService.set(name, [rule])
+      }
+    }
+  }
+
+  allows(service: string, datacenter: string): boolean {
+    const rules = this.#byService.get(service) ?? this.#byService.get(OTHER_CALLERS) ?? []
+    const rule = winningRule(
+      rules.filter(({ SourceDatacenter }) => SourceDatacenter === '' || SourceDatacenter === datacenter),
+    )
+    return rule ? rule.Action === 'allow' : this.#defaultAllow
+  }
+}
+
+/** Whether the change denies any caller that was allowed to connect before. */
+export function revokesCallers(before: CallerPolicy, now: CallerPolicy): boolean {
+  const [old, next] = [new CallerMatrix(before), new CallerMatrix(now)]
+  const datacenters = [...new Set([...old.datacenters, ...next.datacenters])]
+  return [...new Set([...old.services, ...next.services])].some((service) =>
+    datacenters.some((datacenter) => old.allows(service, datacenter) && !next.allows(service, datacenter)),
+  )
+}

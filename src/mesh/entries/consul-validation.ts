@@ -1,0 +1,158 @@
+/**
+ * Validation for compatibility with Consul: entries that Hanse could store and read, but Consul rejects. A Consul
+ * secondary validates entries during replication, skips invalid ones, and reports that replication failed.
+ *
+ * Entries that an earlier release accepted are kept and may be rewritten: a write is rejected only for a problem that
+ * the entry did not have before. The same applies to invalid Envoy extensions, which earlier releases stored but never
+ * sent to a proxy.
+ */
+import type {
+  ApiGateway,
+  ConfigEntryKind,
+  HttpRoute,
+  IngressGateway,
+  IngressListener,
+  JwtProvider,
+  ServiceDefaults,
+  ServiceIntentions,
+} from '#codec'
+import { parseExtension } from '../extensions/parse-extension.ts'
+import { plainObject } from '../opaque-config.ts'
+import type { EntrySource } from './entry-source.ts'
+import { firstNewProblem } from './envoy/new-problems.ts'
+import { duplicateItems } from './routes.ts'
+
+/** Returns the first problem that the write introduces in the entry with this kind and name. */
+export function newProblem(
+  before: EntrySource,
+  after: EntrySource,
+  { kind, name }: { readonly kind: ConfigEntryKind; readonly name: string },
+): string | undefined {
+  return firstNewProblem(problemsOf(after, kind, name), () => problemsOf(before, kind, name))
+}
+
+function* problemsOf(source: EntrySource, kind: ConfigEntryKind, name: string): Generator<string> {
+  switch (kind) {
+    case 'proxy-defaults':
+      yield* extensionProblems(source.get(kind, name))
+      return
+    case 'service-defaults':
+      yield* externalProblems(source, name)
+      yield* destinationProblems(source.get(kind, name))
+      yield* extensionProblems(source.get(kind, name))
+      return
+    case 'service-resolver':
+      yield* externalProblems(source, name)
+      return
+    case 'ingress-gateway':
+      yield* namesakeProblems(source, kind, 'terminating-gateway', name)
+      yield* hostProblems(source.get(kind, name))
+      return
+    case 'terminating-gateway':
+      yield* namesakeProblems(source, kind, 'ingress-gateway', name)
+      return
+    case 'service-intentions':
+      yield* providerProblems(source, source.get(kind, name))
+      return
+    case 'jwt-provider':
+      yield* keySetProblems(source.get(kind, name))
+      return
+    case 'api-gateway':
+      yield* listenerProblems(source.get(kind, name))
+      return
+    case 'http-route':
+      yield* pathProblems(source.get(kind, name))
+      return
+    default:
+  }
+}
+
+/** An external service is dialed by its SNI, so its resolver must not redirect traffic. */
+function* externalProblems(source: EntrySource, service: string): Generator<string> {
+  const resolver = source.get('service-resolver', service)
+  if (!resolver || !source.get('service-defaults', service)?.ExternalSNI) return
+  const defined = {
+    redirects: resolver.Redirect !== null,
+    subsets: Object.keys(resolver.Subsets ?? {}).length > 0,
+    failover: Object.keys(resolver.Failover ?? {}).length > 0,
+  }
+  for (const [what, is] of Object.entries(defined)) {
+    if (!is) continue
+    yield `service ${JSON.stringify(service)} has an external SNI set; cannot define ${what} for external services`
+  }
+}
+
+function* extensionProblems(entry: Pick<ServiceDefaults, 'EnvoyExtensions'> | undefined): Generator<string> {
+  for (const [index, { Name, Arguments }] of (entry?.EnvoyExtensions ?? []).entries()) {
+    const read = parseExtension({ Name, Arguments: plainObject(Arguments ?? {}) })
+    if ('problems' in read) yield `invalid EnvoyExtensions[${index}][${Name}]: ${read.problems.join('; ')}`
+  }
+}
+
+function* destinationProblems(entry: ServiceDefaults | undefined): Generator<string> {
+  if (!entry?.Destination) return
+  if (entry.UpstreamConfig !== null) yield 'UpstreamConfig and Destination are mutually exclusive'
+  const addresses = entry.Destination.Addresses ?? []
+  if (addresses.some((address) => address.includes('*'))) yield 'Destination: an address cannot contain a wildcard'
+  for (const address of duplicateItems(addresses)) yield `Destination: duplicate address ${JSON.stringify(address)}`
+}
+
+/** An ingress gateway and a terminating gateway with the same name would be the same service. */
+function* namesakeProblems(
+  source: EntrySource,
+  kind: ConfigEntryKind,
+  other: 'ingress-gateway' | 'terminating-gateway',
+  name: string,
+): Generator<string> {
+  if (source.get(kind, name) === undefined || source.get(other, name) === undefined) return
+  yield `cannot create a ${kind} with name ${JSON.stringify(name)}: there is a ${other} with that name`
+}
+
+function* hostProblems(entry: IngressGateway | undefined): Generator<string> {
+  for (const { Port, Protocol, Services } of entry?.Listeners ?? []) {
+    const hosts = hostsOf(Services)
+    const at = `(listener on port ${Port})`
+    if (Protocol === 'tcp' && hosts.length > 0) yield `Hosts cannot be set for a listener of protocol 'tcp' ${at}`
+    for (const host of duplicateItems(hosts))
+      yield `Hosts must be unique within a listener: ${JSON.stringify(host)} ${at}`
+  }
+}
+
+function hostsOf(services: IngressListener['Services']): readonly string[] {
+  return (services ?? []).flatMap(({ Hosts }) => Hosts ?? [])
+}
+
+function* providerProblems(source: EntrySource, entry: ServiceIntentions | undefined): Generator<string> {
+  const permissions = (entry?.Sources ?? []).flatMap((each) => each?.Permissions ?? [])
+  const requirements = [entry?.JWT, ...permissions.map((permission) => permission?.JWT)]
+  for (const provider of requirements.flatMap((requirement) => requirement?.Providers ?? [])) {
+    if (provider === null || source.get('jwt-provider', provider.Name) !== undefined) continue
+    yield `JWT provider ${JSON.stringify(provider.Name)} is not defined: write its jwt-provider first`
+  }
+}
+
+function* keySetProblems(entry: JwtProvider | undefined): Generator<string> {
+  const keys = entry?.JSONWebKeySet
+  if (keys && (keys.Local === null) === (keys.Remote === null)) {
+    yield 'JSONWebKeySet must have exactly one of Local and Remote'
+  }
+}
+
+function* listenerProblems(entry: ApiGateway | undefined): Generator<string> {
+  const listeners = entry?.Listeners ?? []
+  for (const name of duplicateItems(listeners.map(({ Name }) => Name))) {
+    yield `found multiple listeners with the name ${JSON.stringify(name)}`
+  }
+  for (const { Name, Port } of listeners) {
+    if (Port < 1 || Port > 65_535) yield `listener ${JSON.stringify(Name)} has port ${Port}: it must be from 1 to 65535`
+  }
+}
+
+function* pathProblems(entry: HttpRoute | undefined): Generator<string> {
+  for (const [rule, { Matches }] of (entry?.Rules ?? []).entries()) {
+    for (const [index, { Path }] of (Matches ?? []).entries()) {
+      if (Path.Match === 'regex' || Path.Value === '' || Path.Value.startsWith('/')) continue
+      yield `Rules[${rule}].Matches[${index}].Path doesn't start with '/': ${JSON.stringify(Path.Value)}`
+    }
+  }
+}

@@ -1,0 +1,223 @@
+/**
+ * Compiles the http-route rules for one host into a discovery chain, so that data planes need only one form of routing.
+ *
+ * A route uses the service's splitter and resolver, and replaces its router.
+ */
+import {
+  CompiledDiscoveryChain,
+  DiscoveryGraphNode,
+  DiscoveryRoute,
+  DiscoverySplit,
+  HeaderModifiers,
+  type HttpRoute,
+  RouteDestination,
+  RouteHttpMatch,
+  RouteMatch,
+  ServiceRoute,
+  ServiceSplit,
+} from '#codec'
+import { withHeadersOf } from '../chains/routes.ts'
+import type { ResolvedUpstream } from './types.ts'
+
+/** One rule of an http-route: request matches and their backend services. */
+export type HostRule = NonNullable<HttpRoute['Rules']>[number]
+type Match = NonNullable<HostRule['Matches']>[number]
+type Filters = Pick<HostRule, 'Filters' | 'ResponseFilters'>
+
+/**
+ * Builds the synthetic upstream for a host.
+ *
+ * @param services - the upstreams that the rules reference, identified by `ID`
+ */
+export function hostUpstream(
+  id: string,
+  rules: readonly HostRule[],
+  services: readonly ResolvedUpstream[],
+): ResolvedUpstream {
+  const byName = new Map(services.map((service) => [service.ID, service]))
+  const named = new Set(rules.flatMap(({ Services }) => (Services ?? []).map(({ Name }) => Name)))
+  const behind = [...named].flatMap((name) => byName.get(name) ?? [])
+  const nodes = new Map(behind.flatMap(({ Chain }) => Object.entries(Chain.Nodes ?? {})))
+  const routes = rules.flatMap((rule, index) => {
+    const { next, own } = nextNode(`splitter:${id}:${index}`, rule, byName, nodes)
+    const Destination = destinationOf(own ? [rule, own] : [rule])
+    const matches = rule.Matches?.length ? rule.Matches : [undefined]
+    return matches.map((match) => ({ match, route: routeOf(match, Destination, next) }))
+  })
+  const start = `router:${id}`
+  const Routes = routes.sort((a, b) => compare(rankOf(a.match), rankOf(b.match))).map(({ route }) => route)
+  nodes.set(start, DiscoveryGraphNode.of({ Type: 'router', Name: id, Routes }))
+  return {
+    ID: id,
+    Name: id,
+    Datacenter: behind[0]?.Datacenter ?? '',
+    Listener: { Name: id, Address: '', Port: 0, SocketPath: '', SocketMode: '' },
+    Protocol: 'http',
+    Chain: CompiledDiscoveryChain.of({
+      ServiceName: id,
+      Protocol: 'http',
+      StartNode: start,
+      Nodes: Object.fromEntries(nodes),
+    }),
+    ClusterOfNode: Object.assign({}, ...behind.map(({ ClusterOfNode }) => ClusterOfNode)),
+    Splits: [],
+    Limits: { MaxConnections: 0, MaxPendingRequests: 0, MaxConcurrentRequests: 0 },
+    Config: {},
+  }
+}
+
+/** Returns the first node of a service's chain after its router. */
+function entryNode({ Chain }: ResolvedUpstream): string {
+  const start = Chain.Nodes?.[Chain.StartNode]
+  return start?.Type === 'router' ? (start.Routes?.at(-1)?.NextNode ?? '') : Chain.StartNode
+}
+
+/**
+ * Returns the next node for a rule: its service's node, or a splitter if it has several services. `own` holds the
+ * filters of a rule's only service.
+ */
+function nextNode(
+  key: string,
+  rule: HostRule,
+  services: ReadonlyMap<string, ResolvedUpstream>,
+  nodes: Map<string, DiscoveryGraphNode | null>,
+): { readonly next: string; readonly own?: Filters } {
+  const known = (rule.Services ?? []).flatMap((backend) => {
+    const service = services.get(backend.Name)
+    return service ? [{ said: backend, node: entryNode(service) }] : []
+  })
+  const [only] = known
+  if (!only) return { next: '' }
+  if (known.length === 1) return { next: only.node, own: only.said }
+  const shares = sharesOf(known.map(({ said: backend }) => Number(backend.Weight)))
+  const splits = known.flatMap(({ said: backend, node }, index) => {
+    const Definition = ServiceSplit.of({ Service: backend.Name, ...headersOf([backend]) })
+    const inner = nodes.get(node)?.Splits
+    const own = inner
+      ? inner.flatMap((split) =>
+          split
+            ? [
+                {
+                  ...split,
+                  Definition: withHeadersOf(Definition, split.Definition),
+                  Weight: shares[index]! * split.Weight,
+                },
+              ]
+            : [],
+        )
+      : [{ Definition, Weight: shares[index]! * PERCENT, NextNode: node }]
+    const { RetryFilter, TimeoutFilter, URLRewrite } = backend.Filters
+    if (!RetryFilter && !TimeoutFilter && !URLRewrite) return own
+    // A split can only carry header modifiers. The service's other filters go into a single-route router after the
+    // split.
+    return own.map((split, position) => {
+      const NextNode = `router:${key}:${index}:${position}`
+      const Routes = [routeOf(undefined, destinationOf([rule, backend]), split.NextNode)]
+      nodes.set(NextNode, DiscoveryGraphNode.of({ Type: 'router', Name: NextNode, Routes }))
+      return { ...split, NextNode }
+    })
+  })
+  const weights = sharesOf(splits.map(({ Weight }) => Weight))
+  const Splits = splits.map((split, index) => DiscoverySplit.of({ ...split, Weight: weights[index]! / PERCENT }))
+  nodes.set(key, DiscoveryGraphNode.of({ Type: 'splitter', Name: key, Splits }))
+  return { next: key }
+}
+
+const TOTAL = 10_000
+const PERCENT = 100
+
+/** Scales weights so that they add up to exactly 10,000. If all are zero, they become equal. */
+function sharesOf(weights: readonly number[]): readonly number[] {
+  const sum = weights.reduce((a, b) => a + b, 0)
+  const given = sum > 0 ? weights : weights.map(() => 1)
+  const all = sum > 0 ? sum : weights.length
+  let before = 0
+  let shared = 0
+  return given.map((weight) => {
+    before += weight
+    const upTo = Math.round((before / all) * TOTAL)
+    const share = upTo - shared
+    shared = upTo
+    return share
+  })
+}
+
+const PATHS: Readonly<Record<string, 'PathExact' | 'PathPrefix' | 'PathRegex'>> = {
+  exact: 'PathExact',
+  prefix: 'PathPrefix',
+  regex: 'PathRegex',
+}
+
+function routeOf(match: Match | undefined, Destination: RouteDestination, NextNode: string): DiscoveryRoute {
+  const path = PATHS[match?.Path.Match ?? '']
+  const HTTP = RouteHttpMatch.of({
+    ...(match && path ? { [path]: match.Path.Value } : { PathPrefix: '/' }),
+    Header: (match?.Headers ?? []).map(({ Match: how, Name, Value }) => ({
+      ...{ Name, Invert: false, Present: how === 'present' },
+      Exact: how === 'exact' ? Value : '',
+      Prefix: how === 'prefix' ? Value : '',
+      Suffix: how === 'suffix' ? Value : '',
+      Regex: how === 'regex' ? Value : '',
+    })),
+    QueryParam: (match?.Query ?? []).map(({ Match: how, Name, Value }) => ({
+      ...{ Name, Present: how === 'present' },
+      Exact: how === 'exact' ? Value : '',
+      Regex: how === 'regex' ? Value : '',
+    })),
+    Methods: match?.Method ? [match.Method] : null,
+  })
+  return DiscoveryRoute.of({ Definition: ServiceRoute.of({ Match: RouteMatch.of({ HTTP }), Destination }), NextNode })
+}
+
+/** Merges filters into a route destination. A service's filters override the rule's. */
+function destinationOf(backend: readonly Filters[]): RouteDestination {
+  const last = <T>(read: (filters: Filters['Filters']) => T | null) =>
+    backend.map(({ Filters: filters }) => read(filters)).findLast((value) => value !== null) ?? null
+  const retry = last(({ RetryFilter }) => RetryFilter)
+  const timeout = last(({ TimeoutFilter }) => TimeoutFilter)
+  return RouteDestination.of({
+    ...headersOf(backend),
+    PrefixRewrite: last(({ URLRewrite }) => URLRewrite)?.Path ?? '',
+    ...(retry ?? {}),
+    ...(timeout ?? {}),
+  })
+}
+
+function headersOf(backend: readonly Filters[]): Pick<RouteDestination, 'RequestHeaders' | 'ResponseHeaders'> {
+  return {
+    RequestHeaders: mergeModifiers(backend.flatMap(({ Filters: { Headers } }) => Headers ?? [])),
+    ResponseHeaders: mergeModifiers(backend.flatMap(({ ResponseFilters: { Headers } }) => Headers ?? [])),
+  }
+}
+
+const mergeModifiers = (all: readonly HeaderModifiers[]): HeaderModifiers | null =>
+  all.length === 0
+    ? null
+    : HeaderModifiers.of({
+        Add: Object.assign({}, ...all.map(({ Add }) => Add)),
+        Set: Object.assign({}, ...all.map(({ Set: set }) => set)),
+        Remove: all.flatMap(({ Remove }) => Remove ?? []),
+      })
+
+const KINDS = ['exact', 'regex', 'prefix']
+
+/**
+ * Sort key for matches, most specific first: path match type, path length, method, number of headers, number of query
+ * parameters. Equal matches keep their order.
+ */
+function rankOf(match: Match | undefined): readonly number[] {
+  if (!match) return [KINDS.length - 1, -1, 0, 0, 0]
+  const kind = KINDS.indexOf(match.Path.Match)
+  return [
+    kind < 0 ? KINDS.length - 1 : kind,
+    kind < 0 ? -1 : -match.Path.Value.length,
+    match.Method === '' ? 0 : -1,
+    -(match.Headers?.length ?? 0),
+    -(match.Query?.length ?? 0),
+  ]
+}
+
+function compare(a: readonly number[], b: readonly number[]): number {
+  const differing = a.findIndex((value, index) => value !== b[index])
+  return differing < 0 ? 0 : a[differing]! - b[differing]!
+}

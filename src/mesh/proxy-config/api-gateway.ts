@@ -1,0 +1,175 @@
+/**
+ * Resolves an `api-gateway` entry and its bound routes into the gateway's listeners and the upstream queries for its
+ * backend services.
+ *
+ * Listeners that share a port are merged, because a port can be bound only once. The routes of each host are compiled
+ * into a discovery chain.
+ */
+import { crc32 } from 'node:zlib'
+import type { ApiGateway, HttpRoute, Node, TcpRoute } from '#codec'
+import { bindApiGateway, hostnameCovers } from '../entries/bind-api-gateways.ts'
+import type { EntrySource } from '../entries/entry-source.ts'
+import { type HostRule, hostUpstream } from './api-gateway-chain.ts'
+import { wildcardAddress } from './build-sidecar.ts'
+import type { IngressCertificate, IngressHost, IngressListenerConfig, IngressTls } from './edge-gateway-types.ts'
+import { backendQuery, domainsOf, type IngressPlan, withoutDuplicateDomains } from './build-ingress.ts'
+import type { UpstreamContext, UpstreamQuery } from './upstreams.ts'
+
+type Listener = NonNullable<ApiGateway['Listeners']>[number]
+
+/** A listener with the routes and certificates that are bound to it. */
+interface BoundListener {
+  readonly listener: Listener
+  readonly http: readonly HttpRoute[]
+  readonly tcp: readonly TcpRoute[]
+  readonly certificates: readonly IngressCertificate[]
+}
+
+/** Reads an API gateway's listeners and their bindings from the config entries. */
+export function apiGatewayListeners(source: EntrySource, name: string): readonly BoundListener[] {
+  const entry = source.get('api-gateway', name)
+  if (!entry) return []
+  const bound = bindApiGateway(source, entry)
+  return (entry.Listeners ?? []).map((listener, index) => {
+    const { Routes, Certificates } = bound.Listeners?.[index] ?? { Routes: null, Certificates: null }
+    const routesOf = <K extends 'http-route' | 'tcp-route'>(kind: K) =>
+      (Routes ?? []).flatMap((route) => (route.Kind === kind ? (source.get(kind, route.Name) ?? []) : []))
+    const certificates = (Certificates ?? []).flatMap(({ Kind, Name }) => {
+      const AreFiles = Kind === 'file-system-certificate'
+      const found = source.get(AreFiles ? 'file-system-certificate' : 'inline-certificate', Name)
+      const { Certificate = '', PrivateKey = '' } = found ?? {}
+      if (!found || (AreFiles && (Certificate === '' || PrivateKey === ''))) return []
+      return [{ Name: `${Kind || 'inline-certificate'}/${Name}`, AreFiles, Certificate, PrivateKey }]
+    })
+    return { listener, http: routesOf('http-route').sort(byAge), tcp: routesOf('tcp-route').sort(byAge), certificates }
+  })
+}
+
+/** If two routes match a request equally well, the older route wins. */
+const byAge = (a: HttpRoute | TcpRoute, b: HttpRoute | TcpRoute) =>
+  Number(a.CreateIndex) - Number(b.CreateIndex) || (a.Name < b.Name ? -1 : 1)
+
+/** Inputs to an API gateway's plan. */
+export interface ApiGatewayInputs extends UpstreamContext {
+  readonly node: Node
+  readonly listeners: readonly BoundListener[]
+}
+
+/** Resolves the entries of an API gateway. */
+export function apiGatewayPlan(inputs: ApiGatewayInputs): IngressPlan {
+  const { proxy, node, listeners } = inputs
+  const Address = proxy.Address || wildcardAddress(node.Address)
+  const queries = new Map<string, UpstreamQuery>()
+  const addQuery = (service: string, id: string) => queries.set(id, backendQuery(inputs, service, id))
+  const rules = new Map<string, readonly HostRule[]>()
+  const unsupported: string[] = []
+  const opened = [...Map.groupBy(listeners, ({ listener }) => listener.Port)].flatMap(
+    ([Port, together]): IngressListenerConfig[] => {
+      const [{ listener }] = together as [BoundListener]
+      const Protocol = listener.Protocol
+      const same = together.filter((each) => each.listener.Protocol === Protocol)
+      if (same.length < together.length) unsupported.push(`port ${Port} with several protocols`)
+      const TLS = tlsOf(same)
+      // A TLS listener without a certificate is not opened.
+      if (TLS.Enabled && TLS.Certificates.length === 0) return []
+      const common = { Address, Port, Protocol, TLS }
+      if (Protocol === 'tcp') {
+        const service = same.flatMap(({ tcp }) => tcp.flatMap(({ Services }) => Services ?? []))[0]
+        if (!service) return []
+        const Name = `${service.Name}:${Address}:${Port}`
+        addQuery(service.Name, Name)
+        return [{ ...common, Name, Hosts: [hostOf(Name, [])] }]
+      }
+      const hosts = same.flatMap((each) => ownedHosts(proxy.Service, each, same))
+      for (const { id, host, all, needsToken } of hosts) {
+        if (needsToken)
+          unsupported.push(`requests for "${host}" on port ${Port} require a JSON Web Token and are rejected`)
+        else rules.set(id, all)
+        for (const { Services } of all) for (const { Name } of Services ?? []) addQuery(Name, Name)
+      }
+      const Hosts = hosts.map(({ id, host, needsToken }) => ({
+        ...hostOf(id, domainsOf([host], Port)),
+        ...(needsToken ? { Upstream: '' } : {}),
+      }))
+      return [{ ...common, Name: `${Protocol}:${Address}:${Port}`, Hosts: withoutDuplicateDomains(Hosts) }]
+    },
+  )
+  const certificates = new Map(listeners.flatMap((each) => each.certificates.map((one) => [one.Name, one])))
+  return {
+    listeners: opened,
+    certificates: [...certificates.values()],
+    queries: [...queries.values()],
+    compose: (built) => [...rules].map(([id, all]) => hostUpstream(id, all, built)),
+    unsupported,
+  }
+}
+
+const hostOf = (Name: string, Domains: readonly string[]): IngressHost => ({
+  ...{ Name, Domains, Upstream: Name, RequestHeaders: null, ResponseHeaders: null },
+})
+
+interface RoutedHost {
+  /** Identifies the host within the gateway, in Consul's format. */
+  readonly id: string
+  readonly host: string
+  readonly all: readonly HostRule[]
+  readonly needsToken: boolean
+}
+
+const hostnameOf = ({ listener }: BoundListener): string => listener.Hostname || '*'
+
+/**
+ * Returns the listener's hosts, except those for which another listener on the port is more specific. A listener owns
+ * its hostname even if it has no route for it: those requests get a 404 instead of reaching routes that were attached
+ * to a wildcard listener.
+ */
+function ownedHosts(gateway: string, bound: BoundListener, ofPort: readonly BoundListener[]): readonly RoutedHost[] {
+  const own = hostnameOf(bound)
+  const others = ofPort.map(hostnameOf)
+  const narrower = others.filter((other) => hostnameCovers(own, other) && !hostnameCovers(other, own))
+  const hosts = hostsOf(gateway, bound).filter(({ host }) => !narrower.some((other) => hostnameCovers(other, host)))
+  const hasBroader = others.some((other) => hostnameCovers(other, own) && !hostnameCovers(own, other))
+  const isRouted = ofPort.some(
+    (each) =>
+      hostnameCovers(hostnameOf(each), own) &&
+      hostnameCovers(own, hostnameOf(each)) &&
+      hostsOf(gateway, each).some(({ host }) => hostnameCovers(host, own)),
+  )
+  if (!hasBroader || isRouted) return hosts
+  return [...hosts, { id: hostId(gateway, bound.listener, own), host: own, all: [], needsToken: false }]
+}
+
+const hostId = (gateway: string, { Name }: Listener, host: string): string =>
+  `${gateway}-${Name}-${crc32(host).toString(16)}`
+
+/** Returns a listener's hosts, each with the rules of all routes for that host. */
+function hostsOf(gateway: string, { listener, http }: BoundListener): readonly RoutedHost[] {
+  const own = listener.Hostname || '*'
+  const routed = http.flatMap((route) => {
+    const named = route.Hostnames?.length ? route.Hostnames : [own]
+    const here = named.flatMap((host) => (hostnameCovers(own, host) ? [host] : hostnameCovers(host, own) ? [own] : []))
+    return [...new Set(here.map((host) => host.toLowerCase()))].map((host) => ({ host, rules: route.Rules ?? [] }))
+  })
+  const needsToken = [listener.Override, listener.Default].some((policy) => policy?.JWT)
+  const ids = new Set<string>()
+  return [...Map.groupBy(routed, ({ host }) => host)].map(([host, routes]) => {
+    const all = routes.flatMap(({ rules }) => rules)
+    const short = hostId(gateway, listener, host)
+    // CRC-32 collisions are easy to craft, and a colliding host must not get the other host's routes.
+    const id = ids.has(short) ? `${short}~${host}` : short
+    ids.add(id)
+    return { id, host, all, needsToken: needsToken || all.some(({ Filters }) => Filters.JWT) }
+  })
+}
+
+/** Listeners that share a port serve all of their certificates; the client's SNI selects one. */
+function tlsOf(together: readonly BoundListener[]): IngressTls {
+  const all = together.map(({ listener }) => listener.TLS)
+  return {
+    Enabled: all.some(({ Certificates }) => (Certificates ?? []).length > 0),
+    Certificates: [...new Set(together.flatMap(({ certificates }) => certificates.map(({ Name }) => Name)))],
+    MinVersion: all.find(({ MinVersion }) => MinVersion)?.MinVersion ?? '',
+    MaxVersion: all.find(({ MaxVersion }) => MaxVersion)?.MaxVersion ?? '',
+    CipherSuites: all.find(({ CipherSuites }) => CipherSuites?.length)?.CipherSuites ?? [],
+  }
+}

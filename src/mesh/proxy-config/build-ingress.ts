@@ -1,0 +1,107 @@
+/**
+ * Builds the proxy config of an ingress or API gateway, and the upstream queries for its backend services.
+ */
+import type { Mesh, MsgpackValue, Node } from '#codec'
+import { frozen } from '../entries/frozen.ts'
+import { appliesToProxyKind } from '../extensions/parse-extension.ts'
+import { plainObject } from '../opaque-config.ts'
+import { accessLogsOf, extensionsOf, meshTlsParams, unsupportedExtensions } from './build-sidecar.ts'
+import type { BuiltUpstream } from './build-upstream.ts'
+import type { IngressCertificate, IngressConfig, IngressHost, IngressListenerConfig } from './edge-gateway-types.ts'
+import { inboundHttpOf } from './inbound-http.ts'
+import type { ProxyLeaf, ResolvedUpstream } from './types.ts'
+import type { UpstreamContext, UpstreamQuery } from './upstreams.ts'
+
+/** A gateway's config entries, resolved for one registration. */
+export interface IngressPlan {
+  readonly listeners: readonly IngressListenerConfig[]
+  readonly certificates: readonly IngressCertificate[]
+  readonly queries: readonly UpstreamQuery[]
+  /** Derives additional upstreams from those built for `queries`. */
+  readonly compose?: (built: readonly ResolvedUpstream[]) => readonly ResolvedUpstream[]
+  readonly unsupported: readonly string[]
+}
+
+/** Inputs to the proxy config of an ingress or API gateway. */
+export interface IngressConfigInputs extends UpstreamContext {
+  readonly kind: IngressConfig['Kind']
+  readonly node: Node
+  readonly plan: IngressPlan
+  /** The upstreams built for the plan's queries, in the same order. */
+  readonly upstreams: readonly BuiltUpstream[]
+  readonly leaf: ProxyLeaf
+  readonly roots: readonly string[]
+  readonly mesh: Mesh | undefined
+}
+
+/** Builds the frozen proxy config of an ingress or API gateway. */
+export function buildIngressConfig(inputs: IngressConfigInputs): IngressConfig {
+  const { kind, proxy, node, datacenter, trustDomain, defaults, plan, leaf, roots } = inputs
+  const own = inputs.upstreams.map(({ upstream }) => upstream)
+  const clusters = new Map(inputs.upstreams.flatMap((each) => each.clusters.map((cluster) => [cluster.Name, cluster])))
+  const hasExtensions = kind === 'api-gateway'
+  return frozen({
+    Kind: kind,
+    ProxyID: proxy.ID,
+    Node: node.Node,
+    Service: proxy.Service,
+    Datacenter: datacenter,
+    TrustDomain: trustDomain,
+    Leaf: leaf,
+    Roots: roots,
+    TLS: { Incoming: meshTlsParams(inputs.mesh, 'Incoming'), Outgoing: meshTlsParams(inputs.mesh, 'Outgoing') },
+    HTTP: inboundHttpOf(inputs.mesh),
+    AccessLogs: accessLogsOf(inputs),
+    Extensions: hasExtensions ? extensionsOf(inputs, (each) => appliesToProxyKind(each, kind)) : [],
+    Config: plainObject({ ...defaults.ProxyConfig, ...proxy.Proxy.Config }),
+    Unsupported: [...plan.unsupported, ...(hasExtensions ? [] : unsupportedExtensions(kind, defaults))],
+    Listeners: plan.listeners,
+    Certificates: plan.certificates,
+    Upstreams: [...own, ...(plan.compose?.(own) ?? [])],
+    Clusters: [...clusters.values()].sort((a, b) => (a.Name < b.Name ? -1 : 1)),
+  })
+}
+
+/**
+ * Returns the upstream query for a gateway's backend service.
+ *
+ * @param id - the upstream ID; one service may be a backend of several listeners
+ */
+export function backendQuery(
+  { proxy, datacenter, trustDomain, defaults }: UpstreamContext,
+  service: string,
+  id: string,
+  config: Readonly<Record<string, MsgpackValue>> = {},
+): UpstreamQuery {
+  return {
+    id,
+    port: '',
+    name: service,
+    datacenter,
+    chain: {
+      service,
+      datacenter,
+      trustDomain,
+      overrideMeshGatewayMode: proxy.Proxy.MeshGateway.Mode || defaults.MeshGateway.Mode,
+    },
+    listener: { Name: id, Address: '', Port: 0, SocketPath: '', SocketMode: '' },
+    config,
+  }
+}
+
+/** Returns the virtual host domains for a listener: each host with and without the port. */
+export function domainsOf(hosts: readonly string[], port: number): readonly string[] {
+  const all = hosts.map((host) => host.toLowerCase())
+  const withPort = all.filter((host) => !/:\d+$/.test(host)).map((host) => `${host}:${port}`)
+  return [...new Set([...all, ...withPort])]
+}
+
+/** Keeps only the first occurrence of each domain. Envoy rejects all virtual hosts if a domain is duplicated. */
+export function withoutDuplicateDomains(hosts: readonly IngressHost[]): readonly IngressHost[] {
+  const seen = new Set<string>()
+  return hosts.flatMap((host) => {
+    const Domains = host.Domains.filter((domain) => !seen.has(domain))
+    for (const domain of Domains) seen.add(domain)
+    return Domains.length === 0 ? [] : [{ ...host, Domains }]
+  })
+}

@@ -1,0 +1,79 @@
+/**
+ * Builds an upstream from the result of a prepared query. It has the same form as a service upstream, with a
+ * single-node discovery chain.
+ */
+import {
+  CompiledDiscoveryChain,
+  DiscoveryGraphNode,
+  DiscoveryResolver,
+  type PreparedQueryExecuteResponse,
+  type Upstream,
+} from '#codec'
+import { frozen } from '../entries/frozen.ts'
+import { PREPARED_QUERY_PREFIX, querySni, serviceSpiffeId, upstreamId } from '../names.ts'
+import { plainObject } from '../opaque-config.ts'
+import { type BuiltUpstream, limitsOf } from './build-upstream.ts'
+import { instanceEndpoints } from './endpoints.ts'
+import { configNumber, configString, listenerOf, type UpstreamContext } from './upstreams.ts'
+
+const CONNECT_TIMEOUT_MS = 5_000
+const NS_PER_MS = 1e6
+
+/** Returns a registration's prepared query upstreams. */
+export const preparedQueryUpstreams = ({ proxy }: UpstreamContext): readonly ReturnType<typeof Upstream.of>[] =>
+  (proxy.Proxy.Upstreams ?? []).filter(({ DestinationType }) => DestinationType === 'prepared_query')
+
+/**
+ * Builds a frozen prepared query upstream.
+ *
+ * @param found - undefined while the query has no result
+ * @param Pending - whether a result is still expected; false for a query that does not exist
+ */
+export function buildQueryUpstream(
+  { datacenter: here, trustDomain }: UpstreamContext,
+  upstream: ReturnType<typeof Upstream.of>,
+  found: PreparedQueryExecuteResponse | undefined,
+  Pending = false,
+): BuiltUpstream {
+  const { DestinationName: name, Config: config } = upstream
+  const datacenter = upstream.Datacenter || here
+  const ID = `${PREPARED_QUERY_PREFIX}${upstreamId(name, datacenter, here)}`
+  const Name = querySni(trustDomain, name, datacenter)
+  const Protocol = configString(config ?? {}, 'protocol') || 'tcp'
+  const ConnectTimeoutMs = configNumber(config ?? {}, 'connect_timeout_ms') || CONNECT_TIMEOUT_MS
+  // The query may have failed over to another datacenter.
+  const where = found?.Datacenter || datacenter
+  // The query has already filtered by health, and may be configured to ignore a failing check. Sort because it shuffles
+  // its results.
+  const Endpoints = instanceEndpoints(found?.Nodes ?? [], where === here ? 'plain' : 'wan', false)
+    .map((each) => ({ ...each, Healthy: true }))
+    .sort((a, b) => (a.Address < b.Address ? -1 : a.Address > b.Address ? 1 : a.Port - b.Port))
+  // Endpoints may reach Envoy before the cluster with the real identity does, and an empty list would accept any
+  // identity.
+  const service = found?.Service ?? (Pending ? ID : undefined)
+  const SpiffeIDs = service === undefined ? [] : [serviceSpiffeId(trustDomain, where, service)]
+  const target = { Name, TargetID: ID, Datacenter: where, SNI: Name, SpiffeIDs, Gateway: 'none' as const }
+  const node = `resolver:${ID}`
+  const Resolver = DiscoveryResolver.of({ ConnectTimeout: ConnectTimeoutMs * NS_PER_MS, Default: true, Target: ID })
+  const Config = plainObject(config ?? {})
+  return frozen({
+    upstream: {
+      ID,
+      Name: name,
+      Datacenter: datacenter,
+      Listener: listenerOf(ID, upstream),
+      Protocol,
+      Chain: CompiledDiscoveryChain.of({
+        ...{ ServiceName: name, Datacenter: datacenter, Default: true, Protocol, StartNode: node },
+        Nodes: { [node]: DiscoveryGraphNode.of({ Type: 'resolver', Name: ID, Resolver }) },
+      }),
+      ClusterOfNode: { [node]: Name },
+      Splits: [{ Weight: 100, Cluster: Name }],
+      Limits: limitsOf(Config),
+      Config,
+    },
+    clusters: [{ Name, ConnectTimeoutMs, Targets: [{ ...target, ConnectTimeoutMs, Endpoints, Pending }] }],
+    // A prepared query is reachable only through its listener, not by virtual IP.
+    addresses: () => ({ shared: [], own: [] }),
+  })
+}

@@ -1,0 +1,138 @@
+/**
+ * Builds a terminating gateway's proxy config from its linked services and their instances, intentions and
+ * certificates.
+ *
+ * Source: docs/protocol/xds.md §4.
+ */
+import type {
+  CheckServiceNode,
+  GatewayService,
+  Intention,
+  JwtProvider,
+  Mesh,
+  Node,
+  NodeService,
+  ServiceConfigResponse,
+  ServiceDefaults,
+  ServiceResolver,
+} from '#codec'
+import { frozen } from '../entries/frozen.ts'
+import { destinationSni, serviceSni } from '../names.ts'
+import { plainObject } from '../opaque-config.ts'
+import { accessLogsOf, meshTlsParams, unsupportedExtensions } from './build-sidecar.ts'
+import type { LinkedServiceConfig, LinkedServiceTarget, TerminatingGatewayConfig } from './edge-gateway-types.ts'
+import { instanceEndpoints, isDialable } from './endpoints.ts'
+import { gatewayBinds } from './gateway-binds.ts'
+import { inboundHttpOf } from './inbound-http.ts'
+import { intentionRules } from './intention-rules.ts'
+import type { ProxyLeaf } from './types.ts'
+import { withDistinctServerNames } from './server-names.ts'
+import { configNumber } from './upstreams.ts'
+
+const NS_PER_MS = 1e6
+
+/** Inputs for one linked service. */
+export interface LinkedServiceInputs {
+  readonly datacenter: string
+  readonly trustDomain: string
+  readonly link: GatewayService
+  readonly protocol: string
+  readonly leaf: ProxyLeaf
+  readonly intentions: readonly Intention[]
+  readonly jwtProviders: readonly JwtProvider[]
+  readonly defaultAllow: boolean
+  /** The external addresses from the service's service-defaults, if any. */
+  readonly destination: ServiceDefaults['Destination']
+  readonly resolver: ServiceResolver | undefined
+  /** The instances of the service as a whole (empty subset name) and of each subset. */
+  readonly instances: readonly { subset: string; onlyPassing: boolean; nodes: readonly CheckServiceNode[] }[]
+}
+
+/** Builds the frozen config for one linked service. */
+export function buildLinkedService(inputs: LinkedServiceInputs): LinkedServiceConfig {
+  const { link, trustDomain, intentions, destination, resolver } = inputs
+  return frozen({
+    Name: link.Service.Name,
+    Leaf: inputs.leaf,
+    Protocol: inputs.protocol,
+    DefaultAllow: inputs.defaultAllow,
+    Rules: intentionRules(trustDomain, intentions),
+    JwtProviders: inputs.jwtProviders,
+    Targets: destination ? addresses(inputs, destination) : instances(inputs),
+    CAFile: link.CAFile,
+    CertFile: link.CertFile,
+    KeyFile: link.KeyFile,
+    SNI: link.SNI,
+    // Callers address a destination by its real host names, so their Host header must be preserved.
+    RewritesHost: link.AutoHostRewrite && !destination,
+    RequestTimeoutMs: Number(resolver?.RequestTimeout ?? 0) / NS_PER_MS,
+    ConnectTimeoutMs: Math.max(0, Math.ceil(Number(resolver?.ConnectTimeout ?? 0) / NS_PER_MS)),
+    LoadBalancer: resolver?.LoadBalancer ?? null,
+  })
+}
+
+const instances = ({ datacenter, trustDomain, link, instances: all }: LinkedServiceInputs): LinkedServiceTarget[] =>
+  all.map(({ subset, onlyPassing, nodes }) => ({
+    SNI: serviceSni(trustDomain, { service: link.Service.Name, subset, datacenter }),
+    IsAddress: false,
+    Endpoints: instanceEndpoints(nodes, 'plain', onlyPassing),
+  }))
+
+const addresses = (
+  { datacenter, trustDomain, link }: LinkedServiceInputs,
+  { Addresses, Port }: NonNullable<ServiceDefaults['Destination']>,
+): LinkedServiceTarget[] =>
+  [...new Set(Addresses)].filter(isDialable).map((Address) => ({
+    SNI: destinationSni(trustDomain, link.Service.Name, datacenter, Address),
+    IsAddress: true,
+    Endpoints: [{ Address, Port, Healthy: true, Weight: 1 }],
+  }))
+
+/** The remaining inputs to a terminating gateway's proxy config. */
+export interface TerminatingGatewayInputs {
+  readonly datacenter: string
+  readonly trustDomain: string
+  readonly proxy: NodeService
+  readonly node: Node
+  readonly defaults: ServiceConfigResponse
+  readonly roots: readonly string[]
+  readonly mesh: Mesh | undefined
+  /** The results of buildLinkedService(). */
+  readonly services: readonly LinkedServiceConfig[]
+  readonly unsupported: readonly string[]
+}
+
+/** Builds a terminating gateway's frozen proxy config. */
+export function buildTerminatingGatewayConfig(inputs: TerminatingGatewayInputs): TerminatingGatewayConfig {
+  const { proxy, node, datacenter, trustDomain, services, roots, unsupported } = inputs
+  const config = { ...inputs.defaults.ProxyConfig, ...proxy.Proxy.Config }
+  const Config = plainObject(config)
+  return frozen({
+    Kind: 'terminating-gateway',
+    ProxyID: proxy.ID,
+    Node: node.Node,
+    Service: proxy.Service,
+    Datacenter: datacenter,
+    TrustDomain: trustDomain,
+    Binds: gatewayBinds(proxy, node.Address, Config),
+    ConnectTimeoutMs: configNumber(config, 'connect_timeout_ms'),
+    Roots: roots,
+    TLS: { Incoming: meshTlsParams(inputs.mesh, 'Incoming'), Outgoing: meshTlsParams(inputs.mesh, 'Outgoing') },
+    HTTP: inboundHttpOf(inputs.mesh),
+    AccessLogs: accessLogsOf(inputs),
+    Config,
+    Unsupported: [...unsupported, ...unsupportedExtensions('terminating-gateway', inputs.defaults)],
+    Services: withoutConflictingTargets(services),
+  })
+}
+
+/** Drops targets whose SNI is invalid or belongs to another target. Unaffected services keep their object identity. */
+function withoutConflictingTargets(services: readonly LinkedServiceConfig[]): readonly LinkedServiceConfig[] {
+  const all = services.flatMap(({ Name, Targets }) => Targets.map((target) => ({ SNI: target.SNI, Name, target })))
+  const kept = new Set(withDistinctServerNames(all, ({ Name }) => Name).map(({ target }) => target))
+  return services.flatMap((service) => {
+    const Targets = service.Targets.filter((target) => kept.has(target))
+    if (Targets.length === service.Targets.length) return [service]
+    return Targets.length === 0 ? [] : [{ ...service, Targets }]
+  })
+}

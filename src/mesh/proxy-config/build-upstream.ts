@@ -1,0 +1,102 @@
+/**
+ * Builds one upstream of a proxy config, and its clusters, from the discovery chain and endpoints.
+ *
+ * Each upstream is built separately, so that a change to one does not affect the others. Its clusters are built
+ * separately too: they are shared by all proxies with the same chain, and change whenever an instance does.
+ */
+import type { CompiledDiscoveryChain } from '#codec'
+import { frozen } from '../entries/frozen.ts'
+import { servesPort } from '../named-ports.ts'
+import { plainObject, withNormalizedKeys } from '../opaque-config.ts'
+import { clusterNames, clustersOf, splitsOf, type TargetSources } from './clusters.ts'
+import { addressesOf, type EndpointSources, type InstanceAddresses } from './endpoints.ts'
+import type { ResolvedCluster, ResolvedUpstream, UpstreamLimits } from './types.ts'
+import type { UpstreamQuery } from './upstreams.ts'
+
+/** An upstream and the clusters of its chain. */
+export interface BuiltUpstream extends ChainClusters {
+  readonly upstream: ResolvedUpstream
+}
+
+/** The clusters of a chain and the addresses of its service. */
+export interface ChainClusters {
+  readonly clusters: readonly ResolvedCluster[]
+  /** Computed lazily. */
+  readonly addresses: () => InstanceAddresses
+}
+
+/**
+ * Builds one frozen upstream.
+ *
+ * @param chain - the chain compiled for `question.chain`
+ */
+export const buildUpstream = (
+  question: UpstreamQuery,
+  chain: CompiledDiscoveryChain,
+  sources: EndpointSources,
+): BuiltUpstream =>
+  frozen({ upstream: upstreamOf(question, chain), ...buildChainClusters(chainQuery(question), chain, sources) })
+
+/** Builds the frozen upstream without its clusters. */
+export function upstreamOf(
+  { id, name, datacenter, listener, config }: UpstreamQuery,
+  chain: CompiledDiscoveryChain,
+): ResolvedUpstream {
+  const clusters = clusterNames(chain)
+  const Config = plainObject(config)
+  return frozen({
+    ID: id,
+    Name: name,
+    Datacenter: datacenter,
+    Listener: listener,
+    Protocol: chain.Protocol,
+    Chain: chain,
+    ClusterOfNode: Object.fromEntries(clusters),
+    Splits: splitsOf(chain, clusters),
+    Limits: limitsOf(Config),
+    Config,
+  })
+}
+
+/** The fields of an upstream query that determine its chain and clusters. */
+export type ChainQuery = Pick<UpstreamQuery, 'name' | 'port' | 'datacenter' | 'chain' | 'isOptional'>
+
+/** Strips the fields that do not affect the chain, so that the serialized result can be used as a cache key. */
+export const chainQuery = ({ name, port, datacenter, chain, isOptional }: UpstreamQuery): ChainQuery => ({
+  ...{ name, port, datacenter, chain },
+  ...(isOptional === undefined ? {} : { isOptional }),
+})
+
+/** Builds the frozen clusters of an upstream's chain. */
+export function buildChainClusters(
+  { name, port, datacenter, chain: { trustDomain } }: ChainQuery,
+  chain: CompiledDiscoveryChain,
+  sources: TargetSources,
+): ChainClusters {
+  const instances: EndpointSources['instances'] = (target) => {
+    const all = sources.instances(target)
+    return port === '' ? all : all.filter(({ Service }) => servesPort(Service, port))
+  }
+  const clusters = clustersOf(chain, trustDomain, { ...sources, instances })
+  // Instance addresses map to the service as a whole, not to a named port.
+  let known: InstanceAddresses | undefined
+  const addresses = () => {
+    known ??= port === '' ? addressesOf(name, datacenter, sources) : { shared: [], own: [] }
+    return known
+  }
+  return frozen({ clusters: [...clusters.values()], addresses })
+}
+
+/**
+ * Reads an upstream's circuit breaker limits. Config entries use keys like `MaxConnections`, registrations
+ * `max_connections`.
+ */
+export function limitsOf(config: Readonly<Record<string, unknown>>): UpstreamLimits {
+  const limits = withNormalizedKeys(config['limits'])
+  const limit = (key: string) => Math.max(0, Number(limits[key]) || 0)
+  return {
+    MaxConnections: limit('maxconnections'),
+    MaxPendingRequests: limit('maxpendingrequests'),
+    MaxConcurrentRequests: limit('maxconcurrentrequests'),
+  }
+}

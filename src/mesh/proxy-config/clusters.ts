@@ -1,0 +1,105 @@
+/**
+ * The clusters of a discovery chain: one per resolver node, including its failover targets.
+ *
+ * Cluster names are the same as Consul's, so that dashboards and Envoy statistics keep their meaning.
+ *
+ * Source: docs/protocol/federation.md §8.
+ */
+import type { CompiledDiscoveryChain, DiscoveryGraphNode, DiscoveryTarget } from '#codec'
+import { serviceSpiffeId } from '../names.ts'
+import { type EndpointSources, endpointsOf, gatewayOf } from './endpoints.ts'
+import type { ResolvedCluster, ResolvedTarget, WeightedCluster } from './types.ts'
+
+const NS_PER_MS = 1e6
+
+type Resolver = NonNullable<DiscoveryGraphNode['Resolver']>
+
+/** Endpoint sources, some of which may still be waiting for their first result. */
+export interface TargetSources extends EndpointSources {
+  readonly isPending?: (target: DiscoveryTarget) => boolean
+}
+
+/** Clusters by resolver node. */
+export function clustersOf(
+  chain: CompiledDiscoveryChain,
+  trustDomain: string,
+  sources: TargetSources,
+): Map<string, ResolvedCluster> {
+  const clusters = new Map<string, ResolvedCluster>()
+  for (const [key, node] of Object.entries(chain.Nodes ?? {})) {
+    const cluster = node === null ? undefined : clusterOf(chain, node, trustDomain, sources)
+    if (cluster !== undefined) clusters.set(key, cluster)
+  }
+  return clusters
+}
+
+/** Cluster names by resolver node. */
+export function clusterNames(chain: CompiledDiscoveryChain): Map<string, string> {
+  const names = new Map<string, string>()
+  for (const [key, node] of Object.entries(chain.Nodes ?? {})) {
+    const primary = node?.Resolver && targetsOf(chain, node.Resolver)[0]
+    if (primary) names.set(key, clusterName(chain, primary))
+  }
+  return names
+}
+
+const clusterName = ({ CustomizationHash }: CompiledDiscoveryChain, { Name }: DiscoveryTarget) =>
+  CustomizationHash === '' ? Name : `${CustomizationHash}~${Name}`
+
+/** Returns a resolver's primary target, followed by its failover targets. */
+const targetsOf = ({ Targets }: CompiledDiscoveryChain, { Target, Failover }: Resolver): DiscoveryTarget[] =>
+  [Target, ...(Failover?.Targets ?? [])].flatMap((id) => Targets?.[id] ?? [])
+
+function clusterOf(
+  chain: CompiledDiscoveryChain,
+  { Resolver }: DiscoveryGraphNode,
+  trustDomain: string,
+  sources: TargetSources,
+): ResolvedCluster | undefined {
+  if (Resolver === null) return undefined
+  const targets = targetsOf(chain, Resolver)
+  const primary = targets[0]
+  if (primary === undefined) return undefined
+  const Name = clusterName(chain, primary)
+  const ConnectTimeoutMs = Number(Resolver.ConnectTimeout) / NS_PER_MS
+  return {
+    Name,
+    ConnectTimeoutMs,
+    Targets: targets.map((target, index) => {
+      const name = targets.length === 1 ? Name : `failover-target~${index}~${Name}`
+      return { ...resolveTarget(name, target, trustDomain, sources), ConnectTimeoutMs }
+    }),
+  }
+}
+
+function resolveTarget(
+  Name: string,
+  target: DiscoveryTarget,
+  trustDomain: string,
+  sources: TargetSources,
+): Omit<ResolvedTarget, 'ConnectTimeoutMs'> {
+  return {
+    Name,
+    TargetID: target.ID,
+    Datacenter: target.Datacenter,
+    SNI: target.SNI,
+    // An external service is reached through a terminating gateway, which shows the certificate of that service.
+    SpiffeIDs: target.Peer === '' ? [serviceSpiffeId(trustDomain, target.Datacenter, target.Service)] : [],
+    Gateway: gatewayOf(target, sources.datacenter),
+    Endpoints: target.Peer === '' ? endpointsOf(target, sources) : [],
+    Pending: sources.isPending?.(target) ?? false,
+  }
+}
+
+/** Returns the weighted clusters for L4 connections: takes the catch-all route, then its splits. */
+export function splitsOf(chain: CompiledDiscoveryChain, clusters: ReadonlyMap<string, string>): WeightedCluster[] {
+  let key = chain.StartNode
+  const routes = chain.Nodes?.[key]?.Routes ?? []
+  if (routes.length > 0) key = routes.at(-1)?.NextNode ?? ''
+  const splits = chain.Nodes?.[key]?.Splits ?? []
+  const weighted = splits.length === 0 ? [{ Weight: 100, NextNode: key }] : splits.filter((split) => split !== null)
+  return weighted.flatMap(({ Weight, NextNode }) => {
+    const cluster = clusters.get(NextNode)
+    return cluster === undefined || Weight === 0 ? [] : [{ Weight, Cluster: cluster }]
+  })
+}

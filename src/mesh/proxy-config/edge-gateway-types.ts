@@ -1,0 +1,142 @@
+/**
+ * Proxy config types for gateways at the edge of the mesh, independent of the data plane: ingress and API gateways for
+ * inbound traffic, terminating gateways for outbound traffic.
+ *
+ * These values include private keys and must be treated as secrets.
+ */
+import type { HeaderModifiers, JwtProvider, LoadBalancer } from '#codec'
+import type { InboundHttp } from './inbound-http.ts'
+import type {
+  GatewayBind,
+  IntentionRule,
+  MeshTlsParams,
+  ProxyExtension,
+  ProxyLeaf,
+  ResolvedCluster,
+  ResolvedEndpoint,
+  ResolvedUpstream,
+  SidecarConfig,
+} from './types.ts'
+
+/** The complete configuration of one ingress or API gateway. */
+export interface IngressConfig {
+  readonly Kind: 'ingress-gateway' | 'api-gateway'
+  readonly ProxyID: string
+  readonly Node: string
+  /** The gateway's service name, which is its identity towards upstreams. */
+  readonly Service: string
+  readonly Datacenter: string
+  readonly TrustDomain: string
+  readonly Leaf: ProxyLeaf
+  /** All trusted CA roots, as PEM. */
+  readonly Roots: readonly string[]
+  /** Mesh TLS parameters for incoming and outgoing connections. */
+  readonly TLS: SidecarConfig['TLS']
+  readonly HTTP: InboundHttp
+  readonly AccessLogs: SidecarConfig['AccessLogs']
+  /** Envoy extensions, in the order in which they are applied. */
+  readonly Extensions: readonly ProxyExtension[]
+  /** The opaque, user-supplied proxy configuration. */
+  readonly Config: Readonly<Record<string, unknown>>
+  /** Configured settings that a proxy config cannot express, and that no data plane implements. */
+  readonly Unsupported: readonly string[]
+  readonly Listeners: readonly IngressListenerConfig[]
+  /** Certificates that listeners serve instead of the leaf certificate. */
+  readonly Certificates: readonly IngressCertificate[]
+  /** The upstreams that listeners reference by `ID`. */
+  readonly Upstreams: readonly ResolvedUpstream[]
+  /** The clusters of all upstreams, deduplicated and sorted by name. */
+  readonly Clusters: readonly ResolvedCluster[]
+}
+
+/** A listener for clients outside the mesh. */
+export interface IngressListenerConfig {
+  readonly Name: string
+  readonly Address: string
+  readonly Port: number
+  readonly Protocol: string
+  readonly TLS: IngressTls
+  /** Virtual hosts. An L4 listener has a single one for all connections. */
+  readonly Hosts: readonly IngressHost[]
+}
+
+/** TLS settings for external clients. */
+export interface IngressTls extends MeshTlsParams {
+  readonly Enabled: boolean
+  /** Names of the gateway's certificates. If empty, the leaf certificate is served. */
+  readonly Certificates: readonly string[]
+}
+
+/** A certificate for external clients: inline PEM, or paths of files on the gateway's host. */
+export interface IngressCertificate {
+  readonly Name: string
+  readonly AreFiles: boolean
+  readonly Certificate: string
+  readonly PrivateKey: string
+}
+
+/** A virtual host: its domains and the upstream that receives their requests. */
+export interface IngressHost {
+  readonly Name: string
+  /** Listed with and without the port. A leading or trailing `*` is a wildcard. */
+  readonly Domains: readonly string[]
+  /** The `ID` of an upstream; empty if all requests are rejected. */
+  readonly Upstream: string
+  readonly RequestHeaders: HeaderModifiers | null
+  readonly ResponseHeaders: HeaderModifiers | null
+}
+
+/** The complete configuration of one terminating gateway. */
+export interface TerminatingGatewayConfig {
+  readonly Kind: 'terminating-gateway'
+  readonly ProxyID: string
+  readonly Node: string
+  readonly Service: string
+  readonly Datacenter: string
+  readonly TrustDomain: string
+  readonly Binds: readonly GatewayBind[]
+  /** Connect timeout; 0 uses the data plane's default. */
+  readonly ConnectTimeoutMs: number
+  readonly Roots: readonly string[]
+  readonly TLS: SidecarConfig['TLS']
+  readonly HTTP: InboundHttp
+  readonly AccessLogs: SidecarConfig['AccessLogs']
+  readonly Config: Readonly<Record<string, unknown>>
+  readonly Unsupported: readonly string[]
+  /** The services linked to the gateway. */
+  readonly Services: readonly LinkedServiceConfig[]
+}
+
+/** An external service linked to a terminating gateway, with the leaf certificate that identifies it in the mesh. */
+export interface LinkedServiceConfig {
+  readonly Name: string
+  readonly Leaf: ProxyLeaf
+  readonly Protocol: string
+  readonly DefaultAllow: boolean
+  /** The first rule that matches the caller wins. */
+  readonly Rules: readonly IntentionRule[]
+  /** The JWT providers that `Rules` reference. */
+  readonly JwtProviders: readonly JwtProvider[]
+  /** The service and its subsets, or each of its addresses if service-defaults define a destination. */
+  readonly Targets: readonly LinkedServiceTarget[]
+  /** TLS origination, enabled if a CA file is set. The files are paths on the gateway's host. */
+  readonly CAFile: string
+  readonly CertFile: string
+  readonly KeyFile: string
+  /** The name expected in the service's certificate. */
+  readonly SNI: string
+  /** Whether the Host header is rewritten to the host name of the endpoint. */
+  readonly RewritesHost: boolean
+  /** From the service's resolver, for all targets. A timeout is 0 if not set, and negative if disabled. */
+  readonly RequestTimeoutMs: number
+  readonly ConnectTimeoutMs: number
+  readonly LoadBalancer: LoadBalancer | null
+}
+
+/** The endpoints that one SNI selects. */
+export interface LinkedServiceTarget {
+  readonly SNI: string
+  /** Whether this is a destination address from a config entry rather than instances from the catalog. */
+  readonly IsAddress: boolean
+  readonly Endpoints: readonly ResolvedEndpoint[]
+}

@@ -1,0 +1,154 @@
+/**
+ * The endpoints of a discovery chain target: its instances, or the mesh gateways of the local or the remote datacenter.
+ *
+ * Source: docs/protocol/federation.md §8.
+ */
+import { isIP } from 'node:net'
+import { ChunkedMemo, canonicalHost } from '#base'
+import { type CheckServiceNode, DiscoveryTarget, type ServiceAddress } from '#codec'
+import { portProblem } from '../entries/field-checks.ts'
+import type { ResolvedEndpoint } from './types.ts'
+
+/**
+ * Returns the effective mesh gateway mode for a proxy in `datacenter`. It is `none` for a local target or if no mode is
+ * set.
+ */
+export function gatewayOf(target: DiscoveryTarget, datacenter: string): 'none' | 'local' | 'remote' {
+  if (target.Datacenter === datacenter || target.Peer !== '') return 'none'
+  const mode = target.MeshGateway.Mode
+  return mode === 'local' || mode === 'remote' ? mode : 'none'
+}
+
+/** The catalog data that endpoints are built from. */
+export interface EndpointSources {
+  readonly datacenter: string
+  /** A target's instances that match its subset filter, with their health in the target's datacenter. */
+  readonly instances: (target: DiscoveryTarget) => readonly CheckServiceNode[]
+  /** Mesh gateways of a datacenter. */
+  readonly gateways: (datacenter: string) => readonly CheckServiceNode[]
+}
+
+/** The endpoints of a target, in the order of its instances. */
+export function endpointsOf(target: DiscoveryTarget, sources: EndpointSources): readonly ResolvedEndpoint[] {
+  const gateway = gatewayOf(target, sources.datacenter)
+  const away = target.Datacenter !== sources.datacenter
+  if (gateway === 'local') return instanceEndpoints(sources.gateways(sources.datacenter), 'lan', false)
+  if (gateway === 'remote') return instanceEndpoints(sources.gateways(target.Datacenter), 'wan', false)
+  return instanceEndpoints(sources.instances(target), away ? 'wan' : 'plain', target.Subset.OnlyPassing)
+}
+
+/** Selects an instance's address: the service address, or the `lan` or `wan` tagged address. */
+type AddressKind = 'plain' | 'lan' | 'wan'
+
+/**
+ * Memoizes the conversion of instances to endpoints. Instances are immutable, and an update typically replaces one
+ * among thousands.
+ */
+function endpointCache(side: AddressKind, onlyPassing: boolean): ChunkedMemo<CheckServiceNode, ResolvedEndpoint> {
+  /** Null for an instance without a usable address. */
+  const known = new WeakMap<CheckServiceNode, ResolvedEndpoint | null>()
+  return new ChunkedMemo((instances) =>
+    instances.flatMap((instance) => {
+      let endpoint = known.get(instance)
+      if (endpoint === undefined) {
+        const address = addressOf(instance, side)
+        endpoint = address === undefined ? null : Object.freeze({ ...address, ...health(instance, onlyPassing) })
+        known.set(instance, endpoint)
+      }
+      return endpoint ?? []
+    }),
+  )
+}
+
+const bySide = (onlyPassing: boolean) => ({
+  plain: endpointCache('plain', onlyPassing),
+  lan: endpointCache('lan', onlyPassing),
+  wan: endpointCache('wan', onlyPassing),
+})
+const endpointCaches = { strict: bySide(true), usual: bySide(false) }
+
+/**
+ * Converts instances to endpoints, preserving their order.
+ *
+ * @param onlyPassing - whether an instance with a warning counts as unhealthy
+ */
+export const instanceEndpoints = (
+  nodes: readonly CheckServiceNode[],
+  side: AddressKind,
+  onlyPassing: boolean,
+): readonly ResolvedEndpoint[] => endpointCaches[onlyPassing ? 'strict' : 'usual'][side].get(nodes)
+
+function addressOf({ Node, Service }: CheckServiceNode, side: AddressKind): ServiceAddress | undefined {
+  if (Node === null || Service === null) return undefined
+  const own = { Address: Service.Address || Node.Address, Port: Service.Port }
+  const tagged = side === 'plain' ? undefined : Service.TaggedAddresses?.[side]
+  const nodes = side === 'wan' && Service.Address === '' ? Node.TaggedAddresses?.['wan'] : undefined
+  const chosen = tagged?.Address
+    ? { Address: tagged.Address, Port: tagged.Port || own.Port }
+    : { ...own, Address: nodes || own.Address }
+  return isDialable(chosen.Address) && portProblem(chosen.Port) === undefined ? chosen : undefined
+}
+
+/**
+ * Whether Envoy accepts an address. One address with an unknown IPv6 zone makes it reject all endpoints of the cluster.
+ */
+export const isDialable = (address: string): boolean => /^[!-$&-~]+$/.test(address)
+
+/** The maximum weight that agents accept. Envoy rejects a cluster whose weights add up to more than 32 bits. */
+const MAX_WEIGHT = 65_535
+
+function health({ Service, Checks }: CheckServiceNode, onlyPassing: boolean): { Healthy: boolean; Weight: number } {
+  const states = (Checks ?? []).map(({ Status }) => Status)
+  const warning = states.includes('warning')
+  const Healthy = !states.includes('critical') && !(onlyPassing && states.some((state) => state !== 'passing'))
+  const weight = warning ? Service?.Weights?.Warning : Service?.Weights?.Passing
+  return { Healthy, Weight: weight === undefined || weight < 1 ? 1 : Math.min(weight, MAX_WEIGHT) }
+}
+
+/**
+ * The addresses at which an application may dial a service in the local datacenter, besides the virtual IPs that Hanse
+ * assigns.
+ */
+export interface InstanceAddresses {
+  /** Service-wide addresses declared by instances, such as a Kubernetes ClusterIP. */
+  readonly shared: readonly string[]
+  /** Addresses of individual instances. */
+  readonly own: readonly string[]
+}
+
+/** The tagged address in which instances declare the service-wide address. */
+const SHARED_TAG = 'virtual'
+/** Tagged addresses in the other IP family of a dual-stack cluster: the Service's second ClusterIP, and the pod's second IP. */
+const DUAL_STACK_TAGS = { virtual: 'dual_stack_virtual', instance: 'dual_stack' } as const
+
+/** A target for all instances of a service in a datacenter, regardless of its discovery chain. */
+export const wholeService = (Service: string, Datacenter: string): DiscoveryTarget =>
+  DiscoveryTarget.of({ Service, Datacenter })
+
+/** The addresses come from the service's own instances, so that a redirect or subset does not remove its ClusterIP. */
+export function addressesOf(name: string, datacenter: string, sources: EndpointSources): InstanceAddresses {
+  const instances = datacenter === sources.datacenter ? sources.instances(wholeService(name, datacenter)) : []
+  // A terminating gateway's address is shared by many services.
+  const inMesh = instances.filter(({ Service }) => Service?.Kind !== 'terminating-gateway')
+  const distinct = (addresses: readonly (string | undefined)[]) =>
+    [
+      ...new Set(
+        addresses.flatMap((address) =>
+          address && isIP(address) && isDialable(address) ? [canonicalHost(address)] : [],
+        ),
+      ),
+    ].sort()
+  return {
+    shared: distinct(
+      instances.flatMap(({ Service }) =>
+        [SHARED_TAG, DUAL_STACK_TAGS.virtual].map((tag) => Service?.TaggedAddresses?.[tag]?.Address),
+      ),
+    ),
+    own: distinct(
+      inMesh.flatMap(({ Node, Service }) => [
+        Service?.Address || Node?.Address,
+        Service?.TaggedAddresses?.[DUAL_STACK_TAGS.instance]?.Address,
+      ]),
+    ),
+  }
+}

@@ -1,0 +1,61 @@
+/**
+ * Exposed paths: HTTP paths of an application that are reachable without mTLS, either listed by the user or used by the
+ * agent's health checks.
+ */
+import { isIP } from 'node:net'
+import { GRPC_HEALTH_CHECK, type HealthCheck, type Node, type NodeService, type ServiceConfigResponse } from '#codec'
+import type { ExposedCheck, ExposedPath, SidecarConfig } from './types.ts'
+
+/** Inputs to a sidecar's exposed paths. */
+export interface ExposedInputs {
+  readonly node: Node
+  readonly proxy: NodeService
+  readonly defaults: ServiceConfigResponse
+  /** The application's health checks, if the sidecar exposes them. */
+  readonly checks?: readonly HealthCheck[]
+}
+
+const HTTP_PORT = 80
+const LOOPBACK_CIDRS = ['127.0.0.1/8', '::1/128']
+
+/** Whether the application's health checks go through its sidecar (`Expose.Checks`). */
+export const exposesChecks = ({ proxy, defaults }: Pick<ExposedInputs, 'proxy' | 'defaults'>): boolean =>
+  proxy.Proxy.Expose.Checks || defaults.Expose.Checks
+
+/** Returns the service ID of a sidecar's application. */
+export const applicationId = ({ Proxy: { DestinationServiceID, DestinationServiceName } }: NodeService): string =>
+  DestinationServiceID || DestinationServiceName
+
+/** Returns the exposed paths, which are open to any client. */
+export function exposedPaths({ proxy, defaults }: ExposedInputs): ExposedPath[] {
+  const own = proxy.Proxy.Expose.Paths ?? []
+  const paths = own.length > 0 ? own : (defaults.Expose.Paths ?? [])
+  return paths.map(({ Path, ListenerPort, LocalPathPort, Protocol }) => ({
+    Path,
+    ListenerPort,
+    LocalPathPort,
+    Protocol: Protocol || 'http',
+  }))
+}
+
+/** Returns the paths exposed for health checks. Only the agent may use them, from its own address or from loopback. */
+export function exposedChecks({ node, proxy, checks = [] }: ExposedInputs): ExposedCheck[] {
+  const addresses = new Set([node.Address, proxy.Address].filter((address) => isIP(address) !== 0))
+  const Callers = [...LOOPBACK_CIDRS, ...[...addresses].map((each) => `${each}/${isIP(each) === 6 ? 128 : 32}`)]
+  return checks.flatMap(({ ExposedPort: ListenerPort, Definition: { HTTP, GRPC } }) => {
+    const url = HTTP || `http://${GRPC}`
+    if (ListenerPort === 0 || (HTTP || GRPC) === '' || !URL.canParse(url)) return []
+    const { pathname, port } = new URL(url)
+    const asked = HTTP === '' ? { Path: GRPC_HEALTH_CHECK, Protocol: 'http2' } : { Path: pathname, Protocol: 'http' }
+    return [{ ...asked, ListenerPort, LocalPathPort: Number(port) || HTTP_PORT, Callers }]
+  })
+}
+
+/** Returns both exposed paths and exposed checks. An empty `Callers` list allows any client. */
+export const allExposed = ({
+  ExposedPaths,
+  ExposedChecks,
+}: Pick<SidecarConfig, 'ExposedPaths' | 'ExposedChecks'>): readonly ExposedCheck[] => [
+  ...ExposedPaths.map((path) => ({ ...path, Callers: [] })),
+  ...ExposedChecks,
+]

@@ -1,0 +1,56 @@
+/**
+ * A gateway's bind addresses: its registered address, and additional addresses from its configuration.
+ *
+ * Source: the public reference of gateways' options (`envoy_gateway_…`).
+ */
+import { isIP } from 'node:net'
+import type { NodeService, ServiceAddress } from '#codec'
+import { withNormalizedKeys } from '../opaque-config.ts'
+import { wildcardAddress } from './build-sidecar.ts'
+import type { GatewayBind } from './types.ts'
+
+/** A gateway's opaque configuration, as JSON values. */
+type Config = Readonly<Record<string, unknown>>
+
+/** The tagged address that holds a service's virtual IP, which cannot be bound. */
+const VIRTUAL = 'consul-virtual'
+
+/** Makes a mesh gateway listen on its tagged address `wan`, with IP_FREEBIND: the host need not have the address yet. */
+export const FREEBIND_WAN = 'envoy_gateway_freebind_wan_address'
+
+/** Whether a listener of a mesh gateway is bound with IP_FREEBIND. */
+export const isFreebind = ({ Name }: GatewayBind, config: Config): boolean =>
+  Name === 'wan' && isTrue(config[FREEBIND_WAN])
+
+/** Returns a gateway's deduplicated bind addresses. */
+export function gatewayBinds(proxy: NodeService, nodeAddress: string, config: Config): readonly GatewayBind[] {
+  const own = { Name: 'default', Address: proxy.Address || wildcardAddress(nodeAddress), Port: proxy.Port }
+  const all = [
+    ...(isTrue(config['envoy_gateway_no_default_bind']) ? [] : [own]),
+    ...(isTrue(config['envoy_gateway_bind_tagged_addresses']) ? tagged(proxy.TaggedAddresses ?? {}) : []),
+    ...(proxy.Kind === 'mesh-gateway'
+      ? tagged(proxy.TaggedAddresses ?? {}).filter((bind) => isFreebind(bind, config))
+      : []),
+    ...named(config['envoy_gateway_bind_addresses']),
+  ]
+  // A host name or port 0 cannot be bound, and one such listener would make Envoy reject the others too.
+  const possible = all.filter(({ Address, Port }) => isIP(Address) !== 0 && Port > 0)
+  const isAt = (one: GatewayBind) => (other: GatewayBind) => one.Address === other.Address && one.Port === other.Port
+  return possible.filter((bind, index) => possible.findIndex(isAt(bind)) === index)
+}
+
+const isTrue = (value: unknown) => value === true || value === 'true'
+
+const tagged = (addresses: Readonly<Record<string, ServiceAddress>>): GatewayBind[] =>
+  Object.entries(addresses)
+    .filter(([Name]) => !Name.startsWith(VIRTUAL))
+    .map(([Name, { Address, Port }]) => ({ Name, Address, Port }))
+    .sort((a, b) => (a.Name < b.Name ? -1 : 1))
+
+const named = (configured: unknown): GatewayBind[] =>
+  typeof configured !== 'object' || configured === null
+    ? []
+    : Object.entries(configured).map(([Name, place]) => {
+        const { address, port } = withNormalizedKeys(place)
+        return { Name, Address: String(address ?? ''), Port: Number(port) || 0 }
+      })

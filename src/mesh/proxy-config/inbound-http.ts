@@ -1,0 +1,13 @@
+/**
+ * The HTTP settings of the `mesh` config entry, which apply to the inbound listeners of sidecars and of all edge gateways.
+ */
+import { type Mesh, RequestNormalization } from '#codec'
+import type { PublicListener } from './types.ts'
+
+/** XFCC sanitizing and request normalization. */
+export type InboundHttp = Pick<PublicListener, 'HidesCaller' | 'Normalization'>
+
+export const inboundHttpOf = (mesh: Mesh | undefined): InboundHttp => ({
+  HidesCaller: mesh?.HTTP?.SanitizeXForwardedClientCert ?? false,
+  Normalization: mesh?.HTTP?.Incoming?.RequestNormalization ?? RequestNormalization.of(),
+})

@@ -1,0 +1,114 @@
+/**
+ * Resolves an `ingress-gateway` entry into the gateway's listeners and the upstream queries for its backend services.
+ *
+ * Source: docs/protocol/xds.md §4.
+ */
+import type { GatewayService, IngressGateway, IngressListener, MsgpackValue, Node } from '#codec'
+import { serviceNameProblem } from '../entries/envoy/values.ts'
+import { isL7Protocol } from '../names.ts'
+import { wildcardAddress } from './build-sidecar.ts'
+import type { IngressHost, IngressListenerConfig, IngressTls } from './edge-gateway-types.ts'
+import { backendQuery, domainsOf, type IngressPlan, withoutDuplicateDomains } from './build-ingress.ts'
+import type { UpstreamContext, UpstreamQuery } from './upstreams.ts'
+
+type Service = NonNullable<IngressListener['Services']>[number]
+type Config = Readonly<Record<string, MsgpackValue>>
+
+/** Inputs to an ingress gateway's plan. */
+export interface IngressInputs extends UpstreamContext {
+  readonly node: Node
+  /** Undefined if the entry does not exist; the gateway then has no listeners. */
+  readonly entry: IngressGateway | undefined
+  /** The services that the entry selects, with their listener ports. */
+  readonly links: readonly GatewayService[]
+}
+
+/** Resolves the entry of an ingress gateway. */
+export function ingressPlan(inputs: IngressInputs): IngressPlan {
+  const { entry, proxy, node } = inputs
+  const Address = proxy.Address || wildcardAddress(node.Address)
+  const queries = new Map<string, UpstreamQuery>()
+  const addQuery = (service: Service, name: string, id: string) => {
+    const question = backendQuery(inputs, name, id, limitsOf(service, entry?.Defaults ?? null))
+    if (!queries.has(id)) queries.set(id, question)
+  }
+  const listeners = (entry?.Listeners ?? []).flatMap((listener): IngressListenerConfig[] => {
+    const { Port, Protocol } = listener
+    const behind = servicesOf(inputs.links, listener).filter(({ name }) => !serviceNameProblem(name, inputs.datacenter))
+    const common = { Address, Port, Protocol, TLS: tlsOf(entry?.TLS, listener.TLS) }
+    if (!isL7Protocol(Protocol)) {
+      return behind.slice(0, 1).map(({ name, said: settings }) => {
+        const Name = `${name}:${Address}:${Port}`
+        addQuery(settings, name, Name)
+        return { ...common, Name, Hosts: [hostOf(name, [], Name, null)] }
+      })
+    }
+    for (const { name, said: settings } of behind) addQuery(settings, name, name)
+    // An explicitly configured host takes precedence over another service's default host.
+    const given = new Set(behind.flatMap(({ said: settings }) => domainsOf(settings.Hosts ?? [], Port)))
+    const hosts = behind.map(({ name, said: settings }) => {
+      const domains = domainsFor(name, settings, Port).filter((domain) => settings.Hosts?.length || !given.has(domain))
+      return hostOf(name, domains, name, settings)
+    })
+    return [{ ...common, Name: `${Protocol}:${Address}:${Port}`, Hosts: withoutDuplicateDomains(hosts) }]
+  })
+  return { listeners, certificates: [], queries: [...queries.values()], unsupported: unsupported(entry) }
+}
+
+/** Returns a listener's services, each with its own settings or the wildcard's. */
+function servicesOf(
+  links: readonly GatewayService[],
+  { Port, Services }: IngressListener,
+): readonly { readonly name: string; readonly said: Service }[] {
+  const here = links.filter((link) => link.Port === Port)
+  return here.flatMap(({ Service: { Name }, FromWildcard }) => {
+    const settings = (Services ?? []).find((each) => each.Name === (FromWildcard ? '*' : Name))
+    return settings ? [{ name: Name, said: settings }] : []
+  })
+}
+
+const domainsFor = (name: string, { Hosts }: Service, port: number) =>
+  domainsOf(Hosts?.length ? Hosts : [`${name}.ingress.*`], port)
+
+const hostOf = (Name: string, Domains: readonly string[], Upstream: string, settings: Service | null): IngressHost => ({
+  ...{ Name, Domains, Upstream },
+  RequestHeaders: settings?.RequestHeaders ?? null,
+  ResponseHeaders: settings?.ResponseHeaders ?? null,
+})
+
+type GatewayTls = IngressGateway['TLS']
+
+/** The listener's settings override the gateway's, but cannot disable TLS that is enabled for the whole gateway. */
+function tlsOf(all: GatewayTls | undefined, own: GatewayTls | null): IngressTls {
+  return {
+    Enabled: (all?.Enabled ?? false) || (own?.Enabled ?? false),
+    Certificates: [],
+    MinVersion: own?.TLSMinVersion || all?.TLSMinVersion || '',
+    MaxVersion: own?.TLSMaxVersion || all?.TLSMaxVersion || '',
+    CipherSuites: (own?.CipherSuites?.length ? own.CipherSuites : all?.CipherSuites) ?? [],
+  }
+}
+
+type Limits = Pick<Service, 'MaxConnections' | 'MaxPendingRequests' | 'MaxConcurrentRequests' | 'PassiveHealthCheck'>
+
+/** Converts a service's limits, or the gateway's defaults, to upstream configuration. */
+function limitsOf(own: Limits, all: Limits | null): Config {
+  const limits = Object.entries({
+    max_connections: own.MaxConnections || all?.MaxConnections,
+    max_pending_requests: own.MaxPendingRequests || all?.MaxPendingRequests,
+    max_concurrent_requests: own.MaxConcurrentRequests || all?.MaxConcurrentRequests,
+  }).flatMap(([name, limit]) => (limit ? [[name, limit] as const] : []))
+  const check = own.PassiveHealthCheck ?? all?.PassiveHealthCheck ?? null
+  return {
+    ...(limits.length === 0 ? {} : { limits: Object.fromEntries(limits) }),
+    ...(check === null ? {} : { passive_health_check: check }),
+  }
+}
+
+function unsupported(entry: IngressGateway | undefined): readonly string[] {
+  const listeners = entry?.Listeners ?? []
+  const asked = [entry?.TLS.SDS, ...listeners.flatMap(({ TLS, Services }) => [TLS?.SDS, ...sdsOf(Services)])]
+  return asked.some(Boolean) ? ['TLS.SDS'] : []
+}
+
+const sdsOf = (services: IngressListener['Services']) => (services ?? []).map(({ TLS }) => TLS?.SDS)

@@ -1,0 +1,43 @@
+/**
+ * Converts intentions to the rules that a sidecar applies to its callers, in precedence order.
+ */
+import type { Intention, IntentionPermission } from '#codec'
+import { byPrecedence } from '../intentions/view.ts'
+import type { IntentionRule } from './types.ts'
+
+/** Builds the rules. Intentions with a peer source are omitted, because callers from peers are not supported. */
+export function intentionRules(trustDomain: string, intentions: readonly Intention[]): readonly IntentionRule[] {
+  return [...intentions].sort(byPrecedence).flatMap((intention) => {
+    const { SourceName: Source, SourceDatacenter, SourcePeer, Precedence } = intention
+    if (SourcePeer !== '') return []
+    const Principal = principal(trustDomain, intention)
+    const Permissions = permissionsOf(intention)
+    const Action = Permissions.length > 0 ? '' : intention.Action
+    return [{ Source, SourceDatacenter, Precedence, Principal, Action, JWT: intention.JWT, Permissions }]
+  })
+}
+
+/** Regex for one URI path segment. */
+const ANY_NAME = '[^/]+'
+
+function principal(trustDomain: string, { SourceName, SourceDatacenter }: Intention): string {
+  const source = SourceName === '*' ? ANY_NAME : escaped(SourceName)
+  // A certificate may spell the same datacenter in a different case.
+  const datacenter = SourceDatacenter === '' ? ANY_NAME : `(?i:${escaped(SourceDatacenter)})`
+  // The dots in the trust domain are not escaped, as in the regexes that Consul sends to Envoy.
+  return `^spiffe://${trustDomain}/ns/default/dc/${datacenter}/svc/${source}$`
+}
+
+/** Escapes a name first for a URI and then for a regex. */
+const escaped = (name: string) => encodeURIComponent(name).replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
+
+/**
+ * Returns an intention's L7 permissions. An intention-wide JWT requirement is copied into each allow that has none of
+ * its own, so that a proxy that reads only the permissions never allows a request without a token.
+ */
+function permissionsOf({ Permissions, Action, JWT }: Intention): IntentionPermission[] {
+  const own = (Permissions ?? []).filter((permission) => permission !== null)
+  if (JWT === null) return own
+  if (own.length === 0 && Action === 'allow') return [{ Action, HTTP: null, JWT }]
+  return own.map((each) => (each.Action === 'allow' && each.JWT === null ? { ...each, JWT } : each))
+}

@@ -1,0 +1,284 @@
+/**
+ * Wire schema of proxy configs, for msgpack and JSON. A config is rejected as a whole if a field is missing or has the
+ * wrong type.
+ *
+ * A proxy receives its config only from its own server, but validates it anyway.
+ */
+import { foldCase } from '#base'
+import {
+  AccessLogs,
+  any,
+  bool,
+  CompiledDiscoveryChain,
+  float,
+  goJsonError,
+  IntentionPermission,
+  JwtProvider,
+  JwtRequirement,
+  type Kind,
+  list,
+  map,
+  pointer,
+  RequestNormalization,
+  type Struct,
+  string,
+  struct,
+  withLegacyForm,
+  withoutDatacenters,
+} from '#codec'
+import type * as ruleset from './types.ts'
+
+/** A list that is never nil. */
+function items<T>(item: Kind<T>): Kind<readonly T[]> {
+  const nullable = list(item)
+  return {
+    ...nullable,
+    zero: () => [],
+    read: (reader, depth) => nullable.read(reader, depth) ?? [],
+    fromJson: (json, path, options) => nullable.fromJson(json, path, options) ?? [],
+  }
+}
+
+/** A map that is never nil. */
+function entries<T>(item: Kind<T>): Kind<Readonly<Record<string, T>>> {
+  const nullable = map(item)
+  return {
+    ...nullable,
+    zero: () => ({}),
+    read: (reader, depth) => nullable.read(reader, depth) ?? {},
+    fromJson: (json, path, options) => nullable.fromJson(json, path, options) ?? {},
+  }
+}
+
+/** A string enum. The first value is the default. */
+function stringEnum<W extends string>(first: W, ...others: W[]): Kind<W> {
+  const known = [first, ...others]
+  const checked = (text: string): W => {
+    const found = known.find((one) => one === text)
+    if (found === undefined) {
+      throw goJsonError('JSON_DECODE', {
+        problem: `expected one of ${known.join(', ')}: found ${JSON.stringify(text)}`,
+      })
+    }
+    return found
+  }
+  return {
+    kindName: 'string',
+    zero: () => first,
+    isEmpty: () => false,
+    write: (writer, value) => writer.string(value),
+    read: (reader) => checked(reader.string()),
+    toJson: (value) => value,
+    fromJson: (json, path, options) => checked(string.fromJson(json, path, options)),
+  }
+}
+
+/** Floats, because weights and milliseconds can be fractional. */
+const number = float
+
+const Endpoint: Struct<ruleset.ResolvedEndpoint> = struct('RulesetEndpoint', {
+  Address: string,
+  Port: number,
+  Healthy: bool,
+  Weight: number,
+})
+const Target: Struct<ruleset.ResolvedTarget> = struct('RulesetTarget', {
+  Name: string,
+  TargetID: string,
+  Datacenter: string,
+  SNI: string,
+  SpiffeIDs: items(string),
+  Gateway: stringEnum('none', 'local', 'remote'),
+  ConnectTimeoutMs: number,
+  Endpoints: items(Endpoint),
+  Pending: bool,
+})
+const Cluster: Struct<ruleset.ResolvedCluster> = struct('RulesetCluster', {
+  Name: string,
+  ConnectTimeoutMs: number,
+  Targets: items(Target),
+})
+const Split: Struct<ruleset.WeightedCluster> = struct('WeightedCluster', { Weight: number, Cluster: string })
+const UpstreamListener: Struct<ruleset.UpstreamListener> = struct('UpstreamListener', {
+  Name: string,
+  Address: string,
+  Port: number,
+  SocketPath: string,
+  SocketMode: string,
+})
+/** Opaque user configuration uses plain numbers, so that it survives a JSON round trip unchanged. */
+const plainAny: Kind<unknown> = {
+  ...any,
+  write: (writer, value) => any.write(writer, any.fromJson(value, '', { unknownKeys: 'skip' })),
+  isEmpty: (value) => value === null,
+  toJson: (value) => value,
+  fromJson: (json) => json,
+}
+const UpstreamLimits: Struct<ruleset.UpstreamLimits> = struct('UpstreamLimits', {
+  MaxConnections: number,
+  MaxPendingRequests: number,
+  MaxConcurrentRequests: number,
+})
+const Upstream: Struct<ruleset.ResolvedUpstream> = struct('RulesetUpstream', {
+  ID: string,
+  Name: string,
+  Datacenter: string,
+  Listener: UpstreamListener,
+  Protocol: string,
+  Chain: CompiledDiscoveryChain,
+  ClusterOfNode: entries(string),
+  Splits: items(Split),
+  Limits: UpstreamLimits,
+  Config: entries(plainAny),
+})
+const Rule: Struct<ruleset.IntentionRule> = struct('IntentionRule', {
+  Source: string,
+  SourceDatacenter: string,
+  Precedence: number,
+  Principal: string,
+  Action: string,
+  JWT: pointer(JwtRequirement),
+  Permissions: items(IntentionPermission),
+})
+const LocalApp: Struct<ruleset.LocalApp> = struct('LocalApp', {
+  Address: string,
+  Port: number,
+  SocketPath: string,
+  ConnectTimeoutMs: number,
+  RequestTimeoutMs: number,
+  IdleTimeoutMs: number,
+})
+const RateLimit: Struct<ruleset.RateLimit> = struct('RateLimit', {
+  PathExact: string,
+  PathPrefix: string,
+  PathRegex: string,
+  PerSecond: number,
+  Burst: number,
+})
+const NamedPort: Struct<ruleset.NamedPort> = struct('NamedPort', { Name: string, SNI: string, Port: number })
+const listener: Struct<ruleset.PublicListener> = struct('PublicListener', {
+  Name: string,
+  Address: string,
+  Port: number,
+  Protocol: string,
+  LocalApp,
+  Ports: items(NamedPort),
+  MaxInboundConnections: number,
+  RateLimits: items(RateLimit),
+  Permissive: bool,
+  DefaultAllow: bool,
+  Rules: items(Rule),
+  JwtProviders: items(JwtProvider),
+  HidesCaller: bool,
+  Normalization: RequestNormalization,
+})
+const MeshTlsParams: Struct<ruleset.MeshTlsParams> = struct('TlsDemands', {
+  MinVersion: string,
+  MaxVersion: string,
+  CipherSuites: items(string),
+})
+const Extension: Struct<ruleset.ProxyExtension> = struct('RulesetExtension', {
+  Name: string,
+  Required: bool,
+  Arguments: entries(plainAny),
+  EnvoyVersion: string,
+})
+/** Sidecars from earlier releases ignore a rule's source datacenter and apply it to all callers. */
+const PublicListener = withLegacyForm(listener, {
+  field: 'Rules',
+  fullField: 'RulesWithDatacenters',
+  downgrade(value) {
+    const Rules = withoutDatacenters(value.Rules, {
+      datacenterOf: ({ SourceDatacenter }) => SourceDatacenter,
+      callersOf: ({ Source, Precedence }) => JSON.stringify([foldCase(Source), Precedence]),
+      denied: (rule) => ({ ...rule, SourceDatacenter: '', Action: 'deny', Permissions: [] }),
+    })
+    return Rules && { ...value, Rules }
+  },
+})
+const exposed = { Path: string, ListenerPort: number, LocalPathPort: number, Protocol: string }
+const ExposedPath: Struct<ruleset.ExposedPath> = struct('ExposedPath', exposed)
+const ExposedCheck: Struct<ruleset.ExposedCheck> = struct('ExposedCheck', { ...exposed, Callers: items(string) })
+const Transparent: Struct<ruleset.TransparentRules> = struct('TransparentRules', {
+  Port: number,
+  MeshOnly: bool,
+  Upstreams: items(
+    struct('TransparentUpstream', { Upstream, Addresses: items(string), InstanceAddresses: items(string) }),
+  ),
+  Destinations: items(
+    struct('TransparentDestination', {
+      Address: string,
+      Port: number,
+      Protocol: string,
+      RequestTimeoutMs: number,
+      Target,
+    }),
+  ),
+})
+const Leaf: Struct<ruleset.ProxyLeaf> = struct('RulesetLeaf', {
+  CertPEM: string,
+  PrivateKeyPEM: string,
+  ValidBefore: string,
+})
+
+/** Schema of a sidecar's proxy config. */
+export const SidecarConfig: Struct<ruleset.SidecarConfig> = struct('SidecarRuleset', {
+  Kind: stringEnum('connect-proxy'),
+  ProxyID: string,
+  Node: string,
+  Service: string,
+  Datacenter: string,
+  TrustDomain: string,
+  Leaf,
+  Roots: items(string),
+  TLS: struct('RulesetTls', { Incoming: MeshTlsParams, Outgoing: MeshTlsParams }),
+  AccessLogs,
+  Extensions: items(Extension),
+  Public: PublicListener,
+  ExposedPaths: items(ExposedPath),
+  ExposedChecks: items(ExposedCheck),
+  Config: entries(plainAny),
+  Transparent,
+  Collector: pointer(Upstream),
+  Unsupported: items(string),
+  Upstreams: items(Upstream),
+  Clusters: items(Cluster),
+})
+export type SidecarConfig = ruleset.SidecarConfig
+
+const GatewayBind: Struct<ruleset.GatewayBind> = struct('GatewayBind', { Name: string, Address: string, Port: number })
+const GatewayServer: Struct<ruleset.GatewayServer> = struct('GatewayServer', {
+  Node: string,
+  Address: string,
+  Port: number,
+})
+const GatewayService: Struct<ruleset.GatewayService> = struct('GatewayService', {
+  SNI: string,
+  Endpoints: items(Endpoint),
+})
+const GatewayDatacenter: Struct<ruleset.GatewayDatacenter> = struct('GatewayDatacenter', {
+  Name: string,
+  Gateways: items(Endpoint),
+  ServerGateways: items(Endpoint),
+})
+
+/** Schema of a mesh gateway's proxy config. */
+export const MeshGatewayProxyConfig: Struct<ruleset.MeshGatewayProxyConfig> = struct('MeshGatewayRuleset', {
+  Kind: stringEnum('mesh-gateway'),
+  ProxyID: string,
+  Service: string,
+  Datacenter: string,
+  Domain: string,
+  TrustDomain: string,
+  Address: string,
+  Port: number,
+  Binds: items(GatewayBind),
+  ExposesServers: bool,
+  ConnectTimeoutMs: number,
+  AccessLogs,
+  Config: entries(plainAny),
+  Servers: items(GatewayServer),
+  Services: items(GatewayService),
+  OtherDatacenters: items(GatewayDatacenter),
+})
+export type MeshGatewayProxyConfig = ruleset.MeshGatewayProxyConfig

@@ -1,0 +1,134 @@
+/**
+ * Upstream queries of a sidecar: one discovery chain request per upstream, with the overrides from the registration and
+ * the defaults.
+ */
+import type { CompiledDiscoveryChain, MsgpackValue, NodeService, ServiceConfigResponse, Upstream } from '#codec'
+import type { ChainRequest } from '../chains/context.ts'
+import { servicePortName, upstreamId } from '../names.ts'
+import { gatewayOf } from './endpoints.ts'
+import type { UpstreamListener } from './types.ts'
+
+type Config = Readonly<Record<string, MsgpackValue>>
+
+/** One upstream of a sidecar, with the request for its discovery chain. */
+export interface UpstreamQuery {
+  /** The key of its chain, such as `web` or `web?dc=dc1`. */
+  readonly id: string
+  readonly name: string
+  /** A named port; empty for the service as a whole. */
+  readonly port: string
+  /** The default datacenter for its targets. */
+  readonly datacenter: string
+  readonly chain: ChainRequest
+  readonly listener: UpstreamListener
+  readonly config: Config
+  /**
+   * Whether the upstream is skipped if its chain cannot be compiled. Otherwise the whole proxy config fails to build.
+   */
+  readonly isOptional?: boolean
+}
+
+/** The inputs that a proxy's upstream queries are derived from. */
+export interface UpstreamContext {
+  readonly datacenter: string
+  readonly trustDomain: string
+  readonly proxy: NodeService
+  /** The defaults, merged for this proxy. */
+  readonly defaults: ServiceConfigResponse
+}
+
+/** Upstream listeners bind to loopback by default, so that only the application can use them. */
+const BIND_ADDRESS_DEFAULT = '127.0.0.1'
+
+/**
+ * Returns the queries for a registration's upstreams. Skips prepared queries and peered services, which have no chain
+ * here.
+ */
+export function upstreamQueries(context: UpstreamContext): UpstreamQuery[] {
+  return (context.proxy.Proxy.Upstreams ?? []).filter(hasChain).map((upstream) => {
+    const datacenter = upstream.Datacenter || context.datacenter
+    const called = { name: upstream.DestinationName, port: upstream.DestinationPort, datacenter }
+    const query = upstreamQueryFor(context, called, upstream)
+    return { ...query, listener: listenerOf(query.id, upstream) }
+  })
+}
+
+/** Returns the local listener of a registered upstream. */
+export function listenerOf(id: string, upstream: ReturnType<typeof Upstream.of>): UpstreamListener {
+  const { LocalBindPort: Port, LocalBindSocketPath: SocketPath, LocalBindSocketMode: SocketMode } = upstream
+  const Address = upstream.LocalBindAddress || BIND_ADDRESS_DEFAULT
+  return { Name: `${id}:${SocketPath || `${Address}:${Port}`}`, Address, Port, SocketPath, SocketMode }
+}
+
+/**
+ * Returns the upstream query for a destination service.
+ *
+ * @param own - the upstream's settings in the registration, if any
+ */
+export function upstreamQueryFor(
+  context: UpstreamContext,
+  { name, port, datacenter }: Pick<UpstreamQuery, 'name' | 'port' | 'datacenter'>,
+  own: Pick<ReturnType<typeof Upstream.of>, 'Config' | 'MeshGateway'> | undefined,
+): Omit<UpstreamQuery, 'listener'> {
+  const { proxy, defaults, trustDomain } = context
+  const config: Config = { ...centralConfig(context, name), ...own?.Config }
+  return {
+    id: upstreamId(servicePortName(name, port), datacenter, context.datacenter),
+    name,
+    port,
+    datacenter,
+    chain: {
+      service: name,
+      datacenter,
+      trustDomain,
+      overrideMeshGatewayMode:
+        own?.MeshGateway.Mode || gatewayMode(config) || proxy.Proxy.MeshGateway.Mode || defaults.MeshGateway.Mode,
+      overrideProtocol: configString(config, 'protocol'),
+      overrideConnectTimeoutNs: configNumber(config, 'connect_timeout_ms') * 1e6,
+    },
+    config,
+  }
+}
+
+/** Whether an upstream has a discovery chain. Prepared queries and peered services do not. */
+export function hasChain({ DestinationType, DestinationPeer }: ReturnType<typeof Upstream.of>): boolean {
+  return DestinationType !== 'prepared_query' && DestinationPeer === ''
+}
+
+function centralConfig({ defaults }: UpstreamContext, service: string): Config {
+  const found = (name: string) =>
+    defaults.UpstreamConfigs?.find(({ Upstream }) => Upstream.ServiceName.Name === name && Upstream.Peer === '')
+  return (found(service) ?? found('*'))?.Config ?? {}
+}
+
+/** Reads a string from an opaque configuration; empty if there is none. */
+export function configString(config: Config, key: string): string {
+  const value = config[key]
+  return typeof value === 'string' ? value : ''
+}
+
+/** Reads a number or numeric string from an opaque configuration; 0 if there is none. */
+export function configNumber(config: Config, key: string): number {
+  const value = config[key]
+  const number = typeof value === 'string' || typeof value === 'number' || typeof value === 'bigint' ? Number(value) : 0
+  return Number.isFinite(number) ? number : 0
+}
+
+function gatewayMode(config: Config): string {
+  const value = config['mesh_gateway']
+  if (typeof value !== 'object' || value === null || Array.isArray(value) || value instanceof Uint8Array) return ''
+  const mode = Object.entries(value).find(([key]) => key.toLowerCase() === 'mode')?.[1]
+  return typeof mode === 'string' ? mode : ''
+}
+
+/** Returns the datacenters whose mesh gateways a proxy in `datacenter` needs for a chain. */
+export function gatewayDatacenters(chain: CompiledDiscoveryChain, datacenter: string): string[] {
+  const needed = new Set<string>()
+  for (const target of Object.values(chain.Targets ?? {})) {
+    if (target === null) continue
+    const gateway = gatewayOf(target, datacenter)
+    if (gateway === 'local') needed.add(datacenter)
+    if (gateway === 'remote') needed.add(target.Datacenter)
+  }
+  return [...needed].sort()
+}

@@ -1,0 +1,117 @@
+/**
+ * Caches one proxy's config and its watches while there are clients for it, and rebuilds the config when an input
+ * changes.
+ */
+import { createHash } from 'node:crypto'
+import { meshError, type ProxyConfig, proxyConfigJson } from '#mesh'
+import type { ServiceInstance } from '#state'
+import { AsyncMemo } from './async-memo.ts'
+import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
+import { IngressWatch } from './ingress-watch.ts'
+import { TerminatingGatewayWatch } from './terminating-gateway-watch.ts'
+import { MeshGatewayWatch } from './mesh-gateway-watch.ts'
+import { type SharedWatchPools, WatchFactory, type WatchOwner } from './watch-factory.ts'
+import { SidecarWatch } from './sidecar-watch.ts'
+
+/** A proxy config and its content hash. Keeps its object identity until something changes. */
+export class ProxyConfigSnapshot {
+  readonly proxyConfig: ProxyConfig
+  #json: unknown
+  #hash: string | undefined
+
+  constructor(proxyConfig: ProxyConfig) {
+    this.proxyConfig = proxyConfig
+  }
+
+  /** The config as a JSON value. */
+  get json(): unknown {
+    this.#json ??= proxyConfigJson(this.proxyConfig)
+    return this.#json
+  }
+
+  /** A content hash: equal configs have the same hash on every server. */
+  get hash(): string {
+    this.#hash ??= createHash('sha256').update(JSON.stringify(this.json)).digest('hex').slice(0, 16)
+    return this.#hash
+  }
+}
+
+/** Builds one proxy's config for one token, and rebuilds it after each change. */
+export class CachedProxyConfig {
+  readonly #factory: WatchFactory
+  #sidecar: SidecarWatch | undefined
+  #meshGateway: MeshGatewayWatch | undefined
+  #ingress: IngressWatch | undefined
+  #terminatingGateway: TerminatingGatewayWatch | undefined
+  #proxy: ServiceInstance | undefined
+  readonly #building = new AsyncMemo<ProxyConfigSnapshot>()
+  readonly #waiting = new Set<() => void>()
+
+  /** @param owner - the token whose permissions determine which instances the proxy sees */
+  constructor(
+    here: ProxyWatchServer,
+    dependencies: ProxyWatchDependencies,
+    shared: SharedWatchPools,
+    owner: Omit<WatchOwner, 'onChange'>,
+  ) {
+    this.#factory = new WatchFactory(here, dependencies, shared, { ...owner, onChange: () => this.#invalidate() })
+  }
+
+  /**
+   * Returns the current config.
+   *
+   * @throws RULESET_INCOMPLETE, CA_NOT_READY, or the error of a failed watch
+   */
+  get(proxy: ServiceInstance): Promise<ProxyConfigSnapshot> {
+    if (proxy.service !== this.#proxy?.service || proxy.node !== this.#proxy.node) this.#building.invalidate()
+    this.#proxy = proxy
+    return this.#building.get(() => this.#build(proxy))
+  }
+
+  /**
+   * Subscribes to changes.
+   *
+   * @returns a function that unsubscribes
+   */
+  onChange(callback: () => void): () => void {
+    const each = () => callback()
+    this.#waiting.add(each)
+    return () => this.#waiting.delete(each)
+  }
+
+  /** Stops all watches. */
+  end(): void {
+    for (const parts of [this.#sidecar, this.#meshGateway, this.#ingress, this.#terminatingGateway]) parts?.end()
+  }
+
+  #invalidate(): void {
+    this.#building.invalidate()
+    for (const callback of this.#waiting) callback()
+  }
+
+  async #build(proxy: ServiceInstance): Promise<ProxyConfigSnapshot> {
+    return new ProxyConfigSnapshot(await this.#buildConfig(proxy))
+  }
+
+  #buildConfig(proxy: ServiceInstance): Promise<ProxyConfig> {
+    const { Kind, ID } = proxy.service
+    if (Kind === 'connect-proxy') {
+      this.#sidecar ??= new SidecarWatch(this.#factory)
+      return this.#sidecar.build(proxy)
+    }
+    if (Kind === 'mesh-gateway') {
+      this.#meshGateway ??= new MeshGatewayWatch(this.#factory)
+      return this.#meshGateway.build(proxy)
+    }
+    if (Kind === 'ingress-gateway' || Kind === 'api-gateway') {
+      this.#ingress ??= new IngressWatch(this.#factory)
+      return this.#ingress.build(Kind, proxy)
+    }
+    if (Kind === 'terminating-gateway') {
+      this.#terminatingGateway ??= new TerminatingGatewayWatch(this.#factory)
+      return this.#terminatingGateway.build(proxy)
+    }
+    const what = `it is registered with kind "${Kind}", which is not a proxy or gateway`
+    throw meshError('RULESET_INCOMPLETE', { proxy: ID, what })
+  }
+}

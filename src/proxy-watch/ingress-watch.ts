@@ -1,0 +1,85 @@
+/**
+ * Watches the inputs of one ingress or API gateway and builds its proxy config.
+ *
+ * Each input and what it depends on:
+ * - defaults: proxy-defaults, service-defaults
+ * - plan (listeners and upstream queries): the registration, the gateway's config entries, defaults, trust domain
+ * - upstreams: the queries; see upstream-watch.ts
+ * - leaf certificate and roots: this server's certificates and the CA
+ */
+import { trustDomainOf } from '#ca'
+import type { Mesh, ServiceConfigResponse } from '#codec'
+import { entrySource, gatewayLinks } from '#endpoints'
+import {
+  apiGatewayListeners,
+  apiGatewayPlan,
+  buildIngressConfig,
+  type IngressConfig,
+  type IngressPlan,
+  ingressPlan,
+  resolveServiceConfig,
+  type UpstreamContext,
+} from '#mesh'
+import type { ReadTx, ServiceInstance, StoredRoots } from '#state'
+import { LeafWatch } from './leaf-watch.ts'
+import type { WatchFactory } from './watch-factory.ts'
+import type { StateWatch } from './watches.ts'
+import { UpstreamWatch } from './upstream-watch.ts'
+
+/** The watches for one ingress or API gateway. */
+export class IngressWatch {
+  readonly #factory: WatchFactory
+  readonly #caRoots: StateWatch<StoredRoots | undefined>
+  readonly #defaults: StateWatch<ServiceConfigResponse>
+  readonly #mesh: StateWatch<Mesh | undefined>
+  readonly #plan: StateWatch<IngressPlan>
+  readonly #upstreams: UpstreamWatch
+  readonly #leafs: LeafWatch
+
+  constructor(factory: WatchFactory) {
+    this.#factory = factory
+    this.#caRoots = factory.table()
+    this.#defaults = factory.table()
+    this.#mesh = factory.table()
+    this.#plan = factory.table()
+    this.#upstreams = new UpstreamWatch(factory)
+    this.#leafs = new LeafWatch(factory)
+  }
+
+  /** @throws CA_NOT_READY until the CA is initialized */
+  async build(kind: IngressConfig['Kind'], { node, service: proxy }: ServiceInstance): Promise<IngressConfig> {
+    const { datacenter } = this.#factory.here
+    const caRoots = this.#caRoots.get([], (tx) => tx.caRoots())
+    const trustDomain = trustDomainOf(caRoots?.ClusterID ?? '')
+    const defaults = this.#defaults.get([proxy.Service], (tx) =>
+      resolveServiceConfig(entrySource(tx), { service: proxy.Service, mode: '', meshGatewayMode: '', upstreams: [] }),
+    )
+    const context = { datacenter, trustDomain, proxy, defaults, node }
+    const plan = this.#plan.get([trustDomain, proxy, defaults, node], (tx) => planOf(tx, kind, context))
+    this.#leafs.keepOnly([proxy.Service])
+    const [leaf, upstreams] = await Promise.all([this.#leafs.get(proxy.Service), this.#upstreams.build(plan.queries)])
+    const roots = (caRoots?.Roots ?? []).map(({ RootCert }) => RootCert)
+    const mesh = this.#mesh.get([], (tx) => tx.configEntries.get('mesh', 'mesh'))
+    const proxyConfig = buildIngressConfig({ ...context, kind, plan, upstreams, leaf, roots, mesh })
+    return { ...proxyConfig, Unsupported: [...proxyConfig.Unsupported, ...this.#upstreams.warnings] }
+  }
+
+  /** Stops all watches. */
+  end(): void {
+    const tables = [this.#caRoots, this.#defaults, this.#mesh, this.#plan]
+    for (const part of [...tables, this.#upstreams, this.#leafs]) part.end()
+  }
+}
+
+function planOf(
+  tx: ReadTx,
+  kind: IngressConfig['Kind'],
+  context: UpstreamContext & Pick<ServiceInstance, 'node'>,
+): IngressPlan {
+  const { Service: name } = context.proxy
+  if (kind === 'api-gateway') {
+    return apiGatewayPlan({ ...context, listeners: apiGatewayListeners(entrySource(tx), name) })
+  }
+  const links = gatewayLinks(tx, name).filter(({ GatewayKind }) => GatewayKind === kind)
+  return ingressPlan({ ...context, entry: tx.configEntries.get(kind, name), links })
+}

@@ -1,0 +1,50 @@
+/**
+ * Watches the leaf certificates of the services that a proxy represents.
+ */
+import type { ProxyLeaf } from '#mesh'
+import type { WatchFactory } from './watch-factory.ts'
+import { type QueryWatch, WatchMap } from './watches.ts'
+
+/** How long to wait for the first leaf before the proxy is told to retry. */
+const FIRST_LEAF_WAIT_MS = 10_000
+/** Wait time of the blocking query for a renewed leaf. */
+const NEXT_LEAF_WAIT_MS = 300_000
+
+/** The leaf certificate watches of one proxy. */
+export class LeafWatch {
+  readonly #factory: WatchFactory
+  /** By service. */
+  readonly #leafs = new WatchMap<QueryWatch<ProxyLeaf>>()
+
+  constructor(factory: WatchFactory) {
+    this.#factory = factory
+  }
+
+  /** Stops watching the leaves of all other services. */
+  keepOnly(services: Iterable<string>): void {
+    this.#leafs.keepOnly(services)
+  }
+
+  /**
+   * Returns a service's leaf certificate.
+   *
+   * @throws CA_NOT_READY until the CA is initialized
+   */
+  get(service: string): Promise<ProxyLeaf> {
+    const { leafs } = this.#factory.dependencies
+    const part = this.#leafs.of(service, () =>
+      this.#factory.follow('leaf', async (minIndex, signal) => {
+        const waitMs = minIndex === 0 ? FIRST_LEAF_WAIT_MS : NEXT_LEAF_WAIT_MS
+        const { certificate, index } = await leafs.get(service, { minIndex, waitMs, signal })
+        const { CertPEM, PrivateKeyPEM, ValidBefore } = certificate
+        return { value: { CertPEM, PrivateKeyPEM, ValidBefore }, index }
+      }),
+    )
+    return part.get()
+  }
+
+  /** Stops all watches. */
+  end(): void {
+    this.#leafs.end()
+  }
+}

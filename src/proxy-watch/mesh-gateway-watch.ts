@@ -1,0 +1,200 @@
+/**
+ * Watches the inputs of one mesh gateway and builds its proxy config.
+ *
+ * Each input and what it depends on:
+ * - trust domain: the CA
+ * - defaults: proxy-defaults, service-defaults
+ * - servers: the health of the `consul` service
+ * - gateways: the federation states of all datacenters
+ * - each service and its subsets: the health of its sidecars, native instances and terminating gateways; its resolver;
+ *   the trust domain
+ */
+import { foldCase } from '#base'
+import { trustDomainOf } from '#ca'
+import {
+  type CheckServiceNode,
+  type DatacenterIndexedCheckServiceNodes,
+  DCSpecificRequest,
+  type GatewayService as GatewayLink,
+  type IndexedCheckServiceNodes,
+  type IndexedNodesWithGateways,
+  type ServiceConfigResponse,
+  ServiceDumpRequest,
+  type ServiceResolver,
+  ServiceSpecificRequest,
+} from '#codec'
+import { entrySource, federationState, gatewayLinks, health, internal } from '#endpoints'
+import {
+  buildGatewayService,
+  buildMeshGatewayConfig,
+  type GatewayService,
+  type MeshGatewayProxyConfig,
+  type MeshGatewayServiceInputs,
+  namedPorts,
+  resolveServiceConfig,
+  withDistinctServerNames,
+} from '#mesh'
+import type { ServiceInstance, StoredRoots } from '#state'
+import type { WatchFactory } from './watch-factory.ts'
+import { Memo, type QueryWatch, type StateWatch, WatchMap } from './watches.ts'
+import { subsetInstances } from './subset-instances.ts'
+
+/** The service that servers are registered as. */
+const SERVER_SERVICE = 'consul'
+const TERMINATING_GATEWAY = 'terminating-gateway'
+
+/** The watches for one mesh gateway. */
+export class MeshGatewayWatch {
+  readonly #factory: WatchFactory
+  readonly #caRoots: StateWatch<StoredRoots | undefined>
+  readonly #defaults: StateWatch<ServiceConfigResponse>
+  readonly #resolvers: StateWatch<readonly ServiceResolver[]>
+  readonly #servers: QueryWatch<IndexedCheckServiceNodes>
+  readonly #sidecars: QueryWatch<IndexedNodesWithGateways>
+  /** Connect-native instances, which accept mesh connections without a sidecar. */
+  readonly #natives: QueryWatch<IndexedNodesWithGateways>
+  /** The terminating gateways. `#links` has their linked services. */
+  readonly #terminatingGateways: QueryWatch<IndexedNodesWithGateways>
+  readonly #links: StateWatch<readonly GatewayLink[]>
+  readonly #gateways: QueryWatch<DatacenterIndexedCheckServiceNodes>
+  /** By service name. */
+  readonly #services = new WatchMap<Memo<readonly GatewayService[]>>()
+
+  constructor(factory: WatchFactory) {
+    const { datacenter: Datacenter } = factory.here
+    this.#factory = factory
+    this.#caRoots = factory.table()
+    this.#defaults = factory.table()
+    this.#resolvers = factory.table()
+    this.#links = factory.table()
+    this.#servers = factory.read(
+      health.serviceNodes,
+      ServiceSpecificRequest.of({ Datacenter, ServiceName: SERVER_SERVICE }),
+    )
+    const instances = (ServiceKind: string, Filter = '') =>
+      factory.read(
+        internal.serviceDump,
+        ServiceDumpRequest.of({ Datacenter, ServiceKind, UseServiceKind: true, Filter }),
+      )
+    this.#sidecars = instances('connect-proxy')
+    this.#natives = instances('', 'Service.Connect.Native == true')
+    this.#terminatingGateways = instances(TERMINATING_GATEWAY)
+    this.#gateways = factory.read(federationState.listMeshGateways, DCSpecificRequest.of({ Datacenter }))
+  }
+
+  /** @throws the error of a failed catalog query */
+  async build({ node, service: proxy }: ServiceInstance): Promise<MeshGatewayProxyConfig> {
+    const { datacenter, domain } = this.#factory.here
+    const caRoots = this.#caRoots.get([], (tx) => tx.caRoots())
+    const defaults = this.#defaults.get([proxy.Service], (tx) =>
+      resolveServiceConfig(entrySource(tx), { service: proxy.Service, mode: '', meshGatewayMode: '', upstreams: [] }),
+    )
+    const resolvers = this.#resolvers.get([], (tx) => tx.configEntries.ofKind('service-resolver'))
+    const links = this.#links.get([], (tx) =>
+      tx.configEntries
+        .ofKind(TERMINATING_GATEWAY)
+        .flatMap(({ Name }) => gatewayLinks(tx, Name).filter(isTerminatingLink)),
+    )
+    const [servers, sidecars, natives, terminatingGateways, gateways] = await Promise.all([
+      this.#servers.get(),
+      this.#sidecars.get(),
+      this.#natives.get(),
+      this.#terminatingGateways.get(),
+      this.#gateways.get(),
+    ])
+    const called = [
+      ...[...(sidecars.Nodes ?? []), ...(natives.Nodes ?? [])].map((instance) => ({
+        service: destinationOf(instance),
+        instance,
+      })),
+      ...linkedInstances(terminatingGateways.Nodes ?? [], links),
+    ]
+    const trustDomain = caRoots ? trustDomainOf(caRoots.ClusterID) : ''
+    return buildMeshGatewayConfig({
+      datacenter,
+      domain,
+      trustDomain,
+      proxy,
+      node,
+      defaults,
+      servers: servers.Nodes ?? [],
+      services: this.#servicesOf(called, resolvers, trustDomain),
+      gateways: gateways.DatacenterNodes ?? {},
+    })
+  }
+
+  /** Stops all watches. */
+  end(): void {
+    const catalog = [this.#servers, this.#sidecars, this.#natives, this.#terminatingGateways, this.#gateways]
+    const tables = [this.#caRoots, this.#defaults, this.#resolvers, this.#links]
+    for (const part of [...tables, ...catalog, this.#services]) part.end()
+  }
+
+  /** Returns every service that is reachable in the mesh, each followed by its subsets. */
+  #servicesOf(
+    inMesh: readonly MeshInstance[],
+    resolvers: readonly ServiceResolver[],
+    trustDomain: string,
+  ): readonly GatewayService[] {
+    // Service names are case-insensitive, as in the catalog and in SNI.
+    const spellings = new Map(inMesh.toReversed().map(({ service }) => [foldCase(service), service]))
+    const byService = Map.groupBy(inMesh, ({ service }) => spellings.get(foldCase(service)) ?? service)
+    byService.delete('')
+    const resolverOf = new Map(resolvers.map((resolver) => [resolver.Name.toLowerCase(), resolver]))
+    this.#services.keepOnly(byService.keys())
+    const targets = [...byService].flatMap(([service, called]) => {
+      const instances = called.map(({ instance }) => instance)
+      const resolver = resolverOf.get(service.toLowerCase())
+      const records = instances.flatMap(({ Node, Service, Checks }) => [Node, Service, ...(Checks ?? [])])
+      const of = { datacenter: this.#factory.here.datacenter, trustDomain, service }
+      return this.#services
+        .of(service, () => new Memo())
+        .get([trustDomain, resolver, ...records], () => withSubsets(of, instances, resolver))
+        .map((target) => ({ SNI: target.SNI, service, target }))
+    })
+    return withDistinctServerNames(targets, ({ service }) => service).map(({ target }) => target)
+  }
+}
+
+/** An instance that accepts mesh connections for a service. */
+interface MeshInstance {
+  readonly service: string
+  readonly instance: CheckServiceNode
+}
+
+const destinationOf = ({ Service }: CheckServiceNode): string =>
+  Service?.Connect.Native ? Service.Service : (Service?.Proxy.DestinationServiceName ?? '')
+
+const isTerminatingLink = ({ GatewayKind }: GatewayLink): boolean => GatewayKind === TERMINATING_GATEWAY
+
+function linkedInstances(
+  terminatingGateways: readonly CheckServiceNode[],
+  links: readonly GatewayLink[],
+): readonly MeshInstance[] {
+  const byName = Map.groupBy(terminatingGateways, ({ Service }) => Service?.Service ?? '')
+  return links.flatMap(({ Gateway, Service }) =>
+    (byName.get(Gateway.Name) ?? []).map((instance) => ({ service: Service.Name, instance })),
+  )
+}
+
+/** Returns the targets for a service as a whole, its subsets and its named ports. */
+function withSubsets(
+  of: Pick<MeshGatewayServiceInputs, 'datacenter' | 'trustDomain' | 'service'>,
+  instances: readonly CheckServiceNode[],
+  resolver: ServiceResolver | undefined,
+): readonly GatewayService[] {
+  const all = resolver?.Subsets ?? {}
+  // A request without a subset gets the resolver's default subset.
+  const wanted = [['', all[resolver?.DefaultSubset ?? '']] as const, ...Object.entries(all)]
+  const whole = wanted.map(([subset, definition]) =>
+    buildGatewayService({
+      ...{ ...of, subset, port: '', onlyPassing: definition?.OnlyPassing ?? false },
+      instances: definition ? subsetInstances(instances, definition.Filter) : instances,
+    }),
+  )
+  const ports = new Set(instances.flatMap(({ Service }) => namedPorts(Service).map(({ Name }) => Name)))
+  const named = [...ports]
+    .sort()
+    .map((port) => buildGatewayService({ ...of, subset: '', port, onlyPassing: false, instances }))
+  return [...whole, ...named]
+}

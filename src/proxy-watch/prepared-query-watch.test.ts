@@ -1,0 +1,69 @@
+/**
+ * Upstreams that are prepared queries: what they find leads a sidecar to it, and is found anew.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ManualClock } from '#base'
+import { HealthCheck, PreparedQuery, PreparedQueryRequest, Upstream } from '#codec'
+import { preparedQuery } from '#endpoints'
+import { StoredRoots } from '#state'
+import { eventually } from '../../test/support/eventually.ts'
+import { federation } from '../endpoints/testing/datacenters-fixture.ts'
+import { check, NODE, proxyWatcherFor, registerSidecar, watchOptions } from './testing/watcher-fixture.ts'
+
+const WEB = 'web-sidecar-proxy'
+
+test('a sidecar is led to what a query finds, here or elsewhere, also when that changes', async (context) => {
+  const datacenters = await federation(['dc1', 'dc2'])
+  const [dc1, dc2] = [datacenters.of('dc1'), datacenters.of('dc2')]
+  const clock = new ManualClock()
+  const { proxies } = proxyWatcherFor(dc1, clock)
+  context.after(() => {
+    proxies.close()
+    return datacenters.close()
+  })
+  const roots = StoredRoots.of({ ClusterID: 'one' })
+  for (const { state } of [dc1, dc2]) await state.write((tx) => tx.putCaRoots(roots))
+  await registerSidecar(dc1, 'api', { port: 1 })
+  await registerSidecar(dc2, 'api', { port: 2 })
+  await registerSidecar(dc1, 'web')
+  await dc1.state.write((tx) => {
+    const proxy = tx.services.get(NODE, WEB)!
+    const Upstreams = ['near', 'unknown'].map((DestinationName, index) =>
+      Upstream.of({ DestinationType: 'prepared_query', DestinationName, LocalBindPort: 9_000 + index }),
+    )
+    tx.putService(NODE, { ...proxy, Proxy: { ...proxy.Proxy, Upstreams } })
+  })
+  const Query = PreparedQuery.fromJson(
+    { Name: 'near', Service: { Service: 'api', Failover: { Datacenters: ['dc2'] }, IgnoreCheckIDs: ['ignored'] } },
+    '',
+    { unknownKeys: 'refuse' },
+  )
+  await dc1.endpoints.call(preparedQuery.apply, PreparedQueryRequest.of({ Datacenter: 'dc1', Op: 'create', Query }))
+
+  /** Where both upstreams lead, and who has to answer there. */
+  const found = async () => {
+    const { proxyConfig } = await proxies.get({ id: WEB }, watchOptions())
+    assert.ok(proxyConfig.Kind === 'connect-proxy')
+    return proxyConfig.Clusters.map(({ Targets: [target] }) => [
+      target?.Endpoints.filter(({ Healthy }) => Healthy).map(({ Port }) => Port),
+      target?.SpiffeIDs,
+    ])
+  }
+  const isFound = (port: number, datacenter: string) =>
+    eventually(`${port} is found`, async () => {
+      clock.advance(1_000)
+      const identity = `spiffe://one.consul/ns/default/dc/${datacenter}/svc/api`
+      assert.deepEqual(await found(), [
+        [[port], [identity]],
+        [[], []],
+      ])
+    })
+  await isFound(1, 'dc1')
+  await check(dc1, 'api', 'critical')
+  await isFound(2, 'dc2')
+  const ignored = { Node: NODE, CheckID: 'ignored', ServiceID: 'api-sidecar-proxy', Status: 'critical' }
+  await dc1.state.write((tx) => tx.putCheck(HealthCheck.of(ignored)))
+  await check(dc1, 'api', 'passing')
+  await isFound(1, 'dc1')
+})

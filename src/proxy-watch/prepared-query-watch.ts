@@ -1,0 +1,99 @@
+/**
+ * Polls the prepared queries that are upstreams of one sidecar. Prepared queries do not support blocking.
+ */
+import { HanseError, sleep } from '#base'
+import { PreparedQueryExecuteRequest, type PreparedQueryExecuteResponse, QuerySource } from '#codec'
+import { preparedQuery } from '#endpoints'
+import { type BuiltUpstream, buildQueryUpstream, preparedQueryUpstreams, type UpstreamContext } from '#mesh'
+import type { WatchFactory } from './watch-factory.ts'
+import { type QueryWatch, REMOTE_INITIAL_WAIT_MS, WatchMap } from './watches.ts'
+
+const POLL_INTERVAL_MS = 10_000
+/**
+ * How long an empty failover result is initially treated as pending: a server that has just started cannot reach other
+ * datacenters yet.
+ */
+const FAILOVER_GRACE_MS = 15_000
+/** The query does not exist, or the token may not execute it. */
+const FINAL_STATUSES: ReadonlySet<number> = new Set([403, 404])
+
+/** A prepared query that is being polled. */
+interface PolledQuery {
+  readonly part: QueryWatch<PreparedQueryExecuteResponse>
+  /** Whether the query failed with an error that means that there are no instances. */
+  isFinal: boolean
+  end(): void
+}
+
+/** The prepared query watches of one sidecar. */
+export class PreparedQueryWatch {
+  readonly #factory: WatchFactory
+  /** By datacenter and name. */
+  readonly #queries = new WatchMap<PolledQuery>()
+
+  constructor(factory: WatchFactory) {
+    this.#factory = factory
+  }
+
+  /** @param node - the sidecar's node, for queries that sort by proximity */
+  build(context: UpstreamContext, node: string): Promise<readonly BuiltUpstream[]> {
+    const wanted = preparedQueryUpstreams(context).map((upstream) => {
+      const datacenter = upstream.Datacenter || context.datacenter
+      return { upstream, datacenter, key: `${datacenter}/${upstream.DestinationName}` }
+    })
+    this.#queries.keepOnly(wanted.map(({ key }) => key))
+    return Promise.all(
+      wanted.map(async ({ upstream, datacenter, key }) => {
+        const query = this.#queries.of(key, () => this.#poll(upstream.DestinationName, datacenter, node))
+        // Even a local query may fail over to an unreachable datacenter.
+        const found = await query.part.soon(REMOTE_INITIAL_WAIT_MS)
+        return buildQueryUpstream(context, upstream, found, !found && !query.isFinal)
+      }),
+    )
+  }
+
+  /** Stops all watches. */
+  end(): void {
+    this.#queries.end()
+  }
+
+  #poll(name: string, Datacenter: string, node: string): PolledQuery {
+    const { here, dependencies } = this.#factory
+    const Agent = QuerySource.of({ Datacenter: here.datacenter, Node: node })
+    const args = PreparedQueryExecuteRequest.of({ Datacenter, QueryIDOrName: name, Connect: true, Agent })
+    let last: { readonly value: PreparedQueryExecuteResponse; readonly index: number } | undefined
+    const doubtUntilMs = dependencies.clock.nowMs() + FAILOVER_GRACE_MS
+    const part = this.#factory.follow(`prepared query ${name}`, async (minIndex, signal) => {
+      if (minIndex > 0) await sleep(dependencies.clock, POLL_INTERVAL_MS, signal)
+      const value = await this.#factory.call(preparedQuery.execute, args, signal).catch((error: unknown) => {
+        query.isFinal = error instanceof HanseError && FINAL_STATUSES.has(error.status)
+        throw error
+      })
+      if (!last && value.Failovers > 0 && !value.Nodes?.length && dependencies.clock.nowMs() < doubtUntilMs) {
+        throw new Error('no failover datacenter has returned an instance yet')
+      }
+      if (!last || fingerprint(last.value) !== fingerprint(value)) last = { value, index: (last?.index ?? 0) + 1 }
+      return last
+    })
+    const query: PolledQuery = { part, isFinal: false, end: () => part.end() }
+    return query
+  }
+}
+
+/** A fingerprint of a result that does not depend on the order of its instances. */
+const fingerprint = ({ Service, Datacenter, Nodes }: PreparedQueryExecuteResponse): string =>
+  JSON.stringify([
+    Service,
+    Datacenter,
+    (Nodes ?? [])
+      .map(({ Node, Service: instance, Checks }) =>
+        [
+          Node?.Node,
+          instance?.ID,
+          Node?.ModifyIndex,
+          instance?.ModifyIndex,
+          ...(Checks ?? []).map((each) => each.Status),
+        ].join(),
+      )
+      .sort(),
+  ])

@@ -1,0 +1,140 @@
+/**
+ * Who gets the ruleset of a proxy, and with it a key: decided by the record that the ruleset is made from.
+ */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { ACLPolicy, ACLToken, Node } from '#codec'
+import { StoredRoots } from '#state'
+import { type Datacenter, federation } from '../endpoints/testing/datacenters-fixture.ts'
+import { KEY, NODE, proxyWatcherFor, registerSidecar, watchOptions } from './testing/watcher-fixture.ts'
+
+const PROXY = 'payroll-sidecar-proxy'
+const PROXY_NAME = { id: PROXY }
+const EVIL = 'eeeeeeee-0000-4000-8000-00000000000e'
+const OWNER = 'aaaaaaaa-0000-4000-8000-00000000000a'
+const GATEWAY = 'bbbbbbbb-0000-4000-8000-00000000000b'
+const RULES = {
+  [EVIL]:
+    'service_prefix "" { policy = "read" } node_prefix "" { policy = "read" } service "evil" { policy = "write" }',
+  [OWNER]: 'service "payroll" { policy = "write" }',
+  [GATEWAY]:
+    'service_prefix "mesh-" { policy = "read" } service_prefix "payroll" { policy = "read" } node_prefix "" { policy = "read" }',
+}
+
+async function guarded(context: TestContext) {
+  const datacenters = await federation(['dc1'], { acl: { enabled: true, defaultPolicy: 'deny' } })
+  const datacenter = datacenters.of('dc1')
+  await datacenter.state.write((tx) => {
+    for (const [ID, Rules] of Object.entries(RULES)) {
+      tx.putAclPolicy(ACLPolicy.of({ ID, Name: ID, Rules }))
+      tx.putAclToken(ACLToken.of({ AccessorID: ID, SecretID: ID, Policies: [{ ID, Name: ID }] }))
+    }
+  })
+  await registerSidecar(datacenter, 'payroll')
+  const proxyConfigs = proxyWatcherFor(datacenter)
+  context.after(() => {
+    proxyConfigs.proxies.close()
+    return datacenters.close()
+  })
+  return { ...datacenter, ...proxyConfigs }
+}
+
+/** Lets payroll's proxy stand for another service. */
+const standsFor = (datacenter: Datacenter, service: string) =>
+  datacenter.state.write((tx) => {
+    const proxy = tx.services.get(NODE, PROXY)!
+    tx.putService(NODE, { ...proxy, Proxy: { ...proxy.Proxy, DestinationServiceName: service } })
+  })
+
+const DENIED = { code: 'PERMISSION_DENIED', message: /'service:write' on "payroll"/ }
+
+test('a ruleset goes to those who may write the service that the proxy stands for, and to nobody else', async (context) => {
+  const { proxies } = await guarded(context)
+  for (const token of ['', EVIL]) await assert.rejects(proxies.get(PROXY_NAME, watchOptions(token)), DENIED)
+  const unknown = 'ffffffff-0000-4000-8000-00000000000f'
+  await assert.rejects(proxies.get(PROXY_NAME, watchOptions(unknown)), { code: 'ACL_NOT_FOUND' })
+  await assert.rejects(proxies.get({ id: 'unknown' }, watchOptions(OWNER)), { code: 'UNKNOWN_PROXY' })
+  await assert.rejects(proxies.get({ id: PROXY, node: 'other' }, watchOptions(OWNER)), { code: 'UNKNOWN_PROXY' })
+  const { json, proxyConfig } = await proxies.get(PROXY_NAME, watchOptions(OWNER))
+  assert.match(JSON.stringify(json), new RegExp(KEY))
+  assert.equal(proxyConfig.Service, 'payroll')
+})
+
+test('a proxy on any node of the catalog has a ruleset, and only one of the own node counts as present', async (context) => {
+  const datacenter = await guarded(context)
+  await datacenter.state.write((tx) => {
+    tx.putNode(Node.of({ Node: 'pod-1', Address: '10.0.0.2' }))
+    tx.putService('pod-1', tx.services.get(NODE, PROXY)!)
+  })
+  const { proxyConfig } = await datacenter.proxies.get({ id: PROXY, node: 'pod-1' }, watchOptions(OWNER))
+  assert.ok(proxyConfig.Kind === 'connect-proxy' && proxyConfig.Node === 'pod-1')
+  assert.deepEqual(datacenter.presence, [])
+})
+
+test('only who may have the ruleset counts as the sidecar that asks, or that stops', async (context) => {
+  const { proxies, presence } = await guarded(context)
+  await assert.rejects(proxies.get(PROXY_NAME, watchOptions(EVIL)), DENIED)
+  await assert.rejects(proxies.markStopping(PROXY, EVIL), DENIED)
+  assert.deepEqual(presence, [])
+  await proxies.get(PROXY_NAME, watchOptions(OWNER))
+  await proxies.markStopping(PROXY, OWNER)
+  assert.deepEqual(presence, [`${PROXY} asks`, `${PROXY} stops`])
+})
+
+test('who waits for a change is refused once the proxy stands for another service', async (context) => {
+  const datacenter = await guarded(context)
+  await standsFor(datacenter, 'evil')
+  const { hash } = await datacenter.proxies.get(PROXY_NAME, watchOptions(EVIL))
+  const waiting = datacenter.proxies.get(PROXY_NAME, watchOptions(EVIL, hash))
+  await Promise.all([assert.rejects(waiting, DENIED), standsFor(datacenter, 'payroll')])
+})
+
+test('who waits for a change is refused once the token is deleted', async (context) => {
+  const { proxies, state } = await guarded(context)
+  const { hash } = await proxies.get(PROXY_NAME, watchOptions(OWNER))
+  const waiting = proxies.get(PROXY_NAME, watchOptions(OWNER, hash))
+  const deleted = state.write((tx) => tx.deleteAclToken(OWNER))
+  await Promise.all([assert.rejects(waiting, { code: 'ACL_NOT_FOUND' }), deleted])
+})
+
+test('a mesh gateway needs no right to write, and is told of the services alone that its token may read', async (context) => {
+  const datacenter = await guarded(context)
+  await datacenter.state.write((tx) => tx.putCaRoots(StoredRoots.of({ ClusterID: 'one' })))
+  await registerSidecar(datacenter, 'secret')
+  const name = { meshGateway: 'mesh-gateway' }
+  await assert.rejects(datacenter.proxies.get(name, watchOptions(OWNER)), {
+    message: /'service:read' on "mesh-gateway"/,
+  })
+  const { proxyConfig } = await datacenter.proxies.get(name, watchOptions(GATEWAY))
+  assert.ok(proxyConfig.Kind === 'mesh-gateway')
+  assert.deepEqual(
+    proxyConfig.Services.map(({ SNI }) => SNI),
+    ['payroll.default.dc1.internal.one.consul'],
+  )
+})
+
+test('a sidecar whose token is local is told which upstreams another datacenter does not show it', async (context) => {
+  const datacenters = await federation(['dc1', 'dc2'], { acl: { enabled: true, defaultPolicy: 'deny' } })
+  const dc1 = datacenters.of('dc1')
+  const { proxies } = proxyWatcherFor(dc1)
+  context.after(() => {
+    proxies.close()
+    return datacenters.close()
+  })
+  const LOCAL = 'cccccccc-0000-4000-8000-00000000000c'
+  await dc1.state.write((tx) => {
+    tx.putAclPolicy(ACLPolicy.of({ ID: OWNER, Name: 'owner', Rules: RULES[OWNER] }))
+    const Policies = [{ ID: OWNER, Name: '' }]
+    tx.putAclToken(ACLToken.of({ AccessorID: LOCAL, SecretID: LOCAL, Policies, Local: true }))
+    tx.putAclToken(ACLToken.of({ AccessorID: OWNER, SecretID: OWNER, Policies }))
+  })
+  await registerSidecar(dc1, 'payroll', { upstreams: ['db.dc2', 'api'] })
+  const unsupported = async (token: string) => {
+    const { proxyConfig } = await proxies.get(PROXY_NAME, watchOptions(token))
+    return proxyConfig.Kind === 'connect-proxy' ? proxyConfig.Unsupported : undefined
+  }
+  assert.deepEqual(await unsupported(LOCAL), [
+    'upstream "db" in "dc2" without a mesh gateway: this token is local to "dc1": "dc2" does not know it, and answers as without a token',
+  ])
+  assert.deepEqual(await unsupported(OWNER), [])
+})

@@ -1,0 +1,258 @@
+/**
+ * Serves proxy configs: authorization, blocking queries and caching.
+ *
+ * A sidecar's config contains its service's private key. The token is checked against the same registration that the
+ * config is built from, both before each build and before the config is returned. Configs stay cached for a while after
+ * a request, because a proxy sends its next request as soon as it has a response.
+ */
+import { aborted, sleep, type Timer } from '#base'
+import { Node, NodeService } from '#codec'
+import { type AclPermissions, requireServiceWrite } from '#endpoints'
+import { meshError, type ProxyConfig } from '#mesh'
+import type { ServiceInstance, StateReadResult } from '#state'
+import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
+import { type ProxySubscriber, ProxySubscribers } from './subscribers.ts'
+import { CachedProxyConfig, type ProxyConfigSnapshot } from './cached-config.ts'
+import { createWatchPools } from './watch-factory.ts'
+
+/** Debounce interval: changes that arrive together cause one rebuild. */
+const DEBOUNCE_MS = 10
+/** How long a config without clients is kept up to date. */
+const IDLE_TTL_MS = 30_000
+/** How long a built-in proxy's first config waits for pending endpoints. */
+const PENDING_WAIT_MS = 3_000
+/** Maximum number of cached configs without clients. */
+const MAX_IDLE_CONFIGS = 1_000
+
+/** A registered proxy. `node` defaults to this server's node. */
+export type NamedProxy = { readonly id: string; readonly node?: string | undefined }
+/** Identifies a proxy: a registered one, or a mesh gateway that is not registered yet, by its service name. */
+export type ProxyName = NamedProxy | { readonly meshGateway: string }
+
+/** The client that requests a proxy config: its token and abort signal. */
+export interface ProxyConfigClient {
+  readonly signal: AbortSignal
+  readonly token: string
+  /** Whether the config is for an xDS stream. */
+  readonly isEnvoy?: boolean
+}
+
+/** Options of a blocking query for a proxy config. */
+export interface ProxyConfigOptions extends ProxyConfigClient {
+  /** Whether the proxy already has this config, in which case the request blocks until it changes. */
+  readonly isKnown: (snapshot: ProxyConfigSnapshot) => boolean
+  readonly waitMs: number
+  /**
+   * Whether the proxy may have no earlier endpoints to keep, so that the request should wait briefly for pending ones.
+   */
+  readonly isFirst?: boolean
+}
+
+interface CacheEntry {
+  readonly key: string
+  readonly proxyConfig: CachedProxyConfig
+  refCount: number
+}
+
+const hasPending = (proxyConfig: ProxyConfig): boolean =>
+  'Clusters' in proxyConfig && proxyConfig.Clusters.some(({ Targets }) => Targets.some(({ Pending }) => Pending))
+
+/** Builds, caches and serves the configs of the proxies in the catalog. */
+export class ProxyConfigWatcher {
+  readonly #here: ProxyWatchServer
+  readonly #dependencies: ProxyWatchDependencies
+  /** Keyed by proxy, token and the token's permissions. */
+  readonly #cache = new Map<string, CacheEntry>()
+  /** The cached configs without clients in LRU order, with their eviction timers. */
+  readonly #idle = new Map<CacheEntry, Timer>()
+  readonly #subscribers: ProxySubscribers
+  readonly #pools = createWatchPools()
+
+  constructor(here: ProxyWatchServer, dependencies: ProxyWatchDependencies) {
+    this.#here = here
+    this.#dependencies = dependencies
+    this.#subscribers = new ProxySubscribers(dependencies.clock)
+  }
+
+  /** Lists the proxies that are watching their config on this server. */
+  subscribers(): readonly ProxySubscriber[] {
+    return this.#subscribers.list()
+  }
+
+  /**
+   * Returns a proxy's config: immediately if the proxy does not have it yet, otherwise when it changes or the wait
+   * expires.
+   *
+   * @throws UNKNOWN_PROXY; PERMISSION_DENIED or ACL_NOT_FOUND if the token may not write a sidecar's service or read a
+   *   gateway's; CA_NOT_READY until the CA is initialized; RULESET_INCOMPLETE if the service is not a proxy
+   */
+  async get(
+    name: ProxyName,
+    { isKnown, waitMs, isFirst = false, ...client }: ProxyConfigOptions,
+  ): Promise<ProxyConfigSnapshot> {
+    const { clock } = this.#dependencies
+    const deadline = clock.nowMs() + (isFirst ? PENDING_WAIT_MS : waitMs)
+    const leftMs = () => deadline - clock.nowMs()
+    for await (const snapshot of this.follow(name, client, leftMs)) {
+      const waits = isFirst ? hasPending(snapshot.proxyConfig) : isKnown(snapshot)
+      if (!waits || leftMs() <= 0 || client.signal.aborted) return snapshot
+    }
+    throw client.signal.reason
+  }
+
+  /**
+   * Yields a proxy's config, and again after each change or timeout, until the signal aborts. The token is checked
+   * again each time, even if the config is unchanged.
+   *
+   * @param waitMs - returns how long to wait for the next change
+   * @throws the same errors as get()
+   */
+  async *follow(
+    name: ProxyName,
+    { signal, token, isEnvoy }: ProxyConfigClient,
+    waitMs: () => number,
+  ): AsyncGenerator<ProxyConfigSnapshot, void> {
+    const { clock, endpoints } = this.#dependencies
+    for (;;) {
+      const changed = Promise.withResolvers<void>()
+      const onChange = () => changed.resolve()
+      const { value: proxy, watch } = this.#find(name)
+      const rights = await this.#authorize(proxy.service, token)
+      const entry = this.#acquire(name, token, rights.key)
+      const ends = [watch.onFire(onChange), entry.proxyConfig.onChange(onChange), () => this.#release(entry)]
+      try {
+        const snapshot = await entry.proxyConfig.get(proxy)
+        // Check again: the build may have waited for the certificate and the upstreams.
+        await this.#authorize(proxy.service, token)
+        ends.push(endpoints.onPermissionsChange(token, onChange), this.#reportPresence(proxy))
+        yield snapshot
+        if (signal.aborted) return
+        ends.push(this.#subscribers.track(proxy.service.ID, proxy.node.Node, snapshot.proxyConfig, isEnvoy))
+        const timer = clock.after(waitMs(), onChange)
+        signal.addEventListener('abort', onChange, { once: true })
+        ends.push(
+          () => timer.cancel(),
+          () => signal.removeEventListener('abort', onChange),
+        )
+        await changed.promise
+      } finally {
+        for (const end of ends) end()
+      }
+      await sleep(clock, DEBOUNCE_MS)
+    }
+  }
+
+  /**
+   * Identifies the holder of a token that could be a proxy's, before it is known which proxy is asking.
+   *
+   * @returns the token's accessor; empty for anonymous clients that may write services; undefined for a token that may write none
+   */
+  async writerOf(token: string): Promise<string | undefined> {
+    try {
+      const { allows, authenticated, accessor } = await this.#dependencies.endpoints.permissionsOf(token)
+      if (!allows.serviceWriteAny()) return undefined
+      return authenticated ? accessor : ''
+    } catch {
+      // follow() reports why the token cannot be resolved.
+      return undefined
+    }
+  }
+
+  /** Resolves when the proxy is in the catalog, or when `signal` aborts. */
+  async registered({ id, node = this.#here.nodeName }: NamedProxy, signal: AbortSignal): Promise<void> {
+    for (;;) {
+      const changed = new AbortController()
+      const { value: service, watch } = this.#dependencies.state.read((tx) => tx.services.get(node, id))
+      if (service || signal.aborted) return
+      const end = watch.onFire(() => changed.abort())
+      await aborted(AbortSignal.any([signal, changed.signal]))
+      end()
+    }
+  }
+
+  /**
+   * Handles a sidecar's shutdown notification. Resolves when the catalog is updated.
+   *
+   * @throws UNKNOWN_PROXY; PERMISSION_DENIED or ACL_NOT_FOUND if the token may not write its service
+   */
+  async markStopping(id: string, token: string): Promise<void> {
+    await this.#authorize(this.#find({ id }).value.service, token)
+    this.#subscribers.remove(id, this.#here.nodeName)
+    await this.#dependencies.presence.markStopping(id)
+  }
+
+  /** Stops all watches. */
+  close(): void {
+    this.#subscribers.close()
+    for (const entry of this.#cache.values()) this.#evict(entry)
+  }
+
+  /** @throws UNKNOWN_PROXY */
+  #find(name: ProxyName): StateReadResult<ServiceInstance> {
+    return this.#dependencies.state.read((tx) => {
+      if ('meshGateway' in name) {
+        const service = NodeService.of({ Kind: 'mesh-gateway', Service: name.meshGateway })
+        return { node: Node.of(), service }
+      }
+      const nodeName = name.node ?? this.#here.nodeName
+      const node = tx.nodes.get(nodeName)
+      const service = tx.services.get(nodeName, name.id)
+      if (!node || !service) throw meshError('UNKNOWN_PROXY', { id: name.id, node: nodeName })
+      return { node, service }
+    })
+  }
+
+  /**
+   * Checks the token. Read access is enough for a mesh gateway: its config has no private key and only data that its
+   * token may read.
+   *
+   * @throws PERMISSION_DENIED, ACL_NOT_FOUND
+   */
+  async #authorize({ Kind, Service, Proxy: sidecar }: NodeService, token: string): Promise<AclPermissions> {
+    const rights = await this.#dependencies.endpoints.permissionsOf(token)
+    if (Kind === 'mesh-gateway') rights.need(rights.allows.serviceRead(Service), 'service:read', Service)
+    else requireServiceWrite(rights, Kind === 'connect-proxy' ? sidecar.DestinationServiceName : Service)
+    return rights
+  }
+
+  /**
+   * Reports that a sidecar on this node is watching its config.
+   *
+   * @returns a function to call when the request finishes
+   */
+  #reportPresence({ node, service }: ServiceInstance): () => void {
+    const isOurs = service.Kind === 'connect-proxy' && node.Node === this.#here.nodeName
+    return isOurs ? this.#dependencies.presence.trackRequest(service.ID) : () => {}
+  }
+
+  #acquire(name: ProxyName, token: string, rightsKey: string): CacheEntry {
+    const key = `${JSON.stringify(name)} ${token} ${rightsKey}`
+    const entry = this.#cache.get(key) ?? { key, proxyConfig: this.#create({ token, rightsKey }), refCount: 0 }
+    this.#cache.set(key, entry)
+    this.#idle.get(entry)?.cancel()
+    this.#idle.delete(entry)
+    entry.refCount++
+    return entry
+  }
+
+  #create(client: { readonly token: string; readonly rightsKey: string }): CachedProxyConfig {
+    return new CachedProxyConfig(this.#here, this.#dependencies, this.#pools, client)
+  }
+
+  #release(entry: CacheEntry): void {
+    if (--entry.refCount > 0 || !this.#cache.has(entry.key)) return
+    this.#idle.set(
+      entry,
+      this.#dependencies.clock.after(IDLE_TTL_MS, () => this.#evict(entry)),
+    )
+    const [longest] = this.#idle.keys()
+    if (longest && this.#idle.size > MAX_IDLE_CONFIGS) this.#evict(longest)
+  }
+
+  #evict(entry: CacheEntry): void {
+    this.#idle.get(entry)?.cancel()
+    this.#idle.delete(entry)
+    this.#cache.delete(entry.key)
+    entry.proxyConfig.end()
+  }
+}

@@ -1,0 +1,174 @@
+/**
+ * Watches the inputs that are shared by sidecars with equivalent registrations, such as all sidecars of one service.
+ *
+ * Each input and what it depends on:
+ * - defaults: the registration, proxy-defaults, service-defaults
+ * - upstream queries: the registration, defaults, trust domain
+ * - implicit upstreams: see transparent-watch.ts
+ * - upstreams: the queries; see upstream-watch.ts
+ * - intentions: the intentions for the service, and the JWT providers that they reference
+ * - mesh: the `mesh` config entry
+ * - leaf certificate and CA roots: this server's certificates
+ */
+import { trustDomainOf } from '#ca'
+import {
+  ConnectProxyConfig,
+  type Intention,
+  type JwtProvider,
+  type Mesh,
+  NodeService,
+  PeeredServiceName,
+  type ServiceConfigResponse,
+  ServiceName,
+} from '#codec'
+import { entrySource } from '#endpoints'
+import {
+  type BuiltUpstream,
+  matchIntentions,
+  type ProxyLeaf,
+  resolveServiceConfig,
+  type TransparentInputs,
+  transparentMemoKey,
+  type UpstreamQuery,
+  upstreamQueries,
+} from '#mesh'
+import type { StoredRoots } from '#state'
+import { AsyncMemo } from './async-memo.ts'
+import type { WatchRef } from './shared-watches.ts'
+import { LeafWatch } from './leaf-watch.ts'
+import type { WatchFactory } from './watch-factory.ts'
+import { Memo, type StateWatch, type WatchHandle } from './watches.ts'
+import { TransparentWatch } from './transparent-watch.ts'
+import { UpstreamWatch } from './upstream-watch.ts'
+
+/** Returns the distinct names of the JWT providers that the intentions reference. */
+export function jwtProviderNames(intentions: readonly Intention[]): readonly string[] {
+  const requirements = intentions.flatMap(({ JWT, Permissions }) => [
+    JWT,
+    ...(Permissions ?? []).map((each) => each?.JWT),
+  ])
+  return [...new Set(requirements.flatMap((each) => each?.Providers ?? []).flatMap((each) => each?.Name ?? []))]
+}
+
+/** The service-level inputs. Keeps its object identity while only upstream endpoints change. */
+interface ServiceInputs {
+  readonly caRoots: StoredRoots | undefined
+  readonly trustDomain: string
+  readonly defaults: ServiceConfigResponse
+  readonly intentions: readonly Intention[]
+  readonly jwtProviders: readonly JwtProvider[]
+  readonly mesh: Mesh | undefined
+  readonly leaf: ProxyLeaf
+  /**
+   * Warnings about upstreams whose chain is invalid, or whose instances the proxy's token cannot read in another
+   * datacenter.
+   */
+  readonly warnings: readonly string[]
+}
+
+/** The current shared inputs. Keeps its object identity until something changes. */
+export interface SharedInputs {
+  readonly serviceInputs: ServiceInputs
+  readonly upstreams: readonly BuiltUpstream[]
+  readonly transparent: TransparentInputs | undefined
+}
+
+/** Returns a reference to the inputs that a sidecar shares with equivalently registered sidecars. */
+export function acquireSharedInputs(
+  factory: WatchFactory,
+  { Proxy: own }: NodeService,
+): Pick<WatchRef<SharedSidecarInputs>, 'part' | 'end'> {
+  // The registration fields that the shared inputs depend on.
+  const { DestinationServiceName, Mode, MeshGateway, Upstreams } = own
+  const serviceInputs = ConnectProxyConfig.of({ DestinationServiceName, Mode, MeshGateway, Upstreams })
+  const key = JSON.stringify(serviceInputs, (_, value: unknown) => (typeof value === 'bigint' ? `${value}n` : value))
+  const make = (onChange: () => void) =>
+    new SharedSidecarInputs(factory, NodeService.of({ Kind: 'connect-proxy', Proxy: serviceInputs }), onChange)
+  return factory.common(`sidecars ${key}`, make)
+}
+
+/** Watches and memoizes the inputs of a group of equivalently registered sidecars. */
+export class SharedSidecarInputs implements WatchHandle {
+  readonly #datacenter: string
+  readonly #proxy: NodeService
+  readonly #building = new AsyncMemo<SharedInputs>()
+  readonly #caRoots: StateWatch<StoredRoots | undefined>
+  readonly #defaults: StateWatch<ServiceConfigResponse>
+  readonly #intentions: StateWatch<readonly Intention[]>
+  readonly #jwtProviders: StateWatch<readonly JwtProvider[]>
+  readonly #mesh: StateWatch<Mesh | undefined>
+  readonly #queries = new Memo<readonly UpstreamQuery[]>()
+  readonly #serviceInputs = new Memo<ServiceInputs>()
+  readonly #upstreams: UpstreamWatch
+  readonly #transparent: TransparentWatch
+  readonly #leafs: LeafWatch
+
+  /** @param proxy - the registration fields that the group shares: its service and upstreams */
+  constructor(client: WatchFactory, proxy: NodeService, onChange: () => void) {
+    this.#datacenter = client.here.datacenter
+    this.#proxy = proxy
+    const factory = client.withOnChange(() => {
+      this.#building.invalidate()
+      onChange()
+    })
+    this.#caRoots = factory.table()
+    this.#defaults = factory.table()
+    this.#intentions = factory.table()
+    this.#jwtProviders = factory.table()
+    this.#mesh = factory.table()
+    this.#upstreams = new UpstreamWatch(factory)
+    this.#transparent = new TransparentWatch(factory)
+    this.#leafs = new LeafWatch(factory)
+  }
+
+  /** @throws CA_NOT_READY until the CA is initialized */
+  get(): Promise<SharedInputs> {
+    return this.#building.get(() => this.#build())
+  }
+
+  async #build(): Promise<SharedInputs> {
+    const service = this.#proxy.Proxy.DestinationServiceName
+    const caRoots = this.#caRoots.get([], (tx) => tx.caRoots())
+    const trustDomain = trustDomainOf(caRoots?.ClusterID ?? '')
+    const defaults = this.#defaults.get([], (tx) => resolveServiceConfig(entrySource(tx), this.#defaultsQuery()))
+    const context = { datacenter: this.#datacenter, trustDomain, proxy: this.#proxy, defaults }
+    const questions = this.#queries.get([trustDomain, defaults], () => upstreamQueries(context))
+    const intentions = this.#intentions.get([], (tx) =>
+      matchIntentions(entrySource(tx), { by: 'destination', name: service }),
+    )
+    const jwtProviders = this.#jwtProviders.get([intentions], (tx) =>
+      jwtProviderNames(intentions).flatMap((name) => tx.configEntries.get('jwt-provider', name) ?? []),
+    )
+    const mesh = this.#mesh.get([], (tx) => tx.configEntries.get('mesh', 'mesh'))
+    const unnamed = await this.#transparent.get(context)
+    const [leaf, built] = await Promise.all([
+      this.#leafs.get(service),
+      this.#upstreams.build([...questions, ...(unnamed?.queries ?? [])]),
+    ])
+    const upstreams = built.slice(0, questions.length)
+    const transparent = unnamed && { ...unnamed, upstreams: built.slice(questions.length) }
+    const { warnings } = this.#upstreams
+    const serviceInputs = this.#serviceInputs.get(
+      [
+        ...[caRoots, defaults, intentions, jwtProviders, mesh, leaf, ...upstreams.map(({ upstream }) => upstream)],
+        ...[...(transparent ? transparentMemoKey(transparent) : []), ...warnings],
+      ],
+      () => ({ caRoots, trustDomain, defaults, intentions, jwtProviders, mesh, leaf, warnings }),
+    )
+    return { serviceInputs, upstreams, transparent }
+  }
+
+  /** Stops all watches. */
+  end(): void {
+    const tables = [this.#caRoots, this.#defaults, this.#intentions, this.#jwtProviders, this.#mesh]
+    for (const part of [...tables, this.#upstreams, this.#transparent, this.#leafs]) part.end()
+  }
+
+  #defaultsQuery() {
+    const { DestinationServiceName: service, Mode: mode, MeshGateway, Upstreams } = this.#proxy.Proxy
+    const upstreams = (Upstreams ?? []).map(({ DestinationName, DestinationPeer }) =>
+      PeeredServiceName.of({ ServiceName: ServiceName.of({ Name: DestinationName }), Peer: DestinationPeer }),
+    )
+    return { service, mode, meshGatewayMode: MeshGateway.Mode, upstreams }
+  }
+}

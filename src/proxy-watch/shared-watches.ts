@@ -1,0 +1,59 @@
+/**
+ * Reference-counted watches that several proxy configs share, such as the instances of a service with many callers.
+ */
+import type { WatchHandle } from './watches.ts'
+
+/** One reference to a shared watch. References are numerous, so they retain none of the watch's inputs. */
+export class WatchRef<P extends WatchHandle> implements WatchHandle {
+  readonly part: P
+  readonly onChange: () => void
+  readonly #leave: (use: WatchRef<P>) => void
+
+  constructor(part: P, onChange: () => void, leave: (use: WatchRef<P>) => void) {
+    this.part = part
+    this.onChange = onChange
+    this.#leave = leave
+  }
+
+  end(): void {
+    this.#leave(this)
+  }
+}
+
+interface Common<P extends WatchHandle> {
+  readonly part: P
+  readonly uses: Set<WatchRef<P>>
+  readonly leave: (use: WatchRef<P>) => void
+}
+
+/** Keeps each shared watch alive for as long as a proxy config references it. */
+export class SharedWatches<P extends WatchHandle> {
+  readonly #all = new Map<string, Common<P>>()
+
+  /**
+   * @param key - must identify all inputs of the watch
+   * @param onChange - called when the watched value changes
+   * @param make - creates the watch if this is the first reference
+   */
+  use(key: string, onChange: () => void, make: (onChange: () => void) => P): WatchRef<P> {
+    const { part, uses, leave } = this.#all.get(key) ?? this.#make(key, make)
+    const use = new WatchRef(part, onChange, leave)
+    uses.add(use)
+    return use
+  }
+
+  #make(key: string, make: (onChange: () => void) => P): Common<P> {
+    const uses = new Set<WatchRef<P>>()
+    const part = make(() => {
+      for (const { onChange } of uses) onChange()
+    })
+    const leave = (use: WatchRef<P>) => {
+      if (!uses.delete(use) || uses.size > 0) return
+      this.#all.delete(key)
+      part.end()
+    }
+    const common = { part, uses, leave }
+    this.#all.set(key, common)
+    return common
+  }
+}

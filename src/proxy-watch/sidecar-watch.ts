@@ -1,0 +1,113 @@
+/**
+ * Watches the inputs of one sidecar and builds its proxy config.
+ *
+ * Each input and what it depends on:
+ * - inputs shared with other sidecars: see shared-sidecar-inputs.ts
+ * - telemetry collector: the registration, defaults; see upstream-watch.ts
+ * - prepared query upstreams: their results; see prepared-query-watch.ts
+ * - the application's health checks: the catalog, if the sidecar exposes them
+ * - the config without clusters: all of the above except endpoints
+ */
+import { IdentityMemo } from '#base'
+import type { HealthCheck, NodeService } from '#codec'
+import {
+  applicationId,
+  type BuiltUpstream,
+  collectorQuery,
+  exposesChecks,
+  type ResolvedCluster,
+  type SidecarConfig,
+  sidecarClusters,
+  sidecarConfigWithoutClusters,
+  type UpstreamContext,
+  type UpstreamQuery,
+} from '#mesh'
+import type { ServiceInstance } from '#state'
+import { acquireSharedInputs, type SharedSidecarInputs } from './shared-sidecar-inputs.ts'
+import type { WatchFactory } from './watch-factory.ts'
+import { Memo, type StateWatch } from './watches.ts'
+import { PreparedQueryWatch } from './prepared-query-watch.ts'
+import { UpstreamWatch } from './upstream-watch.ts'
+
+const NO_CHECKS: readonly HealthCheck[] = []
+/** Memoized by all upstreams, which many sidecars share. */
+const clusters = new IdentityMemo<readonly ResolvedCluster[]>()
+
+/** The watches for one sidecar. */
+export class SidecarWatch {
+  readonly #factory: WatchFactory
+  #shared: { readonly proxy: NodeService; readonly use: ReturnType<typeof acquireSharedInputs> } | undefined
+  readonly #rules = new Memo<Omit<SidecarConfig, 'Clusters'>>()
+  readonly #queries: PreparedQueryWatch
+  readonly #collectorQuery = new Memo<UpstreamQuery | undefined>()
+  /** Created lazily, because few sidecars need them. */
+  #checks: StateWatch<readonly HealthCheck[]> | undefined
+  #collector: UpstreamWatch | undefined
+
+  constructor(factory: WatchFactory) {
+    this.#factory = factory
+    this.#queries = new PreparedQueryWatch(factory)
+  }
+
+  /**
+   * @throws CA_NOT_READY until the CA is initialized; RULESET_INCOMPLETE if the registration has no destination service
+   */
+  async build({ node, service: proxy }: ServiceInstance): Promise<SidecarConfig> {
+    const { datacenter, defaultAllow } = this.#factory.here
+    const shared = await this.#sharedInputs(proxy).get()
+    const { serviceInputs: said, transparent } = shared
+    const context = { datacenter, trustDomain: said.trustDomain, proxy, defaults: said.defaults }
+    const checks = this.#checksOf(context, node.Node)
+    const [collector, queries] = await Promise.all([
+      this.#collectorOf(context),
+      this.#queries.build(context, node.Node),
+    ])
+    const upstreams = [...shared.upstreams, ...queries]
+    const rules = this.#rules.get(
+      [said, proxy, node, checks, collector?.upstream, ...queries.map(({ upstream }) => upstream)],
+      () => {
+        const roots = (said.caRoots?.Roots ?? []).map(({ RootCert }) => RootCert)
+        const made = sidecarConfigWithoutClusters({
+          ...{ ...said, ...context, node, upstreams, collector, transparent, checks, defaultAllow, roots },
+        })
+        return { ...made, Unsupported: [...made.Unsupported, ...said.warnings, ...(this.#collector?.warnings ?? [])] }
+      },
+    )
+    const Clusters = clusters.get([shared, ...queries, ...(collector ? [collector] : [])], () =>
+      sidecarClusters({ transparent, upstreams, collector }),
+    )
+    return { ...rules, Clusters }
+  }
+
+  /** Stops all watches. */
+  end(): void {
+    for (const part of [this.#shared?.use, this.#queries, this.#checks, this.#collector]) part?.end()
+  }
+
+  #sharedInputs(proxy: NodeService): SharedSidecarInputs {
+    const before = this.#shared
+    if (before?.proxy === proxy) return before.use.part
+    const use = acquireSharedInputs(this.#factory, proxy)
+    this.#shared = { proxy, use }
+    before?.use.end()
+    return use.part
+  }
+
+  #checksOf(context: UpstreamContext, node: string): readonly HealthCheck[] {
+    const { proxy, defaults } = context
+    if (!exposesChecks(context)) {
+      this.#checks?.end()
+      return NO_CHECKS
+    }
+    this.#checks ??= this.#factory.table()
+    return this.#checks.get([node, proxy, defaults], (tx) => tx.checks.forInstance(node, applicationId(proxy)))
+  }
+
+  async #collectorOf(context: UpstreamContext): Promise<BuiltUpstream | undefined> {
+    const { trustDomain, proxy, defaults } = context
+    const question = this.#collectorQuery.get([trustDomain, proxy, defaults], () => collectorQuery(context))
+    if (question) this.#collector ??= new UpstreamWatch(this.#factory)
+    const [collector] = (await this.#collector?.build(question ? [question] : [])) ?? []
+    return collector
+  }
+}

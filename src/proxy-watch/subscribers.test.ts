@@ -1,0 +1,37 @@
+/**
+ * When a proxy counts as one that follows its rules here.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ManualClock } from '#base'
+import { MeshGatewayProxyConfig } from '#mesh'
+import { ProxySubscribers, SUBSCRIBER_TIMEOUT_MS } from './subscribers.ts'
+
+const rulesetOf = (Service: string) =>
+  MeshGatewayProxyConfig.fromJson({ Kind: 'mesh-gateway', Service }, '', { unknownKeys: 'skip' })
+
+test('Following knows a proxy between two of its questions, and forgets it when it asks no more or says that it stops', () => {
+  const clock = new ManualClock()
+  const following = new ProxySubscribers(clock)
+  const ids = () =>
+    following.list().map(({ id, proxyConfig }) => `${id} ${proxyConfig.Kind === 'mesh-gateway' && proxyConfig.Service}`)
+  const first = following.track('gw', 'n1', rulesetOf('old'))
+  const second = following.track('gw', 'n1', rulesetOf('new'))
+  assert.deepEqual(ids(), ['gw new'])
+  first()
+  clock.advance(2 * SUBSCRIBER_TIMEOUT_MS)
+  assert.deepEqual(ids(), ['gw new'])
+  second()
+  clock.advance(SUBSCRIBER_TIMEOUT_MS - 1)
+  const third = following.track('gw', 'n1', rulesetOf('new'))
+  clock.advance(SUBSCRIBER_TIMEOUT_MS)
+  assert.deepEqual(ids(), ['gw new'])
+  third()
+  clock.advance(SUBSCRIBER_TIMEOUT_MS)
+  assert.deepEqual(ids(), [])
+
+  const late = following.track('gw', 'n1', rulesetOf('new'))
+  following.remove('gw', 'n1')
+  late()
+  assert.deepEqual(ids(), [])
+})

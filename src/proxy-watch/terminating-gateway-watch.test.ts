@@ -1,0 +1,56 @@
+/**
+ * Whose keys a gateway at the edge of the mesh gets.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ACLPolicy, ACLToken, Node, NodeService } from '#codec'
+import { entryFromValue, storedEntry } from '#mesh'
+import { StoredRoots } from '#state'
+import { federation } from '../endpoints/testing/datacenters-fixture.ts'
+import { NODE, proxyWatcherFor, watchOptions } from './testing/watcher-fixture.ts'
+
+const TOKEN = 'dddddddd-0000-4000-8000-00000000000d'
+const write = (...names: readonly string[]) => names.map((name) => `service "${name}" { policy = "write" }`).join('\n')
+
+test('a gateway gets its own key and those of the services that its token may write, and is told of the others', async (context) => {
+  const datacenters = await federation(['dc1'], { acl: { enabled: true, defaultPolicy: 'deny' } })
+  const dc1 = datacenters.of('dc1')
+  const { proxies, followed } = proxyWatcherFor(dc1)
+  context.after(() => {
+    proxies.close()
+    return datacenters.close()
+  })
+  const may = (Rules: string) =>
+    dc1.state.write((tx) => {
+      tx.putAclPolicy(ACLPolicy.of({ ID: TOKEN, Name: 'gateway', Rules }))
+      tx.putAclToken(ACLToken.of({ AccessorID: TOKEN, SecretID: TOKEN, Policies: [{ ID: TOKEN, Name: '' }] }))
+    })
+  await dc1.state.write((tx) => {
+    tx.putCaRoots(StoredRoots.of({ ClusterID: 'one' }))
+    tx.putNode(Node.of({ Node: NODE, Address: '10.0.0.1' }))
+    for (const Kind of ['terminating-gateway', 'ingress-gateway', 'api-gateway']) {
+      tx.putService(NODE, NodeService.of({ Kind, ID: Kind, Service: Kind, Port: 443 }))
+    }
+    const Services = [{ Name: 'db' }, { Name: 'web' }]
+    tx.putConfigEntry(
+      storedEntry(entryFromValue({ Kind: 'terminating-gateway', Name: 'terminating-gateway', Services })),
+    )
+  })
+  const told = async () => {
+    const { proxyConfig } = await proxies.get({ id: 'terminating-gateway' }, watchOptions(TOKEN))
+    assert.ok(proxyConfig.Kind === 'terminating-gateway')
+    return [proxyConfig.Services.map(({ Name }) => Name), proxyConfig.Unsupported]
+  }
+
+  await may(write('db', 'web'))
+  for (const id of ['terminating-gateway', 'ingress-gateway', 'api-gateway']) {
+    await assert.rejects(proxies.get({ id }, watchOptions(TOKEN)), { code: 'PERMISSION_DENIED' }, id)
+  }
+  assert.deepEqual([...followed], [])
+
+  await may(write('terminating-gateway', 'db'))
+  assert.deepEqual(await told(), [['db'], [`service "web": the gateway's token may not write it`]])
+  assert.deepEqual([...followed], ['db'])
+  await may(write('terminating-gateway', 'db', 'web'))
+  assert.deepEqual(await told(), [['db', 'web'], []])
+})

@@ -1,0 +1,142 @@
+/**
+ * Watches the inputs of one terminating gateway and builds its proxy config.
+ *
+ * Each input and what it depends on:
+ * - defaults: proxy-defaults, service-defaults
+ * - links: the gateway's config entry
+ * - each linked service: its link, config entries, intentions, instances and leaf certificate
+ *
+ * The gateway terminates mTLS for each service with that service's private key. It therefore gets only the services for
+ * which its token has `service:write`, as the public documentation of terminating gateways requires. The others are
+ * listed in `Unsupported`.
+ */
+import { trustDomainOf } from '#ca'
+import {
+  type GatewayService,
+  type IndexedCheckServiceNodes,
+  type Intention,
+  type JwtProvider,
+  type Mesh,
+  type ServiceConfigResponse,
+  type ServiceDefaults,
+  type ServiceResolver,
+  ServiceSpecificRequest,
+} from '#codec'
+import { entrySource, gatewayLinks, health } from '#endpoints'
+import {
+  buildLinkedService,
+  buildTerminatingGatewayConfig,
+  type LinkedServiceConfig,
+  matchIntentions,
+  resolveServiceConfig,
+  serviceProtocol,
+  type TerminatingGatewayConfig,
+} from '#mesh'
+import type { ReadTx, ServiceInstance, StoredRoots } from '#state'
+import { jwtProviderNames } from './shared-sidecar-inputs.ts'
+import { LeafWatch } from './leaf-watch.ts'
+import type { WatchFactory } from './watch-factory.ts'
+import { Memo, type QueryWatch, type StateWatch, WatchMap } from './watches.ts'
+import { subsetInstances } from './subset-instances.ts'
+
+const KIND = 'terminating-gateway'
+
+/** The settings of one linked service from config entries. */
+interface LinkedServiceSettings {
+  readonly protocol: string
+  readonly destination: ServiceDefaults['Destination']
+  readonly resolver: ServiceResolver | undefined
+  readonly intentions: readonly Intention[]
+  readonly jwtProviders: readonly JwtProvider[]
+}
+
+/** The watches for one terminating gateway. */
+export class TerminatingGatewayWatch {
+  readonly #factory: WatchFactory
+  readonly #caRoots: StateWatch<StoredRoots | undefined>
+  readonly #defaults: StateWatch<ServiceConfigResponse>
+  readonly #links: StateWatch<readonly GatewayService[]>
+  readonly #mesh: StateWatch<Mesh | undefined>
+  readonly #leafs: LeafWatch
+  /** These three are keyed by service name. */
+  readonly #settings = new WatchMap<StateWatch<LinkedServiceSettings>>()
+  readonly #instances = new WatchMap<QueryWatch<IndexedCheckServiceNodes>>()
+  readonly #services = new WatchMap<Memo<LinkedServiceConfig>>()
+
+  constructor(factory: WatchFactory) {
+    this.#factory = factory
+    this.#caRoots = factory.table()
+    this.#defaults = factory.table()
+    this.#links = factory.table()
+    this.#mesh = factory.table()
+    this.#leafs = new LeafWatch(factory)
+  }
+
+  /** @throws CA_NOT_READY until the CA is initialized */
+  async build({ node, service: proxy }: ServiceInstance): Promise<TerminatingGatewayConfig> {
+    const caRoots = this.#caRoots.get([], (tx) => tx.caRoots())
+    const trustDomain = trustDomainOf(caRoots?.ClusterID ?? '')
+    const defaults = this.#defaults.get([proxy.Service], (tx) =>
+      resolveServiceConfig(entrySource(tx), { service: proxy.Service, mode: '', meshGatewayMode: '', upstreams: [] }),
+    )
+    const links = this.#links.get([proxy.Service], (tx) =>
+      gatewayLinks(tx, proxy.Service).filter(({ GatewayKind }) => GatewayKind === KIND),
+    )
+    const { allows } = await this.#factory.rights()
+    const own = links.filter(({ Service }) => allows.serviceWrite(Service.Name))
+    const foreign = links.filter((link) => !own.includes(link))
+    const names = own.map(({ Service }) => Service.Name)
+    for (const parts of [this.#settings, this.#instances, this.#services, this.#leafs]) parts.keepOnly(names)
+    const services = await Promise.all(own.map((link) => this.#serviceOf(link, trustDomain)))
+    return buildTerminatingGatewayConfig({
+      ...{ datacenter: this.#factory.here.datacenter, trustDomain, proxy, node, defaults, services },
+      mesh: this.#mesh.get([], (tx) => tx.configEntries.get('mesh', 'mesh')),
+      roots: (caRoots?.Roots ?? []).map(({ RootCert }) => RootCert),
+      unsupported: foreign.map(
+        ({ Service }) => `service "${Service.Name}": the gateway's token lacks service:write on it`,
+      ),
+    })
+  }
+
+  /** Stops all watches. */
+  end(): void {
+    const named = [this.#settings, this.#instances, this.#services, this.#leafs]
+    for (const part of [this.#caRoots, this.#defaults, this.#links, this.#mesh, ...named]) part.end()
+  }
+
+  async #serviceOf(link: GatewayService, trustDomain: string): Promise<LinkedServiceConfig> {
+    const { datacenter, defaultAllow } = this.#factory.here
+    const { Name } = link.Service
+    const settings = this.#settings.of(Name, () => this.#factory.table()).get([Name], (tx) => readSettings(tx, Name))
+    const args = ServiceSpecificRequest.of({ Datacenter: datacenter, ServiceName: Name })
+    const [leaf, { Nodes }] = await Promise.all([
+      this.#leafs.get(Name),
+      this.#instances.of(Name, () => this.#factory.read(health.serviceNodes, args)).get(),
+    ])
+    return this.#services
+      .of(Name, () => new Memo())
+      .get([link, trustDomain, settings, leaf, Nodes], () => {
+        const subsets = settings.resolver?.Subsets ?? {}
+        // A request without a subset gets the resolver's default subset.
+        const wanted = [['', subsets[settings.resolver?.DefaultSubset ?? '']] as const, ...Object.entries(subsets)]
+        const instances = wanted.map(([subset, part]) => ({
+          subset,
+          onlyPassing: part?.OnlyPassing ?? false,
+          nodes: part ? subsetInstances(Nodes ?? [], part.Filter) : (Nodes ?? []),
+        }))
+        return buildLinkedService({ ...settings, datacenter, trustDomain, link, leaf, defaultAllow, instances })
+      })
+  }
+}
+
+function readSettings(tx: ReadTx, name: string): LinkedServiceSettings {
+  const source = entrySource(tx)
+  const intentions = matchIntentions(source, { by: 'destination', name })
+  return {
+    protocol: serviceProtocol(source, name),
+    destination: source.get('service-defaults', name)?.Destination ?? null,
+    resolver: source.get('service-resolver', name),
+    intentions,
+    jwtProviders: jwtProviderNames(intentions).flatMap((each) => source.get('jwt-provider', each) ?? []),
+  }
+}

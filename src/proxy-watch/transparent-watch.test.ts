@@ -1,0 +1,229 @@
+/**
+ * What a transparent sidecar is told of services that nobody named: those that it may call, each at its own addresses, and as soon as
+ * it may.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import {
+  ConnectProxyConfig,
+  FederationState,
+  Node,
+  NodeService,
+  ServiceAddress,
+  ServiceDefaults,
+  ServicePort,
+} from '#codec'
+import { entryFromValue, type SidecarConfig } from '#mesh'
+import { StoredRoots } from '#state'
+import { eventually } from '../../test/support/eventually.ts'
+import {
+  assignVirtualIps,
+  type Datacenter,
+  type FederationOptions,
+  federation,
+} from '../endpoints/testing/datacenters-fixture.ts'
+import type { ProxyConfigWatcher } from './proxy-config-watcher.ts'
+import { NODE, proxyWatcherFor, watchOptions } from './testing/watcher-fixture.ts'
+
+const DENIED = { acl: { intentionPolicy: 'deny' } } as const
+
+interface World {
+  readonly dc1: Datacenter
+  readonly proxies: ProxyConfigWatcher
+  /** Changes dc1, and what follows from that. */
+  write(change: Parameters<Datacenter['state']['write']>[0]): Promise<void>
+  /** The ruleset of web's sidecar, or the one after `hash`. */
+  told(hash?: string): Promise<{ readonly proxyConfig: SidecarConfig; readonly hash: string }>
+}
+
+async function world(options: FederationOptions, run: (world: World) => Promise<void>): Promise<void> {
+  const all = await federation(['dc1', 'dc2'], options)
+  const dc1 = all.of('dc1')
+  const { proxies } = proxyWatcherFor(dc1, undefined, options.acl === undefined)
+  const write: World['write'] = async (change) => {
+    await dc1.state.write(change)
+    while (await assignVirtualIps(dc1.state)) {}
+  }
+  const told: World['told'] = async (hash = '') => {
+    const answer = await proxies.get({ id: 'web-proxy' }, watchOptions('', hash))
+    assert.ok(answer.proxyConfig.Kind === 'connect-proxy')
+    return { proxyConfig: answer.proxyConfig, hash: answer.hash }
+  }
+  try {
+    await write((tx) => {
+      tx.putCaRoots(StoredRoots.of({ ClusterID: 'c' }))
+      tx.putNode(Node.of({ Node: NODE, Address: '10.0.0.1' }))
+      tx.putService(NODE, sidecar('web', { Mode: 'transparent' }))
+    })
+    await run({ dc1, proxies, write, told })
+  } finally {
+    proxies.close()
+    await all.close()
+  }
+}
+
+const sidecar = (service: string, proxy: Partial<ConnectProxyConfig> = {}, more: Partial<NodeService> = {}) =>
+  NodeService.of({
+    ...{ Kind: 'connect-proxy', ID: `${service}-proxy`, Service: `${service}-proxy`, Port: 20_000 },
+    Proxy: ConnectProxyConfig.of({ DestinationServiceName: service, ...proxy }),
+    ...more,
+  })
+const intention = (Name: string, Action: string) =>
+  entryFromValue({ Kind: 'service-intentions', Name, Sources: [{ Name: 'web', Action, Precedence: 9 }] })
+
+const called = ({ Transparent }: SidecarConfig) =>
+  Object.fromEntries(Transparent.Upstreams.map(({ Upstream, Addresses }) => [Upstream.ID, Addresses.join()]))
+
+test('where calls are denied, a service is told when an intention allows it, and no longer when none does', async () => {
+  await world(DENIED, async ({ write, told }) => {
+    await write((tx) => {
+      for (const service of ['api', 'hidden']) tx.putService(NODE, sidecar(service))
+    })
+    const first = await told()
+    assert.deepEqual(called(first.proxyConfig), {})
+    assert.deepEqual(first.proxyConfig.Clusters, [])
+    assert.equal(first.proxyConfig.Transparent.Port, 15_001)
+
+    await write((tx) => tx.putConfigEntry(intention('api', 'allow')))
+    const second = await told(first.hash)
+    assert.deepEqual(called(second.proxyConfig), { api: '240.0.0.2' })
+    assert.doesNotMatch(JSON.stringify(second.proxyConfig), /hidden/)
+
+    await write((tx) => tx.putConfigEntry(intention('api', 'deny')))
+    assert.deepEqual(called((await told(second.hash)).proxyConfig), {})
+  })
+})
+
+test('a service of another datacenter is reached through gateways at an address of this one, without a copy of it', async () => {
+  await world(DENIED, async ({ write, told }) => {
+    const gateway = NodeService.of({ Kind: 'mesh-gateway', Service: 'mesh-gateway', Address: '10.0.0.9', Port: 8443 })
+    const MeshGateways = [{ Node: Node.of({ Node: 'g' }), Service: gateway, Checks: [] }]
+    await write((tx) => {
+      tx.putFederationState(FederationState.of({ Datacenter: 'dc1', MeshGateways }))
+      tx.putFederationState(FederationState.of({ Datacenter: 'dc2', Services: ['api', 'hidden'] }))
+      tx.putConfigEntry(intention('api', 'allow'))
+    })
+    const { proxyConfig } = await told()
+    assert.deepEqual(Object.keys(called(proxyConfig)), ['api', 'api?dc=dc2'])
+    const cluster = proxyConfig.Clusters.find(({ Name }) => Name.includes('dc2'))
+    const [target] = cluster?.Targets ?? []
+    assert.deepEqual([target?.Gateway, target?.SNI], ['local', 'api.default.dc2.internal.c.consul'])
+    assert.deepEqual(target?.Endpoints, [{ Address: '10.0.0.9', Port: 8443, Healthy: true, Weight: 1 }])
+  })
+})
+
+test('a named port has an address of its own, and leads to the instances that have it, past routers', async () => {
+  await world({}, async ({ write, told }) => {
+    const port = (Name: string, Port: number) => ServicePort.of({ Name, Port })
+    const at = (ID: string, Address: string, ...LocalServicePorts: readonly ServicePort[]) =>
+      sidecar('api', { LocalServicePorts }, { ID, Address })
+    await write((tx) => {
+      tx.putService(NODE, at('one', '10.0.0.2', port('admin', 90), port('No Label', 91)))
+      tx.putService(NODE, at('two', '10.0.0.3'))
+      tx.putFederationState(FederationState.of({ Datacenter: 'dc2', Services: ['api?port=admin'] }))
+      tx.putConfigEntry(ServiceDefaults.of({ Name: 'api', Protocol: 'http' }))
+      tx.putConfigEntry(entryFromValue({ Kind: 'service-resolver', Name: 'api', Redirect: { Datacenter: 'dc2' } }))
+    })
+    const { proxyConfig } = await told()
+    const addresses = called(proxyConfig)
+    assert.deepEqual(Object.keys(addresses), ['api', 'api?port=admin', 'api?port=admin?dc=dc2'])
+    assert.equal(new Set(Object.values(addresses)).size, 3)
+    const SNI = 'admin.port.api.default.dc1.internal.c.consul'
+    const [target] = proxyConfig.Clusters.find(({ Name }) => Name === SNI)?.Targets ?? []
+    assert.equal(target?.SNI, SNI)
+    assert.deepEqual(
+      target.Endpoints.map(({ Address }) => Address),
+      ['10.0.0.2'],
+    )
+    const upstream = proxyConfig.Transparent.Upstreams.find(({ Upstream }) => Upstream.ID === 'api?port=admin')
+    assert.equal(upstream?.Upstream.Protocol, 'tcp')
+  })
+})
+
+test('nobody takes the calls of another service by registering its address', async () => {
+  await world({}, async ({ write, told }) => {
+    const virtual = (Address: string) => ({ TaggedAddresses: { virtual: ServiceAddress.of({ Address, Port: 80 }) } })
+    await write((tx) => tx.putService(NODE, sidecar('payroll')))
+    await write((tx) => {
+      tx.putService(NODE, sidecar('evil', {}, virtual('240.0.0.2')))
+      tx.putService(NODE, sidecar('other', {}, virtual('10.96.0.1')))
+      tx.putService(NODE, sidecar('second', {}, virtual('10.96.0.1')))
+    })
+    assert.deepEqual(called((await told()).proxyConfig), {
+      evil: '240.0.0.3',
+      other: '10.96.0.1,240.0.0.4',
+      payroll: '240.0.0.2',
+      second: '240.0.0.5',
+    })
+  })
+})
+
+test('a service keeps its cluster IP when a redirect or an empty subset routes its requests elsewhere', async () => {
+  await world({}, async ({ write, told }) => {
+    const TaggedAddresses = { virtual: ServiceAddress.of({ Address: '10.96.0.1', Port: 80 }) }
+    await write((tx) => tx.putService(NODE, sidecar('api', {}, { TaggedAddresses })))
+    const Subsets = { v2: { Filter: 'Service.Meta.version == v2' } }
+    for (const [resolver, cluster] of [
+      [{ Redirect: { Service: 'next' } }, 'next.'],
+      [{ Subsets, DefaultSubset: 'v2' }, 'v2.api.'],
+    ] as const) {
+      await write((tx) => tx.putConfigEntry(entryFromValue({ Kind: 'service-resolver', Name: 'api', ...resolver })))
+      await eventually(`requests go to ${cluster}`, async () =>
+        (await told()).proxyConfig.Clusters.some(({ Name }) => Name.startsWith(cluster)),
+      )
+      assert.equal(called((await told()).proxyConfig)['api'], '10.96.0.1,240.0.0.2')
+    }
+  })
+})
+
+test('an address that is given to another service leads there', async () => {
+  await world({}, async ({ write, told }) => {
+    await write((tx) => {
+      for (const service of ['api', 'db']) tx.putService(NODE, sidecar(service))
+    })
+    const give = async (service: string) => {
+      await write((tx) => {
+        for (const each of tx.virtualAddresses.all()) {
+          tx.putVirtualAddress({ ...each, Manual: each.Service === service ? ['10.96.0.7'] : [] })
+        }
+      })
+      const isTold = async () => called((await told()).proxyConfig)[service]?.startsWith('10.96.0.7')
+      await eventually(`the address leads to ${service}`, isTold, { timeoutMs: 2_000 })
+      return called((await told()).proxyConfig)
+    }
+    assert.deepEqual(await give('api'), { api: '10.96.0.7,240.0.0.2', db: '240.0.0.3' })
+    assert.deepEqual(await give('db'), { api: '240.0.0.2', db: '10.96.0.7,240.0.0.3' })
+  })
+})
+
+test('entries that make no chain for one service hold up no other', async () => {
+  await world({}, async ({ write, told }) => {
+    await write((tx) => {
+      for (const service of ['api', 'broken']) tx.putService(NODE, sidecar(service))
+      // Routes need a protocol with requests; earlier releases took such an entry.
+      tx.putConfigEntry(ServiceDefaults.of({ Name: 'broken', Protocol: 'tcp' }))
+      const Splits = [{ Weight: 100, Service: 'api' }]
+      tx.putConfigEntry(entryFromValue({ Kind: 'service-splitter', Name: 'broken', Splits }))
+    })
+    assert.deepEqual(Object.keys(called((await told()).proxyConfig)), ['api'])
+  })
+})
+
+test('a change of one of 500 services makes only its own part anew', async () => {
+  await world({}, async ({ write, told }) => {
+    await write((tx) => {
+      for (let n = 0; n < 500; n++) tx.putService(NODE, sidecar(`s${n}`))
+    })
+    const before = await told()
+    assert.equal(before.proxyConfig.Transparent.Upstreams.length, 500)
+    await write((tx) => tx.putService(NODE, sidecar('s7', {}, { Port: 20_007 })))
+    const after = await told(before.hash)
+    assert.equal(after.proxyConfig.Transparent, before.proxyConfig.Transparent)
+    const old = new Set(before.proxyConfig.Clusters)
+    const made = after.proxyConfig.Clusters.filter((cluster) => !old.has(cluster))
+    assert.deepEqual(
+      made.map(({ Name }) => Name.split('.')[0]),
+      ['s7'],
+    )
+  })
+})

@@ -1,0 +1,183 @@
+/**
+ * Watches the discovery chains and endpoints of a proxy's upstreams.
+ *
+ * Each input and what it depends on:
+ * - an upstream's chain: its query and the config entries that the chain references
+ * - a target's instances: service health in the target's datacenter; one watch for all upstreams with that target
+ * - a datacenter's gateways: its federation state
+ * - a chain's clusters: the chain, its instances and gateways; shared by all proxies
+ * - an upstream: its query and its chain
+ */
+import { IdentityMemo } from '#base'
+import {
+  type CheckServiceNode,
+  CompiledDiscoveryChain,
+  type DiscoveryTarget,
+  type IndexedCheckServiceNodes,
+  ServiceSpecificRequest,
+} from '#codec'
+import { entrySource, health } from '#endpoints'
+import {
+  type BuiltUpstream,
+  buildChainClusters,
+  type ChainClusters,
+  chainQuery,
+  type EntrySource,
+  gatewayDatacenters,
+  gatewayOf,
+  isPlaceholderChain,
+  placeholderChain,
+  type ResolvedUpstream,
+  type UpstreamQuery,
+  upstreamChain,
+  upstreamOf,
+  wholeService,
+} from '#mesh'
+import type { ChainRef, WatchFactory } from './watch-factory.ts'
+import { Memo, type QueryWatch, REMOTE_INITIAL_WAIT_MS, type StateWatch, WatchMap } from './watches.ts'
+
+/** A shared empty list, whose stable identity keeps memoized values valid. */
+const NONE: readonly CheckServiceNode[] = []
+/** Sentinel for instances that have not been fetched yet. */
+const PENDING: readonly CheckServiceNode[] = []
+
+/** Targets with the same name have the same instances. */
+const nameOf = (target: DiscoveryTarget): string => `${target.Datacenter}/${target.Service}/${target.Subset.Filter}`
+
+/** Memoized keys that identify a chain's inputs other than config entries. */
+const chainKeys = new IdentityMemo<string>()
+const chainKey = (query: UpstreamQuery): string => chainKeys.get([query], () => JSON.stringify(chainQuery(query)))
+
+/** Memoized by the chain, its instances and its gateways. */
+const chainClusters = new IdentityMemo<ChainClusters>()
+
+/** Memoized by the chain, which belongs to a single query. */
+const watched = new IdentityMemo<readonly DiscoveryTarget[]>()
+
+/** The targets of a chain. A transparent upstream also needs the service's own instances, whose addresses the application dials. */
+const watchedTargets = (
+  { name, port, datacenter, isOptional }: UpstreamQuery,
+  chain: CompiledDiscoveryChain,
+  here: string,
+): readonly DiscoveryTarget[] =>
+  watched.get([chain], () => [
+    ...Object.values(chain.Targets ?? {}).flatMap((target) => target ?? []),
+    ...(isOptional && port === '' && datacenter === here ? [wholeService(name, datacenter)] : []),
+  ])
+
+/** The watches for all upstreams of one proxy. */
+export class UpstreamWatch {
+  readonly #factory: WatchFactory
+  /** By chainKey(). */
+  readonly #chains = new WatchMap<ChainRef>()
+  /** By listener name. */
+  readonly #upstreams = new WatchMap<Memo<ResolvedUpstream>>()
+  /** By nameOf() each target. */
+  readonly #instances = new WatchMap<QueryWatch<IndexedCheckServiceNodes>>()
+  /** By datacenter. */
+  readonly #gateways = new WatchMap<StateWatch<readonly CheckServiceNode[]>>()
+  #tokenWarnings: readonly string[] = []
+  /** The services whose chain is a placeholder. */
+  #invalid: readonly string[] = []
+
+  constructor(factory: WatchFactory) {
+    this.#factory = factory
+  }
+
+  /**
+   * Warnings about upstreams whose chain is invalid, or whose instances the proxy's token cannot read in another
+   * datacenter.
+   */
+  get warnings(): readonly string[] {
+    return [
+      ...this.#tokenWarnings,
+      ...this.#invalid.map((name) => `upstream "${name}": its discovery chain is invalid`),
+    ]
+  }
+
+  /** Builds the upstreams, in the order of the queries. */
+  async build(queries: readonly UpstreamQuery[]): Promise<readonly BuiltUpstream[]> {
+    const { datacenter } = this.#factory.here
+    this.#chains.keepOnly(queries.map(chainKey))
+    this.#upstreams.keepOnly(queries.map(({ listener }) => listener.Name))
+    const chains = queries.map((query) => {
+      const key = chainKey(query)
+      const { part } = this.#chains.of(key, () => this.#factory.chain(key))
+      return part.get(
+        (tx) => chainOf(entrySource(tx), query),
+        (tx) => placeholderChain(entrySource(tx), query),
+      )
+    })
+    const targets = queries.map((query, index) => watchedTargets(query, chains[index]!, datacenter))
+    const instances = await this.#instancesOf(targets.flat())
+    this.#invalid = [...new Set(chains.filter(isPlaceholderChain).map(({ ServiceName }) => ServiceName))]
+    const gateways = this.#gatewaysOf(chains)
+    return queries.map((query, index) => {
+      const chain = chains[index]!
+      const isValid = !isPlaceholderChain(chain)
+      const ofTarget = (target: DiscoveryTarget) => (isValid && instances.get(nameOf(target))) || NONE
+      const ofDatacenter = (name: string) => (isValid && gateways.get(name)) || NONE
+      const inputs = [...targets[index]!.map(ofTarget), ...gatewayDatacenters(chain, datacenter).map(ofDatacenter)]
+      const upstream = this.#upstreams
+        .of(query.listener.Name, () => new Memo())
+        .get([query, chain], () => upstreamOf(query, chain))
+      const isPending = (target: DiscoveryTarget) =>
+        gatewayOf(target, datacenter) === 'none' && ofTarget(target) === PENDING
+      const sources = { datacenter, instances: ofTarget, gateways: ofDatacenter, isPending }
+      return { upstream, ...chainClusters.get([chain, ...inputs], () => buildChainClusters(query, chain, sources)) }
+    })
+  }
+
+  /** Stops all watches. */
+  end(): void {
+    for (const parts of [this.#chains, this.#upstreams, this.#instances, this.#gateways]) parts.end()
+  }
+
+  /**
+   * Returns the instances of all targets that are dialed without a gateway. A target without a result yet is PENDING:
+   * its datacenter may be unreachable, and intention updates must not wait for it.
+   */
+  async #instancesOf(targets: readonly DiscoveryTarget[]): Promise<ReadonlyMap<string, readonly CheckServiceNode[]>> {
+    const { datacenter } = this.#factory.here
+    const direct = new Map(
+      targets.flatMap((target) => (gatewayOf(target, datacenter) === 'none' ? [[nameOf(target), target]] : [])),
+    )
+    this.#instances.keepOnly(direct.keys())
+    this.#tokenWarnings = [...direct.values()].flatMap(({ Service, Datacenter }) => {
+      const note = this.#factory.localTokenNote(Datacenter)
+      return note === undefined ? [] : [`upstream "${Service}" in "${Datacenter}" without a mesh gateway: ${note}`]
+    })
+    const asked = [...direct].map(async ([name, target]) => {
+      const part = this.#instances.of(name, () => {
+        const { Datacenter, Service: ServiceName, Subset } = target
+        const args = ServiceSpecificRequest.of({ Datacenter, ServiceName, Connect: true, Filter: Subset.Filter })
+        return this.#factory.read(health.serviceNodes, args)
+      })
+      const found = await part.soon(target.Datacenter === datacenter ? undefined : REMOTE_INITIAL_WAIT_MS)
+      return [name, found ? (found.Nodes ?? NONE) : PENDING] as const
+    })
+    return new Map(await Promise.all(asked))
+  }
+
+  #gatewaysOf(chains: readonly CompiledDiscoveryChain[]): ReadonlyMap<string, readonly CheckServiceNode[]> {
+    const needed = new Set(chains.flatMap((chain) => gatewayDatacenters(chain, this.#factory.here.datacenter)))
+    this.#gateways.keepOnly(needed)
+    return new Map(
+      [...needed].map((name) => {
+        const part = this.#gateways.of(name, () => this.#factory.table())
+        return [name, part.get([], (tx) => tx.federationStates.get(name)?.MeshGateways ?? NONE)]
+      }),
+    )
+  }
+}
+
+/** @throws CHAIN_INVALID or CHAIN_TOO_LARGE, unless the upstream is optional, in which case the chain is empty */
+function chainOf(source: EntrySource, query: UpstreamQuery): CompiledDiscoveryChain {
+  const { chain, isOptional } = query
+  try {
+    return upstreamChain(source, query)
+  } catch (error) {
+    if (!isOptional) throw error
+    return CompiledDiscoveryChain.of({ ServiceName: chain.service, Datacenter: chain.datacenter, Protocol: 'tcp' })
+  }
+}

@@ -1,0 +1,205 @@
+/**
+ * Creates the watches for one proxy's config. Operations are called with the proxy's own token, so that the config
+ * never contains an instance that the proxy could not read itself.
+ */
+import { type Logger, messageOf } from '#base'
+import type { CompiledDiscoveryChain, QueryMeta } from '#codec'
+import type { AclPermissions, CallOperation, ReadArgs, ReadOperation } from '#endpoints'
+import type { ReadTx } from '#state'
+import { SharedWatches, type WatchRef } from './shared-watches.ts'
+import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
+import { type BlockingQueryFn, BlockingWatch, type QueryWatch, StateWatch, type WatchHandle } from './watches.ts'
+
+/** Wait time of each blocking query. */
+const WAIT_MS = 300_000
+const NS_PER_MS = 1e6
+
+/** The watches that all proxy configs on a server share. */
+export interface SharedWatchPools {
+  readonly queries: SharedWatches<QueryWatch<unknown>>
+  readonly chains: SharedWatches<SharedChain>
+  readonly parts: SharedWatches<WatchHandle>
+}
+
+export const createWatchPools = (): SharedWatchPools => ({
+  queries: new SharedWatches(),
+  chains: new SharedWatches(),
+  parts: new SharedWatches(),
+})
+
+/** The token that watches run with, and the callback that they notify. */
+export interface WatchOwner {
+  readonly token: string
+  /** Identifies the token's permissions. */
+  readonly rightsKey: string
+  readonly onChange: () => void
+}
+
+type Compile = (tx: ReadTx) => CompiledDiscoveryChain
+
+/**
+ * A discovery chain that proxies share. Invalid entries for one upstream must not delay updates to a proxy's
+ * intentions.
+ */
+class SharedChain implements WatchHandle {
+  readonly #part: StateWatch<CompiledDiscoveryChain>
+  readonly #log: Logger
+  #lastValid: CompiledDiscoveryChain | undefined
+
+  constructor(part: StateWatch<CompiledDiscoveryChain>, log: Logger) {
+    this.#part = part
+    this.#log = log
+  }
+
+  /**
+   * Returns the chain, or its last valid version.
+   *
+   * @param compile - called if no chain is cached, or if a config entry that it depends on has changed
+   * @param placeholder - called if `compile` throws and there is no earlier valid version
+   */
+  get(compile: Compile, placeholder: Compile): CompiledDiscoveryChain {
+    return this.#part.get([], (tx) => {
+      try {
+        this.#lastValid = compile(tx)
+        return this.#lastValid
+      } catch (error) {
+        const chain = this.#lastValid ?? placeholder(tx)
+        const facts = { service: chain.ServiceName, error: messageOf(error) }
+        this.#log.warn('failed to compile a discovery chain: proxies keep its last valid version, if any', facts)
+        return chain
+      }
+    })
+  }
+
+  end(): void {
+    this.#part.end()
+  }
+}
+
+/** A reference to an upstream's shared chain. */
+export type ChainRef = WatchRef<SharedChain>
+
+/** A reference to a blocking query that may be shared with other proxies. */
+class SharedQueryRef<R> implements QueryWatch<R> {
+  readonly #use: WatchRef<QueryWatch<unknown>>
+
+  constructor(use: WatchRef<QueryWatch<unknown>>) {
+    this.#use = use
+  }
+
+  get(): Promise<R> {
+    // The cast is safe: the key includes the operation, which determines the result type.
+    return this.#use.part.get() as Promise<R>
+  }
+
+  soon(patienceMs?: number): Promise<R | undefined> {
+    return this.#use.part.soon(patienceMs) as Promise<R | undefined>
+  }
+
+  end(): void {
+    this.#use.end()
+  }
+}
+
+/** Creates watches that all notify the same change callback. */
+export class WatchFactory {
+  readonly here: ProxyWatchServer
+  readonly dependencies: ProxyWatchDependencies
+  readonly #pools: SharedWatchPools
+  readonly #owner: WatchOwner
+
+  constructor(
+    here: ProxyWatchServer,
+    dependencies: ProxyWatchDependencies,
+    pools: SharedWatchPools,
+    owner: WatchOwner,
+  ) {
+    this.here = here
+    this.dependencies = dependencies
+    this.#pools = pools
+    this.#owner = owner
+  }
+
+  /** Creates a watch on this server's state. */
+  table<T>(): StateWatch<T> {
+    return new StateWatch(this.dependencies.state, this.#owner.onChange)
+  }
+
+  /**
+   * Returns a shared watch on an upstream's discovery chain.
+   *
+   * @param key - must identify all inputs of the chain other than config entries
+   */
+  chain(key: string): ChainRef {
+    const { state, log } = this.dependencies
+    const make = (onChange: () => void) => new SharedChain(new StateWatch(state, onChange), log)
+    return this.#pools.chains.use(key, this.#owner.onChange, make)
+  }
+
+  /** Returns a factory with the same token and a different change callback. */
+  withOnChange(onChange: () => void): WatchFactory {
+    const { token, rightsKey } = this.#owner
+    return new WatchFactory(this.here, this.dependencies, this.#pools, { token, rightsKey, onChange })
+  }
+
+  /**
+   * Returns a watch that is shared between proxies with the same token and permissions.
+   *
+   * @param key - must identify the kind of watch and all of its inputs
+   */
+  common<P extends WatchHandle>(key: string, make: (onChange: () => void) => P): Pick<WatchRef<P>, 'part' | 'end'> {
+    const { token, rightsKey, onChange } = this.#owner
+    const use = this.#pools.parts.use(JSON.stringify([token, rightsKey, key]), onChange, make)
+    // The cast is safe: each key is only used with one `make` function.
+    return { part: use.part as P, end: () => use.end() }
+  }
+
+  /** Returns a shared blocking query on a read operation, in the datacenter that `args` specifies. */
+  read<A extends ReadArgs, R extends QueryMeta>(operation: ReadOperation<A, R>, args: A): QueryWatch<R> {
+    const { token, rightsKey, onChange } = this.#owner
+    const key = JSON.stringify([token, rightsKey, operation.name, args])
+    const make = (notifyAll: () => void) => this.#watch(operation.name, this.#blockingQuery(operation, args), notifyAll)
+    return new SharedQueryRef(this.#pools.queries.use(key, onChange, make))
+  }
+
+  #blockingQuery<A extends ReadArgs, R extends QueryMeta>(operation: ReadOperation<A, R>, args: A): BlockingQueryFn<R> {
+    const { token } = this.#owner
+    const { endpoints } = this.dependencies
+    return async (MinQueryIndex, signal) => {
+      const asked = { ...args, MinQueryIndex, MaxQueryTime: WAIT_MS * NS_PER_MS }
+      const value = await endpoints.call(operation, asked, { signal, token })
+      return { value, index: value.Index }
+    }
+  }
+
+  /** Explains why another datacenter does not know the proxy's token; undefined if it does. */
+  localTokenNote(datacenter: string): string | undefined {
+    return this.dependencies.endpoints.localTokenNote(this.#owner.token, datacenter)
+  }
+
+  /** Calls an operation that does not support blocking queries. */
+  call<A extends object, R>(operation: CallOperation<A, R>, args: A, signal: AbortSignal): Promise<R> {
+    return this.dependencies.endpoints.call(operation, args, { signal, token: this.#owner.token })
+  }
+
+  /** Returns the proxy's permissions. The config is rebuilt when they change. */
+  async rights(): Promise<AclPermissions> {
+    return this.dependencies.endpoints.permissionsOf(this.#owner.token)
+  }
+
+  /**
+   * Creates a watch on an arbitrary blocking query.
+   *
+   * @param what - the name of the watch in the log
+   */
+  follow<T>(what: string, query: BlockingQueryFn<T>): QueryWatch<T> {
+    return this.#watch(what, query, this.#owner.onChange)
+  }
+
+  #watch<T>(what: string, query: BlockingQueryFn<T>, onChange: () => void): QueryWatch<T> {
+    const { clock, random, log } = this.dependencies
+    const onFailure = (error: unknown) =>
+      log.debug('failed to fetch an input of a proxy config', { what, error: messageOf(error) })
+    return new BlockingWatch(query, { clock, random, onChange, onFailure })
+  }
+}

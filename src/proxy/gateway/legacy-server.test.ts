@@ -1,0 +1,32 @@
+/**
+ * A mesh gateway beside a server of the first release.
+ */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { test } from 'node:test'
+import { HttpClient } from '#client'
+import { gatherRoutes } from './legacy-server.ts'
+
+test('gatherRoutes() does without the mesh where the datacenter has none, and fails where its server only cannot say', async () => {
+  let refusal = 'Connect must be enabled in order to use this endpoint'
+  const server = createServer(({ url = '' }, answer) => {
+    if (url.startsWith('/v1/connect/ca/roots')) answer.writeHead(500).end(refusal)
+    else if (url.includes('federation-states')) answer.end('{}')
+    else answer.end(url.includes('federation') ? '{"Datacenter":"dc1","Domain":"consul"}' : '[]')
+  })
+  server.listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  const { port } = server.address() as AddressInfo
+  const client = new HttpClient({ address: `http://127.0.0.1:${port}` })
+  const { signal } = new AbortController()
+  try {
+    assert.equal((await gatherRoutes('mesh-gateway', client, signal)).TrustDomain, '')
+    refusal = 'No cluster leader'
+    await assert.rejects(gatherRoutes('mesh-gateway', client, signal), /No cluster leader/)
+  } finally {
+    client.close()
+    server.close()
+  }
+})

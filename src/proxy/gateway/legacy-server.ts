@@ -1,0 +1,87 @@
+/**
+ * Fallback for a mesh gateway whose server runs the first Hanse release, which does not build proxy configs for
+ * gateways.
+ *
+ * During an upgrade a gateway may be restarted before its server. It then builds its routes itself from the server's
+ * catalog. Subsets are not supported in this mode, as in gateways of that release.
+ */
+import { messageOf } from '#base'
+import { clientError, FEDERATION_STATUS, type HttpClient, healthOf } from '#client'
+import { CheckServiceNode, IndexedCARoots, list, map, Node, NodeService, ServiceConfigResponse } from '#codec'
+import { buildGatewayService, buildMeshGatewayConfig, type MeshGatewayProxyConfig } from '#mesh'
+import { throwIfUnsupportedServer } from '../unsupported-server.ts'
+
+/** A path that every later release serves. */
+const READY_PATH = '/v1/internal/ready'
+/**
+ * The statuses with which a first-release server rejects a request for a gateway's config: not registered (404), or not
+ * a sidecar (500).
+ */
+const LEGACY_ERROR_STATUSES: ReadonlySet<unknown> = new Set([404, 500])
+/**
+ * The error from a server with the mesh disabled when it is asked for its CA roots. Any other error says nothing about
+ * the datacenter.
+ */
+const WITHOUT_MESH = /Connect must be enabled/
+
+/** Whether a request for a mesh gateway's config failed because the server runs the first release. */
+export async function isLegacyServer(error: unknown, client: HttpClient, signal: AbortSignal): Promise<boolean> {
+  if (!clientError.is(error, 'API_STATUS') || !LEGACY_ERROR_STATUSES.has(error.facts['statusCode'])) return false
+  throwIfUnsupportedServer(error)
+  return (await client.request('GET', READY_PATH, { signal })).status === 404
+}
+
+/**
+ * Builds the gateway's current config from catalog queries.
+ *
+ * @throws the same errors as HttpClient.get()
+ */
+export async function gatherRoutes(
+  service: string,
+  client: HttpClient,
+  signal: AbortSignal,
+): Promise<MeshGatewayProxyConfig> {
+  const gateways = { path: '/v1/internal/federation-states/mesh-gateways', kind: map(list(CheckServiceNode)) }
+  const proxies = { path: '/v1/internal/service-dump', kind: list(CheckServiceNode) }
+  const [here, byDatacenter, servers, sidecars, trustDomain] = await Promise.all([
+    client.get(FEDERATION_STATUS, { signal }),
+    client.get(gateways, { signal }),
+    client.get(healthOf('consul'), { signal }),
+    client.get(proxies, { signal, query: { kind: 'connect-proxy' } }),
+    trustDomainOf(client, signal),
+  ])
+  const called = Map.groupBy(sidecars ?? [], ({ Service }) => Service?.Proxy.DestinationServiceName ?? '')
+  called.delete('')
+  const { Datacenter: datacenter, Domain: domain } = here
+  return buildMeshGatewayConfig({
+    datacenter,
+    domain,
+    trustDomain,
+    proxy: NodeService.of({ Service: service }),
+    node: Node.of(),
+    defaults: ServiceConfigResponse.zero(),
+    servers,
+    services: [...called].map(([name, instances]) =>
+      buildGatewayService({
+        datacenter,
+        trustDomain,
+        service: name,
+        subset: '',
+        port: '',
+        onlyPassing: false,
+        instances,
+      }),
+    ),
+    gateways: byDatacenter ?? {},
+  })
+}
+
+/** Returns an empty string if the datacenter has the mesh disabled. The gateway still routes to its servers. */
+async function trustDomainOf(client: HttpClient, signal: AbortSignal): Promise<string> {
+  try {
+    return (await client.get({ path: '/v1/connect/ca/roots', kind: IndexedCARoots }, { signal })).TrustDomain
+  } catch (error) {
+    if (clientError.is(error, 'API_STATUS') && WITHOUT_MESH.test(messageOf(error))) return ''
+    throw error
+  }
+}

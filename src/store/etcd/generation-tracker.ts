@@ -1,0 +1,224 @@
+/**
+ * Tracks the datacenter's current generation of etcd keys, feeding one watch into one change log.
+ *
+ * It resyncs after a compaction, and switches to the next generation when any server replaces the store. Callers wait
+ * here until the watch has delivered a revision, even across such restarts.
+ */
+import { type Clock, type Logger, messageOf } from '#base'
+import type { EtcdKeyValue } from '#codec'
+import { ChangeLog } from '../change-log.ts'
+import { storeError } from '../errors.ts'
+import type { EtcdClient } from './client.ts'
+import type { EtcdCommitter } from './committer.ts'
+import { currentGeneration, verify } from './identity.ts'
+import type { Generation, GenerationRef, Keyspace } from './keyspace.ts'
+import { type Draft, publish } from './replacement.ts'
+import { Watcher } from './watcher.ts'
+
+/** Delay between attempts to watch a new generation or to resync after a gap. */
+const WATCH_RETRY_MS = 500
+/** How long the watch may take to deliver a change that etcd has acknowledged. */
+const DELIVERY_TIMEOUT_MS = 10_000
+
+export interface GenerationTrackerOptions {
+  readonly client: EtcdClient
+  readonly keyspace: Keyspace
+  readonly datacenter: string
+  readonly writer: string
+  readonly clock: Clock
+  readonly log: Logger
+  /** The committer, which writes to the generation being watched. */
+  readonly commits: () => EtcdCommitter
+  /** Creates the error for calls after close(). */
+  readonly closed: () => Error
+}
+
+export class GenerationTracker {
+  readonly #options: GenerationTrackerOptions
+  /** Replaced on each new generation and after each resync. */
+  #keys: Generation
+  #log = new ChangeLog(0)
+  #watcher: Watcher | undefined
+  /** Resolves when the watch has been re-established. */
+  #watchReady = Promise.resolve()
+  /** Whether this server is publishing a generation. */
+  #publishing = false
+  /** The store's unique name, as recorded in etcd. */
+  #store = ''
+  #closed = false
+
+  constructor(options: GenerationTrackerOptions) {
+    this.#options = options
+    this.#keys = options.keyspace.of({ number: 0, floor: 0 })
+  }
+
+  get keys(): Generation {
+    return this.#keys
+  }
+
+  get log(): ChangeLog {
+    return this.#log
+  }
+
+  /** Resolves when the watch is running. @throws the error that prevents it */
+  get ready(): Promise<void> {
+    return this.#watchReady
+  }
+
+  /** @param store - the store's name when it was opened */
+  setStoreName(store: string): void {
+    this.#store = store
+  }
+
+  /** @throws STORE_OTHER_ETCD and others, if etcd no longer holds the store that was opened */
+  verify() {
+    const { client, keyspace, datacenter } = this.#options
+    return verify(client, keyspace, datacenter, this.#store)
+  }
+
+  /** Called when a write finds that its generation is gone at a revision. */
+  async replaced(revision: number): Promise<void> {
+    await this.verify()
+    void this.#watcher?.replaced(revision)
+  }
+
+  /**
+   * Starts watching the current generation. Call it under the write lock. `published` is a generation that this engine
+   * has just published.
+   */
+  async begin(published?: GenerationRef): Promise<void> {
+    const { clock, log } = this.#options
+    if (published === undefined) await this.verify()
+    const keys = this.#options.keyspace.of(
+      published ?? (await currentGeneration(this.#options.client, this.#options.keyspace)),
+    )
+    const revision = await this.#options.commits().start(keys, published?.floor)
+    if (this.#closed) return
+    const changes = new ChangeLog(revision)
+    this.#keys = keys
+    this.#log = changes
+    const watcher = new Watcher(
+      {
+        client: this.#options.client,
+        keys,
+        log: changes,
+        clock,
+        logger: log,
+        ownTokenKey: this.#ownTokenKey(keys),
+        verify: () => this.verify(),
+        onEnd: (error) => {
+          changes.fail(error)
+          if (this.#watcher !== watcher) return
+          this.#watcher = undefined
+          if (!this.#publishing) this.#restartWatch(error)
+        },
+      },
+      revision,
+    )
+    this.#watcher = watcher
+  }
+
+  #ownTokenKey(keys: Generation): string {
+    return keys.writer(this.#options.writer)
+  }
+
+  /** Whether a generation has this server's fencing token. If not, the generation was replaced. */
+  hasOwnToken(tokens: readonly EtcdKeyValue[] | null, keys: Generation): boolean {
+    const own = this.#ownTokenKey(keys)
+    return tokens?.some(({ key }) => key === own) ?? false
+  }
+
+  /** Restarts the watch after a compaction or a replacement. Subscribers have been notified and will reload. */
+  #restartWatch(reason: unknown): void {
+    const { clock, log } = this.#options
+    if (this.#closed) return
+    log.warn('the etcd change stream has a gap, restarting the watch', { reason: messageOf(reason) })
+    const attempt = () => {
+      if (this.#closed) return
+      this.#watchReady = this.#options.commits().withWriteLock(async () => {
+        // A restore may have restarted the watch meanwhile. Restarting needs a write, which would make reads fail if
+        // etcd is full.
+        if (this.#watcher === undefined) await this.begin()
+      })
+      // Callers that await the promise get the error too.
+      this.#watchReady.catch((error: unknown) => {
+        if (this.#closed) return
+        log.warn('failed to watch etcd, retrying', { error: messageOf(error) })
+        clock.after(WATCH_RETRY_MS, attempt)
+      })
+    }
+    attempt()
+  }
+
+  /** Returns the active watcher. @throws the error that prevents watching */
+  async activeWatcher(): Promise<Watcher> {
+    for (;;) {
+      const following = this.#watchReady
+      await following
+      if (this.#watcher !== undefined) return this.#watcher
+      if (following === this.#watchReady) throw this.#options.closed()
+    }
+  }
+
+  /**
+   * Resolves when subscribers have received everything up to a revision. It has a timeout, because etcd may die after
+   * acknowledging a write and before sending the watch event.
+   *
+   * @throws STORE_UNREACHABLE on timeout; any error that prevents delivery
+   */
+  async delivered(revision: number): Promise<void> {
+    const { clock, client } = this.#options
+    const { promise: late, reject } = Promise.withResolvers<never>()
+    const reason = `its watch stream has not delivered the change at revision ${revision}`
+    const timer = clock.after(DELIVERY_TIMEOUT_MS, () =>
+      reject(storeError('STORE_UNREACHABLE', { path: client.endpointList, reason })),
+    )
+    try {
+      await Promise.race([this.#reached(revision), late])
+    } finally {
+      timer.cancel()
+    }
+  }
+
+  /** If history was compacted meanwhile, subscribers reload and get the revision that way. */
+  async #reached(revision: number): Promise<void> {
+    for (;;) {
+      const watcher = await this.activeWatcher()
+      try {
+        return await watcher.reached(revision)
+      } catch (error) {
+        if (!storeError.is(error, 'STORE_HISTORY_GONE')) throw error
+      }
+    }
+  }
+
+  /** Publishes a draft as the current generation and starts watching it. Call it under the write lock. */
+  async publish(draft: Draft): Promise<number> {
+    const { promise, resolve } = Promise.withResolvers<void>()
+    this.#watchReady = promise
+    this.#publishing = true
+    const { client, keyspace, clock } = this.#options
+    const token = { writer: this.#options.writer, value: this.#options.commits().newToken() }
+    try {
+      const floor = await publish({ client, keyspace, clock }, draft, token)
+      await this.#watcher?.replaced(floor)
+      await this.begin({ number: draft.number, floor })
+      this.#options.commits().rejectQueued(storeError('STORE_REPLACED', { revision: floor }))
+      return floor
+    } catch (error) {
+      // The draft may have been published anyway, so look up the current generation.
+      this.#watcher?.end(error)
+      this.#restartWatch(error)
+      throw error
+    } finally {
+      this.#publishing = false
+      resolve()
+    }
+  }
+
+  close(): void {
+    this.#closed = true
+    this.#watcher?.end(this.#options.closed())
+    this.#log.close()
+  }
+}

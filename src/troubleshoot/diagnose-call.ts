@@ -1,0 +1,209 @@
+/**
+ * Diagnoses a call from the gathered facts: lists every hop in order, and reports the first broken one with its cause
+ * and fix. Pure.
+ */
+import { formatHostPort } from '#base'
+import type { IndexedCARoots, NodeService } from '#codec'
+import { type CallFacts, type ClusterFacts, type Fetched, type TargetFacts, valueOr } from './facts.ts'
+import { broken, type Hop, shellWord, unknown, warning, works } from './hop.ts'
+import { intentionHop } from './diagnose-intention.ts'
+import { failedQueryHop, onHealthyNodes, proxyHops, registrationHops, registrationOf } from './diagnose-service.ts'
+import { gatewayHops, healthHop, healthyOf } from './diagnose-target.ts'
+import { findUpstream } from './upstream.ts'
+
+/** Whether a call works, and why. */
+export interface CallDiagnosis {
+  readonly Source: string
+  readonly Destination: string
+  /** The caller's datacenter. */
+  readonly Datacenter: string
+  /** `unknown`: nothing visible is broken, but not everything could be checked. */
+  readonly Verdict: 'works' | 'broken' | 'unknown'
+  /** A one-sentence summary. */
+  readonly Text: string
+  readonly Hops: readonly Hop[]
+}
+
+/** Diagnoses a call from its facts. */
+export function diagnoseCall(facts: CallFacts): CallDiagnosis {
+  const { source: Source, destination: Destination, datacenter: Datacenter } = facts.question
+  const found = [...callerHops(facts), ...caHops(facts), ...chainHops(facts)]
+  const Hops = distinct([...found, ...facts.clusters.flatMap((way) => clusterHops(facts, way))])
+  // The proxy's config is a consequence of all earlier hops, so it is checked only if none of them is broken.
+  const all = Hops.some(({ State }) => State === 'broken') ? Hops : [...Hops, ...proxyConfigHops(facts)]
+  const first = all.find(({ State }) => State === 'broken') ?? all.find(({ State }) => State === 'unknown')
+  const base = { Source, Destination, Datacenter, Hops: all }
+  if (!first) return { ...base, Verdict: 'works', Text: `${Source} can call ${Destination}` }
+  if (first.State === 'broken') {
+    return { ...base, Verdict: 'broken', Text: `${Source} cannot call ${Destination}: ${first.Text}` }
+  }
+  const Text = `cannot determine whether ${Source} can call ${Destination}: ${first.Text}`
+  return { ...base, Verdict: 'unknown', Text }
+}
+
+/** Several clusters may share a hop. */
+function distinct(hops: readonly Hop[]): readonly Hop[] {
+  return [...new Map(hops.map((hop) => [hop.Text, hop])).values()]
+}
+
+const isSound = (hops: readonly Hop[]) => hops.every(({ State }) => State === 'works' || State === 'warning')
+
+function callerHops(facts: CallFacts): readonly Hop[] {
+  const { caller, nowMs, upstreamId, clusters: ways } = facts
+  const registered = registrationHops(caller)
+  if (!isSound(registered)) return registered
+  const speakers = onHealthyNodes(valueOr(caller.meshEndpoints, []))
+  const clusters = ways.map(({ cluster }) => cluster)
+  const concerns = (resource: string) =>
+    resource === upstreamId || resource.startsWith(`${upstreamId}:`) || clusters.some((name) => resource.endsWith(name))
+  const sidecars = speakers.flatMap(registrationOf)
+  const upstream = sidecars.length === 0 ? [] : [upstreamHop(facts, sidecars)]
+  return [...registered, ...proxyHops(caller, speakers, { nowMs, concerns }), ...upstream]
+}
+
+function upstreamHop({ question }: CallFacts, sidecars: readonly NodeService[]): Hop {
+  const { source, destination } = question
+  const without = sidecars.find((sidecar) => !findUpstream(sidecar, question) && sidecar.Proxy.Mode !== 'transparent')
+  if (without) {
+    const which = sidecars.length === 1 ? `the sidecar of ${source}` : `sidecar "${without.ID}" of ${source}`
+    return broken('upstream', `${which} has no upstream ${destination}`, upstreamRemedy(question))
+  }
+  const found = sidecars.flatMap((sidecar) => findUpstream(sidecar, question) ?? [])[0]
+  if (!found) return works('upstream', `${source} calls ${destination} by name, through its transparent proxy`)
+  const { LocalBindSocketPath, LocalBindAddress, LocalBindPort } = found
+  const at = LocalBindSocketPath || formatHostPort(LocalBindAddress || '127.0.0.1', LocalBindPort)
+  return works('upstream', `${source} calls ${destination} at ${at}`)
+}
+
+function upstreamRemedy({ source, destination, datacenter, target }: CallFacts['question']) {
+  const where = target === '' || target === datacenter ? {} : { datacenter: target }
+  const upstream = { destination_name: destination, ...where, local_bind_port: 9191 }
+  const proxy = JSON.stringify({ proxy: { upstreams: [upstream] } })
+  const file = `${source.replaceAll(/[^\w.-]/g, '-')}.json`
+  return {
+    Hint: `add the upstream to "sidecar_service" in the service definition of ${source}, with a free port: ${proxy}`,
+    Command: `hanse services register ${file}`,
+  }
+}
+
+function caHops({ question: { datacenter }, authority, clusters: ways, nowMs }: CallFacts): readonly Hop[] {
+  const own = caHop(datacenter, authority, nowMs)
+  if (own.State !== 'works') return [own]
+  const others = new Map(
+    ways.flatMap(({ targets }) => targets.map((each) => [each.target.Datacenter, each.authority] as const)),
+  )
+  others.delete(datacenter)
+  const hops = [...others].map(([name, theirs]) => trustHop(datacenter, valueOr(authority, undefined), name, theirs))
+  return [own, ...hops]
+}
+
+function caHop(datacenter: string, result: Fetched<IndexedCARoots>, nowMs: number): Hop {
+  if (!('value' in result)) return failedQueryHop('certificate', `the certificate authority of ${datacenter}`, result)
+  const { TrustDomain, Roots, ActiveRootID } = result.value
+  const active = (Roots ?? []).find(({ ID }) => ID === ActiveRootID)
+  if (!active) {
+    const Hint = 'its servers need connect { enabled = true }; a secondary gets its CA from the primary'
+    const text = `${datacenter} has no certificate authority, so no sidecar can get a certificate`
+    return broken('certificate', text, { Hint, Command: 'hanse federation status' })
+  }
+  if (Date.parse(active.NotAfter) < nowMs) {
+    const text = `the root certificate of ${datacenter} expired at ${active.NotAfter}`
+    return broken('certificate', text, { Command: 'hanse federation status' })
+  }
+  return works('certificate', `${datacenter} issues certificates for trust domain ${TrustDomain}`)
+}
+
+function trustHop(
+  datacenter: string,
+  own: IndexedCARoots | undefined,
+  name: string,
+  result: Fetched<IndexedCARoots>,
+): Hop {
+  if (!('value' in result)) return failedQueryHop('certificate', `the certificate authority of ${name}`, result)
+  const trusts = (one: IndexedCARoots | undefined, other: IndexedCARoots | undefined) =>
+    (one?.Roots ?? []).some(({ ID }) => ID === other?.ActiveRootID)
+  const theirs = result.value
+  if (own?.TrustDomain === theirs.TrustDomain && trusts(own, theirs) && trusts(theirs, own)) {
+    return works('certificate', `${datacenter} and ${name} trust each other's certificates`)
+  }
+  const text = `${datacenter} and ${name} do not trust each other's certificates: their trust domains are ${own?.TrustDomain} and ${theirs.TrustDomain}`
+  return broken('certificate', text, { Command: 'hanse federation status' })
+}
+
+function chainHops({ question, chain, clusters: ways }: CallFacts): readonly Hop[] {
+  const { source, destination, target } = question
+  const Command = `hanse config explain ${shellWord(destination)} -from ${shellWord(source)}`
+  if (!('value' in chain)) return [failedQueryHop('chain', `the discovery chain of ${destination}`, chain)]
+  const targets = ways.flatMap((way) => way.targets)
+  if (targets.length === 0)
+    return [broken('chain', `the config entries of ${destination} resolve to no target`, { Command })]
+  if (target !== '' && !targets.some((each) => each.target.Datacenter === target)) {
+    const places = [...new Set(targets.map((each) => each.target.Datacenter))].join(', ')
+    const text = `the upstream ${destination} of ${source} resolves to ${places}, not to ${target}`
+    return [broken('upstream', text, upstreamRemedy(question))]
+  }
+  const ends = [...new Set(ways.flatMap((way) => way.targets[0] ?? []).map(describeTarget))].join(', ')
+  const by = `${destination} uses protocol ${chain.value.Protocol}`
+  if (chain.value.Default) return [works('chain', `${by} in ${targets[0]?.target.Datacenter}`)]
+  return [works('chain', `${by}; config entries route to ${ends}`, { Command })]
+}
+
+function describeTarget({ target: { Service, ServiceSubset, Datacenter } }: TargetFacts): string {
+  return `${Service}${ServiceSubset && ` (${ServiceSubset})`} in ${Datacenter}`
+}
+
+/** Returns the hops for one cluster. Its traffic goes to the first target that has a healthy instance. */
+function clusterHops(facts: CallFacts, { targets }: ClusterFacts): readonly Hop[] {
+  const [first] = targets
+  if (!first) return []
+  const end = targets.find((each) => healthyOf(each).length > 0) ?? first
+  if (end === first) return targetHops(facts, end)
+  const text = `${describeTarget(first)} has no healthy instance: calls fail over to ${describeTarget(end)}`
+  return [warning('endpoints', text, { Hint: healthHop(first).Text }), ...targetHops(facts, end)]
+}
+
+function targetHops(facts: CallFacts, end: TargetFacts): readonly Hop[] {
+  const allowed = intentionHop(facts, end)
+  const gateways = gatewayHops(facts, end)
+  const registered = registrationHops(end.service)
+  if (!isSound(registered)) return [allowed, ...gateways, ...registered]
+  const health = healthHop(end)
+  if (health.State !== 'works') return [allowed, ...gateways, ...registered, health]
+  const concerns = (resource: string) => /^public_listener|^local_app/.test(resource)
+  const proxies = proxyHops(end.service, healthyOf(end), { nowMs: facts.nowMs, concerns })
+  return [allowed, ...gateways, ...registered, ...proxies, health]
+}
+
+/** Checks that the caller's proxy has received the endpoints. It sees only what its own token may read. */
+function proxyConfigHops({ question, caller, upstreamId, clusters: ways }: CallFacts): readonly Hop[] {
+  const { source, destination } = question
+  const proxies = valueOr(caller.proxies, undefined)?.Proxies ?? []
+  const received = proxies.flatMap((proxy) => {
+    const upstream = (proxy.Upstreams ?? []).find(({ ID }) => ID === upstreamId)
+    return upstream ? [{ proxy, clusters: upstream.Clusters ?? [] }] : []
+  })
+  if (received.length === 0) return []
+  const names = new Set(ways.map(({ cluster }) => cluster))
+  const lacking = received.find(({ clusters }) =>
+    clusters.some(({ Name, Healthy }) => names.has(Name) && Healthy === 0),
+  )
+  if (lacking) {
+    const text = `the sidecar "${lacking.proxy.ID}" has received no healthy endpoint of ${destination}, although some exist`
+    const Hint = `its token may lack permissions: it needs the service identity of ${source}, or service:read and node:read on the destination`
+    return [
+      broken('endpoints', text, { Hint, Command: `hanse acl token create -service-identity ${shellWord(source)}` }),
+    ]
+  }
+  const unready = proxies.length > received.length
+  if (unready)
+    return [unknown('endpoints', `not every sidecar of ${source} has received the upstream ${destination} yet`)]
+  const healthy = received[0]?.clusters
+    .filter(({ Name }) => names.has(Name))
+    .reduce((sum, { Healthy }) => sum + Healthy, 0)
+  return [
+    works(
+      'endpoints',
+      `the sidecar of ${source} has ${healthy} healthy endpoint${healthy === 1 ? '' : 's'} for the upstream`,
+    ),
+  ]
+}

@@ -1,0 +1,88 @@
+/**
+ * Diagnoses the intention hop: whether the caller is allowed, which intention decides, and how to allow the call.
+ */
+import type { Intention } from '#codec'
+import { authorizeRequest, evaluateIntentions, intentionRules, isL7Protocol, serviceSpiffeId } from '#mesh'
+import { type CallFacts, type TargetFacts, valueOr } from './facts.ts'
+import { broken, type Hop, shellWord, unknown, works } from './hop.ts'
+import { failedQueryHop } from './diagnose-service.ts'
+
+/** Returns the decision that the destination's sidecar makes for this call. */
+export function intentionHop(facts: CallFacts, { target, intentions, isAllowed }: TargetFacts): Hop {
+  const { source, datacenter, request } = facts.question
+  const name = target.Service
+  const pair = `${shellWord(source)} ${shellWord(name)}`
+  if (!('value' in isAllowed)) return failedQueryHop('intention', `whether ${source} may call ${name}`, isAllowed)
+  if (!('value' in intentions)) {
+    const Hint = `seeing which intention applies requires intentions:read on "${name}"`
+    if (isAllowed.value) return works('intention', `${source} may call ${name}`, { Hint })
+    if (isL7Protocol(protocolOf(facts)))
+      return unknown(
+        'intention',
+        `${source} is not allowed to call ${name} at L4; L7 permissions may allow some requests`,
+        { Hint },
+      )
+    return broken('intention', `${source} may not call ${name}`, {
+      Hint,
+      Command: `hanse intention create -replace -allow ${pair}`,
+    })
+  }
+  const { intention } = evaluateIntentions(intentions.value, { source, datacenter, defaultAllow: false })
+  if (!intention) {
+    if (isAllowed.value) return works('intention', `no intention matches this call, and the default policy allows it`)
+    const text = `no intention allows ${source} to call ${name}`
+    return broken('intention', text, { Command: `hanse intention create -allow ${pair}` })
+  }
+  const trustDomain = valueOr(facts.authority, undefined)?.TrustDomain ?? ''
+  const rules = {
+    TrustDomain: trustDomain,
+    Public: {
+      Rules: intentionRules(trustDomain, intentions.value),
+      DefaultAllow: facts.allowsWithoutIntention,
+      Protocol: protocolOf(facts),
+    },
+  }
+  const passes = authorizeRequest(rules, serviceSpiffeId(trustDomain, datacenter, source), request)
+  const which = `the intention from ${callersOf(intention)} to "${intention.DestinationName}"`
+  if (!decidesByRequest(intention)) {
+    if (passes) return works('intention', `${which} allows it`)
+    return broken('intention', `${which} denies it`, remedyOf(intention, source, name))
+  }
+  if (!isL7Protocol(protocolOf(facts))) {
+    const text = `${which} has L7 permissions, but ${name} uses protocol ${protocolOf(facts)}`
+    const Hint = `set Protocol = "http" in the config entry service-defaults/${name}, or use an L4 allow intention`
+    return broken('intention', text, { Hint, Command: readCommand(intention) })
+  }
+  const what = `${request.method} ${request.target}`
+  if (passes) return works('intention', `${which} has L7 permissions, which allow ${what}`)
+  const Hint = intention.JWT
+    ? 'some requests are allowed only with a JWT'
+    : 'a different request may be allowed: try -method and -path'
+  return broken('intention', `${which} does not allow ${what}`, { Hint, Command: readCommand(intention) })
+}
+
+const protocolOf = ({ chain }: CallFacts): string => valueOr(chain, undefined)?.Protocol ?? 'tcp'
+
+const decidesByRequest = ({ Permissions, JWT }: Intention): boolean => (Permissions ?? []).length > 0 || JWT !== null
+
+const callersOf = ({ SourceName, SourceDatacenter }: Intention): string =>
+  SourceDatacenter === '' ? `"${SourceName}"` : `"${SourceName}" in "${SourceDatacenter}"`
+
+const readCommand = ({ DestinationName }: Intention): string =>
+  `hanse config read -kind service-intentions -name ${shellWord(DestinationName)}`
+
+/**
+ * Returns the fix: an allow intention for exactly this pair, which takes precedence over all others and replaces an
+ * existing one.
+ */
+function remedyOf(intention: Intention, source: string, name: string) {
+  const { SourceName, SourceDatacenter, DestinationName, Meta } = intention
+  if (Meta?.['external-source'] === 'kubernetes') {
+    const Hint = `this intention is managed by a custom resource: edit the ServiceIntentions for "${DestinationName}" in Kubernetes`
+    return { Hint, Command: 'kubectl get serviceintentions --all-namespaces' }
+  }
+  const isExact = SourceName !== '*' && DestinationName !== '*'
+  const where = SourceDatacenter === '' ? '' : ` -source-datacenter=${SourceDatacenter}`
+  const flags = isExact ? `-replace -allow${where}` : '-allow'
+  return { Command: `hanse intention create ${flags} ${shellWord(source)} ${shellWord(name)}` }
+}

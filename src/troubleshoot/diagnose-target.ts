@@ -1,0 +1,145 @@
+/**
+ * Diagnoses a target: whether it has healthy instances, and whether the mesh gateways to another datacenter work.
+ */
+import { formatHostPort } from '#base'
+import type { CheckServiceNode, HealthCheck } from '#codec'
+import { VIRTUAL_GATEWAY_MODE } from '#endpoints'
+import { gatewayOf } from '#mesh'
+import { type CallFacts, type GatewaysByDatacenter, type TargetFacts, valueOr } from './facts.ts'
+import { broken, type Hop, pluralize, shellWord, unknown, warning, works } from './hop.ts'
+import { failedQueryHop, startCommand } from './diagnose-service.ts'
+import { findUpstream } from './upstream.ts'
+
+const MAX_OUTPUT_CHARACTERS = 200
+
+/** Whether proxies send traffic to an instance. */
+function isHealthy({ Checks }: CheckServiceNode, onlyPassing: boolean): boolean {
+  return (Checks ?? []).every(({ Status }) => (onlyPassing ? Status === 'passing' : Status !== 'critical'))
+}
+
+/** Returns the instances of a target that receive traffic. */
+export function healthyOf({ target, chosen }: TargetFacts): readonly CheckServiceNode[] {
+  return valueOr(chosen, []).filter((instance) => isHealthy(instance, target.Subset.OnlyPassing))
+}
+
+/** Checks that a target has a healthy instance. */
+export function healthHop(facts: TargetFacts): Hop {
+  const { target, chosen, service } = facts
+  const { Service: name, Datacenter, ServiceSubset, Subset } = target
+  const where = `${name} in ${Datacenter}`
+  if (!('value' in chosen)) return failedQueryHop('endpoints', `the health of ${where}`, chosen)
+  if (chosen.value.length === 0) {
+    if (chosen.isPartial) return unknown('endpoints', `the instances of ${where} are not visible with this token`)
+    const text = `no instance of ${where} matches subset "${ServiceSubset}" (${Subset.Filter})`
+    const Command = `hanse config read -kind service-resolver -name ${shellWord(name)}`
+    return broken('endpoints', text, {
+      Hint: 'register instances that match the filter, or change the filter',
+      Command,
+    })
+  }
+  const healthy = healthyOf(facts)
+  if (healthy.length > 0) {
+    const all = chosen.value.length
+    const count =
+      healthy.length === all ? pluralize(all, 'instance') : `${healthy.length} of ${pluralize(all, 'instance')}`
+    return works('endpoints', `${count} of ${where} ${healthy.length === 1 ? 'is' : 'are'} healthy`)
+  }
+  const { text, ...remedy } = failureOf(chosen.value, valueOr(service.instances, []))
+  const none =
+    chosen.value.length === 1 ? `the only instance of ${where} is not healthy` : `no instance of ${where} is healthy`
+  return broken('endpoints', `${none}: ${text}`, remedy)
+}
+
+interface Failure {
+  readonly text: string
+  readonly Hint?: string
+  readonly Command?: string
+}
+
+/**
+ * Explains why the first instance is unhealthy. Alias checks, which only mirror the service's checks, are considered
+ * last.
+ */
+function failureOf(meshEndpoints: readonly CheckServiceNode[], applications: readonly CheckServiceNode[]): Failure {
+  const [endpoint] = meshEndpoints
+  const id = endpoint?.Service?.Proxy.DestinationServiceID
+  const own = applications.find(({ Node, Service }) => Node?.Node === endpoint?.Node?.Node && Service?.ID === id)
+  const failing = [...(own?.Checks ?? []), ...(endpoint?.Checks ?? [])].filter(({ Status }) => Status !== 'passing')
+  const check = failing.find(({ Type }) => Type !== 'alias') ?? failing[0]
+  if (!check) return { text: 'no failing check was found' }
+  return failureOfCheck(check, id || endpoint?.Service?.ID || '')
+}
+
+function failureOfCheck({ CheckID, Name, Node, Output, ServiceID, Type }: HealthCheck, id: string): Failure {
+  const Hint = `on node ${Node}`
+  if (CheckID === '_node_maintenance')
+    return { text: `node ${Node} is in maintenance`, Hint, Command: 'hanse maint -disable' }
+  if (CheckID.startsWith('_service_maintenance:')) {
+    return {
+      text: `"${ServiceID}" is in maintenance`,
+      Hint,
+      Command: `hanse maint -disable -service ${shellWord(ServiceID)}`,
+    }
+  }
+  const output = Output.trim().split('\n')[0]?.slice(0, MAX_OUTPUT_CHARACTERS) || 'nothing'
+  const text = `check "${Name}"${ServiceID === '' ? ` of node ${Node}` : ` of "${ServiceID}"`} reports: ${output}`
+  const isOfSidecar = ServiceID !== '' && ServiceID !== id
+  if (isOfSidecar && (Type === 'tcp' || Type === 'sidecar')) return { text, Hint, Command: startCommand(id) }
+  return { text, Hint: `fix the problem that the check reports on node ${Node}` }
+}
+
+/** Returns a mesh gateway's LAN or WAN address. */
+function addressOf({ Node, Service }: CheckServiceNode, side: 'lan' | 'wan'): string {
+  const tagged = Service?.TaggedAddresses?.[side]
+  const host = tagged?.Address || Service?.Address || Node?.Address || ''
+  return formatHostPort(host, tagged?.Port || Service?.Port || 0)
+}
+
+const START_GATEWAY =
+  'hanse connect proxy -gateway=mesh -register -expose-servers -address LAN-ADDRESS:8443 -wan-address WAN-ADDRESS:8443'
+
+/** Checks the mesh gateways on the path, as seen from both datacenters. */
+export function gatewayHops(facts: CallFacts, { target, gateways: theirs }: TargetFacts): readonly Hop[] {
+  const { datacenter } = facts.question
+  const { Datacenter } = target
+  if (Datacenter === datacenter || target.Peer !== '') return []
+  const isByName = valueOr(facts.caller.meshEndpoints, []).some(
+    ({ Service }) => Service?.Proxy.Mode === 'transparent' && !findUpstream(Service, facts.question),
+  )
+  const mode = target.MeshGateway.Mode === '' && isByName ? VIRTUAL_GATEWAY_MODE : gatewayOf(target, datacenter)
+  if (mode === 'none') {
+    const text = `${target.Service} in ${Datacenter} is called directly, without mesh gateways: its sidecars must be reachable from ${datacenter}`
+    const Hint = 'to go through gateways, set MeshGateway { Mode = "local" } in the config entry proxy-defaults/global'
+    return [warning('gateway', text, { Hint })]
+  }
+  const needed = mode === 'local' ? [datacenter, Datacenter] : [Datacenter]
+  return needed.map((name) => gatewayHop(facts, name, valueOr(theirs, {})))
+}
+
+function gatewayHop({ question, gateways, deadGateways }: CallFacts, of: string, theirs: GatewaysByDatacenter): Hop {
+  const { datacenter } = question
+  if (!('value' in gateways)) return failedQueryHop('gateway', `the mesh gateways of ${of}`, gateways)
+  const known = gateways.value[of] ?? []
+  const side = of === datacenter ? 'lan' : 'wan'
+  if (known.length === 0) {
+    if (gateways.isPartial) return unknown('gateway', `the mesh gateways of ${of} are not visible with this token`)
+    if ((theirs[of] ?? []).length > 0 && of !== datacenter) {
+      const text = `${datacenter} has not learned the mesh gateways of ${of}`
+      return broken('gateway', text, { Command: 'hanse federation status' })
+    }
+    return broken('gateway', `${of} has no mesh gateway`, { Hint: `start one in ${of}`, Command: START_GATEWAY })
+  }
+  const healthy = known.filter((gateway) => isHealthy(gateway, false))
+  const names = (all: readonly CheckServiceNode[]) => all.map((each) => addressOf(each, side)).join(', ')
+  if (healthy.length === 0) {
+    const text = `no mesh gateway of ${of} is healthy: ${names(known)}`
+    return broken('gateway', text, { Hint: `start it in ${of}`, Command: START_GATEWAY })
+  }
+  const reachable = healthy.filter((gateway) => deadGateways[addressOf(gateway, side)] === undefined)
+  const [first] = healthy
+  if (reachable.length === 0 && first) {
+    const text = `no mesh gateway of ${of} is reachable from ${datacenter}: ${deadGateways[addressOf(first, side)]}`
+    return broken('gateway', text, { Command: 'hanse federation status' })
+  }
+  return works('gateway', `traffic goes through the mesh gateways of ${of}: ${names(reachable)}`)
+}

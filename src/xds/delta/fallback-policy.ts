@@ -1,0 +1,55 @@
+/**
+ * Derives the fallback policy from a proxy config: which rejected resources fail closed, which are shared by several
+ * services, and which are placeholders.
+ */
+import { IdentityMemo } from '#base'
+import { isPlaceholderChain, type ProxyConfig, type ResolvedCluster } from '#mesh'
+import { directionOf } from '../extensions/apply.ts'
+import { allUpstreams, routesName, routesNames } from '../resources/outbound.ts'
+import type { FallbackPolicy } from './types.ts'
+
+const NO_NAMES: ReadonlySet<string> = new Set()
+
+/** The conservative default policy. */
+export const FAIL_CLOSED_POLICY: FallbackPolicy = {
+  failsClosed: (kind, { enforces }) => kind === 'listeners' || enforces,
+  isShared: () => true,
+  pending: NO_NAMES,
+}
+
+export function fallbackPolicyOf(proxyConfig: ProxyConfig): FallbackPolicy {
+  const required = 'Extensions' in proxyConfig ? proxyConfig.Extensions.filter(({ Required }) => Required) : []
+  // A listener's last good version may lack a required extension that is meant to protect it.
+  const closesAll = required.some(
+    (each) => proxyConfig.Kind !== 'connect-proxy' || directionOf(each, '') === 'outbound',
+  )
+  const pending = 'Clusters' in proxyConfig ? pendingOf(proxyConfig.Clusters) : NO_NAMES
+  const invalid = closesAll ? [] : invalidOf(proxyConfig)
+  return {
+    failsClosed: (kind, { enforces }) => enforces || (closesAll && kind === 'listeners'),
+    isShared: (routes) =>
+      proxyConfig.Kind !== 'connect-proxy' ||
+      !allUpstreams(proxyConfig).some((each) => routesNames(each).includes(routes)),
+    pending: invalid.length === 0 ? pending : new Set([...pending, ...invalid]),
+  }
+}
+
+/** Returns the listeners and route configurations of a sidecar's upstreams with invalid chains. */
+const invalidOf = (proxyConfig: ProxyConfig): readonly string[] =>
+  proxyConfig.Kind === 'connect-proxy'
+    ? proxyConfig.Upstreams.flatMap((each) =>
+        isPlaceholderChain(each.Chain) ? [each.Listener.Name, routesName(proxyConfig, each)] : [],
+      )
+    : []
+
+const pendingNames = new IdentityMemo<ReadonlySet<string>>()
+
+/**
+ * Returns the same object while nothing is pending, which saves the stream a pass over all clusters on every endpoint
+ * change.
+ */
+const pendingOf = (clusters: readonly ResolvedCluster[]): ReadonlySet<string> =>
+  pendingNames.get([clusters], () => {
+    const names = clusters.flatMap(({ Targets }) => Targets.flatMap(({ Name, Pending }) => (Pending ? [Name] : [])))
+    return names.length === 0 ? NO_NAMES : new Set(names)
+  })

@@ -1,0 +1,221 @@
+/**
+ * Splits a listener or route configuration into parts that can be closed (disabled) individually: filter chains,
+ * virtual hosts and routes. Pure.
+ *
+ * A closed part keeps its match, so that its traffic is rejected instead of falling through to another service. If the
+ * match itself is invalid, the part keeps as much of it as is valid.
+ */
+import { typed } from '../messages.ts'
+import type { FilterChain, Listener, ResourceKind, Route, RouteConfiguration } from '../resources/kinds.ts'
+import { addressOf } from '../resources/values.ts'
+import type { DivisibleKind } from './types.ts'
+
+export type DivisibleResource = Listener | RouteConfiguration
+type VirtualHost = NonNullable<RouteConfiguration['virtual_hosts']>[number]
+type RouteMatch = NonNullable<Route['match']>
+
+export const isDivisible = (kind: ResourceKind): kind is DivisibleKind => kind === 'listeners' || kind === 'routes'
+
+/** One part of a resource. The first part is the frame: all fields that belong to no other part. */
+export interface ResourcePart {
+  /** Identifies the part in reports and across versions of the resource. */
+  readonly label: string
+  /** The index of the enclosing part; undefined for the frame. */
+  readonly parent: number | undefined
+  readonly value: object
+  /** Replacements that reject the part's traffic, narrowest match first. */
+  readonly closed: readonly object[]
+}
+
+/** The variant chosen for each part, by index; undefined omits the part. */
+export type PartChoice = readonly (object | undefined)[]
+
+export interface SplitResource {
+  readonly parts: readonly ResourcePart[]
+  readonly assemble: (choice: PartChoice) => DivisibleResource
+  /** Whether a resource with these parts is better than no resource. */
+  readonly serves: (choice: PartChoice) => boolean
+}
+
+export const splitResource = (kind: DivisibleKind, resource: DivisibleResource): SplitResource =>
+  kind === 'listeners' ? splitListener(resource) : splitRoutes(resource)
+
+/** Whether a part is present and not closed. */
+export const isOpen = ({ closed }: ResourcePart, form: object | undefined): boolean =>
+  form !== undefined && !closed.includes(form)
+
+/** Returns the resource with every part closed for which `write` throws; undefined if nothing usable remains. */
+export function withWritableParts(
+  { parts, assemble, serves }: SplitResource,
+  write: (resource: DivisibleResource) => unknown,
+): DivisibleResource | undefined {
+  const choice: (object | undefined)[] = []
+  for (const [index, { parent = 0, value, closed }] of parts.entries()) {
+    const isWritable = (form: object) => {
+      try {
+        write(assemble(Object.assign([], { 0: choice[0], [parent]: choice[parent], [index]: form })))
+        return true
+      } catch {
+        return false
+      }
+    }
+    choice.push([value, ...closed].find(isWritable))
+  }
+  return serves(choice) ? assemble(choice) : undefined
+}
+
+const CLOSE = {
+  name: 'envoy.filters.network.direct_response',
+  typed_config: typed('envoy.extensions.filters.network.direct_response.v3.Config', {}),
+}
+
+function splitListener({ filter_chains: chains = [], ...frame }: Listener): SplitResource {
+  const parts: ResourcePart[] = [
+    { label: 'the listener', parent: undefined, value: frame, closed: [] },
+    ...chains.map((chain) => {
+      const { name, filter_chain_match } = chain
+      const closed = { ...(name ? { name } : {}), ...(filter_chain_match ? { filter_chain_match } : {}) }
+      return { label: chainLabel(chain), parent: 0, value: chain, closed: [{ ...closed, filters: [CLOSE] }] }
+    }),
+  ]
+  return {
+    parts,
+    assemble: ([chosen, ...rest]) => ({ ...chosen, filter_chains: rest.filter((each) => each !== undefined) }),
+    // A port that accepts connections only to close them would pass TCP health checks.
+    serves: (choice) =>
+      choice[0] !== undefined &&
+      (frame.default_filter_chain !== undefined || parts.some((part, at) => at > 0 && isOpen(part, choice[at]))),
+  }
+}
+
+function chainLabel({ filter_chain_match: match, filters = [] }: FilterChain): string {
+  const name = match?.server_names?.[0] ?? filters.at(-1)?.typed_config?.['stat_prefix']
+  return `filter chain ${JSON.stringify(name ?? match ?? '')}`
+}
+
+const UNAVAILABLE = { direct_response: { status: 503 } }
+
+function splitRoutes({ virtual_hosts: hosts = [], ...frame }: RouteConfiguration): SplitResource {
+  const parts: ResourcePart[] = [{ label: 'the route table', parent: undefined, value: frame, closed: [] }]
+  const claims = Map.groupBy(
+    hosts.flatMap(({ domains = [] }) => [...new Set(domains.map((each) => each.toLowerCase()))]),
+    (domain) => domain,
+  )
+  const isOwn = (domain: string) => claims.get(domain)?.length === 1 && /^[!-~]+$/.test(domain)
+  /** Closed routes whose match is wider than the configured match. */
+  const widened = new Set<Route>()
+  const ranges = hosts.map(({ routes = [], ...host }) => {
+    const at = parts.length
+    const label = `virtual host ${JSON.stringify(host.name ?? '')}`
+    const { domains = [] } = host
+    const own = [...new Set(domains.map((each) => each.toLowerCase()))].filter(isOwn)
+    const closed = [domains, own].map((each) => closedHost(host, each))
+    parts.push({ label, parent: 0, value: host, closed: own.length > 0 ? closed : closed.slice(0, 1) })
+    for (const route of routes) {
+      const { match = {} } = route
+      const wider = widenedRoutes(match)
+      for (const each of wider) widened.add(each)
+      const closedForms = [{ match, ...UNAVAILABLE }, ...wider]
+      parts.push({
+        label: `route ${JSON.stringify(match)} of ${label}`,
+        parent: at,
+        value: route,
+        closed: closedForms,
+      })
+    }
+    return { at, end: parts.length }
+  })
+  const hostOf = (choice: PartChoice, { at, end }: (typeof ranges)[number]): VirtualHost[] => {
+    const host = choice[at]
+    if (!isOpen(parts[at]!, host)) return host ? [host] : []
+    const routes = choice.slice(at + 1, end).filter((each) => each !== undefined)
+    return [{ ...host, routes: withWidenedMoved(routes, widened) }]
+  }
+  return {
+    parts,
+    assemble: (choice) => ({ ...choice[0], virtual_hosts: ranges.flatMap((range) => hostOf(choice, range)) }),
+    serves: ([chosen]) => chosen !== undefined,
+  }
+}
+
+const closedHost = ({ name }: VirtualHost, domains: readonly string[]): VirtualHost => ({
+  name: name || 'closed',
+  domains,
+  routes: [{ match: { prefix: '/' }, ...UNAVAILABLE }],
+})
+
+/** Returns a route configuration that responds to every request with 503. */
+export const closedRoutes = (name: string): RouteConfiguration => ({ name, virtual_hosts: [closedHost({}, ['*'])] })
+
+/**
+ * Returns a closed route for the literal prefix of a match's path. Returns none if that prefix matches every path,
+ * because it would not identify a service.
+ */
+function widenedRoutes(match: RouteMatch): Route[] {
+  const literal = literalPathOf(match)
+  if (literal.length <= 1 && match.path === undefined) return []
+  const field = (['path', 'path_separated_prefix'] as const).find((each) => match[each] !== undefined) ?? 'prefix'
+  const ignoresCase = match.case_sensitive === false || match.safe_regex?.regex?.startsWith('(?i)')
+  return [{ match: { [field]: literal, ...(ignoresCase ? { case_sensitive: false } : {}) }, ...UNAVAILABLE }]
+}
+
+/** Returns the literal prefix that all paths of a match share. */
+function literalPathOf({ path, prefix, path_separated_prefix, safe_regex }: RouteMatch): string {
+  const regex = safe_regex?.regex
+  if (regex === undefined) return path ?? prefix ?? path_separated_prefix ?? ''
+  // A character before `*`, `?` or `{` may be absent.
+  const [, literal = ''] = /^(?:\(\?i\))?\^?((?:(?:[^\\^$.|?*+()[\]{}]|\\\W)(?![*?{]))*)/.exec(regex) ?? []
+  return literal.replace(/\\(.)/g, '$1')
+}
+
+/**
+ * A widened route must not shadow other routes that it overlaps. It is moved down to just before the first route with a
+ * shorter prefix, which its requests would otherwise fall through to.
+ */
+function withWidenedMoved(routes: readonly Route[], widened: ReadonlySet<Route>): Route[] {
+  const moved: Route[] = []
+  let waiting: Route[] = []
+  for (const route of routes) {
+    if (widened.has(route)) {
+      waiting.push(route)
+      continue
+    }
+    const { match = {} } = route
+    const isCovered = ({ match: closed = {} }: Route) => {
+      const [own, other] = [literalPathOf(match), literalPathOf(closed)]
+      return match.path === undefined && own.length < other.length && other.startsWith(own)
+    }
+    moved.push(...waiting.filter(isCovered), route)
+    waiting = waiting.filter((each) => !isCovered(each))
+  }
+  return [...moved, ...waiting]
+}
+
+/** The name of the probe listener, which is used to have Envoy validate parts. */
+export const PROBE_LISTENER = 'hanse_validation_probe'
+
+/** The probe binds no socket and receives no connections, so it does not affect traffic. */
+const UNREACHABLE = {
+  name: PROBE_LISTENER,
+  address: addressOf({ Address: '127.255.255.254', Port: 1 }),
+  bind_to_port: false,
+}
+
+/** Builds a listener that Envoy accepts if and only if the resource's content is valid. */
+export function probeListenerFor(kind: DivisibleKind, resource: DivisibleResource): Listener {
+  if (kind === 'listeners') {
+    const { additional_addresses: _, filter_chains: chains = [], ...frame }: Listener = resource
+    return { ...frame, ...UNREACHABLE, filter_chains: chains.length > 0 ? chains : [{ filters: [CLOSE] }] }
+  }
+  const routes: RouteConfiguration = resource
+  const manager = typed('envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager', {
+    stat_prefix: PROBE_LISTENER,
+    // The default of `validate_clusters` differs between inline and RDS routes.
+    route_config: { validate_clusters: false, ...routes },
+    http_filters: [
+      { name: 'envoy.filters.http.router', typed_config: typed('envoy.extensions.filters.http.router.v3.Router', {}) },
+    ],
+  })
+  const filters = [{ name: 'envoy.filters.network.http_connection_manager', typed_config: manager }]
+  return { ...UNREACHABLE, filter_chains: [{ filters }] }
+}

@@ -1,0 +1,51 @@
+/**
+ * A change of endpoints alone gives what the whole ruleset would be made into, and leaves the rest as it is.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { NodeService } from '#codec'
+import type { ProxyConfig } from '#mesh'
+import { federation } from '../endpoints/testing/datacenters-fixture.ts'
+import { check, NODE, proxyWatcherFor, registerSidecar, watchOptions } from '../proxy-watch/testing/watcher-fixture.ts'
+import { MessageWriter } from './messages.ts'
+import { endpointsOnlyUpdate } from './endpoints-fast-path.ts'
+import { resourcesFor } from './resources-for.ts'
+
+test('instances that come and go change endpoints alone, unless somebody else has a say in them', async (context) => {
+  const datacenters = await federation(['dc1'])
+  const datacenter = datacenters.of('dc1')
+  const { proxies } = proxyWatcherFor(datacenter)
+  context.after(() => {
+    proxies.close()
+    return datacenters.close()
+  })
+  await registerSidecar(datacenter, 'api', { port: 1 })
+  await registerSidecar(datacenter, 'db', { port: 2 })
+  await registerSidecar(datacenter, 'web', { upstreams: ['api', 'db'] })
+  const messages = await MessageWriter.load()
+  const onProblem = () => assert.fail('there is nothing wrong')
+  const whole = (proxyConfig: ProxyConfig) =>
+    resourcesFor(proxyConfig, { envoy: { version: '1.40.0', tls: 'BoringSSL' }, messages, onProblem })
+  const next = (hash = '') => proxies.get({ id: 'web-sidecar-proxy' }, watchOptions('', hash))
+
+  const first = await next()
+  const { endpoints, ...others } = whole(first.proxyConfig)
+  const before = { proxyConfig: first.proxyConfig, endpoints }
+  const [second] = await Promise.all([next(first.hash), check(datacenter, 'api', 'critical')])
+  const now = endpointsOnlyUpdate(second.proxyConfig, before)
+  assert.notDeepEqual(now, endpoints)
+  assert.deepEqual({ ...others, endpoints: now }, whole(second.proxyConfig))
+
+  // An extension has changed them.
+  const changed = { proxyConfig: first.proxyConfig, endpoints: endpoints.map((each) => ({ ...each })) }
+  assert.equal(endpointsOnlyUpdate(second.proxyConfig, changed), undefined)
+
+  // A name is looked up by the cluster.
+  const named = datacenter.state.write((tx) => {
+    const api = tx.services.get(NODE, 'api-sidecar-proxy')!
+    tx.putService(NODE, NodeService.of({ ...api, Address: 'api.example.com' }))
+  })
+  const [third] = await Promise.all([next(second.hash), named])
+  const known = { proxyConfig: second.proxyConfig, endpoints: whole(second.proxyConfig).endpoints }
+  assert.equal(endpointsOnlyUpdate(third.proxyConfig, known), undefined)
+})

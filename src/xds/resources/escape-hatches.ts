@@ -1,0 +1,149 @@
+/**
+ * Escape-hatch overrides: user-supplied listeners and clusters (`envoy_*_json`) that replace the generated ones.
+ *
+ * Intentions still apply: a custom public listener gets the mesh's mTLS, and RBAC filters are inserted before its own
+ * filters. An override that cannot be parsed is dropped without falling back to the generated resource, because it may
+ * have been more restrictive than the intentions.
+ */
+import { messageOf } from '#base'
+import { isL7Protocol, type PublicListener, type SidecarConfig } from '#mesh'
+import type { MessageName } from '../messages.ts'
+import { anyService, callerSanMatchers } from './caller-sans.ts'
+import { alpnProtocols, closedPorts, LOCAL_APP } from './inbound.ts'
+import { inboundOverrides, RESERVED_FILTERS } from './inbound-http.ts'
+import { networkRbacFilter } from './intentions.ts'
+import type { Cluster, Listener, LoadAssignment, ProxyResources } from './kinds.ts'
+import { type Manager, managerOf, withChains } from './listener-settings.ts'
+import type { RenderContext } from './render-context.ts'
+import { downstreamTls } from './tls.ts'
+import { TLS_INSPECTOR } from './values.ts'
+
+const LISTENER = 'envoy.config.listener.v3.Listener'
+const CLUSTER = 'envoy.config.cluster.v3.Cluster'
+
+/**
+ * Replaces generated resources with the overrides in a sidecar's configuration.
+ *
+ * @returns the resources, and the resulting name of the public listener
+ */
+export function withEscapeHatches(
+  proxyConfig: SidecarConfig,
+  resources: ProxyResources,
+  context: RenderContext,
+): ProxyResources & { readonly publicListener: string } {
+  const listeners = new Map(resources.listeners.map((each) => [each.name ?? '', each]))
+  const clusters = new Map(resources.clusters.map((each) => [each.name ?? '', each]))
+  const endpoints = new Map(resources.endpoints.map((each) => [each.cluster_name ?? '', each]))
+
+  /** @param change - adjusts the override before it replaces the named resource */
+  const replace = <N extends MessageName, T extends object>(
+    [kind, type, all]: readonly ['listeners' | 'clusters', N, Map<string, T>],
+    name: string,
+    text: unknown,
+    change: (own: T, replaced: T | undefined) => T,
+  ): T | undefined => {
+    if (typeof text !== 'string' || text === '') return undefined
+    const replaced = all.get(name)
+    all.delete(name)
+    try {
+      const own = change(context.messages.read(type, text) as T, replaced)
+      all.set('name' in own ? String(own.name) : name, own)
+      return own
+    } catch (error) {
+      context.onProblem({ kind, names: [name], reason: messageOf(error) })
+      return undefined
+    }
+  }
+
+  const { Config, Public, Upstreams, Clusters } = proxyConfig
+  const ofListeners = ['listeners', LISTENER, listeners] as const
+  const ofClusters = ['clusters', CLUSTER, clusters] as const
+  const ownPublic = replace(ofListeners, Public.Name, Config['envoy_public_listener_json'], (own) =>
+    withIntentions(own, proxyConfig),
+  )
+  replace(ofClusters, LOCAL_APP, Config['envoy_local_cluster_json'], (own) => own)
+  for (const { Listener: place, ClusterOfNode, Config: upstreamConfig, ID } of Upstreams) {
+    replace(ofListeners, place.Name, upstreamConfig['envoy_listener_json'], (own) => own)
+    const text = upstreamConfig['envoy_cluster_json']
+    if (typeof text !== 'string' || text === '') continue
+    const [name = '', ...others] = new Set(Object.values(ClusterOfNode))
+    if (others.length > 0 || Clusters.some(({ Name, Targets }) => Name === name && Targets.length > 1)) {
+      const reason = `envoy_cluster_json has no effect: upstream "${ID}" routes to several clusters`
+      context.onProblem({ kind: 'clusters', names: [name], reason })
+      continue
+    }
+    const own = replace(ofClusters, name, text, (cluster, replaced) => withMeshTls(cluster, replaced))
+    const known = endpoints.get(name)
+    endpoints.delete(name)
+    if (own?.type === 'EDS' && known) {
+      const cluster_name = own.eds_cluster_config?.service_name || own.name || name
+      endpoints.set(cluster_name, { ...known, cluster_name } satisfies LoadAssignment)
+    }
+  }
+  return {
+    ...resources,
+    publicListener: ownPublic?.name ?? Public.Name,
+    listeners: [...listeners.values()],
+    clusters: [...clusters.values()],
+    endpoints: [...endpoints.values()],
+  }
+}
+
+/** A custom upstream cluster uses the mesh's mTLS unless it sets its own transport socket. */
+const withMeshTls = (own: Cluster, replaced: Cluster | undefined): Cluster => ({
+  ...(replaced?.transport_socket ? { transport_socket: replaced.transport_socket } : {}),
+  ...own,
+})
+
+/**
+ * Adds mTLS and intentions to a custom public listener.
+ *
+ * @throws Error if intentions cannot be enforced on the listener
+ */
+function withIntentions(own: Listener, proxyConfig: SidecarConfig): Listener {
+  const { Public, Service, TLS, TrustDomain } = proxyConfig
+  const reserved = RESERVED_FILTERS.find((name) => hasKey(own, name))
+  if (reserved) throw new Error(`"${reserved}" is reserved for the filters that enforce intentions`)
+  if (own.udp_listener_config || own.address?.socket_address?.protocol === 'UDP') {
+    throw new Error('UDP listeners are not supported: the mesh and its intentions apply only to TCP')
+  }
+  const enforced = withChains(own, (chain) => {
+    const filters = chain.filters ?? []
+    const hasL7Filter = isL7Protocol(Public.Protocol) && filters.some((filter) => managerOf(filter))
+    const callers = hasL7Filter ? anyService(TrustDomain) : callerSanMatchers(Public, TrustDomain)
+    return {
+      ...chain,
+      transport_socket: downstreamTls(Service, alpnProtocols(Public), TLS.Incoming, callers),
+      filters: [
+        networkRbacFilter(Public, hasL7Filter),
+        ...filters.map((filter) => {
+          const manager = managerOf(filter)
+          return manager ? { ...filter, typed_config: { ...manager, ...intentionOverrides(manager, Public) } } : filter
+        }),
+      ],
+    }
+  })
+  // A custom listener ignores named ports, so callers that select one are denied.
+  const closed = closedPorts(proxyConfig)
+  if (closed.length === 0 || own.filter_chain_matcher) return enforced
+  return {
+    ...enforced,
+    filter_chains: [...(enforced.filter_chains ?? []), ...closed],
+    listener_filters: [...(enforced.listener_filters ?? []), TLS_INSPECTOR],
+  }
+}
+
+/**
+ * Inserts the intention filters before all other HTTP filters, including the separate filters of upgraded connections.
+ */
+function intentionOverrides(manager: Manager, listener: PublicListener): Manager {
+  if (manager.rds || manager.scoped_routes) {
+    throw new Error('routes must be inline in the listener: routes from RDS could disable intentions')
+  }
+  return inboundOverrides(manager, listener)
+}
+
+function hasKey(value: unknown, key: string): boolean {
+  if (typeof value !== 'object' || value === null) return false
+  return Object.hasOwn(value, key) || Object.values(value).some((each) => hasKey(each, key))
+}

@@ -1,0 +1,127 @@
+/**
+ * xDS resources for a terminating gateway, which terminates mTLS on behalf of external services and forwards the
+ * traffic to them.
+ *
+ * Each service has its own SNIs, certificate and intentions. Connections with any other SNI are closed.
+ *
+ * Source: docs/protocol/xds.md §4.
+ */
+import { isIP } from 'node:net'
+import { isL7Protocol, type LinkedServiceConfig, type LinkedServiceTarget, type TerminatingGatewayConfig } from '#mesh'
+import { typed } from '../messages.ts'
+import { anyService, callerSanMatchers } from './caller-sans.ts'
+import { loadBalancingConfig } from './clusters.ts'
+import { assignments, discoveryOf, dnsCluster, dnsDiscoveryType } from './discovery.ts'
+import { originationSecrets, originationTls } from './terminating-gateway-tls.ts'
+import { oneRoute, tcpProxyWithRetries } from './http-manager.ts'
+import { http2Options } from './inbound.ts'
+import { inboundManager } from './inbound-http.ts'
+import { networkRbacFilter } from './intentions.ts'
+import { jwksClusters } from './json-web-tokens.ts'
+import type { Cluster, Filter, FilterChain, LoadAssignment, ProxyResources, RouteConfiguration } from './kinds.ts'
+import { sniListener } from './mesh-gateway.ts'
+import { instanceOutliers } from './outlier-detection.ts'
+import { hashPolicies } from './routes.ts'
+import { downstreamTls, secretsOf } from './tls.ts'
+import { addressOf, NO_TIMEOUTS, routeTimeout, seconds } from './values.ts'
+
+const CONNECT_TIMEOUT_MS = 5_000
+
+/** Returns all resources of a terminating gateway. */
+export function terminatingGatewayResources(proxyConfig: TerminatingGatewayConfig): ProxyResources {
+  const targets = proxyConfig.Services.flatMap((service) =>
+    service.Targets.map((target) => ({ service, target })),
+  ).sort((a, b) => (a.target.SNI < b.target.SNI ? -1 : 1))
+  const leafs = Object.fromEntries(proxyConfig.Services.map(({ Name, Leaf }) => [Name, Leaf]))
+  const chains = targets.map(({ service, target }) => chainOf(proxyConfig, service, target))
+  // Several services may use the same JWT provider.
+  const keys = new Map(proxyConfig.Services.flatMap(jwksClusters).map((cluster) => [cluster.name, cluster]))
+  return {
+    secrets: [...secretsOf(leafs, proxyConfig.Roots), ...proxyConfig.Services.flatMap(originationSecrets)],
+    clusters: [...targets.map(({ service, target }) => clusterOf(proxyConfig, service, target)), ...keys.values()],
+    endpoints: targets.flatMap(({ target }) => (target.IsAddress ? [] : assignments(target.SNI, target.Endpoints))),
+    listeners: proxyConfig.Binds.map((bind) => ({
+      ...sniListener(bind, [...chains, CLOSE_CHAIN]),
+      traffic_direction: 'INBOUND',
+    })),
+    routes: targets.flatMap(({ service, target }) =>
+      isL7Protocol(service.Protocol) ? [routesTo(target.SNI, service)] : [],
+    ),
+  }
+}
+
+/** Closes connections whose SNI matches no linked service. */
+const CLOSE_CHAIN: FilterChain = {
+  filters: [
+    {
+      name: 'envoy.filters.network.direct_response',
+      typed_config: typed('envoy.extensions.filters.network.direct_response.v3.Config', {}),
+    },
+  ],
+}
+
+function chainOf(
+  proxyConfig: TerminatingGatewayConfig,
+  service: LinkedServiceConfig,
+  { SNI }: LinkedServiceTarget,
+): FilterChain {
+  const { TLS, TrustDomain } = proxyConfig
+  const callers = isL7Protocol(service.Protocol) ? anyService(TrustDomain) : callerSanMatchers(service, TrustDomain)
+  return {
+    filter_chain_match: { server_names: [SNI.toLowerCase()] },
+    filters: filtersOf(proxyConfig, service, SNI),
+    transport_socket: downstreamTls(service.Name, [], TLS.Incoming, callers),
+  }
+}
+
+function filtersOf(
+  { Datacenter, HTTP }: TerminatingGatewayConfig,
+  service: LinkedServiceConfig,
+  cluster: string,
+): Filter[] {
+  const { Name, Protocol: protocol } = service
+  const statPrefix = `upstream.${Name}.default.default.${Datacenter}`
+  if (!isL7Protocol(protocol)) return [networkRbacFilter(service), tcpProxyWithRetries(statPrefix, { cluster })]
+  return [inboundManager({ statPrefix, protocol, routes: cluster, mesh: HTTP, access: service, forwardsCaller: true })]
+}
+
+/** No default timeouts: the caller's proxy enforces those of its route, which the gateway does not know. */
+const routesTo = (cluster: string, service: LinkedServiceConfig): RouteConfiguration => ({
+  ...oneRoute(cluster, cluster, cluster, {
+    ...NO_TIMEOUTS,
+    ...routeTimeout('timeout', service.RequestTimeoutMs),
+    ...hashPolicies(service.LoadBalancer),
+    ...(service.RewritesHost ? { auto_host_rewrite: true } : {}),
+  }),
+  validate_clusters: true,
+})
+
+function clusterOf(
+  proxyConfig: TerminatingGatewayConfig,
+  service: LinkedServiceConfig,
+  target: LinkedServiceTarget,
+): Cluster {
+  const { SNI: name, IsAddress, Endpoints } = target
+  const dnsType = dnsDiscoveryType(proxyConfig.Config, 'LOGICAL_DNS')
+  return {
+    name,
+    ...(IsAddress ? atAddress(target, dnsType) : discoveryOf(name, Endpoints, dnsType)),
+    connect_timeout: seconds(proxyConfig.ConnectTimeoutMs || service.ConnectTimeoutMs || CONNECT_TIMEOUT_MS),
+    ...loadBalancingConfig(service.LoadBalancer),
+    // A TCP cluster must not change with its endpoints: connections of a replaced cluster cannot be closed (open-connections.ts).
+    outlier_detection: isL7Protocol(service.Protocol) ? instanceOutliers(Endpoints) : {},
+    ...(service.CAFile === '' ? {} : { transport_socket: originationTls(service) }),
+    ...http2Options(service.Protocol),
+  }
+}
+
+/** Discovery settings for a configured destination address, which has no health information. */
+function atAddress(
+  { SNI, Endpoints }: LinkedServiceTarget,
+  dnsType: Parameters<typeof dnsCluster>[0],
+): Partial<Cluster> {
+  const lb_endpoints = Endpoints.map((endpoint) => ({ endpoint: { address: addressOf(endpoint) } }))
+  const load_assignment: LoadAssignment = { cluster_name: SNI, endpoints: [{ lb_endpoints }] }
+  const isNamed = Endpoints.some(({ Address }) => isIP(Address) === 0)
+  return isNamed ? dnsCluster(dnsType, load_assignment) : { type: 'STATIC', load_assignment }
+}
