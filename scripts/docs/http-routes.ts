@@ -3,8 +3,8 @@
  * http-route-table.ts.
  */
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
-import { emptyAgent, twoDatacenters } from '../../src/api/testing/fixture.ts'
 import { httpApi } from '../../src/api/http-api.ts'
+import { emptyAgent, twoDatacenters } from '../../src/api/testing/fixture.ts'
 import { ROUTE_SECTIONS } from './http-route-table.ts'
 import { code, differences, page, type Reference, table } from './reference.ts'
 

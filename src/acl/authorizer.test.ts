@@ -6,10 +6,10 @@ import { test } from 'node:test'
 import { seededRandom } from '#base'
 import { ACLPolicy } from '#codec'
 import type { Authorizer } from './authorizer.ts'
+import { AuthorizerCache } from './authorizer-cache.ts'
 import { globalManagementPolicy, globalReadOnlyPolicy } from './builtin.ts'
 import { compileAuthorizer, manageAll } from './compile-authorizer.ts'
 import { type AccessLevel, parseRules } from './rules.ts'
-import { AuthorizerCache } from './authorizer-cache.ts'
 
 function authorizer(...rules: readonly string[]): Authorizer {
   return compileAuthorizer(rules.map(parseRules), { defaultPolicy: 'deny' })

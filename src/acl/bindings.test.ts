@@ -10,10 +10,10 @@ import { ACLAuthMethod, ACLBindingRule, decode } from '#codec'
 import { identitySchemaOf } from './auth-methods.ts'
 import { BindTemplateError, fillTemplate, MAX_TEMPLATE_CHARACTERS } from './bind-template.ts'
 import { bindIdentity, type IdentitySchema, type LoginIdentity, matchingRules, prepareBindingRule } from './bindings.ts'
-import { MemoryObjects, vector } from './testing/fixture.ts'
 import { jwtIdentitySchema } from './jwt-config.ts'
 import { KUBERNETES_IDENTITY_SCHEMA } from './kubernetes-login.ts'
 import { loginDescription, loginToken } from './login-token.ts'
+import { MemoryObjects, vector } from './testing/fixture.ts'
 
 const random = seededRandom(2)
 const stored = new MemoryObjects().withRole('r1', { Name: 'web-role' }).withPolicy('p1', { Name: 'web-policy' })

@@ -6,12 +6,12 @@ import { test } from 'node:test'
 import { ACLPolicy, ACLRole, ACLToken, type Kind } from '#codec'
 import { blake2b256 } from './blake2b.ts'
 import { anonymousToken, builtinPolicies, managementToken } from './builtin.ts'
-import { MemoryObjects, recordedExchanges, vector } from './testing/fixture.ts'
 import { policyHash, roleHash, tokenHash } from './hashes.ts'
 import { syntheticPolicy } from './identities.ts'
 import { currentLinks, expandToken, isExpired, policiesForDatacenter } from './resolve.ts'
 import { parseRules } from './rules.ts'
 import { checkTemplateVariables, templatedPolicies, templatedPolicy } from './templated-policies.ts'
+import { MemoryObjects, recordedExchanges, vector } from './testing/fixture.ts'
 
 interface Expansion {
   readonly name: string

@@ -9,6 +9,7 @@ export {
   withoutMethodSecrets,
 } from './auth-methods.ts'
 export type { Access, Authorizer, DefaultPolicy, ReadCoverage } from './authorizer.ts'
+export { AuthorizerCache } from './authorizer-cache.ts'
 export { type BindType, bindIdentity, matchingRules, prepareBindingRule } from './bindings.ts'
 export {
   anonymousToken,
@@ -28,7 +29,6 @@ export { httpsTransport } from './http-transport.ts'
 export { syntheticPolicy } from './identities.ts'
 export { KUBERNETES_IDENTITY_SCHEMA, serviceAccountIdentity } from './kubernetes-login.ts'
 export { loginToken } from './login-token.ts'
-export { allowsMoreWithout } from './privilege-escalation.ts'
 export { checkPolicyDelete, preparePolicy, prepareRole } from './prepare-policy.ts'
 export {
   checkBootstrapSecret,
@@ -39,6 +39,7 @@ export {
   prepareNewToken,
   timeText,
 } from './prepare-token.ts'
+export { allowsMoreWithout } from './privilege-escalation.ts'
 export {
   currentLinks,
   expandToken,
@@ -48,6 +49,5 @@ export {
   policiesForDatacenter,
 } from './resolve.ts'
 export { type PolicyRules, parseRules } from './rules.ts'
-export { AuthorizerCache } from './authorizer-cache.ts'
 export { checkLookupId, type StoredObjects } from './stored-objects.ts'
 export { checkTemplateVariables, templatedPolicies, templatedPolicy } from './templated-policies.ts'

@@ -9,12 +9,12 @@ import { CompactSign } from 'jose'
 import { HanseError, ManualClock, seededRandom } from '#base'
 import { ACLAuthMethod, ACLLoginRequest, decode } from '#codec'
 import { type AuthMethod, authMethod, prepareAuthMethod } from './auth-methods.ts'
-import { vector } from './testing/fixture.ts'
 import { type HttpTransport, httpsTransport } from './http-transport.ts'
-import { httpsServer } from './testing/https-fixture.ts'
 import { KEYS_CACHE_TTL_MS, KEYS_REFETCH_MS, KEYS_RETRY, KEYS_STALE_MS, keysOfSet, publicKeyOf } from './jwt-keys.ts'
 import { identityOf } from './jwt-login.ts'
 import { EXPIRATION_BOUNDS } from './prepare-token.ts'
+import { vector } from './testing/fixture.ts'
+import { httpsServer } from './testing/https-fixture.ts'
 
 const WALL_MS = Date.UTC(2026, 10, 23, 12)
 const NOW_S = WALL_MS / 1000

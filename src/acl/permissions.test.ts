@@ -5,8 +5,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ANONYMOUS_ACCESSOR } from './builtin-ids.ts'
 import { aclError } from './errors.ts'
-import { recordedExchanges } from './testing/fixture.ts'
 import { permissionDenied, requirePermission } from './permissions.ts'
+import { recordedExchanges } from './testing/fixture.ts'
 
 const LACKS =
   /^Permission denied: (anonymous token|token with AccessorID '([^']*)') lacks permission '([^']+)'(?: on "([^"]*)")?/

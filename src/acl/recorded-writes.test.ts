@@ -7,7 +7,6 @@ import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
 import { ACLPolicy, ACLRole, ACLToken, type Kind, parseGoJson } from '#codec'
 import { builtinPolicies } from './builtin.ts'
-import { type Exchange, MemoryObjects, recordedExchanges } from './testing/fixture.ts'
 import { checkPolicyDelete, preparePolicy, prepareRole } from './prepare-policy.ts'
 import {
   checkTokenDelete,
@@ -17,6 +16,7 @@ import {
   prepareNewToken,
 } from './prepare-token.ts'
 import { checkLookupId } from './stored-objects.ts'
+import { type Exchange, MemoryObjects, recordedExchanges } from './testing/fixture.ts'
 
 const stored = new MemoryObjects()
 const random = seededRandom(1)

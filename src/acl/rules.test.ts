@@ -5,8 +5,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
 import { globalManagementPolicy } from './builtin.ts'
-import { recordedExchanges } from './testing/fixture.ts'
 import { MAX_RULES_CHARACTERS, NAMED_RESOURCES, parseRules, SCALAR_RESOURCES } from './rules.ts'
+import { recordedExchanges } from './testing/fixture.ts'
 
 test('parseRules() reads every resource, exact and by prefix', () => {
   for (const resource of NAMED_RESOURCES.filter((name) => name !== 'identity')) {

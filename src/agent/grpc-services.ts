@@ -3,11 +3,11 @@
  */
 import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler } from '#net'
 import { DELTA_PATH, loadXdsHandlers } from '#xds'
+import type { ComponentStack } from './component-stack.ts'
 import type { CoreDependencies, CoreOptions } from './core/options.ts'
 import type { ServerCore } from './core/server-core.ts'
 import type { LocalServiceComponents } from './local-services.ts'
 import { ServerCertificate } from './server-certificate.ts'
-import type { ComponentStack } from './component-stack.ts'
 import type { UserServers } from './user-servers.ts'
 
 /**

@@ -3,8 +3,8 @@
  * wins.
  */
 import { aborted, type Clock, HanseError, type Logger, messageOf, sleep } from '#base'
-import type { ServerCore } from './core/server-core.ts'
 import type { ComponentStack } from './component-stack.ts'
+import type { ServerCore } from './core/server-core.ts'
 
 /** The components to stop, and how long to wait for other servers to notice a leave. */
 export interface ShutdownDependencies {

@@ -4,12 +4,12 @@
 import { type AgentPort, DnsServer, type HttpServer, httpApi, WorkerPool } from '#api'
 import { openFileLimit } from '#base'
 import { isTokenKind } from './agent-tokens.ts'
+import type { ComponentStack } from './component-stack.ts'
 import type { CoreDependencies, CoreOptions } from './core/options.ts'
 import type { ServerCore } from './core/server-core.ts'
 import { usesFastPath } from './http-fast-path.ts'
 import { dnsSettings, type OpenPorts, openPorts } from './listeners.ts'
 import { mayUseWorkers, startWorkerScaling } from './worker-scaling.ts'
-import type { ComponentStack } from './component-stack.ts'
 
 export interface UserServers {
   readonly http: HttpServer

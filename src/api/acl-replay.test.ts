@@ -12,9 +12,9 @@ import { Metrics, seededRandom, silentLogger, systemClock, systemRandom } from '
 import { ACLReplicationStatus, HealthCheck, Node, NodeService } from '#codec'
 import { seedAcls } from '#endpoints'
 import { type Exchange, recordedExchanges } from '../../test/support/recordings.ts'
-import { type Datacenter, emptyAgent, httpRequest, type TwoDatacenters, twoDatacenters } from './testing/fixture.ts'
 import type { HttpServer } from './http/server.ts'
 import { httpApi } from './http-api.ts'
+import { type Datacenter, emptyAgent, httpRequest, type TwoDatacenters, twoDatacenters } from './testing/fixture.ts'
 
 const exchanges = recordedExchanges('http-acl.json')
 

@@ -7,11 +7,11 @@ import { after, before, test } from 'node:test'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
+import { ADMIT_AT } from '#cache'
 import { HealthCheck, Node } from '#codec'
 import { DnsServer } from './dns/server.ts'
-import { serveApi, type TwoDatacenters, twoDatacenters } from './testing/fixture.ts'
 import { get, open } from './http/testing/raw-client-fixture.ts'
-import { ADMIT_AT } from './repeat-filter.ts'
+import { serveApi, type TwoDatacenters, twoDatacenters } from './testing/fixture.ts'
 
 const oracle: { encode(packet: object): Buffer } = createRequire(import.meta.url)('dns-packet')
 setFlagsFromString('--expose-gc')

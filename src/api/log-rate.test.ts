@@ -8,10 +8,10 @@ import { connect } from 'node:net'
 import { after, before, test } from 'node:test'
 import { type LogFields, ManualClock, Metrics, seededRandom, silentLogger } from '#base'
 import { DnsServer } from './dns/server.ts'
-import { type TwoDatacenters, twoDatacenters } from './testing/fixture.ts'
-import { get, open } from './http/testing/raw-client-fixture.ts'
 import type { CallHandler } from './http/route.ts'
 import { HttpServer } from './http/server.ts'
+import { get, open } from './http/testing/raw-client-fixture.ts'
+import { type TwoDatacenters, twoDatacenters } from './testing/fixture.ts'
 
 const dnsPacket: { encode(packet: object): Buffer } = createRequire(import.meta.url)('dns-packet')
 

@@ -11,9 +11,9 @@ import { after, before, test } from 'node:test'
 import { Metrics, seededRandom, silentLogger, systemClock, systemRandom } from '#base'
 import { seedAcls } from '#endpoints'
 import { type Exchange, recordedExchanges } from '../../test/support/recordings.ts'
-import { emptyAgent, type HttpReply, httpRequest, type TwoDatacenters, twoDatacenters } from './testing/fixture.ts'
 import type { HttpServer } from './http/server.ts'
 import { httpApi } from './http-api.ts'
+import { emptyAgent, type HttpReply, httpRequest, type TwoDatacenters, twoDatacenters } from './testing/fixture.ts'
 
 const exchanges = recordedExchanges('http-config-entries.json')
 

@@ -13,6 +13,9 @@ import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import { HealthCheck, NodeService, RegisterRequest } from '#codec'
 import { catalog } from '#endpoints'
 import { type Exchange, recordedExchanges } from '../../test/support/recordings.ts'
+import type { Listener } from './http/ports.ts'
+import type { HttpServer } from './http/server.ts'
+import { httpApi } from './http-api.ts'
 import {
   type Datacenter,
   emptyAgent,
@@ -21,9 +24,6 @@ import {
   type TwoDatacenters,
   twoDatacenters,
 } from './testing/fixture.ts'
-import type { Listener } from './http/ports.ts'
-import type { HttpServer } from './http/server.ts'
-import { httpApi } from './http-api.ts'
 
 const exchanges = recordedExchanges('http.json')
 

@@ -8,9 +8,9 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { codeOf, HANSE_VERSION } from '#base'
 import type { Endpoints } from '#endpoints'
 import { ENTRY_KINDS } from '#mesh'
-import { type ApiResponse, type HeaderList, TEXT_TYPE } from './http/response.ts'
 import { gzipBytes, gzipHeaders } from './http/gzip.ts'
 import type { ApiRequest } from './http/request.ts'
+import { type ApiResponse, type HeaderList, TEXT_TYPE } from './http/response.ts'
 import { call, type Route } from './http/route.ts'
 
 /** The same relative path in a checkout and in a release. */

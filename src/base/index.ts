@@ -14,6 +14,7 @@ export {
 } from './addresses.ts'
 export { Backoff, type BackoffLimits, backoffMs } from './backoff.ts'
 export { cgroupLimits } from './cgroup.ts'
+export { ChunkedMemo } from './chunked-memo.ts'
 export {
   aborted,
   type Clock,
@@ -29,8 +30,10 @@ export { environment } from './environment.ts'
 export { codeOf, type ErrorCode, type ErrorFacts, errorTable, HanseError, messageOf } from './errors.ts'
 export { surviveUncaughtErrors } from './failures.ts'
 export { FairSlots } from './fair-slots.ts'
-export { TickBudget } from './tick-budget.ts'
 export { foldCase } from './fold-case.ts'
+export { IdentityMemo } from './identity-memo.ts'
+export { collectWhenIdle, ownHeap, youngCollector } from './idle-gc.ts'
+export { lazy } from './lazy.ts'
 export {
   LOG_LEVELS,
   type LogFields,
@@ -41,16 +44,13 @@ export {
   parseLogLevel,
   silentLogger,
 } from './log.ts'
-export { ChunkedMemo } from './chunked-memo.ts'
-export { IdentityMemo } from './identity-memo.ts'
 export { type Labels, Metrics, type SampleSeries } from './metrics.ts'
 export { type InNetworks, isNetwork, networksOf } from './networks.ts'
-export { lazy } from './lazy.ts'
 export { Pause } from './pause.ts'
 export { CORES, eventLoopUtilization, openFileLimit, ProcessUse, residentBytes } from './process-use.ts'
 export { FirstBytes, killGroupOnExit, type ProgramExit, runProgram } from './program.ts'
 export { type Random, seededRandom, shuffled, systemRandom, uuid } from './random.ts'
-export { collectWhenIdle, ownHeap, youngCollector } from './idle-gc.ts'
 export { SharedBytes } from './shared-bytes.ts'
+export { TickBudget } from './tick-budget.ts'
 export { BUILD_DATE, CONSUL_VERSION, HANSE_VERSION, PROTOCOL_VERSION } from './version.ts'
 export { visibleText } from './visible-text.ts'

@@ -13,8 +13,8 @@ import { type Engine, type KeyValueRecord, openMemory, storeError } from '#store
 import { eventually } from '../../test/support/eventually.ts'
 import { SERIAL_BLOCK_SIZE } from './authority.ts'
 import { CADriver, type PrimaryAuthority } from './driver.ts'
-import { configured } from './testing/fixture.ts'
 import { formatSpiffeId, serviceId, trustDomainOf } from './names.ts'
+import { configured } from './testing/fixture.ts'
 
 /** @param primary - makes it a secondary */
 async function servers(

@@ -6,9 +6,9 @@ import { test } from 'node:test'
 import { HanseError, type Random, seededRandom } from '#base'
 import { CARoot } from '#codec'
 import { rootsResponse } from './authority.ts'
-import { Authorities, configured, makeKey } from './testing/fixture.ts'
 import { stepLeafs } from './leaf-manager.ts'
 import { stepSecondary } from './secondary.ts'
+import { Authorities, configured, makeKey } from './testing/fixture.ts'
 
 /** PEM text with a few bytes changed, cut, or nothing like PEM at all; the base64 often stays base64. */
 function damaged(text: string, random: Random): string {

@@ -11,8 +11,8 @@ import { systemClock } from '#base'
 import { IndexedCARoots, signerFromPem } from '#codec'
 import { keyPem, MAX_ROOTS, rootsResponse } from './authority.ts'
 import { rootRow } from './certificates.ts'
-import { Authorities, configured, makeKey, type SignedLeaf } from './testing/fixture.ts'
 import { secondaryWakeAtMs } from './secondary.ts'
+import { Authorities, configured, makeKey, type SignedLeaf } from './testing/fixture.ts'
 
 const DAY_MS = 86_400_000
 const directory = mkdtempSync(join(tmpdir(), 'hanse-roots-'))

@@ -4,10 +4,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { messageOf } from '#base'
-import { Authorities, configured } from './testing/fixture.ts'
 import { type LeafEffect, type LeafInput, leafsWakeAtMs, MAX_LEAFS, newLeafManager, stepLeafs } from './leaf-manager.ts'
 import { formatSpiffeId, parseSpiffeId, serviceId } from './names.ts'
 import { rateLimit, takeToken } from './rate-limit.ts'
+import { Authorities, configured } from './testing/fixture.ts'
 
 const HOUR_MS = 3_600_000
 

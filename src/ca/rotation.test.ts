@@ -6,8 +6,8 @@ import { X509Certificate } from 'node:crypto'
 import { test } from 'node:test'
 import { inspect } from 'node:util'
 import { summarizeCertificate } from '#codec'
-import { Authorities, configured, subjectsOf, verifies } from './testing/fixture.ts'
 import { primaryWakeAtMs } from './primary.ts'
+import { Authorities, configured, subjectsOf, verifies } from './testing/fixture.ts'
 
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS

@@ -7,8 +7,8 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { IndexedCARoots, parseCertificateRequest, summarizeCertificate } from '#codec'
 import { rootsResponse } from './authority.ts'
-import { Authorities, configured, makeKey, subjectsOf, verifies } from './testing/fixture.ts'
 import { type SecondaryInput, secondaryWakeAtMs, stepSecondary } from './secondary.ts'
+import { Authorities, configured, makeKey, subjectsOf, verifies } from './testing/fixture.ts'
 
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS

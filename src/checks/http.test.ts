@@ -9,9 +9,9 @@ import { type TestContext, test } from 'node:test'
 import type { AgentCheckType } from '#codec'
 import { probeHttp } from './http.ts'
 import { probeTimeoutMs } from './probe.ts'
-import { check, dependencies, identity, listening, runProbe, SECOND } from './testing/probe-fixture.ts'
 import { MAX_OUTPUT_BYTES, truncateOutput } from './results.ts'
 import { probeTcp } from './tcp.ts'
+import { check, dependencies, identity, listening, runProbe, SECOND } from './testing/probe-fixture.ts'
 
 const ask = (given: Partial<AgentCheckType>) => runProbe(probeHttp, given)
 const dial = (given: Partial<AgentCheckType>) => runProbe(probeTcp, given)

@@ -8,8 +8,8 @@ import { type TestContext, test } from 'node:test'
 import { ManualClock, seededRandom } from '#base'
 import { eventually } from '../../test/support/eventually.ts'
 import { DockerStreamDecoder, probeDocker } from './docker.ts'
-import { runProbe } from './testing/probe-fixture.ts'
 import { probeOsService, probeScript } from './programs.ts'
+import { runProbe } from './testing/probe-fixture.ts'
 
 const env = { PATH: process.env.PATH }
 

@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { codeOf, systemClock } from '#base'
-import { BlockingServer } from './testing/blocking-fixture.ts'
 import { type BlockingQuery, blockingResponses, type SendQuery } from './index.ts'
+import { BlockingServer } from './testing/blocking-fixture.ts'
 
 const index = (value: string) => ({ 'X-Consul-Index': value })
 

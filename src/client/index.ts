@@ -1,11 +1,10 @@
 /**
  * client/: the HTTP API client that everything except the server uses, and blocking-query watches.
  */
-export * from './response-schemas.ts'
+
 export { type BlockingQuery, blockingResponses, type SendQuery, watchValues } from './blocking-query.ts'
 export { type RequestHeaders, withBodyLength } from './body-length.ts'
 export { clientError } from './errors.ts'
-export { watchWithRetry } from './watch-with-retry.ts'
 export {
   type ClientResponse,
   type ClientTls,
@@ -17,3 +16,5 @@ export {
 } from './http-client.ts'
 export { LoginClient, type LoginOptions } from './login-client.ts'
 export * from './resources.ts'
+export * from './response-schemas.ts'
+export { watchWithRetry } from './watch-with-retry.ts'

@@ -19,7 +19,15 @@ import {
   ServiceNode,
   string,
 } from '#codec'
-import { AgentSelf, CallDiagnosis, ExplainedChain, FederationStatus, listOf, Member, mapOf } from './response-schemas.ts'
+import {
+  AgentSelf,
+  CallDiagnosis,
+  ExplainedChain,
+  FederationStatus,
+  listOf,
+  Member,
+  mapOf,
+} from './response-schemas.ts'
 
 /** An API resource: its percent-encoded path, starting with "/v1/", and the schema of a successful response. */
 export interface ApiResource<T> {

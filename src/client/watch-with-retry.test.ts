@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { messageOf, seededRandom, systemClock } from '#base'
-import { BlockingServer } from './testing/blocking-fixture.ts'
 import { blockingResponses, type SendQuery, watchWithRetry } from './index.ts'
+import { BlockingServer } from './testing/blocking-fixture.ts'
 
 const index = (value: number) => ({ 'X-Consul-Index': String(value) })
 

@@ -3,22 +3,22 @@
  * filters.
  */
 export { checkFilterSyntax, compileFilter, type Filter, type FilterFields } from './bexpr/bexpr.ts'
-export { compileRegex } from './bexpr/bexpr-regex.ts'
 export { FilterBudget } from './bexpr/bexpr-budget.ts'
+export { compileRegex } from './bexpr/bexpr-regex.ts'
 export { codecError } from './errors.ts'
 export { pemTextOf, textOf } from './file-text.ts'
+export { parseHcl } from './hcl/hcl.ts'
 export { goJson, goJsonError, parseGoJson, parseJson } from './json/go-json.ts'
 export type { JsonObject, JsonValue } from './json/go-json-reader.ts'
-export { parseHcl } from './hcl/hcl.ts'
 export { compressLzw, decompressLzw } from './lzw.ts'
 export { MAX_DEPTH, MSGPACK_REQUEST_LIMITS, MsgpackReader, type OnUnreadable } from './msgpack/msgpack-reader.ts'
 export { type MsgpackValue, writeValue } from './msgpack/msgpack-value.ts'
 export { MsgpackWriter } from './msgpack/msgpack-writer.ts'
-export { withLegacyForm, withoutDatacenters } from './schema/legacy-form.ts'
 export type { MessageOf, ProtobufMessage } from './protobuf/protobuf-message.ts'
 export { checkProxyRegex, proxyRegexMatches } from './regex/proxy-regex.ts'
 export { RegexCompileError } from './regex/re2-parse.ts'
 export { compileGroups } from './regex/regex-groups.ts'
+export { withLegacyForm, withoutDatacenters } from './schema/legacy-form.ts'
 export {
   any,
   bool,

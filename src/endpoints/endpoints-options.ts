@@ -2,10 +2,10 @@
  * Constructor options of a server's RPC endpoints, and the per-call options.
  */
 import type { Clock, Logger, Metrics, Random } from '#base'
+import type { QueryCacheLimits } from '#cache'
 import type { OnUnreadable } from '#codec'
 import type { State } from '#state'
 import type { AclPort } from './acl-port.ts'
-import type { QueryCacheLimits } from './query-cache.ts'
 import type { AnyOperation } from './operation.ts'
 import type { Ports, Router } from './ports.ts'
 import type { QueryTimeouts } from './timeouts.ts'

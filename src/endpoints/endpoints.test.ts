@@ -17,10 +17,10 @@ import {
   writeValue,
 } from '#codec'
 import { UnknownMethodError } from '#net'
-import { type Datacenter, type Federation, federation } from './testing/fixture.ts'
 import * as families from './index.ts'
 import { allOperations, catalog, federationState, health, kvs, status } from './index.ts'
 import { readOperation } from './operation.ts'
+import { type Datacenter, type Federation, federation } from './testing/fixture.ts'
 
 let both: Federation
 let dc1: Datacenter

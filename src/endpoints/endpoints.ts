@@ -7,21 +7,23 @@
  * Source: docs/protocol/rpc.md §6 to §9.
  */
 import { messageOf } from '#base'
+import type { CachedResult } from '#cache'
+import { clientKeyOf, type WaiterSlots } from '#cache'
 import { decode, encode, MSGPACK_REQUEST_LIMITS, type QueryMeta, QueryOptions } from '#codec'
 import { LimitedLog, UnknownMethodError } from '#net'
 import { stateError } from '#state'
 import { tokenRead } from './acl/tokens.ts'
 import { type AclPort, allowsWithoutIntention, NO_ACLS } from './acl-port.ts'
+import { withAclPreconditions } from './acl-preconditions.ts'
 import { datacenterOf, isLookupBySecret, serviceOf, tokenOf, withToken } from './addressing.ts'
 import { distancesFrom } from './catalog/distances.ts'
 import type { CallOptions, EndpointsOptions, WireContext } from './endpoints-options.ts'
 import { endpointError } from './errors.ts'
 import { type ForwardableOperation, Forwarder } from './forwarder.ts'
 import { ALWAYS_FRESH, catchUp, type LeaderContact, withLeaderContact } from './freshness.ts'
-import { withAclPreconditions } from './acl-preconditions.ts'
 import { DEFAULT_MAX_VALUE_BYTES } from './kv/kvs.ts'
 import { DEFAULT_MIN_TTL_MS } from './kv/session.ts'
-import type { CachedResult } from './query-cache.ts'
+import { LocalReads, resolveRequestPermissions } from './local-reads.ts'
 import type {
   AnyOperation,
   CallContext,
@@ -33,10 +35,9 @@ import type {
 } from './operation.ts'
 import { recordLatency } from './operation-times.ts'
 import { allOperations } from './operations.ts'
+import { type AclPermissions, ALL_PERMISSIONS, type AuthorizationContext } from './permissions.ts'
 import { PrimaryVerifier } from './primary-verifier.ts'
 import { sourceNodeOf } from './query-key.ts'
-import { LocalReads, resolveRequestPermissions } from './local-reads.ts'
-import { type AclPermissions, ALL_PERMISSIONS, type AuthorizationContext } from './permissions.ts'
 import {
   checkCaller,
   forwardingTarget,
@@ -45,9 +46,8 @@ import {
   rejectMisdirectedPrimaryCall,
 } from './routing.ts'
 import { Snapshots } from './snapshot/snapshots.ts'
-import { TokenResolver } from './token-resolver.ts'
-import { clientKeyOf, type WaiterSlots } from './waiter-slots.ts'
 import { DEFAULT_QUERY_TIMEOUTS } from './timeouts.ts'
+import { TokenResolver } from './token-resolver.ts'
 
 /** Runs operations for this server's own components and for incoming RPC calls. */
 export class Endpoints {

@@ -149,12 +149,6 @@ export const endpointError = errorTable({
       `Transaction contains too many operations (${operations} > ${limit})`,
     hint: () => 'Split it into several transactions',
   },
-  TOO_MANY_WAITERS: {
-    status: 429,
-    message: ({ limit }: { limit: number }) =>
-      `Too many blocking queries: the limit of ${limit} is reached, and this client has the largest share`,
-    hint: () => 'Open fewer watches, close unused watches, or spread them across servers',
-  },
   TOKEN_NOT_CHECKED: {
     status: 503,
     message: ({ reason }: { reason: string }) => `Cannot check the token with the primary datacenter: ${reason}`,
@@ -163,9 +157,5 @@ export const endpointError = errorTable({
   EVENTS_NOT_SERVED: {
     status: 500,
     message: ({ name }: { name: string }) => `Cannot fire event "${name}": this server has no gossip pool`,
-  },
-  REQUEST_CANCELLED: {
-    status: 500,
-    message: ({ operation }: { operation: string }) => `Cannot finish ${operation}: the client cancelled the request`,
   },
 })

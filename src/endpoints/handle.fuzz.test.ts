@@ -6,8 +6,8 @@ import { readFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
 import { decode } from '#codec'
-import { type Federation, federation } from './testing/fixture.ts'
 import { allOperations } from './index.ts'
+import { type Federation, federation } from './testing/fixture.ts'
 
 interface Call {
   readonly method: string

@@ -28,6 +28,7 @@ export { usageOf } from './catalog/usage.ts'
 export { withoutVirtualIpTags } from './catalog/virtual-ip-tags.ts'
 export { reconcileVirtualIps, servicesInMesh } from './catalog/virtual-ips.ts'
 export { VIRTUAL_GATEWAY_MODE } from './catalog/virtual-upstreams.ts'
+export { checkCasIndex } from './check-and-set.ts'
 export { withCentralConfig } from './config/central-config.ts'
 export * as configEntry from './config/config-entry.ts'
 export { seedConfigEntries } from './config/config-entry-seed.ts'
@@ -44,9 +45,10 @@ export * as kvs from './kv/kvs.ts'
 export * as session from './kv/session.ts'
 export { expireSessions } from './kv/session-expiry.ts'
 export * as txn from './kv/txn.ts'
-export type { CachedResult, WaitCallbacks } from './query-cache.ts'
 export type { AnyOperation, CallOperation, Operation, ReadArgs, ReadOperation } from './operation.ts'
 export { allOperations } from './operations.ts'
+export * as federationState from './operator/federation-state.ts'
+export { followPrimary } from './operator/followed-primary.ts'
 export {
   coexistsWithCopies,
   describeDataAtRisk,
@@ -58,13 +60,11 @@ export {
   primaryFingerprintOf,
   wasReplicated,
 } from './operator/known-primary.ts'
-export * as federationState from './operator/federation-state.ts'
-export { followPrimary } from './operator/followed-primary.ts'
 export * as operator from './operator/operator.ts'
 export { ownData, summarizeOwnData } from './operator/own-data.ts'
 export * as status from './operator/status.ts'
 export { TRUST_BUNDLES_PATH, TrustBundles } from './operator/trust-bundles.ts'
-export { checkCasIndex } from './check-and-set.ts'
+export { AclPermissions, type AuthorizationContext, type FilteredReply, filterVisible } from './permissions.ts'
 export type {
   AutoEncryptPort,
   ConnectedProxy,
@@ -78,10 +78,7 @@ export type {
 } from './ports.ts'
 export * as preparedQuery from './queries/prepared-query.ts'
 export { recoveryPermissions } from './recovery.ts'
-export { AclPermissions, type AuthorizationContext, type FilteredReply, filterVisible } from './permissions.ts'
 export { filtered } from './selection.ts'
 export { serveSnapshot } from './snapshot/snapshot-stream.ts'
 export type { Snapshots } from './snapshot/snapshots.ts'
-export type { Validity } from './validity.ts'
-export { type BlockedRequest, clientKeyOf } from './waiter-slots.ts'
 export { DEFAULT_QUERY_TIMEOUTS, type QueryTimeouts } from './timeouts.ts'

@@ -3,28 +3,29 @@
  * `endpoints.ts` has already routed the read to this datacenter.
  */
 import type { Clock, Metrics, Random } from '#base'
-import type { QueryMeta } from '#codec'
-import type { State } from '#state'
-import { authorizingToken, type TokenSelector } from './addressing.ts'
-import type { CallOptions } from './endpoints-options.ts'
-import { catchUp, freshEnough, type LeaderContact, leaderContactOf } from './freshness.ts'
 import {
   type CacheableQuery,
   type CachedResult,
+  clientKeyOf,
   QUERY_CACHE_LIMITS,
   QueryCache,
   type QueryCacheLimits,
   TokenScopedResult,
   type WaitCallbacks,
+  type WaiterSlots,
   waitForChange,
-} from './query-cache.ts'
+} from '#cache'
+import type { QueryMeta } from '#codec'
+import type { State } from '#state'
+import { authorizingToken, type TokenSelector } from './addressing.ts'
+import type { CallOptions } from './endpoints-options.ts'
+import { catchUp, freshEnough, type LeaderContact, leaderContactOf } from './freshness.ts'
 import type { ReadArgs, ReadContext, ReadOperation, RoutedArgs } from './operation.ts'
+import { type AclPermissions, ALL_PERMISSIONS, type AuthorizationContext } from './permissions.ts'
 import type { Ports } from './ports.ts'
 import { QueryBuilder } from './queries.ts'
-import { type AclPermissions, ALL_PERMISSIONS, type AuthorizationContext } from './permissions.ts'
-import type { TokenResolver } from './token-resolver.ts'
-import { clientKeyOf, type WaiterSlots } from './waiter-slots.ts'
 import { cappedWaitMs, type QueryTimeouts, withJitterMs } from './timeouts.ts'
+import type { TokenResolver } from './token-resolver.ts'
 
 export interface LocalReadsDependencies {
   readonly state: State

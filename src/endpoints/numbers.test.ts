@@ -1,10 +1,10 @@
 /** Holds the limits of operations in the pages for operators to their constants. */
 import { test } from 'node:test'
+import { QUERY_CACHE_LIMITS } from '#cache'
 import { assertSays } from '../../test/support/pages.ts'
 import { DEFAULT_MAX_VALUE_BYTES, MAX_CONFIGURABLE_VALUE_BYTES } from './kv/kvs.ts'
 import { DEFAULT_MIN_TTL_MS, MAX_TTL_MS } from './kv/session.ts'
 import { MAX_TXN_OPERATIONS } from './kv/txn.ts'
-import { QUERY_CACHE_LIMITS } from './query-cache.ts'
 import { MAX_REMOTE_BLOCKING_QUERIES } from './remote-blocking-queries.ts'
 import { MAX_CONCURRENT_SNAPSHOTS } from './snapshot/snapshots.ts'
 

@@ -4,10 +4,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DirEntry } from '#codec'
-import { federation } from './testing/fixture.ts'
 import { kvs } from './index.ts'
 import { LATENCY_METRICS } from './operation-times.ts'
 import { allOperations } from './operations.ts'
+import { federation } from './testing/fixture.ts'
 
 test('LATENCY_METRICS names operations that there are', () => {
   const names = new Set(allOperations.map(({ name }) => name))

@@ -21,9 +21,9 @@ import type { LimitedLog } from '#net'
 import type { ReadTx } from '#state'
 import type { AclPort } from './acl-port.ts'
 import type { CallState } from './acl-preconditions.ts'
+import type { AclPermissions, AuthorizationContext, FilteredReply, SharedPermissions } from './permissions.ts'
 import type { Ports, Router } from './ports.ts'
 import type { QueryArgs, UnfilteredArgs } from './query-key.ts'
-import type { AclPermissions, AuthorizationContext, FilteredReply, SharedPermissions } from './permissions.ts'
 
 /**
  * Where an operation runs:

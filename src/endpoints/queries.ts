@@ -4,19 +4,13 @@
  * A query has two stages. The first reads the data and applies ACL filtering. The second applies the client's filters,
  * sorting and limits to what remains, so that they reveal nothing about hidden records.
  */
+
+import type { CacheableQuery, QueryCache } from '#cache'
 import type { QueryMeta } from '#codec'
 import type { State, Watch } from '#state'
-import type { CacheableQuery, QueryCache } from './query-cache.ts'
 import type { ReadArgs, ReadContext, ReadOperation } from './operation.ts'
-import {
-  isUnfiltered,
-  queryArgsOf,
-  queryKey,
-  sourceNodeOf,
-  unfilteredArgsOf,
-  unfilteredQueryKey,
-} from './query-key.ts'
 import { type AclPermissions, ALL_PERMISSIONS } from './permissions.ts'
+import { isUnfiltered, queryArgsOf, queryKey, sourceNodeOf, unfilteredArgsOf, unfilteredQueryKey } from './query-key.ts'
 
 export interface QueryBuilderOptions {
   readonly state: State

@@ -5,10 +5,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import { ManualClock, Metrics } from '#base'
-import { QueryMeta } from '#codec'
-import type { StateReadResult } from '#state'
-import { federation } from './testing/fixture.ts'
-import { get as kvsGet } from './kv/kvs.ts'
 import {
   type CacheableQuery,
   type ChangeOptions,
@@ -16,7 +12,11 @@ import {
   QueryCache,
   type QueryCacheLimits,
   waitForChange,
-} from './query-cache.ts'
+} from '#cache'
+import { QueryMeta } from '#codec'
+import type { StateReadResult } from '#state'
+import { get as kvsGet } from './kv/kvs.ts'
+import { federation } from './testing/fixture.ts'
 
 /** Data that one question reads. */
 class Topic {

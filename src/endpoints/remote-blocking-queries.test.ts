@@ -6,8 +6,8 @@ import { test } from 'node:test'
 import { Metrics } from '#base'
 import { DCSpecificRequest, Node } from '#codec'
 import { listNodes } from './catalog/catalog.ts'
-import { federation } from './testing/fixture.ts'
 import { RemoteBlockingQueries } from './remote-blocking-queries.ts'
+import { federation } from './testing/fixture.ts'
 
 /** Calls that are under way, by what they ask. */
 function calls() {
@@ -26,11 +26,7 @@ function waits(limit?: number) {
   const { sent, send } = calls()
   const remote = new RemoteBlockingQueries(new Metrics(), limit)
   const ask = (text: string, { client = 'a', signal = new AbortController().signal, consistent = false } = {}) =>
-    remote.call(
-      { datacenter: 'dc1', method: 'A.B', body: Buffer.from(text), consistent, client },
-      signal,
-      send(text),
-    )
+    remote.call({ datacenter: 'dc1', method: 'A.B', body: Buffer.from(text), consistent, client }, signal, send(text))
   return { sent, ask }
 }
 

@@ -7,8 +7,7 @@
  */
 import { createHash } from 'node:crypto'
 import { type Metrics, untilAborted } from '#base'
-import { endpointError } from './errors.ts'
-import { WaiterSlots } from './waiter-slots.ts'
+import { cacheError, WaiterSlots } from '#cache'
 
 /**
  * Maximum concurrent blocking queries per datacenter. It is below the connection pool's limit on calls to one server,
@@ -64,7 +63,7 @@ export class RemoteBlockingQueries {
         return await this.#join(key, shared, { operation: method, signal })
       } catch (error) {
         // The client that started the call exceeded its share of slots. That must not fail other clients, so retry.
-        if (shared.client === client || !endpointError.is(error, 'TOO_MANY_WAITERS')) throw error
+        if (shared.client === client || !cacheError.is(error, 'TOO_MANY_WAITERS')) throw error
       }
     }
   }
@@ -91,7 +90,7 @@ export class RemoteBlockingQueries {
     try {
       return await untilAborted(shared.response, signal)
     } catch (error) {
-      throw signal.aborted ? endpointError('REQUEST_CANCELLED', { operation }, signal.reason) : error
+      throw signal.aborted ? cacheError('REQUEST_CANCELLED', { operation }, signal.reason) : error
     } finally {
       shared.waiting--
       if (shared.waiting === 0) {

@@ -23,9 +23,9 @@ import {
 import { seedAcls } from './acl/bootstrap.ts'
 import * as catalog from './catalog/catalog.ts'
 import * as health from './catalog/health.ts'
-import { type Federation, federation } from './testing/fixture.ts'
 import * as kvs from './kv/kvs.ts'
 import { allOperations } from './operations.ts'
+import { type Federation, federation } from './testing/fixture.ts'
 
 const MANAGEMENT = 'aaaaaaaa-0000-4000-8000-00000000000a'
 const WITHOUT_POLICY = 'bbbbbbbb-0000-4000-8000-00000000000b'

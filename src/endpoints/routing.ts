@@ -9,8 +9,8 @@ import { netError } from '#net'
 import { datacenterOf, type RoutingFields, remoteCode } from './addressing.ts'
 import { endpointError } from './errors.ts'
 import { ANY_DATACENTER, type AnyOperation, type OperationBase, type RoutedArgs, type Scope } from './operation.ts'
-import type { Ports } from './ports.ts'
 import type { AuthorizationContext } from './permissions.ts'
+import type { Ports } from './ports.ts'
 
 /** Timeout for the leader's response, including the wait for an election. */
 const LEADER_TIMEOUT_MS = 20_000

@@ -31,11 +31,11 @@ import { type Clock, type Logger, messageOf, networkOf } from '#base'
 import type { ACLPolicy, ACLRole, ACLToken, ACLTokenResponse } from '#codec'
 import type { ReadTx, State, Watch } from '#state'
 import { type AclPort, hasTokenReplication } from './acl-port.ts'
-import { endpointError } from './errors.ts'
 import { aclPreconditionsOf } from './acl-preconditions.ts'
-import { isTokenNotFound, type PrimaryVerifier } from './primary-verifier.ts'
-import { AclPermissions, ALL_PERMISSIONS } from './permissions.ts'
+import { endpointError } from './errors.ts'
 import { FairSemaphore, type SemaphoreLimits } from './fair-semaphore.ts'
+import { AclPermissions, ALL_PERMISSIONS } from './permissions.ts'
+import { isTokenNotFound, type PrimaryVerifier } from './primary-verifier.ts'
 
 /** Maximum cached tokens. The least recently used is evicted. */
 export const MAX_RESOLVED_TOKENS = 8192

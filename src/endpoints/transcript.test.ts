@@ -6,8 +6,8 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { decode, encode, type Kind } from '#codec'
-import { type Federation, federation } from './testing/fixture.ts'
 import { allOperations } from './index.ts'
+import { type Federation, federation } from './testing/fixture.ts'
 
 interface Exchange {
   readonly n: number

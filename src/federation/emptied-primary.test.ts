@@ -12,8 +12,13 @@ import { configEntry, federationState, followPrimary } from '#endpoints'
 import { StoredRoots } from '#state'
 import type { KeyValueRecord } from '#store'
 import { eventually } from '../../test/support/eventually.ts'
+import {
+  createReplicators,
+  dependencies,
+  type ReplicatingPair,
+  replicatingPair,
+} from './replication/testing/copies-fixture.ts'
 import { authorityOf } from './testing/authority-fixture.ts'
-import { createReplicators, dependencies, type ReplicatingPair, replicatingPair } from './replication/testing/copies-fixture.ts'
 
 const CLUSTER = '11111111-1111-1111-1111-111111111111'
 const Configuration = CAConfiguration.of({ Provider: 'consul' })

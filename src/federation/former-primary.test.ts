@@ -19,13 +19,13 @@ import { followPrimary, seedAcls } from '#endpoints'
 import { StoredAuthority, StoredRoots, type WriteTx } from '#state'
 import type { KeyValueRecord } from '#store'
 import { eventually } from '../../test/support/eventually.ts'
+import { PrimaryIdentity } from './replication/primary-identity.ts'
 import {
   dependencies,
   type ReplicatingPair,
   replicatingPair,
   tokenReplicationAcl,
 } from './replication/testing/copies-fixture.ts'
-import { PrimaryIdentity } from './replication/primary-identity.ts'
 
 const Token = '00000000-0000-0000-0000-00000000bbbb'
 const CLUSTER = '11111111-1111-1111-1111-111111111111'

@@ -8,8 +8,8 @@ import { FollowedPrimary, FollowPrimaryRequest, IndexedCARoots, ServiceDefaults 
 import { followPrimary } from '#endpoints'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
-import { dependencies, type ReplicatingPair, replicatingPair } from './replication/testing/copies-fixture.ts'
 import { PrimaryIdentity } from './replication/primary-identity.ts'
+import { dependencies, type ReplicatingPair, replicatingPair } from './replication/testing/copies-fixture.ts'
 
 const [FORMER, OTHER] = ['11111111-1111-1111-1111-111111111111', '22222222-2222-2222-2222-222222222222']
 

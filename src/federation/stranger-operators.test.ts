@@ -22,13 +22,13 @@ import { type AclPort, acl, followPrimary, seedAcls } from '#endpoints'
 import { StoredRoots, type WriteTx } from '#state'
 import type { KeyValueRecord } from '#store'
 import { eventually } from '../../test/support/eventually.ts'
-import { authorityOf } from './testing/authority-fixture.ts'
 import {
   dependencies,
   type ReplicatingPair,
   replicatingPair,
   tokenReplicationAcl,
 } from './replication/testing/copies-fixture.ts'
+import { authorityOf } from './testing/authority-fixture.ts'
 
 const id = (digit: number) => `aaaaaaaa-0000-4000-8000-00000000000${digit}`
 const CLUSTER = '11111111-1111-1111-1111-111111111111'

@@ -3,13 +3,13 @@
  */
 
 export { authorizeConnection, authorizeRequest, type CallerRules } from './calls/authorize.ts'
+export { CallerMatrix, type CallerPolicy, OTHER_CALLERS, revokesCallers } from './calls/caller-matrix.ts'
 export { type DialAttempt, dialPlan, pickWeighted } from './calls/dial-plan.ts'
 export { type CallRequest, MAX_HEADER_VALUES } from './calls/request-headers.ts'
 export { type NormalizedRequest, normalizeRequest, normalizesRequests, XFCC } from './calls/request-normalization.ts'
 export { MAX_DECODINGS, pathConditions } from './calls/request-path.ts'
 export { KNOWN_RETRY_CONDITIONS, type RequestRoute, routedNode, routeRequest } from './calls/route.ts'
 export type { TextCondition } from './calls/text-match.ts'
-export { CallerMatrix, type CallerPolicy, OTHER_CALLERS, revokesCallers } from './calls/caller-matrix.ts'
 export { compileChain } from './chains/compile.ts'
 export { serviceProtocol } from './chains/context.ts'
 export { resolveServiceConfig } from './chains/service-config.ts'
@@ -69,8 +69,12 @@ export {
 } from './names.ts'
 export { withNormalizedKeys } from './opaque-config.ts'
 export { apiGatewayListeners, apiGatewayPlan } from './proxy-config/api-gateway.ts'
-export { buildLinkedService, buildTerminatingGatewayConfig } from './proxy-config/build-terminating-gateway.ts'
-export { buildGatewayService, buildMeshGatewayConfig, type MeshGatewayServiceInputs } from './proxy-config/build-mesh-gateway.ts'
+export { buildIngressConfig, type IngressPlan } from './proxy-config/build-ingress.ts'
+export {
+  buildGatewayService,
+  buildMeshGatewayConfig,
+  type MeshGatewayServiceInputs,
+} from './proxy-config/build-mesh-gateway.ts'
 export { buildQueryUpstream, preparedQueryUpstreams } from './proxy-config/build-query-upstream.ts'
 export {
   buildSidecarConfig,
@@ -78,6 +82,7 @@ export {
   sidecarClusters,
   sidecarConfigWithoutClusters,
 } from './proxy-config/build-sidecar.ts'
+export { buildLinkedService, buildTerminatingGatewayConfig } from './proxy-config/build-terminating-gateway.ts'
 export {
   type BuiltUpstream,
   buildChainClusters,
@@ -89,13 +94,11 @@ export {
 export { collectorQuery, collectorSocket } from './proxy-config/collector.ts'
 export type * from './proxy-config/edge-gateway-types.ts'
 export { type EndpointSources, gatewayOf, wholeService } from './proxy-config/endpoints.ts'
-export { buildIngressConfig, type IngressPlan } from './proxy-config/build-ingress.ts'
 export { allExposed, applicationId, exposesChecks } from './proxy-config/exposed.ts'
 export { FREEBIND_WAN, isFreebind } from './proxy-config/gateway-binds.ts'
 export { ingressPlan } from './proxy-config/ingress-gateway.ts'
 export { intentionRules } from './proxy-config/intention-rules.ts'
 export { type ProxyConfig, proxyConfigJson } from './proxy-config/proxy-config.ts'
-export type * from './proxy-config/types.ts'
 export { MeshGatewayProxyConfig, SidecarConfig } from './proxy-config/schema.ts'
 export { withDistinctServerNames } from './proxy-config/server-names.ts'
 export {
@@ -104,6 +107,7 @@ export {
   type TransparentInputs,
   transparentMemoKey,
 } from './proxy-config/transparent.ts'
+export type * from './proxy-config/types.ts'
 export { isPlaceholderChain, placeholderChain, upstreamChain } from './proxy-config/upstream-chain.ts'
 export {
   gatewayDatacenters,

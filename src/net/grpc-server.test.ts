@@ -7,7 +7,6 @@ import { connect, createServer, type Socket } from 'node:net'
 import { after, test } from 'node:test'
 import { aborted, ManualClock } from '#base'
 import { eventually } from '../../test/support/eventually.ts'
-import { framed, GrpcTestCall, grpcSession } from './testing/grpc-fixture.ts'
 import {
   GRPC_STATUS,
   type GrpcCall,
@@ -16,6 +15,7 @@ import {
   type GrpcServerOptions,
   serveGrpc,
 } from './grpc-server.ts'
+import { framed, GrpcTestCall, grpcSession } from './testing/grpc-fixture.ts'
 
 const toClose: (() => void)[] = []
 after(() => {

@@ -2,7 +2,7 @@
  * The network layer: TLS with SNI and ALPN, yamux sessions, RPC and gRPC calls, WAN packets, and the port that
  * multiplexes these protocols.
  */
-export { type UdpRequestOptions, udpRequest } from './udp-request.ts'
+
 export { CollectedBytes } from './chunks.ts'
 export { type ClientHello, parseClientHello } from './client-hello.ts'
 export {
@@ -37,4 +37,5 @@ export {
   sharedContextOf,
   type TlsIdentity,
 } from './tls-identity.ts'
+export { type UdpRequestOptions, udpRequest } from './udp-request.ts'
 export { listenOnSocket, type SocketFile } from './unix-socket.ts'

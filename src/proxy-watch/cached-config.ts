@@ -8,10 +8,10 @@ import type { ServiceInstance } from '#state'
 import { AsyncMemo } from './async-memo.ts'
 import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
 import { IngressWatch } from './ingress-watch.ts'
-import { TerminatingGatewayWatch } from './terminating-gateway-watch.ts'
 import { MeshGatewayWatch } from './mesh-gateway-watch.ts'
-import { type SharedWatchPools, WatchFactory, type WatchOwner } from './watch-factory.ts'
 import { SidecarWatch } from './sidecar-watch.ts'
+import { TerminatingGatewayWatch } from './terminating-gateway-watch.ts'
+import { type SharedWatchPools, WatchFactory, type WatchOwner } from './watch-factory.ts'
 
 /** A proxy config and its content hash. Keeps its object identity until something changes. */
 export class ProxyConfigSnapshot {

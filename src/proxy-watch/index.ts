@@ -1,6 +1,7 @@
 /**
  * proxy-watch/: watches the inputs of each proxy in the catalog and keeps its proxy config up to date.
  */
-export type { ProxySubscriber } from './subscribers.ts'
+
 export type { ProxyConfigSnapshot } from './cached-config.ts'
 export { type NamedProxy, type ProxyConfigOptions, ProxyConfigWatcher, type ProxyName } from './proxy-config-watcher.ts'
+export type { ProxySubscriber } from './subscribers.ts'

@@ -22,9 +22,9 @@ import {
 } from '#mesh'
 import type { ReadTx, ServiceInstance, StoredRoots } from '#state'
 import { LeafWatch } from './leaf-watch.ts'
+import { UpstreamWatch } from './upstream-watch.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import type { StateWatch } from './watches.ts'
-import { UpstreamWatch } from './upstream-watch.ts'
 
 /** The watches for one ingress or API gateway. */
 export class IngressWatch {

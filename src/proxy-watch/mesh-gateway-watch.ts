@@ -35,9 +35,9 @@ import {
   withDistinctServerNames,
 } from '#mesh'
 import type { ServiceInstance, StoredRoots } from '#state'
+import { subsetInstances } from './subset-instances.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import { Memo, type QueryWatch, type StateWatch, WatchMap } from './watches.ts'
-import { subsetInstances } from './subset-instances.ts'
 
 /** The service that servers are registered as. */
 const SERVER_SERVICE = 'consul'

@@ -10,9 +10,9 @@ import { Node, NodeService } from '#codec'
 import { type AclPermissions, requireServiceWrite } from '#endpoints'
 import { meshError, type ProxyConfig } from '#mesh'
 import type { ServiceInstance, StateReadResult } from '#state'
+import { CachedProxyConfig, type ProxyConfigSnapshot } from './cached-config.ts'
 import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
 import { type ProxySubscriber, ProxySubscribers } from './subscribers.ts'
-import { CachedProxyConfig, type ProxyConfigSnapshot } from './cached-config.ts'
 import { createWatchPools } from './watch-factory.ts'
 
 /** Debounce interval: changes that arrive together cause one rebuild. */

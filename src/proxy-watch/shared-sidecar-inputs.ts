@@ -34,12 +34,12 @@ import {
 } from '#mesh'
 import type { StoredRoots } from '#state'
 import { AsyncMemo } from './async-memo.ts'
-import type { WatchRef } from './shared-watches.ts'
 import { LeafWatch } from './leaf-watch.ts'
-import type { WatchFactory } from './watch-factory.ts'
-import { Memo, type StateWatch, type WatchHandle } from './watches.ts'
+import type { WatchRef } from './shared-watches.ts'
 import { TransparentWatch } from './transparent-watch.ts'
 import { UpstreamWatch } from './upstream-watch.ts'
+import type { WatchFactory } from './watch-factory.ts'
+import { Memo, type StateWatch, type WatchHandle } from './watches.ts'
 
 /** Returns the distinct names of the JWT providers that the intentions reference. */
 export function jwtProviderNames(intentions: readonly Intention[]): readonly string[] {

@@ -23,11 +23,11 @@ import {
   type UpstreamQuery,
 } from '#mesh'
 import type { ServiceInstance } from '#state'
+import { PreparedQueryWatch } from './prepared-query-watch.ts'
 import { acquireSharedInputs, type SharedSidecarInputs } from './shared-sidecar-inputs.ts'
+import { UpstreamWatch } from './upstream-watch.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import { Memo, type StateWatch } from './watches.ts'
-import { PreparedQueryWatch } from './prepared-query-watch.ts'
-import { UpstreamWatch } from './upstream-watch.ts'
 
 const NO_CHECKS: readonly HealthCheck[] = []
 /** Memoized by all upstreams, which many sidecars share. */

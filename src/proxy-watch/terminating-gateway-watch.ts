@@ -33,11 +33,11 @@ import {
   type TerminatingGatewayConfig,
 } from '#mesh'
 import type { ReadTx, ServiceInstance, StoredRoots } from '#state'
-import { jwtProviderNames } from './shared-sidecar-inputs.ts'
 import { LeafWatch } from './leaf-watch.ts'
+import { jwtProviderNames } from './shared-sidecar-inputs.ts'
+import { subsetInstances } from './subset-instances.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import { Memo, type QueryWatch, type StateWatch, WatchMap } from './watches.ts'
-import { subsetInstances } from './subset-instances.ts'
 
 const KIND = 'terminating-gateway'
 

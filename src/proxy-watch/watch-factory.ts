@@ -6,8 +6,8 @@ import { type Logger, messageOf } from '#base'
 import type { CompiledDiscoveryChain, QueryMeta } from '#codec'
 import type { AclPermissions, CallOperation, ReadArgs, ReadOperation } from '#endpoints'
 import type { ReadTx } from '#state'
-import { SharedWatches, type WatchRef } from './shared-watches.ts'
 import type { ProxyWatchDependencies, ProxyWatchServer } from './dependencies.ts'
+import { SharedWatches, type WatchRef } from './shared-watches.ts'
 import { type BlockingQueryFn, BlockingWatch, type QueryWatch, StateWatch, type WatchHandle } from './watches.ts'
 
 /** Wait time of each blocking query. */

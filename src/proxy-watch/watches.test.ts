@@ -8,8 +8,8 @@ import { ServiceResolver, type Upstream } from '#codec'
 import type { SidecarConfig } from '#mesh'
 import { eventually } from '../../test/support/eventually.ts'
 import { federation } from '../endpoints/testing/datacenters-fixture.ts'
-import { BlockingWatch } from './watches.ts'
 import { check, NODE, proxyWatcherFor, registerSidecar, watchOptions } from './testing/watcher-fixture.ts'
+import { BlockingWatch } from './watches.ts'
 
 /** web calls api and db of its own datacenter, and db of another. */
 async function meshOfThree(context: TestContext) {

@@ -5,11 +5,11 @@ import { type LogFields, type Logger, silentLogger } from '#base'
 import { ServiceDefaults, ServiceIntentions, Session, SourceIntention } from '#codec'
 import { type Engine, type KeyValueRecord, openMemory } from '#store'
 import { configEntriesTable } from './config-entry-declarations.ts'
-import { earlierNode } from './testing/earlier-fixture.ts'
 import { encodeHeader, HEADER_KEY, SCHEMA } from './index-base.ts'
 import { encodeRecord } from './records.ts'
 import { RecordCheck } from './restore.ts'
 import type { State } from './state.ts'
+import { earlierNode } from './testing/earlier-fixture.ts'
 import { entry, stateOver, withState } from './testing/test-state.ts'
 
 const defaults = (name: string, Meta: Record<string, string> | null = null): KeyValueRecord => ({

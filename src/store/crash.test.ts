@@ -9,6 +9,7 @@ import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
 import { rounds } from '../../test/support/long.ts'
+import { openSqlite } from './sqlite-engine.ts'
 import {
   type AcknowledgedWrites,
   parseAcknowledged,
@@ -18,7 +19,6 @@ import {
   verifyWrites,
   WRITER,
 } from './testing/crash-fixture.ts'
-import { openSqlite } from './sqlite-engine.ts'
 
 const ROUNDS = rounds(10, 100)
 const MAX_STORM_MS = 200

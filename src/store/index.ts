@@ -17,12 +17,11 @@ export {
 export { storeError } from './errors.ts'
 export type { EtcdIdentity } from './etcd/client.ts'
 export { type EtcdEngine, openEtcd } from './etcd/engine.ts'
-
+export { EtcdMaintenance } from './etcd/maintenance.ts'
 export type { EtcdTlsFiles } from './etcd/member-arguments.ts'
 export { type EtcdBinary, inspectEtcd } from './etcd/member-binary.ts'
 export { EtcdMemberProcess } from './etcd/member-process.ts'
 export { EtcdMembership, type KnownMember, type MembershipCall } from './etcd/membership.ts'
-export { EtcdMaintenance } from './etcd/maintenance.ts'
 export { NO_MEMBERS, type StoreMember, type StoreMembers } from './members.ts'
 
 export { openMemory, openSqlite } from './sqlite-engine.ts'

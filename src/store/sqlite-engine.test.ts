@@ -5,10 +5,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { codeOf, Metrics } from '#base'
-import type { EngineUnderTest } from './testing/contract-fixture.ts'
 import type { ChangeBatch } from './engine.ts'
-import { engineContract } from './testing/engine-contract.ts'
 import { openMemory, openSqlite } from './sqlite-engine.ts'
+import type { EngineUnderTest } from './testing/contract-fixture.ts'
+import { engineContract } from './testing/engine-contract.ts'
 
 async function onDisk(): Promise<EngineUnderTest> {
   const root = mkdtempSync(join(tmpdir(), 'hanse-store-'))

@@ -4,11 +4,11 @@
  */
 import { formatHostPort } from '#base'
 import type { IndexedCARoots, NodeService } from '#codec'
-import { type CallFacts, type ClusterFacts, type Fetched, type TargetFacts, valueOr } from './facts.ts'
-import { broken, type Hop, shellWord, unknown, warning, works } from './hop.ts'
 import { intentionHop } from './diagnose-intention.ts'
 import { failedQueryHop, onHealthyNodes, proxyHops, registrationHops, registrationOf } from './diagnose-service.ts'
 import { gatewayHops, healthHop, healthyOf } from './diagnose-target.ts'
+import { type CallFacts, type ClusterFacts, type Fetched, type TargetFacts, valueOr } from './facts.ts'
+import { broken, type Hop, shellWord, unknown, warning, works } from './hop.ts'
 import { findUpstream } from './upstream.ts'
 
 /** Whether a call works, and why. */

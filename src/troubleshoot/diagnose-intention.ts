@@ -3,9 +3,9 @@
  */
 import type { Intention } from '#codec'
 import { authorizeRequest, evaluateIntentions, intentionRules, isL7Protocol, serviceSpiffeId } from '#mesh'
+import { failedQueryHop } from './diagnose-service.ts'
 import { type CallFacts, type TargetFacts, valueOr } from './facts.ts'
 import { broken, type Hop, shellWord, unknown, works } from './hop.ts'
-import { failedQueryHop } from './diagnose-service.ts'
 
 /** Returns the decision that the destination's sidecar makes for this call. */
 export function intentionHop(facts: CallFacts, { target, intentions, isAllowed }: TargetFacts): Hop {

@@ -5,9 +5,9 @@ import { formatHostPort } from '#base'
 import type { CheckServiceNode, HealthCheck } from '#codec'
 import { VIRTUAL_GATEWAY_MODE } from '#endpoints'
 import { gatewayOf } from '#mesh'
+import { failedQueryHop, startCommand } from './diagnose-service.ts'
 import { type CallFacts, type GatewaysByDatacenter, type TargetFacts, valueOr } from './facts.ts'
 import { broken, type Hop, pluralize, shellWord, unknown, warning, works } from './hop.ts'
-import { failedQueryHop, startCommand } from './diagnose-service.ts'
 import { findUpstream } from './upstream.ts'
 
 const MAX_OUTPUT_CHARACTERS = 200

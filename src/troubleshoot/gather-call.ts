@@ -12,8 +12,8 @@ import {
 } from '#codec'
 import { connectCa, federationState, health, intention } from '#endpoints'
 import { isL7Protocol, routedNode } from '#mesh'
-import type { TroubleshootClient } from './client.ts'
 import { gatherChain } from './chain/gather-chain.ts'
+import type { TroubleshootClient } from './client.ts'
 import { type CallFacts, type CallQuery, type Fetched, type ServiceFacts, type TargetFacts, valueOr } from './facts.ts'
 import { findUpstream } from './upstream.ts'
 

@@ -4,6 +4,6 @@
  */
 export { watchError } from './errors.ts'
 export { callHandler, DEFAULT_HANDLER_TIMEOUT_MS, type HttpHandler } from './http-handler.ts'
-export { WATCH_TYPES, type WatchParameters, watchQueryOf } from './watch-types.ts'
 export { runHandler, type ScriptHandler } from './script-handler.ts'
 export { queryOnce, runWatch } from './watch.ts'
+export { WATCH_TYPES, type WatchParameters, watchQueryOf } from './watch-types.ts'

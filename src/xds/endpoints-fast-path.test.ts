@@ -7,8 +7,8 @@ import { NodeService } from '#codec'
 import type { ProxyConfig } from '#mesh'
 import { federation } from '../endpoints/testing/datacenters-fixture.ts'
 import { check, NODE, proxyWatcherFor, registerSidecar, watchOptions } from '../proxy-watch/testing/watcher-fixture.ts'
-import { MessageWriter } from './messages.ts'
 import { endpointsOnlyUpdate } from './endpoints-fast-path.ts'
+import { MessageWriter } from './messages.ts'
 import { resourcesFor } from './resources-for.ts'
 
 test('instances that come and go change endpoints alone, unless somebody else has a say in them', async (context) => {

@@ -4,10 +4,10 @@
 import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
 import { test } from 'node:test'
-import { canonicalResources } from './testing/compared-fixture.ts'
 import type { ResourceKind } from './resources/kinds.ts'
 import { REMOTE_GATEWAY_SETTINGS } from './resources/mesh-gateway.ts'
 import { ADS, HEALTHY_ONLY, NO_TIMEOUTS } from './resources/values.ts'
+import { canonicalResources } from './testing/compared-fixture.ts'
 import { readScenario, replay, SCENARIOS, type Scenario } from './testing/scenario-fixture.ts'
 
 /**

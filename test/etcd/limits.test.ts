@@ -2,7 +2,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { codeOf } from '#base'
-import { committed, content, follow, hasErrorCode, inBatches, loaded } from '../../src/store/testing/contract-fixture.ts'
+import {
+  committed,
+  content,
+  follow,
+  hasErrorCode,
+  inBatches,
+  loaded,
+} from '../../src/store/testing/contract-fixture.ts'
 import { EtcdCluster } from '../support/etcd.ts'
 import { eventually } from '../support/eventually.ts'
 import { leaderOf, makeRoom } from './admin.ts'

@@ -20,6 +20,7 @@ export const LAYERS = [
   'gossip',
   'store',
   'state',
+  'cache',
   'acl',
   'ca',
   'mesh',

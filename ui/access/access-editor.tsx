@@ -2,11 +2,11 @@
  * Editor for a token, policy or role. Fields without a form control are preserved.
  */
 import { useState } from 'preact/hooks'
-import { goTo, pathTo } from '../parts/router.ts'
 import { Dialog } from '../parts/dialog.tsx'
 import { useEdit } from '../parts/edit.ts'
 import { ConflictBanner, EditorButtons, SAVING } from '../parts/editor.tsx'
 import { MissingPermission, usePermission } from '../parts/permissions.tsx'
+import { goTo, pathTo } from '../parts/router.ts'
 import { facts } from '../server/facts.ts'
 import { apiPath, apiRequest, useToken } from '../server/request.ts'
 import { ACCESS_KINDS, type AccessKind, type AccessName, type AccessRecord, idOf, isBuiltin } from './access.ts'

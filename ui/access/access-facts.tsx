@@ -2,8 +2,8 @@
  * Read-only details of a token, policy or role, and the tokens and roles that use it.
  */
 import { useState } from 'preact/hooks'
-import { pathTo } from '../parts/router.ts'
 import { Copyable, DefinitionList, RelativeTime } from '../parts/parts.tsx'
+import { pathTo } from '../parts/router.ts'
 import { useLive } from '../server/live.ts'
 import { apiPath, withQuery } from '../server/request.ts'
 import { ACCESS_KINDS, type AccessName, type AccessRecord, idOf, labelOf } from './access.ts'

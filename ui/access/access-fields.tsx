@@ -3,9 +3,9 @@
  */
 
 import { useDatacenters } from '../federation/federation.ts'
-import { MultiSelect } from '../parts/multi-select.tsx'
 import { CodeField } from '../parts/code-field.tsx'
 import type { Problem } from '../parts/languages.ts'
+import { MultiSelect } from '../parts/multi-select.tsx'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import { ACCESS_KINDS, type AccessKind, type AccessName, type AccessRecord, isBuiltin, type Link } from './access.ts'

@@ -2,10 +2,10 @@
  * List and detail pages for ACL tokens, policies and roles.
  */
 
-import { goTo, pathTo } from '../parts/router.ts'
 import { OWN_TOKEN } from '../parts/login.tsx'
 import { Notice, Page, QueryResult, RelativeTime } from '../parts/parts.tsx'
 import { usePermission } from '../parts/permissions.tsx'
+import { goTo, pathTo } from '../parts/router.ts'
 import { FilteredRows, Search, searchText } from '../parts/search.tsx'
 import { useLive } from '../server/live.ts'
 import { apiPath, token } from '../server/request.ts'

@@ -2,12 +2,12 @@
  * Editor for an auth method. Fields without a form control are preserved.
  */
 import { useState } from 'preact/hooks'
-import { goTo, pathTo } from '../parts/router.ts'
 import { Dialog } from '../parts/dialog.tsx'
 import { useEdit } from '../parts/edit.ts'
 import { ConflictBanner, EditorButtons, SAVING } from '../parts/editor.tsx'
 import { Copyable, DefinitionList } from '../parts/parts.tsx'
 import { MissingPermission, usePermission } from '../parts/permissions.tsx'
+import { goTo, pathTo } from '../parts/router.ts'
 import { apiPath, apiRequest, existsAt, withQuery } from '../server/request.ts'
 import { type AuthMethod, shortDuration } from './auth-method.ts'
 import { AuthMethodFields, exampleOf, type MethodDraft } from './auth-method-fields.tsx'

@@ -2,9 +2,9 @@
  * List and detail pages for ACL auth methods.
  */
 
-import { goTo, pathTo } from '../parts/router.ts'
 import { Notice, Page, QueryResult } from '../parts/parts.tsx'
 import { usePermission } from '../parts/permissions.tsx'
+import { goTo, pathTo } from '../parts/router.ts'
 import { FilteredRows, Search, searchText } from '../parts/search.tsx'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'

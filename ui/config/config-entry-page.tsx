@@ -3,15 +3,15 @@
  * read-only.
  */
 import { useState } from 'preact/hooks'
-import { currentRoute, goTo, pathTo } from '../parts/router.ts'
 import { Code, CodeField } from '../parts/code-field.tsx'
 import { isManagedByKubernetes, ManagedByKubernetes } from '../parts/kubernetes.tsx'
 import { Page, QueryResult } from '../parts/parts.tsx'
 import { MissingPermission, usePermission } from '../parts/permissions.tsx'
+import { currentRoute, goTo, pathTo } from '../parts/router.ts'
 import { TextEditor } from '../parts/text-editor.tsx'
-import type { ConfigEntry } from '../server/responses.ts'
 import { useLive } from '../server/live.ts'
 import { apiPath, apiRequest, withQuery } from '../server/request.ts'
+import type { ConfigEntry } from '../server/responses.ts'
 import {
   aboutKind,
   CONFIG_READ_PERMISSIONS,

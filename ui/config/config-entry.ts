@@ -1,10 +1,11 @@
 /**
  * Helpers for editing a config entry as JSON and writing it with check-and-set.
  */
-import type { ConfigEntry } from '../server/responses.ts'
+
 import { facts } from '../server/facts.ts'
 import { isSame } from '../server/overwrite.ts'
 import { apiPath, apiRequest, existsAt, withQuery } from '../server/request.ts'
+import type { ConfigEntry } from '../server/responses.ts'
 
 export const ENTRIES = '/v1/config'
 /** The permissions needed to read config entries. */

@@ -1,13 +1,14 @@
 /**
  * The list page for config entries, which are the same in all datacenters.
  */
-import { goTo, pathTo } from '../parts/router.ts'
+
 import { isManagedByKubernetes } from '../parts/kubernetes.tsx'
 import { Notice, Page, QueryResult } from '../parts/parts.tsx'
+import { goTo, pathTo } from '../parts/router.ts'
 import { FilteredRows, Search, searchText, selectedValue } from '../parts/search.tsx'
-import type { ConfigEntry } from '../server/responses.ts'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
+import type { ConfigEntry } from '../server/responses.ts'
 import { CONFIG_READ_PERMISSIONS, ENTRIES, nameOfEntry } from './config-entry.ts'
 
 export function ConfigPage({ datacenter }: { readonly datacenter: string }) {

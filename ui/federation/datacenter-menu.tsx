@@ -2,8 +2,8 @@
  * The datacenter selector. Switching datacenters stays on the same page.
  */
 import { useRef } from 'preact/hooks'
-import { currentRoute, samePageIn } from '../parts/router.ts'
 import { HealthMark } from '../parts/health.tsx'
+import { currentRoute, samePageIn } from '../parts/router.ts'
 import { facts } from '../server/facts.ts'
 import { healthOfDatacenter, useDatacenters, useOwnStatus } from './federation.ts'
 

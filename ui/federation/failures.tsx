@@ -1,9 +1,10 @@
 /**
  * Summary of the services and nodes with failing health checks in any datacenter.
  */
-import { pathTo } from '../parts/router.ts'
+
 import { HealthMark } from '../parts/health.tsx'
 import { pluralize } from '../parts/parts.tsx'
+import { pathTo } from '../parts/router.ts'
 import { useLives } from '../server/live.ts'
 import { apiPath, withQuery } from '../server/request.ts'
 

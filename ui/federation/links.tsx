@@ -2,8 +2,8 @@
  * The links between datacenters: a map, a list sorted worst first, and the details of the selected link.
  */
 import { useRef } from 'preact/hooks'
-import { currentRoute, setParameter } from '../parts/router.ts'
 import { HealthMark } from '../parts/health.tsx'
+import { currentRoute, setParameter } from '../parts/router.ts'
 import { Elapsed, msText } from '../parts/units.tsx'
 import { useLive } from '../server/live.ts'
 import { type Link, linksOf } from './directions.ts'

@@ -3,9 +3,9 @@
  */
 
 import { isManagedByKubernetes } from '../parts/kubernetes.tsx'
-import type { Intention } from '../server/responses.ts'
 import { useLive } from '../server/live.ts'
 import { withQuery } from '../server/request.ts'
+import type { Intention } from '../server/responses.ts'
 import { appliesToDatacenter, isSameName } from './intention.ts'
 
 /** A call from a service in one datacenter to another service in any datacenter. */

@@ -3,8 +3,8 @@
  */
 import { useEffect, useState } from 'preact/hooks'
 import { useDatacenters } from '../federation/federation.ts'
-import { currentRoute, setParameter } from '../parts/router.ts'
 import { HealthMark } from '../parts/health.tsx'
+import { currentRoute, setParameter } from '../parts/router.ts'
 import { type Decision, type ServicePair, useDecisions } from './decisions.ts'
 import { callersOf, intentionUrl, nameOf } from './intention.ts'
 import { ServiceNames } from './intention-fields.tsx'

@@ -3,9 +3,9 @@
  */
 
 import { useDatacenters } from '../federation/federation.ts'
-import type { ServiceSummary } from '../server/responses.ts'
 import { useLives } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
+import type { ServiceSummary } from '../server/responses.ts'
 import type { IntentionDraft } from './intention.ts'
 import { PermissionsField } from './permission-field.tsx'
 

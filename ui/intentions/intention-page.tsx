@@ -2,17 +2,17 @@
  * The page to create, edit or delete an intention. Intentions managed by a Kubernetes custom resource are read-only.
  */
 import { useState } from 'preact/hooks'
-import { currentRoute, goTo, pathTo } from '../parts/router.ts'
 import { Dialog } from '../parts/dialog.tsx'
 import { useEdit } from '../parts/edit.ts'
 import { ConflictBanner, EditorButtons, SAVING } from '../parts/editor.tsx'
 import { isManagedByKubernetes, ManagedByKubernetes } from '../parts/kubernetes.tsx'
 import { Page, QueryResult } from '../parts/parts.tsx'
 import { MissingPermission, usePermission } from '../parts/permissions.tsx'
-import type { Intention } from '../server/responses.ts'
+import { currentRoute, goTo, pathTo } from '../parts/router.ts'
 import { facts } from '../server/facts.ts'
 import { useLive } from '../server/live.ts'
 import { apiRequest } from '../server/request.ts'
+import type { Intention } from '../server/responses.ts'
 import { addressedPath, bodyOf, callersOf, createIntention, draftOf, intentionPath, nameOf } from './intention.ts'
 import { IntentionFields } from './intention-fields.tsx'
 

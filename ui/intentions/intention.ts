@@ -2,8 +2,8 @@
  * The editable form of an intention, and helpers to read and write it.
  */
 import { pathTo } from '../parts/router.ts'
-import type { Intention, Permission } from '../server/responses.ts'
 import { apiPath, apiRequest, existsAt, withQuery } from '../server/request.ts'
+import type { Intention, Permission } from '../server/responses.ts'
 
 const ALL = '/v1/connect/intentions'
 

@@ -2,15 +2,15 @@
  * The list page for intentions, which are stored in the primary and apply in all datacenters.
  */
 import { useMemo } from 'preact/hooks'
-import { goTo, pathTo } from '../parts/router.ts'
 import { isManagedByKubernetes } from '../parts/kubernetes.tsx'
 import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
+import { goTo, pathTo } from '../parts/router.ts'
 import { FilteredRows, Search, searchText, selectedValue } from '../parts/search.tsx'
-import type { Intention } from '../server/responses.ts'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
-import { IntentionCheck } from './intention-check.tsx'
+import type { Intention } from '../server/responses.ts'
 import { callersOf, intentionUrl, nameOf } from './intention.ts'
+import { IntentionCheck } from './intention-check.tsx'
 
 const CALLS = {
   name: 'calls',

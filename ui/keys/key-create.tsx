@@ -2,9 +2,9 @@
  * The form for creating a KV key or folder.
  */
 import { useState } from 'preact/hooks'
-import { goTo } from '../parts/router.ts'
 import { CodeField } from '../parts/code-field.tsx'
 import { MissingPermission, usePermission } from '../parts/permissions.tsx'
+import { goTo } from '../parts/router.ts'
 import { keyPath, keyUrl, languageOf, writeKey } from './keys.ts'
 
 interface CreateProps {

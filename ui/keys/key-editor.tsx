@@ -2,14 +2,14 @@
  * Editor for a KV key's value, which also shows the lock holder.
  */
 import { useState } from 'preact/hooks'
-import { goTo, pathTo } from '../parts/router.ts'
 import type { Language } from '../parts/languages.ts'
 import { Copyable, DefinitionList, pluralize, QueryResult } from '../parts/parts.tsx'
 import { MissingPermission, usePermission } from '../parts/permissions.tsx'
+import { goTo, pathTo } from '../parts/router.ts'
 import { TextEditor } from '../parts/text-editor.tsx'
-import type { KeyEntry, Session } from '../server/responses.ts'
 import { useLive } from '../server/live.ts'
 import { apiPath, withQuery } from '../server/request.ts'
+import type { KeyEntry, Session } from '../server/responses.ts'
 import { bytesOf, folderOf, keyPath, keyUrl, languageOf, textOf, writeKey } from './keys.ts'
 
 /** Number of bytes shown for a binary value. */

@@ -3,10 +3,10 @@
  */
 import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import { goTo } from '../parts/router.ts'
 import { Dialog } from '../parts/dialog.tsx'
 import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
 import { usePermission } from '../parts/permissions.tsx'
+import { goTo } from '../parts/router.ts'
 import { FilteredRows, Search, searchText } from '../parts/search.tsx'
 import { useLive } from '../server/live.ts'
 import { apiRequest, RequestError } from '../server/request.ts'

@@ -1,8 +1,9 @@
 /**
  * Helpers for KV keys: API paths, UI URLs and value decoding.
  */
-import { pathTo } from '../parts/router.ts'
+
 import type { Language } from '../parts/languages.ts'
+import { pathTo } from '../parts/router.ts'
 import { apiRequest, withQuery } from '../server/request.ts'
 
 /**

@@ -1,14 +1,15 @@
 /**
  * The node detail page, with tabs for health checks, service instances, round-trip times, lock sessions and metadata.
  */
-import { pathTo } from '../parts/router.ts'
+
 import { Checks, HEALTH_LABELS, HealthMark, healthOfChecks } from '../parts/health.tsx'
 import { Copyable, DefinitionList, Notice, Page, QueryResult } from '../parts/parts.tsx'
+import { pathTo } from '../parts/router.ts'
 import { Rows } from '../parts/rows.tsx'
 import { Tabs } from '../parts/tabs.tsx'
-import type { Check, NodeServices } from '../server/responses.ts'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
+import type { Check, NodeServices } from '../server/responses.ts'
 import { hostPort } from '../services/instances.tsx'
 import { RoundTrips } from './round-trips.tsx'
 import { Sessions } from './sessions.tsx'

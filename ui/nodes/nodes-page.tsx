@@ -2,13 +2,13 @@
  * The list page for a datacenter's nodes, which marks servers and the leader.
  */
 import { useMemo } from 'preact/hooks'
-import { pathTo } from '../parts/router.ts'
 import { FailingChecks, HEALTH_LABELS, HealthMark, healthOf, worstFirst } from '../parts/health.tsx'
 import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
+import { pathTo } from '../parts/router.ts'
 import { type Choice, FilteredRows, Search, searchText, selectedValue } from '../parts/search.tsx'
-import type { NodeSummary } from '../server/responses.ts'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
+import type { NodeSummary } from '../server/responses.ts'
 
 const HEALTH: Choice = { name: 'health', label: 'Health', options: { any: 'any', ...HEALTH_LABELS } }
 

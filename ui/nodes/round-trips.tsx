@@ -3,8 +3,8 @@
  */
 import { useMemo } from 'preact/hooks'
 import { type Coordinate, distanceMs } from '../federation/round-trip.ts'
-import { pathTo } from '../parts/router.ts'
 import { Notice, QueryResult } from '../parts/parts.tsx'
+import { pathTo } from '../parts/router.ts'
 import { Rows } from '../parts/rows.tsx'
 import { msText } from '../parts/units.tsx'
 import { useLive } from '../server/live.ts'

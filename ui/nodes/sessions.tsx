@@ -5,9 +5,9 @@ import { useState } from 'preact/hooks'
 import { Dialog } from '../parts/dialog.tsx'
 import { CopyButton, Notice, QueryResult } from '../parts/parts.tsx'
 import { Rows } from '../parts/rows.tsx'
-import type { Session } from '../server/responses.ts'
 import { useLive } from '../server/live.ts'
 import { apiPath, apiRequest } from '../server/request.ts'
+import type { Session } from '../server/responses.ts'
 
 export function Sessions({ datacenter, node }: { readonly datacenter: string; readonly node: string }) {
   const live = useLive<readonly Session[]>(apiPath(datacenter, '/v1/session/node', node))

@@ -1,8 +1,9 @@
 /**
  * Search, filters and sorting for lists. The state is stored in the URL, so that it can be shared.
  */
-import { currentRoute, setParameter } from './router.ts'
+
 import { countOfTotal } from './parts.tsx'
+import { currentRoute, setParameter } from './router.ts'
 import { Rows, type RowsProps } from './rows.tsx'
 
 /** A filter with a fixed set of options. */

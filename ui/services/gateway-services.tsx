@@ -1,8 +1,9 @@
 /**
  * The services behind an ingress or terminating gateway.
  */
-import { pathTo } from '../parts/router.ts'
+
 import { Notice, QueryResult } from '../parts/parts.tsx'
+import { pathTo } from '../parts/router.ts'
 import { Rows } from '../parts/rows.tsx'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'

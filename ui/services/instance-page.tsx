@@ -3,14 +3,14 @@
  * and its metadata.
  */
 import type { ComponentChildren } from 'preact'
-import { pathTo } from '../parts/router.ts'
 import { Checks, HEALTH_LABELS, HealthMark, healthOfChecks } from '../parts/health.tsx'
 import { Copyable, DefinitionList, Notice, Page, QueryResult } from '../parts/parts.tsx'
+import { pathTo } from '../parts/router.ts'
 import { Rows } from '../parts/rows.tsx'
 import { Tabs } from '../parts/tabs.tsx'
-import type { Instance, ProxyRegistration } from '../server/responses.ts'
 import { useLive } from '../server/live.ts'
 import { apiPath, withQuery } from '../server/request.ts'
+import type { Instance, ProxyRegistration } from '../server/responses.ts'
 import { hostPort } from './instances.tsx'
 import { RejectedConfiguration } from './rejected-configuration.tsx'
 import { Source } from './service-badges.tsx'

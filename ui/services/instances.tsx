@@ -4,14 +4,14 @@
 import { Fragment } from 'preact'
 import { useMemo } from 'preact/hooks'
 import { useDatacenters } from '../federation/federation.ts'
-import { pathTo } from '../parts/router.ts'
 import { HEALTH_LABELS, HealthMark, healthOf, worstFirst } from '../parts/health.tsx'
 import { countOfTotal, Notice, QueryResult } from '../parts/parts.tsx'
+import { pathTo } from '../parts/router.ts'
 import { Rows } from '../parts/rows.tsx'
 import { type Choice, NothingFound, Search, searchText, selectedValue } from '../parts/search.tsx'
-import type { InstanceSummary } from '../server/responses.ts'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
+import type { InstanceSummary } from '../server/responses.ts'
 import { targetHealthText, useTargetHealth } from './target-health.ts'
 
 const HEALTH: Choice = { name: 'health', label: 'Health', options: { any: 'any', ...HEALTH_LABELS } }

@@ -1,9 +1,10 @@
 /**
  * Shows the xDS updates that an instance's Envoy has rejected (NACKs), which explain why a change has no effect.
  */
-import type { ConnectedProxies, Instance } from '../server/responses.ts'
+
 import { useLive } from '../server/live.ts'
 import { apiPath, withQuery } from '../server/request.ts'
+import type { ConnectedProxies, Instance } from '../server/responses.ts'
 
 interface RejectedConfigurationProps {
   readonly datacenter: string

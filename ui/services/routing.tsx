@@ -3,13 +3,13 @@
  * each step.
  */
 import { Fragment } from 'preact'
-import { pathTo } from '../parts/router.ts'
 import { type Curve, Curves } from '../parts/curves.tsx'
 import { HealthMark } from '../parts/health.tsx'
 import { Notice, pluralize, QueryResult } from '../parts/parts.tsx'
-import type { ChainTarget, DiscoveryChain } from '../server/responses.ts'
+import { pathTo } from '../parts/router.ts'
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
+import type { ChainTarget, DiscoveryChain } from '../server/responses.ts'
 import { type ChainStep, columnsOf, type Lane } from './chain.ts'
 import { OtherDatacenters } from './instances.tsx'
 import { type TargetHealth, targetHealthText, useTargetHealth } from './target-health.ts'

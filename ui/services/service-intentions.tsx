@@ -4,12 +4,12 @@
 
 import { appliesToDatacenter } from '../intentions/intention.ts'
 import { IntentionRow } from '../intentions/intentions-page.tsx'
-import { goTo, pathTo } from '../parts/router.ts'
 import { QueryResult } from '../parts/parts.tsx'
+import { goTo, pathTo } from '../parts/router.ts'
 import { Rows } from '../parts/rows.tsx'
-import type { Intention } from '../server/responses.ts'
 import { useLive } from '../server/live.ts'
 import { apiPath, withQuery } from '../server/request.ts'
+import type { Intention } from '../server/responses.ts'
 
 interface ServiceIntentionsProps {
   readonly datacenter: string

@@ -1,18 +1,19 @@
 /**
  * The service page, with tabs for instances, topology, routing, intentions and tags.
  */
-import { pathTo } from '../parts/router.ts'
+
 import { HEALTH_LABELS, HealthMark, healthOf } from '../parts/health.tsx'
 import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
+import { pathTo } from '../parts/router.ts'
 import { Tabs } from '../parts/tabs.tsx'
-import type { ServiceSummary } from '../server/responses.ts'
 import { type Live, useLives } from '../server/live.ts'
 import { apiPath, withQuery } from '../server/request.ts'
+import type { ServiceSummary } from '../server/responses.ts'
 import { GatewayServices } from './gateway-services.tsx'
 import { Instances } from './instances.tsx'
 import { Routing } from './routing.tsx'
-import { ServiceIntentions } from './service-intentions.tsx'
 import { GATEWAY_KIND_LABELS, InMesh, Source } from './service-badges.tsx'
+import { ServiceIntentions } from './service-intentions.tsx'
 import { Topology } from './topology.tsx'
 
 export interface ServiceProps {

@@ -3,13 +3,13 @@
  */
 import { useMemo } from 'preact/hooks'
 import { useDatacenters } from '../federation/federation.ts'
-import { pathTo } from '../parts/router.ts'
 import { FailingChecks, HEALTH_LABELS, HealthMark, healthOf, worstFirst } from '../parts/health.tsx'
 import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
+import { pathTo } from '../parts/router.ts'
 import { type Choice, FilteredRows, Search, searchText, selectedValue } from '../parts/search.tsx'
-import type { ServiceSummary } from '../server/responses.ts'
 import { type Live, useLives } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
+import type { ServiceSummary } from '../server/responses.ts'
 import { GATEWAY_KIND_LABELS, ServiceBadges, sourceName } from './service-badges.tsx'
 
 const WHERE: Choice = { name: 'in', label: 'In', options: { one: 'this datacenter', all: 'all datacenters' } }

@@ -1,9 +1,10 @@
 /**
  * Instance health for each target of a discovery chain.
  */
-import type { ChainTarget, InstanceSummary } from '../server/responses.ts'
+
 import { useLives } from '../server/live.ts'
 import { apiPath, withQuery } from '../server/request.ts'
+import type { ChainTarget, InstanceSummary } from '../server/responses.ts'
 
 /** A target's total number of instances, and how many of them receive traffic. */
 export interface TargetHealth {

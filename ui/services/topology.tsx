@@ -5,12 +5,12 @@
 import { useState } from 'preact/hooks'
 import { useDatacenters } from '../federation/federation.ts'
 import { type Decision, type ServicePair, useDecisions, type Verdict } from '../intentions/decisions.ts'
-import { pathTo } from '../parts/router.ts'
 import { Curves } from '../parts/curves.tsx'
 import { type Health, HealthMark, healthOf, worstFirst } from '../parts/health.tsx'
 import { Notice, QueryResult } from '../parts/parts.tsx'
-import type { ServiceSummary } from '../server/responses.ts'
+import { pathTo } from '../parts/router.ts'
 import { type Live, useLives } from '../server/live.ts'
+import type { ServiceSummary } from '../server/responses.ts'
 import { describeCall, EdgeIntention } from './edge-intention.tsx'
 
 /** A service in a specific datacenter. */

@@ -12,9 +12,9 @@ import type { DatacenterServers } from '../members/datacenter-servers.ts'
 import { EVENT_PREFIX } from '../user-events.ts'
 import { aclPort } from './acls.ts'
 import { autoEncryptOf } from './client-agents.ts'
-import type { ProxyInventory } from './proxy-inventory.ts'
 import type { Leadership } from './leadership.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
+import type { ProxyInventory } from './proxy-inventory.ts'
 
 export interface EndpointsComponents {
   readonly tokens: AgentTokens

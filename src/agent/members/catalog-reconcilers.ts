@@ -4,11 +4,11 @@
  */
 import { CONSUL_VERSION } from '#base'
 import { seedConfigEntries } from '#endpoints'
+import type { ComponentStack } from '../component-stack.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { CoreDependencies, CoreOptions } from '../core/options.ts'
 import type { ServerCore } from '../core/server-core.ts'
 import type { Settings } from '../settings.ts'
-import type { ComponentStack } from '../component-stack.ts'
 import { MemberReconciler } from './member-reconcile.ts'
 import type { OwnNode } from './member-registration.ts'
 import { publishCoordinate } from './own-coordinate.ts'

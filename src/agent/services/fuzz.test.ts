@@ -7,8 +7,8 @@ import { isDeepStrictEqual } from 'node:util'
 import { HanseError, ManualClock, type Random, seededRandom } from '#base'
 import { AgentCheckDefinition, AgentServiceDefinition, HealthCheck, type NodeService } from '#codec'
 import { withoutVirtualIpTags } from '#endpoints'
-import { type Fixture, fixture, held, pumped, until } from './testing/fixture.ts'
 import type { RegisteredServices } from './registered-services.ts'
+import { type Fixture, fixture, held, pumped, until } from './testing/fixture.ts'
 
 const ROUNDS = 400
 const TEXTS = [

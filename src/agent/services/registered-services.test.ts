@@ -8,8 +8,8 @@ import { test } from 'node:test'
 import { seededRandom } from '#base'
 import { HealthCheck, NodeService, ProxyDefaults, RegisterRequest } from '#codec'
 import { catalog } from '#endpoints'
-import { checkOf, fixture, held, keep, NODE, serviceOf, until } from './testing/fixture.ts'
 import type { RegisteredServices } from './registered-services.ts'
+import { checkOf, fixture, held, keep, NODE, serviceOf, until } from './testing/fixture.ts'
 
 test('registerService() is in the catalog, with its checks and sidecar, when it resolves', async (context) => {
   const at = await fixture(context)

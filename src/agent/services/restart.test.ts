@@ -9,9 +9,9 @@ import { test } from 'node:test'
 import { ManualClock, seededRandom } from '#base'
 import { RegisterRequest } from '#codec'
 import { catalog } from '#endpoints'
-import { checkOf, fixture, held, keep, NODE, pumped, serviceOf, until } from './testing/fixture.ts'
 import { checkFromJson, checkToJson, serviceFromJson, serviceToJson, stateFromJson } from './records.ts'
 import { MAX_DOWNTIME_MS } from './registry.ts'
+import { checkOf, fixture, held, keep, NODE, pumped, serviceOf, until } from './testing/fixture.ts'
 
 const NO_SCRIPTS = { scripts: false }
 

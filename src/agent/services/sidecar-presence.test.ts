@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { ManualClock, silentLogger } from '#base'
-import { fixture, held, keep, NODE, pumped, serviceOf, until } from './testing/fixture.ts'
 import { SIDECAR_ABSENT_MS, SidecarPresence } from './sidecar-presence.ts'
+import { fixture, held, keep, NODE, pumped, serviceOf, until } from './testing/fixture.ts'
 
 const PROXY = 'web-sidecar-proxy'
 

@@ -2,7 +2,7 @@
  * A DNS answer before truncation: units that can be shuffled and dropped, plus the records common to all of them.
  */
 import { ipToBytes } from '#base'
-import type { Validity } from '#endpoints'
+import type { Validity } from '#cache'
 import { type DnsRecord, RCODE, type RecordData, TYPE, type WireName, wireName } from './message.ts'
 
 /**

@@ -7,6 +7,7 @@
 
 import { aclError } from '#acl'
 import { type Clock, codeOf, type ErrorCode, ipToBytes, type Logger, messageOf, parseDuration } from '#base'
+import type { Validity } from '#cache'
 import {
   type CheckServiceNode,
   DCSpecificRequest,
@@ -26,7 +27,6 @@ import {
   internal,
   preparedQuery,
   type ReadOperation,
-  type Validity,
 } from '#endpoints'
 import { servicePortName, upstreamId } from '#mesh'
 import type { netError } from '#net'

@@ -2,9 +2,8 @@
  * Produces the response to a DNS message from the cache, the resolver or the recursors. It does no socket I/O.
  */
 import { type Clock, FairSlots, type Logger, type Metrics, networkOf, type Random, type SampleSeries } from '#base'
+import { DnsCache, MAX_DNS_KEY_BYTES, RepeatFilter, type ShareableDnsEntry } from '#cache'
 import type { Endpoints } from '#endpoints'
-import { RepeatFilter } from '../repeat-filter.ts'
-import { AnswerCache, MAX_KEY_BYTES, type ShareableDnsEntry } from './answer-cache.ts'
 import { encodeToFit, type Transport } from './fit.ts'
 import { type DnsQueryContext, HostNames, MAX_ALIASES } from './host-names.ts'
 import { lookupOf } from './lookup.ts'
@@ -50,7 +49,7 @@ type Forwarded = Pick<Received, 'message' | 'transport' | 'client'>
 
 export class Responder {
   readonly #options: ResponderOptions
-  readonly #cache: AnswerCache
+  readonly #cache: DnsCache
   readonly #repeats = new RepeatFilter()
   readonly #recursor: Recursor
   #resolver: Resolver
@@ -60,7 +59,7 @@ export class Responder {
 
   constructor(options: ResponderOptions, settings: DnsSettings) {
     this.#options = options
-    this.#cache = new AnswerCache(options.token ?? (() => ''))
+    this.#cache = new DnsCache(options.token ?? (() => ''))
     this.#recursor = new Recursor(options)
     this.#resolver = new Resolver(options, settings)
     const resolve = (question: Question, queryContext: DnsQueryContext) => this.#resolve(question, queryContext)
@@ -195,7 +194,7 @@ export class Responder {
  * queries.
  */
 function keyOf(message: Buffer, transport: Transport): string | undefined {
-  if (message.length < HEADER_BYTES || message.length > MAX_KEY_BYTES) return undefined
+  if (message.length < HEADER_BYTES || message.length > MAX_DNS_KEY_BYTES) return undefined
   const hasRecords = message.readUInt16BE(COUNTS_AT) !== 0
   // A bare OPT record ends in a length of zero.
   if (hasRecords && message.readUInt16BE(message.length - 2) !== 0) return undefined

@@ -7,8 +7,8 @@ import type { Socket } from 'node:net'
 import { type Clock, formatHostPort, type Logger, type Metrics, networkOf } from '#base'
 import { LimitedLog, MAX_PENDING_CONNECTIONS, PendingConnections } from '#net'
 import { apiError } from '../errors.ts'
-import type { ApiResponse } from './response.ts'
 import { KEEP_ALIVE_TIMEOUT_MS } from './raw-response.ts'
+import type { ApiResponse } from './response.ts'
 
 /** Consul's default for `limits.http_max_conns_per_client`. */
 export const DEFAULT_MAX_CONNECTIONS_PER_CLIENT = 200

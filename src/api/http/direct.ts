@@ -3,11 +3,11 @@
  */
 import type { Socket } from 'node:net'
 import type { Clock, HanseError } from '#base'
-import type { ApiResponse } from './response.ts'
 import { Exchange } from './exchange.ts'
 import { deferHalfClose } from './half-close.ts'
-import type { CachedRequest } from './request-cache.ts'
 import { KEEP_ALIVE_TIMEOUT_MS } from './raw-response.ts'
+import type { CachedRequest } from './read-plan.ts'
+import type { ApiResponse } from './response.ts'
 import type { WholeRequest } from './whole-request.ts'
 
 export interface DirectOptions {

@@ -2,10 +2,9 @@
  * One HTTP request and its response, abstracted over node:http (incoming.ts) and the fast path (direct.ts).
  */
 import type { Clock, HanseError } from '#base'
-import type { ApiResponse } from './response.ts'
-import type { CachedRequest } from './request-cache.ts'
-import type { ReadCaller } from './read-plan.ts'
+import type { CachedRequest, ReadCaller } from './read-plan.ts'
 import type { RequestTimes } from './request-times.ts'
+import type { ApiResponse } from './response.ts'
 
 export abstract class Exchange implements ReadCaller {
   /**

@@ -10,13 +10,13 @@ import { createServer, type Socket } from 'node:net'
 import { after, before, test } from 'node:test'
 import { connect as connectTls } from 'node:tls'
 import { seededRandom } from '#base'
+import { ADMIT_AT } from '#cache'
 import { HttpClient } from '#client'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { eventually } from '../../../test/support/eventually.ts'
 import { type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
-import { ADMIT_AT } from '../repeat-filter.ts'
-import { get, open, put, sendFragmentedRequests } from './testing/raw-client-fixture.ts'
 import type { HttpServerOptions } from './server.ts'
+import { get, open, put, sendFragmentedRequests } from './testing/raw-client-fixture.ts'
 
 let federation: TwoDatacenters
 const servers: ServedApi[] = []

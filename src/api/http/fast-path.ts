@@ -8,9 +8,9 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Random } from '#base'
-import { RepeatFilter } from '../repeat-filter.ts'
+import { isCacheable, RepeatFilter, RequestCache, requestCacheKey } from '#cache'
 import { DirectExchange, type DirectOptions } from './direct.ts'
-import { type CachedRequest, isCacheable, RequestCache, requestCacheKey } from './request-cache.ts'
+import type { CachedRequest } from './read-plan.ts'
 import { type InFlightCounts, RequestQueue, WriteBatcher } from './request-queue.ts'
 import { parseWholeRequest } from './whole-request.ts'
 
@@ -33,7 +33,7 @@ export type OnIdle = (last: CachedRequest | undefined) => void
 
 export class FastPath {
   readonly #options: FastPathOptions
-  readonly #requests = new RequestCache()
+  readonly #requests = new RequestCache<CachedRequest>()
   readonly #repeats = new RepeatFilter()
   readonly #connections = new WeakMap<Socket, Connection>()
   readonly #writeBatcher = new WriteBatcher()

@@ -6,10 +6,10 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Clock, HanseError } from '#base'
 import { CollectedBytes } from '#net'
 import { apiError } from '../errors.ts'
-import type { ApiResponse } from './response.ts'
 import { Exchange } from './exchange.ts'
 import { deferHalfClose } from './half-close.ts'
-import type { CachedRequest } from './request-cache.ts'
+import type { CachedRequest } from './read-plan.ts'
+import type { ApiResponse } from './response.ts'
 
 /** A larger body is accepted only from a token with some write permission. */
 export const MAX_UNAUTHORIZED_BODY_BYTES = 32 * 1024

@@ -6,9 +6,9 @@ import { createServer as createTlsServer, type Server as TlsServer } from 'node:
 import { Server as NetServer, type Socket } from 'node:net'
 import { type Logger, messageOf, type Random, sleep, systemClock } from '#base'
 import { listenOn, listenOnSocket, type SocketFile } from '#net'
+import type { OnIdle } from './fast-path.ts'
 import { type HttpsOptions, renewTls } from './port-tls.ts'
 import { KEEP_ALIVE_TIMEOUT_MS } from './raw-response.ts'
-import type { OnIdle } from './fast-path.ts'
 import type { InFlightCounts } from './request-queue.ts'
 
 /** The listen backlog, sized for thousands of clients reconnecting at once. */

@@ -6,19 +6,13 @@
  * time.
  */
 import { HanseError } from '#base'
+import type { CachedResult, Validity, WaitCallbacks } from '#cache'
 import type { QueryMeta, QueryOptions } from '#codec'
-import {
-  ALWAYS_FRESH,
-  type CachedResult,
-  type Endpoints,
-  type LeaderContact,
-  type ReadOperation,
-  type Validity,
-  type WaitCallbacks,
-} from '#endpoints'
-import { API_HEADERS, type ApiResponse, errorResponse, type HeaderList } from './response.ts'
+import { ALWAYS_FRESH, type Endpoints, type LeaderContact, type ReadOperation } from '#endpoints'
 import { GZIP_MIN_BYTES, gzipHeaders, gzipInSteps } from './gzip.ts'
 import { jsonBytes, jsonListBytes } from './json-bytes.ts'
+import type { RequestTimes } from './request-times.ts'
+import { API_HEADERS, type ApiResponse, errorResponse, type HeaderList } from './response.ts'
 import { andThen, type TimeSlicer } from './time-slicer.ts'
 
 type ReadArgs = QueryOptions & { readonly Datacenter: string }
@@ -81,6 +75,15 @@ export interface ReadPlan {
   share(gzip: boolean): { readonly answer: ApiResponse; readonly onInvalidated: Validity['onInvalidated'] } | undefined
   /** The body bytes that the plan retains. */
   readonly heldBytes: number
+}
+
+/** A parsed read request, as the request cache stores it. */
+export interface CachedRequest {
+  readonly plan: ReadPlan
+  readonly times: RequestTimes
+  readonly gzip: boolean
+  /** The agent's default token, if the plan uses it because the request has no token. */
+  readonly defaultToken: string | undefined
 }
 
 const NS_PER_MS = 1_000_000

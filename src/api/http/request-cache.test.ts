@@ -4,9 +4,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Metrics } from '#base'
-import { errorResponse } from './response.ts'
-import { type CachedRequest, MAX_CACHED_REQUESTS, MAX_REQUEST_BYTES, RequestCache } from './request-cache.ts'
+import { MAX_CACHED_REQUESTS, MAX_REQUEST_BYTES, RequestCache } from '#cache'
+import type { CachedRequest } from './read-plan.ts'
 import { RequestTimes } from './request-times.ts'
+import { errorResponse } from './response.ts'
 
 const times = new RequestTimes(new Metrics(), { method: 'GET', path: 'x' })
 
@@ -19,7 +20,7 @@ function answeredBy(plan: { readonly heldBytes: number }): CachedRequest {
 const get = (path: string) => `GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`
 
 test('the oldest request goes first, and blocking ones push out none', () => {
-  const known = new RequestCache()
+  const known = new RequestCache<CachedRequest>()
   for (let n = 0; n <= MAX_CACHED_REQUESTS; n++) known.store(get(`/v1/kv/${n}`), answeredBy({ heldBytes: 1 }))
   for (let n = 1; n <= MAX_CACHED_REQUESTS; n++) known.store(get(`/v1/kv/x?index=${n}`), answeredBy({ heldBytes: 1 }))
   assert.equal(known.get(get('/v1/kv/0')), undefined)
@@ -28,14 +29,14 @@ test('the oldest request goes first, and blocking ones push out none', () => {
 })
 
 test('long requests are bounded by their bytes', () => {
-  const known = new RequestCache()
+  const known = new RequestCache<CachedRequest>()
   const path = 'x'.repeat(1_900)
   for (let n = 0; n < MAX_CACHED_REQUESTS; n++) known.store(get(`/v1/kv/${path}${n}`), answeredBy({ heldBytes: 0 }))
   assert.ok(known.size > 1_000 && known.size < MAX_REQUEST_BYTES / (2 * path.length), `${known.size} requests`)
 })
 
 test('answers that grow when they are made anew are never held together', () => {
-  const known = new RequestCache()
+  const known = new RequestCache<CachedRequest>()
   const plans = Array.from({ length: 1_000 }, () => ({ heldBytes: 0 }))
   for (const heldBytes of [0, 1024 * 1024]) {
     for (const [n, plan] of plans.entries()) {
@@ -47,7 +48,7 @@ test('answers that grow when they are made anew are never held together', () => 
 })
 
 test('many large answers that are asked for once are never held together', () => {
-  const known = new RequestCache()
+  const known = new RequestCache<CachedRequest>()
   let most = 0
   for (let n = 0; n < 1_000; n++) {
     known.store(get(`/v1/kv/${n}`), answeredBy({ heldBytes: 1024 * 1024 }))

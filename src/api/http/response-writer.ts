@@ -4,8 +4,8 @@
 import { type ServerResponse, STATUS_CODES, validateHeaderName, validateHeaderValue } from 'node:http'
 import type { Socket } from 'node:net'
 import { type Clock, type Logger, messageOf } from '#base'
-import { type ApiResponse, DEFAULT_POLICY_HEADER, type HeaderList, type SerializedHead } from './response.ts'
 import { MAX_SINGLE_WRITE_BYTES, RawResponseWriter } from './raw-response.ts'
+import { type ApiResponse, DEFAULT_POLICY_HEADER, type HeaderList, type SerializedHead } from './response.ts'
 
 /**
  * Header that a secondary adds to every response while its primary is unreachable, to signal that the data may be

@@ -2,9 +2,9 @@
  * HTTP routes: a path pattern with a handler per method. A pattern that ends in "/" matches all paths under it.
  */
 import type { ServerResponse } from 'node:http'
-import type { ApiResponse } from './response.ts'
 import type { ReadPlan } from './read-plan.ts'
 import type { ApiRequest } from './request.ts'
+import type { ApiResponse } from './response.ts'
 
 /** Handler for a read operation: planned once per URL and served from cached bytes. */
 export interface ReadHandler {

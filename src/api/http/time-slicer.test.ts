@@ -11,8 +11,8 @@ import { createCertificate, createCertificateAuthority, DirEntry } from '#codec'
 import { httpRequest, serveApi, twoDatacenters } from '../testing/fixture.ts'
 import { GZIP_STEP_BYTES, gzipInSteps } from './gzip.ts'
 import { jsonBytes, jsonListBytes, STEP_ITEMS } from './json-bytes.ts'
-import { MAX_PAUSED, type Steps, TIME_SLICE_MS, TimeSlicer } from './time-slicer.ts'
 import { get } from './testing/raw-client-fixture.ts'
+import { MAX_PAUSED, type Steps, TIME_SLICE_MS, TimeSlicer } from './time-slicer.ts'
 
 /** A clock by which each step takes a whole moment. */
 function slowClock(): Clock {

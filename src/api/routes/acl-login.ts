@@ -20,8 +20,8 @@ import {
   ACLToken,
 } from '#codec'
 import { acl } from '#endpoints'
-import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { asJson, asJsonList } from '../http/read-plan.ts'
+import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { call, type Handler, type ReadHandler, type Route } from '../http/route.ts'
 import { aclBody, requireMatchingId } from './acl-bodies.ts'
 import { withCasParameter } from './cas-parameter.ts'

@@ -12,7 +12,14 @@ import { seedAcls } from '#endpoints'
 import { openMemory } from '#store'
 import { federation as datacenters } from '../../endpoints/testing/datacenters-fixture.ts'
 import { lagging } from '../../store/testing/lagging-fixture.ts'
-import { emptyAgent, httpRequest, type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
+import {
+  emptyAgent,
+  httpRequest,
+  type ServedApi,
+  serveApi,
+  type TwoDatacenters,
+  twoDatacenters,
+} from '../testing/fixture.ts'
 
 const READS = 'aaaaaaaa-0000-4000-8000-00000000000a'
 const BEARER = 'bbbbbbbb-0000-4000-8000-00000000000b'

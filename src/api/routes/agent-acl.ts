@@ -5,9 +5,9 @@
 import type { ServerResponse } from 'node:http'
 import { type AclPermissions, type CallOptions, recoveryPermissions, requireServiceWrite } from '#endpoints'
 import type { AgentPort } from '../agent-port.ts'
-import type { HeaderList } from '../http/response.ts'
 import { FILTERED_HEADER } from '../http/read-plan.ts'
 import type { ApiRequest } from '../http/request.ts'
+import type { HeaderList } from '../http/response.ts'
 import { type CallHandler, call, type Handler, type StreamHandler } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 

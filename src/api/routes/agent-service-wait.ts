@@ -6,9 +6,9 @@
 import type { Watch } from '#state'
 import type { AgentPort } from '../agent-port.ts'
 import { apiError } from '../errors.ts'
-import { type ApiResponse, jsonResponse } from '../http/response.ts'
 import { readOptions } from '../http/read-options.ts'
 import type { ApiRequest } from '../http/request.ts'
+import { type ApiResponse, jsonResponse } from '../http/response.ts'
 import { agentServiceJson, contentHashOf } from './agent-json.ts'
 import type { RouteContext } from './read-route.ts'
 

@@ -16,13 +16,12 @@ import { type AclPermissions, authorizeRegistration, healthCheckFields } from '#
 import type { AgentPort, AuthorizeRegistration, CheckStatus } from '../agent-port.ts'
 import { validateCheckDefinition, validateServiceDefinition } from '../definition-rules.ts'
 import { apiError } from '../errors.ts'
-import { API_HEADERS, type ApiResponse, EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { headerText } from '../http/header-text.ts'
 import { jsonBytes } from '../http/json-bytes.ts'
 import { type ApiRequest, decodeBody, isSet, MAX_JSON_BODY_BYTES, parseBool } from '../http/request.ts'
+import { API_HEADERS, type ApiResponse, EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { call, type Handler, type Route } from '../http/route.ts'
 import { rejectInvalidProxies, rejectNewProblems } from '../registration-problems.ts'
-import { agentServiceFields, agentServiceJson, healthCheckJson } from './agent-json.ts'
 import {
   type AclCheck,
   agentAclChecks,
@@ -31,6 +30,7 @@ import {
   guardedBlockingQuery,
   requestPermissions,
 } from './agent-acl.ts'
+import { agentServiceFields, agentServiceJson, healthCheckJson } from './agent-json.ts'
 import { waitForHash } from './agent-service-wait.ts'
 import type { RouteContext } from './read-route.ts'
 

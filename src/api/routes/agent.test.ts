@@ -9,8 +9,8 @@ import { NodeService } from '#codec'
 import type { Watch } from '#state'
 import { eventually } from '../../../test/support/eventually.ts'
 import type { AgentPort } from '../agent-port.ts'
-import { emptyAgent, httpRequest, serveApi, type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
 import type { HttpServer } from '../http/server.ts'
+import { emptyAgent, httpRequest, serveApi, type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
 
 let federation: TwoDatacenters
 const servers: HttpServer[] = []

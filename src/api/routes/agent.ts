@@ -6,10 +6,16 @@ import { parseLogLevel } from '#base'
 import { compileFilter } from '#codec'
 import type { AgentMember, AgentPort } from '../agent-port.ts'
 import { apiError } from '../errors.ts'
-import { API_HEADERS, type ApiResponse, EMPTY_RESPONSE, errorResponse, jsonResponse, NO_BODY } from '../http/response.ts'
 import { type ApiRequest, isSet } from '../http/request.ts'
+import {
+  API_HEADERS,
+  type ApiResponse,
+  EMPTY_RESPONSE,
+  errorResponse,
+  jsonResponse,
+  NO_BODY,
+} from '../http/response.ts'
 import { type CallHandler, call, type Handler, type Route, type StreamHandler } from '../http/route.ts'
-import { memberFields } from './agent-json.ts'
 import {
   type AclCheck,
   agentAclChecks,
@@ -18,6 +24,7 @@ import {
   guardedAction,
   requestPermissions,
 } from './agent-acl.ts'
+import { memberFields } from './agent-json.ts'
 import { agentServiceRoutes } from './agent-services.ts'
 import { metricsJson, prometheusText } from './metrics.ts'
 import type { RouteContext } from './read-route.ts'

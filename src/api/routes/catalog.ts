@@ -22,10 +22,10 @@ import {
   string,
 } from '#codec'
 import { catalog, internal } from '#endpoints'
-import { jsonResponse } from '../http/response.ts'
 import { nodeMetaOf, sourceOf } from '../http/read-options.ts'
 import { asJson, asJsonList } from '../http/read-plan.ts'
 import { decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
+import { jsonResponse } from '../http/response.ts'
 import { call, type Handler, type PlanRequest, type Route } from '../http/route.ts'
 import { isTranslated, nodeOverWan, serviceNodeOverWan, serviceOverWan } from '../wan-addresses.ts'
 import { nameOf, type ReadTarget, type RouteContext, readRoute } from './read-route.ts'

@@ -13,9 +13,9 @@ import {
 import { configEntry } from '#endpoints'
 import { decodeEntryJson, meshError } from '#mesh'
 import { apiError } from '../errors.ts'
-import { jsonResponse, TEXT_TYPE } from '../http/response.ts'
 import { asJson, asJsonList, type Presented } from '../http/read-plan.ts'
 import { MAX_JSON_BODY_BYTES, uintParameter } from '../http/request.ts'
+import { jsonResponse, TEXT_TYPE } from '../http/response.ts'
 import { call, type Handler, type PlanRequest, type Route } from '../http/route.ts'
 import { type RouteContext, readRoute } from './read-route.ts'
 

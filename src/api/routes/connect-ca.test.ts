@@ -6,7 +6,14 @@ import { after, before, test } from 'node:test'
 import { systemClock, systemRandom } from '#base'
 import { IssuedCert } from '#codec'
 import { seedAcls } from '#endpoints'
-import { emptyAgent, httpRequest, type ServedApi, serveApi, type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
+import {
+  emptyAgent,
+  httpRequest,
+  type ServedApi,
+  serveApi,
+  type TwoDatacenters,
+  twoDatacenters,
+} from '../testing/fixture.ts'
 
 const MANAGEMENT = '11111111-2222-4333-8444-555555555555'
 const KEY = 'the key of web'

@@ -1,6 +1,8 @@
 /**
  * /v1/connect/ca and /v1/agent/connect/ca: CA roots, CA configuration and this agent's leaf certificates.
  */
+
+import { clientKeyOf } from '#cache'
 import {
   CAConfiguration,
   CARequest,
@@ -11,12 +13,12 @@ import {
   IssuedCert,
   ServiceDumpRequest,
 } from '#codec'
-import { clientKeyOf, connectCa, internal, requireServiceWrite } from '#endpoints'
+import { connectCa, internal, requireServiceWrite } from '#endpoints'
 import type { AgentPort } from '../agent-port.ts'
-import { bodylessResponse, EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { readOptions } from '../http/read-options.ts'
 import { asJson, asJsonList } from '../http/read-plan.ts'
 import { decodeBody, isSet, MAX_JSON_BODY_BYTES } from '../http/request.ts'
+import { bodylessResponse, EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { type CallHandler, call, type Handler, type Route } from '../http/route.ts'
 import { type AclCheck, guardedBlockingQuery, requestPermissions } from './agent-acl.ts'
 import { type RouteContext, readRoute } from './read-route.ts'

@@ -10,9 +10,9 @@ import {
   QuerySource,
 } from '#codec'
 import { coordinate } from '#endpoints'
-import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { asJson, asJsonList, type Presented } from '../http/read-plan.ts'
 import { decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
+import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { call, type Handler, type PlanRequest, type Route } from '../http/route.ts'
 import { nameOf, type RouteContext, readRoute } from './read-route.ts'
 

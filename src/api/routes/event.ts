@@ -5,6 +5,7 @@
  * whenever the index differs.
  */
 import { uuid } from '#base'
+import { clientKeyOf } from '#cache'
 import {
   compileRegex,
   EventFireRequest,
@@ -13,11 +14,11 @@ import {
   USER_EVENT_VERSION,
   UserEvent,
 } from '#codec'
-import { type AclPermissions, clientKeyOf, internal } from '#endpoints'
+import { type AclPermissions, internal } from '#endpoints'
 import type { AgentPort } from '../agent-port.ts'
 import { apiError } from '../errors.ts'
-import { jsonResponse } from '../http/response.ts'
 import { readOptions } from '../http/read-options.ts'
+import { jsonResponse } from '../http/response.ts'
 import { call, type Handler, type Route } from '../http/route.ts'
 import { filteredHeaders, requestPermissions } from './agent-acl.ts'
 import type { RouteContext } from './read-route.ts'

@@ -4,9 +4,9 @@
 import { DirEntry, KeyListRequest, KeyRequest, KVSRequest } from '#codec'
 import { kvs } from '#endpoints'
 import { apiError } from '../errors.ts'
-import { type ApiResponse, jsonResponse } from '../http/response.ts'
 import { asJson, asJsonList, type Presented, type ReadTraits } from '../http/read-plan.ts'
 import { type ApiRequest, isSet, uintParameter } from '../http/request.ts'
+import { type ApiResponse, jsonResponse } from '../http/response.ts'
 import { call, type Handler, type PlanRequest, type Route } from '../http/route.ts'
 import { type RouteContext, readRoute } from './read-route.ts'
 

@@ -19,10 +19,10 @@ import {
 } from '#codec'
 import { catalog, operator } from '#endpoints'
 import { apiError } from '../errors.ts'
-import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { readOptions } from '../http/read-options.ts'
 import { metaFields, metaHeaders } from '../http/read-plan.ts'
 import { type ApiRequest, decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
+import { EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { call, type Handler, type Route } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 

@@ -8,9 +8,9 @@ import { after, before, test } from 'node:test'
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import { Node, NodeService } from '#codec'
 import { DnsServer } from '../dns/server.ts'
-import { emptyAgent, httpRequest, type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
 import type { HttpServer } from '../http/server.ts'
 import { httpApi } from '../http-api.ts'
+import { emptyAgent, httpRequest, type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
 
 let all: TwoDatacenters
 let server: HttpServer

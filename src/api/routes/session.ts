@@ -4,9 +4,9 @@
 import { type IndexedSessions, NodeSpecificRequest, Session, SessionRequest, SessionSpecificRequest } from '#codec'
 import { session } from '#endpoints'
 import { DEFAULT_LOCK_DELAY_NS } from '#state'
-import { jsonResponse, textResponse } from '../http/response.ts'
 import { asJsonList, type Presented } from '../http/read-plan.ts'
 import { type ApiRequest, decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
+import { jsonResponse, textResponse } from '../http/response.ts'
 import { call, type Handler, type PlanRequest, type Route } from '../http/route.ts'
 import { nameOf, type ReadTarget, type RouteContext, readRoute } from './read-route.ts'
 

@@ -16,8 +16,8 @@ import {
 } from '#codec'
 import { endpointError, txn } from '#endpoints'
 import { apiError } from '../errors.ts'
-import { type ApiResponse, jsonResponse } from '../http/response.ts'
 import { readOptions } from '../http/read-options.ts'
+import { type ApiResponse, jsonResponse } from '../http/response.ts'
 import { call, type Route } from '../http/route.ts'
 import type { RouteContext } from './read-route.ts'
 

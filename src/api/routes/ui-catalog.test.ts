@@ -9,9 +9,9 @@ import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
 import { IntentionQueryRequest, Node, NodeInfo, NodeService, ServiceSpecificRequest, VirtualAddress } from '#codec'
 import { internal } from '#endpoints'
 import { entryFromValue, storedEntry } from '#mesh'
-import { emptyAgent, httpRequest, type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
 import type { HttpServer } from '../http/server.ts'
 import { httpApi } from '../http-api.ts'
+import { emptyAgent, httpRequest, type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
 
 interface Exchange {
   readonly request: {

@@ -16,8 +16,8 @@ import {
   ServiceSpecificRequest,
 } from '#codec'
 import { internal, logicalServiceName } from '#endpoints'
-import { jsonResponse } from '../http/response.ts'
 import { asJson, asJsonList } from '../http/read-plan.ts'
+import { jsonResponse } from '../http/response.ts'
 import { call, type Handler, type Route } from '../http/route.ts'
 import { nameOf, type RouteContext, readRoute } from './read-route.ts'
 import { SIDECAR, summarize } from './ui-summary.ts'

@@ -13,8 +13,8 @@ import { connect as connectTls } from 'node:tls'
 import { Worker } from 'node:worker_threads'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { get, open, put } from '../http/testing/raw-client-fixture.ts'
-import { openAtWorker, serversWithWorkers } from './testing/fixture.ts'
 import type { ToWorker } from './messages.ts'
+import { openAtWorker, serversWithWorkers } from './testing/fixture.ts'
 
 const serve = serversWithWorkers()
 

@@ -4,8 +4,8 @@
  */
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram'
 import type { Clock } from '#base'
+import { type CacheHandle, type Generations, MAX_AGE_MS } from '#cache'
 import { MAX_QUERY_BYTES } from '../dns/message.ts'
-import { type CacheHandle, type Generations, MAX_AGE_MS } from './generations.ts'
 import { DNS_CACHE_BYTES, type FromWorker, type ToWorker } from './messages.ts'
 
 const ID_BYTES = 2

@@ -8,13 +8,12 @@
 import { createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls'
 import { type Clock, youngCollector } from '#base'
+import { type CacheHandle, type Generations, MAX_AGE_MS, Pins, requestCacheKey } from '#cache'
 import { PendingConnections } from '#net'
-import { requestCacheKey } from '../http/request-cache.ts'
 import { renewTls } from '../http/port-tls.ts'
 import type { SharedAddress } from '../http/ports.ts'
 import { KEEP_ALIVE_TIMEOUT_MS, MAX_SINGLE_WRITE_BYTES, RawResponseWriter } from '../http/raw-response.ts'
 import type { MainLink } from './main-link.ts'
-import { type CacheHandle, type Generations, MAX_AGE_MS, Pins } from './generations.ts'
 import {
   type Address,
   connectionPreamble,

@@ -2,8 +2,9 @@
  * The control messages between the main thread and a worker thread. Connection data travel separately, over a Unix
  * socket.
  */
+
+import type { CacheHandle } from '#cache'
 import type { SharedAddress } from '../http/ports.ts'
-import type { CacheHandle } from './generations.ts'
 
 export interface WorkerThreadOptions {
   /** The worker's ID in the main thread. */

@@ -12,12 +12,12 @@ import { join } from 'node:path'
 import { text as textOf } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
 import { ManualClock, silentLogger } from '#base'
+import { ADMIT_AT } from '#cache'
 import { eventually } from '../../../test/support/eventually.ts'
 import { get, open, put } from '../http/testing/raw-client-fixture.ts'
-import { ADMIT_AT } from '../repeat-filter.ts'
-import { openAtWorker, serversWithWorkers } from './testing/fixture.ts'
 import { GIVE_UP_MS, MainLink } from './main-link.ts'
 import type { FromWorker } from './messages.ts'
+import { openAtWorker, serversWithWorkers } from './testing/fixture.ts'
 
 const dnsPacket: { encode(packet: object): Buffer } = createRequire(import.meta.url)('dns-packet')
 const serve = serversWithWorkers()

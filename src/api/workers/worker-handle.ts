@@ -4,7 +4,7 @@
 import type { Socket } from 'node:net'
 import { Worker } from 'node:worker_threads'
 import { type Logger, messageOf } from '#base'
-import { Pins } from './generations.ts'
+import { Pins } from '#cache'
 import type { FromWorker, ToWorker, WorkerThreadOptions } from './messages.ts'
 
 /** The thread's objects are few and short-lived. Without a limit, V8 reserves several times as much. */

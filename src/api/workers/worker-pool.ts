@@ -4,12 +4,11 @@
  */
 import { createServer, type Server, type Socket } from 'node:net'
 import { type Clock, type Logger, messageOf, systemRandom, type Timer } from '#base'
+import { Generations, SharedCache } from '#cache'
 import type { LeaderContact } from '#endpoints'
 import { limitedLogger } from '#net'
 import type { DnsServer } from '../dns/server.ts'
 import type { HttpServer, ShareableResponse } from '../http/server.ts'
-import { SharedCache } from './shared-cache.ts'
-import { Generations } from './generations.ts'
 import type { MainSocket, SharedResponse, ToWorker } from './messages.ts'
 import { listenPrivately, type PrivateSocket } from './private-socket.ts'
 import { type ForwardedDatagram, type WorkerEvent, WorkerHandle } from './worker-handle.ts'

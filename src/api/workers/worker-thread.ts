@@ -6,10 +6,10 @@ import type { Server } from 'node:net'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { parentPort, workerData } from 'node:worker_threads'
 import { messageOf, ownHeap, surviveUncaughtErrors, systemClock } from '#base'
+import { Generations } from '#cache'
 import { DnsWorker } from './dns-worker.ts'
 import { HttpWorker } from './http-worker.ts'
 import { MainLink } from './main-link.ts'
-import { Generations } from './generations.ts'
 import {
   DNS_CACHE_BYTES,
   type FromWorker,

@@ -5,8 +5,9 @@
  * has states. re2js has no budget, so this file charges a `FilterBudget` for each DFA state that re2js builds. A
  * character that follows a cached transition costs one step. For capture groups, see regex-groups.ts.
  */
-import { FilterBudget } from './bexpr-budget.ts'
+
 import { type ParsedRegex, parseRegex, RegexCompileError, type RegexLimits } from '../regex/re2-parse.ts'
+import { FilterBudget } from './bexpr-budget.ts'
 
 /** Limits for the patterns of filters, events, queries and templates. */
 export const FILTER_REGEX_LIMITS: RegexLimits = { characters: 1000, states: 5000, byteStates: 1_000_000 }

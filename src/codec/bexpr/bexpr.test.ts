@@ -4,10 +4,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
+import { RegexCompileError } from '../regex/re2-parse.ts'
 import { checkFilterSyntax, compileFilter, type FilterFields } from './bexpr.ts'
 import { MAX_FILTER_CHARACTERS } from './bexpr-parse.ts'
 import { compileRegex } from './bexpr-regex.ts'
-import { RegexCompileError } from '../regex/re2-parse.ts'
 
 const fields: FilterFields = {
   Node: { ID: 'string', Node: 'string', Meta: 'map' },

@@ -6,11 +6,12 @@
  *
  * Source: the public description of Consul's filter language; error texts as in test/vectors/http-operations.json.
  */
+
+import { RegexCompileError } from '../regex/re2-parse.ts'
+import { FilterBudget } from './bexpr-budget.ts'
 import { filterError } from './bexpr-errors.ts'
 import { type FilterNode, type FilterOperator, FilterSyntaxError, parseFilter } from './bexpr-parse.ts'
 import { compileRegex } from './bexpr-regex.ts'
-import { FilterBudget } from './bexpr-budget.ts'
-import { RegexCompileError } from '../regex/re2-parse.ts'
 
 /**
  * The type of one field: `number` is an integer, `list` a list of strings, `map` a map of strings, `{…}` an object,

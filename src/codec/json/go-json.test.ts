@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
+import { isTextObject, type Position } from '../hcl/hcl-positions.ts'
 import { goJson, parseGoJson, parseJson } from './go-json.ts'
 import { MAX_JSON_DEPTH, readJson } from './go-json-reader.ts'
-import { isTextObject, type Position } from '../hcl/hcl-positions.ts'
 
 function fault(run: () => unknown) {
   try {

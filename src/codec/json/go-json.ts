@@ -5,10 +5,17 @@
  * sorted keys, and omits `undefined` members. Decoding reports errors in Go's wording. Values are untyped here;
  * schema.ts converts them to typed values.
  */
+
+import { textError } from '../hcl/hcl-errors.ts'
+import {
+  MAX_TEXT_CHARACTERS,
+  MAX_TEXT_VALUES,
+  positionAt,
+  type TextSource,
+  type TextValue,
+} from '../hcl/hcl-positions.ts'
 import { goJsonError } from './go-json-errors.ts'
 import { JsonSyntaxError, type JsonValue, MAX_JSON_DEPTH, MAX_JSON_OBJECTS, readJson } from './go-json-reader.ts'
-import { textError } from '../hcl/hcl-errors.ts'
-import { MAX_TEXT_CHARACTERS, MAX_TEXT_VALUES, positionAt, type TextSource, type TextValue } from '../hcl/hcl-positions.ts'
 
 export { goJsonError }
 

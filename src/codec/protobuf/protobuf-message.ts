@@ -6,8 +6,8 @@
  * fields, which peers always write. Unknown fields are skipped. Absent lists and maps decode as `null`.
  */
 import { codecError } from '../errors.ts'
-import { setKey } from '../schema/kind.ts'
 import { MAX_DEPTH } from '../msgpack/msgpack-reader.ts'
+import { setKey } from '../schema/kind.ts'
 import { fieldOf, ProtobufReader, ProtobufWriter, readMapEntry, WIRE, wireOf } from './protobuf.ts'
 
 /** Accumulates the occurrences of one field in a message into the field's value. */

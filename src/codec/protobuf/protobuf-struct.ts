@@ -6,9 +6,9 @@
  * Source: protobuf.dev, "Well-known types".
  */
 import { codecError } from '../errors.ts'
-import { setKey } from '../schema/kind.ts'
 import { MAX_DEPTH } from '../msgpack/msgpack-reader.ts'
 import type { MsgpackValue } from '../msgpack/msgpack-value.ts'
+import { setKey } from '../schema/kind.ts'
 import { fieldOf, ProtobufReader, type ProtobufWriter, readMapEntry, WIRE, wireOf } from './protobuf.ts'
 import type { ProtobufField } from './protobuf-message.ts'
 

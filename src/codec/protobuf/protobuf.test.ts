@@ -18,8 +18,8 @@ import {
   subscribeEvent,
 } from '../index.ts'
 import { ProtobufReader, ProtobufWriter } from './protobuf.ts'
-import { structField } from './protobuf-struct.ts'
 import { count, message, optional, text } from './protobuf-message.ts'
+import { structField } from './protobuf-struct.ts'
 
 const tableNode = NodeShape.of({})
 const tableService = NodeService.of({})

@@ -2,8 +2,9 @@
  * The RE2 patterns of config entries, which Envoy compiles with C++ RE2 and the built-in sidecar with re2js.
  * A pattern is valid only if both accept it.
  */
-import { meteredMatcher } from '../bexpr/bexpr-regex.ts'
+
 import { FilterBudget } from '../bexpr/bexpr-budget.ts'
+import { meteredMatcher } from '../bexpr/bexpr-regex.ts'
 import { parseRegex, RegexCompileError, type RegexLimits } from './re2-parse.ts'
 
 /** With its default memory limit of 8 MiB, C++ RE2 fails at about 700,000 instructions. */

@@ -3,8 +3,9 @@
  *
  * Capturing cannot use the DFA, so the work is bounded by limiting the size of both pattern and text.
  */
-import { FILTER_REGEX_LIMITS } from '../bexpr/bexpr-regex.ts'
+
 import { FilterBudget } from '../bexpr/bexpr-budget.ts'
+import { FILTER_REGEX_LIMITS } from '../bexpr/bexpr-regex.ts'
 import { parseRegex, re2 } from './re2-parse.ts'
 
 /** Maximum states of a capturing pattern. Each state may carry its own captures across each character. */

@@ -1,11 +1,12 @@
 /**
  * Codec for schemaless values, such as opaque `Config` maps.
  */
-import { checkNestingDepth, type Json, type Kind, setKey } from './kind.ts'
-import { rawJson } from './kind-scalars.ts'
+
 import type { MsgpackReader } from '../msgpack/msgpack-reader.ts'
 import { type MsgpackValue, writeValue } from '../msgpack/msgpack-value.ts'
 import type { MsgpackWriter } from '../msgpack/msgpack-writer.ts'
+import { checkNestingDepth, type Json, type Kind, setKey } from './kind.ts'
+import { rawJson } from './kind-scalars.ts'
 
 /**
  * A schemaless value, as in opaque `Config` maps. Numbers are float64 on the wire, as Go decodes them from JSON.

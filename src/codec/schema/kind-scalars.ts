@@ -1,8 +1,9 @@
 /**
  * Codecs for scalars: strings, booleans, numbers and bytes.
  */
-import { type Json, type Kind, throwJsonTypeError } from './kind.ts'
+
 import type { MsgpackReader } from '../msgpack/msgpack-reader.ts'
+import { type Json, type Kind, throwJsonTypeError } from './kind.ts'
 
 export const string: Kind<string> = {
   kindName: 'string',

@@ -3,7 +3,6 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MAX_JSON_OBJECTS } from '../json/go-json-reader.ts'
 import { MAX_TEXT_VALUES } from '../hcl/hcl-positions.ts'
 import {
   any,
@@ -17,6 +16,7 @@ import {
   RegisterRequest,
   string,
 } from '../index.ts'
+import { MAX_JSON_OBJECTS } from '../json/go-json-reader.ts'
 import { MAX_PROTOBUF_MESSAGES } from '../protobuf/protobuf.ts'
 import { message, messages, text } from '../protobuf/protobuf-message.ts'
 

@@ -10,6 +10,8 @@
  */
 import { lazy } from '#base'
 import { codecError } from '../errors.ts'
+import { type MsgpackLimits, MsgpackReader, type OnUnreadable } from '../msgpack/msgpack-reader.ts'
+import { MsgpackWriter } from '../msgpack/msgpack-writer.ts'
 import {
   checkNestingDepth,
   type FieldTraits,
@@ -18,8 +20,6 @@ import {
   type Kind,
   throwJsonTypeError,
 } from './kind.ts'
-import { type MsgpackLimits, MsgpackReader, type OnUnreadable } from '../msgpack/msgpack-reader.ts'
-import { MsgpackWriter } from '../msgpack/msgpack-writer.ts'
 
 export type { FieldTraits, Infer, Json, JsonReadOptions, Kind } from './kind.ts'
 export { any } from './kind-any.ts'

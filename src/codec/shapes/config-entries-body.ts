@@ -3,9 +3,10 @@
  *
  * Source: docs/protocol/rpc.md §4.
  */
-import { checkNestingDepth, type Kind } from '../schema/kind.ts'
+
 import type { MsgpackReader } from '../msgpack/msgpack-reader.ts'
 import { MsgpackWriter } from '../msgpack/msgpack-writer.ts'
+import { checkNestingDepth, type Kind } from '../schema/kind.ts'
 
 export function rawBody<T>(
   kindName: string,

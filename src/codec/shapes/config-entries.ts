@@ -6,10 +6,11 @@
  *
  * Source: docs/protocol/rpc.md §4.
  */
-import type { Kind } from '../schema/kind.ts'
+
 import { MsgpackReader } from '../msgpack/msgpack-reader.ts'
 import type { MsgpackValue } from '../msgpack/msgpack-value.ts'
 import type { MsgpackWriter } from '../msgpack/msgpack-writer.ts'
+import type { Kind } from '../schema/kind.ts'
 import { bool, encode, list, type Struct, string, struct } from '../schema/schema.ts'
 import { QueryMeta, queryMeta, queryOptions } from './common.ts'
 import {

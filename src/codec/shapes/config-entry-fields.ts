@@ -8,8 +8,8 @@
 import { formatDuration, type Nanoseconds, parseNanoseconds } from '#base'
 import { codecError } from '../errors.ts'
 import { goJsonError } from '../json/go-json-errors.ts'
-import { type JsonReadOptions, type Kind, setKey } from '../schema/kind.ts'
 import type { MsgpackValue } from '../msgpack/msgpack-value.ts'
+import { type JsonReadOptions, type Kind, setKey } from '../schema/kind.ts'
 import * as schema from '../schema/schema.ts'
 
 /** Decoding problems, with their paths: unknown keys and invalid values. */

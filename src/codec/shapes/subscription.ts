@@ -7,7 +7,7 @@
  *
  * Source: docs/protocol/rpc.md §12; test/vectors/grpc-subscribe.json.
  */
-import { structField } from '../protobuf/protobuf-struct.ts'
+
 import {
   count,
   encoded,
@@ -24,6 +24,7 @@ import {
   textMap,
   texts,
 } from '../protobuf/protobuf-message.ts'
+import { structField } from '../protobuf/protobuf-struct.ts'
 import type { CheckServiceNode, HealthCheck, Node, NodeService } from './catalog.ts'
 
 export const TOPIC = { serviceHealth: 1, serviceHealthConnect: 2 } as const

@@ -34,8 +34,8 @@ import {
   bool,
 } from '#codec'
 import type { CallState } from '../acl-preconditions.ts'
-import { readOperation, writeOperation } from '../operation.ts'
 import { checkCasIndex } from '../check-and-set.ts'
+import { readOperation, writeOperation } from '../operation.ts'
 import { byName, methodName, requireAclRead, requireAclWrite, requireLocalTokens, storedObjects } from './common.ts'
 
 /** Tokens deleted per transaction when their auth method is deleted. */

@@ -18,10 +18,10 @@ import {
   USER_EVENT_VERSION,
   UserEvent,
 } from '#codec'
-import { type Federation, federation } from '../testing/fixture.ts'
 import { eventFire } from '../internal.ts'
 import type { AnyOperation } from '../operation.ts'
 import { allOperations } from '../operations.ts'
+import { type Federation, federation } from '../testing/fixture.ts'
 import { seedAcls } from './bootstrap.ts'
 
 const RIGHT = 'aaaaaaaa-0000-4000-8000-00000000000a'

@@ -19,8 +19,8 @@ import {
 } from '#acl'
 import { type Clock, networkOf } from '#base'
 import { type ACLAuthMethod, ACLLoginRequest, ACLLogoutRequest, ACLToken, bool } from '#codec'
-import { writeOperation } from '../operation.ts'
 import { FairSemaphore, type SemaphoreLimits } from '../fair-semaphore.ts'
+import { writeOperation } from '../operation.ts'
 import { objectsForToken, requireLocalTokens } from './common.ts'
 
 /** Limits on running and queued logins per auth method. */

@@ -17,8 +17,8 @@ import {
   ACLPolicySetRequest,
   string,
 } from '#codec'
-import { callOperation, readOperation, writeOperation } from '../operation.ts'
 import { checkCasIndex } from '../check-and-set.ts'
+import { callOperation, readOperation, writeOperation } from '../operation.ts'
 import { byName, requireAclRead, requireAclWrite, resolveTokenLinks, storedObjects } from './common.ts'
 
 /** Reads a policy by ID or name. `Policy` is null if it does not exist. */

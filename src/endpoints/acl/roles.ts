@@ -17,8 +17,8 @@ import {
   string,
 } from '#codec'
 import type { ReadTx } from '#state'
-import { callOperation, readOperation, writeOperation } from '../operation.ts'
 import { checkCasIndex } from '../check-and-set.ts'
+import { callOperation, readOperation, writeOperation } from '../operation.ts'
 import { byName, requireAclRead, requireAclWrite, resolveTokenLinks, storedObjects } from './common.ts'
 
 /** Returns the role with the current names of its policies. */

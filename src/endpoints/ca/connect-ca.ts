@@ -22,8 +22,8 @@ import {
 import type { ReadTx } from '#state'
 import { endpointError } from '../errors.ts'
 import { ANY_DATACENTER, type CallContext, callOperation, readOperation, writeOperation } from '../operation.ts'
-import type { CAPort } from '../ports.ts'
 import type { AclPermissions } from '../permissions.ts'
+import type { CAPort } from '../ports.ts'
 
 function requireOperatorWrite(permissions: AclPermissions): void {
   permissions.need(permissions.allows.operatorWrite(), 'operator:write')

@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { Coordinate, HealthCheck, Node, NodeService, QuerySource, type RegisterRequest } from '#codec'
-import { type Datacenter, type Federation, federation } from '../testing/fixture.ts'
 import { catalog, coordinate, health, internal } from '../index.ts'
+import { type Datacenter, type Federation, federation } from '../testing/fixture.ts'
 
 let all: Federation
 let dc1: Datacenter

@@ -22,13 +22,13 @@ import {
   Weights,
 } from '#codec'
 import type { ReadTx, ServiceInstance } from '#state'
+import { anyReach, canReadInstance, nodeReach, serviceReach } from '../acl-filters.ts'
 import { withCentralConfig } from '../config/central-config.ts'
 import { endpointError } from '../errors.ts'
 import { nodeFields, nodeServiceFields, serviceNodeFields } from '../filter-fields.ts'
 import { callOperation, readOperation, type SelectContext } from '../operation.ts'
 import { type FilteredReply, filterVisible, type SharedPermissions } from '../permissions.ts'
 import { filtered, hasMetadata, nearestFirst, tagTest } from '../selection.ts'
-import { anyReach, canReadInstance, nodeReach, serviceReach } from '../acl-filters.ts'
 import { linkedGateways } from './gateway-links.ts'
 
 export { deregister, register } from './catalog-write.ts'

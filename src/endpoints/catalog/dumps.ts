@@ -13,12 +13,12 @@ import {
   ServiceDumpRequest,
 } from '#codec'
 import type { ReadTx, ServiceInstance } from '#state'
+import { nodeReach, visibleInstances, visibleNodeInfos } from '../acl-filters.ts'
 import { endpointError } from '../errors.ts'
 import { checkServiceNodeFields, nodeInfoFields } from '../filter-fields.ts'
 import { readOperation } from '../operation.ts'
 import { filterVisible } from '../permissions.ts'
 import { filtered, hasMetadata, nearestFirst } from '../selection.ts'
-import { nodeReach, visibleInstances, visibleNodeInfos } from '../acl-filters.ts'
 import { allGatewayLinks, canReadLink } from './gateway-links.ts'
 
 /**

@@ -17,11 +17,11 @@ import {
 } from '#codec'
 import { byPrecedence, callableBy, matchIntentions } from '#mesh'
 import type { ReadTx } from '#state'
+import { canReadInstance, requireServiceRead, visibleInstances } from '../acl-filters.ts'
 import { entrySource } from '../config/entry-source.ts'
 import { endpointError } from '../errors.ts'
 import { readOperation } from '../operation.ts'
 import { filterVisible } from '../permissions.ts'
-import { canReadInstance, requireServiceRead, visibleInstances } from '../acl-filters.ts'
 import { canReadLink, gatewayLinks, linkedGatewayInstances } from './gateway-links.ts'
 
 function requireGatewayName(args: ServiceSpecificRequest): void {

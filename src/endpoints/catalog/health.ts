@@ -11,12 +11,12 @@ import {
   ServiceSpecificRequest,
 } from '#codec'
 import type { ReadTx } from '#state'
+import { anyReach, nodeReach, serviceReach, visibleChecks, visibleInstances } from '../acl-filters.ts'
 import { withCentralConfig } from '../config/central-config.ts'
 import { endpointError } from '../errors.ts'
 import { checkServiceNodeFields, healthCheckFields } from '../filter-fields.ts'
 import { readOperation, type SelectContext } from '../operation.ts'
 import { filtered, hasMetadata, nearestFirst, tagTest } from '../selection.ts'
-import { anyReach, nodeReach, serviceReach, visibleChecks, visibleInstances } from '../acl-filters.ts'
 import { instancesInMesh, linkedGatewayInstances } from './gateway-links.ts'
 
 /** Values of `HealthFilterType`. */

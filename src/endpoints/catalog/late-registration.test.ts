@@ -4,8 +4,8 @@ import { test } from 'node:test'
 import { HealthCheck } from '#codec'
 import { openMemory } from '#store'
 import { lagging } from '../../store/testing/lagging-fixture.ts'
-import { type Federation, federation } from '../testing/fixture.ts'
 import { catalog } from '../index.ts'
+import { type Federation, federation } from '../testing/fixture.ts'
 
 function register(server: Federation, statuses: Readonly<Record<string, string>>): Promise<unknown> {
   const Checks = Object.entries(statuses).map(([CheckID, Status]) => HealthCheck.of({ CheckID, Status }))

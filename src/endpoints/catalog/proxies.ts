@@ -8,10 +8,10 @@
 import { foldCase, messageOf } from '#base'
 import { decode, encode, ProxiesReply, ProxiesRequest, ProxyStatus, type UnresponsiveServer } from '#codec'
 import type { ReadTx } from '#state'
-import { type CallContext, callOperation } from '../operation.ts'
-import type { ConnectedProxy, DatacenterServer, ServersPort } from '../ports.ts'
-import type { AclPermissions } from '../permissions.ts'
 import { canReadInstance } from '../acl-filters.ts'
+import { type CallContext, callOperation } from '../operation.ts'
+import type { AclPermissions } from '../permissions.ts'
+import type { ConnectedProxy, DatacenterServer, ServersPort } from '../ports.ts'
 import { logicalServiceName } from './service-topology.ts'
 
 /** Envoy quotes the rejected configuration in its error, which can be long. */

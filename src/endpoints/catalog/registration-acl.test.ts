@@ -20,8 +20,8 @@ import {
   TxnRequest,
   TxnServiceOp,
 } from '#codec'
-import { type Federation, federation } from '../testing/fixture.ts'
 import { apply } from '../kv/txn.ts'
+import { type Federation, federation } from '../testing/fixture.ts'
 import { deregister, register } from './catalog-write.ts'
 
 const EVIL = 'eeeeeeee-0000-4000-8000-00000000000e'

@@ -16,11 +16,11 @@ import {
 } from '#codec'
 import { callableBy, checkIntention, serviceProtocol } from '#mesh'
 import type { ReadTx } from '#state'
+import { anyReach, canReadCheckedInstance, requireServiceRead } from '../acl-filters.ts'
 import { entrySource } from '../config/entry-source.ts'
 import { endpointError } from '../errors.ts'
 import { type ReadContext, readOperation } from '../operation.ts'
 import { filterVisible } from '../permissions.ts'
-import { anyReach, canReadCheckedInstance, requireServiceRead } from '../acl-filters.ts'
 
 /** Marks an upstream or downstream as derived from a sidecar registration. */
 const REGISTERED = 'proxy-registration'

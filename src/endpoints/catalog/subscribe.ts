@@ -11,6 +11,7 @@
  */
 
 import { codeOf, type ErrorCode, HanseError, messageOf } from '#base'
+import type { cacheError } from '#cache'
 import {
   type CheckServiceNode,
   type codecError,
@@ -50,7 +51,7 @@ export async function* serveSubscription(endpoints: Endpoints, call: GrpcCall): 
 }
 
 const STATUS_OF_CODE: ReadonlyMap<string, GrpcStatus> = new Map<
-  ErrorCode<typeof codecError | typeof netError | typeof endpointError>,
+  ErrorCode<typeof codecError | typeof netError | typeof cacheError | typeof endpointError>,
   GrpcStatus
 >([
   ['PROTOBUF_TRUNCATED', GRPC_STATUS.invalidArgument],

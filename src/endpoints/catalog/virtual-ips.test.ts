@@ -16,8 +16,8 @@ import {
   VirtualAddress,
 } from '#codec'
 import { eventually } from '../../../test/support/eventually.ts'
-import { federation } from '../testing/fixture.ts'
 import { catalog, discoveryChain, internal, reconcileVirtualIps } from '../index.ts'
+import { federation } from '../testing/fixture.ts'
 
 test('services of the mesh have an address each, until nothing of their name is left', async (context) => {
   const all = await federation(['dc1', 'dc2'])

@@ -14,8 +14,8 @@ import {
 } from '#codec'
 import { entryFromValue } from '#mesh'
 import { eventually } from '../../../test/support/eventually.ts'
-import { type Datacenter, type FederationOptions, federation } from '../testing/fixture.ts'
 import { catalog, reconcileVirtualIps } from '../index.ts'
+import { type Datacenter, type FederationOptions, federation } from '../testing/fixture.ts'
 
 const TOKEN = 'aaaaaaaa-0000-4000-8000-00000000000a'
 const OF_OTHERS = 'bbbbbbbb-0000-4000-8000-00000000000b'

@@ -6,10 +6,10 @@ import { foldCase } from '#base'
 import { IndexedVirtualUpstreams, ServiceSpecificRequest, VirtualUpstream } from '#codec'
 import { callableBy, parseUpstreamId } from '#mesh'
 import type { ReadTx } from '#state'
+import { requireServiceRead } from '../acl-filters.ts'
 import { entrySource } from '../config/entry-source.ts'
 import { readOperation } from '../operation.ts'
 import { filterVisible } from '../permissions.ts'
-import { requireServiceRead } from '../acl-filters.ts'
 
 /** Default mesh gateway mode for implicit upstreams in other datacenters. Servers reach each other the same way. */
 export const VIRTUAL_GATEWAY_MODE = 'local'

@@ -12,9 +12,9 @@ import {
   ServiceIntentions,
   SourceIntention,
 } from '#codec'
-import { type Datacenter, type Federation, federation } from '../testing/fixture.ts'
 import { configEntry, intention } from '../index.ts'
 import type { FederatedServer } from '../ports.ts'
+import { type Datacenter, type Federation, federation } from '../testing/fixture.ts'
 
 let all: Federation
 let dc1: Datacenter

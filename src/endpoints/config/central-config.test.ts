@@ -17,8 +17,8 @@ import {
   ServiceSpecificRequest,
   Upstream,
 } from '#codec'
-import { type Datacenter, type Federation, federation } from '../testing/fixture.ts'
 import { catalog, configEntry, health } from '../index.ts'
+import { type Datacenter, type Federation, federation } from '../testing/fixture.ts'
 
 let all: Federation
 let dc1: Datacenter

@@ -31,8 +31,8 @@ import {
   ServiceResolver,
   SourceIntention,
 } from '#codec'
-import { type Datacenter, type Federation, federation } from '../testing/fixture.ts'
 import { AclPermissions, allOperations, configEntry, discoveryChain, intention } from '../index.ts'
+import { type Datacenter, type Federation, federation } from '../testing/fixture.ts'
 import { canReadEntry, requireRead, requireWrite } from './config-entry-acl.ts'
 
 let all: Federation

@@ -36,10 +36,10 @@ import {
   upsertIntention,
 } from '#mesh'
 import type { WriteTx } from '#state'
+import { checkCasIndex } from '../check-and-set.ts'
 import { endpointError } from '../errors.ts'
 import { intentionFields } from '../filter-fields.ts'
 import { callOperation, readOperation, writeOperation } from '../operation.ts'
-import { checkCasIndex } from '../check-and-set.ts'
 import { type AclPermissions, filterVisible, type SharedPermissions } from '../permissions.ts'
 import { filtered } from '../selection.ts'
 import { requireEnforceable, requirePrimarySupport } from './caller-datacenters.ts'

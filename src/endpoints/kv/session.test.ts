@@ -18,8 +18,8 @@ import {
   SessionSpecificRequest,
 } from '#codec'
 import { seedAcls } from '../acl/bootstrap.ts'
-import { type Datacenter, type Federation, federation } from '../testing/fixture.ts'
 import { catalog, kvs, session } from '../index.ts'
+import { type Datacenter, type Federation, federation } from '../testing/fixture.ts'
 
 let all: Federation
 let dc1: Datacenter

@@ -21,8 +21,8 @@ import {
   type TxnResult,
 } from '#codec'
 import { seedAcls } from '../acl/bootstrap.ts'
-import { type Datacenter, type Federation, federation } from '../testing/fixture.ts'
 import { txn } from '../index.ts'
+import { type Datacenter, type Federation, federation } from '../testing/fixture.ts'
 
 const ROOT = 'aaaaaaaa-0000-4000-8000-00000000000a'
 const SOME = 'bbbbbbbb-0000-4000-8000-00000000000b'

@@ -22,8 +22,8 @@ import {
   writeSession,
   writesCatalog,
 } from './txn-catalog.ts'
-import { readKv, writeKv, writesKv } from './txn-kv.ts'
 import { type TxnContext, type TxnOpResults, txnOpError } from './txn-context.ts'
+import { readKv, writeKv, writesKv } from './txn-kv.ts'
 
 /** Maximum operations per transaction. */
 export const MAX_TXN_OPERATIONS = 128

@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { CheckServiceNode, encode, FederationState, Node, NodeService, ZERO_TIME } from '#codec'
-import { type Datacenter, type Federation, federation } from '../testing/fixture.ts'
 import { federationState } from '../index.ts'
+import { type Datacenter, type Federation, federation } from '../testing/fixture.ts'
 
 let all: Federation
 let dc1: Datacenter

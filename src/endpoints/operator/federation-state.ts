@@ -16,10 +16,10 @@ import {
   type ReportingServer,
   ZERO_TIME,
 } from '#codec'
+import { canReadCheckedInstance } from '../acl-filters.ts'
 import { endpointError } from '../errors.ts'
 import { ANY_DATACENTER, type ReadContext, readOperation, writeOperation } from '../operation.ts'
 import { type AclPermissions, filterVisible } from '../permissions.ts'
-import { canReadCheckedInstance } from '../acl-filters.ts'
 
 /** Writes or deletes one datacenter's federation state in the primary. */
 export const apply = writeOperation({

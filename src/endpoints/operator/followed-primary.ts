@@ -17,10 +17,10 @@ import type { ReadTx } from '#state'
 import { roots } from '../ca/connect-ca.ts'
 import { endpointError } from '../errors.ts'
 import { writeOperation } from '../operation.ts'
-import { hasKeptCopies, matchesPrimary, NO_REPLICATED_PRIMARY, primaryFingerprintOf } from './known-primary.ts'
-import { migrateOwnData, primaryCaller } from './migrate-own-data.ts'
 import { fetchKeptCopies, linkToCopies, prepareCopyRefresh } from './kept-copies.ts'
+import { hasKeptCopies, matchesPrimary, NO_REPLICATED_PRIMARY, primaryFingerprintOf } from './known-primary.ts'
 import { losesDenial } from './lost-denials.ts'
+import { migrateOwnData, primaryCaller } from './migrate-own-data.ts'
 import { ownData } from './own-data.ts'
 
 /** Maximum tokens listed in one log line. */

@@ -9,12 +9,12 @@ import type { ReadTx, WriteTx } from '#state'
 import { readInBatches } from '../acl/batch-reads.ts'
 import { policyBatchRead } from '../acl/policies.ts'
 import { roleBatchRead } from '../acl/roles.ts'
-import { endpointError } from '../errors.ts'
 import type { CallState } from '../acl-preconditions.ts'
+import { endpointError } from '../errors.ts'
 import type { CallContext } from '../operation.ts'
 import { hasKeptCopies } from './known-primary.ts'
-import { primaryCaller } from './migrate-own-data.ts'
 import { type PrimaryAclObjects, relinked } from './lost-denials.ts'
+import { primaryCaller } from './migrate-own-data.ts'
 
 /** Tokens relinked per transaction. The batch is small because descriptions can be long. */
 const TOKENS_PER_COMMIT = 8

@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { type Federation, federation, KEY } from '../testing/fixture.ts'
 import { internal } from '../index.ts'
+import { type Federation, federation, KEY } from '../testing/fixture.ts'
 
 let all: Federation
 before(async () => {

@@ -41,8 +41,8 @@ import { tokenBatchRead, tokenList, tokenSet } from '../acl/tokens.ts'
 import { apply, get } from '../config/config-entry.ts'
 import { endpointError } from '../errors.ts'
 import type { CallContext, WireCall } from '../operation.ts'
-import { findOrCreateInPrimary, indexObjects, type NamedAclObject, type ObjectIndex } from './primary-copy.ts'
 import type { OwnData } from './own-data.ts'
+import { findOrCreateInPrimary, indexObjects, type NamedAclObject, type ObjectIndex } from './primary-copy.ts'
 
 const RPC_TIMEOUT_MS = 10_000
 /** Tokens that expire sooner are not copied, because the primary rejects tokens that live for less than a minute. */

@@ -26,8 +26,8 @@ import {
 import type { State } from '#state'
 import { endpointError } from '../errors.ts'
 import { type CallContext, callOperation, writeOperation } from '../operation.ts'
-import type { DatacenterServer, Ports, ServersPort } from '../ports.ts'
 import type { AclPermissions } from '../permissions.ts'
+import type { DatacenterServer, Ports, ServersPort } from '../ports.ts'
 
 export { usage } from '../catalog/usage.ts'
 

@@ -18,12 +18,12 @@ import {
   type ServiceQuery,
 } from '#codec'
 import type { ReadTx } from '#state'
+import { visibleInstances } from '../acl-filters.ts'
 import { instancesInMesh } from '../catalog/gateway-links.ts'
 import { catchUp, freshEnough, leaderContactOf, withLeaderContact } from '../freshness.ts'
 import { type CallContext, callOperation, type ReadArgs, type WireCall } from '../operation.ts'
 import type { AclPermissions } from '../permissions.ts'
 import { hasMetadata } from '../selection.ts'
-import { visibleInstances } from '../acl-filters.ts'
 import { findQuery } from './query-lookup.ts'
 
 /** Timeout per failover datacenter. DNS clients wait only five seconds in total. */

@@ -27,8 +27,8 @@ import {
   Session,
 } from '#codec'
 import { seedAcls } from '../acl/bootstrap.ts'
-import { type Federation, federation } from '../testing/fixture.ts'
 import { preparedQuery } from '../index.ts'
+import { type Federation, federation } from '../testing/fixture.ts'
 
 const MANAGEMENT = 'aaaaaaaa-0000-4000-8000-00000000000a'
 const WEB_QUERIES = 'bbbbbbbb-0000-4000-8000-00000000000b'

@@ -21,8 +21,8 @@ import {
   writeArchive,
 } from '#snapshot'
 import { RecordCheck, SCHEMA, type State } from '#state'
-import type { Router } from '../ports.ts'
 import type { AclPermissions } from '../permissions.ts'
+import type { Router } from '../ports.ts'
 import { requestRemoteSnapshot, type SavedSnapshot } from './snapshot-call.ts'
 import { SnapshotRun, withIdleTimeout } from './snapshot-run.ts'
 

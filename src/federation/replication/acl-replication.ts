@@ -27,13 +27,7 @@ import {
   sameToken,
   storedGlobalTokens,
 } from './acl-replica-writer.ts'
-import {
-  type ListedToken,
-  listPolicies,
-  listRoles,
-  type PrimaryDependencies,
-  type TokenSource,
-} from './primary-acl.ts'
+import { type ListedToken, listPolicies, listRoles, type PrimaryDependencies, type TokenSource } from './primary-acl.ts'
 import {
   listed,
   type PrimaryList,

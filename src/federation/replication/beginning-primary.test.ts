@@ -9,9 +9,9 @@ import { FederationState, ServiceDefaults } from '#codec'
 import { StoredRoots } from '#state'
 import { eventually } from '../../../test/support/eventually.ts'
 import { type Datacenter, type Federation, federation } from '../../endpoints/testing/datacenters-fixture.ts'
-import { createReplicators } from './testing/copies-fixture.ts'
 import { PrimaryIdentity } from './primary-identity.ts'
 import type { Replicators } from './replicators.ts'
+import { createReplicators } from './testing/copies-fixture.ts'
 
 const CLUSTER = '22222222-2222-2222-2222-222222222222'
 let both: Federation

@@ -24,8 +24,8 @@ import {
 } from '#base'
 import type { QueryMeta } from '#codec'
 import { federationError } from '../errors.ts'
-import type { ReplicationTerm } from './replication-term.ts'
 import { LastingFailure } from './lasting-failure.ts'
+import type { ReplicationTerm } from './replication-term.ts'
 
 export interface ReplicationDiff<T> {
   readonly deletions: readonly T[]

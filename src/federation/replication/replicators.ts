@@ -26,7 +26,6 @@ import {
   replicatedTokens,
 } from './acl-replication.ts'
 import { replicatedConfigEntries } from './config-entries.ts'
-import { ReplicationTerm } from './replication-term.ts'
 import { globalTokens } from './primary-acl.ts'
 import type { PrimaryIdentity } from './primary-identity.ts'
 import {
@@ -37,6 +36,7 @@ import {
   type ReplicationStatus,
   Replicator,
 } from './replication.ts'
+import { ReplicationTerm } from './replication-term.ts'
 import { TokenAudit } from './token-audit.ts'
 
 const NS_PER_MS = 1e6

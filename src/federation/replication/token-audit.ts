@@ -26,9 +26,9 @@ import {
   sameToken,
   storedGlobalTokens,
 } from './acl-replica-writer.ts'
-import type { ReplicationTerm } from './replication-term.ts'
 import { changes, writeReplicas } from './replicated-writes.ts'
 import type { ReplicationRound } from './replication.ts'
+import type { ReplicationTerm } from './replication-term.ts'
 
 /** Concurrent reads, and deletions per transaction. */
 const BATCH_SIZE = 16

@@ -7,8 +7,8 @@ import { HanseError } from '#base'
 import { clientError, type HttpClient } from '#client'
 import { type ConfigEntry, configEntryName as nameOf } from '#codec'
 import { entryHash } from '#mesh'
-import type { KubeObject, Resource } from '../api/kube-api.ts'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
+import type { KubeObject, Resource } from '../api/kube-api.ts'
 import {
   DEPLOYMENTS,
   EXCLUDE_HELM_SECRETS,

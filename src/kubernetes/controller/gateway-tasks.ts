@@ -9,7 +9,6 @@ import type { ServiceNamespaces } from '../injection/injector.ts'
 import { COMPONENT_METHOD } from './acl-objects.ts'
 import { reconcileApiGatewayAcl } from './acl-setup.ts'
 import { ApiGateways } from './api-gateways.ts'
-import type { LeaderTasks } from './leader-tasks.ts'
 import { reconcileFederationSecret } from './federation-secret.ts'
 import {
   deregisterObsoleteGateways,
@@ -19,6 +18,7 @@ import {
   reconcileGatewayInstances,
 } from './gateway-catalog.ts'
 import { Latch } from './latch.ts'
+import type { LeaderTasks } from './leader-tasks.ts'
 import type { Reconciler } from './reconciler.ts'
 import type { EdgeGateway } from './settings.ts'
 

@@ -4,8 +4,8 @@
  */
 import { messageOf } from '#base'
 import type { HttpClient } from '#client'
-import type { ListQuery } from '../api/kube-api.ts'
 import type { InformerDependencies } from '../api/informer.ts'
+import type { ListQuery } from '../api/kube-api.ts'
 import { secretNames } from '../api/object-names.ts'
 import { PODS, type Pod, SERVICES } from '../api/resources.ts'
 import { deleteOrphanedTokens } from '../injection/pod-tokens.ts'

@@ -6,8 +6,8 @@
  */
 
 import { aborted } from '#base'
-import type { KubeApi } from '../api/kube-api.ts'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
+import type { KubeApi } from '../api/kube-api.ts'
 import { EXCLUDE_HELM_SECRETS, SECRETS, type Secret, secretData, secretValue } from '../api/resources.ts'
 import type { Release } from '../commands/releases.ts'
 import { kubernetesError } from '../errors.ts'

@@ -4,8 +4,9 @@
  * The object is watched, because Helm and Argo CD may create it after the controller has started, and `kubectl replace`
  * clears the field.
  */
-import type { KubeObject, Resource } from '../api/kube-api.ts'
+
 import { Informer, type InformerDependencies } from '../api/informer.ts'
+import type { KubeObject, Resource } from '../api/kube-api.ts'
 import { Reconciler } from './reconciler.ts'
 
 /** Bounds the outage if the watch fails silently. */

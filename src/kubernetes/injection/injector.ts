@@ -4,8 +4,8 @@
  */
 import { foldCase, messageOf } from '#base'
 import type { HttpClient } from '#client'
-import type { KubeObject } from '../api/kube-api.ts'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
+import type { KubeObject } from '../api/kube-api.ts'
 import { NAMESPACES, PODS, SERVICE_ACCOUNTS, SERVICES } from '../api/resources.ts'
 import { kubernetesError } from '../errors.ts'
 import { type AdmissionResponse, admitPod } from './admission.ts'

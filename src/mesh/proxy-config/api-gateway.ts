@@ -10,9 +10,9 @@ import type { ApiGateway, HttpRoute, Node, TcpRoute } from '#codec'
 import { bindApiGateway, hostnameCovers } from '../entries/bind-api-gateways.ts'
 import type { EntrySource } from '../entries/entry-source.ts'
 import { type HostRule, hostUpstream } from './api-gateway-chain.ts'
+import { backendQuery, domainsOf, type IngressPlan, withoutDuplicateDomains } from './build-ingress.ts'
 import { wildcardAddress } from './build-sidecar.ts'
 import type { IngressCertificate, IngressHost, IngressListenerConfig, IngressTls } from './edge-gateway-types.ts'
-import { backendQuery, domainsOf, type IngressPlan, withoutDuplicateDomains } from './build-ingress.ts'
 import type { UpstreamContext, UpstreamQuery } from './upstreams.ts'
 
 type Listener = NonNullable<ApiGateway['Listeners']>[number]

@@ -26,6 +26,7 @@ import { collectorUpstream } from './collector.ts'
 import { exposedChecks, exposedPaths } from './exposed.ts'
 import { inboundHttpOf } from './inbound-http.ts'
 import { intentionRules } from './intention-rules.ts'
+import { implicitMeshUpstreams, type TransparentInputs, transparentRules } from './transparent.ts'
 import type {
   LocalApp,
   MeshTlsParams,
@@ -36,7 +37,6 @@ import type {
   ResolvedCluster,
   SidecarConfig,
 } from './types.ts'
-import { implicitMeshUpstreams, type TransparentInputs, transparentRules } from './transparent.ts'
 import { configNumber, configString, type UpstreamContext } from './upstreams.ts'
 
 /** Inputs to a sidecar's proxy config. */

@@ -25,8 +25,8 @@ import { instanceEndpoints, isDialable } from './endpoints.ts'
 import { gatewayBinds } from './gateway-binds.ts'
 import { inboundHttpOf } from './inbound-http.ts'
 import { intentionRules } from './intention-rules.ts'
-import type { ProxyLeaf } from './types.ts'
 import { withDistinctServerNames } from './server-names.ts'
+import type { ProxyLeaf } from './types.ts'
 import { configNumber } from './upstreams.ts'
 
 const NS_PER_MS = 1e6

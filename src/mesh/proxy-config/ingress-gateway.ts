@@ -6,9 +6,9 @@
 import type { GatewayService, IngressGateway, IngressListener, MsgpackValue, Node } from '#codec'
 import { serviceNameProblem } from '../entries/envoy/values.ts'
 import { isL7Protocol } from '../names.ts'
+import { backendQuery, domainsOf, type IngressPlan, withoutDuplicateDomains } from './build-ingress.ts'
 import { wildcardAddress } from './build-sidecar.ts'
 import type { IngressHost, IngressListenerConfig, IngressTls } from './edge-gateway-types.ts'
-import { backendQuery, domainsOf, type IngressPlan, withoutDuplicateDomains } from './build-ingress.ts'
 import type { UpstreamContext, UpstreamQuery } from './upstreams.ts'
 
 type Service = NonNullable<IngressListener['Services']>[number]

@@ -31,8 +31,8 @@ import {
 import { LimitedLog, listeningAddress, listenOn, MAX_PENDING_CONNECTIONS, PendingSlots } from '#net'
 import { proxyError } from '../errors.ts'
 import { drain } from '../relay.ts'
-import { listenWhenAvailable } from './late-listener.ts'
 import { type ConnectionHost, GatewayConnection, type StepTimeouts } from './gateway-connection.ts'
+import { listenWhenAvailable } from './late-listener.ts'
 import { endpointTexts, type GatewayRoute, NO_ROUTES, Routes, type SniRoutes } from './routes.ts'
 import { TrafficCounters } from './traffic-counters.ts'
 

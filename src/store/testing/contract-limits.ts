@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import { codeOf } from '#base'
-import { type Check, committed, drop, follow, hasErrorCode, loaded, put } from './contract-fixture.ts'
 import type { Transaction } from '../engine.ts'
 import { MAX_KEY_BYTES, MAX_TRANSACTION_BYTES, MAX_TRANSACTION_KEYS } from '../transaction.ts'
+import { type Check, committed, drop, follow, hasErrorCode, loaded, put } from './contract-fixture.ts'
 
 export function checkRejections(check: Check): void {
   check('commit() rejects oversized and invalid transactions and writes nothing', async (engine) => {

@@ -3,6 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { codeOf } from '#base'
+import type { CommitResult, Engine, KeyValueRecord } from '../engine.ts'
+import { MAX_KEY_BYTES, MAX_TRANSACTION_BYTES } from '../transaction.ts'
 import {
   type Check,
   committed,
@@ -14,8 +16,6 @@ import {
   plain,
   put,
 } from './contract-fixture.ts'
-import type { CommitResult, Engine, KeyValueRecord } from '../engine.ts'
-import { MAX_KEY_BYTES, MAX_TRANSACTION_BYTES } from '../transaction.ts'
 
 export function checkReplacements(check: Check): void {
   check('replaceAll() stores exactly the given records at one new revision', async (engine) => {

@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { codeOf, seededRandom } from '#base'
-import { type Check, committed, drop, follow, loaded, plain, put, StreamMirror, textOf } from './contract-fixture.ts'
 import type { CommitResult } from '../engine.ts'
+import { type Check, committed, drop, follow, loaded, plain, put, StreamMirror, textOf } from './contract-fixture.ts'
 
 export function checkStream(check: Check): void {
   check('subscribe() delivers a change before commit() resolves', async (engine) => {

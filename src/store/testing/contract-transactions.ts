@@ -2,8 +2,8 @@
  * Engine contract tests for transactions: revisions, atomicity and conflicts.
  */
 import assert from 'node:assert/strict'
-import { type Check, committed, drop, follow, loaded, plain, put, textOf } from './contract-fixture.ts'
 import { MAX_TRANSACTION_KEYS } from '../transaction.ts'
+import { type Check, committed, drop, follow, loaded, plain, put, textOf } from './contract-fixture.ts'
 
 export function checkTransactions(check: Check): void {
   check('load() of an empty store returns no records', async (engine) => {

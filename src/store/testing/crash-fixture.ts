@@ -7,8 +7,8 @@ import { spawn } from 'node:child_process'
 import { execPath } from 'node:process'
 import { fileURLToPath } from 'node:url'
 import { sleep, systemClock } from '#base'
-import { generation, RECORDS } from './crash-replacer.ts'
 import type { Engine } from '../engine.ts'
+import { generation, RECORDS } from './crash-replacer.ts'
 
 export const REPLACER = fileURLToPath(new URL('./crash-replacer.ts', import.meta.url))
 export const WRITER = fileURLToPath(new URL('./crash-writer.ts', import.meta.url))

@@ -7,8 +7,8 @@
  */
 import { writeSync } from 'node:fs'
 import { argv } from 'node:process'
-import { openCrashTestStore } from './crash-store.ts'
 import type { KeyValueRecord } from '../engine.ts'
+import { openCrashTestStore } from './crash-store.ts'
 
 export const RECORDS = 400
 const BATCH_RECORDS = 50

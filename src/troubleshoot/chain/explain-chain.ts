@@ -10,8 +10,8 @@ import type {
   EntryOf,
   RouteDestination,
 } from '#codec'
-import { type ChainFacts, entryKey } from './gather-chain.ts'
 import { describeMatch } from './describe-match.ts'
+import { type ChainFacts, entryKey } from './gather-chain.ts'
 
 /** One line of the tree. The deeper lines that follow it are its children. */
 export interface ExplainedLine {

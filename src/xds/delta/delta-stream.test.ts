@@ -7,8 +7,8 @@ import { seededRandom } from '#base'
 import type { ResourceKind } from '../resources/kinds.ts'
 import { CDS_ACK_WAIT_MS, DeltaStream, PENDING_ENDPOINTS_WAIT_MS, WARMING_TIMEOUT_MS } from './delta-stream.ts'
 import { CHILD_KIND } from './encoder.ts'
-import type { DeltaRequest, DeltaResponse, EncodedResource, EncodedResources, FallbackPolicy } from './types.ts'
 import { FAIL_CLOSED_POLICY } from './fallback-policy.ts'
+import type { DeltaRequest, DeltaResponse, EncodedResource, EncodedResources, FallbackPolicy } from './types.ts'
 
 const KINDS: readonly ResourceKind[] = ['secrets', 'clusters', 'endpoints', 'listeners', 'routes']
 

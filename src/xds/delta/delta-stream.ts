@@ -10,13 +10,13 @@
  * Source: docs/protocol/xds.md §3, §8.
  */
 import type { ResourceKind } from '../resources/kinds.ts'
-import { isDivisible, PROBE_LISTENER } from './resource-parts.ts'
 import { CHILD_KIND } from './encoder.ts'
-import type { DeltaRequest, DeltaResponse, EncodedResource, EncodedResources, Nack } from './types.ts'
+import { FAIL_CLOSED_POLICY } from './fallback-policy.ts'
 import { Fallbacks } from './fallbacks.ts'
 import type { ResourceCodec, Trial } from './isolation.ts'
+import { isDivisible, PROBE_LISTENER } from './resource-parts.ts'
 import { Subscription } from './subscription.ts'
-import { FAIL_CLOSED_POLICY } from './fallback-policy.ts'
+import type { DeltaRequest, DeltaResponse, EncodedResource, EncodedResources, Nack } from './types.ts'
 
 const ORDER: readonly ResourceKind[] = ['secrets', 'clusters', 'endpoints', 'listeners', 'routes']
 /** The resource types that other resources reference, in removal order. */

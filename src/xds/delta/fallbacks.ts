@@ -7,17 +7,10 @@
  *    configuration that enforces intentions is closed.
  */
 import type { ResourceKind } from '../resources/kinds.ts'
-import { closedRoutes, isDivisible, splitResource } from './resource-parts.ts'
-import type {
-  DeltaResponse,
-  DivisibleKind,
-  EncodedResource,
-  EncodedResources,
-  FallbackPolicy,
-  Nack,
-} from './types.ts'
 import { Isolation, type ResourceCodec, type Trial } from './isolation.ts'
+import { closedRoutes, isDivisible, splitResource } from './resource-parts.ts'
 import type { Subscription } from './subscription.ts'
+import type { DeltaResponse, DivisibleKind, EncodedResource, EncodedResources, FallbackPolicy, Nack } from './types.ts'
 
 type Subscriptions = ReadonlyMap<ResourceKind, Subscription>
 

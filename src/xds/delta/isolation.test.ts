@@ -7,10 +7,10 @@ import { tcpProxyWithRetries } from '../resources/http-manager.ts'
 import type { Listener } from '../resources/kinds.ts'
 import { addressOf } from '../resources/values.ts'
 import { DeltaStream } from './delta-stream.ts'
-import { PROBE_LISTENER } from './resource-parts.ts'
 import { ResourceEncoder } from './encoder.ts'
-import { SEARCH_TIMEOUT_MS } from './fallbacks.ts'
 import { FAIL_CLOSED_POLICY } from './fallback-policy.ts'
+import { SEARCH_TIMEOUT_MS } from './fallbacks.ts'
+import { PROBE_LISTENER } from './resource-parts.ts'
 
 const ROUND_TRIP_MS = 20
 const REQUEST = { kind: 'listeners', subscribe: [], unsubscribe: [], initialVersions: {} } as const

@@ -9,6 +9,7 @@
  * Source: docs/protocol/xds.md §8.
  */
 import { hash } from 'node:crypto'
+import type { ResourceEncoder } from './encoder.ts'
 import {
   isOpen,
   PROBE_LISTENER,
@@ -17,7 +18,6 @@ import {
   type SplitResource,
   splitResource,
 } from './resource-parts.ts'
-import type { ResourceEncoder } from './encoder.ts'
 import type { DivisibleKind, EncodedResource } from './types.ts'
 
 export type ResourceCodec = Pick<ResourceEncoder, 'encodeOne' | 'decode'>

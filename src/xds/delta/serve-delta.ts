@@ -18,9 +18,9 @@ import { Revocation, withRevocation } from '../revocation/revocation.ts'
 import { OPEN_CONNECTIONS } from '../revocation/tcp-close.ts'
 import { DeltaStream } from './delta-stream.ts'
 import type { ResourceEncoder } from './encoder.ts'
-import type { DeltaResponse, EncodedResources, FallbackPolicy, Nack } from './types.ts'
-import { StreamBudgets, StreamMemory } from './memory-budget.ts'
 import { fallbackPolicyOf } from './fallback-policy.ts'
+import { StreamBudgets, StreamMemory } from './memory-budget.ts'
+import type { DeltaResponse, EncodedResources, FallbackPolicy, Nack } from './types.ts'
 import { type DecodedRequest, type EnvoyNode, readNode, readRequest, responseBytes } from './wire.ts'
 
 /** The gRPC metadata key of the proxy's ACL token. */

@@ -1,9 +1,10 @@
 /**
  * The state of one resource type on one stream: what Envoy subscribes to, what it was sent, and what it has ACKed or NACKed. Pure.
  */
+
+import type { Trial } from './isolation.ts'
 import { isDivisible } from './resource-parts.ts'
 import type { DeltaRequest, DeltaResponse, EncodedResource } from './types.ts'
-import type { Trial } from './isolation.ts'
 
 const WILDCARD = '*'
 /** Marks a resource that Envoy may have in any version, or not at all. */

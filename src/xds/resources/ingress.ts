@@ -12,8 +12,8 @@ import {
   type ResolvedUpstream,
 } from '#mesh'
 import { upstreamClusters, upstreamEndpoints } from './clusters.ts'
-import { ingressSecrets, ingressTls } from './ingress-tls.ts'
 import { inboundManager, type MeshHttp } from './inbound-http.ts'
+import { ingressSecrets, ingressTls } from './ingress-tls.ts'
 import type { Filter, Listener, ProxyResources, RouteConfiguration } from './kinds.ts'
 import { upstreamFilter } from './outbound.ts'
 import { headerChanges, routesOf } from './routes.ts'

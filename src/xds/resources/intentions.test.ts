@@ -17,11 +17,11 @@ import {
   storedEntry,
 } from '#mesh'
 import type { Message } from '../messages.ts'
-import { matchesString, passes, type RbacRequest } from './testing/access-fixture.ts'
 import { callerSanMatchers } from './caller-sans.ts'
 import { httpRbacFilter, networkRbacFilter } from './intentions.ts'
 import type { Filter, HttpFilter } from './kinds.ts'
 import { REQUEST_READER } from './request-reader.ts'
+import { matchesString, passes, type RbacRequest } from './testing/access-fixture.ts'
 
 const TRUST_DOMAIN = 't.consul'
 const uri = (service: string, datacenter = 'dc1') => serviceSpiffeId(TRUST_DOMAIN, datacenter, service)

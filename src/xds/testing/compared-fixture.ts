@@ -8,10 +8,10 @@
 import { isDeepStrictEqual } from 'node:util'
 import { createFileRegistry, fromBinary, fromJson, type JsonValue, toJson } from '@bufbuild/protobuf'
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt'
-import { DESCRIPTORS } from './definitions/descriptors.ts'
+import { DESCRIPTORS } from '../definitions/descriptors.ts'
 import { RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
-import { withoutReadings } from '../resources/testing/readings-fixture.ts'
 import { DEFAULT_RETRIES } from '../resources/routes.ts'
+import { withoutReadings } from '../resources/testing/readings-fixture.ts'
 import { RETRY_BUDGET } from '../resources/upstream-limits.ts'
 import { PASSTHROUGH_CLUSTER } from '../resources/values.ts'
 

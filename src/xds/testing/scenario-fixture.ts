@@ -20,7 +20,12 @@ import {
 import { catalog, configEntry, preparedQuery } from '#endpoints'
 import { decodeEntryJson } from '#mesh'
 import { StoredRoots } from '#state'
-import { assignVirtualIps, type Datacenter, type Federation, federation } from '../../endpoints/testing/datacenters-fixture.ts'
+import {
+  assignVirtualIps,
+  type Datacenter,
+  type Federation,
+  federation,
+} from '../../endpoints/testing/datacenters-fixture.ts'
 import { NODE, proxyWatcherFor, watchOptions } from '../../proxy-watch/testing/watcher-fixture.ts'
 import { MessageWriter } from '../messages.ts'
 import type { ProxyResources, ResourceKind } from '../resources/kinds.ts'

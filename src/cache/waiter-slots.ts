@@ -3,7 +3,7 @@
  * oldest, so no client can starve the others.
  */
 import { FairSlots, type Metrics, networkOf } from '#base'
-import { endpointError } from './errors.ts'
+import { cacheError } from './errors.ts'
 
 /** A blocked request. */
 export interface BlockedRequest {
@@ -31,7 +31,7 @@ export class WaiterSlots {
     const evicted = this.#slots.take(client, waiting)
     if (evicted === undefined) return
     this.#metrics.count('hanse.endpoints.waits_ended')
-    evicted.fail(endpointError('TOO_MANY_WAITERS', { limit: this.#slots.limit }))
+    evicted.fail(cacheError('TOO_MANY_WAITERS', { limit: this.#slots.limit }))
   }
 
   /** Completes all blocked requests with their current results, for server shutdown. */

@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
-import { SharedCache, type StoredEntry } from './shared-cache.ts'
 import { Generations, MAX_SHARED_ENTRIES, Pins } from './generations.ts'
 import { SharedBodies } from './shared-bodies.ts'
+import { SharedCache, type StoredEntry } from './shared-cache.ts'
 
 function lender(bytes: number) {
   const [generations, pins, bodies] = [new Generations(), new Pins(), new SharedBodies(bytes)]

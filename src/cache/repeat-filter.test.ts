@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MAX_CACHED_REQUESTS } from './http/request-cache.ts'
 import { ADMIT_AT, RepeatFilter } from './repeat-filter.ts'
+import { MAX_CACHED_REQUESTS } from './request-cache.ts'
 
 test('of an endless stream of requests that are each sent twice, very few are admitted', () => {
   const filter = new RepeatFilter()

@@ -5,8 +5,6 @@
  * Parsing a request costs more than the rest of an in-memory read (`npm run bench -- http`). Blocking queries are not
  * cached: their URLs change with every index, and they block far longer than parsing takes.
  */
-import type { ReadPlan } from './read-plan.ts'
-import type { RequestTimes } from './request-times.ts'
 
 /** Maximum cached requests. The oldest is evicted first. */
 export const MAX_CACHED_REQUESTS = 8192
@@ -20,12 +18,9 @@ export const MAX_HELD_BYTES = 64 * 1024 * 1024
 /** Approximate size of a plan with its arguments and response headers. */
 const PLAN_BYTES = 1_536
 
-export interface CachedRequest {
-  readonly plan: ReadPlan
-  readonly times: RequestTimes
-  readonly gzip: boolean
-  /** The agent's default token, if the plan uses it because the request has no token. */
-  readonly defaultToken: string | undefined
+/** A parsed request. The cache needs to know only how much memory its response takes. */
+export interface SizedRequest {
+  readonly plan: { readonly heldBytes: number }
 }
 
 /** Returns the cache key for the first chunk of a request, or an empty string if the request is not cacheable. */
@@ -33,8 +28,8 @@ export function requestCacheKey(chunk: Buffer): string {
   return chunk[0] === FIRST_OF_GET && chunk.length <= MAX_CACHEABLE_BYTES ? chunk.toString('latin1') : ''
 }
 
-interface Entry {
-  readonly request: CachedRequest
+interface Entry<R> {
+  readonly request: R
   /** Requests that differ only in headers share a body, which is counted for each of them. */
   readonly heldBytes: number
 }
@@ -45,8 +40,9 @@ const requestBytes = (bytes: string): number => 2 * bytes.length + PLAN_BYTES
 /** A blocking query is never cached. */
 export const isCacheable = (bytes: string): boolean => !bytes.slice(0, bytes.indexOf('\r')).includes('index=')
 
-export class RequestCache {
-  readonly #entries = new Map<string, Entry>()
+/** A FIFO cache of parsed requests by their raw bytes, bounded by count and by memory. */
+export class RequestCache<R extends SizedRequest> {
+  readonly #entries = new Map<string, Entry<R>>()
   #requestBytes = 0
   #heldBytes = 0
 
@@ -54,7 +50,7 @@ export class RequestCache {
     return this.#entries.size
   }
 
-  get(bytes: string): CachedRequest | undefined {
+  get(bytes: string): R | undefined {
     return this.#entries.get(bytes)?.request
   }
 
@@ -62,7 +58,7 @@ export class RequestCache {
    * Caches a request and evicts the oldest ones beyond the limits. Call it whenever the plan has produced a new
    * response.
    */
-  store(bytes: string, request: CachedRequest): void {
+  store(bytes: string, request: R): void {
     if (!isCacheable(bytes)) return
     this.#drop(bytes)
     const { heldBytes } = request.plan

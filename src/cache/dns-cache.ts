@@ -5,21 +5,30 @@
  * periodically regenerated, so that load spreads over all instances. An entry is invalidated when its records, the DNS
  * token or that token's permissions change.
  */
-import type { Resolution } from './resolution.ts'
+import type { Validity } from './validity.ts'
+
+/** The parts of a resolved DNS query that decide how it is cached. */
+export interface CacheableResolution {
+  /** The query results that the answer was built from; undefined if it must not be cached. */
+  readonly sources: readonly Validity[] | undefined
+  /** `any` if the records may be returned in any order. */
+  readonly choice: 'any' | 'first' | 'no'
+  readonly units: readonly unknown[]
+}
 
 /** Maximum cached queries. The oldest is evicted first. */
-export const MAX_ENTRIES = 4096
+export const MAX_DNS_ENTRIES = 4096
 /**
  * Memory limit for answers and their resolutions. One name has many case variants and a large service has long TCP
  * answers, so a count limit alone would allow gigabytes.
  */
-export const MAX_CACHE_BYTES = 64 * 1024 * 1024
+export const MAX_DNS_CACHE_BYTES = 64 * 1024 * 1024
 /** Approximate size of one unit of a resolution, which the entry retains for re-encoding. */
 const UNIT_BYTES = 512
 /** Approximate size of an entry with its parsed question and closures. */
 const ENTRY_BYTES = 1024
 /** Longer queries are not cached. */
-export const MAX_KEY_BYTES = 320
+export const MAX_DNS_KEY_BYTES = 320
 /** Record orders cached per query. */
 const VARIANTS = 8
 /**
@@ -29,7 +38,7 @@ const VARIANTS = 8
 const RENEW_EVERY = 65
 
 interface CachedAnswer {
-  readonly sources: NonNullable<Resolution['sources']>
+  readonly sources: readonly Validity[]
   readonly encode: () => Buffer
   readonly balanced: boolean
   readonly variants: Buffer[]
@@ -48,7 +57,7 @@ export interface ShareableDnsEntry {
   readonly onInvalidated: (callback: () => void) => () => void
 }
 
-export class AnswerCache {
+export class DnsCache {
   readonly #entries = new Map<string, CachedAnswer>()
   readonly #token: () => string
   /** The token that all current entries were resolved with. */
@@ -106,7 +115,7 @@ export class AnswerCache {
   }
 
   /** Stores a resolution. @param encode - encodes the answer in a new random order on each call */
-  store(key: string, found: Resolution, encode: () => Buffer): void {
+  store(key: string, found: CacheableResolution, encode: () => Buffer): void {
     if (found.sources === undefined) return
     this.#drop(key)
     const balanced = found.choice === 'any' && found.units.length > 1
@@ -129,7 +138,7 @@ export class AnswerCache {
   }
 
   #evict(): void {
-    while (this.#entries.size > MAX_ENTRIES || this.#bytes > MAX_CACHE_BYTES) {
+    while (this.#entries.size > MAX_DNS_ENTRIES || this.#bytes > MAX_DNS_CACHE_BYTES) {
       const oldest = this.#entries.keys().next().value
       if (oldest === undefined) return
       this.#drop(oldest)

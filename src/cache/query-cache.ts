@@ -8,7 +8,7 @@
 import type { Clock, Metrics, Timer } from '#base'
 import type { QueryMeta } from '#codec'
 import type { StateReadResult, Watch } from '#state'
-import { endpointError } from './errors.ts'
+import { cacheError } from './errors.ts'
 import { type Rendered, Renderings, textBytes } from './renderings.ts'
 import { type PermissionsValidity, TokenValidity, type Validity, WatchedValidity } from './validity.ts'
 import { type BlockedRequest, clientKeyOf, WaiterSlots } from './waiter-slots.ts'
@@ -380,7 +380,7 @@ export async function waitForChange<R>(
   minIndex: number,
   { operation, timeoutMs, remoteAddress = '', signal }: ChangeOptions,
 ): Promise<CachedResult<R>> {
-  const cancelled = () => endpointError('REQUEST_CANCELLED', { operation }, signal?.reason)
+  const cancelled = () => cacheError('REQUEST_CANCELLED', { operation }, signal?.reason)
   if (signal?.aborted) throw cancelled()
   if (result.index > minIndex) return result
   const { promise, resolve, reject } = Promise.withResolvers<CachedResult<R>>()

@@ -1,0 +1,17 @@
+/**
+ * Errors that end a blocking query before its result changes.
+ */
+import { errorTable } from '#base'
+
+export const cacheError = errorTable({
+  TOO_MANY_WAITERS: {
+    status: 429,
+    message: ({ limit }: { limit: number }) =>
+      `Too many blocking queries: the limit of ${limit} is reached, and this client has the largest share`,
+    hint: () => 'Open fewer watches, close unused watches, or spread them across servers',
+  },
+  REQUEST_CANCELLED: {
+    status: 500,
+    message: ({ operation }: { operation: string }) => `Cannot finish ${operation}: the client cancelled the request`,
+  },
+})

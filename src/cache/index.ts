@@ -1,0 +1,30 @@
+/**
+ * cache/: all response caches of a server, and the validity tracking that invalidates them.
+ *
+ * The diagram in docs/decisions/0016-response-caches.md shows which cache feeds which, and who invalidates whom.
+ */
+export {
+  DnsCache,
+  MAX_DNS_CACHE_BYTES,
+  MAX_DNS_ENTRIES,
+  MAX_DNS_KEY_BYTES,
+  type ShareableDnsEntry,
+} from './dns-cache.ts'
+export { cacheError } from './errors.ts'
+export { type CacheHandle, Generations, MAX_AGE_MS, Pins } from './generations.ts'
+export {
+  type CacheableQuery,
+  type CachedResult,
+  type ChangeOptions,
+  QUERY_CACHE_LIMITS,
+  QueryCache,
+  type QueryCacheLimits,
+  TokenScopedResult,
+  type WaitCallbacks,
+  waitForChange,
+} from './query-cache.ts'
+export { ADMIT_AT, RepeatFilter } from './repeat-filter.ts'
+export { isCacheable, MAX_CACHED_REQUESTS, MAX_REQUEST_BYTES, RequestCache, requestCacheKey } from './request-cache.ts'
+export { SharedCache } from './shared-cache.ts'
+export type { Validity } from './validity.ts'
+export { type BlockedRequest, clientKeyOf, WaiterSlots } from './waiter-slots.ts'
