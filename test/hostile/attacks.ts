@@ -1,6 +1,6 @@
 /**
- * What strangers do to a server's ports: slow, huge, odd, silent and greedy. None of them has a token, a key or a
- * certificate. All are bounded, in connections and in bytes per second, and go on until they are stopped.
+ * Attacks on a server's ports by unauthenticated clients: slow, oversized, malformed, idle and greedy traffic. No
+ * attack has a token, key or certificate. Each is bounded in connections and bytes per second, and runs until stopped.
  */
 import { randomBytes } from 'node:crypto'
 import { createSocket } from 'node:dgram'
@@ -9,13 +9,13 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { connect as connectTls } from 'node:tls'
 
 const LOOPBACK = '127.0.0.1'
-/** A connection that was closed is opened again after this. */
+/** Delay before a closed connection is reopened. */
 const AGAIN_MS = 250
-/** Between the first connections of an attack. */
+/** Ramp-up period over which an attack opens its initial connections. */
 const RAMP_MS = 500
-/** Bytes per second of one attack: what a stranger's line may bring, not what loopback can. */
+/** Bandwidth limit per attack, modelled on a real network link rather than loopback. */
 const BYTES_PER_S = 20_000_000
-/** Between two bursts of a flood. */
+/** Interval between the bursts of a flood. */
 const BURST_MS = 20
 
 /** The ports of one datacenter. */
@@ -31,7 +31,7 @@ export interface Targets {
 
 export type Attack = (targets: Targets, signal: AbortSignal) => Promise<void>
 
-/** Keeps `count` connections open, each of which does what `begin` does. */
+/** Keeps `count` connections open and runs `begin` on each. */
 async function connections(
   port: number,
   count: number,
@@ -58,7 +58,7 @@ async function connections(
 
 let paidUntilMs = performance.now()
 
-/** Writes pieces for as long as they are taken, and no more per second than all may. */
+/** Writes the pieces, respecting backpressure and the shared bandwidth limit. */
 async function pour(socket: Socket, pieces: Iterable<Buffer | string>): Promise<void> {
   for (const piece of pieces) {
     paidUntilMs = Math.max(paidUntilMs, performance.now()) + (1000 * piece.length) / BYTES_PER_S
@@ -78,7 +78,7 @@ function withBody(path: string, body: string): string {
   return head('PUT', path, `Content-Length: ${Buffer.byteLength(body)}\r\n`) + body
 }
 
-/** The beginning of a TLS handshake, whose rest never comes. */
+/** The start of a TLS handshake that is never completed. */
 const STALLED_HELLO = Buffer.from('16030102000100', 'hex')
 
 /** The header of an RPC request: `{Seq: 1, ServiceMethod: …}`. */
@@ -91,7 +91,7 @@ function rpcHeader(method: string): Buffer {
   ])
 }
 
-/** A frame of yamux; type 0 is data, 1 a window update; flag 1 opens a stream. */
+/** Builds a yamux frame. Type 0 is data, type 1 is a window update, and flag 1 opens a stream. */
 function yamux(type: number, flags: number, stream: number, payload: Buffer | number): Buffer {
   const frame = Buffer.alloc(12)
   frame[1] = type
@@ -116,7 +116,7 @@ const DNS_QUESTION = Buffer.from('0001010000010000000000000377656207736572766963
 const framed = (message: Buffer) => Buffer.concat([Buffer.from([0, message.length]), message])
 
 export const ATTACKS: Readonly<Record<string, Attack>> = {
-  'HTTP: connections that say nothing': ({ http }, signal) => connections(http, 1_500, signal, () => {}),
+  'HTTP: idle connections': ({ http }, signal) => connections(http, 1_500, signal, () => {}),
 
   'HTTP: headers that never end': ({ http }, signal) =>
     connections(http, 300, signal, async (socket) => {
@@ -127,7 +127,7 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
       }
     }),
 
-  'HTTP: bodies in chunks of one byte': ({ http }, signal) =>
+  'HTTP: bodies in one-byte chunks': ({ http }, signal) =>
     connections(http, 2, signal, async (socket) => {
       socket.resume()
       socket.write(head('PUT', '/v1/catalog/register', 'Transfer-Encoding: chunked\r\n'))
@@ -143,13 +143,13 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
       }
     }),
 
-  'HTTP: answers that nobody reads': ({ http }, signal) =>
+  'HTTP: responses that are never read': ({ http }, signal) =>
     connections(http, 150, signal, (socket) => {
       socket.pause()
       socket.write(head('GET', '/v1/kv/large/?recurse').repeat(10))
     }),
 
-  'HTTP: more blocking queries than there are places': ({ http }, signal) =>
+  'HTTP: more blocking queries than waiter slots': ({ http }, signal) =>
     connections(http, 180, signal, (socket) => {
       socket.resume()
       socket.write(head('GET', `/v1/kv/${randomBytes(4).toString('hex')}?index=9999999&wait=10m`).repeat(60))
@@ -158,7 +158,7 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
   'HTTPS: handshakes that stall': ({ https }, signal) =>
     connections(https, 1_500, signal, (socket) => socket.write(STALLED_HELLO)),
 
-  'HTTPS: silence after the handshake': ({ https }, signal) =>
+  'HTTPS: idle after the handshake': ({ https }, signal) =>
     connections(
       https,
       100,
@@ -167,24 +167,24 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
       () => connectTls({ port: https, host: LOOPBACK, rejectUnauthorized: false }),
     ),
 
-  'DNS: questions by TCP whose answers nobody reads': ({ dns }, signal) =>
+  'DNS: TCP queries whose answers are never read': ({ dns }, signal) =>
     connections(dns, 200, signal, (socket) => {
       socket.pause()
       return pour(socket, Array(1_000).fill(Buffer.alloc(38_000, framed(DNS_QUESTION))))
     }),
 
-  'DNS: connections that say nothing': ({ dns }, signal) => connections(dns, 1_500, signal, () => {}),
+  'DNS: idle connections': ({ dns }, signal) => connections(dns, 1_500, signal, () => {}),
 
-  'DNS: noise by UDP': ({ dns }, signal) => datagrams(dns, signal, () => randomBytes(40), 50),
+  'DNS: random UDP packets': ({ dns }, signal) => datagrams(dns, signal, () => randomBytes(40), 50),
 
-  'server port: connections that say nothing, and handshakes that stall': async ({ server }, signal) => {
+  'server port: idle connections and stalled handshakes': async ({ server }, signal) => {
     await Promise.all([
       connections(server, 700, signal, () => {}),
       connections(server, 700, signal, (socket) => socket.write(STALLED_HELLO)),
     ])
   },
 
-  'server port: agents that never ask for the certificate that they came for': ({ server }, signal) =>
+  'server port: auto-encrypt clients that never request a certificate': ({ server }, signal) =>
     connections(
       server,
       200,
@@ -234,9 +234,9 @@ export const ATTACKS: Readonly<Record<string, Attack>> = {
       await pour(socket, [Buffer.from([10, 1, 0, 0, 0, 1]), ...Array(90).fill(piece)])
     }),
 
-  'gossip: noise by UDP': ({ gossip }, signal) => datagrams(gossip, signal, () => randomBytes(200), 50),
+  'gossip: random UDP packets': ({ gossip }, signal) => datagrams(gossip, signal, () => randomBytes(200), 50),
 
-  'gateway: hellos that stall': ({ gateway }, signal) =>
+  'gateway: stalled ClientHellos': ({ gateway }, signal) =>
     connections(gateway, 1_500, signal, (socket) => socket.write(STALLED_HELLO)),
 
   'sidecar: handshakes that stall': ({ sidecar }, signal) =>

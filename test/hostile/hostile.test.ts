@@ -1,9 +1,9 @@
 /**
- * A datacenter whose ports strangers reach, and a good client that must not notice: one attack after the other, while it asks
- * on. They come from its own address, as they would behind a gateway.
+ * Runs one attack after another against a datacenter's ports while a well-behaved client, which must not be affected,
+ * keeps sending requests. The attacks come from the client's own address, as they would behind a gateway.
  *
- * What is usual is measured right before each attack, so that a slow machine is slow for both; and because others may use it
- * too, an attack has failed when it is borne in one of three rounds. With HANSE_LONG=1 each takes a minute.
+ * The baseline is measured right before each attack, so that a slow machine affects both measurements. Because the
+ * machine may be shared, a test passes if any one of three rounds passes. With HANSE_LONG=1 each round takes a minute.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -27,15 +27,15 @@ const LOOPBACK = '127.0.0.1'
 const CALM_MS = 700
 const ATTACK_MS = rounds(2_000, 60_000)
 const ROUNDS = 3
-/** Looks at whether all is as before, each of them CALM_MS long. */
+/** Maximum number of checks that latency is back to normal. Each takes CALM_MS. */
 const MAX_CALMING = 10
-/** Half of the answers come within so many times the usual time. */
+/** Limit on the median latency, as a multiple of the baseline. */
 const MAX_SLOWER = 5
-/** What is quicker is quick enough: of such times the system's own moods are a good part. */
+/** Lower bound for the baseline. Below this, system noise dominates the measurement. */
 const QUICK_MS = 20
 /**
- * A program has at most so many times the memory that it has when all is calm. The runtime seldom gives back what it has taken, so
- * the attacks add up: to a little over four times here, where it stays.
+ * Limit on a process's memory, as a multiple of its idle memory. The runtime rarely returns memory to the system, so
+ * the attacks add up, to a plateau of a little over four times.
  */
 const MAX_LARGER = 5
 
@@ -46,7 +46,7 @@ let gateway: Program
 let sidecar: Program
 let targets: Targets
 let ways: Ways
-/** Of the time before the first attack. */
+/** Latencies before the first attack. */
 let calm: Times
 let usualBytes: ReadonlyMap<Program, number>
 
@@ -58,7 +58,7 @@ before(async () => {
   dc1 = await bed.make({
     name: 'dc1',
     settings: {
-      // Plain RPC is served too: more can be attacked.
+      // Also serve plaintext RPC, for a larger attack surface.
       tls: { internal_rpc: { ...identity, verify_outgoing: true }, https: identity },
       connect: { enabled: true },
       auto_encrypt: { allow_tls: true },
@@ -93,7 +93,7 @@ before(async () => {
     identity: { caPem: bed.ca.certPem, ...other },
     upstream,
   }
-  await eventually('the good client is answered in every way', () => askFor(ways, 1))
+  await eventually('every request type of the good client succeeds', () => askFor(ways, 1))
   await askFor(ways, CALM_MS)
   calm = await askFor(ways, 2 * CALM_MS)
   usualBytes = new Map([server, gateway, sidecar].map((program) => [program, residentBytes(program)]))
@@ -104,12 +104,12 @@ after(async () => {
   backend.close()
 })
 
-/** The memory that a program has of the machine. */
+/** The resident set size of a process. */
 function residentBytes({ pid }: Program): number {
   return Number(/VmRSS:\s+(\d+) kB/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) * 1024
 }
 
-/** The most that each program has until `over`. */
+/** Peak resident memory of each process until `over` settles. */
 async function largest(over: Promise<unknown>): Promise<ReadonlyMap<Program, number>> {
   const most = new Map<Program, number>()
   let done = false
@@ -130,17 +130,17 @@ interface Round {
   readonly bytes: ReadonlyMap<Program, number>
 }
 
-/** How long answers take when nobody attacks: what the last attack left has to be over soon. */
+/** Measures the baseline latency. The effects of the previous attack must wear off quickly. */
 async function calmAgain(): Promise<Times> {
   for (let tried = 1; ; tried++) {
     const times = await askFor(ways, CALM_MS)
     const slow = slower(times, calm)
     if (slow.length === 0) return times
-    assert.ok(tried < MAX_CALMING, `the last attack is over, and still ${slow.join('; ')}`)
+    assert.ok(tried < MAX_CALMING, `after the previous attack ended, ${slow.join('; ')}`)
   }
 }
 
-/** One attack, with what the good client and the programs have of it. @throws where a question is not answered */
+/** Runs one attack and measures client latency and process memory. @throws if a request fails */
 async function bear(name: string): Promise<Round> {
   const usual = await calmAgain()
   const program = fileURLToPath(new URL('program.ts', import.meta.url))
@@ -150,14 +150,14 @@ async function bear(name: string): Promise<Round> {
     const asking = askFor(ways, ATTACK_MS)
     const bytes = await largest(asking)
     const times = await asking
-    assert.ok(attacker.running, `the attack ended by itself:\n${attacker.output}`)
+    assert.ok(attacker.running, `the attacker exited early:\n${attacker.output}`)
     return { usual, times, bytes }
   } finally {
     await attacker.stop('SIGKILL')
   }
 }
 
-/** What takes much longer than usual, in words. */
+/** Describes the request types that were much slower than the baseline. */
 function slower(times: Times, usual: Times): string[] {
   return [...times].flatMap(([way, taken]) => {
     const [now, before] = [median(taken), median(usual.get(way) ?? [])]
@@ -166,7 +166,7 @@ function slower(times: Times, usual: Times): string[] {
   })
 }
 
-/** What was too slow or too large. */
+/** Describes the latency and memory limits that were exceeded. */
 function complaints({ usual, times, bytes }: Round): string[] {
   const large = [...bytes].flatMap(([program, now]) => {
     const before = usualBytes.get(program) ?? 0

@@ -1,6 +1,6 @@
 /**
- * The hostile client: `program.ts ATTACK TARGETS` does one attack until its standard input ends. A process of its own, so that
- * what it costs is not taken for what it does.
+ * The hostile client: `program.ts ATTACK TARGETS` runs one attack until its standard input closes. It is a separate
+ * process so that its own cost is not mistaken for the attack's effect.
  */
 import { ATTACKS, type Targets } from './attacks.ts'
 

@@ -1,7 +1,7 @@
 /**
- * Many pool cores on one seeded network in memory: datagrams with delay and loss, streams, partitions, kills.
+ * A seeded in-memory network of gossip pool cores, with datagram delay and loss, streams, partitions and killed nodes.
  *
- * Time stands still between events; a run of the same seed is the same to the byte.
+ * Time advances only from event to event, and runs with the same seed are identical.
  */
 import { ManualClock, messageOf, type Random, seededRandom, type Timer } from '#base'
 import {
@@ -21,7 +21,7 @@ export interface SimulationOptions {
   readonly lossShare?: number
   readonly timing?: Partial<GossipTiming>
   readonly keyring?: () => Keyring
-  /** For a WAN pool: who gets what is sent to a member. */
+  /** For a WAN pool: resolves a destination to the node that receives the message. */
   readonly route?: (from: SimNode, to: Destination) => SimNode | undefined
   readonly tags?: (name: string) => Readonly<Record<string, string>>
 }
@@ -35,23 +35,23 @@ export interface SimNode {
   readonly layers: PacketLayers
   core: PoolCore
   alive: boolean
-  /** Every event that the core emitted, "type name". */
+  /** All events that the core emitted, as "type name". */
   readonly events: string[]
   wake: { readonly atMs: number; readonly timer: Timer } | undefined
-  /** Added to the delay of all that it sends and receives, as if it or its network were overloaded. */
+  /** Extra delay for everything that the node sends and receives, to simulate an overloaded node or network. */
   slowMs: number
-  /** How fast its clock runs. */
+  /** Speed of the node's clock relative to simulated time. */
   clockRate: number
 }
 
 const PORT = 8301
 const MIN_DELAY_MS = 0.2
 const MAX_DELAY_MS = 2
-/** So that a node whose clock runs otherwise is never woken just before its time, again and again. */
+/** Keeps a node with a skewed clock from being woken repeatedly just before its deadline. */
 const ROUNDING_MS = 0.001
-/** A member has announced itself by then, and nobody has been probed for long. */
+/** Long enough for every member to announce itself, and too short for probes to have been failing for long. */
 const ANNOUNCED_MS = 1_400
-/** The push/pull of somebody who knows nobody; the answer tells whom the other one knows. */
+/** A push/pull request with no members. The response lists the members that the peer knows. */
 const EMPTY_PUSH_PULL = {
   kind: 'request',
   stream: 1,
@@ -69,7 +69,7 @@ export class GossipNetwork {
   readonly #byAddress = new Map<string, SimNode>()
   readonly #options: SimulationOptions
   #sides: ((node: SimNode) => number) | undefined
-  /** Is told how long a node took for each step. */
+  /** Called with the real time that each step of a node took. */
   onStep: ((node: SimNode, tookMs: number) => void) | undefined
 
   constructor(options: SimulationOptions) {
@@ -100,10 +100,10 @@ export class GossipNetwork {
   }
 
   /**
-   * Members that have known each other for long. Joining one after the other, thousands would take minutes: here each joins by the
-   * same answer, which has them all.
+   * Adds members that already know each other. Joining thousands one by one would take minutes, so every member gets a
+   * join response built from the same full member list.
    *
-   * @param known - how many others a member is told of; all of them unless given
+   * @param known - how many others a member learns about; defaults to all
    */
   addSettled(count: number, known: (index: number) => number = () => count): void {
     const added = Array.from({ length: count }, () => this.add(`n${this.nodes.size + 1}`))
@@ -124,7 +124,7 @@ export class GossipNetwork {
       }
       this.#wake(node)
     }
-    // Nobody hears how each announces itself: all of that is known.
+    // Drop the members' announcements, which every member already knows.
     const sides = new Map(added.map((node, side) => [node, side]))
     this.partition((node) => sides.get(node) ?? -1)
     this.run(ANNOUNCED_MS)
@@ -149,12 +149,12 @@ export class GossipNetwork {
     )
   }
 
-  /** A process that is gone without a word. */
+  /** Simulates a crash: the node stops without leaving. */
   kill(name: string): void {
     this.get(name).alive = false
   }
 
-  /** The same name and address with nothing remembered. */
+  /** Restarts a node with the same name and address, but no state. */
   restart(name: string): SimNode {
     const node = this.get(name)
     node.core = this.#core(name, node.address, node.layers, this.#nowMs(node))
@@ -173,12 +173,12 @@ export class GossipNetwork {
     return [...this.nodes.values()].filter((node) => node.alive)
   }
 
-  /** Nodes reach each other only within their side; undefined heals. */
+  /** Nodes can reach only nodes on the same side. Pass undefined to heal the partition. */
   partition(sides: ((node: SimNode) => number) | undefined): void {
     this.#sides = sides
   }
 
-  /** Runs a request on a node and carries its effects out. */
+  /** Runs a request on a node and applies its effects. */
   act(name: string, request: (core: PoolCore) => void): void {
     this.#step(this.get(name), (core, now) => core.act(now, request))
   }
@@ -192,7 +192,7 @@ export class GossipNetwork {
     this.clock.advance(ms)
   }
 
-  /** Advances second by second until `condition` holds; false when it does not within `limitMs`. */
+  /** Advances time in steps until `condition` holds. Returns false if it does not hold within `limitMs`. */
   runUntil(condition: () => boolean, limitMs: number): boolean {
     for (let passedMs = 0; passedMs < limitMs; passedMs += 200) {
       if (condition()) return true
@@ -201,7 +201,7 @@ export class GossipNetwork {
     return condition()
   }
 
-  /** Whether every living node sees every node with the wanted status. */
+  /** Whether every live node sees every node with the expected status. */
   agree(wanted: (name: string) => Member['status'] | undefined): boolean {
     return this.living().every((node) => {
       const seen = new Map(node.core.members().map((member) => [member.name, member.status]))
@@ -209,7 +209,7 @@ export class GossipNetwork {
     })
   }
 
-  /** The monotonic time of a node, whose zero means nothing. */
+  /** The node's monotonic time, which has an arbitrary origin. */
   #nowMs(node: SimNode): number {
     return this.clock.nowMs() * node.clockRate
   }
@@ -261,7 +261,10 @@ export class GossipNetwork {
     } else if (effect.kind === 'exchange') this.#exchange(node, effect)
   }
 
-  /** A stream: the request is read by the other core, its answer by ours. Both are lost with the process. */
+  /**
+   * Simulates a stream: the target core reads the request, and this core reads the response. Both are lost if the
+   * process dies.
+   */
   #exchange(node: SimNode, { exchange, to, bytes }: PoolEffect & { kind: 'exchange' }): void {
     const client = node.core
     const target = this.#reach(node, to)

@@ -1,6 +1,6 @@
 /**
- * One small pool to which a seed does what happens to pools: lost datagrams, partitions, slow members and clocks, restarts, members
- * that leave and return, keys that rotate. Once there is peace, all of them must find each other again, and stay.
+ * A small gossip pool with seeded fault injection: packet loss, partitions, slow members, clock skew, restarts, members
+ * that leave and rejoin, and key rotation. After the faults stop, the pool must converge and stay converged.
  */
 import assert from 'node:assert/strict'
 import { seededRandom } from '#base'
@@ -12,16 +12,19 @@ const MAX_MEMBERS = 30
 const FAULTS = 8
 const MAX_FAULT_MS = 10_000
 const JOIN_RETRY_MS = 1_000
-/** Who is alone so long after its join tries again, as a server with `retry_join` does. */
+/** A member that is still alone this long after joining retries, like a server with `retry_join`. */
 const JOIN_LASTS_MS = 30_000
-/** Time that a pool has to agree once nothing hinders it any more. */
+/** Time allowed for the pool to converge after the faults stop. */
 const SETTLED_MS = 90_000
 const CALM_MS = 10_000
-/** Suspicions and goodbyes from before the peace go round for a while, and may still strike a member that all have seen alive. */
+/**
+ * Suspect and leave messages from before the faults stopped circulate for a while, and can still affect a member that
+ * all others have seen alive.
+ */
 const OLD_NEWS_MS = 30_000
-/** Members that pass on copies of each answer, as operators ask for where datagrams are lost. */
+/** Number of members that relay each query response, as operators configure on lossy networks. */
 const RELAY_FACTOR = 5
-/** Several times a minute what else happens every minute or two, so that a seed takes moments. */
+/** Shorter than the defaults of a minute or two, so that a seed runs quickly. */
 const TIMING = { pushPullIntervalMs: 10_000, reconnectIntervalMs: 3_000 }
 
 const isAlone = ({ name, core }: SimNode): boolean =>
@@ -32,11 +35,14 @@ export class GossipScenario {
   readonly #random
   readonly #log: (text: string) => void
   readonly #keyring: boolean
-  /** The processes that have joined and do not leave. Two that have just started, and join only each other, would be a pool of their own. */
+  /**
+   * Cores that have joined and are not leaving. Without this, two new nodes could join only each other and form a
+   * separate pool.
+   */
   readonly #inPool = new WeakSet<SimNode['core']>()
   readonly #leaving = new WeakSet<SimNode['core']>()
 
-  /** @param log - is told all that is done to the pool */
+  /** @param log - receives a line for each action on the pool */
   constructor(seed: number, log: (text: string) => void) {
     this.#random = seededRandom(seed)
     this.#keyring = this.#random.float() < 0.3
@@ -47,10 +53,10 @@ export class GossipScenario {
     this.#log(`${Math.round(lossShare * 100)} % of all datagrams are lost`)
   }
 
-  /** @throws AssertionError that says what did not come true */
+  /** @throws AssertionError that describes the violated expectation */
   run(): void {
     const network = this.#network
-    // Small pools are likelier: their seeds are quicker, and there a single member matters more.
+    // Prefer small pools: they run faster, and a single member matters more in them.
     const size = MIN_MEMBERS + Math.floor(this.#random.float() ** 2 * (MAX_MEMBERS - MIN_MEMBERS + 1))
     for (let index = 1; index <= size; index++) {
       const node = network.add(`n${index}`)
@@ -72,7 +78,7 @@ export class GossipScenario {
     if (this.#keyring) this.#rotate()
   }
 
-  /** Tries until a member of the pool has answered, as agents do; where none is left, it begins the pool. */
+  /** Retries until a pool member responds, as agents do. If no member is left, the node starts a new pool. */
   #join(node: SimNode): void {
     const others = this.#network.living().filter((other) => other !== node && this.#inPool.has(other.core))
     const target = others[this.#random.int(Math.max(1, others.length))]
@@ -100,7 +106,7 @@ export class GossipScenario {
       this.#log(`${node.name} is killed`)
       network.kill(node.name)
     } else if (chance < 0.35) {
-      this.#log(`${node.name} is killed and starts again at once`)
+      this.#log(`${node.name} is killed and restarts immediately`)
       network.kill(node.name)
       this.#restart(node)
     } else if (chance < 0.5) {
@@ -119,10 +125,10 @@ export class GossipScenario {
     } else if (chance < 0.9) {
       const side = new Map(all.map(({ name }) => [name, this.#random.int(2)]))
       const apart = all.filter(({ name }) => side.get(name) === 1).map(({ name }) => name)
-      this.#log(`the network splits: ${apart.join(' ')} are apart`)
+      this.#log(`network partition: ${apart.join(' ')} are cut off`)
       network.partition(({ name }) => side.get(name) ?? 0)
     } else {
-      this.#log('the network is whole again')
+      this.#log('the partition heals')
       network.partition(undefined)
     }
   }
@@ -133,10 +139,10 @@ export class GossipScenario {
     this.#join(node)
   }
 
-  /** What is dead stays dead, unless nobody would be left. */
+  /** Stops all faults. Some dead nodes stay dead, but at least one pool member is alive afterwards. */
   #heal(): void {
     const network = this.#network
-    this.#log('peace')
+    this.#log('faults stop')
     network.partition(undefined)
     for (const node of network.nodes.values()) {
       node.slowMs = 0
@@ -145,7 +151,7 @@ export class GossipScenario {
     if (!network.living().some(({ core }) => this.#inPool.has(core))) this.#restart(network.get('n1'))
   }
 
-  /** Names of living members that a living one misses, as "who: whom". */
+  /** Live members that another live member does not see as alive, as "observer: members". */
   #missing(): string[] {
     const living = this.#network.living()
     return living.flatMap(({ name, core }) => {
@@ -157,25 +163,25 @@ export class GossipScenario {
 
   #settle(when: string): void {
     this.#network.runUntil(() => this.#missing().length === 0, SETTLED_MS)
-    assert.deepEqual(this.#missing(), [], `${when}, members that live are not seen as alive`)
-    this.#log(`all agree ${when}`)
+    assert.deepEqual(this.#missing(), [], `${when}, some live members are not seen as alive`)
+    this.#log(`converged ${when}`)
   }
 
   #calm(): void {
     this.#network.run(CALM_MS)
-    assert.deepEqual(this.#missing(), [], 'members are lost again while nothing happens')
+    assert.deepEqual(this.#missing(), [], 'the pool lost members without any fault')
   }
 
   #tellAll(): void {
     const living = this.#network.living()
     const told = () => living.map(({ events }) => events.filter((event) => event === 'user deploy').length)
-    this.#log(`${living[0]?.name} tells all of a user event`)
+    this.#log(`${living[0]?.name} broadcasts a user event`)
     this.#network.act(living[0]?.name ?? '', (core) => core.userEvent('deploy', Buffer.from('v2'), true))
     this.#network.runUntil(() => told().every((times) => times > 0), SETTLED_MS)
     assert.deepEqual([...new Set(told())], [1], 'a user event reaches each member once')
   }
 
-  /** As an operator does it: each step until all have answered. */
+  /** Rotates the gossip key as an operator would: repeats each step until all members have responded. */
   #rotate(): void {
     const [client] = this.#network.living()
     const key = Buffer.alloc(32, 2)
@@ -197,7 +203,7 @@ export class GossipScenario {
       ask()
       assert.ok(
         this.#network.runUntil(() => isDone, SETTLED_MS),
-        `${operation} is answered by all`,
+        `all members respond to ${operation}`,
       )
     }
     this.#calm()

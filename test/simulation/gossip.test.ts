@@ -1,5 +1,5 @@
 /**
- * Whole pools of up to 150 nodes, simulated from a seed: what users rely on, over minutes of simulated time.
+ * Seeded simulations of gossip pools of up to 150 nodes, over minutes of simulated time.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -19,12 +19,12 @@ function pool(size: number, options: SimulationOptions): GossipNetwork {
 }
 
 /**
- * Gossip alone misses a node now and then: a message is sent 8 times by each who hears it, up to 99 nodes. Push/pull makes
- * up for it, once a minute in pools of this size.
+ * Gossip alone occasionally misses a node: in pools of up to 99 nodes, each receiver retransmits a message 8 times.
+ * Push/pull repairs the gaps, once a minute at this pool size.
  */
 const SETTLED_MS = 180_000
 
-/** Events of a kind in the whole pool, the node itself excepted. */
+/** Counts one event across all live nodes. */
 function count(network: GossipNetwork, event: string): number {
   return network.living().reduce((sum, node) => sum + node.events.filter((entry) => entry === event).length, 0)
 }
@@ -34,7 +34,7 @@ test('150 nodes that join one after the other all see each other', () => {
   assert.ok(network.runUntil(() => network.agree(allAlive), SETTLED_MS))
 })
 
-test('100 nodes stay together for two minutes with 5 % of all datagrams lost: nobody is declared failed', () => {
+test('no node is declared failed among 100 nodes over two minutes with 5 % packet loss', () => {
   const network = pool(100, { seed: 2, lossShare: 0.05 })
   assert.ok(network.runUntil(() => network.agree(allAlive), SETTLED_MS))
   network.run(120_000)
@@ -43,7 +43,7 @@ test('100 nodes stay together for two minutes with 5 % of all datagrams lost: no
   assert.ok(network.agree(allAlive))
 })
 
-test('a killed node is failed everywhere, once, and alive again everywhere after its restart', () => {
+test('every node sees a killed node fail exactly once, and sees it alive after its restart', () => {
   const network = pool(100, { seed: 3, lossShare: 0.02 })
   assert.ok(network.runUntil(() => network.agree(allAlive), SETTLED_MS))
   network.kill('n42')
@@ -54,13 +54,13 @@ test('a killed node is failed everywhere, once, and alive again everywhere after
   network.join('n42', 'n7')
   assert.ok(
     network.runUntil(() => network.agree(allAlive), 30_000),
-    'its new life outlives the old news',
+    'the new incarnation supersedes the old failure messages',
   )
   network.run(30_000)
   assert.equal(count(network, 'member-failed n42'), 99)
 })
 
-test('a partition splits a pool into two that call each other failed; healed, they find each other again', () => {
+test('both sides of a partition mark each other failed, and merge again when it heals', () => {
   const timing = { reconnectIntervalMs: 5_000 }
   const network = pool(100, { seed: 4, timing })
   assert.ok(network.runUntil(() => network.agree(allAlive), SETTLED_MS))
@@ -82,7 +82,7 @@ test('a partition splits a pool into two that call each other failed; healed, th
   assert.ok(network.runUntil(() => network.agree(allAlive), SETTLED_MS))
 })
 
-test('a node that nobody hears is suspected, refutes when it is heard again, and never leaves the pool', () => {
+test('a briefly unreachable node is suspected, refutes the suspicion, and is never marked failed', () => {
   const network = pool(60, { seed: 5 })
   assert.ok(network.runUntil(() => network.agree(allAlive), SETTLED_MS))
   network.partition((node) => (node.name === 'n9' ? 1 : 0))
@@ -93,7 +93,7 @@ test('a node that nobody hears is suspected, refutes when it is heard again, and
   assert.ok(network.agree(allAlive))
 })
 
-test('leaving is not failing: a node that says goodbye is left everywhere', () => {
+test('every node marks a node that leaves gracefully as left, not failed', () => {
   const network = pool(60, { seed: 6, lossShare: 0.02 })
   assert.ok(network.runUntil(() => network.agree(allAlive), SETTLED_MS))
   let left = false
@@ -108,7 +108,7 @@ test('leaving is not failing: a node that says goodbye is left everywhere', () =
   assert.equal(count(network, 'member-failed n11'), 0)
 })
 
-test('force-leave turns a failed node into a left one everywhere; with prune it is forgotten', () => {
+test('force-leave marks a failed node as left everywhere; with prune it is removed', () => {
   const network = pool(40, { seed: 7 })
   assert.ok(network.runUntil(() => network.agree(allAlive), SETTLED_MS))
   network.kill('n5')
@@ -124,7 +124,7 @@ test('force-leave turns a failed node into a left one everywhere; with prune it 
   assert.ok(network.agree(wanted))
 })
 
-test('a user event reaches each of 100 nodes exactly once, through 10 % loss', () => {
+test('a user event reaches each of 100 nodes exactly once, despite 10 % packet loss', () => {
   const network = pool(100, { seed: 8, lossShare: 0.1 })
   assert.ok(network.runUntil(() => network.agree(allAlive), SETTLED_MS))
   network.act('n3', (core) => core.userEvent('deploy', Buffer.from('v2'), true))
@@ -134,7 +134,7 @@ test('a user event reaches each of 100 nodes exactly once, through 10 % loss', (
   }
 })
 
-test('a key rotation under way on an encrypted pool loses nobody', () => {
+test('key rotation in an encrypted pool loses no member', () => {
   const first = gossipKey(Buffer.alloc(16, 1))
   const second = Buffer.alloc(32, 2)
   const network = pool(50, { seed: 9, keyring: () => new Keyring([first]) })

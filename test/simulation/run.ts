@@ -1,9 +1,10 @@
 /**
- * `npm run simulate`: many seeds of the scenarios, each a small federation or pool to which chance does what happens to real ones.
+ * `npm run simulate`: runs the scenarios with many seeds. Each injects random, realistic faults into a small federation
+ * or gossip pool.
  *
  *   npm run simulate -- --seeds 10000     seeds 1 to 10000, on all cores
- *   npm run simulate -- --seed 42         that one alone, with all that was done to it
- *   npm run simulate -- --first 5000      begins with another seed
+ *   npm run simulate -- --seed 42         only this seed, with a log of all actions
+ *   npm run simulate -- --first 5000      start at another seed
  */
 import { once } from 'node:events'
 import { availableParallelism } from 'node:os'
@@ -12,10 +13,10 @@ import { isMainThread, parentPort, Worker, workerData } from 'node:worker_thread
 import { type Failure, simulate } from './scenarios.ts'
 
 const DEFAULT_SEEDS = 1_000
-/** Seeds that a thread is given at a time. */
+/** Seeds per batch for a worker thread. */
 const AT_A_TIME = 10
 const TELL_EVERY = 100
-/** So many failures say enough. */
+/** Stop after this many failures. */
 const MAX_FAILURES = 10
 
 async function all(first: number, count: number): Promise<number> {
@@ -56,7 +57,7 @@ async function one(seed: number): Promise<number> {
   return failure ? 1 : 0
 }
 
-/** A thread: gets ranges of seeds, answers with those that failed. */
+/** Worker thread: receives seed ranges and replies with the failures. */
 function work(): void {
   parentPort?.on('message', async ([from, end]: readonly [number, number]) => {
     const failures: Failure[] = []
@@ -71,7 +72,7 @@ function work(): void {
 function wholeNumber(text: string | undefined, otherwise: number): number {
   const number = text === undefined ? otherwise : Number(text)
   if (Number.isSafeInteger(number) && number > 0) return number
-  process.stderr.write(`"${text}" is no number of seeds: give a whole number above 0\n`)
+  process.stderr.write(`invalid seed or seed count "${text}": must be a positive integer\n`)
   process.exit(2)
 }
 

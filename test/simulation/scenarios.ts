@@ -1,5 +1,5 @@
 /**
- * What a seed stands for: all scenarios, one after the other, and what did not come true in them.
+ * Runs all scenarios in sequence for one seed and reports the first failure.
  */
 import { messageOf } from '#base'
 import { FederationScenario } from './federation-scenario.ts'
@@ -13,7 +13,7 @@ export interface Failure {
   readonly reason: string
 }
 
-/** @param log - is told all that chance does */
+/** @param log - receives a line for each random action */
 export async function simulate(seed: number, log: (line: string) => void = () => {}): Promise<Failure | undefined> {
   for (const [scenario, Scenario] of Object.entries(SCENARIOS)) {
     log(`${scenario}:`)

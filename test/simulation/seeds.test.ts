@@ -7,6 +7,6 @@ import { simulate } from './scenarios.ts'
 
 const SEEDS = [1, 2, 3, 4, 5, 6]
 
-test('pools and federations find themselves again after what chance does to them', async () => {
+test('gossip pools and federations converge after random faults', async () => {
   for (const seed of SEEDS) assert.equal(await simulate(seed), undefined, `npm run simulate -- --seed ${seed}`)
 })

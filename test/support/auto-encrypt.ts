@@ -1,6 +1,7 @@
 /**
- * A client agent as the protocol has it, byte by byte: one that has no certificate yet asks for one behind byte 7, and calls
- * behind byte 3 when it has. Written out here, so that a server is not tested by its own code.
+ * A minimal auto-encrypt client agent. Without a certificate, it connects with type byte 7 to request one; with a
+ * certificate, it makes RPC calls with type byte 3. The wire format is implemented here so that the server is not
+ * tested against its own code.
  *
  * Source: docs/protocol/rpc.md §1, §4, §5.
  */
@@ -25,7 +26,7 @@ function encoded(value: Value): Buffer {
   return Buffer.concat([Buffer.from([0x80 | entries.length]), ...entries.flat().map(encoded)])
 }
 
-/** Reads one value after another; a RangeError says that there is less than one. */
+/** Decodes consecutive msgpack values. Throws a RangeError if the next value is incomplete. */
 class Values {
   #at = 0
   readonly #bytes: Buffer
@@ -48,9 +49,9 @@ class Values {
       const length = this.#number(size)
       return head < 0xdc ? this.#text(length) : head < 0xde ? this.#list(length) : this.#map(length)
     }
-    // Integers, unsigned and signed: none here is below zero.
+    // Unsigned and signed integers. Negative values do not occur here.
     if ((head & 0xfc) === 0xcc || (head & 0xfc) === 0xd0) return this.#number(1 << (head & 3))
-    throw new Error(`a value begins with ${head}`)
+    throw new Error(`unsupported msgpack type byte ${head}`)
   }
 
   #number(size: number): number {
@@ -61,7 +62,7 @@ class Values {
 
   #text(length: number): string {
     const end = this.#at + length
-    if (end > this.#bytes.length) throw new RangeError('the text is longer than what is there')
+    if (end > this.#bytes.length) throw new RangeError('truncated string')
     const text = this.#bytes.toString('latin1', this.#at, end)
     this.#at = end
     return text
@@ -76,7 +77,10 @@ class Values {
   }
 }
 
-/** TLS behind a first byte, or from the first byte on, its handshake done. Rejects when the server closes instead. */
+/**
+ * Opens a TLS connection, optionally after a type byte, and completes the handshake. Rejects if the server closes the
+ * connection first.
+ */
 export async function openTls(
   port: number,
   firstByte: number | undefined,
@@ -86,14 +90,14 @@ export async function openTls(
   await once(socket, 'connect')
   if (firstByte !== undefined) socket.write(Buffer.from([firstByte]))
   const secure = connectTls({ socket, rejectUnauthorized: false, ...options })
-  secure.setTimeout(TIMEOUT_MS, () => secure.destroy(new Error('the server said nothing')))
+  secure.setTimeout(TIMEOUT_MS, () => secure.destroy(new Error('timed out waiting for the server')))
   const closed = once(secure, 'close').then(() => Promise.reject(new Error('closed by the server')))
   await Promise.race([once(secure, 'secureConnect'), closed])
   closed.catch(() => undefined)
   return secure
 }
 
-/** One call and its answer: the error's text, or the reply; `closed` when the server ends the connection instead. */
+/** Makes one RPC call. Returns the error text, the reply, or `closed` if the server closed the connection instead. */
 export async function call(
   stream: TLSSocket,
   method: string,

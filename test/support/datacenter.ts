@@ -1,9 +1,9 @@
 /**
- * One datacenter of a test: certificates and configuration files as an operator writes them, a server and a mesh gateway
- * as processes, and questions over HTTP.
+ * A test datacenter: certificates and configuration files as an operator would write them, server and mesh gateway
+ * processes, and HTTP query helpers.
  *
- * Every setting that a test is about can be made wrong. Where the processes run (loopback, a network namespace) is said
- * by the words put before their command line.
+ * Tests can misconfigure any setting. A command prefix selects where the processes run (loopback or a network
+ * namespace).
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, writeFileSync } from 'node:fs'
@@ -26,37 +26,37 @@ export interface Ports {
   readonly serf_lan: number
   readonly serf_wan: number
   readonly https?: number
-  /** Where Envoy asks for its configuration. */
+  /** The xDS port for Envoy. */
   readonly grpc?: number
 }
 
 export interface DatacenterOptions {
   readonly name: string
   readonly primary: string
-  /** Where its directory is made. */
+  /** Parent of the datacenter's directory. */
   readonly root: string
   readonly ca: PemPair
   readonly gossipKey?: string | undefined
   /** Secondaries only. */
   readonly primaryGateways?: readonly string[]
   readonly node?: string
-  /** Directory name, when two datacenters have one name. */
+  /** Directory name, for when two datacenters have the same name. */
   readonly label?: string
   readonly host?: string
   readonly ports?: Ports
-  /** Put before the server's command line: `ip netns exec …`. */
+  /** Prefix for the server's command line, such as `ip netns exec …`. */
   readonly serverPrefix?: readonly string[]
   readonly gatewayPrefix?: readonly string[]
-  /** How the test reaches the HTTP API, when not at host and port. */
+  /** Address at which the test reaches the HTTP API, if different from host and port. */
   readonly apiAddress?: string
-  /** What the test and the datacenter's own programs ask with. */
+  /** ACL token for the test and for the datacenter's processes. */
   readonly token?: string
-  /** What its programs ask with, where that is another. */
+  /** ACL token for the datacenter's processes, if different from `token`. */
   readonly programToken?: string
-  /** The `hanse` of its server, and that of its gateway and sidecars, where they are of another release. */
+  /** The `hanse` binaries for the server and for the gateway and sidecars, to run a different release. */
   readonly serverProgram?: string
   readonly proxyProgram?: string
-  /** More settings of the server. */
+  /** Additional server settings. */
   readonly settings?: Readonly<Record<string, unknown>>
 }
 
@@ -102,7 +102,7 @@ export class Datacenter {
     return new Datacenter(options, options.ports ?? (await somePorts()), programs)
   }
 
-  /** A client that asks with a token; empty for none. */
+  /** Returns a client that uses `token`; an empty string means no token. */
   as(token: string): HttpClient {
     return new HttpClient({ address: this.#options.apiAddress ?? `${this.host}:${this.ports.http}`, token })
   }
@@ -161,7 +161,7 @@ export class Datacenter {
     writeFileSync(this.#configFile, JSON.stringify(config, null, 2), { mode: 0o600 })
   }
 
-  /** Starts the server process; `ready` waits until it answers. */
+  /** Starts the server process. Use `ready` to wait until it responds. */
   startServer(): Program {
     const command = [
       ...(this.#options.serverPrefix ?? []),
@@ -174,10 +174,11 @@ export class Datacenter {
     return this.server
   }
 
-  /** Waits until the server answers and leads. */
+  /** Waits until the server responds and reports a leader. */
   ready(): Promise<number> {
-    return eventually(`the server of ${this.name} answers`, async () => {
-      if (this.server && !this.server.running) throw new Error(`it ended:\n${this.server.output.slice(-2_000)}`)
+    return eventually(`the server of ${this.name} responds`, async () => {
+      if (this.server && !this.server.running)
+        throw new Error(`the server exited:\n${this.server.output.slice(-2_000)}`)
       assert.notEqual(await this.client.json('GET', '/v1/status/leader'), '')
     })
   }
@@ -185,8 +186,8 @@ export class Datacenter {
   /**
    * Starts a mesh gateway that registers itself.
    *
-   * @param at - "host:port" where it listens and its datacenter reaches it
-   * @param options - `wan`: where others reach it; `prefix`: where it runs, when not where the others do
+   * @param at - the "host:port" that it listens on, which is also its LAN address
+   * @param options - `wan`: its WAN address; `prefix`: a command prefix, to run it somewhere other than the default
    */
   startGateway(
     at: string,
@@ -200,7 +201,7 @@ export class Datacenter {
     return this.gateway
   }
 
-  /** Starts the sidecar of a service that is registered with one. */
+  /** Starts the sidecar for a service that was registered with a sidecar. */
   startSidecar(service: string, token?: string, ...flags: readonly string[]): Program {
     const api = `${this.host}:${this.ports.http}`
     const words = ['connect', 'proxy', ...flags, '-sidecar-for', service, '-log-level', 'debug', '-http-addr', api]
@@ -214,26 +215,26 @@ export class Datacenter {
     return (await this.client.json('GET', '/v1/internal/federation-status')) as FederationStatus
   }
 
-  /** What it knows of another datacenter. */
+  /** This datacenter's view of another datacenter. */
   async statusOf(datacenter: string): Promise<DatacenterStatus> {
     const found = (await this.status()).Datacenters.find((entry) => entry.Name === datacenter)
     assert.ok(found, `${this.name} does not know ${datacenter}`)
     return found
   }
 
-  /** Every problem that its status names. */
+  /** All problems in the federation status. */
   async problems(): Promise<readonly FederationProblem[]> {
     const status = await this.status()
     return [...status.Problems, ...status.Datacenters.flatMap((entry) => entry.Problems)]
   }
 
-  /** Whether it reads the catalog of `datacenter` and finds a mesh gateway there. */
+  /** Asserts that this datacenter can read the catalog of `datacenter` and finds a mesh gateway in it. */
   async reads(datacenter: string): Promise<void> {
     const services = await this.client.json('GET', '/v1/catalog/services', { query: { dc: datacenter } })
     assert.ok(typeof services === 'object' && services !== null && 'mesh-gateway' in services, JSON.stringify(services))
   }
 
-  /** The text of the error that a read of another datacenter's catalog gets. */
+  /** Returns the error text from a failing read of another datacenter's catalog. */
   async readError(datacenter: string): Promise<string> {
     const answer = await this.client.request('GET', '/v1/catalog/services', { query: { dc: datacenter } })
     assert.equal(answer.status, 500, `${answer.status} ${answer.body}`)
@@ -244,7 +245,7 @@ export class Datacenter {
     assert.equal(await this.client.json('PUT', `/v1/kv/${key}`, { body: value, query }), true)
   }
 
-  /** The value of a key. */
+  /** Reads the value of a KV key. */
   async get(key: string, query: Record<string, string> = {}): Promise<string> {
     const answer = await this.client.expect('GET', `/v1/kv/${key}`, { query: { ...query, raw: true } })
     return answer.body.toString('utf8')
@@ -257,7 +258,7 @@ export class Datacenter {
   }
 }
 
-/** Waits until each datacenter reads each other; where they do not, programs that have ended are named. */
+/** Waits until every datacenter can query every other. On timeout, the error lists the processes that exited. */
 export async function readEachOther(
   datacenters: readonly Datacenter[],
   options?: { timeoutMs: number },
@@ -273,7 +274,7 @@ export async function readEachOther(
     const ended = datacenters
       .flatMap(({ server, gateway }) => [server, gateway])
       .flatMap((program) =>
-        program?.running === false ? [`the ${program.name} ended:\n${program.output.slice(-2_000)}`] : [],
+        program?.running === false ? [`the ${program.name} exited:\n${program.output.slice(-2_000)}`] : [],
       )
     throw new Error([messageOf(error), ...ended].join('\n'), { cause: error })
   }

@@ -1,5 +1,5 @@
 /**
- * One DNS question over UDP to a server on loopback.
+ * Sends a DNS query over UDP to a server on loopback.
  */
 import { createSocket } from 'node:dgram'
 import { createRequire } from 'node:module'
@@ -13,23 +13,23 @@ interface Answer {
 interface Packet {
   readonly answers?: readonly Answer[]
 }
-/** It has no types of its own. */
+/** The package ships no type declarations. */
 const dnsPacket: { encode(packet: object): Buffer; decode(message: Buffer): Packet } = createRequire(import.meta.url)(
   'dns-packet',
 )
 
 const TIMEOUT_MS = 5_000
 
-/** The data of all answers of the asked type. @throws when none comes in time */
+/** Returns the data of all answer records of the requested type. @throws on timeout */
 export async function askDns(port: number, name: string, type: 'A' | 'SRV'): Promise<readonly unknown[]> {
   return (await dnsAnswers(port, name, type)).map(({ data }) => data)
 }
 
-/** All answers of the asked type. @throws when none comes in time */
+/** Returns all answer records of the requested type. @throws on timeout */
 export function dnsAnswers(port: number, name: string, type: 'A' | 'SRV'): Promise<readonly Answer[]> {
   const socket = createSocket('udp4')
   const { promise, resolve, reject } = Promise.withResolvers<readonly Answer[]>()
-  const timer = setTimeout(() => reject(new Error(`ask DNS for "${name}": no answer`)), TIMEOUT_MS)
+  const timer = setTimeout(() => reject(new Error(`DNS query for "${name}" timed out`)), TIMEOUT_MS)
   socket.on('error', reject)
   socket.on('message', (message) => {
     const { answers = [] } = dnsPacket.decode(message)

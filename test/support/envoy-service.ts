@@ -1,5 +1,5 @@
 /**
- * A service behind a real Envoy, and what others call it with who have no proxy of their own.
+ * A service behind a real Envoy sidecar, and mTLS credentials for test clients that have no sidecar.
  */
 import { once } from 'node:events'
 import type { AddressInfo, Server } from 'node:net'
@@ -12,9 +12,9 @@ import type { TestBed } from './federation.ts'
 const LOOPBACK = '127.0.0.1'
 
 /**
- * Registers a program as a service, and starts its Envoy.
+ * Registers an application as a service and starts its Envoy sidecar.
  *
- * @returns that, and the port at which the mesh calls the service
+ * @returns the Envoy and the port of its public listener
  */
 export async function startService(
   bed: TestBed,
@@ -30,11 +30,11 @@ export async function startService(
   return { sidecar, envoy: await startEnvoy(bed.programs, options) }
 }
 
-/** What a service calls others with: options for TLS. */
+/** Returns TLS client options with the service's leaf certificate. */
 export async function identityOf({ client }: Datacenter, service: string) {
   const leaf = await client.get({ path: `/v1/agent/connect/ca/leaf/${service}`, kind: IssuedCert })
   const { Roots } = await client.get({ path: '/v1/connect/ca/roots', kind: IndexedCARoots })
   const ca = (Roots ?? []).map(({ RootCert }) => RootCert)
-  // The name is the URI in the certificate, which is of no interest here.
+  // Skip hostname verification: the certificate identifies the peer by URI, which does not matter here.
   return { ca, cert: leaf.CertPEM, key: leaf.PrivateKeyPEM, checkServerIdentity: () => undefined }
 }

@@ -1,5 +1,5 @@
 /**
- * The real Envoy, told its configuration by a server of a test.
+ * Runs a real Envoy that gets its configuration from a test server over xDS.
  */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -9,33 +9,36 @@ import type { Datacenter } from './datacenter.ts'
 import { eventually } from './eventually.ts'
 import type { Program, Programs } from './programs.ts'
 
-/** The program, where the run has it. */
+/** Path of the Envoy binary, as provided by the test runner. */
 export const ENVOY = process.env.HANSE_ENVOY ?? 'envoy'
-/** The oldest that is supported. */
+/** Binary of the oldest supported Envoy version. */
 export const OLD_ENVOY = process.env.HANSE_ENVOY_OLD ?? ENVOY
 
-/** An Envoy that runs, with questions to its administration. */
+/** A running Envoy and a client for its admin API. */
 export interface Envoy {
   readonly program: Program
   readonly admin: HttpClient
 }
 
-/** An Envoy that calls functions of AWS has credentials, and asks neither the machine's metadata service nor anybody else for them. */
+/**
+ * Dummy credentials, so that an Envoy that calls AWS Lambda never queries the instance metadata service or any other
+ * credential provider.
+ */
 const CREDENTIALS = { AWS_EC2_METADATA_DISABLED: 'true', AWS_ACCESS_KEY_ID: 'nobody', AWS_SECRET_ACCESS_KEY: 'none' }
 
 const HTTP2 = 'envoy.extensions.upstreams.http.v3.HttpProtocolOptions'
 
-/** The proxy that an Envoy is. */
+/** The registered proxy that an Envoy runs as. */
 interface Registered {
   readonly id: string
-  /** Where it is registered, if not at the server's own node. */
+  /** The node that the proxy is registered on. Defaults to the server's node. */
   readonly node?: string
   readonly token?: string
-  /** The port on loopback where it asks for the addresses of names, in place of the machine's servers. */
+  /** Loopback port of a DNS server to use instead of the system resolvers. */
   readonly dnsPort?: number
 }
 
-/** Who a proxy is, and whom it asks. */
+/** Builds the Envoy bootstrap: the node identity and the xDS server. */
 function bootstrap({ id, node, token = '', dnsPort }: Registered, xdsPort: number, adminPort: number): object {
   const at = (port: number) => ({ address: { socket_address: { address: '127.0.0.1', port_value: port } } })
   const ads = { ads: {}, resource_api_version: 'V3', initial_fetch_timeout: '0s' }
@@ -51,7 +54,7 @@ function bootstrap({ id, node, token = '', dnsPort }: Registered, xdsPort: numbe
   return {
     admin: at(adminPort),
     node: { id, cluster: id, metadata: node === undefined ? {} : { node_name: node } },
-    // As `hanse connect envoy` has it: the oldest Envoys take only short expressions otherwise.
+    // Same as `hanse connect envoy`. Without this, the oldest Envoy versions accept only short regular expressions.
     layered_runtime: {
       layers: [{ name: 'base', static_layer: { 're2.max_program_size.error_level': 1_048_576 } }],
     },
@@ -107,9 +110,9 @@ export async function startEnvoy(
   const program = programs.start(`Envoy of ${id} in ${datacenter.name}`, [binary, ...args], { env: CREDENTIALS })
   const admin = new HttpClient({ address: `127.0.0.1:${port}` })
   await eventually(`Envoy of ${id} in ${datacenter.name} is ready`, async () => {
-    if (!program.running) throw new Error(`it ended:\n${program.output.slice(-2_000)}`)
+    if (!program.running) throw new Error(`Envoy exited:\n${program.output.slice(-2_000)}`)
     const { status } = await admin.request('GET', '/ready')
-    if (status !== 200) throw new Error(`it answers ${status}:\n${program.output.slice(-2_000)}`)
+    if (status !== 200) throw new Error(`/ready returned ${status}:\n${program.output.slice(-2_000)}`)
   })
   return { program, admin }
 }

@@ -1,8 +1,8 @@
 /**
- * For tests: a datacenter whose servers run members of etcd beside themselves. Real `hanse agent` processes on loopback,
- * with certificates that `hanse tls` makes, over whichever etcd HANSE_ETCD names.
+ * A test datacenter whose servers use managed etcd. Runs real `hanse agent` processes on loopback, with certificates
+ * like the ones from `hanse tls` and the etcd binary named by HANSE_ETCD.
  *
- * Nothing is left after a test, also of servers that were killed: their members carry the test's mark.
+ * No process outlives a test, even if its server was killed: the etcd members inherit the test's environment marker.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -24,7 +24,7 @@ const QUICK_GOSSIP = { gossip_interval: '50ms', probe_interval: '200ms', probe_t
 
 export type Settings = Readonly<Record<string, unknown>>
 
-/** Certificate files as an operator has them. */
+/** Paths of the CA, certificate and key files. */
 export interface TlsPaths {
   readonly ca: string
   readonly cert: string
@@ -37,7 +37,7 @@ export function makeCa(): PemPair {
   return createCertificateAuthority({ days: 30, domain: 'consul' }, dependencies)
 }
 
-/** @param kind - "server.dc1.consul", "client.dc1.consul" */
+/** @param name - for example "server.dc1.consul" or "client.dc1.consul" */
 export function makeCertificate(folder: string, ca: PemPair, name: string, addresses = [LOOPBACK]): TlsPaths {
   const paths = { ca: join(folder, 'ca.pem'), cert: join(folder, `${name}.pem`), key: join(folder, `${name}-key.pem`) }
   const pair = createCertificate(
@@ -77,7 +77,7 @@ export class EtcdServer {
   readonly #file: string
   readonly #programs: Programs
   settings: Settings
-  /** The path of the command that it is started with. */
+  /** Path of the binary that starts the server. */
   command = HANSE
   #program: Program | undefined
 
@@ -96,7 +96,7 @@ export class EtcdServer {
     return this.#program
   }
 
-  /** Starts the program; with `settings` they count from now on. */
+  /** Starts the server. `settings` also apply to later starts. */
   start(settings: Settings = {}, env: Record<string, string> = {}): Program {
     this.settings = { ...this.settings, ...settings }
     writeFileSync(this.#file, JSON.stringify(this.settings))
@@ -104,15 +104,15 @@ export class EtcdServer {
     return this.#program
   }
 
-  /** @returns milliseconds until it served */
+  /** @returns milliseconds until the server was serving */
   async serves(): Promise<number> {
     return this.program.says(/serving: /, { timeoutMs: SERVING_MS })
   }
 
-  /** Fails to start. @returns all it said */
+  /** Starts the server and asserts that startup fails. @returns its output */
   async refuses(settings: Settings = {}): Promise<string> {
     const program = this.start(settings)
-    await eventually(`${this.name} has ended`, () => assert.ok(!program.running, program.output.slice(-2_000)), {
+    await eventually(`${this.name} has exited`, () => assert.ok(!program.running, program.output.slice(-2_000)), {
       timeoutMs: SERVING_MS,
     })
     assert.equal((await program.ended).code, 1, program.output)
@@ -142,7 +142,7 @@ export class EtcdServer {
     await this.program.ended
   }
 
-  /** The process id of its member of etcd. */
+  /** The PID of the server's etcd member. */
   etcdPid(): number {
     return Number(readFileSync(join(this.dataDir, 'etcd.pid'), 'utf8').split(' ')[0])
   }
@@ -164,9 +164,9 @@ export class EtcdDatacenter {
   }
 
   /**
-   * A datacenter in which no server runs yet; all are gone after the test.
+   * Creates a datacenter with no running servers. Everything is cleaned up after the test.
    *
-   * @param names - of its servers, each of which is told all others
+   * @param names - server names; each server is configured to join all the others
    */
   static async make(
     context: { after(end: () => Promise<void>): unknown },
@@ -208,14 +208,14 @@ export class EtcdDatacenter {
     return found
   }
 
-  /** Starts servers all at once. @returns milliseconds until the last of them served */
+  /** Starts servers concurrently. @returns milliseconds until the last one was serving */
   async start(names: readonly string[] = this.servers.map(({ name }) => name)): Promise<number> {
     const servers = names.map((name) => this.server(name))
     for (const server of servers) server.start()
     return Math.max(...(await Promise.all(servers.map((server) => server.serves()))))
   }
 
-  /** Asks or changes who is a member, through those servers' members. */
+  /** Reads or changes the etcd membership through the etcd members of the named servers. */
   async #asMember<R>(names: readonly string[], use: (membership: EtcdMembership) => Promise<R>): Promise<R> {
     const scheme = this.tls ? 'https' : 'http'
     const identity = this.tls ? identityOf(this.tls) : undefined
@@ -242,14 +242,14 @@ export class EtcdDatacenter {
   }
 
   async assertVoters(expected: readonly string[], asked = expected): Promise<void> {
-    await eventually(`${expected.join(',')} vote`, async () => {
+    await eventually(`${expected.join(',')} are voters`, async () => {
       const members = await this.members(asked)
       assert.deepEqual(members.map(({ name }) => name).sort(), [...expected].sort())
       assert.ok(members.every(({ learner }) => !learner))
     })
   }
 
-  /** Kills a server like a crash: what it started stays. */
+  /** Kills a server as in a crash, leaving its child processes running. */
   async kill(name: string): Promise<void> {
     await this.server(name).program.stop('SIGKILL')
   }
@@ -286,13 +286,13 @@ export function tlsSettings({ ca, cert, key }: TlsPaths): Settings {
   return { ca_file: ca, cert_file: cert, key_file: key, verify_incoming: true, verify_outgoing: true }
 }
 
-/** Members of etcd whose server was killed. */
+/** Kills the etcd members left behind by killed servers. */
 function killAll(programs: Programs): void {
   for (const line of programs.running()) {
     try {
       process.kill(Number.parseInt(line, 10), 'SIGKILL')
     } catch {
-      // It has ended meanwhile.
+      // The process has already exited.
     }
   }
 }

@@ -1,13 +1,16 @@
-/** A member of etcd that answers as a test says: for refusals and streams that end, which a real one has by chance only. */
+/**
+ * A mock etcd member with scripted responses, for errors and closed streams that a real member does not produce on
+ * demand.
+ */
 import { type handleUnaryCall, Server, ServerCredentials, type ServerDuplexStream } from '@grpc/grpc-js'
 
 const asIs = (bytes: Buffer): Buffer => bytes
 
-/** Answers one call; bytes are those of the messages. */
+/** Handles one unary call, with raw message bytes. */
 export type Answer = handleUnaryCall<Buffer, Buffer>
 export type Converse = (stream: ServerDuplexStream<Buffer, Buffer>) => void
 
-/** Starts it on loopback. Methods are named as in etcd's API: "KV/Range". */
+/** Starts the mock on loopback. Methods are named as in etcd's API, such as "KV/Range". */
 export async function startMember(
   calls: Readonly<Record<string, Answer>>,
   streams: Readonly<Record<string, Converse>> = {},

@@ -1,8 +1,8 @@
 /**
- * Starts real etcd members for tests: `HANSE_ETCD` names the binary (the suite command sets it).
+ * Starts real etcd members for tests. `HANSE_ETCD` names the binary (the suite command sets it).
  *
- * Members listen on loopback without TLS unless a test gives them certificates; each is a process of its own that can
- * be killed, stopped and started again over the same data.
+ * Members listen on loopback, without TLS unless a test gives them certificates. Each is a separate process that can be
+ * killed, paused and restarted with the same data.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -11,39 +11,42 @@ import { join } from 'node:path'
 import { env } from 'node:process'
 import { freePorts } from '#local'
 
-/** The binary of etcd. @throws when the suite command did not say where it is */
+/** Path of the etcd binary. @throws if `HANSE_ETCD` is not set */
 export function etcdBinary(): string {
   const binary = env['HANSE_ETCD']
   if (!binary) throw new Error('this test needs etcd: run "npm run test:etcd", or set HANSE_ETCD to its path')
   return binary
 }
 
-/** Where the suite command has put an old etcd that is still met, by what tests call it. */
+/**
+ * Binaries of older etcd versions that are still in use, as provided by the suite command, keyed by the label for test
+ * titles.
+ */
 export function oldEtcd(): Readonly<Record<string, string>> {
   const binary = env['HANSE_ETCD_OLD']
-  return binary ? { 'the etcd of the distribution': binary } : {}
+  return binary ? { 'the distribution’s etcd': binary } : {}
 }
 
-/** Where a member runs, if not simply on loopback. */
+/** Where a member runs, if not on loopback. */
 export interface EtcdSite {
   readonly clientHost: string
   readonly peerHost: string
-  /** The start of its command line, such as one that enters a network namespace. */
+  /** Command prefix, for example to enter a network namespace. */
   readonly enter: readonly string[]
 }
 
 const LOOPBACK: EtcdSite = { clientHost: '127.0.0.1', peerHost: '127.0.0.1', enter: [] }
 
 export interface EtcdMemberOptions {
-  /** Default: that of the suite command. */
+  /** Defaults to the binary from the suite command. */
   readonly binary?: string
-  /** Further arguments of etcd. */
+  /** Additional etcd arguments. */
   readonly args?: readonly string[]
-  /** By the member's number, from 0. */
+  /** Called with the member's zero-based index. */
   readonly site?: (member: number) => EtcdSite
 }
 
-/** One member. */
+/** The process of one etcd member. */
 export class EtcdProcess {
   readonly name: string
   readonly endpoint: string
@@ -71,7 +74,7 @@ export class EtcdProcess {
     this.#args = args
   }
 
-  /** @param further - arguments of this start only */
+  /** @param further - additional arguments for this start only */
   start(further: readonly string[] = []): void {
     const args = [
       ...['--name', this.name, '--data-dir', this.dataDir],
@@ -95,7 +98,7 @@ export class EtcdProcess {
     return this.#child?.pid
   }
 
-  /** Sends a signal; with SIGKILL and SIGTERM it resolves when the process is gone. */
+  /** Sends a signal. For SIGKILL and SIGTERM, resolves when the process has exited. */
   async signal(signal: NodeJS.Signals): Promise<void> {
     const child = this.#child
     if (child === undefined || child.exitCode !== null || child.signalCode !== null) return
@@ -106,7 +109,7 @@ export class EtcdProcess {
   }
 }
 
-/** An etcd of one or several members. */
+/** An etcd cluster of one or more members. */
 export class EtcdCluster {
   readonly members: readonly EtcdProcess[]
   readonly #root: string
@@ -120,7 +123,7 @@ export class EtcdCluster {
     return this.members.map(({ endpoint }) => endpoint)
   }
 
-  /** Starts them all; they may not have elected a leader yet. */
+  /** Starts all members, without waiting for a leader election. */
   static async start(
     size: number,
     { binary, args = [], site = () => LOOPBACK }: EtcdMemberOptions = {},

@@ -1,18 +1,18 @@
 /**
- * Waiting for what is to become true: asks again and again, and says what was last seen when it does not.
+ * Polls until a condition holds, and reports the last failure on timeout.
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { messageOf } from '#base'
 
 const POLL_MS = 25
-/** Ends a wait that is in vain; a machine that does other work besides may need most of it. */
+/** Generous, because a busy machine may need most of it. */
 const DEFAULT_TIMEOUT_MS = 60_000
 
 /**
- * Calls `attempt` until it neither throws nor answers `false`.
+ * Calls `attempt` until it neither throws nor returns `false`.
  *
  * @param what - completes the sentence "wait until …"
- * @returns milliseconds that it took
+ * @returns elapsed milliseconds
  */
 export async function eventually(
   what: string,
@@ -22,18 +22,20 @@ export async function eventually(
   const startedMs = performance.now()
   for (;;) {
     try {
-      if ((await attempt()) === false) throw new Error('it is not so')
+      if ((await attempt()) === false) throw new Error('the condition is false')
       return performance.now() - startedMs
     } catch (error) {
       if (performance.now() - startedMs > timeoutMs) {
-        throw new Error(`wait until ${what}: not after ${timeoutMs / 1000} s: ${messageOf(error)}`, { cause: error })
+        throw new Error(`wait until ${what}: timed out after ${timeoutMs / 1000} s: ${messageOf(error)}`, {
+          cause: error,
+        })
       }
     }
     await delay(pollMs)
   }
 }
 
-/** Seconds with two digits, for what tests print. */
+/** Formats a duration as seconds with two decimals, for test output. */
 export function seconds(ms: number): string {
   return `${(ms / 1000).toFixed(2)} s`
 }

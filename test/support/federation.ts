@@ -1,5 +1,5 @@
 /**
- * Two datacenters of a test on loopback, joined by their mesh gateways; everything is gone after `stop`.
+ * Test datacenters on loopback, federated through their mesh gateways. `stop` cleans up everything.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -16,7 +16,9 @@ export class TestBed {
   readonly gossipKey = newGossipKey()
   readonly #datacenters: Datacenter[] = []
 
-  /** A datacenter with the bed's CA and key, unless `options` says otherwise; nothing runs yet. */
+  /**
+   * Creates a datacenter without starting it. It uses the test bed's CA and gossip key unless `options` overrides them.
+   */
   async make(options: Partial<DatacenterOptions> & { readonly name: string }): Promise<Datacenter> {
     const { root, ca, gossipKey } = this
     const made = await Datacenter.make({ primary: 'dc1', root, ca, gossipKey, ...options }, this.programs)
@@ -30,7 +32,7 @@ export class TestBed {
     return `127.0.0.1:${port}`
   }
 
-  /** Stops all, and says whether anything was left running. */
+  /** Stops all processes and asserts that none is left running. */
   async stop(): Promise<void> {
     for (const each of this.#datacenters) each.client.close()
     await this.programs.stop()

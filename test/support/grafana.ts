@@ -1,5 +1,5 @@
 /**
- * The dashboard for Grafana, as tests read it.
+ * Types and a loader for the Grafana dashboard in the manual.
  */
 import { readFileSync } from 'node:fs'
 
@@ -33,14 +33,14 @@ export interface Dashboard {
       readonly type: string
       readonly name: string
       readonly datasource?: Source
-      /** The question that its values answer. */
+      /** The query that provides the variable's values. */
       readonly definition?: string
     }[]
   }
   readonly panels: readonly Panel[]
 }
 
-/** Reads it from the documentation. */
+/** Reads the dashboard from the documentation. */
 export function readDashboard(): Dashboard {
   return JSON.parse(readFileSync(new URL('../../docs/operating/grafana-dashboard.json', import.meta.url), 'utf8'))
 }

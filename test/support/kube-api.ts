@@ -1,6 +1,6 @@
 /**
- * A stand-in for the API of a Kubernetes cluster, for faults that a real one cannot be made to have at a chosen moment: it keeps
- * objects in memory, tells watches of changes, and goes silent for whom a test says.
+ * A fake Kubernetes API server, for faults that cannot be injected into a real one at a chosen moment. It stores
+ * objects in memory, sends watch events, and can stop responding to selected clients.
  */
 import { EventEmitter } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
@@ -21,14 +21,14 @@ interface Stored {
 }
 
 export class KubeServer {
-  /** By their path. */
+  /** Objects by API path. */
   readonly objects = new Map<string, Stored>()
-  /** Whose requests are never answered. */
+  /** Clients whose requests never get a response. */
   readonly silentFor = new Set<string>()
-  /** "METHOD path?query" of each request, before it is answered. */
+  /** "METHOD path?query" of each request, recorded before the response is sent. */
   readonly requests: string[] = []
   readonly #events = new EventEmitter().setMaxListeners(0)
-  /** Every change, for watches that begin at an earlier version. */
+  /** All changes, for watches that start at an earlier resource version. */
   readonly #history: { readonly version: number; readonly path: string; readonly event: object }[] = []
   #version = 1
   #url = ''
@@ -43,7 +43,7 @@ export class KubeServer {
     const server = createServer({ cert: certPem, key: keyPem }, (request, response) => kube.#take(request, response))
     await listenOn(server, { host: '127.0.0.1', port: 0, setting: 'test' })
     const address = server.address()
-    if (address === null || typeof address === 'string') throw new Error('it has no port')
+    if (address === null || typeof address === 'string') throw new Error('the server has no port')
     kube.#url = `https://127.0.0.1:${address.port}`
     kube.#caPem = ca.certPem
     context.after(() => {
@@ -53,17 +53,17 @@ export class KubeServer {
     return kube
   }
 
-  /** What a client asks with. */
+  /** Connection options for the named client. */
   optionsOf(who: string): { readonly server: string; readonly caPem: string; readonly token: () => string } {
     return { server: this.#url, caPem: this.#caPem, token: () => who }
   }
 
-  /** Resolves at the next request by who is named, answered or not. */
+  /** Resolves at the named client's next request, whether or not it gets a response. */
   async nextRequestOf(who: string): Promise<void> {
     await new Promise<void>((resolve) => this.#events.once(`request of ${who}`, () => resolve()))
   }
 
-  /** Puts an object, as another client would, and tells who watches. */
+  /** Stores an object, as another client would, and notifies watchers. */
   put(path: string, object: Stored): Stored {
     const { uid = String(this.#version) } = object.metadata
     const metadata = { ...object.metadata, uid, resourceVersion: String(++this.#version) }
@@ -74,7 +74,7 @@ export class KubeServer {
     return stored
   }
 
-  /** Deletes one, and tells who watches. */
+  /** Deletes an object and notifies watchers. */
   delete(path: string): void {
     const object = this.objects.get(path)
     this.objects.delete(path)

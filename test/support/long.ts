@@ -1,9 +1,11 @@
-/** Tests that have a short form for every run and a long one: `HANSE_LONG=1`. */
+/**
+ * Switch for tests that have a short default form and a long form (`HANSE_LONG=1`).
+ */
 import { env } from 'node:process'
 
 export const LONG = env['HANSE_LONG'] === '1'
 
-/** How often something is done. */
+/** Picks the iteration count for the short or long form. */
 export function rounds(short: number, long: number): number {
   return LONG ? long : short
 }

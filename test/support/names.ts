@@ -1,5 +1,5 @@
 /**
- * A DNS server on loopback for names that exist in one test only, and whose addresses change.
+ * A DNS server on loopback for test-only names whose addresses can change.
  */
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
@@ -11,17 +11,17 @@ const dns: {
 } = createRequire(import.meta.url)('dns-packet')
 
 const LOOPBACK = '127.0.0.1'
-/** A name may have other addresses a second later. */
+/** Short, because a test may change a name's addresses at any time. */
 const TTL_SECONDS = 1
 
-/** Names with their addresses, which may be changed at any time. */
+/** A running DNS server and its mutable map of names to addresses. */
 export interface Names {
   readonly port: number
   readonly addresses: Map<string, readonly string[]>
   close(): void
 }
 
-/** Answers at a free port until it is closed. Other names do not exist. */
+/** Serves DNS on a free port until closed. Unknown names get NXDOMAIN. */
 export async function serveNames(): Promise<Names> {
   const addresses = new Map<string, readonly string[]>()
   const socket = createSocket('udp4')

@@ -1,7 +1,7 @@
 /**
- * A page of the documentation as a list of what it asks its reader to do: the code blocks, in their order.
+ * Reads a documentation page as the ordered list of its code blocks.
  *
- * A test takes them one after another and says of each how it begins, so that a block that no test knows is noticed.
+ * A test consumes the blocks in order and states how each begins, so that an untested block is noticed.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -13,7 +13,7 @@ export interface Block {
   readonly text: string
 }
 
-/** A command with what the page says that it prints; `…` stands for anything. */
+/** A command and its documented output, in which `…` matches anything. */
 export interface Example {
   readonly command: string
   readonly output: RegExp
@@ -37,7 +37,7 @@ export class Page {
     )
   }
 
-  /** Takes the next block. @throws when it is not the one that the caller means */
+  /** Consumes the next block. @throws if it is not the expected block */
   next(language: string, beginning: string): string {
     const block = this.#blocks.shift()
     const found = block ? `${this.#path}:${block.line} has ${block.language}:\n${block.text}` : `${this.#path} ends`
@@ -46,7 +46,7 @@ export class Page {
     return block.text
   }
 
-  /** The commands of the next block, each with the lines that it goes on in. */
+  /** Returns the commands of the next block, each with its continuation lines. */
   commands(beginning: string): readonly string[] {
     const lines = this.next('sh', beginning)
       .trimEnd()
@@ -54,7 +54,7 @@ export class Page {
     return lines.filter((line) => line !== '')
   }
 
-  /** The commands of the next block that shows a terminal: lines after `$ `, each with its output below it. */
+  /** Returns the examples in the next console block: each command after `$ `, with the output below it. */
   examples(beginning: string): readonly Example[] {
     const runs = this.next('console', `$ ${beginning}`).split(/^\$ /m).slice(1)
     return runs.map((run) => {
@@ -70,16 +70,16 @@ export class Page {
 }
 
 /**
- * Holds numbers of a page for operators to constants of the program.
+ * Asserts that the numbers on a page of the operator manual match constants in the code.
  *
- * @param lines - the beginning of a sentence or of a row, and what has to stand behind it
+ * @param lines - the start of a sentence or table row, followed by the texts that must appear after it
  */
 export function assertSays(page: string, lines: readonly (readonly [string, ...string[]])[]): void {
-  // A paragraph is one line, however it is wrapped.
+  // Join wrapped lines, so that each paragraph is one line.
   const text = readFileSync(new URL(`../../${page}`, import.meta.url), 'utf8').replaceAll(/(?<!\n)\n(?![\n|])/g, ' ')
   for (const [beginning, ...numbers] of lines) {
-    assert.ok(text.includes(beginning), `${page} does not say "${beginning}"`)
+    assert.ok(text.includes(beginning), `${page} does not contain "${beginning}"`)
     const [rest = ''] = text.slice(text.indexOf(beginning)).split('\n')
-    for (const number of numbers) assert.ok(rest.includes(number), `${page} does not say ${number}: ${rest}`)
+    for (const number of numbers) assert.ok(rest.includes(number), `${page} does not contain ${number}: ${rest}`)
   }
 }

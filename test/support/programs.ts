@@ -1,8 +1,8 @@
 /**
- * Processes of a test: started with their output kept, all of them findable afterwards by a mark in their environment.
+ * Starts test processes, captures their output, and finds them later by a marker in their environment.
  *
- * The mark is inherited, so that grandchildren whose parents are gone are found as well. Processes stop by themselves
- * when the test process ends, however it ends: they watch their standard input.
+ * The marker is inherited, so orphaned grandchildren are found too. The processes watch their standard input, so they
+ * stop when the test process exits for any reason.
  */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
@@ -10,11 +10,14 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { eventually } from './eventually.ts'
 
-/** The program that tests start: the release, where the run has built it (`scripts/test-runs.mjs`), else the source. */
+/**
+ * The binary under test: the release build if the test runner built one (`scripts/test-runs.mjs`), otherwise the
+ * source.
+ */
 export const HANSE: string = process.env.HANSE_PROGRAM ?? fileURLToPath(new URL('../../bin/hanse', import.meta.url))
 
 const MARK = 'HANSE_TEST_MARK'
-/** Output that is kept of one process. */
+/** Maximum output retained per process. */
 const MAX_OUTPUT_CHARACTERS = 1_000_000
 const STOP_TIMEOUT_MS = 10_000
 
@@ -41,7 +44,7 @@ export class Program {
     child.stdout?.setEncoding('utf8').on('data', keep)
     child.stderr?.setEncoding('utf8').on('data', keep)
     child.stdin?.on('error', () => {
-      // The process is gone: its ending says the rest.
+      // The process has exited; its exit status reports the rest.
     })
     this.ended = new Promise((resolve, reject) => {
       child.once('error', reject)
@@ -53,7 +56,7 @@ export class Program {
     this.ended.catch(() => undefined)
   }
 
-  /** What it wrote so far, standard output and error in one. */
+  /** Standard output and standard error so far, interleaved. */
   get output(): string {
     return this.#output
   }
@@ -62,17 +65,17 @@ export class Program {
     return this.#ending === undefined
   }
 
-  /** Types into its standard input. */
+  /** Writes to the process's standard input. */
   write(text: string): void {
     this.#child.stdin?.write(text)
   }
 
-  /** Sends a signal to the whole process group, as a terminal does for Ctrl-C; only for one started as a group. */
+  /** Sends SIGINT to the whole process group, as a terminal does on Ctrl-C. Requires the `group` option at start. */
   interruptGroup(): void {
     process.kill(-this.pid, 'SIGINT')
   }
 
-  /** Sends a signal and waits for the end; what does not end is killed. */
+  /** Sends a signal and waits for the process to exit. Kills it after a timeout. */
   async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<Ending> {
     if (this.#ending) return this.#ending
     this.#child.kill(signal)
@@ -84,13 +87,13 @@ export class Program {
     }
   }
 
-  /** Waits until it has written `text`, or fails with what it wrote when it ends before. */
+  /** Waits until the output matches `text`. On timeout, fails with the output so far. */
   says(text: string | RegExp, options: { timeoutMs?: number } = {}): Promise<number> {
     return eventually(
-      `${this.name} says ${text}`,
+      `${this.name} prints ${text}`,
       () => {
         if (typeof text === 'string' ? this.#output.includes(text) : text.test(this.#output)) return
-        throw new Error(`it has written so far:\n${this.#output.slice(-2_000)}`)
+        throw new Error(`output so far:\n${this.#output.slice(-2_000)}`)
       },
       options,
     )
@@ -102,7 +105,7 @@ export class Programs {
   readonly #mark = randomUUID()
   readonly started: Program[] = []
 
-  /** @param options - `group`: in a process group of its own, as a terminal gives a command */
+  /** @param options - `group`: start in a new process group, as a shell does */
   start(
     name: string,
     command: readonly string[],
@@ -119,20 +122,20 @@ export class Programs {
     return made
   }
 
-  /** Runs `hanse` with these words to its end. */
+  /** Runs `hanse` with these arguments until it exits. */
   async hanse(words: readonly string[], env: Record<string, string> = {}): Promise<{ code: number; output: string }> {
     const program = this.start(`hanse ${words[0]}`, [HANSE, ...words], { env })
     const { code } = await program.ended
     return { code: code ?? 1, output: program.output }
   }
 
-  /** Every process that was started here, by whomever, and still runs: "pid command line". */
+  /** Lists all running processes that were started here, including descendants, as "pid command line". */
   running(): readonly string[] {
     const mark = `${MARK}=${this.#mark}`
     return existsSync('/proc/self/environ') ? markedByProc(mark) : markedByPs(mark)
   }
 
-  /** Ends all that still run. */
+  /** Kills all started processes that are still running. */
   async stop(): Promise<void> {
     await Promise.all(this.started.map((program) => program.stop('SIGKILL').catch(() => undefined)))
   }
@@ -146,13 +149,13 @@ function markedByProc(mark: string): readonly string[] {
         if (!readFileSync(`/proc/${pid}/environ`, 'latin1').includes(mark)) return []
         return [`${pid} ${readFileSync(`/proc/${pid}/cmdline`, 'utf8').replaceAll('\0', ' ').trim()}`]
       } catch {
-        // It has ended meanwhile, or is somebody else's.
+        // The process has exited, or belongs to another user.
         return []
       }
     })
 }
 
-/** Where there is no /proc: the letter e shows environments. */
+/** Fallback for systems without /proc. The `e` flag of `ps` prints each process's environment. */
 function markedByPs(mark: string): readonly string[] {
   const { stdout } = spawnSync('ps', ['axeww', '-o', 'pid=,command='], { encoding: 'utf8' })
   return stdout.split('\n').filter((line) => line.includes(mark))

@@ -1,4 +1,6 @@
-/** Recorded HTTP exchanges with servers of Consul, as the files of `test/vectors/` hold them. */
+/**
+ * Loads HTTP exchanges recorded from Consul servers, stored in `test/vectors/`.
+ */
 import { readFileSync } from 'node:fs'
 
 export interface Exchange {
@@ -6,7 +8,7 @@ export interface Exchange {
   readonly area: string
   readonly note?: string
   readonly request: {
-    /** The server or agent that was asked. */
+    /** The server or agent that received the request. */
     readonly to: string
     readonly method: string
     readonly path: string
@@ -21,9 +23,9 @@ export interface Exchange {
     readonly body?: string
     readonly body_bytes?: number
     readonly body_first_bytes_hex?: string
-    /** The body without its compression. */
+    /** The decompressed body. */
     readonly body_decoded?: string
-    /** What was left out of a long body. */
+    /** Describes the part omitted from a long body. */
     readonly body_cut?: string
   }
 }

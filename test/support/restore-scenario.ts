@@ -1,5 +1,6 @@
 /**
- * A restore by one of several servers: all of them hold what was restored, wake who waits, and let no index go back.
+ * Snapshot restore through one of several servers: all servers get the restored data, wake blocking queries, and never
+ * decrease an index.
  */
 import assert from 'node:assert/strict'
 import { eventually } from './eventually.ts'
@@ -10,12 +11,15 @@ const valueOn = async (server: TestServer) => {
   return { status, value: String(body), index }
 }
 
-/** @param datacenter - of which no server runs yet; @returns the snapshot */
+/**
+ * @param datacenter - must have no running servers yet
+ * @returns the snapshot
+ */
 export async function restoreByAnotherServer(datacenter: TestServers): Promise<Buffer> {
   const servers = [await datacenter.start('s1'), await datacenter.start('s2'), await datacenter.start('s3')] as const
   const [s1, s2, s3] = servers
   await s1.client.expect('PUT', '/v1/kv/k', { body: 'before' })
-  await eventually('all have it', async () => {
+  await eventually('all servers have the value', async () => {
     for (const each of servers) assert.equal((await valueOn(each)).value, 'before')
   })
   const leaf = '/v1/agent/connect/ca/leaf/web'
@@ -23,7 +27,7 @@ export async function restoreByAnotherServer(datacenter: TestServers): Promise<B
   const saved = await s2.client.expect('GET', '/v1/snapshot')
   await s1.client.expect('PUT', '/v1/kv/k', { body: 'after' })
   await s1.client.expect('PUT', '/v1/kv/new', { body: 'x' })
-  await eventually('all have the later value', async () => {
+  await eventually('all servers have the later value', async () => {
     for (const each of servers) assert.equal((await valueOn(each)).value, 'after')
   })
   const shown = await Promise.all(servers.map(async (each) => (await valueOn(each)).index))
@@ -42,7 +46,7 @@ export async function restoreByAnotherServer(datacenter: TestServers): Promise<B
     await each.client.expect('GET', leaf)
   }
   await s1.client.expect('PUT', '/v1/kv/k', { body: 'goes on' })
-  await eventually('writes go on everywhere', async () => {
+  await eventually('new writes reach all servers', async () => {
     for (const each of servers) assert.equal((await valueOn(each)).value, 'goes on')
   })
   await eventually('all servers are in the catalog', async () => {

@@ -1,10 +1,10 @@
 /**
- * Whether a TLS server lets a client go on with an earlier session, which spares it to show its certificate again.
+ * Checks whether a TLS server allows session resumption, which lets a client skip presenting its certificate again.
  */
 import { once } from 'node:events'
 import { type ConnectionOptions, connect } from 'node:tls'
 
-/** Connects twice, the second time with the session of the first. */
+/** Connects twice, and tries to resume the first session on the second connection. */
 export async function isResumed(options: ConnectionOptions): Promise<boolean> {
   const first = connect(options)
   const [session]: Buffer[] = await once(first, 'session')

@@ -1,8 +1,8 @@
 /**
- * For tests of rights: a server with records of all kinds that belong to one team, tokens of exactly the rights that a test
- * names, and what became of the records.
+ * Fixture for ACL tests: a server with records of every kind that belong to one team, tokens with exactly the
+ * permissions that a test specifies, and a dump of the records to detect changes.
  *
- * The team's service is `payroll`, its node `ledger`, and whatever belongs to it says one of these words.
+ * The team's service is `payroll` and its node is `ledger`. Every record of the team contains one of these words.
  */
 import { generateKeyPairSync } from 'node:crypto'
 import { Agent, request as httpRequest } from 'node:http'
@@ -28,24 +28,27 @@ import { entryFromValue, storedEntry } from '#mesh'
 import type { ReadTx, State } from '#state'
 import { type TestServer, testServers } from './servers.ts'
 
-/** The server itself, as a node. */
+/** The server's node name. */
 export const SERVER = 's1'
 export const MANAGEMENT = '11111111-2222-4333-8444-555555555555'
-/** One ID for all of the team's records that have such: its node, session, policy, role, token, binding rule, intention. */
+/**
+ * The ID shared by all of the team's records that have one: node, session, policy, role, token, binding rule and
+ * intention.
+ */
 export const OWN_ID = 'aaaaaaaa-0000-4000-8000-00000000000a'
-/** A token that there is not. */
+/** A token that does not exist. */
 export const UNKNOWN = 'ffffffff-0000-4000-8000-00000000000f'
-/** What the tokens of another team may do. */
+/** ACL rules for another team's tokens. */
 export const FOREIGN_RULES = ['agent', 'event', 'key', 'node', 'query', 'service', 'session']
   .map((kind) => `${kind}_prefix "evil" { policy = "write" }`)
   .join('\n')
 
-/** What names the team. */
+/** Matches any text that mentions the team. */
 export const TEAM = /payroll|ledger/
 
-/** What a rule grants. */
+/** The access level that a rule grants. */
 export type Level = 'read' | 'list' | 'write'
-/** A rule on one name. */
+/** Builds an ACL rule for one resource name. */
 export const on =
   (kind: string, name: string) =>
   (level: Level): string =>
@@ -64,7 +67,7 @@ export const keyring = (level: Level) => `keyring = "${level}"`
 export const mesh = (level: Level) => `mesh = "${level}"`
 export const operator = (level: Level) => `operator = "${level}"`
 
-/** All that is one right short: a rule less, or one that reads where it should write. */
+/** Returns all rule sets that lack exactly one permission: a rule is missing, or grants read instead of write. */
 export function tooNarrow(needs: readonly string[]): readonly string[] {
   return needs.flatMap((rule, index) => {
     const others = needs.filter((_, at) => at !== index)
@@ -73,11 +76,11 @@ export function tooNarrow(needs: readonly string[]): readonly string[] {
   })
 }
 
-/** Of an auth method: a key that nobody signs with. */
+/** Public key for an auth method. Nothing is ever signed with its private key. */
 const { publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
 export const LOGINS = { JWTValidationPubKeys: [publicKey.export({ type: 'spki', format: 'pem' }).toString()] }
 
-/** Gateways that the team's service is behind; they are everyone's. */
+/** Shared gateways in front of the team's service. They do not belong to the team. */
 const GATEWAYS = [
   {
     Kind: 'ingress-gateway',
@@ -89,7 +92,7 @@ const GATEWAYS = [
 export const entrance = on('service', 'entrance')
 export const exit = on('service', 'exit')
 
-/** What belongs to the team in the tables. */
+/** Writes the team's records to the state store. */
 export async function putTeam(state: State): Promise<void> {
   const link = { ID: OWN_ID, Name: 'payroll' }
   const Coord = Coordinate.of({ Vec: [0, 0, 0, 0, 0, 0, 0, 0], Error: 1.5, Height: 1e-5 })
@@ -124,7 +127,7 @@ export async function putTeam(state: State): Promise<void> {
   })
 }
 
-/** What changes by itself: versions, and what the server says of itself. */
+/** Excluded from comparison because they change on their own: indexes, and the server's own federation state. */
 const UNSTEADY = /^(?:CreateIndex|ModifyIndex|LockIndex)$/
 const isOwn = (record: object): boolean => 'Datacenter' in record && record.Datacenter === 'dc1' && !('Node' in record)
 
@@ -132,7 +135,7 @@ function recordsOf(tx: ReadTx): readonly object[] {
   const nodes = tx.nodes.all()
   return [
     ...nodes,
-    // The server itself gives virtual addresses to instances, a moment after a change.
+    // The server assigns virtual IPs to instances asynchronously, shortly after a change.
     ...nodes.flatMap(({ Node: name }) => tx.services.ofNode(name).map(withoutVirtualIpTags)),
     ...nodes.flatMap(({ Node: name }) => tx.checks.ofNode(name)),
     ...tx.coordinates.all(),
@@ -151,7 +154,7 @@ function recordsOf(tx: ReadTx): readonly object[] {
   ]
 }
 
-/** A record is the same object for as long as it is unchanged. */
+/** Memoized by identity: a record remains the same object until it changes. */
 const texts = new WeakMap<object, string>()
 
 function textOf(record: object): string {
@@ -165,12 +168,12 @@ function textOf(record: object): string {
   return text
 }
 
-/** All that the tables hold, one text per record: compared before and after an attempt. */
+/** Dumps all tables, one string per record, for comparison before and after a request. */
 export function recordsIn(state: State): readonly string[] {
   return state.read((tx) => recordsOf(tx).map(textOf)).value
 }
 
-/** Tokens by their rules, each made once. */
+/** Creates tokens on demand, one per distinct rule set. */
 export class Tokens {
   readonly #state: State
   readonly #made = new Map<string, string>()
@@ -179,7 +182,7 @@ export class Tokens {
     this.#state = state
   }
 
-  /** @returns the secret of a token that may do what the rules say, and nothing else */
+  /** @returns the secret of a token with exactly these rules */
   async with(rules: string): Promise<string> {
     const known = this.#made.get(rules)
     if (known !== undefined) return known
@@ -206,7 +209,7 @@ export interface Said {
 
 const connections = new Agent({ keepAlive: true })
 
-/** One request; of an answer without end only its status. */
+/** Sends one request. For a streaming response, returns only the status. */
 export function send(
   address: string,
   { method, path, token, body }: { method: string; path: string; token: string; body?: object | string | undefined },

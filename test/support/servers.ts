@@ -1,8 +1,8 @@
 /**
- * For tests: several servers of a datacenter in one process, over one store in memory. Gossip, server ports and HTTP are
- * real sockets of loopback; only the store is shared where it would be replicated.
+ * Runs several servers of a datacenter in one test process, on one in-memory store. Gossip, server ports and HTTP use
+ * real loopback sockets; only the store is shared instead of replicated.
  *
- * A server that is killed leaves no word: its lease is freed as the store would free it when its time is over.
+ * A killed server does not leave gracefully. Its lease is released, as the store would do when the lease expires.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -14,7 +14,7 @@ import { HttpClient } from '#client'
 import { freePorts } from '#local'
 import { type Engine, openMemory } from '#store'
 
-/** One server's view of a store that it does not own: closing it gives up what it holds, and ends what it follows. */
+/** One server's view of a shared store. Closing it releases the server's leases and cancels its subscriptions. */
 export function sharedStore(engine: Engine): Engine {
   const ends = new Set<() => void | Promise<void>>()
   return {
@@ -57,22 +57,22 @@ export interface TestServer {
   readonly name: string
   readonly agent: Agent
   readonly client: HttpClient
-  /** Until it has stopped. */
+  /** True until the server has stopped. */
   running: boolean
-  /** What it logged, a line each. */
+  /** The server's log lines. */
   readonly log: readonly string[]
 }
 
 export interface TestServers {
   readonly engine: Engine
-  /** Starts a server and joins it to those that run; one that ran before comes back at its ports, with its data. */
+  /** Starts a server and joins it to the running ones. A restarted server keeps its ports and data. */
   start(name: string, settings?: Readonly<Record<string, unknown>>): Promise<TestServer>
 }
 
 /**
- * A datacenter whose servers come and go as a test says; all are gone after it.
+ * Creates a datacenter whose servers the test starts and stops. All are shut down after the test.
  *
- * @param openStore - opens a server's store; without it all share one in memory
+ * @param openStore - opens a server's store; by default all servers share one in-memory store
  */
 export async function testServers(
   context: TestContext,

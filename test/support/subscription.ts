@@ -1,16 +1,16 @@
 /**
- * A gRPC subscription as Consul's servers make it, on a connection that is there: what it is told, as short text, and how
- * it ends.
+ * A gRPC subscription like a Consul server's, on an existing connection. Reports its events and final status as short
+ * strings.
  */
 import { once } from 'node:events'
 import type { ClientHttp2Session, ClientHttp2Stream } from 'node:http2'
 import { CheckServiceNodeMessage, EventBatch, SubscribeEvent, SubscribeRequest } from '#codec'
 
-/** Whether a message is compressed, and its length. */
+/** The gRPC message prefix: compression flag and length. */
 const PREFIX_BYTES = 5
 const NOTHING = SubscribeRequest.decode(new Uint8Array())
 
-/** The request as one gRPC message. */
+/** Frames the request as one gRPC message. */
 export function framedRequest(request: Partial<SubscribeRequest>): Buffer {
   const message = SubscribeRequest.encode({ ...NOTHING, ...request })
   const prefix = Buffer.alloc(PREFIX_BYTES)
@@ -23,7 +23,7 @@ export class Subscription {
   readonly #told: AsyncGenerator<string>
   readonly #status: Promise<string>
 
-  /** @param headers - as recorded of a Consul server */
+  /** @param headers - as recorded from a Consul server */
   constructor(session: ClientHttp2Session, headers: Readonly<Record<string, string>>, body: Buffer) {
     this.stream = session.request({ ...headers })
     this.#status = statusOf(this.stream)
@@ -37,7 +37,7 @@ export class Subscription {
     return done ? undefined : value
   }
 
-  /** "status text" that it ends with, once it ends. */
+  /** Resolves to "status message" when the stream closes. */
   end(): Promise<string> {
     return this.#status
   }

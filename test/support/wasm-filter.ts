@@ -1,10 +1,11 @@
 /**
- * A module of WebAssembly for Envoy that adds a header to each answer: the few functions that the host asks for, as bytes.
+ * A minimal WebAssembly filter for Envoy that adds a response header. Assembles the few functions that the host
+ * requires as raw bytes.
  *
  * Source: the Proxy-Wasm ABI 0.2.1; the binary format of WebAssembly 1.0.
  */
 
-/** Numbers below 128, of which there are no others here, are one byte. */
+/** All numbers here are below 128, so each encodes as one byte. */
 const list = (items: readonly (readonly number[])[]): number[] => [items.length, ...items.flat()]
 const sized = (bytes: readonly number[]): number[] => [bytes.length, ...bytes]
 const section = (id: number, bytes: readonly number[]): number[] => [id, ...sized(bytes)]
@@ -23,10 +24,10 @@ const exported = (name: string, index: number) => [...text(name), 0, index]
 const RESPONSE_HEADERS = 2
 const CALL = 0x10
 const DROP = 0x1a
-/** Where the host may write what it passes; never read. */
+/** Address that `malloc` returns for the host to write to. The filter never reads it. */
 const FREE = 63
 
-/** @param name - of the header, in lower case. Name and value have fewer than 30 letters. */
+/** @param name - header name, in lower case. Name and value must be shorter than 30 characters. */
 export function headerFilter(name: string, value: string): Buffer {
   const [atName, atValue] = [0, 30]
   const data = (at: number, bytes: string) => [0, ...constant(at), 0x0b, ...text(bytes)]
@@ -55,7 +56,7 @@ export function headerFilter(name: string, value: string): Buffer {
   ])
 }
 
-/** It has more than 127 bytes, so its size takes two. */
+/** This section is longer than 127 bytes, so its size takes two bytes. */
 function exportSection(): number[] {
   const bytes = list([
     [...text('memory'), 2, 0],
