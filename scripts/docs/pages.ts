@@ -1,13 +1,15 @@
 /**
- * The generated reference pages under docs/reference, by path.
+ * The generated reference pages, by path.
  */
 import { annotationReference } from './annotations.ts'
 import { customResourceReference } from './custom-resources.ts'
+import { ERRORS_PAGE, errorReference } from './error-page.ts'
 import { routeReference } from './http-routes.ts'
 import { metricReference } from './metrics.ts'
 import type { Reference } from './reference.ts'
 
 export const REFERENCES: Readonly<Record<string, () => Reference | Promise<Reference>>> = {
+  [ERRORS_PAGE]: errorReference,
   'docs/reference/annotations.md': annotationReference,
   'docs/reference/custom-resources.md': customResourceReference,
   'docs/reference/http-routes.md': routeReference,

@@ -1,5 +1,5 @@
 /**
- * Holds the error tables of src/ and the table in docs/errors.md equal, and proves that the rule can fail.
+ * Checks that docs/errors.md matches the error tables of src/, and that each rule can fail.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -7,17 +7,9 @@ import { posix } from 'node:path'
 import { test } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { errorTable } from '#base'
+import { ERRORS_PAGE, type Shown, shownErrors, tableFolder, updateErrorRows } from '../../scripts/docs/error-page.ts'
 import { readTree, root } from './checkout.ts'
-import {
-  ERRORS_PAGE,
-  errorDocViolations,
-  repeatedCodes,
-  type Shown,
-  shownErrors,
-  strayTables,
-  tableFolder,
-  textComparisons,
-} from './errors-docs.ts'
+import { errorDocViolations, repeatedCodes, strayTables, textComparisons } from './errors-docs.ts'
 
 const sources = readTree('src', ['.ts'])
 
@@ -35,7 +27,7 @@ test('docs/errors.md has every error, with the status and the message that clien
   assert.deepEqual(repeatedCodes(codes), [])
 })
 
-test('every problem that `hanse federation status` can name is explained', () => {
+test('every problem that `hanse federation status` can report is documented', () => {
   const federation = [...sources].filter(([path]) => path.startsWith('src/federation/') && !path.endsWith('.test.ts'))
   const named = federation.flatMap(([, source]) =>
     [...source.matchAll(/\bCode: [^\n]*/g)].flatMap(([line]) => line.match(/(?<=')[A-Z][A-Z_]+(?=')/g) ?? []),
@@ -48,11 +40,11 @@ test('every problem that `hanse federation status` can name is explained', () =>
   )
 })
 
-test('codes of errors are compared where the type checker knows them', () => {
+test('error codes are compared through their tables, not as strings', () => {
   assert.deepEqual(textComparisons(sources), [])
 })
 
-test('repeatedCodes() and textComparisons() find what they are for', () => {
+test('repeatedCodes() and textComparisons() report violations', () => {
   const codes = new Map([
     ['net', ['A', 'B']],
     ['api', ['B']],
@@ -78,17 +70,26 @@ const violations = (...rows: string[]) =>
 const A = '| `A` | 500 | `Read "…": a \\| b` | x \\| y | z |'
 const B = '| `B` | 400 | … | x | y |'
 
-test('errorDocViolations() accepts a page that says what the tables say, with a pipe in a cell', () => {
+test('errorDocViolations() accepts a page that matches the tables, with a pipe in a cell', () => {
   assert.deepEqual(violations(A, B), [])
 })
 
-test('errorDocViolations() tells rows that are missing, too many, incomplete, outdated or out of order', () => {
+test('errorDocViolations() reports rows that are missing, obsolete, incomplete, outdated or out of order', () => {
   assert.deepEqual(violations(A), ['a row is missing: | `B` | 400 | … | when | what to do |'])
   assert.deepEqual(violations(A, B, '| `C` | 400 | … | x | y |'), ['C is in no error table'])
   assert.deepEqual(violations(A, B, B), ['B is out of order'])
   assert.deepEqual(violations(B, A), ['A is out of order'])
   assert.deepEqual(violations(A, '| `B` | 400 | … | x | |'), ['B needs: when, what to do'])
-  assert.deepEqual(violations(A, B.replace('400', '404')), ['B begins otherwise: | `B` | 400 | … |'])
+  assert.deepEqual(violations(A, B.replace('400', '404')), ['B is out of date (npm run docs): | `B` | 400 | … |'])
+})
+
+test('updateErrorRows() replaces only the generated cells, and reports missing and obsolete rows', () => {
+  const obsolete = '| `C` | 400 | … | x | y |'
+  const outdated = '| `A` | 404 | `old \\| text` | x \\| y | z |'
+  assert.deepEqual(updateErrorRows(SHOWN, `# Errors\n${outdated}\n${obsolete}\n`), {
+    text: `# Errors\n${A}\n${obsolete}\n`,
+    problems: ['B is in the code but not documented', 'C is documented but not in the code'],
+  })
 })
 
 test('shownErrors() reads the tables among the exports of a module, with … for facts', () => {

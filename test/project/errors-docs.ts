@@ -1,37 +1,18 @@
 /**
- * Errors ⇄ documentation: every code that the program can give is explained, and nothing else is.
+ * Rules for the error tables: docs/errors.md documents exactly the codes in src/, and each code is declared once.
  */
+import { ERRORS_PAGE, generatedCells, type Shown, tableFolder } from '../../scripts/docs/error-page.ts'
 import type { Tree } from './checkout.ts'
 
-/** The page that explains them. */
-export const ERRORS_PAGE = 'docs/errors.md'
-
-/** What a client sees of an error: its status, and its message with `…` where facts stand. */
-export interface Shown {
-  readonly status: number
-  readonly message: string
-}
-
-/** The folder that a file with tables belongs to: `src/<folder>/errors.ts` or, where several, `<topic>-errors.ts`. */
-export function tableFolder(path: string): string | undefined {
-  return /^src\/([^/]+)\/(?:[^/]+\/)*(?:[\w-]+-)?errors\.ts$/.exec(path)?.[1]
-}
-
-/** How the row of an error begins: code, status and message. */
-const beginningOf = (code: string, { status, message }: Shown) => {
-  const text = message.replaceAll(/\s+/g, ' ').replaceAll('`', "'").replaceAll('|', '\\|').trim()
-  return `| \`${code}\` | ${status} | ${text === '…' ? text : `\`${text}\``} |`
-}
-
-/** Differences between the tables and the page: rows stand in the order of their codes, and say what the program says. */
+/** Compares the page with the error tables. Rows must be complete, up to date and sorted by code. */
 export function errorDocViolations(shown: ReadonlyMap<string, Shown>, page: string): string[] {
   const rows = page.split('\n').filter((line) => /^\| `[A-Z]/.test(line))
   const codes = rows.map((row) => /^\| `([A-Z0-9_]+)`/.exec(row)?.[1] ?? '')
   const wrong = [...shown].flatMap(([code, error]) => {
-    const beginning = beginningOf(code, error)
+    const beginning = generatedCells(code, error)
     const row = rows[codes.indexOf(code)]
     if (row === undefined) return [`a row is missing: ${beginning} when | what to do |`]
-    if (!row.startsWith(beginning)) return [`${code} begins otherwise: ${beginning}`]
+    if (!row.startsWith(beginning)) return [`${code} is out of date (npm run docs): ${beginning}`]
     const [when = '', remedy = ''] = row.slice(beginning.length).replaceAll('\\|', '').split('|')
     return when.trim() === '' || remedy.trim() === '' ? [`${code} needs: when, what to do`] : []
   })
@@ -42,7 +23,7 @@ export function errorDocViolations(shown: ReadonlyMap<string, Shown>, page: stri
   ].map((each) => `${ERRORS_PAGE}: ${each}`)
 }
 
-/** Codes that more than one folder declares, or one folder twice: nobody could tell by the code what went wrong. */
+/** Finds codes that are declared more than once, and so do not identify one error. */
 export function repeatedCodes(codes: ReadonlyMap<string, readonly string[]>): string[] {
   const all = [...codes].flatMap(([folder, declared]) => declared.map((code) => ({ folder, code })))
   return all.flatMap(({ folder, code }, at) => {
@@ -51,48 +32,24 @@ export function repeatedCodes(codes: ReadonlyMap<string, readonly string[]>): st
   })
 }
 
-/** How the runtime calls the errors of the system, of TLS and of its compression. */
+/** Node's codes for system, TLS and zlib errors. */
 const SYSTEM_CODE = /^(E[A-Z0-9]+|EAI_.*|ERR_.*|CERT_.*|Z_.*)$/
 const COMPARISON = /(?:(?<![.\w])codeOf\([^)]*\)|\.code) [!=]== '([A-Z][A-Z0-9_]+)'/g
 
-/** Places that compare the code of an error as text, where the type checker cannot refuse one that there is not. */
+/** Finds string comparisons of error codes, where the type checker cannot catch a code that does not exist. */
 export function textComparisons(tree: Tree): string[] {
   return [...tree].flatMap(([path, source]) => {
     if (/\.test\.ts$|\/testing\//.test(path)) return []
     return [...source.matchAll(COMPARISON)].flatMap(({ 1: code = '' }) =>
-      SYSTEM_CODE.test(code) ? [] : [`${path}: ask the error table: is(error, '${code}')`],
+      SYSTEM_CODE.test(code) ? [] : [`${path}: use the error table's is(error, '${code}')`],
     )
   })
 }
 
-/** Tables that are declared where no one looks for them. */
+/** Finds error tables outside the files that the docs generator reads. */
 export function strayTables(tree: Tree): string[] {
   return [...tree]
     .filter(([path]) => !path.endsWith('.test.ts') && tableFolder(path) === undefined)
     .filter(([, source]) => /\berrorTable\s*\(/.test(source))
     .map(([path]) => `${path}: an error table belongs in errors.ts, or <topic>-errors.ts, of its folder`)
 }
-
-/**
- * What clients see of the errors of all tables that a module exports, by code. A table is a function with a list `codes`, as
- * errorTable() makes them.
- */
-export function shownErrors(exports: Readonly<Record<string, unknown>>): ReadonlyMap<string, Shown> {
-  return new Map(
-    Object.values(exports).flatMap((table) => {
-      if (typeof table !== 'function' || !('codes' in table) || !Array.isArray(table.codes)) return []
-      return table.codes.map((code): [string, Shown] => [String(code), table(code, ANY_FACT)])
-    }),
-  )
-}
-
-/** Stands for whatever a message is made from: any field, list or number of it is written as `…`. */
-const ANY_FACT: unknown = new Proxy(() => undefined, {
-  apply: () => ANY_FACT,
-  get: (_, key) => {
-    if (key === Symbol.toPrimitive) return (wanted: string) => (wanted === 'number' ? 2 : '…')
-    if (key === Symbol.iterator) return () => [ANY_FACT].values()
-    if (key === 'toJSON') return () => '…'
-    return key === 'length' ? 1 : ANY_FACT
-  },
-})

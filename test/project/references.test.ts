@@ -1,5 +1,5 @@
 /**
- * The pages under docs/reference list exactly the annotations, CRD fields, routes and metrics of the code.
+ * The generated reference pages list exactly the errors, annotations, CRD fields, routes and metrics of the code.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -13,7 +13,7 @@ import { REFERENCES } from '../../scripts/docs/pages.ts'
 import { root } from './checkout.ts'
 
 for (const [path, generate] of Object.entries(REFERENCES)) {
-  test(`${path} matches the code (edit the table in scripts/docs, then npm run docs)`, async () => {
+  test(`${path} matches the code (update the descriptions, then npm run docs)`, async () => {
     const { text, problems } = await generate()
     assert.deepEqual(problems, [])
     assert.equal(readFileSync(join(root, path), 'utf8'), text)

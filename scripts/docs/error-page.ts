@@ -1,0 +1,66 @@
+/**
+ * Updates docs/errors.md from the error tables of src/. The code, status and message columns are generated; the other
+ * columns and the prose are edited in the page itself.
+ */
+import { readFileSync } from 'node:fs'
+import { differences, type Reference, ROOT, sources } from './reference.ts'
+
+export const ERRORS_PAGE = 'docs/errors.md'
+
+/** An error as a client sees it: its status, and its message with `…` in place of the variable parts. */
+export interface Shown {
+  readonly status: number
+  readonly message: string
+}
+
+/** Returns the module of an error table file (`errors.ts` or `<topic>-errors.ts`), or undefined for any other file. */
+export function tableFolder(path: string): string | undefined {
+  return /^src\/([^/]+)\/(?:[^/]+\/)*(?:[\w-]+-)?errors\.ts$/.exec(path)?.[1]
+}
+
+/** A placeholder for a message's facts. Any field, list or number read from it prints as `…`. */
+const ANY_FACT: unknown = new Proxy(() => undefined, {
+  apply: () => ANY_FACT,
+  get: (_, key) => {
+    if (key === Symbol.toPrimitive) return (wanted: string) => (wanted === 'number' ? 2 : '…')
+    if (key === Symbol.iterator) return () => [ANY_FACT].values()
+    if (key === 'toJSON') return () => '…'
+    return key === 'length' ? 1 : ANY_FACT
+  },
+})
+
+/** Renders the errors of every table that a module exports. A table is a function with a `codes` list. */
+export function shownErrors(exports: Readonly<Record<string, unknown>>): ReadonlyMap<string, Shown> {
+  return new Map(
+    Object.values(exports).flatMap((table) => {
+      if (typeof table !== 'function' || !('codes' in table) || !Array.isArray(table.codes)) return []
+      return table.codes.map((code): [string, Shown] => [String(code), table(code, ANY_FACT)])
+    }),
+  )
+}
+
+/** Renders the generated cells of a row: code, status and message. */
+export function generatedCells(code: string, { status, message }: Shown): string {
+  const text = message.replaceAll(/\s+/g, ' ').replaceAll('`', "'").replaceAll('|', '\\|').trim()
+  return `| \`${code}\` | ${status} | ${text === '…' ? text : `\`${text}\``} |`
+}
+
+/** The generated cells of a row. Captures the code. */
+const GENERATED_CELLS = /^\| `([A-Z0-9_]+)` \| \d+ \|(?:\\\||[^|\n])*\|/gm
+
+/** Replaces the generated cells of every row. Missing and obsolete rows are reported, because they need an author. */
+export function updateErrorRows(errors: ReadonlyMap<string, Shown>, page: string): Reference {
+  const documented = [...page.matchAll(GENERATED_CELLS)].map(([, code = '']) => code)
+  const text = page.replaceAll(GENERATED_CELLS, (cells, code: string) => {
+    const error = errors.get(code)
+    return error === undefined ? cells : generatedCells(code, error)
+  })
+  return { text, problems: differences(errors.keys(), documented) }
+}
+
+export async function errorReference(): Promise<Reference> {
+  const paths = [...sources('src').keys()].filter((path) => tableFolder(path) !== undefined)
+  const modules = await Promise.all(paths.map((path) => import(new URL(path, ROOT).href)))
+  const errors = new Map(modules.flatMap((exports) => [...shownErrors(exports)]))
+  return updateErrorRows(errors, readFileSync(new URL(ERRORS_PAGE, ROOT), 'utf8'))
+}
