@@ -206,7 +206,7 @@ export class LeafCache {
   /**
    * Evicts the least recently used (LRU) leaf of the requester that holds the most.
    *
-   * @throws CA_TOO_MANY_LEAFS if that leaf is in use, unless its requester holds at least two more than `asker`
+   * @throws CA_TOO_MANY_LEAFS if that leaf is in use, unless its requester holds at least two more than `client`
    */
   #evictOne(client: string): void {
     const uri = this.#slots.next ?? ''

@@ -57,6 +57,7 @@ export interface ShareableDnsEntry {
   readonly onInvalidated: (callback: () => void) => () => void
 }
 
+/** A FIFO cache of encoded DNS answers, bounded by count and by memory. */
 export class DnsCache {
   readonly #entries = new Map<string, CachedAnswer>()
   readonly #token: () => string

@@ -20,6 +20,7 @@ export interface CacheHandle {
   readonly generation: number
 }
 
+/** The generation counter of each slot of the shared cache. The main thread writes them, and worker threads read them. */
 export class Generations {
   readonly buffer: SharedArrayBuffer
   /** The wall-clock time at which the state was last known to be current. */

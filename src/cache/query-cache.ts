@@ -43,6 +43,7 @@ export interface WaitOptions {
   readonly client: string
 }
 
+/** The options of waitForChange(). */
 export interface ChangeOptions {
   /** The operation name, for error messages. */
   readonly operation: string
@@ -80,6 +81,7 @@ export interface CachedResult<R> {
   wait(minIndex: number, timeoutMs: number, remoteAddress: string, end: WaitCallbacks<R>): () => void
 }
 
+/** A query as the cache sees it: its key, and the function that computes its result. */
 export interface CacheableQuery<R extends QueryMeta> {
   /** The cache key. */
   readonly key: string

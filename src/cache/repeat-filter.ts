@@ -13,6 +13,7 @@ const INDEX_BITS = 18
 const WINDOW = 32_768
 const GOLDEN_RATIO = 0x9e3779b1
 
+/** Admits a request to a cache once it has been seen `ADMIT_AT` times. */
 export class RepeatFilter {
   readonly #counts = new Uint8Array(2 ** INDEX_BITS)
   #counted = 0

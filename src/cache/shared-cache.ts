@@ -31,6 +31,7 @@ interface SharedEntry extends StoredEntry, Pick<Publishable, 'used'> {
   readonly unwatch: () => void
 }
 
+/** Publishes responses to worker threads, and withdraws them when they are invalidated or evicted. */
 export class SharedCache {
   readonly #generations: Generations
   readonly #isPinned: (handle: CacheHandle) => boolean

@@ -13,6 +13,7 @@ export interface BlockedRequest {
   fail(error: unknown): void
 }
 
+/** The slots for blocked requests, shared fairly among clients. */
 export class WaiterSlots {
   readonly #metrics: Metrics
   readonly #slots: FairSlots<BlockedRequest>

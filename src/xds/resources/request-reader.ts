@@ -34,7 +34,7 @@ export const readsRequests = ({ Permissions }: IntentionRule): boolean => Permis
 
 /**
  * Returns the filter for a service's intentions. If no intention needs it, it is present but disabled, so that routes
- * can later enable it on connections that are already open (kept-connections.ts).
+ * can later enable it on connections that are already open (route-rbac.ts).
  */
 export function requestReader(rules: readonly IntentionRule[]): HttpFilter {
   const type = 'envoy.extensions.filters.http.lua.v3.Lua'

@@ -108,7 +108,7 @@ function clusterOf(
     ...(IsAddress ? atAddress(target, dnsType) : discoveryOf(name, Endpoints, dnsType)),
     connect_timeout: seconds(proxyConfig.ConnectTimeoutMs || service.ConnectTimeoutMs || CONNECT_TIMEOUT_MS),
     ...loadBalancingConfig(service.LoadBalancer),
-    // A TCP cluster must not change with its endpoints: connections of a replaced cluster cannot be closed (open-connections.ts).
+    // A TCP cluster must not change with its endpoints: connections of a replaced cluster cannot be closed (tcp-close.ts).
     outlier_detection: isL7Protocol(service.Protocol) ? instanceOutliers(Endpoints) : {},
     ...(service.CAFile === '' ? {} : { transport_socket: originationTls(service) }),
     ...http2Options(service.Protocol),
