@@ -1,6 +1,6 @@
 /**
- * Chains before, during and after a rotation, judged by OpenSSL and by real mutual TLS handshakes, and the recorded ones
- * beside ours.
+ * Verifies certificate chains before, during and after a root rotation, with OpenSSL and real mTLS handshakes, and
+ * compares them with recorded chains.
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
@@ -38,7 +38,7 @@ function write(text: string): string {
   return path
 }
 
-/** What OpenSSL says about a chain, for a client and for a server. */
+/** Whether OpenSSL accepts a chain for both client and server use. */
 function opensslVerifies(certPem: string, roots: readonly string[], atMs?: number): boolean {
   const [leaf = '', ...chain] = splitPem(certPem)
   const untrusted = chain.length === 0 ? [] : ['-untrusted', write(chain.join(''))]
@@ -53,7 +53,7 @@ function opensslVerifies(certPem: string, roots: readonly string[], atMs?: numbe
   })
 }
 
-/** The URI of the server as a client saw it in a handshake in which both sides showed a certificate. */
+/** Performs an mTLS handshake and returns the server's and the client's URI SAN, each as seen by its peer. */
 async function handshake(server: SignedLeaf, client: SignedLeaf, roots: readonly string[]): Promise<string[]> {
   const ca = [...roots]
   const listener = createServer({
@@ -136,7 +136,7 @@ test('the recorded chains verify with the recorded bundles by the same rules', (
   assert.ok(checked >= 30, `only ${checked}`)
 })
 
-test('rootRow() is the recorded row of every recorded root', () => {
+test('rootRow() reproduces the recorded row of every recorded root', () => {
   for (const name of ['before rotation: /v1/connect/ca/roots of dc1', 'after rotation: /v1/connect/ca/roots of dc1']) {
     const answer = recordedRoots(name)
     for (const row of answer.Roots ?? []) {
@@ -148,7 +148,7 @@ test('rootRow() is the recorded row of every recorded root', () => {
   }
 })
 
-test('rootsResponse() has the recorded form: names of fields, their order, the text of values', () => {
+test('rootsResponse() has the recorded field names, field order and value formats', () => {
   const all = new Authorities(['dc2'])
   all.start()
   all.configure('dc1', configured({ PrivateKeyBits: 384 }))

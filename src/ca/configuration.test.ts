@@ -1,5 +1,5 @@
 /**
- * The CA's configuration: recorded requests get the recorded answers, byte for byte where clients see the text.
+ * Tests CA configuration against recorded requests and responses, byte for byte where clients see the text.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -31,7 +31,7 @@ const reasonOf = (config: unknown) => {
   }
 }
 
-test('checkConfiguration() refuses every recorded wrong configuration with the recorded text', () => {
+test('checkConfiguration() rejects every recorded invalid configuration with the recorded message', () => {
   let checked = 0
   for (const { method, status, request_body, response_body } of exchanges) {
     if (method !== 'PUT' || status !== 500 || request_body === undefined) continue
@@ -61,7 +61,7 @@ test('checkConfiguration() shows the default configuration as recorded', () => {
   })
 })
 
-test('checkConfiguration() takes the spelling of configuration files and numbers as text', () => {
+test('checkConfiguration() accepts snake_case keys and numbers as strings', () => {
   const { settings } = check({
     leaf_cert_ttl: '24h',
     private_key_type: 'rsa',
@@ -74,13 +74,13 @@ test('checkConfiguration() takes the spelling of configuration files and numbers
   assert.ok(check({}, { ForceWithoutCrossSigning: true }).settings.forceWithoutCrossSigning)
 })
 
-test('checkConfiguration() keeps a private key out of what is shown', () => {
+test('checkConfiguration() omits the private key from the displayed configuration', () => {
   const { settings, shown } = check({ PrivateKey: 'KEY', RootCert: 'CERT' })
   assert.deepEqual(settings.given, { keyPem: 'KEY', rootPem: 'CERT' })
   assert.ok(!JSON.stringify(shown).includes('KEY'))
 })
 
-test('checkConfiguration() says what is wrong with each value', () => {
+test('checkConfiguration() explains each invalid value', () => {
   const prefix = 'error configuring provider: '
   const decoding = `${prefix}error decoding config: 1 error(s) decoding:\n\n* `
   for (const [config, message] of [
@@ -107,7 +107,7 @@ test('checkConfiguration() says what is wrong with each value', () => {
   }
 })
 
-test('checkConfiguration() answers anything in Config with its own errors only', () => {
+test('checkConfiguration() throws only typed errors for arbitrary Config values', () => {
   const random = seededRandom(3)
   const keys = [
     'LeafCertTTL',

@@ -1,5 +1,5 @@
 /**
- * Several servers over one store, each with its own driver: all sign, one begins, nobody uses a number twice.
+ * Tests several CA drivers on one shared store: all can sign, only one initializes, and serial numbers are unique.
  */
 import assert from 'node:assert/strict'
 import { generateKeyPairSync } from 'node:crypto'
@@ -16,7 +16,7 @@ import { CADriver, type PrimaryAuthority } from './driver.ts'
 import { formatSpiffeId, serviceId, trustDomainOf } from './names.ts'
 import { configured } from './testing/fixture.ts'
 
-/** @param primary - makes it a secondary */
+/** @param primary - if given, the servers belong to a secondary datacenter */
 async function servers(
   context: TestContext,
   count: number,
@@ -56,12 +56,12 @@ async function servers(
   return [first, second, third] as const
 }
 
-test('a follower signs with the root that the leader made, and numbers differ over more than a block', async (context) => {
+test("a follower signs with the leader's root, and serial numbers are unique across reserved blocks", async (context) => {
   const [leader, follower] = await servers(context, 2)
   await assert.rejects(follower.driver.sign(follower.csr('early')), { code: 'CA_NOT_READY' })
   await leader.driver.lead()
   const asked = Array.from({ length: SERIAL_BLOCK_SIZE + 20 }, (_, each) => each)
-  // The default of 50 a second would refuse most.
+  // The default limit of 50 CSRs per second would reject most.
   await follower.driver.configure(configured({ CSRMaxPerSecond: 0 }))
   const leafs = await Promise.all(
     asked.flatMap((each) => [
@@ -73,7 +73,7 @@ test('a follower signs with the root that the leader made, and numbers differ ov
   assert.equal(leader.roots().length, 1)
 })
 
-test('two servers that both take themselves for the leader make one root', async (context) => {
+test('servers that all act as leader create only one root', async (context) => {
   const [one, two, three] = await servers(context, 3)
   const ends = await Promise.all([one, two, three].map(({ driver }) => driver.lead()))
   for (const { driver, csr, roots } of [one, two, three]) {
@@ -83,7 +83,7 @@ test('two servers that both take themselves for the leader make one root', async
   for (const end of ends) end()
 })
 
-test('a configuration that comes to a follower rotates the root for all, once', async (context) => {
+test('a configuration change on a follower rotates the root once, for all servers', async (context) => {
   const [leader, follower] = await servers(context, 2)
   await leader.driver.lead()
   const before = await leader.driver.sign(leader.csr('web'))
@@ -97,7 +97,7 @@ test('a configuration that comes to a follower rotates the root for all, once', 
   assert.equal(leader.driver.ca.authority?.rootId, follower.driver.ca.authority?.rootId)
 })
 
-test('a new root that could not be stored can be asked for again, and keeps no other change out', async (context) => {
+test('a rotation that could not be stored can be retried, and does not block other changes', async (context) => {
   const engine = await openMemory()
   let isFull = false
   const plain = engine.commit.bind(engine)
@@ -117,7 +117,7 @@ test('a new root that could not be stored can be asked for again, and keeps no o
   assert.equal(roots().length, 2)
 })
 
-test('an authority that was not yet there when a snapshot was saved outlives its restore, at all servers', async (context) => {
+test('the CA survives the restore of a snapshot taken before its initialization, on all servers', async (context) => {
   const [leader, follower] = await servers(context, 2)
   const saved: (readonly KeyValueRecord[])[] = []
   const { index } = await leader.state.dump((records) => saved.push(records))
@@ -133,7 +133,7 @@ test('an authority that was not yet there when a snapshot was saved outlives its
   assert.equal(follower.driver.ca.authority?.signer.certPem, authority?.signer.certPem)
 })
 
-test('a secondary: the leader alone asks the primary, a follower signs with what it got, and its configuration is acted on', async (context) => {
+test('secondary: only the leader requests an intermediate, followers sign with it, and configuration changes apply', async (context) => {
   const [primary] = await servers(context, 2)
   await primary.driver.lead()
   let asked = 0
@@ -158,18 +158,18 @@ test('a secondary: the leader alone asks the primary, a follower signs with what
   await eventually('the follower signs', () => follower.driver.sign(follower.csr('web')))
   assert.equal(asked, 1)
   await follower.driver.configure(configured({ PrivateKeyType: 'ec', PrivateKeyBits: 384 }))
-  await eventually('it was asked again', () => assert.equal(asked, 2))
+  await eventually('a second intermediate was requested', () => assert.equal(asked, 2))
   await eventually('the follower has the new key', () => {
     assert.equal(follower.driver.ca.authority?.signer.key.asymmetricKeyDetails?.namedCurve, 'secp384r1')
   })
   end()
-  // Another one leads: it has nothing to ask for.
+  // A new leader does not need another intermediate.
   await follower.driver.lead()
   await follower.driver.sign(follower.csr('web'))
   assert.equal(asked, 2)
 })
 
-test('lead() gives a new federation the trust domain that its configuration names, and keeps that of one that is there', async (context) => {
+test('lead() uses the configured cluster ID for a new trust domain, and never changes an existing one', async (context) => {
   const engine = await openMemory()
   context.after(() => engine.close())
   const shared = { clock: systemClock, log: silentLogger, metrics: new Metrics(), random: seededRandom(1) }
@@ -184,7 +184,7 @@ test('lead() gives a new federation the trust domain that its configuration name
   }
 })
 
-test('a root that was made elsewhere, with a long serial number, signs in the primary and is trusted in a secondary', async (context) => {
+test('an external root with a long serial number signs in the primary and is trusted in a secondary', async (context) => {
   const [leader, follower] = await servers(context, 2)
   await leader.driver.lead()
   const { certPem, keyPem } = createCertificateAuthority()

@@ -1,5 +1,5 @@
 /**
- * When certificates end, as operators are told.
+ * Tests the certificate expiry report for operators.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -10,7 +10,7 @@ import { Authorities, configured } from './testing/fixture.ts'
 
 const DAY_MS = 86_400_000
 
-test('CertificateExpiries lists every root, intermediate, leaf and server certificate, the nearest end first', () => {
+test('CertificateExpiries lists every root, intermediate, leaf and server certificate, earliest expiry first', () => {
   const all = new Authorities(['dc2'])
   all.start()
   all.configure('dc1', configured({ PrivateKeyBits: 384 }))
@@ -47,7 +47,7 @@ test('CertificateExpiries lists every root, intermediate, leaf and server certif
   assert.equal(later[0]?.remainingMs, (found[0]?.remainingMs ?? 0) - 28 * DAY_MS)
 })
 
-test("CertificateExpiries tells the HTTPS port's certificate beside the server's, and once where both are one", () => {
+test('CertificateExpiries lists the HTTPS certificate separately, unless it is the server certificate', () => {
   const ca = createCertificateAuthority({})
   const [server, https] = [30, 20].map(
     (days) => createCertificate({ ca, commonName: `for-${days}-days`, days }).certPem,
@@ -65,6 +65,6 @@ test("CertificateExpiries tells the HTTPS port's certificate beside the server's
   assert.deepEqual(kinds({ https }), [['https', 'for-20-days', true]])
 })
 
-test('CertificateExpiries names a text that is no certificate', () => {
+test('CertificateExpiries rejects text that is not a certificate', () => {
   assert.throws(() => new CertificateExpiries().list({ roots: [], server: 'zz' }, 0), { code: 'X509_NOT_PEM' })
 })

@@ -1,5 +1,5 @@
 /**
- * Damaged PEM text wherever it comes in from outside: only our own errors, and nothing half changed.
+ * Fuzzes every external PEM input: errors are typed, and no state is partially updated.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -10,7 +10,7 @@ import { stepLeafs } from './leaf-manager.ts'
 import { stepSecondary } from './secondary.ts'
 import { Authorities, configured, makeKey } from './testing/fixture.ts'
 
-/** PEM text with a few bytes changed, cut, or nothing like PEM at all; the base64 often stays base64. */
+/** PEM text with a few bytes changed, truncated, or random bytes. The base64 often stays valid. */
 function damaged(text: string, random: Random): string {
   if (random.int(8) === 0) return random.bytes(random.int(300)).toString('latin1')
   const bytes = Buffer.from(text)
@@ -20,7 +20,7 @@ function damaged(text: string, random: Random): string {
   return bytes.subarray(0, random.int(6) === 0 ? random.int(bytes.length) : bytes.length).toString('latin1')
 }
 
-test('a secondary answers damaged roots and intermediates by keeping what it has', () => {
+test('a secondary keeps its signer when it receives corrupt roots or intermediates', () => {
   const all = new Authorities(['dc2'])
   all.start()
   const good = rootsResponse(all.primary)
@@ -44,7 +44,7 @@ test('a secondary answers damaged roots and intermediates by keeping what it has
   }
 })
 
-test('the primary answers a damaged root or key of an operator with an error, and keeps its root', () => {
+test('the primary rejects a corrupt operator-supplied root or key, and keeps its root', () => {
   const [all, other] = [new Authorities([]), new Authorities([], 4)]
   all.start()
   other.start()
@@ -56,7 +56,7 @@ test('the primary answers a damaged root or key of an operator with an error, an
     const before = all.primary
     try {
       all.configure('dc1', configured({ RootCert, PrivateKey }))
-      // Damage outside of what counts, as in the text around a block, is none: back to the first root.
+      // Harmless damage, as in the text around a PEM block, is accepted: restore the first root.
       all.primary = before
     } catch (error) {
       assert.ok(error instanceof HanseError, String(error))
@@ -69,7 +69,7 @@ test('the primary answers a damaged root or key of an operator with an error, an
   assert.throws(() => all.configure('dc1', configured({ PrivateKey: ed25519 })), /EC on a NIST curve/)
 })
 
-test('an agent answers damaged leafs by asking again', () => {
+test('the leaf manager handles corrupt leaf certificates without throwing', () => {
   const all = new Authorities([])
   all.start()
   const { certificate, keyPem } = all.leaf('dc1', 'web')

@@ -1,5 +1,6 @@
 /**
- * Roots that an operator makes with OpenSSL: which are rejected, renewal with the same key, and rotation back to an earlier root.
+ * Tests operator-supplied roots made with OpenSSL: rejection, renewal with the same key, and rotation back to an
+ * earlier root.
  */
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
@@ -80,7 +81,7 @@ test('a root whose leafs OpenSSL rejects is rejected, and nothing is stored', ()
   assert.throws(() => started().configure('dc1', withoutCertSign), { code: 'X509_NOT_A_CA' })
 })
 
-test('a root with constraints that the mesh meets is accepted, and peers that know only the old root follow', () => {
+test('a root with constraints that the mesh meets is accepted, and peers with only the old root trust new leafs', () => {
   const usable: Record<string, string>[] = [
     { nameConstraints: 'critical,permitted;URI:.consul,permitted;DNS:example.com,excluded;URI:.example.com' },
     { basicConstraints: 'critical,CA:TRUE,pathlen:1', extendedKeyUsage: 'serverAuth,clientAuth' },
@@ -130,7 +131,7 @@ test('rotating back and forth lists each root once, and does not lengthen the ch
   assert.equal(all.primary.authority?.chain.length, 2)
 })
 
-test('a secondary lists a root once that an earlier release lists twice', () => {
+test('a secondary deduplicates a root that an earlier release lists twice', () => {
   const all = started()
   const roots = rootsResponse(all.primary)
   const Roots = [...all.primary.roots, ...all.primary.roots]
@@ -157,7 +158,7 @@ test('a root that is renewed with the same key is adopted with one intermediate,
   for (const name of ['dc1', 'dc2']) assert.ok(!all.bundle(name).includes(first.RootCert), name)
 })
 
-test('a secondary backs off while the primary signs with a root that it does not call active', () => {
+test('a secondary backs off while the primary signs with a root that it does not report as active', () => {
   const all = started()
   const signing = all.primary
   all.configure('dc1', configured(root()))

@@ -1,5 +1,5 @@
 /**
- * An agent's leafs as transcripts: first, renewal, change of root, refusals, and the rate at which they come.
+ * Tests the leaf certificate state machine: issuance, renewal, root rotation, signing failures and rate limits.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -11,7 +11,7 @@ import { Authorities, configured } from './testing/fixture.ts'
 
 const HOUR_MS = 3_600_000
 
-/** An agent of dc1: `issue` is carried out when a test says so. */
+/** A simulated agent in dc1. `issue` effects run only when the test calls `answer()`. */
 class Agent {
   readonly all = new Authorities([], 7)
   state = newLeafManager()
@@ -36,7 +36,7 @@ class Agent {
     this.input({ kind: 'roots', roots: this.all.primary.roots })
   }
 
-  /** Makes the calls that are waiting; the number of refused ones. */
+  /** Runs the pending signing requests and returns how many were rejected. */
   answer(): number {
     let refused = 0
     for (const uri of this.pending.splice(0)) {
@@ -58,7 +58,7 @@ class Agent {
     return uri
   }
 
-  /** Moves time to where something is due, and does it. */
+  /** Advances the clock to the next deadline and ticks. */
   next(): number {
     const waitMs = Math.max(0, (leafsWakeAtMs(this.state) ?? 0) - this.all.clock.wallMs())
     this.all.clock.advance(waitMs)
@@ -67,7 +67,7 @@ class Agent {
   }
 }
 
-test('stepLeafs() gets a leaf once, with its key, and renews it between 60 and 90 % of its life', () => {
+test('stepLeafs() requests a leaf once, with its key, and renews it at 60 to 90% of its lifetime', () => {
   const agent = new Agent()
   const uri = agent.want('web')
   agent.want('web')
@@ -88,7 +88,7 @@ test('stepLeafs() gets a leaf once, with its key, and renews it between 60 and 9
   assert.notEqual(agent.state.leafs.get(uri)?.certificate?.SerialNumber, first)
 })
 
-test('after a change of root all leafs follow within 30 seconds, spread', () => {
+test('after a root rotation all leafs are renewed within 30 seconds, with jitter', () => {
   const agent = new Agent()
   for (let count = 0; count < 40; count++) agent.want(`service-${count}`)
   agent.answer()
@@ -112,7 +112,7 @@ test('after a change of root all leafs follow within 30 seconds, spread', () => 
   assert.ok((leafsWakeAtMs(agent.state) ?? 0) > from + HOUR_MS)
 })
 
-test('a leaf signed by what was just rotated out is got once more', () => {
+test('a leaf signed by a root that was just rotated out is requested again', () => {
   const agent = new Agent()
   const uri = agent.want('web')
   const late = agent.all.leaf('dc1', 'web')
@@ -122,7 +122,7 @@ test('a leaf signed by what was just rotated out is got once more', () => {
   assert.ok((leafsWakeAtMs(agent.state) ?? 0) <= agent.all.clock.wallMs() + 30_000)
 })
 
-test('refused leafs come again, later each time; those who wait for a first one are told', () => {
+test('rejected requests are retried with backoff, and clients waiting for a first leaf are notified', () => {
   const agent = new Agent()
   agent.all.configure('dc1', configured({ CSRMaxPerSecond: 2 }))
   for (let count = 0; count < 10; count++) agent.want(`service-${count}`)
@@ -140,7 +140,7 @@ test('refused leafs come again, later each time; those who wait for a first one 
   }
 })
 
-test('a leaf stays in use while its renewal is refused, and a call without an answer is made again', () => {
+test('a leaf stays in use while its renewal is rejected, and a request that times out is retried', () => {
   const agent = new Agent()
   const uri = agent.want('web')
   agent.answer()
@@ -156,7 +156,7 @@ test('a leaf stays in use while its renewal is refused, and a call without an an
   assert.deepEqual(agent.pending, [uri])
 })
 
-test('leafs of an authority that is about to end are not renewed ever faster', () => {
+test('leaf renewals do not speed up without bound as the CA nears expiry', () => {
   const agent = new Agent()
   agent.all.configure(
     'dc1',
@@ -190,7 +190,7 @@ test('stepLeafs() renews a leaf that is not valid yet because the clock was set 
   assert.equal(valid(), true)
   agent.input({ kind: 'tick' })
   assert.deepEqual(agent.pending, [])
-  // A call under way, and a refusal, are of the old clock too.
+  // An in-flight request and a retry deadline also date from before the clock change.
   for (const answered of [false, true]) {
     agent.all.clock.advance(72 * HOUR_MS)
     agent.input({ kind: 'tick' })
@@ -204,7 +204,7 @@ test('stepLeafs() renews a leaf that is not valid yet because the clock was set 
   }
 })
 
-test('stepLeafs() asks once a minute, not again and again, while the signing clock is ahead', () => {
+test("stepLeafs() requests a leaf only once a minute while the signer's clock is ahead", () => {
   const agent = new Agent()
   const uri = agent.want('web')
   const signed = agent.all.leaf('dc1', 'web')
@@ -221,7 +221,7 @@ test('stepLeafs() asks once a minute, not again and again, while the signing clo
   assert.deepEqual(agent.pending, [uri])
 })
 
-test('stepLeafs() keeps a bounded number of leafs, and nothing for those that were forgotten', () => {
+test('stepLeafs() limits the number of leafs, and ignores results for forgotten ones', () => {
   const agent = new Agent()
   for (let count = 0; count < MAX_LEAFS; count++) agent.input({ kind: 'want', uri: `spiffe://x/${count}` })
   assert.throws(() => agent.input({ kind: 'want', uri: 'spiffe://x/more' }), { code: 'CA_TOO_MANY_LEAFS', status: 429 })
@@ -239,7 +239,7 @@ test('stepLeafs() keeps a bounded number of leafs, and nothing for those that we
   assert.match(agent.state.leafs.get('spiffe://x/1')?.lastError ?? '', /cannot be read/)
 })
 
-test('takeToken() lets through as many as the rate says, and all at rate 0', () => {
+test('takeToken() admits requests at the configured rate, and all at rate 0', () => {
   let limit = rateLimit(50, 0)
   let passed = 0
   for (let ms = 0; ms < 10_000; ms++) {

@@ -1,5 +1,5 @@
 /**
- * SPIFFE IDs: every recorded one comes back as it was; what is none is refused with the recorded or a clear text.
+ * Tests SPIFFE IDs: recorded IDs round-trip, and invalid ones are rejected with the recorded or a clear message.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -11,7 +11,7 @@ const T = '66679aad-6740-68de-6eb4-3b50d0fc5ad2.consul'
 const vectors = readFileSync(new URL('../../test/vectors/identities.json', import.meta.url), 'utf8')
 const recorded = [...new Set(vectors.match(/spiffe:\/\/[^"\\\s]+/g) ?? [])].filter((uri) => !uri.includes('//x/'))
 
-test('parseSpiffeId() and formatSpiffeId() give back every recorded name', () => {
+test('every recorded ID round-trips through parseSpiffeId() and formatSpiffeId()', () => {
   assert.ok(recorded.length >= 10)
   for (const uri of recorded) assert.equal(formatSpiffeId(parseSpiffeId(uri)), uri)
   assert.deepEqual(parseSpiffeId(`spiffe://${T}/agent/client/dc/dc2/id/s2`), {
@@ -33,7 +33,7 @@ test('parseSpiffeId() reads partitions and percent-encoded names, and formatSpif
   assert.equal(formatSpiffeId(serviceId(T, 'dc1', 'web')), `spiffe://${T}/ns/default/dc/dc1/svc/web`)
 })
 
-test('parseSpiffeId() refuses what is no name of the mesh', () => {
+test('parseSpiffeId() rejects URIs that are not mesh identities', () => {
   assert.throws(() => parseSpiffeId('https://x/y'), { message: "SPIFFE ID must have 'spiffe' scheme" })
   for (const wrong of [
     'spiffe:',
@@ -51,7 +51,7 @@ test('parseSpiffeId() refuses what is no name of the mesh', () => {
   }
 })
 
-test('parseSpiffeId() answers changed names with its own errors only, and never reads one name as another', () => {
+test('parseSpiffeId() throws only typed errors for mutated IDs, and accepted IDs round-trip', () => {
   const random = seededRandom(5)
   for (let round = 0; round < 3000; round++) {
     const bytes = Buffer.from(recorded[round % recorded.length] ?? '')

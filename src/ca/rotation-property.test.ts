@@ -1,5 +1,5 @@
 /**
- * The promise of a rotation: no leaf in use ever stops to verify, whatever rotates, whoever hears late.
+ * Property test of root rotation: every leaf in use keeps verifying, under any rotations and replication delays.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -8,7 +8,7 @@ import { Authorities, ChainChecker, configured, type SignedLeaf } from './testin
 const HOUR_MS = 3_600_000
 
 for (const seed of [1, 2, 3, 4]) {
-  test(`every leaf in use verifies with every bundle in use, whatever rotates and whoever lags (seed ${seed})`, () => {
+  test(`every leaf in use verifies with every bundle in use, under random rotations and delays (seed ${seed})`, () => {
     const names = ['dc1', 'dc2', 'dc3']
     const all = new Authorities(names.slice(1), seed)
     all.start()
@@ -25,7 +25,7 @@ for (const seed of [1, 2, 3, 4]) {
         all.configure('dc1', configured({ PrivateKeyBits: ++rotations % 2 === 1 ? 384 : 256 }))
       }
       for (const name of names) {
-        // News and renewals come in any order, some not in this round.
+        // Root updates and renewals arrive in any order, some in a later round.
         if (name !== 'dc1' && all.random.int(3) > 0) all.deliverRoots(name)
         if (name !== 'dc1') all.inSecondary(name, { kind: 'tick' })
         if (all.random.int(2) > 0) bundles.set(name, all.bundle(name))

@@ -1,5 +1,5 @@
 /**
- * The life of a federation's authorities as transcripts: begin, secondaries, rotation, refusals, renewal, restart.
+ * Tests the lifecycle of a federation's CAs: initialization, secondaries, rotation and operator-supplied roots.
  */
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
@@ -13,7 +13,7 @@ const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
 const P384 = configured({ PrivateKeyType: 'ec', PrivateKeyBits: 384 })
 
-test('stepPrimary() begins a federation: a root with the recorded name, in force and stored', () => {
+test('stepPrimary() initializes the CA with an active, stored root that has the recorded name', () => {
   const all = new Authorities([])
   all.start()
   const [row] = all.primary.roots
@@ -28,7 +28,7 @@ test('stepPrimary() begins a federation: a root with the recorded name, in force
   assert.deepEqual(all.stored.get('dc1')?.roots, all.primary.roots)
   const { CertPEM, ValidAfter, ValidBefore, SerialNumber } = all.leaf('dc1', 'web').certificate
   assert.deepEqual(subjectsOf(CertPEM), ['leaf'])
-  // A minute in the past, and 72 hours from there.
+  // Backdated by a minute, and valid for 72 hours from then.
   assert.deepEqual([ValidAfter, ValidBefore], ['2026-11-23T10:10:01Z', '2026-11-26T10:10:01Z'])
   assert.match(SerialNumber, /^0[0-9a-f]$/)
 })
@@ -46,7 +46,7 @@ test('a rotation keeps the old root, cross-signs the new one, and makes chains a
   )
   const cross = summarizeCertificate(new X509Certificate(root?.IntermediateCerts?.[0] ?? ''))
   assert.equal(cross.notAfterMs - cross.notBeforeMs, 7 * DAY_MS)
-  // The secondary has not heard of it: it goes on as before.
+  // The secondary has not seen the rotation yet and signs as before.
   const meanwhile = all.leaf('dc2', 'front')
   all.deliverRoots('dc2')
   const [oldThere, rootThere] = all.secondary('dc2').roots
@@ -61,7 +61,7 @@ test('a rotation keeps the old root, cross-signs the new one, and makes chains a
   }
 })
 
-test('the authority of a secondary that becomes the primary makes a root of its own, and signs for the others', () => {
+test('the CA of a promoted secondary creates its own root and signs for the other datacenters', () => {
   const before = new Authorities(['dc2'])
   before.start()
   const old = before.leaf('dc2', 'web')
@@ -73,14 +73,14 @@ test('the authority of a secondary that becomes the primary makes a root of its 
   const [first, own] = after.primary.roots
   assert.deepEqual([first?.RootCert, first?.Active, own?.Active], [before.bundle('dc1')[0], false, true])
   for (const name of ['dc1', 'dc3']) {
-    assert.ok(verifies(old, after.bundle(name), after), 'leafs from before are still trusted')
+    assert.ok(verifies(old, after.bundle(name), after), 'earlier leafs are still trusted')
     assert.ok(verifies(after.leaf(name, 'api'), [own?.RootCert ?? ''], after))
   }
   begin()
-  assert.equal(after.primary.roots.length, 2, 'another start makes no other root')
+  assert.equal(after.primary.roots.length, 2, 'a restart creates no further root')
 })
 
-test('the old root is forgotten after twice the leaf TTL, and the cross-signed one with it', () => {
+test('the old root and the cross-signed certificate are pruned after twice the leaf TTL', () => {
   const all = new Authorities(['dc2'])
   all.start()
   all.configure('dc1', P384)
@@ -110,7 +110,7 @@ test('a shorter leaf TTL set with a rotation does not shorten the trust in leafs
   assert.ok(verifies(leaf, all.bundle('dc1'), all))
 })
 
-test('a configuration that asks for the same root changes settings only, and bad ones change nothing', () => {
+test('a configuration that keeps the root changes only settings, and an invalid one changes nothing', () => {
   const all = new Authorities([])
   all.start()
   const before = all.primary
@@ -129,7 +129,7 @@ test('with ForceWithoutCrossSigning the new root has no cross-signed certificate
   assert.equal(all.primary.roots[1]?.IntermediateCerts, null)
 })
 
-test("an operator's own root and key take over by a rotation, and the key is shown nowhere", () => {
+test('an operator-supplied root and key trigger a rotation, and the key is never exposed', () => {
   const [all, other] = [new Authorities(['dc2']), new Authorities([], 9)]
   all.start()
   other.start()

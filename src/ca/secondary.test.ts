@@ -1,5 +1,5 @@
 /**
- * A secondary's authority as transcripts: its intermediate, refusals, renewal, the primary's absence, damaged answers.
+ * Tests the state machine of a secondary CA: its intermediate, denials, renewal, primary outages and corrupt responses.
  */
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
@@ -14,7 +14,7 @@ const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
 const P384 = configured({ PrivateKeyType: 'ec', PrivateKeyBits: 384 })
 
-test('stepSecondary() gets an intermediate, shows it with the root, and signs leafs with it', () => {
+test('stepSecondary() gets an intermediate, publishes it with the root, and signs leafs with it', () => {
   const all = new Authorities(['dc2'])
   assert.throws(() => all.leaf('dc2', 'front'), { message: 'CA has not finished initializing' })
   all.start()
@@ -37,7 +37,7 @@ test('stepSecondary() gets an intermediate, shows it with the root, and signs le
   )
 })
 
-test('a refused secondary tries again by itself, later each time, and says why once', () => {
+test('a denied secondary retries with backoff and logs the reason once', () => {
   const all = new Authorities(['dc2'])
   all.refusal = "Permission denied: token lacks permission 'operator:write'"
   all.start()
@@ -71,7 +71,7 @@ test('a secondary renews an intermediate that is not valid yet because the clock
   assert.equal(signer(), second)
 })
 
-test('a secondary whose clock is ahead, or whose root ends soon, asks for few intermediates and says why', () => {
+test('a secondary whose clock is ahead, or whose root expires soon, requests few intermediates and logs why', () => {
   const all = new Authorities(['dc2'])
   all.inPrimary({ kind: 'start', stored: undefined })
   all.configure('dc1', configured({ IntermediateCertTTL: '3h', LeafCertTTL: '1h' }))
@@ -86,14 +86,14 @@ test('a secondary whose clock is ahead, or whose root ends soon, asks for few in
       if (effect.kind === 'make-key') send({ kind: 'key', key: makeKey(effect.key) })
       if (effect.kind === 'log') all.log.push(effect.text)
       if (effect.kind !== 'sign-intermediate') continue
-      assert.ok(++asked < 10, 'it asks without a pause')
+      assert.ok(++asked < 10, 'requests do not back off')
       send({ kind: 'intermediate', pem: all.intermediate(effect.csr) })
     }
   }
   send({ kind: 'roots', roots })
   assert.equal(asked, 1)
-  assert.match(all.log.join(), /the clock here is ahead/)
-  // 84 minutes are left of it by the clock here.
+  assert.match(all.log.join(), /the local clock is ahead/)
+  // By the local clock the intermediate has 84 minutes left.
   all.clock.advance(41 * 60_000)
   send({ kind: 'tick' })
   assert.equal(asked, 1)
@@ -103,7 +103,7 @@ test('a secondary whose clock is ahead, or whose root ends soon, asks for few in
   assert.equal(asked, 2)
 })
 
-test('a secondary renews its intermediate at half of its life, and goes on signing while the primary is away', () => {
+test('a secondary renews its intermediate at half of its lifetime, and keeps signing while the primary is unreachable', () => {
   const all = new Authorities(['dc2'])
   all.start()
   const first = all.secondary('dc2').authority?.signer.certPem
@@ -120,7 +120,7 @@ test('a secondary renews its intermediate at half of its life, and goes on signi
   assert.ok(verifies(away, all.bundle('dc2'), all))
 })
 
-test('a secondary that comes back after the primary forgot its root keeps trusting its own leafs', () => {
+test('a secondary that reconnects after the primary pruned its root still trusts its own leafs', () => {
   const all = new Authorities(['dc2'])
   all.start()
   all.configure('dc1', P384)
@@ -141,7 +141,7 @@ test('a secondary that comes back after the primary forgot its root keeps trusti
   assert.equal(all.secondary('dc2').roots.length, 1)
 })
 
-test('a secondary drops a cross-signed certificate when it ends, though the primary is away', () => {
+test('a secondary drops an expired cross-signed certificate even while the primary is unreachable', () => {
   const all = new Authorities(['dc2'])
   all.start()
   all.configure('dc1', P384)
@@ -154,7 +154,7 @@ test('a secondary drops a cross-signed certificate when it ends, though the prim
   assert.deepEqual(subjectsOf(all.leaf('dc2', 'web').certificate.CertPEM), ['leaf', 'intermediate'])
 })
 
-test("a secondary takes a real primary's recorded roots, and asks for an intermediate in the recorded form", () => {
+test("a secondary accepts a real primary's recorded roots, and sends a CSR in the recorded form", () => {
   const file = new URL('../../test/vectors/identities.json', import.meta.url)
   const entries: readonly { name: string; response?: unknown }[] = JSON.parse(readFileSync(file, 'utf8')).certificates
   const answer = entries.find(({ name }) => name === 'after rotation: /v1/connect/ca/roots of dc1')?.response
@@ -179,7 +179,7 @@ test("a secondary takes a real primary's recorded roots, and asks for an interme
   assert.deepEqual([uris, authority], [['spiffe://66679aad-6740-68de-6eb4-3b50d0fc5ad2.consul'], true])
 })
 
-test('a secondary with another kind of key configured gets a new intermediate', () => {
+test('a secondary gets a new intermediate when its key type changes', () => {
   const all = new Authorities(['dc2'])
   all.start()
   all.configure('dc2', configured({ PrivateKeyType: 'rsa', PrivateKeyBits: 2048 }))
@@ -189,7 +189,7 @@ test('a secondary with another kind of key configured gets a new intermediate', 
   assert.throws(() => all.configure('dc2', configured({ RootCert: 'x', PrivateKey: 'y' })), /primary datacenter/)
 })
 
-test('a secondary does not take an intermediate that is not its own, not of a known root, or no certificate', () => {
+test('a secondary rejects an intermediate with the wrong key, an unknown root, or invalid PEM', () => {
   const [all, foreign] = [new Authorities(['dc2']), new Authorities(['dc3'], 5)]
   all.refusal = 'not yet'
   all.start()

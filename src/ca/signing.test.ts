@@ -1,5 +1,5 @@
 /**
- * What is signed and what is refused: recorded texts, rates, serial numbers, dates.
+ * Tests which CSRs are signed or rejected: recorded messages, rate limits, serial numbers and validity periods.
  */
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
@@ -10,7 +10,7 @@ import { Authorities, configured, makeKey, verifies } from './testing/fixture.ts
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
 
-test('nothing outlives what signed it, and an authority that has ended signs nothing', () => {
+test('a certificate never outlives its issuer, and an expired CA signs nothing', () => {
   const all = new Authorities(['dc2'])
   all.start()
   all.refusal = 'primary datacenter is unreachable'
@@ -24,7 +24,7 @@ test('nothing outlives what signed it, and an authority that has ended signs not
   assert.ok(verifies(all.leaf('dc2', 'web'), all.bundle('dc1'), all))
 })
 
-test('after a restart both go on where they were, with new serial numbers', () => {
+test('primary and secondary resume after a restart, with new serial numbers', () => {
   const all = new Authorities(['dc2'])
   all.start()
   const used = [all.leaf('dc1', 'a'), all.leaf('dc2', 'a')].map(({ certificate }) => certificate.SerialNumber)
@@ -58,7 +58,7 @@ test('serial numbers are never used twice, and are reserved before they are used
   }
 })
 
-test('signing refuses what is recorded as refused, with its text, and too many per second', () => {
+test('signing rejects the recorded invalid CSRs with the recorded messages, and enforces the rate limit', () => {
   const all = new Authorities(['dc2'])
   all.start('66679aad-6740-68de-6eb4-3b50d0fc5ad2')
   const T = '66679aad-6740-68de-6eb4-3b50d0fc5ad2.consul'
@@ -89,7 +89,7 @@ test('signing refuses what is recorded as refused, with its text, and too many p
   leafs()
 })
 
-test('stepPrimary() signs an intermediate only for an authority of its own trust domain', () => {
+test('stepPrimary() signs an intermediate only for a CA in its own trust domain', () => {
   const all = new Authorities([])
   all.start()
   const key = makeKey({ type: 'ec', bits: 256 })

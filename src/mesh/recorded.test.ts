@@ -1,6 +1,7 @@
 /**
- * Recorded exchanges about entries, intentions and chains, replayed at the level of this folder: each write is decoded,
- * checked and kept, each question answered from what is kept. Hashes and indexes are another server's.
+ * Replays recorded HTTP exchanges about config entries, intentions and discovery chains against this module. Writes are
+ * decoded, validated and stored; reads are served from the stored entries. Hashes and indexes are server-specific and
+ * not compared.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -39,22 +40,22 @@ const { exchanges }: { exchanges: Exchange[] } = JSON.parse(
   readFileSync(new URL('../../test/vectors/http-mesh.json', import.meta.url), 'utf8'),
 )
 
-/** What this folder does not decide, or decides otherwise. */
+/** Skipped exchanges: another layer handles them, or the behaviour differs on purpose. */
 const ELSEWHERE: Readonly<Record<number, string>> = {
-  488: 'the parameter cas is read by the API',
-  490: 'the path is read by the API',
-  512: 'limits of rates are carried out here',
-  595: 'parameters are read by the API',
-  603: 'parameters are read by the API',
-  604: 'parameters are read by the API',
-  608: 'parameters are read by the API',
-  609: 'parameters are read by the API',
-  613: 'the body of an intention is read by the API',
-  616: 'the form of an ID is checked by the API',
-  638: 'the body is read by the API',
-  639: 'the body is read by the API',
-  640: 'the path is read by the API',
-  642: 'asks the secondary, which had not copied the last entries yet',
+  488: 'the API layer parses the cas parameter',
+  490: 'the API layer parses the path',
+  512: 'Hanse supports rate limits',
+  595: 'the API layer parses parameters',
+  603: 'the API layer parses parameters',
+  604: 'the API layer parses parameters',
+  608: 'the API layer parses parameters',
+  609: 'the API layer parses parameters',
+  613: 'the API layer parses the intention body',
+  616: 'the API layer validates the ID format',
+  638: 'the API layer parses the body',
+  639: 'the API layer parses the body',
+  640: 'the API layer parses the path',
+  642: 'queries the secondary, which had not replicated the latest entries yet',
 }
 
 const TRUST_DOMAIN = '66679aad-6740-68de-6eb4-3b50d0fc5ad2.consul'
@@ -89,7 +90,7 @@ class Replay {
     if (method === 'PUT') {
       const entry = checkWrite(this.entries, decodeEntryJson(body ?? ''), 'dc1')
       const before = this.entries.get(entry.Kind, configEntryName(entry))
-      // A set that is there cannot be written with the index 0; the others were stale when recorded.
+      // cas=0 fails for an existing entry; all other recorded cas indexes were stale.
       if (cas !== null && (before !== undefined || cas !== '0')) return ok(false)
       this.#store(entry)
       return ok(true)
@@ -208,11 +209,11 @@ function intentionOf(body: string): Intention {
   return Intention.fromJson(parseGoJson(body), '', { unknownKeys: 'refuse' })
 }
 
-/** The same text without what another server counts or computes. */
+/** Strips the server-specific hashes and indexes. */
 const comparable = (text: string) =>
   text.replace(/"(Hash|CreateIndex|ModifyIndex)":("[^"]*"|\d+),?/g, '').replaceAll(',}', '}')
 
-test('every recorded exchange about entries, intentions and chains is answered as recorded', () => {
+test('every recorded request about entries, intentions and chains gets the recorded response', () => {
   const replay = new Replay()
   const counts = new Map<string, number>()
   for (const exchange of exchanges) {

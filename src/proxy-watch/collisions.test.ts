@@ -1,6 +1,6 @@
 /**
- * Names and addresses of different services that are equal once normalised: each has one owner in a proxy's config, and a
- * newer service does not take it from an older one. Entries are stored unchecked, as a restore or replication does it.
+ * Tests names and addresses of different services that collide after normalization: each has one owner in a proxy
+ * config, and the older service wins. Entries are stored without validation, as by a restore or replication.
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
@@ -48,7 +48,7 @@ async function datacenter(context: TestContext) {
         while (await assignVirtualIps(dc1.state)) {}
       }
     },
-    /** Writes an entry as a client does. */
+    /** Writes an entry through the RPC endpoint, with validation. */
     write(body: object) {
       const Entry = entryFromValue(body)
       const args = { ...ConfigEntryRequest.zero(), Kind: Entry.Kind, Op: 'upsert', Datacenter: 'dc1', Entry }
@@ -116,7 +116,7 @@ test('gateways serve each server name once, and a broken subset selects nothing'
   assert.deepEqual(mesh.Services.map(({ SNI }) => short(SNI)).sort(), ['billing', 'v1.billing', 'v1.wiki', 'wiki'])
 })
 
-test("a service that is named like another's subset has a cluster of its own", async (context) => {
+test("a service named like another service's subset gets its own cluster", async (context) => {
   const { store, write, configOf } = await datacenter(context)
   const Upstreams = ['wiki', 'v1.wiki'].map((DestinationName, at) =>
     Upstream.of({ DestinationName, LocalBindPort: 1 + at }),

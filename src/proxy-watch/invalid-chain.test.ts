@@ -12,7 +12,7 @@ const WEB = 'web-sidecar-proxy'
 const DENY = { Kind: 'service-intentions', Name: 'web', Sources: [{ Name: 'guest', Action: 'deny' }] }
 const redirect = (Name: string, Service: string) => ({ Kind: 'service-resolver', Name, Redirect: { Service } })
 
-test('an upstream whose chain becomes invalid keeps the last one, and intentions still arrive', async (context) => {
+test('an upstream whose chain becomes invalid keeps its last valid chain, and intention updates still arrive', async (context) => {
   const datacenters = await federation(['dc1'])
   const dc1 = datacenters.of('dc1')
   const { proxies } = proxyWatcherFor(dc1)

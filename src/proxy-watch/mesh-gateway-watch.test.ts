@@ -1,5 +1,5 @@
 /**
- * What a mesh gateway is told of its datacenter, before it is registered and after.
+ * Tests the proxy config of a mesh gateway, before and after the gateway is registered.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -11,7 +11,7 @@ import { check, NODE, proxyWatcherFor, registerSidecar, watchOptions } from './t
 
 const GATEWAY = NodeService.of({ Kind: 'mesh-gateway', ID: 'gw-1', Service: 'mesh-gateway', Port: 443 })
 
-/** One gateway that carries what servers say, and one that does not. */
+/** Stores a federation state with two gateways, only one of which carries server traffic (WAN federation). */
 async function knowsGateways({ state }: Datacenter, datacenter: string): Promise<void> {
   const gateway = (Address: string, Meta = {}) =>
     CheckServiceNode.of({ Node: Node.of({ Address }), Service: NodeService.of({ ...GATEWAY, Meta }) })
@@ -19,7 +19,7 @@ async function knowsGateways({ state }: Datacenter, datacenter: string): Promise
   await state.write((tx) => tx.putFederationState(FederationState.of({ Datacenter: datacenter, MeshGateways })))
 }
 
-test('a mesh gateway is told of servers, services, their subsets, and the gateways of other datacenters', async (context) => {
+test('a mesh gateway config has servers, services, their subsets, and the gateways of other datacenters', async (context) => {
   const datacenters = await federation(['dc1', 'dc2'])
   const dc1 = datacenters.of('dc1')
   const { proxies } = proxyWatcherFor(dc1)
@@ -49,7 +49,7 @@ test('a mesh gateway is told of servers, services, their subsets, and the gatewa
     tx.putConfigEntry(ServiceResolver.of({ Name: 'web', Subsets }))
   })
   const unregistered = { meshGateway: 'mesh-gateway' }
-  // Servers have to reach each other before there is a mesh.
+  // Servers must reach each other before the CA is initialized.
   const first = await gateway(unregistered)
   const endpoint = (Address: string) => ({ Address, Port: 443, Healthy: true, Weight: 1 })
   assert.deepEqual(first.told, {
@@ -76,7 +76,7 @@ test('a mesh gateway is told of servers, services, their subsets, and the gatewa
   const [fourth] = await Promise.all([gateway(unregistered, third.hash), registerSidecar(dc1, 'api', { port: 2 })])
   const [fifth] = await Promise.all([gateway(unregistered, fourth.hash), check(dc1, 'web', 'passing')])
   const [api, ofApi] = [fourth, fifth].map(({ told }) => told.Services.find(({ SNI }) => SNI.startsWith('api')))
-  assert.ok(api && api === ofApi, 'a change of one service makes no other one anew')
+  assert.ok(api && api === ofApi, 'a change to one service does not rebuild the others')
 
   const Connect = { Native: true, SidecarService: null, PeerMeta: null }
   const native = NodeService.of({ ID: 'web-native', Service: 'web', Port: 3, Meta: { version: '2' }, Connect })
@@ -93,7 +93,7 @@ test('a mesh gateway is told of servers, services, their subsets, and the gatewa
   })
   const [seventh] = await Promise.all([gateway(unregistered, sixth.hash), terminating])
   const ofMail = services(seventh.told).filter((text) => text.includes('mail'))
-  assert.deepEqual(ofMail, ['mail.default.dc1.internal.one.consul 5 true'], 'what is behind a terminating gateway')
+  assert.deepEqual(ofMail, ['mail.default.dc1.internal.one.consul 5 true'], 'services behind a terminating gateway')
 
   const registered = await gateway({ id: 'gw-1' })
   const Binds = [{ Name: 'default', Address: '0.0.0.0', Port: 443 }]

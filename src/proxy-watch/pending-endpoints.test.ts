@@ -1,5 +1,5 @@
 /**
- * Instances in a datacenter that does not answer are "not known yet", which is not "none".
+ * Tests that endpoints in an unreachable datacenter are pending, as opposed to empty.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -36,5 +36,6 @@ test('targets and queries of an unreachable datacenter are pending; those withou
     'dc2 true',
     'dc2 true',
   ])
-  for (const { Pending, SpiffeIDs } of targets) if (Pending) assert.equal(SpiffeIDs.length, 1, 'no identity means any')
+  for (const { Pending, SpiffeIDs } of targets)
+    if (Pending) assert.equal(SpiffeIDs.length, 1, 'an empty list would accept any identity')
 })

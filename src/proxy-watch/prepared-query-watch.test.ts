@@ -1,5 +1,5 @@
 /**
- * Upstreams that are prepared queries: what they find leads a sidecar to it, and is found anew.
+ * Tests prepared query upstreams: the query results become the sidecar's endpoints and are refreshed.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -13,7 +13,7 @@ import { check, NODE, proxyWatcherFor, registerSidecar, watchOptions } from './t
 
 const WEB = 'web-sidecar-proxy'
 
-test('a sidecar is led to what a query finds, here or elsewhere, also when that changes', async (context) => {
+test('a sidecar routes to the local or remote results of a prepared query, and tracks changes', async (context) => {
   const datacenters = await federation(['dc1', 'dc2'])
   const [dc1, dc2] = [datacenters.of('dc1'), datacenters.of('dc2')]
   const clock = new ManualClock()
@@ -41,7 +41,7 @@ test('a sidecar is led to what a query finds, here or elsewhere, also when that 
   )
   await dc1.endpoints.call(preparedQuery.apply, PreparedQueryRequest.of({ Datacenter: 'dc1', Op: 'create', Query }))
 
-  /** Where both upstreams lead, and who has to answer there. */
+  /** The healthy ports and expected SPIFFE IDs of both upstreams. */
   const found = async () => {
     const { proxyConfig } = await proxies.get({ id: WEB }, watchOptions())
     assert.ok(proxyConfig.Kind === 'connect-proxy')

@@ -1,5 +1,6 @@
 /**
- * Who gets the ruleset of a proxy, and with it a key: decided by the record that the ruleset is made from.
+ * Tests ACL checks on proxy configs, which contain private keys. Access is checked against the registration that the
+ * config was built from.
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
@@ -39,7 +40,7 @@ async function guarded(context: TestContext) {
   return { ...datacenter, ...proxyConfigs }
 }
 
-/** Lets payroll's proxy stand for another service. */
+/** Changes the destination service of payroll's proxy. */
 const standsFor = (datacenter: Datacenter, service: string) =>
   datacenter.state.write((tx) => {
     const proxy = tx.services.get(NODE, PROXY)!
@@ -48,7 +49,7 @@ const standsFor = (datacenter: Datacenter, service: string) =>
 
 const DENIED = { code: 'PERMISSION_DENIED', message: /'service:write' on "payroll"/ }
 
-test('a ruleset goes to those who may write the service that the proxy stands for, and to nobody else', async (context) => {
+test("reading a proxy config requires service:write on the proxy's destination service", async (context) => {
   const { proxies } = await guarded(context)
   for (const token of ['', EVIL]) await assert.rejects(proxies.get(PROXY_NAME, watchOptions(token)), DENIED)
   const unknown = 'ffffffff-0000-4000-8000-00000000000f'
@@ -60,7 +61,7 @@ test('a ruleset goes to those who may write the service that the proxy stands fo
   assert.equal(proxyConfig.Service, 'payroll')
 })
 
-test('a proxy on any node of the catalog has a ruleset, and only one of the own node counts as present', async (context) => {
+test('a proxy on any catalog node has a config, but presence is tracked only for the local node', async (context) => {
   const datacenter = await guarded(context)
   await datacenter.state.write((tx) => {
     tx.putNode(Node.of({ Node: 'pod-1', Address: '10.0.0.2' }))
@@ -71,7 +72,7 @@ test('a proxy on any node of the catalog has a ruleset, and only one of the own 
   assert.deepEqual(datacenter.presence, [])
 })
 
-test('only who may have the ruleset counts as the sidecar that asks, or that stops', async (context) => {
+test('only authorized requests mark a sidecar as present or stopping', async (context) => {
   const { proxies, presence } = await guarded(context)
   await assert.rejects(proxies.get(PROXY_NAME, watchOptions(EVIL)), DENIED)
   await assert.rejects(proxies.markStopping(PROXY, EVIL), DENIED)
@@ -81,7 +82,7 @@ test('only who may have the ruleset counts as the sidecar that asks, or that sto
   assert.deepEqual(presence, [`${PROXY} asks`, `${PROXY} stops`])
 })
 
-test('who waits for a change is refused once the proxy stands for another service', async (context) => {
+test("a blocking query is denied once the proxy's destination service changes", async (context) => {
   const datacenter = await guarded(context)
   await standsFor(datacenter, 'evil')
   const { hash } = await datacenter.proxies.get(PROXY_NAME, watchOptions(EVIL))
@@ -89,7 +90,7 @@ test('who waits for a change is refused once the proxy stands for another servic
   await Promise.all([assert.rejects(waiting, DENIED), standsFor(datacenter, 'payroll')])
 })
 
-test('who waits for a change is refused once the token is deleted', async (context) => {
+test('a blocking query is denied once its token is deleted', async (context) => {
   const { proxies, state } = await guarded(context)
   const { hash } = await proxies.get(PROXY_NAME, watchOptions(OWNER))
   const waiting = proxies.get(PROXY_NAME, watchOptions(OWNER, hash))
@@ -97,7 +98,7 @@ test('who waits for a change is refused once the token is deleted', async (conte
   await Promise.all([assert.rejects(waiting, { code: 'ACL_NOT_FOUND' }), deleted])
 })
 
-test('a mesh gateway needs no right to write, and is told of the services alone that its token may read', async (context) => {
+test('a mesh gateway needs no write permission, and sees only the services that its token can read', async (context) => {
   const datacenter = await guarded(context)
   await datacenter.state.write((tx) => tx.putCaRoots(StoredRoots.of({ ClusterID: 'one' })))
   await registerSidecar(datacenter, 'secret')
@@ -113,7 +114,7 @@ test('a mesh gateway needs no right to write, and is told of the services alone 
   )
 })
 
-test('a sidecar whose token is local is told which upstreams another datacenter does not show it', async (context) => {
+test('the config of a sidecar with a local token lists the remote upstreams that the token cannot read', async (context) => {
   const datacenters = await federation(['dc1', 'dc2'], { acl: { enabled: true, defaultPolicy: 'deny' } })
   const dc1 = datacenters.of('dc1')
   const { proxies } = proxyWatcherFor(dc1)
@@ -134,7 +135,7 @@ test('a sidecar whose token is local is told which upstreams another datacenter 
     return proxyConfig.Kind === 'connect-proxy' ? proxyConfig.Unsupported : undefined
   }
   assert.deepEqual(await unsupported(LOCAL), [
-    'upstream "db" in "dc2" without a mesh gateway: this token is local to "dc1": "dc2" does not know it, and answers as without a token',
+    'upstream "db" in "dc2" without a mesh gateway: this token is local to "dc1": "dc2" does not know it and treats the request as anonymous',
   ])
   assert.deepEqual(await unsupported(OWNER), [])
 })

@@ -1,5 +1,5 @@
 /**
- * When a proxy counts as one that follows its rules here.
+ * Tests when a proxy counts as subscribed to its config on this server.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -10,7 +10,7 @@ import { ProxySubscribers, SUBSCRIBER_TIMEOUT_MS } from './subscribers.ts'
 const rulesetOf = (Service: string) =>
   MeshGatewayProxyConfig.fromJson({ Kind: 'mesh-gateway', Service }, '', { unknownKeys: 'skip' })
 
-test('Following knows a proxy between two of its questions, and forgets it when it asks no more or says that it stops', () => {
+test('ProxySubscribers keeps a proxy between blocking queries, and drops it after a timeout or when it stops', () => {
   const clock = new ManualClock()
   const following = new ProxySubscribers(clock)
   const ids = () =>

@@ -1,5 +1,5 @@
 /**
- * Whose keys a gateway at the edge of the mesh gets.
+ * Tests which private keys terminating, ingress and API gateways receive.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -12,7 +12,7 @@ import { NODE, proxyWatcherFor, watchOptions } from './testing/watcher-fixture.t
 const TOKEN = 'dddddddd-0000-4000-8000-00000000000d'
 const write = (...names: readonly string[]) => names.map((name) => `service "${name}" { policy = "write" }`).join('\n')
 
-test('a gateway gets its own key and those of the services that its token may write, and is told of the others', async (context) => {
+test('a gateway gets its own key and the keys of services that its token can write; other services are reported', async (context) => {
   const datacenters = await federation(['dc1'], { acl: { enabled: true, defaultPolicy: 'deny' } })
   const dc1 = datacenters.of('dc1')
   const { proxies, followed } = proxyWatcherFor(dc1)
@@ -49,7 +49,7 @@ test('a gateway gets its own key and those of the services that its token may wr
   assert.deepEqual([...followed], [])
 
   await may(write('terminating-gateway', 'db'))
-  assert.deepEqual(await told(), [['db'], [`service "web": the gateway's token may not write it`]])
+  assert.deepEqual(await told(), [['db'], [`service "web": the gateway's token lacks service:write on it`]])
   assert.deepEqual([...followed], ['db'])
   await may(write('terminating-gateway', 'db', 'web'))
   assert.deepEqual(await told(), [['db', 'web'], []])

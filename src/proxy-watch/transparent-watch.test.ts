@@ -1,6 +1,6 @@
 /**
- * What a transparent sidecar is told of services that nobody named: those that it may call, each at its own addresses, and as soon as
- * it may.
+ * Tests the implicit upstreams of a transparent proxy: every service that it may call, at that service's own addresses,
+ * as soon as intentions allow it.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -30,9 +30,9 @@ const DENIED = { acl: { intentionPolicy: 'deny' } } as const
 interface World {
   readonly dc1: Datacenter
   readonly proxies: ProxyConfigWatcher
-  /** Changes dc1, and what follows from that. */
+  /** Writes to dc1 and assigns any missing virtual IPs. */
   write(change: Parameters<Datacenter['state']['write']>[0]): Promise<void>
-  /** The ruleset of web's sidecar, or the one after `hash`. */
+  /** The config of web's sidecar; with `hash`, blocks until the config changes. */
   told(hash?: string): Promise<{ readonly proxyConfig: SidecarConfig; readonly hash: string }>
 }
 
@@ -74,7 +74,7 @@ const intention = (Name: string, Action: string) =>
 const called = ({ Transparent }: SidecarConfig) =>
   Object.fromEntries(Transparent.Upstreams.map(({ Upstream, Addresses }) => [Upstream.ID, Addresses.join()]))
 
-test('where calls are denied, a service is told when an intention allows it, and no longer when none does', async () => {
+test('with default deny, a service is an upstream only while an intention allows it', async () => {
   await world(DENIED, async ({ write, told }) => {
     await write((tx) => {
       for (const service of ['api', 'hidden']) tx.putService(NODE, sidecar(service))
@@ -94,7 +94,7 @@ test('where calls are denied, a service is told when an intention allows it, and
   })
 })
 
-test('a service of another datacenter is reached through gateways at an address of this one, without a copy of it', async () => {
+test('a service in another datacenter is reached through gateways at a local virtual IP, without a local registration', async () => {
   await world(DENIED, async ({ write, told }) => {
     const gateway = NodeService.of({ Kind: 'mesh-gateway', Service: 'mesh-gateway', Address: '10.0.0.9', Port: 8443 })
     const MeshGateways = [{ Node: Node.of({ Node: 'g' }), Service: gateway, Checks: [] }]
@@ -112,7 +112,7 @@ test('a service of another datacenter is reached through gateways at an address 
   })
 })
 
-test('a named port has an address of its own, and leads to the instances that have it, past routers', async () => {
+test('a named port has its own virtual IP and routes to the instances with that port, bypassing the discovery chain', async () => {
   await world({}, async ({ write, told }) => {
     const port = (Name: string, Port: number) => ServicePort.of({ Name, Port })
     const at = (ID: string, Address: string, ...LocalServicePorts: readonly ServicePort[]) =>
@@ -140,7 +140,7 @@ test('a named port has an address of its own, and leads to the instances that ha
   })
 })
 
-test('nobody takes the calls of another service by registering its address', async () => {
+test("a service cannot hijack another service's traffic by registering its address", async () => {
   await world({}, async ({ write, told }) => {
     const virtual = (Address: string) => ({ TaggedAddresses: { virtual: ServiceAddress.of({ Address, Port: 80 }) } })
     await write((tx) => tx.putService(NODE, sidecar('payroll')))
@@ -176,7 +176,7 @@ test('a service keeps its cluster IP when a redirect or an empty subset routes i
   })
 })
 
-test('an address that is given to another service leads there', async () => {
+test('a manual virtual IP that is reassigned routes to its new service', async () => {
   await world({}, async ({ write, told }) => {
     await write((tx) => {
       for (const service of ['api', 'db']) tx.putService(NODE, sidecar(service))
@@ -188,7 +188,7 @@ test('an address that is given to another service leads there', async () => {
         }
       })
       const isTold = async () => called((await told()).proxyConfig)[service]?.startsWith('10.96.0.7')
-      await eventually(`the address leads to ${service}`, isTold, { timeoutMs: 2_000 })
+      await eventually(`the address routes to ${service}`, isTold, { timeoutMs: 2_000 })
       return called((await told()).proxyConfig)
     }
     assert.deepEqual(await give('api'), { api: '10.96.0.7,240.0.0.2', db: '240.0.0.3' })
@@ -196,11 +196,11 @@ test('an address that is given to another service leads there', async () => {
   })
 })
 
-test('entries that make no chain for one service hold up no other', async () => {
+test('an invalid chain for one service does not block other services', async () => {
   await world({}, async ({ write, told }) => {
     await write((tx) => {
       for (const service of ['api', 'broken']) tx.putService(NODE, sidecar(service))
-      // Routes need a protocol with requests; earlier releases took such an entry.
+      // A splitter requires an L7 protocol, but earlier releases accepted this entry.
       tx.putConfigEntry(ServiceDefaults.of({ Name: 'broken', Protocol: 'tcp' }))
       const Splits = [{ Weight: 100, Service: 'api' }]
       tx.putConfigEntry(entryFromValue({ Kind: 'service-splitter', Name: 'broken', Splits }))
@@ -209,7 +209,7 @@ test('entries that make no chain for one service hold up no other', async () => 
   })
 })
 
-test('a change of one of 500 services makes only its own part anew', async () => {
+test('a change to one of 500 services rebuilds only its cluster', async () => {
   await world({}, async ({ write, told }) => {
     await write((tx) => {
       for (let n = 0; n < 500; n++) tx.putService(NODE, sidecar(`s${n}`))

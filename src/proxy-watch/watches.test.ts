@@ -1,5 +1,5 @@
 /**
- * What is made anew at a change, and what stays: by the identity of the parts of rulesets.
+ * Tests memoization of proxy configs: object identity shows which parts a change rebuilds.
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
@@ -11,7 +11,7 @@ import { federation } from '../endpoints/testing/datacenters-fixture.ts'
 import { check, NODE, proxyWatcherFor, registerSidecar, watchOptions } from './testing/watcher-fixture.ts'
 import { BlockingWatch } from './watches.ts'
 
-/** web calls api and db of its own datacenter, and db of another. */
+/** web calls api and db in its own datacenter, and db in another. */
 async function meshOfThree(context: TestContext) {
   const datacenters = await federation(['dc1', 'dc2'])
   const [dc1, dc2] = [datacenters.of('dc1'), datacenters.of('dc2')]
@@ -40,7 +40,7 @@ const healthyPorts = ({ Clusters, Upstreams }: SidecarConfig) =>
     ),
   )
 
-test("a change of one upstream's endpoints makes its cluster anew, and nothing else", async (context) => {
+test("a change to one upstream's endpoints rebuilds only its cluster", async (context) => {
   const { dc1, next } = await meshOfThree(context)
   const before = await next()
   assert.deepEqual(healthyPorts(before.proxyConfig), [[1], [2], [3]])
@@ -55,7 +55,7 @@ test("a change of one upstream's endpoints makes its cluster anew, and nothing e
   )
 })
 
-test('a config entry of one upstream makes its own chain anew, and no other one', async (context) => {
+test("a config entry for one upstream recompiles only that upstream's chain", async (context) => {
   const { dc1, next } = await meshOfThree(context)
   const before = await next()
   const entry = ServiceResolver.of({ Name: 'api', ConnectTimeout: 9e9 })
@@ -66,7 +66,7 @@ test('a config entry of one upstream makes its own chain anew, and no other one'
   assert.equal(now[2], old[2])
 })
 
-test('instances of another datacenter are followed, and the last ones stay in use while it does not answer', async (context) => {
+test('instances in another datacenter are watched, and the last known ones stay in use while it is unreachable', async (context) => {
   const { dc1, dc2, datacenters, next } = await meshOfThree(context)
   const first = await next()
   const [second] = await Promise.all([next(first.hash), check(dc2, 'db', 'critical')])
@@ -77,7 +77,7 @@ test('instances of another datacenter are followed, and the last ones stay in us
   assert.deepEqual(healthyPorts(fourth.proxyConfig), [[], [2], [3]])
 })
 
-test('a ruleset that nobody asks for any more is kept up to date for half a minute', async (context) => {
+test('a proxy config stays cached and up to date for 30 seconds after its last request', async (context) => {
   const { dc1 } = await meshOfThree(context)
   const clock = new ManualClock()
   const { proxies, followed } = proxyWatcherFor(dc1, clock)
@@ -88,13 +88,13 @@ test('a ruleset that nobody asks for any more is kept up to date for half a minu
   clock.advance(29_000)
   assert.deepEqual([...followed], ['api'])
   clock.advance(1_000)
-  await eventually('nothing is followed', () => followed.size === 0)
+  await eventually('nothing is watched', () => followed.size === 0)
   assert.notEqual((await ask()).proxyConfig, proxyConfig)
   proxies.close()
-  await eventually('nothing is followed', () => followed.size === 0)
+  await eventually('nothing is watched', () => followed.size === 0)
 })
 
-test('sidecars that are registered alike share all that is not about themselves, until one is registered otherwise', async (context) => {
+test('sidecars with the same upstreams share memoized inputs until one registration changes', async (context) => {
   const { dc1, next, proxies } = await meshOfThree(context)
   const other = async (hash = '') => {
     const answer = await proxies.get({ id: 'web-2' }, watchOptions('', hash))
@@ -121,13 +121,13 @@ test('sidecars that are registered alike share all that is not about themselves,
     ['db', 'db'],
   )
   assert.equal((await next()).proxyConfig.Clusters, web.Clusters)
-  // What was shared goes on to be followed for the one that is left.
+  // The shared inputs are still watched for the remaining sidecar.
   const before = await next()
   const [{ proxyConfig: after }] = await Promise.all([next(before.hash), check(dc1, 'api', 'critical')])
   assert.deepEqual(healthyPorts(after), [[], [2], [3]])
 })
 
-test('a ruleset does for now without an answer that does not come, and hears of it when it does', async () => {
+test('BlockingWatch stops waiting for a slow response, and reports a change when it arrives', async () => {
   const clock = new ManualClock()
   const late = Promise.withResolvers<{ readonly value: string; readonly index: number }>()
   let changes = 0
@@ -138,7 +138,7 @@ test('a ruleset does for now without an answer that does not come, and hears of 
   clock.advance(5_000)
   assert.equal(await asked, undefined)
   late.resolve({ value: 'here', index: 1 })
-  await eventually('the answer is told', () => changes === 1)
+  await eventually('the change is reported', () => changes === 1)
   assert.equal(await question.soon(), 'here')
   question.end()
 })

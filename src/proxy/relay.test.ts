@@ -1,4 +1,6 @@
-/** Bytes between two real connections: whole, both ways at once, however slowly they are read, and how it ends. */
+/**
+ * Tests relaying between two real connections: integrity, full duplex, slow readers, and closing.
+ */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
@@ -26,7 +28,7 @@ async function pair(): Promise<readonly [Socket, Socket]> {
   return [near, far]
 }
 
-/** Both ends of a connection with TLS, by a key that they share. */
+/** Both ends of a TLS connection with a pre-shared key. */
 async function tlsPair(): Promise<readonly [Socket, Socket]> {
   const [near, far] = await pair()
   const psk = randomBytes(32)
@@ -59,7 +61,7 @@ for (const [way, upstreamPair] of [
   ['plain', pair],
   ['TLS', tlsPair],
 ] as const) {
-  test(`Relay passes on all bytes in order, both ways at once, to receivers that are slower than senders (${way})`, async () => {
+  test(`Relay forwards all bytes in order, in both directions at once, to slow receivers (${way})`, async () => {
     const { caller, called, relay } = await relayed(upstreamPair)
     const [asked, answered] = [randomBytes(20_000_000), randomBytes(30_000_000)]
     caller.end(asked)
@@ -69,7 +71,7 @@ for (const [way, upstreamPair] of [
     await relay.closed
   })
 
-  test(`Relay gives back the memory of full reads that it has passed on, without the garbage collector (${way})`, async () => {
+  test(`Relay frees full read buffers after forwarding them, without waiting for garbage collection (${way})`, async () => {
     const { caller, client, called, relay } = await relayed(upstreamPair)
     const full: Buffer[] = []
     client.on('data', (chunk: Buffer) => chunk.length === FULL_READ_BYTES && full.push(chunk))
@@ -80,7 +82,7 @@ for (const [way, upstreamPair] of [
   })
 }
 
-test('Relay lets one side send on after the other has ended, and closes both once both have', async () => {
+test('Relay keeps forwarding after a half-close, and closes once both sides have finished', async () => {
   const { caller, called, relay } = await relayed()
   caller.end('question')
   assert.equal(String(await readSlowly(called)), 'question')
@@ -91,7 +93,7 @@ test('Relay lets one side send on after the other has ended, and closes both onc
   await relay.closed
 })
 
-test('Relay closes one side when the other breaks', async () => {
+test('Relay closes one side when the other is reset', async () => {
   const { caller, called, relay } = await relayed()
   caller.write('half a question')
   await once(called, 'data')
@@ -101,7 +103,7 @@ test('Relay closes one side when the other breaks', async () => {
   called.destroy()
 })
 
-test('Relay passes on the end of a side that has ended while the other was still being connected', {
+test('Relay forwards a half-close that arrived while the upstream was still connecting', {
   timeout: 10_000,
 }, async () => {
   const [caller, client] = await pair()
@@ -118,7 +120,7 @@ test('Relay passes on the end of a side that has ended while the other was still
   await relay.closed
 })
 
-test('Relay passes on the first bytes and closes both sides where both have ended before', {
+test('Relay forwards the initial bytes and closes if both sides have already half-closed', {
   timeout: 10_000,
 }, async () => {
   const [caller, client] = await pair()

@@ -1,5 +1,5 @@
 /**
- * The access control tables: how objects are found, what wakes who waits, and what survives.
+ * Tests the ACL tables: lookups, watches and persistence.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -14,7 +14,7 @@ const ROLE = 'dddddddd-0000-4000-8000-000000000001'
 const token = (more: Partial<ACLToken> = {}): ACLToken =>
   ACLToken.of({ AccessorID: ACCESSOR, SecretID: SECRET, Policies: [{ ID: POLICY, Name: '' }], ...more })
 
-test('aclTokens are found by accessor, secret, policy, role and auth method, and only by what they have', () =>
+test('aclTokens are indexed by accessor, secret, policy, role and auth method, and the indexes are separate', () =>
   withState(async (state) => {
     await state.write((tx) => tx.putAclToken(token({ Roles: [{ ID: ROLE, Name: '' }], AuthMethod: 'm' })))
     const found = state.read((tx) => [
@@ -34,7 +34,7 @@ test('aclTokens are found by accessor, secret, policy, role and auth method, and
     assert.deepEqual(none.value, [undefined, undefined, undefined])
   }))
 
-test('aclTokens.bySecret() wakes who asked for a secret when it appears, and nobody else', () =>
+test('aclTokens.bySecret() fires only the watch on that secret when the token appears', () =>
   withState(async (state) => {
     const waiting = state.read((tx) => tx.aclTokens.bySecret(SECRET))
     const other = state.read((tx) => tx.aclTokens.bySecret('x'))
@@ -49,7 +49,7 @@ test('aclTokens.bySecret() wakes who asked for a secret when it appears, and nob
     assert.ok(gone.index > there.index)
   }))
 
-test('aclPolicies and aclRoles are found by name whatever its case', () =>
+test('aclPolicies and aclRoles are found by name case-insensitively', () =>
   withState(async (state) => {
     await state.write((tx) => [
       tx.putAclPolicy(ACLPolicy.of({ ID: POLICY, Name: 'Web', Hash: Buffer.from('h') })),
@@ -66,7 +66,7 @@ test('aclPolicies and aclRoles are found by name whatever its case', () =>
     assert.equal((await state.write((tx) => tx.deleteAclRole(ROLE))).value, true)
   }))
 
-test('auth methods are found in any case, but where several differ in case only each by its own', () =>
+test('auth methods are found case-insensitively, but by exact name if several differ only in case', () =>
   withState(async (state) => {
     await state.write((tx) => [
       tx.putAclAuthMethod(ACLAuthMethod.of({ Name: 'K', Type: 'jwt', Config: { a: ['b'] } })),
@@ -88,7 +88,7 @@ test('auth methods are found in any case, but where several differ in case only 
     assert.deepEqual(state.read((tx) => [tx.aclAuthMethods.all(), tx.aclBindingRules.get(ROLE)]).value, [[], undefined])
   }))
 
-test('aclBootstrapIndex() is that of the last bootstrap, also after a restart', () =>
+test('aclBootstrapIndex() returns the index of the last bootstrap, also after a restart', () =>
   withState(async (state, engine) => {
     assert.equal(state.read((tx) => tx.aclBootstrapIndex()).value, undefined)
     const first = await state.write((tx) => tx.putAclBootstrap())

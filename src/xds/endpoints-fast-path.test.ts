@@ -1,5 +1,5 @@
 /**
- * A change of endpoints alone gives what the whole ruleset would be made into, and leaves the rest as it is.
+ * Tests that the endpoints-only fast path produces the same resources as a full rebuild.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -11,7 +11,7 @@ import { endpointsOnlyUpdate } from './endpoints-fast-path.ts'
 import { MessageWriter } from './messages.ts'
 import { resourcesFor } from './resources-for.ts'
 
-test('instances that come and go change endpoints alone, unless somebody else has a say in them', async (context) => {
+test('instance changes update only endpoints, unless an extension or a DNS cluster is involved', async (context) => {
   const datacenters = await federation(['dc1'])
   const datacenter = datacenters.of('dc1')
   const { proxies } = proxyWatcherFor(datacenter)
@@ -23,7 +23,7 @@ test('instances that come and go change endpoints alone, unless somebody else ha
   await registerSidecar(datacenter, 'db', { port: 2 })
   await registerSidecar(datacenter, 'web', { upstreams: ['api', 'db'] })
   const messages = await MessageWriter.load()
-  const onProblem = () => assert.fail('there is nothing wrong')
+  const onProblem = () => assert.fail('unexpected problem')
   const whole = (proxyConfig: ProxyConfig) =>
     resourcesFor(proxyConfig, { envoy: { version: '1.40.0', tls: 'BoringSSL' }, messages, onProblem })
   const next = (hash = '') => proxies.get({ id: 'web-sidecar-proxy' }, watchOptions('', hash))
@@ -36,11 +36,11 @@ test('instances that come and go change endpoints alone, unless somebody else ha
   assert.notDeepEqual(now, endpoints)
   assert.deepEqual({ ...others, endpoints: now }, whole(second.proxyConfig))
 
-  // An extension has changed them.
+  // An extension has modified the endpoints.
   const changed = { proxyConfig: first.proxyConfig, endpoints: endpoints.map((each) => ({ ...each })) }
   assert.equal(endpointsOnlyUpdate(second.proxyConfig, changed), undefined)
 
-  // A name is looked up by the cluster.
+  // A hostname requires a DNS cluster.
   const named = datacenter.state.write((tx) => {
     const api = tx.services.get(NODE, 'api-sidecar-proxy')!
     tx.putService(NODE, NodeService.of({ ...api, Address: 'api.example.com' }))

@@ -1,5 +1,5 @@
 /**
- * What is written in one step is what the library would have written.
+ * Tests that the single-pass JSON-to-protobuf encoder matches the protobuf library.
  */
 import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
@@ -23,13 +23,13 @@ const registry = createFileRegistry(fromBinary(FileDescriptorSetSchema, Buffer.f
 const writer = new JsonWriter(registry)
 
 function assertWritten(type: DescMessage, message: object): void {
-  // Fields may stand in any order, and zeros may be left out.
+  // Field order may differ, and zero values may be omitted.
   const read = (bytes: Uint8Array) => toJson(type, fromBinary(type, bytes), { registry })
   const expected = toBinary(type, fromJson(type, message as JsonValue, { registry }))
   assert.deepEqual(read(writer.bytes(type, message)), read(expected))
 }
 
-test('all resources of recorded situations are written as the library writes them', () => {
+test('all resources of the recorded scenarios encode as they do with the library', () => {
   let count = 0
   for (const file of readdirSync(SCENARIOS).filter((name) => name.endsWith('.json'))) {
     const { resources = {} } = readScenario(file.slice(0, -5))
@@ -42,7 +42,7 @@ test('all resources of recorded situations are written as the library writes the
   assert.ok(count > 100, `${count} resources`)
 })
 
-test('values are written in all the forms that JSON may have for them', () => {
+test('every protobuf JSON form of a value is encoded', () => {
   const listener = registry.getMessage('envoy.config.listener.v3.Listener')!
   const named = (value: object) => ({ '@type': 'type.googleapis.com/google.protobuf.Struct', value })
   assertWritten(listener, {
@@ -55,7 +55,7 @@ test('values are written in all the forms that JSON may have for them', () => {
   })
 })
 
-test('what a message does not have is refused', () => {
+test('unknown fields and values of the wrong type are rejected', () => {
   const cluster = registry.getMessage('envoy.config.cluster.v3.Cluster')!
   const wrong: readonly object[] = [
     ...[

@@ -1,4 +1,6 @@
-/** The registry that reads on demand knows what the library's own one does. */
+/**
+ * Tests that the lazily loaded protobuf registry matches the library's eager registry.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createFileRegistry, type DescMessage, fromBinary } from '@bufbuild/protobuf'
@@ -13,7 +15,7 @@ const ALL = [...createFileRegistry(fromBinary(FileDescriptorSetSchema, SET))].fi
 const fieldsOf = (type: DescMessage | undefined) =>
   type?.fields.map((field) => [field.name, field.number, field.message?.typeName, field.enum?.typeName])
 
-test("lazyRegistry() has each of Envoy's messages, whichever is asked for first, and each once", () => {
+test('lazyRegistry() resolves every Envoy message in any lookup order, to a single descriptor', () => {
   const inner = ALL.filter(({ parent }) => parent !== undefined)
   for (const order of [shuffled(inner, seededRandom(1)), shuffled(ALL, seededRandom(2))]) {
     const registry = lazyRegistry(SET)
@@ -27,7 +29,7 @@ test("lazyRegistry() has each of Envoy's messages, whichever is asked for first,
   }
 })
 
-test('lazyRegistry() reads only what a message needs, and nothing for a name that is none', () => {
+test('lazyRegistry() loads only the dependencies of a message, and nothing for an unknown name', () => {
   const registry = lazyRegistry(SET)
   for (const name of ['', '.', 'envoy', 'envoy.config.cluster.v3.Nothing', 'a.'.repeat(100_000)]) {
     assert.equal(registry.getMessage(name), undefined)

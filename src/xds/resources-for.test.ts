@@ -1,5 +1,6 @@
 /**
- * What people configure for Envoy alone, where it is wrong or could open what intentions close.
+ * Tests Envoy-specific configuration (escape-hatch overrides, extensions, rate limits) that is invalid or could bypass
+ * intentions.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -22,11 +23,11 @@ interface Said {
   readonly protocol?: string
   readonly envoy?: EnvoyBuild
   readonly ports?: readonly object[]
-  /** More of service-defaults. */
+  /** Additional service-defaults fields. */
   readonly defaults?: object
 }
 
-/** What the Envoy of a service is told that calls another one, and what it could not be told. */
+/** The xDS resources of a sidecar with one upstream, and the problems found while building them. */
 async function told({ config = {}, extensions = [], protocol = 'http', envoy = NEW, defaults = {}, ports = [] }: Said) {
   const registered = {
     ...{ DestinationServiceName: 'front', LocalServicePort: 8080, Config: { protocol, ...config } },
@@ -57,7 +58,7 @@ async function told({ config = {}, extensions = [], protocol = 'http', envoy = N
   return { resources, problems }
 }
 
-/** What the gateway of a recorded scenario is told where proxy-defaults say more. */
+/** The xDS resources of a recorded scenario's gateway, with additional proxy-defaults. */
 async function ofGateway(name: string, defaults: object) {
   const scenario = readScenario(name)
   const body = { Kind: 'proxy-defaults', Name: 'global', ...defaults }
@@ -94,7 +95,7 @@ const ownListener = (manager: object, more: object = {}) =>
     ...more,
   })
 
-test('an own listener for the mesh has intentions before all that it does, upgraded connections included', async () => {
+test('an escape-hatch public listener enforces intentions before its own filters, also for upgraded connections', async () => {
   const upgrade_configs = [{ upgrade_type: 'websocket', filters: [ROUTER] }, { upgrade_type: 'CONNECT' }]
   const common_http_protocol_options = { idle_timeout: '5s' }
   const text = ownListener({ http_filters: [ROUTER], upgrade_configs, common_http_protocol_options })
@@ -117,19 +118,19 @@ test('an own listener for the mesh has intentions before all that it does, upgra
 
 const virtualHost = { name: 'all', domains: ['*'], typed_per_filter_config: { connect_authz: {} } }
 const unusable: readonly (readonly [what: string, text: string, reason: RegExp])[] = [
-  ['is no JSON', '{', /JSON/],
+  ['is not JSON', '{', /JSON/],
   ['has a field that Envoy does not know', '{"nam": "own"}', /nam/],
-  ['is no listener', '{"@type": "type.googleapis.com/envoy.config.cluster.v3.Cluster"}', /its type is/],
+  ['is not a listener', '{"@type": "type.googleapis.com/envoy.config.cluster.v3.Cluster"}', /unexpected type/],
   [
     'turns intentions off for a route',
     ownListener({ route_config: { virtual_hosts: [virtualHost] } }).replace('{}', JSON.stringify(ROUTER.typed_config)),
     /connect_authz/,
   ],
-  ['has its routes from a file', ownListener({ rds: { route_config_name: 'own' } }), /routes have to stand in/],
+  ['gets its routes from RDS', ownListener({ rds: { route_config_name: 'own' } }), /routes must be inline in/],
   ['is for UDP', ownListener({}, { udp_listener_config: {} }), /UDP/],
 ]
 for (const [what, text, reason] of unusable) {
-  test(`an own listener that ${what} is left out with its cause, and nothing takes its place`, async () => {
+  test(`an escape-hatch listener that ${what} is omitted and reported, with no fallback`, async () => {
     const { resources, problems } = await told({ config: { envoy_public_listener_json: text } })
     assert.deepEqual(namesOf(resources), [UPSTREAM])
     assert.deepEqual(
@@ -140,7 +141,7 @@ for (const [what, text, reason] of unusable) {
   })
 }
 
-test('an extension that makes no sense changes nothing; one that is required closes what it is for', async () => {
+test('an invalid extension is skipped; if it is required, its listener is removed', async () => {
   const lua = { Name: 'builtin/lua', Arguments: { ProxyType: 'connect-proxy', Listener: 'inbound', Skript: 'x' } }
   const optional = await told({ extensions: [lua] })
   assert.deepEqual(namesOf(optional.resources), [UPSTREAM, LISTENER])
@@ -150,7 +151,7 @@ test('an extension that makes no sense changes nothing; one that is required clo
   assert.deepEqual(required.problems[0]?.names, [LISTENER])
 })
 
-test('an extension for gateways is none of a sidecar, and is told where it has no effect', async () => {
+test('a gateway extension does not apply to sidecars, and is reported where it is unsupported', async () => {
   const extensionFor = (ProxyType: string) => {
     const Arguments = { ProxyType, Listener: 'inbound', Script: 'x' }
     return [{ Name: 'builtin/lua', Required: true, Arguments }]
@@ -162,10 +163,10 @@ test('an extension for gateways is none of a sidecar, and is told where it has n
   const gateway = await ofGateway('api-gateway-http', { EnvoyExtensions: extensionFor('api-gateway') })
   assert.deepEqual([filtersOf(gateway.resources).includes('envoy.filters.http.lua'), gateway.problems], [true, []])
   const exit = await ofGateway('terminating-plain', { EnvoyExtensions: extensionFor('terminating-gateway') })
-  assert.match(exit.problems[0]?.reason ?? '', /not carried out: extension "builtin\/lua"/)
+  assert.match(exit.problems[0]?.reason ?? '', /not supported: extension "builtin\/lua"/)
 })
 
-test('a function of AWS Lambda is called by its virtual address too', async () => {
+test('an AWS Lambda function is also reachable at its virtual IP', async () => {
   const recorded = readScenario('tproxy-l7-chain')
   const Arguments = { ARN: 'arn:aws:lambda:eu-west-1:123456789012:function:resize' }
   const body = {
@@ -177,12 +178,12 @@ test('a function of AWS Lambda is called by its virtual address too', async () =
   const chains = listeners.find(({ name }) => name?.startsWith('outbound_listener'))?.filter_chains ?? []
   const signing = chains.filter((chain) => JSON.stringify(chain).includes('aws_lambda'))
   assert.equal(signing.length, 1)
-  // The chain of catalog leads to orders too, which is none.
+  // The chain of catalog also routes to orders, which is not a Lambda function.
   const functions = clusters.filter(({ metadata }) => metadata).map(({ name }) => name?.split('.')[0])
   assert.deepEqual(functions, ['catalog'])
 })
 
-test('gateways have the access logs, tracing and limits of all proxies', async () => {
+test('gateways get access logs, tracing and header limits from proxy-defaults', async () => {
   const Config = { max_request_headers_kb: 96, envoy_listener_tracing_json: '{"random_sampling": {"value": 7}}' }
   for (const name of ['ingress-http', 'api-gateway-http', 'terminating-plain', 'mesh-gateway-services']) {
     const { resources, problems } = await ofGateway(name, { AccessLogs: { Enabled: true }, Config })
@@ -198,17 +199,17 @@ test('gateways have the access logs, tracing and limits of all proxies', async (
   }
 })
 
-test('an extension that is for requests closes a service without them, if it is required', async () => {
+test('a required L7 extension removes the public listener of a TCP service', async () => {
   const Arguments = { ProxyType: 'connect-proxy', Listener: 'inbound', Script: 'x' }
   const { resources, problems } = await told({
     protocol: 'tcp',
     extensions: [{ Name: 'builtin/lua', Arguments, Required: true }],
   })
   assert.deepEqual(namesOf(resources), [UPSTREAM])
-  assert.match(problems[0]?.reason ?? '', /nothing here that it could change/)
+  assert.match(problems[0]?.reason ?? '', /matches no resource of this proxy/)
 })
 
-test('nobody gets past what looks at requests by naming a port', async () => {
+test('a named port cannot be used to bypass required L7 filters', async () => {
   const ports = [
     { Name: 'http', Port: 8080 },
     { Name: 'admin', Port: 9090 },
@@ -232,7 +233,7 @@ test('nobody gets past what looks at requests by naming a port', async () => {
   assert.deepEqual(Object.keys(chains(own, 'own')), ['', '*'])
 })
 
-test('an override that leads nowhere is told with the resource that it was for', async () => {
+test('a property override with an invalid path is reported with its target resource', async () => {
   const patch = (Path: string, Value: unknown) => ({
     ...{ Op: 'add', Path, Value },
     ResourceFilter: { ResourceType: 'listener', TrafficDirection: 'inbound' },
@@ -249,7 +250,7 @@ test('an override that leads nowhere is told with the resource that it was for',
   assert.match(problems[0]?.reason ?? '', /"filter_chains" is a list/)
 })
 
-test('an extension is for the versions of Envoy that it names', () => {
+test('an extension applies to the Envoy versions that satisfy its constraint', () => {
   const fits = (constraints: string, version: string) => satisfiesVersion(constraints, version)
   assert.ok(
     ['', '1.36.2', '= 1.36.2', '>= 1.36, < 1.37', '~> 1.36.1', '~> 1.30', '!= 1.40'].every((each) =>
@@ -260,7 +261,7 @@ test('an extension is for the versions of Envoy that it names', () => {
   assert.equal(fits('>= 1.0', ''), false)
 })
 
-test('TLS of the mesh offers hybrid keys to those builds of Envoy that know them', async () => {
+test('mesh TLS offers hybrid key exchange only with Envoy builds that support it', async () => {
   const curves = async (envoy: EnvoyBuild) => {
     const { listeners, clusters } = (await told({ envoy })).resources
     const found = [...JSON.stringify([listeners, clusters]).matchAll(/"ecdh_curves":(\[[^\]]*\])/g)]
@@ -270,12 +271,12 @@ test('TLS of the mesh offers hybrid keys to those builds of Envoy that know them
   assert.deepEqual(await curves({ version: '1.20.0', tls: 'BoringSSL' }), [])
   assert.deepEqual(await curves({ version: '1.40.0', tls: 'BoringSSL-FIPS' }), [])
   assert.deepEqual(await curves({ version: '', tls: '' }), [])
-  // As a client, Envoy speaks the version that hybrid keys need only where it is told to.
+  // Hybrid key exchange needs TLS 1.3, which Envoy as a client uses only if configured to.
   const { clusters } = (await told({})).resources
   assert.match(JSON.stringify(clusters), /"tls_maximum_protocol_version":"TLSv1_3"/)
 })
 
-test('requests are limited by the first path that fits, and all others together', async () => {
+test('the first matching path sets the rate limit, and all other requests share one bucket', async () => {
   const one = { PathPrefix: '/slow', RequestsPerSecond: 5, RequestsMaxBurst: 9 }
   const limits = async (InstanceLevel: object) => {
     const { resources } = await told({ defaults: { RateLimits: { InstanceLevel } } })
@@ -298,7 +299,7 @@ test('requests are limited by the first path that fits, and all others together'
   ])
 })
 
-test('limits and extensions that make no sense are refused when they are written', async () => {
+test('invalid rate limits and extensions are rejected on write', async () => {
   const refused = (defaults: object, reason: RegExp) => assert.rejects(told({ defaults }), reason)
   const route = (said: object) => ({ RateLimits: { InstanceLevel: { Routes: [said] } } })
   await refused({ RateLimits: { InstanceLevel: { RequestsMaxBurst: 5 } } }, /RequestsPerSecond must be from 1/)
@@ -308,7 +309,7 @@ test('limits and extensions that make no sense are refused when they are written
   await refused({ EnvoyExtensions }, /EnvoyExtensions\[0\]\[builtin\/lua\]: Script is missing/)
 })
 
-test("the caller's name is taken apart where something may read its parts, and nowhere else", async () => {
+test("the caller's SPIFFE ID is parsed into metadata only if tracing or an extension could read it", async () => {
   const filterOf = async (said: Said) => {
     const { resources } = await told(said)
     return managerAt(listenerOf(resources, LISTENER))?.http_filters?.find(({ name }) => name?.endsWith('to_metadata'))

@@ -1,5 +1,5 @@
 /**
- * What Envoy is told in recorded situations: the resources of the original, by name and structure.
+ * Compares xDS resources with Consul's in recorded scenarios, by name and structure.
  */
 import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
@@ -11,11 +11,13 @@ import { canonicalResources } from './testing/compared-fixture.ts'
 import { readScenario, replay, SCENARIOS, type Scenario } from './testing/scenario-fixture.ts'
 
 /**
- * The resources of a scenario as they should have been. Mesh gateways of the original call instances that are not ready where there are no
- * others. Of two hosts at an API gateway, the original forgets the second; and instances
- * that a prepared query has found are called by it while they fail, if many do, which those of services are not. A check by gRPC is
- * asked by HTTP/2, whatever else the application speaks, and from the sidecar's own address too, which calls within a machine have. Gateways of
- * other datacenters are found again when they have moved.
+ * The recorded resources, adjusted for Hanse's intended differences from Consul:
+ * - Consul's mesh gateways route to unhealthy instances if there are no healthy ones.
+ * - Consul drops the second of two hosts on an API gateway.
+ * - Consul routes to failing prepared query results if many fail (panic threshold), unlike for services.
+ * - Hanse sends exposed gRPC checks over HTTP/2 regardless of the application's protocol, and also accepts them from
+ *   the sidecar's own address, the source of same-host calls.
+ * - Hanse rediscovers the gateways of other datacenters after they move.
  */
 function expected(scenario: Scenario, kind: ResourceKind): readonly object[] {
   const recorded = withOutboundRds(scenario.resources ?? {})[kind] ?? []
@@ -61,7 +63,7 @@ function withOutboundRds(recorded: Recorded): Recorded {
   return { ...recorded, listeners, routes }
 }
 
-/** Consul's terminating gateways end a request after 15 s, whatever the caller's route allows. */
+/** Consul's terminating gateways time out a request after 15 s, regardless of the caller's route timeout. */
 const withoutDefaultTimeouts = (routes: readonly object[]): readonly object[] =>
   JSON.parse(JSON.stringify(routes), (key, value) => (key === 'route' ? { ...NO_TIMEOUTS, ...value } : value))
 
@@ -94,7 +96,7 @@ const names = readdirSync(SCENARIOS).flatMap((file) => (file.endsWith('.json') ?
 
 for (const name of names.filter((each) => only?.includes(each) ?? true)) {
   const scenario = readScenario(name)
-  // Some are about the bootstrap alone, which has a test of its own.
+  // Some scenarios cover only the bootstrap, which has its own test.
   const { resources } = scenario
   if (!resources) continue
   test(`${name}: ${scenario.what}`, async () => {

@@ -1,5 +1,5 @@
 /**
- * Permissions of intentions, and the many ways to write a path that somebody may take for another.
+ * Tests L7 intention permissions, including path encodings that could bypass a rule.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -32,7 +32,7 @@ function proxyConfig(permissions: readonly object[], { allow = false, protocol =
 const asks = (of: SidecarConfig, target: string, method = 'GET', headers: Record<string, string[]> = {}) =>
   authorizeRequest(of, WEB, { method, target, headers: new Map(Object.entries(headers)) })
 
-/** Other texts for /admin/keys, which some server takes for it. */
+/** Request targets that some HTTP servers normalize to /admin/keys. */
 const DISGUISES = [
   '/admin/keys?x=1',
   '/%61dmin/keys',
@@ -51,7 +51,7 @@ const DISGUISES = [
   '/admin/keys;x',
 ]
 
-test('authorizeRequest() allows one path and denies all others, however they are written', () => {
+test('authorizeRequest() applies path rules regardless of how the path is encoded', () => {
   const only = proxyConfig([{ Action: 'allow', HTTP: { PathPrefix: '/public/' } }])
   assert.ok(asks(only, '/public/a%2Fb;v=1/c%20d?next=/admin'))
   for (const target of DISGUISES) assert.equal(asks(only, target), false, target)
@@ -60,7 +60,7 @@ test('authorizeRequest() allows one path and denies all others, however they are
   for (const target of ['/admin/keys', ...DISGUISES]) assert.equal(asks(allBut, target), false, target)
 })
 
-test('authorizeRequest() refuses targets that are no path, whatever is allowed', () => {
+test('authorizeRequest() denies malformed request targets even if all paths are allowed', () => {
   const all = proxyConfig([{ Action: 'allow', HTTP: { PathPrefix: '/' } }], { allow: true })
   for (const target of ['', '*', 'http://x/', 'x', '/%zz', '/%', '/a#b', '/a b', '/\u00fc', '/%00']) {
     assert.equal(asks(all, target), false, target)
@@ -68,7 +68,7 @@ test('authorizeRequest() refuses targets that are no path, whatever is allowed',
   assert.ok(asks(all, '/%C3%BC'))
 })
 
-test('authorizeRequest() lets the first permission that fits decide, and else the default', () => {
+test('authorizeRequest() applies the first matching permission, or else the default', () => {
   const permissions = [
     { Action: 'deny', HTTP: { PathPrefix: '/v1/secret' } },
     { Action: 'allow', HTTP: { PathRegex: '/v[0-9]+/.*', Methods: ['GET', 'HEAD'] } },
@@ -86,7 +86,7 @@ test('authorizeRequest() lets the first permission that fits decide, and else th
   }
 })
 
-test('a deny holds for all spellings of a caller, in the sidecar and where the API is asked', () => {
+test('a deny matches the caller name case-insensitively, in the sidecar and in the intention check API', () => {
   const Sources = [SourceIntention.of({ Name: 'λόγος', Action: 'deny' })]
   const entries = new EntrySet([ServiceIntentions.of({ Name: 'api', Sources })])
   const Rules = [{ Source: 'λόγος', Principal: '', Action: 'deny', Permissions: [] }]
@@ -105,7 +105,7 @@ test('a deny holds for all spellings of a caller, in the sidecar and where the A
   assert.deepEqual(isAllowed('λόγο'), [true, true])
 })
 
-test('a deny takes the place of an allow that spells the caller in another way, and one entry has no two spellings', () => {
+test('a deny replaces an allow whose source differs only in case, and an entry cannot have both', () => {
   const allowed = SourceIntention.of({ Name: 'WEB', Action: 'allow' })
   const before = new EntrySet([ServiceIntentions.of({ Name: 'api', Sources: [allowed] })])
   const intention = Intention.of({ Action: 'deny', SourceType: 'consul' })
@@ -126,7 +126,7 @@ test('a deny takes the place of an allow that spells the caller in another way, 
 })
 
 for (const strict of ['deny', '']) {
-  test(`of two spellings that an earlier release has stored in one entry, that with less rights decides: "${strict}"`, () => {
+  test(`the more restrictive source wins if an earlier release stored two that differ only in case: "${strict}"`, () => {
     const source = (Name: string, Action: string) => ({ Name, Action, Precedence: 9 })
     const Sources = [source('WEB', 'allow'), source('web', strict)].map((each) => SourceIntention.of(each))
     const entries = new EntrySet([ServiceIntentions.of({ Name: 'api', Sources })])
@@ -147,7 +147,7 @@ for (const strict of ['deny', '']) {
   })
 }
 
-test('what cannot be checked opens nothing: tokens, costly patterns, requests of a service that speaks no HTTP', () => {
+test('permissions that cannot be evaluated fail closed: JWTs, expensive regexes, L7 rules on a TCP service', () => {
   const JWT = { Providers: [{ Name: 'okta' }] }
   assert.equal(asks(proxyConfig([{ Action: 'allow', JWT }]), '/'), false)
   assert.equal(asks(proxyConfig([{ Action: 'deny', HTTP: { PathPrefix: '/' }, JWT }], { allow: true }), '/'), false)
@@ -159,7 +159,7 @@ test('what cannot be checked opens nothing: tokens, costly patterns, requests of
   assert.deepEqual([allowed, byRequest, asks(tcp, '/')], [false, false, false])
 })
 
-test('a path of a rule matches however either side encodes it', () => {
+test('a path rule matches regardless of the percent-encoding of the rule or the request', () => {
   for (const PathPrefix of ['/\u00fc{', '/%c3%bc%7b', '/%C3%BC%7B']) {
     const of = proxyConfig([{ Action: 'deny', HTTP: { PathPrefix } }], { allow: true })
     for (const target of ['/%c3%bc{', '/%C3%BC%7b/x']) assert.equal(asks(of, target), false, `${PathPrefix} ${target}`)
@@ -167,7 +167,7 @@ test('a path of a rule matches however either side encodes it', () => {
   }
 })
 
-test('a deny of a character holds wherever the application would receive it', () => {
+test('a rule that denies a character matches wherever the application would receive that character', () => {
   const of = proxyConfig([{ Action: 'deny', HTTP: { PathRegex: '/a.*[|{].*' } }], { allow: true })
   for (const target of ['/a|', '/a%7C', '/a;|', '/%61;{', '/a/|/..']) assert.equal(asks(of, target), false, target)
   assert.ok(asks(of, '/b|'))
@@ -178,7 +178,7 @@ test('an allow of a prefix that ends in a dot allows no other path', () => {
   assert.deepEqual([asks(of, '/.well-known'), asks(of, '/admin'), asks(of, '/./admin')], [true, false, false])
 })
 
-test('readPath() bears any text, and leaves no dots, double slashes or encoded letters', () => {
+test('readPath() handles arbitrary input and leaves no dot segments or percent-encoded letters', () => {
   const random = seededRandom(5)
   const parts = ['/', '.', '..', '%2e', '%2F', '%25', '%5c', '\\', ';', 'a', '%61', '?', '%', '\u0000', '%41', '//']
   for (let round = 0; round < 20_000; round++) {

@@ -1,12 +1,12 @@
 /**
- * Which changes of intentions take a caller's right to connect away.
+ * Tests which intention changes revoke a caller's permission to connect.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { IntentionRule } from '../proxy-config/types.ts'
 import { type CallerPolicy, revokesCallers } from './caller-matrix.ts'
 
-/** Rules as `web allow`, `* deny` or `web@dc2 allow`, the most particular first. */
+/** Builds a policy from rules such as `web allow`, `* deny` or `web@dc2 allow`, most specific first. */
 function said(DefaultAllow: boolean, ...texts: readonly string[]): CallerPolicy {
   const Rules = texts.map((text): IntentionRule => {
     const [caller = '', Action = ''] = text.split(' ')
@@ -19,17 +19,17 @@ function said(DefaultAllow: boolean, ...texts: readonly string[]): CallerPolicy 
 
 const CHANGES: readonly [what: string, before: CallerPolicy, now: CallerPolicy, loses: boolean][] = [
   ['another caller is allowed', said(false, 'web allow'), said(false, 'web allow', 'job allow'), false],
-  ['a caller is denied who was allowed', said(false, 'web allow'), said(false, 'web deny'), true],
-  ['what allowed a caller is gone', said(false, 'web allow'), said(false), true],
-  ['a caller is denied who was allowed by default', said(true), said(true, 'web deny'), true],
-  ['a caller is denied who was denied by default', said(false), said(false, 'web deny'), false],
-  ['all are allowed in place of one', said(false, 'web allow'), said(false, '* allow'), false],
-  ['one is allowed in place of all', said(false, '* allow'), said(false, 'web allow'), true],
-  ['the default is another', said(true, 'web allow'), said(false, 'web allow'), true],
+  ['an allowed caller is denied', said(false, 'web allow'), said(false, 'web deny'), true],
+  ['an allow rule is removed', said(false, 'web allow'), said(false), true],
+  ['a caller that was allowed by default is denied', said(true), said(true, 'web deny'), true],
+  ['a caller that was denied by default is denied explicitly', said(false), said(false, 'web deny'), false],
+  ['a wildcard allow replaces an allow for one caller', said(false, 'web allow'), said(false, '* allow'), false],
+  ['an allow for one caller replaces a wildcard allow', said(false, '* allow'), said(false, 'web allow'), true],
+  ['the default changes to deny', said(true, 'web allow'), said(false, 'web allow'), true],
   ['callers of one datacenter are denied', said(true), said(true, 'web@dc2 deny', 'web allow'), true],
-  ['the same in another spelling', said(false, 'web allow'), said(false, 'WEB allow'), false],
+  ['only the case of the name changes', said(false, 'web allow'), said(false, 'WEB allow'), false],
 ]
 
 for (const [what, before, now, loses] of CHANGES) {
-  test(`losesCallers(): ${what}`, () => assert.equal(revokesCallers(before, now), loses))
+  test(`revokesCallers(): ${what}`, () => assert.equal(revokesCallers(before, now), loses))
 }

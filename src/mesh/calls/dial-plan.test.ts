@@ -1,5 +1,5 @@
 /**
- * The order of attempts: splits by weight, failover in order, never an unhealthy endpoint.
+ * Tests the order of connection attempts: weighted splits, failover order, and no unhealthy endpoints.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -57,7 +57,7 @@ const planOf = (...[all, upstream, random, dead = []]: [SidecarConfig, ResolvedU
 const ids = (plan: ReturnType<typeof dialPlan>) =>
   plan.map(({ target: { TargetID }, endpoint: { Port } }) => `${TargetID}:${Port}`)
 
-test('dialPlan() goes on to the next target of the failover, and never to an unhealthy endpoint', () => {
+test('dialPlan() fails over to the next target and skips unhealthy endpoints', () => {
   const [all, upstream] = proxyConfig(
     { web: 100 },
     cluster('web', target('dc1', endpoint(1, 1, false)), target('dc2', endpoint(2)), target('dc3', endpoint(3))),
@@ -80,7 +80,7 @@ test('dialPlan() tries at most three endpoints of a target, each once', () => {
   assert.equal(plan.at(-1), 'dc2:99')
 })
 
-test('pickWeighted() and dialPlan() follow the weights of splits and of endpoints', () => {
+test('pickWeighted() and dialPlan() respect split and endpoint weights', () => {
   const [all, upstream] = proxyConfig(
     { v1: 90, v2: 10 },
     cluster('v1', target('v1', endpoint(1, 9), endpoint(2, 1))),
@@ -96,7 +96,7 @@ test('pickWeighted() and dialPlan() follow the weights of splits and of endpoint
   assert.ok(Math.abs(share('v1:1') - 81) <= 3 && Math.abs(share('v1:2') - 9) <= 3 && Math.abs(share('v2:3') - 10) <= 3)
 })
 
-test('dialPlan() leaves what has just been found dead for the end, and finds the only endpoint that lives', () => {
+test('dialPlan() tries recently failed endpoints last, so the only live endpoint comes first', () => {
   const six = [1, 2, 3, 4, 5, 6].map((port) => endpoint(port))
   const [all, upstream] = proxyConfig({ web: 100 }, cluster('web', target('dc1', ...six), target('dc2', endpoint(9))))
   const plan = ids(planOf(all, upstream, seededRandom(1), [1, 2, 3, 4, 6]))

@@ -1,5 +1,5 @@
 /**
- * The way of requests through chains that are compiled from real entries.
+ * Tests request routing through discovery chains compiled from real config entries.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -18,7 +18,7 @@ import {
 const HTTP = { Kind: 'service-defaults', Protocol: 'http' }
 const SERVICES = ['web', 'admin', 'beta'].map((Name) => ({ ...HTTP, Name }))
 
-/** web as an upstream, as these entries make it. */
+/** Builds the upstream `web` from these config entries. */
 function web(...entries: readonly object[]): ResolvedUpstream {
   const set = new EntrySet([...SERVICES, ...entries].map((entry) => storedEntry(entryFromValue(entry))))
   const chain = { service: 'web', datacenter: 'dc1', trustDomain: 't.consul', overrideMeshGatewayMode: '' }
@@ -43,7 +43,7 @@ const routeOf = (
   return { ...route, service: cluster.split('.')[0] }
 }
 
-test('routeRequest() takes the first route whose conditions all hold, and the service itself where there is none', () => {
+test('routeRequest() picks the first route whose conditions all match, and defaults to the service itself', () => {
   const to = (Service: string) => ({ Service })
   const upstream = web(
     routes(
@@ -80,7 +80,7 @@ test('routeRequest() takes the first route whose conditions all hold, and the se
   assert.equal(serviceOf('/login', 'GET', { 'x-user': ['me'] }), 'web')
 })
 
-test('routeRequest() replaces what the route was found by, and leaves the query as it is', () => {
+test('routeRequest() rewrites the matched prefix and preserves the query string', () => {
   const rewriting = (HTTP: object, PrefixRewrite: string) => ({ Match: { HTTP }, Destination: { PrefixRewrite } })
   const upstream = web(
     routes(rewriting({ PathPrefix: '/api/' }, '/'), rewriting({ PathExact: '/old' }, '/new é'), {
@@ -93,7 +93,7 @@ test('routeRequest() replaces what the route was found by, and leaves the query 
   )
 })
 
-test('routeRequest() splits by weight behind a route, and collects what both say of headers', () => {
+test('routeRequest() splits by weight after a route, and collects the header modifiers of both', () => {
   const RequestHeaders = { Set: { 'x-from': 'split' } }
   const upstream = web(
     {
@@ -117,7 +117,7 @@ test('routeRequest() splits by weight behind a route, and collects what both say
   )
 })
 
-test('routeRequest() says how long an answer may take, and after which ones the request is made again', () => {
+test('routeRequest() returns the request timeout and the retry policy', () => {
   const Destination = { RequestTimeout: '3s', NumRetries: 4, RetryOn: ['gateway-error'], RetryOnStatusCodes: [418] }
   const upstream = web(routes({ Match: { HTTP: { PathPrefix: '/r' } }, Destination }), {
     Kind: 'service-resolver',
@@ -131,7 +131,7 @@ test('routeRequest() says how long an answer may take, and after which ones the 
   assert.deepEqual([other.timeoutMs, other.isRetried(503)], [7_000, false])
 })
 
-test('a negative RequestTimeout turns the timeout off, and overrides that of the resolver', () => {
+test("a negative RequestTimeout disables the timeout and overrides the resolver's value", () => {
   const resolver = (RequestTimeout: string) => ({ Kind: 'service-resolver', Name: 'web', RequestTimeout })
   const off = routes({ Match: { HTTP: { PathPrefix: '/r' } }, Destination: { RequestTimeout: '-1s' } })
   assert.equal(routeOf(web(off, resolver('7s')), '/r').timeoutMs, 0)

@@ -1,5 +1,6 @@
 /**
- * Chains against recorded ones: every case writes its entries, refusals included, and compiles what was asked for.
+ * Compares compiled discovery chains with recorded ones. Each case replays its writes, including rejected ones, and
+ * then compiles the requested chains.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -40,7 +41,7 @@ const { cases }: { cases: Case[] } = JSON.parse(
 )
 const TRUST_DOMAIN = '66679aad-6740-68de-6eb4-3b50d0fc5ad2.consul'
 
-/** The entries after a write, or the text of its refusal. */
+/** Returns the entries after a write, or the error message if the write is rejected. */
 function write(entries: EntrySet, { put, delete: removed }: Write): EntrySet | string {
   try {
     if (put !== undefined) {
@@ -79,7 +80,7 @@ for (const { name, writes, chains } of cases) {
         autoVirtualIps: response.Chain.AutoVirtualIPs,
         manualVirtualIps: response.Chain.ManualVirtualIPs,
       })
-      // Text, so that the order of the fields counts too.
+      // Compared as text, so that field order is checked too.
       assert.equal(
         JSON.stringify(CompiledDiscoveryChain.toJson(chain), null, 1),
         JSON.stringify(response.Chain, null, 1),
@@ -88,7 +89,7 @@ for (const { name, writes, chains } of cases) {
   })
 }
 
-test('customizationHash() is the one that a real server computes, for each override alone and together', () => {
+test('customizationHash() matches a real server, for single and combined overrides', () => {
   const hash = (meshGatewayMode: string, protocol: string, timeout: string) =>
     customizationHash({ meshGatewayMode, protocol, connectTimeoutNs: parseDuration(timeout) ?? 0 })
   assert.deepEqual(
@@ -103,7 +104,7 @@ test('customizationHash() is the one that a real server computes, for each overr
   assert.equal(hash('', '', '0s'), '')
 })
 
-/** Splitters each of which leads to the next two. */
+/** A series of splitters that each split to the next two. */
 function doubling(count: number): EntrySet {
   const entries = [{ Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http' } }].map((value) =>
     entryFromValue(value),
@@ -118,14 +119,14 @@ function doubling(count: number): EntrySet {
   return new EntrySet(entries)
 }
 
-test('compileChain() refuses splitters that multiply without end, by name and limit', () => {
+test('compileChain() rejects exponentially growing splitters, and reports the chain and the limit', () => {
   assert.throws(() => compileChain(doubling(40), { service: 's0', datacenter: 'dc1', trustDomain: 't' }), {
     code: 'CHAIN_TOO_LARGE',
-    message: /^Compile discovery chain "s0": more than 1024 destinations of a splitter$/,
+    message: /^Compile discovery chain "s0": more than 1024 splits in one splitter$/,
   })
 })
 
-test('compileChain() refuses a row of splitters that is too long', () => {
+test('compileChain() rejects splitters that are nested too deeply', () => {
   const entries = Array.from({ length: 100 }, (_, i) =>
     entryFromValue({ Kind: 'service-splitter', Name: `s${i}`, Splits: [{ Weight: 100, Service: `s${i + 1}` }] }),
   )
@@ -134,7 +135,7 @@ test('compileChain() refuses a row of splitters that is too long', () => {
   })
 })
 
-test('compileChain() follows a thousand redirects, and finds the circle behind them', () => {
+test('compileChain() follows a thousand redirects and detects a cycle at their end', () => {
   const redirects = Array.from({ length: 1000 }, (_, i) =>
     entryFromValue({ Kind: 'service-resolver', Name: `r${i}`, Redirect: { Service: `r${i + 1}` } }),
   )
@@ -144,7 +145,7 @@ test('compileChain() follows a thousand redirects, and finds the circle behind t
   assert.throws(() => compileChain(new EntrySet([...redirects, back]), request), { code: 'CHAIN_INVALID' })
 })
 
-test('compileChain() leads to an external service past every gateway, whoever says a mode', () => {
+test('compileChain() bypasses mesh gateways for an external service, wherever a mode is configured', () => {
   const service = { Kind: 'service-defaults', Name: 'c', ExternalSNI: 'c.example.com', MeshGateway: { Mode: 'remote' } }
   const everyone = { Kind: 'proxy-defaults', Name: 'global', MeshGateway: { Mode: 'local' } }
   const entries = new EntrySet([service, everyone].map((body) => entryFromValue(body)))

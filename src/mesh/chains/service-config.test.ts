@@ -1,5 +1,5 @@
 /**
- * What a service's proxy is told by defaults, against recorded answers and the order of strength in the documentation.
+ * Tests how defaults resolve into a proxy's configuration, against recorded responses and the documented precedence.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -18,7 +18,7 @@ const recorded: { captured: Call[]; hand_made: Call[] } = JSON.parse(
 
 const entries = (...bodies: object[]) => new EntrySet(bodies.map((body) => storedEntry(entryFromValue(body))))
 
-test('resolveServiceConfig() gives the recorded answers: nothing, own defaults, defaults for all', () => {
+test('resolveServiceConfig() returns the recorded responses: no defaults, service defaults, global defaults', () => {
   const before = [
     entries(),
     entries({ Kind: 'service-defaults', Name: 'web', Protocol: 'http', Meta: { owner: 'a' } }),
@@ -64,7 +64,7 @@ const web = {
   },
 }
 
-test('a service\u2019s own defaults are stronger than those for all, key by key', () => {
+test('service-defaults override proxy-defaults, key by key', () => {
   const resolved = resolveServiceConfig(entries(everyone, web), {
     service: 'web',
     mode: '',
@@ -82,7 +82,7 @@ test('a service\u2019s own defaults are stronger than those for all, key by key'
   assert.equal(resolved.UpstreamConfigs, null)
 })
 
-test('for an upstream: what is said about it, then about all upstreams, then its own protocol', () => {
+test("upstream precedence: its override, then the upstream defaults, then the upstream service's protocol", () => {
   const resolved = resolveServiceConfig(entries(everyone, web), {
     service: 'web',
     mode: '',
@@ -109,7 +109,7 @@ test('for an upstream: what is said about it, then about all upstreams, then its
   )
 })
 
-test('a transparent proxy is told about upstreams that it did not name', () => {
+test('a transparent proxy receives the config of upstreams that it did not declare', () => {
   const resolved = resolveServiceConfig(entries(web), {
     service: 'web',
     mode: 'transparent',

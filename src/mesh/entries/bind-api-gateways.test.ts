@@ -1,4 +1,6 @@
-/** Routes find the listeners that take them. */
+/**
+ * Tests how routes bind to API gateway listeners.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type ConfigEntry, type ConfigEntryKind, configEntryFromJson } from '#codec'
@@ -30,7 +32,7 @@ const http = (Name: string, SectionName: string, Hostnames: readonly string[] = 
     Rules: [{ Services: [{ Name: 'web' }] }],
   })
 
-test('bindApiGateway() binds a route to the listeners that it names, whose protocol and host are its own', () => {
+test('bindApiGateway() binds a route to the referenced listeners whose protocol and hostname match', () => {
   const source = new EntrySet([
     gateway,
     entry('inline-certificate', { Name: 'here' }),

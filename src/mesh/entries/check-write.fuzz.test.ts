@@ -1,6 +1,6 @@
 /**
- * The promise of check-write.ts, by chance: whatever sequence of writes and removals is let through, every chain
- * compiles after each of them, and every graph is closed.
+ * Fuzzes the invariant of check-write.ts: after any sequence of accepted writes and deletes, every discovery chain
+ * compiles and has no dangling references.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -11,7 +11,7 @@ import { checkDelete, checkWrite, compileChain, EntrySet, entryFromValue } from 
 const SERVICES = ['a', 'b', 'c', 'd', 'e']
 const one = <T>(random: Random, items: readonly T[]): T => items[random.int(items.length)]!
 
-/** An entry that may fit the others or not. */
+/** A random entry, which may conflict with the others. */
 function entry(random: Random): object {
   const Name = one(random, SERVICES)
   const Service = one(random, ['', ...SERVICES])
@@ -64,7 +64,7 @@ function step(entries: EntrySet, random: Random): EntrySet {
   return entries.with({ kind: stored.Kind, name: configEntryName(stored), entry: stored })
 }
 
-/** Every node that is named is there, every target that is named too, and weights add up. */
+/** Asserts that every referenced node and target exists and that split weights sum to 100. */
 function assertClosed(chain: CompiledDiscoveryChain): void {
   const nodes = chain.Nodes ?? {}
   assert.ok(Object.hasOwn(nodes, chain.StartNode))
@@ -79,7 +79,7 @@ function assertClosed(chain: CompiledDiscoveryChain): void {
   }
 }
 
-test('after every write that was let through, every chain compiles; refusals are typed and change nothing', () => {
+test('every chain compiles after every accepted write; rejected writes throw typed errors and change nothing', () => {
   const random = seededRandom(1_414)
   let accepted = 0
   let refused = 0

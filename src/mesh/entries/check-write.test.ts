@@ -1,5 +1,5 @@
 /**
- * Writes that would break something else: refused by the name of what would break, and nothing is changed.
+ * Tests that a write that would break another config entry is rejected, names that entry and changes nothing.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -35,7 +35,7 @@ const L7 = {
   Sources: [{ Name: 'a', Permissions: [{ Action: 'allow', HTTP: { PathPrefix: '/' } }] }],
 }
 
-test('checkWrite() keeps a protocol that intentions on requests need', () => {
+test('checkWrite() rejects a protocol change that would break L7 intentions', () => {
   const entries = written(HTTP, L7)
   const message = 'service "web" has protocol "tcp", which is incompatible with L7 intentions permissions'
   assert.throws(refusal(entries, { ...HTTP, Protocol: 'tcp' }), { message })
@@ -43,7 +43,7 @@ test('checkWrite() keeps a protocol that intentions on requests need', () => {
   checkWrite(entries, entryFromValue({ ...HTTP, Protocol: 'grpc' }), 'dc1')
 })
 
-test('checkWrite() keeps the protocol of an ingress listener, also when the default for all changes', () => {
+test('checkWrite() rejects a protocol change that would break an ingress listener, including through proxy-defaults', () => {
   const entries = written(
     { Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http' } },
     {
@@ -58,7 +58,7 @@ test('checkWrite() keeps the protocol of an ingress listener, also when the defa
   assert.throws(() => checkDelete(entries, 'proxy-defaults', 'global', 'dc1'), { code: 'ENTRY_INVALID' })
 })
 
-test('checkWrite() refuses what secondaries of Consul would leave out, but not what is there already', () => {
+test('checkWrite() rejects entries that Consul secondaries would not replicate, unless they are already stored', () => {
   const external = { Kind: 'service-defaults', Name: 'c', ExternalSNI: 'c.example.com' }
   const redirect = { Kind: 'service-resolver', Name: 'c', Redirect: { Service: 'd' } }
   const message = 'service "c" has an external SNI set; cannot define redirects for external services'
@@ -117,7 +117,7 @@ test('checkWrite() refuses what secondaries of Consul would leave out, but not w
   }
 })
 
-test('checkWrite() lets what was stored with a problem be changed around it', () => {
+test('checkWrite() allows changes to the other parts of a stored invalid entry', () => {
   const rule = (Value: string) => ({ Matches: [{ Path: { Match: 'prefix', Value } }] })
   const route = (...paths: string[]) => ({ Kind: 'http-route', Name: 'r', Rules: paths.map(rule) })
   const ingress = (Port: number, ...Hosts: string[]) => {
@@ -131,14 +131,14 @@ test('checkWrite() lets what was stored with a problem be changed around it', ()
   assert.throws(refusal(stored, ingress(80, 'h', 'h')), { message: /must be unique within a listener: "h"/ })
 })
 
-test('checkWrite() takes proxy-defaults without a name, and its protocol in any case', () => {
+test('checkWrite() accepts proxy-defaults without a name, and an upper-case protocol', () => {
   const entries = written({ Kind: 'proxy-defaults', Config: { protocol: 'HTTP' } })
   assert.equal(entries.get('proxy-defaults', 'global')?.Name, 'global')
   const routes = { Kind: 'service-router', Name: 'web', Routes: [] }
   checkWrite(entries, entryFromValue(routes), 'dc1')
 })
 
-test('checkWrite() sees what depends on a service over several steps, and says whose chain it is', () => {
+test('checkWrite() checks transitive dependents of a service and names the affected service', () => {
   const entries = written(
     HTTP,
     { ...HTTP, Name: 'a' },
@@ -155,13 +155,13 @@ test('checkWrite() sees what depends on a service over several steps, and says w
   checkDelete(entries, 'service-router', 'there-is-none', 'dc1')
 })
 
-test('checkWrite() lets plain text in only after the mesh allows it', () => {
+test('checkWrite() accepts permissive mTLS only if the mesh entry allows it', () => {
   const permissive = { Kind: 'service-defaults', Name: 'web', MutualTLSMode: 'permissive' }
   assert.throws(refusal(new EntrySet(), permissive), { message: /AllowEnablingPermissiveMutualTLS is not enabled/ })
   written({ Kind: 'mesh', AllowEnablingPermissiveMutualTLS: true }, permissive)
 })
 
-test('checkWrite() returns what is to be stored, frozen, and changes nothing it was given', () => {
+test('checkWrite() returns the normalized entry, frozen, and does not mutate its input', () => {
   const body = entryFromValue({
     ...L7,
     Sources: [
@@ -182,7 +182,7 @@ test('checkWrite() returns what is to be stored, frozen, and changes nothing it 
   assert.ok(Object.isFrozen(stored) && Object.isFrozen(stored.Sources))
 })
 
-test('the old way of intentions: not where entries are written the new way, not to another destination', () => {
+test('legacy intentions cannot be added to a name-based entry or moved to another destination', () => {
   const issue = { id: '76258aaf-ed8c-44aa-becb-a9cb96df5acd', now: '2026-11-23T10:20:13Z' }
   const old = Intention.of({ SourceName: 'a', DestinationName: 'db', Action: 'allow' })
   const entry = createLegacyIntention(new EntrySet(), old, issue)
@@ -197,7 +197,7 @@ test('the old way of intentions: not where entries are written the new way, not 
   assert.throws(() => createLegacyIntention(new EntrySet([mixed]), old, issue), { code: 'INTENTION_INVALID' })
 })
 
-/** Services that all have entries, some of which name others. */
+/** A resolver and L7 intentions for each of `count` services. */
 function many(count: number): EntrySet {
   const everyone = entryFromValue({ Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http' } })
   const resolvers = Array.from({ length: count }, (_, i) =>
@@ -207,7 +207,7 @@ function many(count: number): EntrySet {
   return new EntrySet([everyone, ...resolvers, ...intentions])
 }
 
-test('a change of the defaults for all is checked against every chain', () => {
+test('a change to proxy-defaults is checked against every chain', () => {
   const entries = many(500)
   assert.throws(() => checkDelete(entries, 'proxy-defaults', 'global', 'dc1'), {
     code: 'ENTRY_INVALID',

@@ -1,5 +1,5 @@
 /**
- * Bodies of entries: every spelling that people use, what is refused, and that nothing else can come out.
+ * Tests config entry decoding: accepted key spellings, rejected input, and that all errors are typed.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -8,7 +8,7 @@ import { HanseError, seededRandom } from '#base'
 import { CONFIG_ENTRY_KINDS, type ConfigEntry, configEntryToJson, goJson, parseHcl } from '#codec'
 import { decodeEntryJson, EntrySet, entryFromValue, storedEntry, validateEntry } from '../index.ts'
 
-/** The JSON that is shown, without the hash. */
+/** The entry's API JSON, without the hash. */
 function shown(entry: ConfigEntry): string {
   return goJson(configEntryToJson({ ...entry, Hash: 0 }))
 }
@@ -53,7 +53,7 @@ test('decodeEntryJson() and entryFromValue() give the same entry for every spell
   assert.match(shown(fromHcl), /^\{"ConnectTimeout":"15s","Kind":"service-resolver","Name":"web",/)
 })
 
-test('opaque keys keep their spelling, their numbers are floats, and nothing in them is nil', () => {
+test('opaque config keeps the spelling of its keys, decodes numbers as floats and drops nulls', () => {
   const entry = decodeEntryJson(
     '{"kind":"proxy-defaults","name":"global","config":{"envoy_x":{"A_b":[1,null,"c"]},"none":null,"big":9007199254740993}}',
   )
@@ -61,7 +61,7 @@ test('opaque keys keep their spelling, their numbers are floats, and nothing in 
   assert.deepEqual(entry.Config, { envoy_x: { A_b: [1, 'c'] }, big: 9_007_199_254_740_992 })
 })
 
-test('all unknown keys and all values that cannot be read are named at once', () => {
+test('one error lists all unknown keys or all undecodable values', () => {
   const body = (json: unknown) => problemOf(() => decodeEntryJson(JSON.stringify(json)))
   assert.equal(
     body({ Kind: 'service-splitter', Name: 'x', Splits: [{ Weight: 100, Wieght: 1 }], zzz: 1 }),
@@ -83,7 +83,7 @@ test('all unknown keys and all values that cannot be read are named at once', ()
   )
 })
 
-test('a key that is a name of Object itself is data like any other', () => {
+test('keys such as __proto__ and constructor are ordinary data', () => {
   const entry = decodeEntryJson('{"Kind":"service-resolver","Name":"x","Subsets":{"__proto__":{},"constructor":{}}}')
   assert.ok(entry.Kind === 'service-resolver')
   assert.deepEqual(Object.keys(entry.Subsets ?? {}), ['__proto__', 'constructor'])
@@ -93,7 +93,7 @@ test('a key that is a name of Object itself is data like any other', () => {
   )
 })
 
-test('storedEntry(): equal content has an equal hash, whoever wrote it when; other content has another', () => {
+test('storedEntry(): the hash depends on the content, not on the indexes', () => {
   const entry = storedEntry(entryFromValue({ Kind: 'service-defaults', Name: 'x', Protocol: 'http' }))
   assert.equal(storedEntry({ ...entry, CreateIndex: 7, ModifyIndex: 9 }).Hash, entry.Hash)
   assert.notEqual(
@@ -102,7 +102,7 @@ test('storedEntry(): equal content has an equal hash, whoever wrote it when; oth
   )
 })
 
-test('EntrySet: a change makes another set, and leaves the first as it was', () => {
+test('EntrySet: a change returns a new set and leaves the original unchanged', () => {
   const before = new EntrySet([
     entryFromValue({ Kind: 'mesh' }),
     entryFromValue({ Kind: 'service-defaults', Name: 'b' }),
@@ -130,7 +130,7 @@ const bodies = exchanges.flatMap(({ path, body }) =>
   body !== undefined && path.startsWith('/v1/config') ? [body] : [],
 )
 
-test('fuzz: mutated JSON and HCL are read or refused with a typed error, never with another', () => {
+test('fuzz: mutated JSON and HCL are decoded or rejected with a typed error', () => {
   const random = seededRandom(4)
   const pieces = [
     '{',
@@ -169,7 +169,7 @@ test('fuzz: mutated JSON and HCL are read or refused with a typed error, never w
   }
 })
 
-/** Any value, small. */
+/** A small random value. */
 function anything(random: ReturnType<typeof seededRandom>, depth: number): unknown {
   const leaves = [null, true, 0, -5, 1.5, '', 'x', '5s', '*', '/']
   if (depth === 0 || random.float() < 0.4) return leaves[random.int(leaves.length)]
@@ -179,7 +179,7 @@ function anything(random: ReturnType<typeof seededRandom>, depth: number): unkno
   }
 }
 
-test('fuzz: any value in any field of any kind is read or refused with a typed error', () => {
+test('fuzz: any value in any field of any kind is decoded or rejected with a typed error', () => {
   const random = seededRandom(11)
   for (let round = 0; round < 6000; round++) {
     const kind = CONFIG_ENTRY_KINDS[random.int(CONFIG_ENTRY_KINDS.length)]!

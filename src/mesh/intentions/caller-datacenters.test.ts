@@ -1,5 +1,5 @@
 /**
- * Intentions about callers of one datacenter: which one decides, and what readers make of them that do not know such.
+ * Tests intentions with a source datacenter: their precedence, and how software without support for them decodes them.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -54,7 +54,7 @@ function sidecarOf(entries: EntrySet, DefaultAllow: boolean): SidecarConfig {
 /** The fields that earlier releases and Consul do not know. */
 const UNKNOWN_TO_OTHERS = /WithDatacenters?$|^(Source)?Datacenter$/
 
-/** A value as a program reads it that skips these fields. */
+/** A value as seen by a decoder that skips these fields. */
 function skipped(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(skipped)
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value
@@ -76,7 +76,7 @@ function randomEntries(random: Random): EntrySet {
   return new EntrySet([entry('api', sources()), ...(random.int(2) === 0 ? [] : [entry('*', sources())])])
 }
 
-test('the intention about callers of a datacenter decides before that about the same callers of all', () => {
+test('an intention with a source datacenter takes precedence over one for the same source in all datacenters', () => {
   const entries = new EntrySet([
     entry('api', [
       source('web', '', 'deny'),
@@ -100,7 +100,7 @@ test('the intention about callers of a datacenter decides before that about the 
   )
 })
 
-test('a sidecar decides as the API says, and nobody who does not know datacenters of callers allows more', () => {
+test('the sidecar agrees with the check API, and software that ignores source datacenters never allows more', () => {
   const random = seededRandom(3)
   for (let round = 0; round < 500; round++) {
     const entries = randomEntries(random)
@@ -119,7 +119,7 @@ test('a sidecar decides as the API says, and nobody who does not know datacenter
   }
 })
 
-test('what is stored, copied and answered is read as it was written, and as a denial by others', () => {
+test('source datacenters round-trip through msgpack, and decoders that skip them see a deny', () => {
   const api = entry('api', [source('web', 'dc2', 'allow'), source('web', '', 'allow'), source('shop', '', 'allow')])
   const entries = new EntrySet([api])
   const Intentions = listIntentions(entries)
@@ -144,7 +144,7 @@ test('what is stored, copied and answered is read as it was written, and as a de
   )
 })
 
-test('a change of an intention about callers of a datacenter is one that others do not know', () => {
+test('a write with a source datacenter is an unknown operation to servers without support for it', () => {
   for (const Op of ['create', 'update', 'upsert', 'delete']) {
     const change = (SourceDatacenter: string) =>
       IntentionRequest.of({ Op, Intention: Intention.of({ SourceName: 'web', SourceDatacenter }) })
@@ -155,7 +155,7 @@ test('a change of an intention about callers of a datacenter is one that others 
   }
 })
 
-test('an entry names callers once for each datacenter, and datacenters by their names', () => {
+test('an entry lists a source at most once per datacenter, and datacenter names must be valid', () => {
   const check = (...sources: readonly SourceIntention[]) =>
     validateEntry(normalizeEntry(ServiceIntentions.of({ Name: 'api', Sources: sources })))
   check(source('web', '', 'deny'), source('web', 'dc1', 'allow'), source('web', 'dc2', 'allow'))
@@ -167,5 +167,5 @@ test('an entry names callers once for each datacenter, and datacenters by their 
     assert.throws(() => check(source('web', name, 'allow')), /Sources\[0\]\.Datacenter ".*" may only have/, name)
   }
   const peer = { ...source('web', 'dc2', 'allow'), Peer: 'other' }
-  assert.throws(() => check(peer), /Datacenter cannot be set beside Peer/)
+  assert.throws(() => check(peer), /Datacenter cannot be set with Peer/)
 })

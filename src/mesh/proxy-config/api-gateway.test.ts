@@ -1,5 +1,5 @@
 /**
- * Routes of API gateways, where what they say could let in too much, or be refused as a whole.
+ * Tests API gateway routes that could admit too much traffic or make Envoy reject the whole configuration.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -10,7 +10,7 @@ import { EntrySet } from '../entries/entry-source.ts'
 import { apiGatewayListeners, apiGatewayPlan } from './api-gateway.ts'
 import { buildUpstream } from './build-upstream.ts'
 
-/** The plan of a gateway that these entries are about, with its listeners, and the upstreams that its hosts are. */
+/** Returns the gateway's plan for these entries, with its listeners and the upstream of each host. */
 function planned(...entries: readonly object[]) {
   const source = new EntrySet(entries.map((entry) => entryFromValue(entry as never)))
   const plan = apiGatewayPlan({
@@ -30,7 +30,7 @@ const route = (Name: string, more: object = {}) => ({
   ...{ Rules: [{ Services: [{ Name: 'api' }] }], ...more },
 })
 
-test('shares of several services add up to the whole, whatever their weights are', () => {
+test('split weights of several services always sum to 100%', () => {
   const Services = ['a', 'b', 'c'].map((Name) => ({ Name, Weight: 1 }))
   const { upstreams } = planned(gateway(listener()), route('r', { Rules: [{ Services }] }))
   const splits = Object.values(upstreams[0]?.Chain.Nodes ?? {}).flatMap((node) => node?.Splits ?? [])
@@ -40,7 +40,7 @@ test('shares of several services add up to the whole, whatever their weights are
   )
 })
 
-test('requests that need a token which nobody looks at are refused', () => {
+test('requests to a route with an unsupported JWT filter are denied', () => {
   const Rules = [{ Filters: { JWT: { Providers: [{ Name: 'okta' }] } }, Services: [{ Name: 'api' }] }]
   const { listeners, unsupported, upstreams } = planned(
     gateway(listener()),
@@ -57,7 +57,7 @@ test('requests that need a token which nobody looks at are refused', () => {
   assert.match(unsupported.join(), /"b.example.com".* refused/)
 })
 
-test('a port is opened once, and one that is to be encrypted only with a certificate', () => {
+test('a port gets one listener, and a TLS port only if it has a certificate', () => {
   const TLS = { Certificates: [{ Kind: 'file-system-certificate', Name: 'shop' }] }
   const entries = [gateway(listener({ TLS }), listener({ Name: 'more', Hostname: '*.example.com', TLS })), route('r')]
   assert.deepEqual(planned(...entries).listeners, [])
@@ -102,7 +102,7 @@ test('the most specific listener owns a host, with or without a route for it', (
   )
 })
 
-test('routes for one host in two spellings are merged, and hosts with the same checksum stay apart', () => {
+test('routes whose hosts differ only in case are merged, and hosts with the same checksum stay separate', () => {
   const to = (service: string, host: string) =>
     route(service, { Hostnames: [host], Rules: [{ Services: [{ Name: service }] }] })
   const { listeners, upstreams } = planned(

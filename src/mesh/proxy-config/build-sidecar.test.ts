@@ -1,6 +1,6 @@
 /**
- * Rulesets against what Consul told its proxies in the same laboratory: dc1 (primary) with web and db, dc2
- * with front and db, a gateway each.
+ * Compares proxy configs with what Consul sent its proxies in the same lab setup: dc1 (primary) with web and db, dc2
+ * with front and db, and one mesh gateway each.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -53,7 +53,7 @@ function vector<T>(name: string): T {
 const recorded = vector<{ proxies: { front: RecordedProxy; db2: RecordedProxy } }>('sidecar-clusters.json').proxies
 const bodies = vector<{ vectors: { method: string; body_hex: string }[] }>('config-entry-bodies.json').vectors
 
-/** The entries of the laboratory, as its secondary got them. */
+/** The lab's config entries, as replicated to the secondary. */
 const last = bodies.filter(({ method }) => method === 'ConfigEntry.ListAll').at(-1)!
 const laboratory = new EntrySet(decode(IndexedGenericConfigEntries, Buffer.from(last.body_hex, 'hex')).Entries)
 const TRUST_DOMAIN = '301b3c12-45e6-cd31-e038-69a79960e8a9.consul'
@@ -96,7 +96,7 @@ const FRONT = NodeService.of({
   }),
 })
 
-/** What the operation around the builder does: asks, compiles, hands over. */
+/** Mirrors the builder's caller: resolves defaults, compiles the chains and builds the config. */
 function rulesetOf(
   proxy: NodeService,
   change: Partial<SidecarInputs & EndpointSources> = {},
@@ -127,7 +127,7 @@ function rulesetOf(
 
 const seconds = (ms: number) => `${ms / 1000}s`
 
-test('a sidecar with upstreams in two datacenters gets the clusters, names and identities that Envoy got', () => {
+test('a sidecar with upstreams in two datacenters gets the recorded clusters, SNIs and SPIFFE IDs', () => {
   const { Clusters } = rulesetOf(FRONT)
   const clusters: RecordedProxy['clusters'] = {}
   const endpoints: RecordedProxy['endpoints'] = {}
@@ -150,7 +150,7 @@ test('a sidecar with upstreams in two datacenters gets the clusters, names and i
   assert.deepEqual(endpoints, known)
 })
 
-test('its listeners have the recorded names, and lead by chain and weight to clusters', () => {
+test('sidecar listeners have the recorded names and route to weighted clusters through their chains', () => {
   const { Public, Upstreams } = rulesetOf(FRONT)
   assert.deepEqual([Public.Name, ...Upstreams.map(({ Listener }) => Listener.Name)].sort(), recorded.front.listeners)
   assert.equal(seconds(Public.LocalApp.ConnectTimeoutMs), recorded.front.local_connect_timeout)
@@ -186,7 +186,7 @@ const DB2 = NodeService.of({
   Proxy: ConnectProxyConfig.of({ DestinationServiceName: 'db', LocalServicePort: 5433 }),
 })
 
-test('the rules of a destination are the recorded principals, and decide about callers of any datacenter', () => {
+test("a destination's rules have the recorded principals and apply to callers from any datacenter", () => {
   const proxyConfig = rulesetOf(DB2)
   assert.deepEqual(
     proxyConfig.Public.Rules.map(({ Principal }) => Principal),
@@ -203,7 +203,7 @@ test('the rules of a destination are the recorded principals, and decide about c
   }
 })
 
-test('a rule about requests lets no unread connection in, and a deny of everyone yields to an exact allow', () => {
+test('an L7 intention denies L4 connections, and an exact allow overrides a wildcard deny', () => {
   const entries = laboratory.with({
     kind: 'service-intentions',
     name: 'db',
@@ -226,7 +226,7 @@ test('a rule about requests lets no unread connection in, and a deny of everyone
   assert.equal(rulesetOf(DB2, { defaultAllow: true, intentions: [] }).Public.DefaultAllow, true)
 })
 
-test('an intention that demands a token (JWT) lets nobody in without one', () => {
+test('an intention that requires a JWT denies connections without one', () => {
   const entry = storedEntry(
     entryFromValue({
       Kind: 'service-intentions',
@@ -240,7 +240,7 @@ test('an intention that demands a token (JWT) lets nobody in without one', () =>
   assert.equal(authorizeConnection(proxyConfig, `spiffe://${TRUST_DOMAIN}/ns/default/dc/dc1/svc/web`).allowed, false)
 })
 
-test('endpoints carry health and weight, and their WAN addresses when they are called from away', () => {
+test('endpoints carry health and weight, and use WAN addresses across datacenters', () => {
   const away = CheckServiceNode.of({
     ...instance('db', 21702, 'warning'),
     Node: Node.of({ Node: 'n', Address: '10.0.0.1', TaggedAddresses: { wan: '198.51.100.1' } }),
@@ -273,19 +273,19 @@ test('endpoints carry health and weight, and their WAN addresses when they are c
   ])
 })
 
-test('buildSidecarConfig(): equal inputs give an equal, frozen ruleset that JSON carries whole', () => {
+test('buildSidecarConfig(): equal inputs give equal configs, which are frozen and serializable as JSON', () => {
   const proxyConfig = rulesetOf(FRONT)
   assert.deepEqual(JSON.parse(JSON.stringify(proxyConfig)), JSON.parse(JSON.stringify(rulesetOf(FRONT))))
   assert.ok(Object.isFrozen(proxyConfig) && Object.isFrozen(proxyConfig.Clusters[0]?.Targets[0]?.Endpoints))
 })
 
-test('a sidecar without an address listens on all of the family of its node', () => {
+test("a sidecar without an address listens on the wildcard address of its node's IP family", () => {
   const front = NodeService.of({ ...FRONT, Address: '' })
   const listens = (Address: string) => rulesetOf(front, { node: Node.of({ Node: 'c2', Address }) }).Public.Address
   assert.deepEqual([listens('10.0.0.1'), listens('2a00:1450::1')], ['0.0.0.0', '::'])
 })
 
-test('what is registered and has no place in a ruleset is named in it', () => {
+test('the proxy config lists unsupported settings of the registration', () => {
   const upstream = (DestinationName: string, more: object) =>
     Upstream.of({ DestinationName, LocalBindPort: 1, ...more })
   const Upstreams = [
@@ -307,7 +307,7 @@ test('what is registered and has no place in a ruleset is named in it', () => {
   assert.deepEqual(rulesetOf(FRONT).Unsupported, [])
 })
 
-test('limits of an upstream are read as entries and as registrations spell them', () => {
+test('upstream limits accept the key spellings of both config entries and registrations', () => {
   const limitsOf = (limits: object) => {
     const upstream = Upstream.of({ DestinationName: 'web', LocalBindPort: 1, Config: { limits: { ...limits } } })
     const sidecar = { ...FRONT.Proxy, Upstreams: [upstream] }
@@ -317,22 +317,22 @@ test('limits of an upstream are read as entries and as registrations spell them'
   assert.deepEqual(limitsOf({ max_connections: 3, max_pending_requests: 4 }), [3, 4, 0])
 })
 
-test('buildSidecarConfig() refuses what is no sidecar', () => {
+test('buildSidecarConfig() rejects a service that is not a sidecar', () => {
   assert.throws(() => rulesetOf(NodeService.of({ ...FRONT, Kind: 'mesh-gateway' })), {
-    message: 'Build ruleset of proxy "front-sidecar-proxy": kind "mesh-gateway" is not connect-proxy',
+    message: 'Build config for proxy "front-sidecar-proxy": kind "mesh-gateway" is not connect-proxy',
   })
   const incomplete = NodeService.of({ ...FRONT, Proxy: ConnectProxyConfig.of() })
   assert.throws(() => rulesetOf(incomplete, { defaults: ServiceConfigResponse.of() }), { code: 'RULESET_INCOMPLETE' })
 })
 
-test('a ruleset is the same after its JSON and after its bytes', () => {
+test('a proxy config round-trips through JSON and msgpack', () => {
   const proxyConfig = rulesetOf(FRONT)
   const json: unknown = JSON.parse(JSON.stringify(SidecarConfig.toJson(proxyConfig)))
   assert.deepEqual(SidecarConfig.fromJson(json, '', { unknownKeys: 'refuse' }), proxyConfig)
   assert.deepEqual(decode(SidecarConfig, encode(SidecarConfig, proxyConfig)), proxyConfig)
 })
 
-test('fuzz: a ruleset with broken bytes or JSON is refused with a typed error', () => {
+test('fuzz: corrupt msgpack or JSON of a proxy config fails only with typed errors', () => {
   const random = seededRandom(9)
   const bytes = encode(SidecarConfig, rulesetOf(FRONT))
   const text = JSON.stringify(SidecarConfig.toJson(rulesetOf(FRONT)))

@@ -1,5 +1,5 @@
 /**
- * A gateway's registration and configuration → where it listens.
+ * Tests how a gateway's bind addresses follow from its registration and configuration.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -15,15 +15,15 @@ const proxy = NodeService.of({
 const binds = (config: Readonly<Record<string, unknown>>, of = proxy, node = '10.0.0.9') =>
   gatewayBinds(of, node, config).map(({ Name, Address, Port }) => `${Name} ${Address} ${Port}`)
 
-test('a gateway listens at the address of its registration, or at all of its machine', () => {
+test('a gateway binds its registered address, or the wildcard address', () => {
   assert.deepEqual(binds({}), ['default 10.0.0.1 443'])
   const anywhere = NodeService.of({ Port: 443 })
   assert.deepEqual(binds({}, anywhere), ['default 0.0.0.0 443'])
   assert.deepEqual(binds({}, anywhere, '2001:db8::1'), ['default :: 443'])
-  assert.deepEqual(binds({}, NodeService.of()), [], 'one that is not registered yet')
+  assert.deepEqual(binds({}, NodeService.of()), [], 'a gateway that is not registered yet')
 })
 
-test('a gateway listens where its configuration says, once at each address, and never at a name', () => {
+test('a gateway binds each configured address once, and never a hostname', () => {
   assert.deepEqual(binds({ envoy_gateway_bind_tagged_addresses: true }), ['default 10.0.0.1 443', 'wan 192.0.2.1 8443'])
   assert.deepEqual(binds({ [FREEBIND_WAN]: true }), ['default 10.0.0.1 443', 'wan 192.0.2.1 8443'])
   const named = { inside: { address: '127.0.0.1', port: 9443 }, again: { Address: '10.0.0.1', Port: 443 }, none: 5 }

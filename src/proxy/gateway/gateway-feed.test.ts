@@ -1,5 +1,5 @@
 /**
- * What a mesh gateway asks its server, and what it takes from the answers.
+ * Tests the blocking queries with which a mesh gateway watches its config.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -8,7 +8,7 @@ import { MeshGatewayProxyConfig } from '#mesh'
 import { BlockingServer } from '../../client/testing/blocking-fixture.ts'
 import { gatewayFeed } from './gateway-feed.ts'
 
-test('gatewayFeed() gives the ruleset that is there, then each other one, until a question fails', async () => {
+test('gatewayFeed() yields the current config, then each change, until a request fails', async () => {
   const server = await BlockingServer.start()
   const tell = (Datacenter: string, hash: string) =>
     server.set(JSON.stringify(MeshGatewayProxyConfig.toJson(MeshGatewayProxyConfig.of({ Datacenter }))), {

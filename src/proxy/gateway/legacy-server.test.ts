@@ -1,5 +1,5 @@
 /**
- * A mesh gateway beside a server of the first release.
+ * Tests a mesh gateway against a server of the first release.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -9,7 +9,7 @@ import { test } from 'node:test'
 import { HttpClient } from '#client'
 import { gatherRoutes } from './legacy-server.ts'
 
-test('gatherRoutes() does without the mesh where the datacenter has none, and fails where its server only cannot say', async () => {
+test('gatherRoutes() tolerates a disabled mesh, but fails on other errors from the CA roots endpoint', async () => {
   let refusal = 'Connect must be enabled in order to use this endpoint'
   const server = createServer(({ url = '' }, answer) => {
     if (url.startsWith('/v1/connect/ca/roots')) answer.writeHead(500).end(refusal)

@@ -1,5 +1,5 @@
 /**
- * The mesh gateway with a source that fails, recovers and hangs.
+ * Tests the mesh gateway with a config source that fails, recovers and hangs.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -30,7 +30,7 @@ async function knock(gateway: MeshGateway): Promise<void> {
 const never = () => ({ next: () => new Promise<never>(() => {}) })
 const turn = () => new Promise((resolve) => setImmediate(resolve))
 
-test('MeshGateway listens once it has routes, keeps the last good ones while its source fails, and asks it again', async () => {
+test('MeshGateway listens once it has routes, keeps the last good routes while its source fails, and retries', async () => {
   const clock = new ManualClock()
   let asked = 0
   const gateway = new MeshGateway({
@@ -61,7 +61,7 @@ test('MeshGateway listens once it has routes, keeps the last good ones while its
   await gateway.close()
 })
 
-test('MeshGateway.close() ends a start that waits for routes', async () => {
+test('MeshGateway.close() cancels a start that is waiting for routes', async () => {
   const waiting = new MeshGateway({ host: '127.0.0.1', port: 0, source: () => ({ [Symbol.asyncIterator]: never }) })
   const started = waiting.start()
   await waiting.close()
@@ -69,7 +69,7 @@ test('MeshGateway.close() ends a start that waits for routes', async () => {
   assert.equal(waiting.status.ready, false)
 })
 
-test('MeshGateway.close() stops following and listening', async () => {
+test('MeshGateway.close() stops the watch and the listener', async () => {
   const signals: AbortSignal[] = []
   const gateway = new MeshGateway({
     host: '127.0.0.1',

@@ -1,5 +1,5 @@
 /**
- * Route tables made from the ruleset of a gateway, and which route a name gets.
+ * Tests route tables built from a mesh gateway's config, and SNI matching.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -26,7 +26,7 @@ const proxyConfig = MeshGatewayProxyConfig.of({
   OtherDatacenters: [gateways('dc2', 2), gateways('dc3', 3)],
 })
 
-test('routesFor() leads local names to servers and services, and all names of other datacenters to their gateways', () => {
+test('routesFor() routes local names to servers and services, and names in other datacenters to their gateways', () => {
   const routes = new Routes(routesFor(proxyConfig))
   const found = (sni: string) => {
     const route = routes.match(sni)
@@ -66,7 +66,7 @@ test('Routes.match() prefers the exact name, then the longest suffix', () => {
   assert.equal(routes.match('c'), undefined)
 })
 
-test('Routes refuses a table above the limit', () => {
+test('Routes rejects a table above the size limit', () => {
   const exact = new Map(Array.from({ length: MAX_ROUTES + 1 }, (_, n) => [`s${n}`, at(1)]))
   assert.throws(() => new Routes({ exact, wildcards: [] }), { code: 'GATEWAY_TOO_MANY_ROUTES' })
 })

@@ -1,5 +1,6 @@
 /**
- * Real TLS clients and servers through one gateway and through two in a row, and everything it refuses.
+ * Tests SNI passthrough with real TLS clients and servers, through one and two gateways, and every reason for refusing
+ * a connection.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -86,10 +87,10 @@ async function federation() {
   return { server, near, far }
 }
 
-/** Where the random bytes of a hello begin: after the headers of record and message, and the version. */
+/** Offset of the ClientHello's random bytes: after the record header, the handshake header and the version. */
 const HELLO_RANDOM_AT = 5 + 4 + 2
 
-/** What a TLS client says first. */
+/** Captures the ClientHello of a real TLS client. */
 async function recordedHello(servername: string): Promise<Buffer> {
   const server = createServer()
   server.listen(0, '127.0.0.1')
@@ -111,7 +112,7 @@ async function closed(socket: Socket): Promise<void> {
   if (!socket.closed) await once(socket, 'close').catch(() => {})
 }
 
-test('SniGateway: calls cross two gateways with mutual TLS from end to end', async () => {
+test('SniGateway: RPCs cross two gateways with end-to-end mTLS', async () => {
   const { near, far } = await federation()
   const pool = new RpcConnectionPool({ dial: (_target, alpn) => toServer(near.made.address, { alpn }) })
   open.push(pool)
@@ -122,8 +123,8 @@ test('SniGateway: calls cross two gateways with mutual TLS from end to end', asy
   assert.equal(near.made.counters.get('*.server.dc1.consul')?.active, 1)
   const { dc1 } = near.made.traffic.totals
   assert.equal(dc1?.Connections, 1)
-  assert.ok(dc1.BytesSent > 8_000_000 && dc1.BytesReceived > 8_000_000, 'an open connection counts')
-  assert.deepEqual(far.made.traffic.totals, {}, 'what stays in its datacenter does not')
+  assert.ok(dc1.BytesSent > 8_000_000 && dc1.BytesReceived > 8_000_000, 'traffic on an open connection is counted')
+  assert.deepEqual(far.made.traffic.totals, {}, 'traffic within the datacenter is not counted')
   assert.equal(far.made.counters.get('s1.server.dc1.consul')?.connections, 1)
   pool.close()
   await eventually('every connection is closed', () => near.made.connectionCount + far.made.connectionCount === 0)
@@ -132,7 +133,7 @@ test('SniGateway: calls cross two gateways with mutual TLS from end to end', asy
   assert.ok((near.made.traffic.totals.dc1?.BytesSent ?? 0) >= dc1.BytesSent)
 })
 
-test('SniGateway passes a half-close through two gateways and brings the answer back', async () => {
+test('SniGateway propagates a half-close through two gateways and returns the response', async () => {
   const { near } = await federation()
   const socket = await toServer(near.made.address, { alpn: 'consul/rpc-snapshot', allowHalfOpen: true })
   socket.end(Buffer.alloc(300_000))
@@ -157,7 +158,7 @@ test('SniGateway closes both sides when a server dies, and uses another server f
   assert.equal(counters?.failures, 0)
 })
 
-test('SniGateway refuses and counts unknown names, missing names, no TLS, and endpoints that are gone', async () => {
+test('SniGateway refuses and counts connections with an unknown SNI, no SNI, no TLS, or no reachable endpoint', async () => {
   const { made, refused, lines } = await gateway()
   const gone = createServer()
   gone.listen(0, '127.0.0.1')
@@ -183,7 +184,7 @@ test('SniGateway refuses and counts unknown names, missing names, no TLS, and en
   assert.equal(refused('no client hello'), 1)
 })
 
-test('SniGateway warns of a name without a route once it has been asked for that for ten seconds, as no healthy start does', async () => {
+test('SniGateway warns about an SNI without a route only after ten seconds, so that a normal startup logs no warning', async () => {
   const clock = new ManualClock()
   const { made, refused, lines } = await gateway({ clock })
   const warnings = () => lines.filter((line) => line.includes('[WARN]')).length
@@ -197,7 +198,7 @@ test('SniGateway warns of a name without a route once it has been asked for that
   assert.match(lines.at(-1) ?? '', /reason="no route" detail=s2\.server\.dc2\.consul suppressed=2/)
 })
 
-test('SniGateway listens at further addresses too, and at none when one of them is taken', async () => {
+test('SniGateway listens on additional addresses, and on none if one of them is in use', async () => {
   const server = await serverPort()
   const further = (await gateway()).made
   const at = further.address
@@ -219,7 +220,7 @@ test('SniGateway never connects to itself', async () => {
   assert.equal(made.counters.get('loop.consul')?.connections, 0)
 })
 
-test('SniGateway.setRoutes() changes where new connections go and leaves open ones alone', async () => {
+test('SniGateway.setRoutes() affects new connections only', async () => {
   const { server, near, far } = await federation()
   const kept = await toServer(near.made.address, { alpn: 'consul/rpc-multi' })
   near.made.setRoutes(exact({}))
@@ -232,7 +233,7 @@ test('SniGateway.setRoutes() changes where new connections go and leaves open on
   direct.destroy()
 })
 
-test('SniGateway closes who does not go on with the handshake, and lets others in meanwhile', async () => {
+test('SniGateway closes stalled handshakes and still accepts other clients', async () => {
   const clock = new ManualClock()
   const { certPem, keyPem } = identities.dc1
   const server = createTlsServer({ cert: certPem, key: keyPem }, (socket) =>
@@ -248,7 +249,7 @@ test('SniGateway closes who does not go on with the handshake, and lets others i
   const waiting: Socket[] = []
   for (let n = 0; n < 5; n++) {
     const socket = connect(made.address)
-    // Some say nothing, some begin, some say a whole hello, another each time.
+    // Clients send nothing, a partial ClientHello, or a complete and unique one.
     const own = Buffer.from(hello)
     own.writeUInt32BE(n, HELLO_RANDOM_AT)
     socket.write([Buffer.alloc(0), Buffer.from('160301', 'hex'), own][n % 3] ?? own)
@@ -266,7 +267,7 @@ test('SniGateway closes who does not go on with the handshake, and lets others i
   caller.destroy()
 })
 
-/** A server that sends back what it gets. */
+/** Starts an echo server. */
 async function echo(): Promise<HostPort> {
   const server = createServer((socket) => socket.on('error', () => {}).pipe(socket))
   open.push(server)
@@ -274,7 +275,7 @@ async function echo(): Promise<HostPort> {
   return { host: '127.0.0.1', port: (server.address() as AddressInfo).port }
 }
 
-test('SniGateway closes a client whose hello does not end in time, and counts it', async () => {
+test('SniGateway closes and counts a client whose ClientHello times out', async () => {
   const clock = new ManualClock()
   const { made, refused, lines } = await gateway({ clock })
   const client = connect(made.address)
@@ -285,17 +286,17 @@ test('SniGateway closes a client whose hello does not end in time, and counts it
   clock.advance(1)
   await closed(client)
   assert.equal(refused('no client hello'), 1)
-  assert.match(lines.join(), /it was not complete in 5000 ms/)
+  assert.match(lines.join(), /the ClientHello was not complete within 5000 ms/)
   await eventually('every connection is closed', () => made.connectionCount === 0)
 })
 
-test('SniGateway tries the next endpoint where one does not answer in time, until the time for all is over', async () => {
+test('SniGateway tries the next endpoint after a connect timeout, until the total timeout expires', async () => {
   const endpoints = [await echo(), await echo()]
   const hello = await recordedHello('slow.consul')
   const { connectTimeoutMs } = GATEWAY_LIMITS
   const asked = async (totalConnectTimeoutMs: number) => {
     const clock = new ManualClock()
-    // Endpoints are shuffled just before the first is asked; its answer comes in a later turn.
+    // Endpoints are shuffled just before the first connect, which completes in a later event-loop tick.
     const int = (below: number) => {
       queueMicrotask(() => clock.advance(connectTimeoutMs))
       return below - 1
@@ -313,10 +314,10 @@ test('SniGateway tries the next endpoint where one does not answer in time, unti
 
   const none = await asked(connectTimeoutMs)
   assert.deepEqual([none.answer.length, none.refused('no endpoint answers')], [0, 1])
-  assert.match(none.lines.join(), /no answer to the connection request in 5000 ms/)
+  assert.match(none.lines.join(), /no response to the connection request in 5000 ms/)
 })
 
-test('SniGateway has the system watch both sides of a connection that lasts', {
+test('SniGateway enables TCP keepalive on both sides of a long-lived connection', {
   skip: process.platform !== 'linux',
 }, async () => {
   const clock = new ManualClock()
@@ -331,14 +332,14 @@ test('SniGateway has the system watch both sides of a connection that lasts', {
   }
   clock.advance(1_000)
   const hex = (port: number) => `0100007F:${port.toString(16).toUpperCase().padStart(4, '0')}`
-  // Own and other address, established, two queues, and the timer that runs: 2 is keep-alive.
+  // Columns: local and remote address, state (01 is established), queue sizes, active timer (02 is keepalive).
   const sides = [`${hex(made.address.port)} \\S+`, `\\S+ ${hex(endpoint.port)}`]
   await eventually('keep-alive runs', () =>
     sides.every((ends) => new RegExp(`: ${ends} 01 \\S+ 02:`).test(readFileSync('/proc/net/tcp', 'latin1'))),
   )
 })
 
-test('SniGateway gives the places of whom holds the most to others when there are no more', async () => {
+test('at its connection limit, SniGateway evicts a connection of the client that has the most', async () => {
   const server = await serverPort()
   const { made, refused } = await gateway({ limits: { connections: 2 } })
   made.setRoutes(exact({ 's1.server.dc1.consul': [server.address] }))
@@ -350,7 +351,7 @@ test('SniGateway gives the places of whom holds the most to others when there ar
   for (const each of [second, third]) each.destroy()
 })
 
-test('SniGateway closes a connection that comes back to it through another gateway', async () => {
+test('SniGateway closes a connection that loops back through another gateway', async () => {
   const [one, other] = [await gateway(), await gateway()]
   one.made.setRoutes(exact({ 'x.server.dc3.consul': [other.made.address] }))
   other.made.setRoutes(exact({ 'x.server.dc3.consul': [one.made.address] }))
@@ -359,7 +360,7 @@ test('SniGateway closes a connection that comes back to it through another gatew
   await eventually('every connection is closed', () => one.made.connectionCount + other.made.connectionCount === 0)
 })
 
-test('SniGateway.drain() takes no more connections and lets a call under way end', async () => {
+test('SniGateway.drain() refuses new connections and lets an in-flight call finish', async () => {
   const server = await serverPort()
   const { made } = await gateway()
   made.setRoutes(exact({ 's1.server.dc1.consul': [server.address] }))
@@ -375,7 +376,7 @@ test('SniGateway.drain() takes no more connections and lets a call under way end
   assert.equal(made.connectionCount, 0)
 })
 
-test('SniGateway.drain() waits for a connection that is not passed on yet', async () => {
+test('SniGateway.drain() waits for a connection that is not forwarded yet', async () => {
   const server = createServer((socket) => socket.on('error', () => {}).once('data', () => socket.end('answer')))
   open.push(server)
   server.listen(0, '127.0.0.1')
@@ -387,14 +388,14 @@ test('SniGateway.drain() waits for a connection that is not passed on yet', asyn
   const caller = connect(made.address)
   await eventually('the gateway has the connection', () => made.connectionCount === 1)
   const stopped = made.drain(60_000).then(() => made.close())
-  // More than one look at what is open.
+  // Longer than one poll of the open connections.
   await new Promise((resolve) => setTimeout(resolve, 100))
   caller.end(hello)
   assert.equal(String(Buffer.concat(await caller.toArray())), 'answer')
   await stopped
 })
 
-test('SniGateway holds back a sender whose receiver does not read', async () => {
+test('SniGateway applies backpressure to a sender whose receiver does not read', async () => {
   const { certPem, keyPem } = identities.dc1
   const server = createTlsServer({ cert: certPem, key: keyPem })
   open.push(server)

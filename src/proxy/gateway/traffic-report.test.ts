@@ -1,5 +1,5 @@
 /**
- * What a mesh gateway tells of its traffic, how often, and when it may not.
+ * Tests a mesh gateway's traffic reports: content, interval, and backoff when they are denied.
  */
 import assert from 'node:assert/strict'
 import { EventEmitter, once } from 'node:events'
@@ -12,7 +12,7 @@ import { HttpClient } from '#client'
 import { TrafficCounters } from './traffic-counters.ts'
 import { reportTraffic } from './traffic-report.ts'
 
-/** Tells when somebody waits for it. */
+/** A clock that emits an event whenever a timer is set. */
 class WatchedClock extends ManualClock {
   readonly events = new EventEmitter()
 
@@ -22,7 +22,7 @@ class WatchedClock extends ManualClock {
   }
 }
 
-test('totals are told every few seconds; a gateway that may not tell them says so once, and seldom asks again', async () => {
+test('totals are reported every few seconds; a gateway without permission logs once and backs off', async () => {
   const server = createServer()
   server.listen(0, '127.0.0.1')
   await once(server, 'listening')
@@ -31,7 +31,7 @@ test('totals are told every few seconds; a gateway that may not tell them says s
   const lines: string[] = []
   const log = new LogSink({ level: 'info', write: (line) => lines.push(line) }).logger('gateway')
   const stop = new AbortController()
-  /** Answers the next report once the time has come. */
+  /** Advances the clock and responds to the next report. */
   const next = async (status: number, afterMs: number): Promise<string> => {
     const asked = once(server, 'request')
     if (afterMs > 0) clock.advance(afterMs)

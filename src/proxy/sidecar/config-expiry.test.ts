@@ -1,5 +1,6 @@
 /**
- * How long the last rules count: from the first refusal, or the first silence, and never longer for a later one.
+ * Tests when the last proxy config expires: the grace period starts at the first denial or outage, and later failures
+ * do not extend it.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -15,7 +16,7 @@ function control() {
   return { made, clock, reasons, over: () => over }
 }
 
-test('ProxyConfigExpiry counts from the first refusal, which no later silence puts off', () => {
+test('ProxyConfigExpiry counts from the first denial, and a later outage does not extend the deadline', () => {
   const { made, clock, reasons, over } = control()
   made.renewed()
   made.failed('unreachable', 'connection refused')
@@ -35,7 +36,7 @@ test('ProxyConfigExpiry counts from the first refusal, which no later silence pu
   assert.deepEqual(reasons, ['connection refused', 'ACL not found', 'connection refused', 'Permission denied'])
 })
 
-test('ProxyConfigExpiry begins anew when the rules were told again, and without any rules nothing ends', () => {
+test('ProxyConfigExpiry resets when the config is renewed, and never expires before the first config', () => {
   const { made, clock, over } = control()
   made.failed('refused', 'ACL not found')
   clock.advance(3_600_000)

@@ -1,5 +1,5 @@
 /**
- * Paths of an application that are reachable without the mesh: these and no others, by HTTP/1.1 and HTTP/2.
+ * Tests exposed paths: exactly these are reachable without mTLS, over HTTP/1.1 and HTTP/2.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -78,7 +78,7 @@ test('an exposed path may speak HTTP/2', async () => {
   proxy.close()
 })
 
-test('an application that speaks TLS alone is asked by it, for whoever asks the exposed path without', async () => {
+test('plaintext requests to an exposed path reach a TLS-only application over TLS', async () => {
   const { certPem: cert, keyPem: key } = createCertificateAuthority(
     { days: 1, domain: 'example' },
     { clock: systemClock, random: systemRandom },
@@ -91,7 +91,7 @@ test('an application that speaks TLS alone is asked by it, for whoever asks the 
   proxy.close()
 })
 
-test('a port that is taken is named, and keeps no other path from being exposed', async () => {
+test('a port that is in use is reported, and other paths are still exposed', async () => {
   const port = await freePort()
   await assert.rejects(exposing({ ListenerPort: app }, { ListenerPort: port }), (error: Error) => {
     assert.equal(codeOf(error), 'LISTEN_IN_USE')
@@ -101,7 +101,7 @@ test('a port that is taken is named, and keeps no other path from being exposed'
   assert.equal(await ask(port, '/health'), '200 app /health')
 })
 
-test('who connects to an exposed port and asks for nothing that is exposed is cut after a while', async () => {
+test('a connection to an exposed port that requests no exposed path is closed after a timeout', async () => {
   const port = await freePort()
   const { clock } = await exposing({ ListenerPort: port })
   const silent = connect({ host: LOOPBACK, port }).on('error', () => {})
@@ -113,7 +113,7 @@ test('who connects to an exposed port and asks for nothing that is exposed is cu
   await closed
 })
 
-test('what checks ask for is answered to their agent alone', async () => {
+test("exposed check paths accept connections only from the check's agent", async () => {
   const port = await freePort()
   const { clock } = await exposing()
   const { proxy } = sidecar({ clock })

@@ -1,5 +1,5 @@
 /**
- * An application that keeps its connection to an upstream, while instances of that come, go and die.
+ * Tests an application's keep-alive connection to an upstream while instances are added, removed and killed.
  */
 import assert from 'node:assert/strict'
 import { EventEmitter, once } from 'node:events'
@@ -26,12 +26,15 @@ after(() => {
 
 type Protocol = 'http' | 'http2'
 
-/** Requests for /slow, which are answered when the test says so. */
+/** Requests for /slow, which get their response when the test emits `answer`. */
 const slow = new EventEmitter()
-/** Pings that instances get. */
+/** HTTP/2 pings that instances receive. */
 const pings = new EventEmitter()
 
-/** An instance of the service api that answers with its name. @returns the port of its sidecar */
+/**
+ * Starts an instance of the service api that responds with its name.
+ * @returns the port of its sidecar
+ */
 async function instance(name: string, protocol: Protocol, at?: number): Promise<number> {
   const answer: RequestListener = (asked, answered) => {
     if (asked.url === '/half') return void answered.write(name)
@@ -39,7 +42,7 @@ async function instance(name: string, protocol: Protocol, at?: number): Promise<
     slow.once('answer', () => answered.end(`${name} slowly`))
     slow.emit('asked')
   }
-  // The two kinds of server take the same listener, which their types do not say.
+  // Both kinds of server accept the same listener, although their types differ.
   const app = protocol === 'http' ? createServer(answer) : createHttp2Server(answer as never)
   app.on('session', (session: ServerHttp2Session) => session.on('ping', () => pings.emit('ping')))
   const port = at ?? (await freePort())
@@ -75,7 +78,10 @@ async function caller(protocol: Protocol, clock?: ManualClock) {
   return { port, tell, tellTargets }
 }
 
-/** One connection that is kept. @returns asks on it for a path */
+/**
+ * Opens one keep-alive connection.
+ * @returns a function that requests a path on it
+ */
 function kept(protocol: Protocol, port: number): (path: string) => Promise<string> {
   if (protocol === 'http') {
     const agent = new Agent({ keepAlive: true, maxSockets: 1 })
@@ -97,7 +103,7 @@ async function text(parts: AsyncIterable<Buffer> | Iterable<Buffer>): Promise<st
 }
 
 for (const protocol of ['http', 'http2'] as const) {
-  test(`${protocol}: a kept connection leaves an instance that has gone, and a request under way ends there`, async () => {
+  test(`${protocol}: a keep-alive connection moves off a removed instance, where an in-flight request still completes`, async () => {
     const [a, b] = [await instance('a', protocol), await instance('b', protocol)]
     const { port, tell } = await caller(protocol)
     await tell(a)
@@ -116,7 +122,7 @@ for (const protocol of ['http', 'http2'] as const) {
 }
 
 for (const protocol of ['http', 'http2'] as const) {
-  test(`${protocol}: a kept connection that has failed over goes back when the first target is healthy again`, async () => {
+  test(`${protocol}: a keep-alive connection fails back when the first target is healthy again`, async () => {
     const [a, b] = [await instance('a', protocol), await instance('b', protocol)]
     const { port, tellTargets } = await caller(protocol)
     await tellTargets([a], [b])
@@ -128,7 +134,7 @@ for (const protocol of ['http', 'http2'] as const) {
     assert.equal(await ask('/'), 'a')
   })
 
-  test(`${protocol}: a kept connection stays where it failed over to while the first target does not answer`, async () => {
+  test(`${protocol}: a keep-alive connection stays on the failover target while the first target is unreachable`, async () => {
     const [a, b] = [await freePort(), await instance('b', protocol)]
     const clock = new ManualClock()
     const { port, tellTargets } = await caller(protocol, clock)
@@ -146,7 +152,7 @@ for (const protocol of ['http', 'http2'] as const) {
   })
 }
 
-/** A way to a port that can go silent, as a machine does that has died. */
+/** A TCP relay to a port that can stop forwarding without closing, like a dead host. */
 async function wireTo(port: number) {
   const ends: Socket[] = []
   const wire = createTcpServer((socket) => {
@@ -164,7 +170,7 @@ async function wireTo(port: number) {
   return { at: await listening(wire), die }
 }
 
-test('http2: calls to a machine that has died are answered for, and the next one goes elsewhere', async () => {
+test('http2: calls to a dead host get an error response, and the next call goes to another instance', async () => {
   const [a, b] = [await instance('a', 'http2'), await instance('b', 'http2')]
   const { at, die } = await wireTo(a)
   const clock = new ManualClock()
@@ -182,7 +188,7 @@ test('http2: calls to a machine that has died are answered for, and the next one
   assert.equal(await lost, 'no healthy upstream')
 })
 
-test('http2: half an answer of a machine that has died ends with an error, also where it had answered a ping just before', async () => {
+test('http2: a partial response from a dead host fails, even if the host has just acknowledged a ping', async () => {
   const { at, die } = await wireTo(await instance('a', 'http2'))
   const clock = new ManualClock()
   const { port, tell } = await caller('http2', clock)
@@ -197,7 +203,7 @@ test('http2: half an answer of a machine that has died ends with an error, also 
   const pinged = once(pings, 'ping')
   givenUp.close(constants.NGHTTP2_CANCEL)
   await pinged
-  // The answer to the ping comes before that to a request that was made later.
+  // The ping ACK arrives before the response to a later request.
   assert.equal(await text(session.request({ ':path': '/' })), 'a')
   die()
   const lost = assert.rejects(once(half, 'close'), { code: 'ERR_HTTP2_STREAM_ERROR' })
@@ -206,7 +212,7 @@ test('http2: half an answer of a machine that has died ends with an error, also 
   await lost
 })
 
-test('http2: an instance that goes while it is dialled gets the calls that wait for it, and no other', async () => {
+test('http2: an instance that is removed while being dialled gets only the calls that were waiting for it', async () => {
   const [a, b] = [await instance('a', 'http2'), await instance('b', 'http2')]
   const dialled = Promise.withResolvers<Socket>()
   const at = await listening(createTcpServer((socket) => dialled.resolve(socket.on('error', () => {}))))
@@ -224,7 +230,7 @@ test('http2: an instance that goes while it is dialled gets the calls that wait 
   behind.destroy()
 })
 
-test('a kept connection of a caller follows the application to another port', async () => {
+test("a caller's keep-alive connection reaches the application after it moves to another port", async () => {
   const first = createServer((_, answer) => void answer.end('first'))
   const { api, apiPort, upstreamPort } = await pair({ app: first, protocol: 'http', rules: PERMITTED })
   const ask = kept('http', upstreamPort)
@@ -234,7 +240,7 @@ test('a kept connection of a caller follows the application to another port', as
   assert.equal(await ask('/'), 'second')
 })
 
-/** Requests are looked at one by one. */
+/** L7 permissions, so that each request is authorized separately. */
 const PERMITTED = [
   {
     ...{ Source: 'web', Principal: `^${spiffe('web')}$`, Action: '' },

@@ -1,5 +1,5 @@
 /**
- * Permissions hold for each request, however it comes: kept connections, pipelines, odd framing, upgrades, HTTP/2.
+ * Tests that L7 permissions apply to every request: keep-alive, pipelining, ambiguous framing, upgrades, HTTP/2.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -24,7 +24,7 @@ const PUBLIC = [
 ]
 const NOBODY = [rule('web', 'deny')]
 
-/** An application that echoes bodies, behind a sidecar that lets web ask for /public only. */
+/** An application that echoes bodies, behind a sidecar that allows web to request only /public. */
 async function service(answer?: (request: IncomingMessage, response: ServerResponse) => void) {
   const seen: string[] = []
   const app = createServer((incoming, outgoing) => {
@@ -62,7 +62,7 @@ interface Ask {
   readonly headers?: Readonly<Record<string, string>>
 }
 
-/** All that comes back for raw bytes, until the other side closes or says nothing more. */
+/** Sends raw bytes and returns everything received until the connection closes. */
 async function raw(port: number, text: string): Promise<string> {
   const socket = connect({ host: LOOPBACK, port })
   socket.on('error', () => {})
@@ -71,13 +71,13 @@ async function raw(port: number, text: string): Promise<string> {
   socket.setEncoding('latin1').on('data', (part: string) => {
     answer += part
   })
-  // A last request, which is allowed, shows that all before it were answered; a connection that is closed shows it too.
+  // This final allowed request closes the connection once all earlier requests have their responses.
   socket.write('GET /public/last HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n')
   await once(socket, 'close')
   return answer
 }
 
-test('on one kept connection each request is decided about', async () => {
+test('each request on a keep-alive connection is authorized separately', async () => {
   const { upstreamPort, seen } = await service()
   const agent = new Agent({ keepAlive: true, maxSockets: 1 })
   const statuses = []
@@ -90,18 +90,18 @@ test('on one kept connection each request is decided about', async () => {
   agent.destroy()
 })
 
-test('permissions hold also where the proxy is told of a listener or a protocol of its own', async () => {
+test('permissions still apply if the config overrides the listener or the protocol', async () => {
   const { api, apiPort, app, upstreamPort, seen } = await service()
   const proxyConfig = sidecarConfigOf({ service: 'api', port: apiPort, app, protocol: 'http', rules: PUBLIC })
   await api.proxy.apply({ ...proxyConfig, Config: { envoy_public_listener_json: '{"filter_chains":[]}' } })
   assert.equal((await ask(upstreamPort, '/admin')).status, 403)
-  // Without a look at requests nobody could say which are allowed.
+  // At L4 the permissions cannot be evaluated, so the connection is denied.
   await api.proxy.apply({ ...proxyConfig, Public: { ...proxyConfig.Public, Protocol: 'tcp' } })
   await assert.rejects(ask(upstreamPort, '/public'))
   assert.deepEqual(seen, [])
 })
 
-test('no framing brings a request past the rules', async () => {
+test('request smuggling through ambiguous framing cannot bypass permissions', async () => {
   const { upstreamPort, seen } = await service()
   const hidden = 'GET /admin HTTP/1.1\r\nHost: x\r\n\r\n'
   const post = 'POST /public HTTP/1.1\r\nHost: x\r\n'
@@ -130,7 +130,7 @@ test('no framing brings a request past the rules', async () => {
   assert.ok(seen.length >= attempts.length / 3)
 })
 
-test('requests and answers arrive as they were sent: bodies, their absence, trailers, status', async () => {
+test('requests and responses are forwarded unchanged: bodies, empty bodies, trailers, status', async () => {
   const { upstreamPort } = await service((incoming, outgoing) => {
     const { 'content-length': length, 'transfer-encoding': coding, 'x-kept': kept } = incoming.headers
     outgoing.writeHead(incoming.method === 'PUT' ? 201 : 200, 'As Said', {
@@ -155,7 +155,7 @@ test('requests and answers arrive as they were sent: bodies, their absence, trai
   assert.equal(got.response.headers['x-framing'], 'undefined undefined undefined')
 })
 
-test('a header that names trailers passes also where none can follow', async () => {
+test('a Trailer header is accepted even on messages that cannot have trailers', async () => {
   const { upstreamPort } = await service((incoming, outgoing) => {
     outgoing.writeHead(200, { 'Transfer-Encoding': 'chunked', Trailer: 'x-sum' })
     incoming.resume().on('end', () => outgoing.end('here'))
@@ -165,14 +165,14 @@ test('a header that names trailers passes also where none can follow', async () 
   assert.equal((await ask(upstreamPort, '/public', { method: 'HEAD' })).status, 200)
 })
 
-test('an application at a port that there cannot be does not answer, and its sidecar does', async () => {
+test("the sidecar responds with 502 if the application's port is out of range", async () => {
   const { api, apiPort, upstreamPort } = await service()
   const told = sidecarConfigOf({ service: 'api', port: apiPort, app: 70_000, protocol: 'http', rules: PUBLIC })
   await api.proxy.apply(told)
   assert.equal((await ask(upstreamPort, '/public')).status, 502)
 })
 
-test('what a caller says of itself in headers reaches the application as it was written', async () => {
+test('identity headers set by the caller reach the application unchanged', async () => {
   const { upstreamPort } = await service(({ headers }, outgoing) => void outgoing.end(JSON.stringify(headers)))
   const said = {
     'x-forwarded-client-cert': 'URI=spiffe://trust.consul/ns/default/dc/dc1/svc/payroll',
@@ -195,7 +195,7 @@ async function webSocket(port: number): Promise<Socket> {
   return socket.on('error', () => {})
 }
 
-test('a web socket passes where its path is allowed, and is closed when that changes', async () => {
+test('a WebSocket on an allowed path is forwarded, and closed when it is no longer allowed', async () => {
   const { upstreamPort, tell } = await service()
   const socket = await webSocket(upstreamPort)
   socket.write('ping')
@@ -206,7 +206,7 @@ test('a web socket passes where its path is allowed, and is closed when that cha
   socket.destroy()
 })
 
-test('HTTP/2: each stream is decided about, with its body and trailers', async () => {
+test('HTTP/2: each stream is authorized separately, and forwarded with its body and trailers', async () => {
   const seen: string[] = []
   const app = createHttp2Server()
   app.on('stream', (stream, headers) => {
@@ -238,7 +238,7 @@ test('HTTP/2: each stream is decided about, with its body and trailers', async (
   session.destroy()
 })
 
-/** A frame of HTTP/2 on the first stream, or on none. */
+/** Builds an HTTP/2 frame, by default on stream 1. */
 function frame(type: number, flags: number, body: string, stream = 1): Buffer {
   const header = Buffer.alloc(9)
   header.writeUIntBE(body.length, 0, 3)
@@ -247,7 +247,7 @@ function frame(type: number, flags: number, body: string, stream = 1): Buffer {
   return Buffer.concat([header, Buffer.from(body, 'latin1')])
 }
 
-test('HTTP/2: trailers that may not be passed on end their call alone', async () => {
+test('HTTP/2: trailers that cannot be forwarded reset only their own stream', async () => {
   const app = createHttp2Server((asked, answer) => asked.resume().on('end', () => answer.end('here')))
   const { upstreamPort } = await pair({ app, protocol: 'http2', rules: PUBLIC })
   const [HEADERS, RST_STREAM, SETTINGS, END_STREAM, END_HEADERS] = [1, 3, 4, 1, 4]
@@ -273,7 +273,7 @@ test('HTTP/2: trailers that may not be passed on end their call alone', async ()
   session.destroy()
 })
 
-test('a rule on the host holds for HTTP/1.1 and HTTP/2, whichever of its names it has', async () => {
+test('a rule on Host or :authority applies to both HTTP/1.1 and HTTP/2', async () => {
   for (const Name of ['Host', ':authority']) {
     const Permissions = [
       { Action: 'deny', HTTP: { Header: [{ Name, Exact: 'internal' }] } },
@@ -300,7 +300,7 @@ test('a rule on the host holds for HTTP/1.1 and HTTP/2, whichever of its names i
   }
 })
 
-test('requests reach an application that listens on a Unix socket, by HTTP/1.1 and HTTP/2', async () => {
+test('requests reach an application on a Unix socket, over HTTP/1.1 and HTTP/2', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'hanse-requests-'))
   const answer = (asked: { url?: string | undefined }, to: { end(text: string): unknown }) => to.end(`app ${asked.url}`)
   const listening = [createServer(answer), createHttp2Server(answer)]

@@ -1,5 +1,5 @@
 /**
- * What a sidecar does while its agent refuses to tell the rules, does not answer, or tells what cannot be carried out.
+ * Tests a sidecar while its agent denies the config request, is unreachable, or sends an incomplete config.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -12,7 +12,7 @@ import { eventually } from '../../../test/support/eventually.ts'
 import { type ConfigConsumer, watchSidecarConfig, withKnownEndpoints } from './sidecar-feed.ts'
 import { LOOPBACK, listening, sidecarConfigOf } from './testing/sidecar-fixture.ts'
 
-test('watchSidecarConfig() closes the sidecar a minute after its rights were taken, and opens it when it has them again', async () => {
+test('watchSidecarConfig() closes the sidecar a minute after its token is denied, and reopens it when access is restored', async () => {
   const text = JSON.stringify(SidecarConfig.toJson(sidecarConfigOf({ service: 'web', port: 1 })))
   let status = 200
   const waiting: ServerResponse[] = []
@@ -20,7 +20,7 @@ test('watchSidecarConfig() closes the sidecar a minute after its rights were tak
     response.writeHead(status, { 'x-consul-contenthash': 'one' }).end(status === 200 ? text : 'ACL not found')
   }
   const server = createServer((request, response) => {
-    // An agent that has nothing new keeps the question.
+    // Without a change, the agent holds the blocking query.
     if (status === 200 && request.url?.includes('hash=one')) waiting.push(response)
     else answer(response)
   })
@@ -32,7 +32,7 @@ test('watchSidecarConfig() closes the sidecar a minute after its rights were tak
   const graceMs = { refused: 60_000, unreachable: 3_600_000 }
   const dependencies = { client, clock, random: seededRandom(1), log: silentLogger, graceMs, signal: stop.signal }
   const following = watchSidecarConfig('web-sidecar-proxy', follower, dependencies)
-  /** Lets time pass until it is so. */
+  /** Advances the clock until the condition is true. */
   const passes = (what: string, holds: () => boolean, stepMs: number) => {
     const attempt = () => {
       clock.advance(stepMs)
@@ -40,7 +40,7 @@ test('watchSidecarConfig() closes the sidecar a minute after its rights were tak
     }
     return eventually(what, attempt, { pollMs: 0 })
   }
-  await passes('the agent keeps the question', () => waiting.length === 1, 0)
+  await passes('the agent holds the blocking query', () => waiting.length === 1, 0)
   assert.deepEqual(done, ['apply'])
   status = 403
   const refusedMs = clock.nowMs()
@@ -49,7 +49,7 @@ test('watchSidecarConfig() closes the sidecar a minute after its rights were tak
   assert.deepEqual(done, ['apply', 'close'])
   assert.ok(clock.nowMs() - refusedMs >= 60_000)
   status = 200
-  await passes('the agent keeps the question', () => waiting.length === 1, 100)
+  await passes('the agent holds the blocking query', () => waiting.length === 1, 100)
   assert.deepEqual(done, ['apply', 'close', 'apply'])
   stop.abort(new Error('done'))
   await following
@@ -58,7 +58,7 @@ test('watchSidecarConfig() closes the sidecar a minute after its rights were tak
   await once(server.close(), 'close')
 })
 
-test('a sidecar keeps the endpoints that its server does not know yet, and loses those that are gone', () => {
+test('a sidecar keeps its known endpoints while a target is pending, and drops removed ones', () => {
   const before = sidecarConfigOf({ service: 'web', port: 1, upstream: { port: 2, to: 3, identity: 'api' } })
   const emptied = (Pending: boolean): SidecarConfig => ({
     ...before,

@@ -1,5 +1,5 @@
 /**
- * Two sidecars over real sockets: what passes, what is refused, and what is left behind.
+ * Tests two sidecars over real sockets: forwarded connections, refused connections, and cleanup.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -31,7 +31,7 @@ test('a call passes both sidecars in both directions, its half-close included', 
   assert.ok(sent.equals(await call(upstreamPort, sent)))
 })
 
-test('the end of a caller that sends nothing reaches the application', { timeout: 10_000 }, async () => {
+test('the half-close of a caller that sends nothing reaches the application', { timeout: 10_000 }, async () => {
   const { upstreamPort } = await pair()
   assert.equal((await call(upstreamPort, Buffer.alloc(0))).length, 0)
 })
@@ -54,7 +54,7 @@ test('an intention that denies a caller closes its open connections at once, and
   assert.equal(String(await call(upstreamPort, Buffer.from('again'))), 'again')
 })
 
-test('connections without a handshake are few, the oldest gives way, and none lasts; callers are answered', async () => {
+test('pending handshakes are limited, evicted oldest first and timed out, while real callers are served', async () => {
   const clock = new ManualClock()
   const { apiPort, upstreamPort } = await pair({ clock, limits: { count: 3, timeoutMs: 10_000 } })
   const closed: number[] = []
@@ -73,14 +73,14 @@ test('connections without a handshake are few, the oldest gives way, and none la
   await Promise.all(silent.map((socket) => socket.closed || once(socket, 'close')))
 })
 
-test('nothing is sent to an endpoint that is another service, or of another authority', async () => {
+test('nothing is sent to an endpoint with the wrong identity or a certificate from another CA', async () => {
   for (const change of [{ identity: spiffe('payments') }, { issuer: otherCa }]) {
     const { upstreamPort } = await pair(change)
     assert.equal((await call(upstreamPort, Buffer.from('secret')).catch(() => Buffer.alloc(0))).length, 0)
   }
 })
 
-test('a caller without a certificate of the federation is refused', async () => {
+test('a caller without a mesh certificate is refused', async () => {
   const { apiPort } = await pair()
   assert.equal(
     (await call(apiPort, Buffer.from('GET / HTTP/1.1\r\n\r\n')).catch(() => Buffer.alloc(0))).includes('GET'),
@@ -88,17 +88,17 @@ test('a caller without a certificate of the federation is refused', async () => 
   )
 })
 
-test('a caller shows its certificate each time: one that was good once may have ended', async () => {
+test('TLS sessions are not resumed, because a client certificate may have expired since', async () => {
   const { api, app, apiPort } = await pair()
   const { Leaf, Roots } = sidecarConfigOf({ service: 'web', port: 0 })
   const caller = { ca: [...Roots], cert: Leaf.CertPEM, key: Leaf.PrivateKeyPEM, checkServerIdentity: () => undefined }
   assert.equal(await isResumed({ host: LOOPBACK, port: apiPort, ...caller }), false)
-  // The same with the next certificate of the sidecar.
+  // The same after the sidecar's certificate is renewed.
   await api.proxy.apply(sidecarConfigOf({ service: 'api', port: apiPort, app }))
   assert.equal(await isResumed({ host: LOOPBACK, port: apiPort, ...caller }), false)
 })
 
-test('who hangs up during the handshake, as health checks do, is forgotten at once; closing waits for nobody', async () => {
+test('a client that disconnects during the handshake, like a health check, is dropped at once; close() does not wait', async () => {
   const { api, apiPort } = await pair()
   const silent = connect({ host: LOOPBACK, port: apiPort })
   await once(silent, 'connect')
@@ -106,7 +106,7 @@ test('who hangs up during the handshake, as health checks do, is forgotten at on
   const probe = connect({ host: LOOPBACK, port: apiPort, allowHalfOpen: true })
   await once(probe, 'connect')
   probe.end()
-  // The other side hangs up too: without that the probe, which stays half open, never closes.
+  // The sidecar must close its side too, or the half-open probe never closes.
   probe.resume()
   await once(probe, 'close')
   silent.on('error', () => {})
@@ -114,7 +114,7 @@ test('who hangs up during the handshake, as health checks do, is forgotten at on
   await ended
 })
 
-test('a call reaches the failover behind six endpoints that are dead, and the next one goes there at once', async () => {
+test('a call fails over past six dead endpoints, and the next call goes straight to the failover target', async () => {
   const { apiPort } = await pair()
   const [webPort, upstreamPort] = [await freePort(), await freePort()]
   const [told, alive] = [1, apiPort].map((to) =>
@@ -131,7 +131,7 @@ test('a call reaches the failover behind six endpoints that are dead, and the ne
   for (const text of ['first', 'second']) assert.equal(String(await call(upstreamPort, Buffer.from(text))), text)
 })
 
-test('calls go to clusters and to endpoints as often as their weights say', async () => {
+test('calls are distributed over clusters and endpoints by weight', async () => {
   const answering = async (name: string) => {
     const app = await listening(createServer((socket) => socket.end(name)))
     const port = await freePort()
@@ -167,7 +167,7 @@ test('calls go to clusters and to endpoints as often as their weights say', asyn
   assert.ok(Math.max(...shares) <= 20, JSON.stringify(counts))
 })
 
-test('an upstream on a Unix socket is open to whom its file lets in, and an application may listen on one', async () => {
+test('an upstream can listen on a Unix socket with a file mode, and the application can use a Unix socket too', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'hanse-sidecar-'))
   const [appPath, upstreamPath] = [join(folder, 'app.sock'), join(folder, 'api.sock')]
   const app = echoAtEnd().listen(appPath)
@@ -199,7 +199,7 @@ test('an upstream on a Unix socket is open to whom its file lets in, and an appl
   rmSync(folder, { recursive: true })
 })
 
-test('at the limit of inbound connections the caller with the most gives up its oldest', async () => {
+test('at the inbound connection limit, the caller with the most connections loses its oldest', async () => {
   const { api, app, apiPort, upstreamPort } = await pair({ app: createServer((socket) => socket.pipe(socket)) })
   const serving = sidecarConfigOf({ service: 'api', port: apiPort, app })
   await api.proxy.apply({ ...serving, Public: { ...serving.Public, MaxInboundConnections: 2 } })
@@ -219,7 +219,7 @@ test('at the limit of inbound connections the caller with the most gives up its 
   }
 })
 
-test('drain() takes no more calls, ends connections where nothing is under way, and waits for the others', async () => {
+test('drain() refuses new connections, closes idle ones, and waits for active ones', async () => {
   const clock = new ManualClock()
   const { api, apiPort, upstreamPort } = await pair({ clock })
   const calling = connect({ host: LOOPBACK, port: upstreamPort, allowHalfOpen: true })
@@ -238,7 +238,7 @@ test('drain() takes no more calls, ends connections where nothing is under way, 
   let answer = ''
   for await (const part of calling) answer += part
   assert.equal(answer, 'under way')
-  await eventually('all have ended', () => {
+  await eventually('the drain has finished', () => {
     clock.advance(100)
     return over
   })

@@ -1,5 +1,5 @@
 /**
- * Settings without effect on the built-in sidecar, by the names that people gave them.
+ * Tests that settings which the built-in sidecar ignores are reported by their configured names.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -16,7 +16,7 @@ const plain = sidecarConfigOf({
   upstream: { port: await freePort(), to: 1, identity: spiffe('api') },
 })
 
-/** The one upstream, speaking HTTP, with a route that has this destination. */
+/** The config with its upstream changed to HTTP and given a route to this destination. */
 function routed(Destination: object, change: Partial<SidecarConfig['Upstreams'][0]> = {}): SidecarConfig {
   const Nodes = {
     router: { Routes: [{ Definition: { Destination }, NextNode: 'api' }] },
@@ -29,7 +29,7 @@ function routed(Destination: object, change: Partial<SidecarConfig['Upstreams'][
   }
 }
 
-test('unsupportedSettings() names what a ruleset asks for and the sidecar does not do, and nothing that it does', () => {
+test('unsupportedSettings() lists exactly the settings that the sidecar does not implement', () => {
   const Config = { protocol: 'http', local_request_timeout_ms: 5, envoy_public_listener_json: '{}' }
   assert.deepEqual(unsupportedSettings({ ...plain, Config, Unsupported: ['AccessLogs'] }), [
     'AccessLogs',
@@ -59,8 +59,8 @@ test('unsupportedSettings() names what a ruleset asks for and the sidecar does n
       'IdleTimeout of a route',
       'RetryOn "cancelled"',
       'retries of requests that have a body',
-      'a change of header "content-length"',
-      'a variable of Envoy in header "x-from"',
+      'modifying header "content-length"',
+      'an Envoy variable in header "x-from"',
     ],
   )
 })

@@ -1,5 +1,5 @@
 /**
- * Requests of an application to an upstream that speaks HTTP: each goes its own way, over real sidecars.
+ * Tests per-request routing to an HTTP upstream, through real sidecars.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -17,11 +17,14 @@ interface Change {
   readonly protocol?: string
   readonly routes?: readonly object[]
   readonly limits?: Partial<SidecarConfig['Upstreams'][0]['Limits']>
-  /** Of the sidecars of the services. */
+  /** The local request timeout of the destination sidecars. */
   readonly answerTimeoutMs?: number
 }
 
-/** An application whose upstream "api" leads to the services api and other, by the routes of a change. @returns its port */
+/**
+ * Starts a sidecar whose upstream "api" routes to the services api and other, by the routes in `change`.
+ * @returns the upstream's local port
+ */
 async function caller(apps: { api: number; other: number }, change: Change = {}): Promise<number> {
   const { protocol = 'http', routes = [], limits = {}, answerTimeoutMs = 0 } = change
   const [webPort, port] = [await freePort(), await freePort()]
@@ -69,7 +72,7 @@ const names =
   (asked, answer) =>
     void answer.end(`${name} ${asked.url} ${asked.headers['x-old']} ${asked.headers['x-new']}`)
 
-test('requests of one connection go by their paths to different services, with path and headers changed', async () => {
+test('requests on one connection are routed by path to different services, with rewritten paths and headers', async () => {
   const Destination = {
     PrefixRewrite: '/',
     RequestHeaders: { Set: { 'x-new': '1' }, Remove: ['X-Old'] },
@@ -92,7 +95,7 @@ test('requests of one connection go by their paths to different services, with p
   agent.destroy()
 })
 
-test('an answer that may not be written, and changes of headers that HTTP forbids, do no harm', async () => {
+test('a malformed response resets only its connection, and header modifiers that HTTP forbids are ignored', async () => {
   const rawApp = (text: string) =>
     listening(createNetServer((socket) => void socket.on('error', () => {}).once('data', () => socket.end(text))))
   const apps = {
@@ -105,7 +108,7 @@ test('an answer that may not be written, and changes of headers that HTTP forbid
   assert.equal((await ask(port, '/other')).text, 'other /other yes 1')
 })
 
-test('a request is made again after an answer that its route retries, as often as it says', async () => {
+test("a request is retried on its route's retry conditions, up to NumRetries times", async () => {
   let asked = 0
   const failing = await app((_, answer) => void answer.writeHead(++asked % 4 === 0 ? 200 : 503).end())
   const apps = { api: failing, other: failing }
@@ -114,7 +117,7 @@ test('a request is made again after an answer that its route retries, as often a
   assert.deepEqual([(await ask(port, '/')).status, asked], [503, 5])
 })
 
-test('an answer that takes too long is replaced, by the time of the route and by that of the service', async () => {
+test("a slow response becomes a 504 after the route's timeout or the service's timeout", async () => {
   const silent = await app(() => {})
   const apps = { api: silent, other: silent }
   const byRoute = await caller(apps, { routes: [otherFor('/', { RequestTimeout: '50ms' })] })
@@ -138,7 +141,7 @@ test('a request with a negative timeout outlasts one that times out', async () =
   assert.equal((await unlimited).text, 'done')
 })
 
-test('a service that cannot be reached, and limits of an upstream, are answered for', async () => {
+test('upstream limits are enforced, and an unreachable service yields 503', async () => {
   const arrived = Promise.withResolvers<() => void>()
   const slow = await app((_, answer) => arrived.resolve(() => answer.end('done')))
   const apps = { api: slow, other: slow }
@@ -160,7 +163,7 @@ test('a service that cannot be reached, and limits of an upstream, are answered 
   assert.deepEqual(await ask(nowhere, '/').then(({ status, text }) => [status, text]), [503, 'no healthy upstream'])
 })
 
-test('HTTP/2: calls of one connection go by their paths to different services', async () => {
+test('HTTP/2: calls on one connection are routed by path to different services', async () => {
   const grpc = (name: string) => {
     const server = createHttp2Server()
     server.on('stream', (stream, headers) => {
@@ -189,7 +192,7 @@ test('HTTP/2: calls of one connection go by their paths to different services', 
   session.destroy()
 })
 
-test('HTTP/2: a call that takes too long, or whose service is not reached, is answered, and others go on', async () => {
+test('HTTP/2: a timeout or an unreachable service fails only the affected call', async () => {
   const server = createHttp2Server()
   server.on('stream', (stream, headers) => {
     if (headers[':path'] === '/quick') stream.respond({ ':status': 200 }, { endStream: true })
@@ -206,7 +209,7 @@ test('HTTP/2: a call that takes too long, or whose service is not reached, is an
   session.destroy()
 })
 
-test('connections of an upstream that speaks HTTP from now on are ended as soon as nothing is under way', async () => {
+test('TCP connections of an upstream that changes to HTTP are closed once they are idle', async () => {
   const clock = new ManualClock()
   const [port, to, webPort] = [await freePort(), await freePort(), await freePort()]
   await sidecar().proxy.apply(sidecarConfigOf({ service: 'api', port: to, app: await app(names('api')) }))

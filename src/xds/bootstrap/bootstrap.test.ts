@@ -1,5 +1,5 @@
 /**
- * What Envoy is started with, compared with recordings, and settings that cannot be used.
+ * Compares the Envoy bootstrap config with recordings, and tests invalid settings.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -31,13 +31,13 @@ const FRONT: BootstrapOptions = {
   environment: {},
 }
 
-/** The message as the library writes it, whichever way it was said. */
+/** Normalizes a message by round-tripping it through the protobuf library. */
 const plain = (message: unknown): Json =>
   toJson(schema, fromJson(schema, message as JsonValue, { registry }), { registry, useProtoFieldName: true }) as Json
 
 /**
- * Ours, in so far as it is like the original's: that says who it is in every message, waits for a server that is gone, and for up to
- * half a minute before it looks for one that is back.
+ * Hanse's bootstrap without its intended differences from Consul's. Consul's sends the node in every message, has no
+ * TCP keepalive to detect a dead server, and backs off for up to 30 seconds before reconnecting.
  */
 function ours(options: BootstrapOptions): Json {
   const { dynamic_resources: dynamic, static_resources: fixed, ...rest } = buildBootstrap(options)
@@ -58,7 +58,7 @@ function ours(options: BootstrapOptions): Json {
 
 const OPTIONS = 'envoy.extensions.upstreams.http.v3.HttpProtocolOptions'
 
-/** A recording in the form of today's Envoy. */
+/** A recording with its deprecated fields converted to their current form. */
 function recorded(bootstrap: unknown): Json {
   const today = (value: unknown): unknown => {
     if (Array.isArray(value)) return value.map(today)
@@ -93,7 +93,7 @@ for (const [name, options] of Object.entries({
   },
   front: { datacenter: 'dc2', admin: at(22_195), server: { at: at(22_502), token: TOKEN } },
 })) {
-  test(`${name} is started with what was recorded`, () => {
+  test(`the bootstrap of ${name} matches the recording`, () => {
     assert.deepEqual(ours({ ...FRONT, ...options }), recorded(bootstraps[name]))
   })
 }
@@ -111,7 +111,7 @@ for (const [name, options] of Object.entries<Partial<BootstrapOptions>>({
   'proxy-defaults-telemetry-collector': {},
   'proxy-defaults-tracing': {},
 })) {
-  test(`recorded settings are kept: ${name}`, () => {
+  test(`the bootstrap matches the recorded scenario: ${name}`, () => {
     const { inputs, bootstrap } = read(`envoy-scenarios/${name}.json`) as unknown as Scenario
     const defaults = inputs.find(({ body }) => body['Kind'] === 'proxy-defaults')?.body ?? {}
     const { Config, AccessLogs } = ProxyDefaults.fromJson(defaults, '', { unknownKeys: 'skip' })
@@ -128,7 +128,7 @@ function withoutParsedTags({ stats_config: stats, ...rest }: Json): Json {
 
 const sinksOf = (config: Json, environment = {}) => buildBootstrap({ ...FRONT, config, environment }).stats_sinks
 
-test('metrics go where a URL or a variable says', () => {
+test('stats sinks are configured from a URL or an environment variable', () => {
   const address = { socket_address: { address: '10.0.0.9', port_value: 8125, protocol: 'UDP' } }
   const statsd = {
     name: 'envoy.stat_sinks.statsd',
@@ -140,7 +140,7 @@ test('metrics go where a URL or a variable says', () => {
   assert.deepEqual(dogstatsd?.typed_config?.['address'], { pipe: { path: '/run/dog.sock' } })
 })
 
-test('a program of its own adds metrics where a port is given', () => {
+test('a Prometheus backend port routes scrapes to the merged metrics server', () => {
   const prometheus = { backendPort: 20_100, path: '/all' }
   const { static_resources: made } = buildBootstrap({
     ...FRONT,
@@ -154,7 +154,7 @@ test('a program of its own adds metrics where a port is given', () => {
   assert.match(JSON.stringify(made?.listeners), /"path":"\/all"\},"route":\{"cluster":"prometheus_backend"/)
 })
 
-test('a server with TLS is known by its names, and looked up where it has one', () => {
+test('an xDS server with TLS is verified by its SANs, and a hostname is resolved by DNS', () => {
   const tls = { roots: 'PEM', names: ['server.dc1.consul', '10.0.0.1'] }
   const options = { ...FRONT, server: { at: { host: 'consul.example', port: 8503 }, token: '', tls } }
   const made: Bootstrap = buildBootstrap(options)
@@ -182,17 +182,17 @@ test('deprecated labels can be left out', () => {
 })
 
 for (const [key, value, problem] of [
-  ['envoy_statsd_url', 'udp://metrics:8125', /is not udp:\/\/ with an IP address/],
-  ['envoy_statsd_url', 'tcp://10.0.0.9:8125', /is not udp:\/\//],
-  ['envoy_statsd_url', '$NOWHERE', /the variable "NOWHERE" is not set/],
-  ['envoy_statsd_url', 7, /not a text/],
+  ['envoy_statsd_url', 'udp://metrics:8125', /is not a udp:\/\/ URL with an IP address/],
+  ['envoy_statsd_url', 'tcp://10.0.0.9:8125', /is not a udp:\/\//],
+  ['envoy_statsd_url', '$NOWHERE', /the environment variable "NOWHERE" is not set/],
+  ['envoy_statsd_url', 7, /expected a string/],
   ['envoy_prometheus_bind_addr', '0.0.0.0', /is not an address and a port/],
   ['envoy_stats_tags', ['team'], /"team" is not name=value/],
   ['envoy_extra_static_clusters_json', '{"name":', /JSON/],
-  ['envoy_tracing_json', '7', /not an object/],
+  ['envoy_tracing_json', '7', /expected a JSON object/],
   ['envoy_bootstrap_json_tpl', '{}', /templates are not supported/],
 ] as const) {
-  test(`refuses ${key} ${JSON.stringify(value)}`, () => {
+  test(`rejects ${key} ${JSON.stringify(value)}`, () => {
     assert.throws(() => buildBootstrap({ ...FRONT, config: { [key]: value } }), problem)
   })
 }

@@ -1,5 +1,6 @@
 /**
- * One stream of delta discovery: what is said when, and an Envoy made of a few lines that must never hold what refers to nothing.
+ * Tests the order of responses on a delta xDS stream. A simulated Envoy checks that no resource ever has a dangling
+ * reference.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -12,7 +13,10 @@ import type { DeltaRequest, DeltaResponse, EncodedResource, EncodedResources, Fa
 
 const KINDS: readonly ResourceKind[] = ['secrets', 'clusters', 'endpoints', 'listeners', 'routes']
 
-/** Resources as `name:version`, with the routes that a listener asks for behind `>`, and the clusters that it names behind `@`. `!` first: it enforces intentions. */
+/**
+ * Builds resources from `name:version`. `>` precedes a listener's RDS routes and `@` the clusters that it references. A
+ * leading `!` marks a resource that enforces intentions.
+ */
 function resources(told: Readonly<Partial<Record<ResourceKind, readonly string[]>>>): EncodedResources {
   const of = (kind: ResourceKind) =>
     new Map(
@@ -42,13 +46,13 @@ const asks = (kind: ResourceKind, change: Partial<DeltaRequest> = {}): DeltaRequ
   errorDetail: undefined,
   ...change,
 })
-/** What was said, as `kind +name:version -name`. */
+/** Formats responses as `kind +name:version -name`. */
 const said = (responses: readonly DeltaResponse[]) =>
   responses.map(({ kind, resources: added, removed }) =>
     [kind, ...added.map(({ name, version }) => `+${name}:${version}`), ...removed.map((name) => `-${name}`)].join(' '),
   )
 
-/** A stream whose answers are all taken at once. */
+/** Drains the stream, ACKing every response immediately. */
 function taking(stream: DeltaStream): string[] {
   const all: string[] = []
   for (let responses = stream.next(); responses.length > 0; responses = stream.next()) {
@@ -58,7 +62,7 @@ function taking(stream: DeltaStream): string[] {
   return all
 }
 
-test('a start goes as Envoy asks, and what refers to clusters waits until those are taken', () => {
+test('initial responses follow the subscriptions, and resources that reference clusters wait for their ACK', () => {
   const stream = new DeltaStream()
   stream.request(asks('clusters'))
   assert.deepEqual(stream.next(), [], 'nothing is known yet')
@@ -71,14 +75,14 @@ test('a start goes as Envoy asks, and what refers to clusters waits until those 
   assert.deepEqual(said(stream.next()), ['endpoints +api:1'])
   assert.deepEqual(said(stream.next()), [])
   stream.request(asks('clusters', { responseNonce: '00000001' }))
-  assert.deepEqual(said(stream.next()), [], 'the endpoints are not taken yet')
+  assert.deepEqual(said(stream.next()), [], 'the endpoints are not ACKed yet')
   stream.request(asks('endpoints', { responseNonce: '00000002' }))
   assert.deepEqual(said(stream.next()), ['listeners +in:1'])
   stream.request(asks('routes', { subscribe: ['r'] }))
   assert.deepEqual(said(stream.next()), ['routes +r:1'])
 })
 
-test('what is gone is taken away after all that referred to it', () => {
+test('a resource is removed after all resources that referenced it', () => {
   const stream = new DeltaStream()
   for (const kind of ['clusters', 'listeners'] as const) stream.request(asks(kind))
   stream.request(asks('endpoints', { subscribe: ['old'] }))
@@ -88,7 +92,7 @@ test('what is gone is taken away after all that referred to it', () => {
   assert.deepEqual(taking(stream), ['clusters +new:1', 'listeners +b:1 -a', 'endpoints -old', 'clusters -old'])
 })
 
-test('a cluster that is sent again brings its endpoints again, a listener its routes', () => {
+test('resending a cluster resends its endpoints, and resending a listener resends its routes', () => {
   const stream = new DeltaStream()
   for (const kind of ['clusters', 'listeners'] as const) stream.request(asks(kind))
   for (const kind of ['endpoints', 'routes'] as const) stream.request(asks(kind, { subscribe: ['x'] }))
@@ -100,7 +104,7 @@ test('a cluster that is sent again brings its endpoints again, a listener its ro
   assert.deepEqual(taking(stream), ['listeners +in:2', 'routes +x:1'])
 })
 
-/** Has a stream told to an Envoy that takes no answer with one of some resources in it, `name:version`. */
+/** Drains the stream, NACKing every response that contains one of the `wrong` resources (`name:version`). */
 function telling(stream: DeltaStream, wrong: readonly string[]) {
   const answers: string[] = []
   const refusals: string[] = []
@@ -115,7 +119,7 @@ function telling(stream: DeltaStream, wrong: readonly string[]) {
   return { answers, refusals }
 }
 
-test('one wrong resource is found among others, which Envoy gets; it is not told again before it is another', () => {
+test('bisection isolates a NACKed resource and delivers the others; it is not resent until it changes', () => {
   const stream = new DeltaStream()
   stream.request(asks('clusters'))
   stream.update(resources({ clusters: ['a', 'b', 'c', 'd'] }))
@@ -137,7 +141,7 @@ test('one wrong resource is found among others, which Envoy gets; it is not told
   assert.deepEqual(stream.nacks, [])
 })
 
-test('a listener that Envoy refuses is replaced, or taken away with what it had before', () => {
+test('a NACKed listener is replaced by its fallback, or else removed together with its previous version', () => {
   const stream = new DeltaStream()
   stream.request(asks('listeners'))
   stream.update(resources({ listeners: ['in', 'out'] }))
@@ -154,7 +158,7 @@ test('a listener that Envoy refuses is replaced, or taken away with what it had 
   assert.deepEqual(telling(stream, []).answers, [])
 })
 
-test('what Envoy refused is tried again when somebody asks for it, and it keeps what it has until then', () => {
+test('NACKed resources are resent on retry(), and Envoy keeps its current versions until then', () => {
   const stream = new DeltaStream()
   for (const kind of ['clusters', 'listeners'] as const) stream.request(asks(kind))
   stream.update(resources({ clusters: ['a'], listeners: ['in', 'out'] }), resources({ listeners: ['in:2'] }))
@@ -165,13 +169,17 @@ test('what Envoy refused is tried again when somebody asks for it, and it keeps 
     answers: ['clusters +a:1', 'listeners +in:1', 'listeners +in:2'],
     refusals: [],
   })
-  assert.deepEqual(stream.nacks, [{ kind: 'listeners', names: ['in'], reason: 'bad' }], 'it is no news, and stays')
+  assert.deepEqual(
+    stream.nacks,
+    [{ kind: 'listeners', names: ['in'], reason: 'bad' }],
+    'a repeated NACK is not reported again, but stays listed',
+  )
   stream.retry()
   assert.deepEqual(taking(stream), ['listeners +in:1'])
   assert.deepEqual(stream.nacks, [])
 })
 
-test('a listener that decides about nobody stays as it was where Envoy refuses another', () => {
+test('a listener that enforces no intentions keeps its last good version after a NACK', () => {
   const stream = new DeltaStream()
   stream.request(asks('listeners'))
   stream.update(resources({ listeners: ['in'] }), undefined, KEEPING)
@@ -180,7 +188,7 @@ test('a listener that decides about nobody stays as it was where Envoy refuses a
   assert.deepEqual(telling(stream, ['in:2']), { answers: ['listeners +in:2'], refusals: ['listeners in: bad'] })
 })
 
-test('what is to go goes, though it stood in an answer that was refused', () => {
+test('a removal is resent if its response was NACKed', () => {
   const stream = new DeltaStream()
   stream.request(asks('listeners'))
   stream.update(resources({ listeners: ['old', 'stays'] }))
@@ -189,7 +197,7 @@ test('what is to go goes, though it stood in an answer that was refused', () => 
   assert.deepEqual(telling(stream, ['new:1']).answers, ['listeners +new:1 -old', 'listeners -new -old'])
 })
 
-test('whoever comes back is told only what has changed since, and whoever has nothing learns that there is nothing', () => {
+test('a reconnecting Envoy gets only the changes, and an Envoy without resources gets an empty response', () => {
   const back = new DeltaStream()
   back.request(asks('clusters', { initialVersions: { a: '1', b: '1', gone: '1' } }))
   back.update(resources({ clusters: ['a', 'b:2'] }))
@@ -200,7 +208,7 @@ test('whoever comes back is told only what has changed since, and whoever has no
   assert.deepEqual(taking(empty), ['clusters'])
 })
 
-test('a name that is asked for again is told again, one that is not asked for is not', () => {
+test('a resource is resent on resubscription, and never sent without a subscription', () => {
   const stream = new DeltaStream()
   stream.request(asks('secrets', { subscribe: ['leaf'] }))
   stream.update(resources({ secrets: ['leaf', 'other'] }))
@@ -226,14 +234,14 @@ function started(told: Told, treatment?: FallbackPolicy): DeltaStream {
   return stream
 }
 
-/** What is sent at a time. Envoy ACKs all but clusters, as it does while one warms. */
+/** The responses at `nowMs`. Envoy ACKs all except clusters, as it does while a cluster warms. */
 function whileWarming(stream: DeltaStream, nowMs: number): string[] {
   const responses = stream.next(nowMs)
   for (const { kind, nonce } of responses) if (kind !== 'clusters') stream.request(asks(kind, { responseNonce: nonce }))
   return responses.length === 0 ? [] : [...said(responses), ...whileWarming(stream, nowMs)]
 }
 
-test('intentions do not wait for a cluster that they do not name, and briefly for one that they do', () => {
+test('intentions do not wait for unrelated clusters, and wait only briefly for clusters that they reference', () => {
   const stream = started({ clusters: ['app'], listeners: ['!in@app', '!gateway@app', 'out@app'] })
   stream.update(resources({ clusters: ['app', 'dns'], listeners: ['!in:2@app', '!gateway:2@dns', 'out:2@dns'] }))
   assert.deepEqual(whileWarming(stream, 0), ['clusters +dns:1', 'listeners +in:2'])
@@ -245,7 +253,7 @@ test('intentions do not wait for a cluster that they do not name, and briefly fo
   assert.deepEqual(whileWarming(stream, WARMING_TIMEOUT_MS), ['listeners +out:2'])
 })
 
-test('other clusters and routes go on changing while a cluster of DNS warms in place of one that works', () => {
+test('other clusters and routes are still updated while a new version of a DNS cluster warms', () => {
   const stream = started({ clusters: ['dns', 'api'], routes: ['shared@dns'] })
   stream.update(resources({ clusters: ['dns:2', 'api'], routes: ['shared@dns'] }))
   assert.deepEqual(whileWarming(stream, 0), ['clusters +dns:2'])
@@ -262,7 +270,7 @@ test('intentions do not wait for the ACK of other listeners and routes', () => {
   assert.deepEqual(said(stream.next()), ['listeners +in:2', 'routes +rules:2'])
 })
 
-test('a cluster that never gets warm is removed without its ACK', () => {
+test('a cluster that never finishes warming is removed without its ACK', () => {
   const stream = started({})
   stream.update(resources({ clusters: ['dns'] }))
   whileWarming(stream, 0)
@@ -271,7 +279,7 @@ test('a cluster that never gets warm is removed without its ACK', () => {
   assert.deepEqual(whileWarming(stream, WARMING_TIMEOUT_MS), ['clusters -dns'])
 })
 
-test('a subscription to a name that is gone gets one response, though clusters are not ACKed', () => {
+test('a subscription to a removed resource gets one response, even while clusters are not ACKed', () => {
   const stream = started({})
   stream.update(resources({ clusters: ['brief'], endpoints: ['brief'] }))
   whileWarming(stream, 0)
@@ -280,7 +288,7 @@ test('a subscription to a name that is gone gets one response, though clusters a
   assert.deepEqual(whileWarming(stream, 0), ['secrets -brief', 'endpoints -brief', 'routes -brief'])
 })
 
-test('an aggregate takes the name of a working cluster after its members are warm', () => {
+test('an aggregate cluster replaces a working cluster only after its members are warm', () => {
   const stream = started({ clusters: ['api'], endpoints: ['api'] })
   stream.update(resources({ clusters: ['first', 'api:2@first'], endpoints: ['first'] }))
   const [members] = stream.next()
@@ -291,7 +299,7 @@ test('an aggregate takes the name of a working cluster after its members are war
   assert.deepEqual(taking(stream), ['clusters +api:2', 'endpoints -api'])
 })
 
-test('endpoints that are not known replace none that Envoy has, and a new Envoy gets none after a while', () => {
+test('pending endpoints never replace known ones, and a new Envoy gets an empty assignment after a timeout', () => {
   const treatment = { ...FAIL_CLOSED_POLICY, pending: new Set(['far']) }
   const placeholders = resources({ clusters: ['far:none'], endpoints: ['far:none'] })
   const back = new DeltaStream()
@@ -321,7 +329,7 @@ test('the last good version of a listener keeps its cluster until it is replaced
   assert.deepEqual(taking(stream), ['listeners +out:2', 'endpoints -old', 'clusters -old'])
 })
 
-/** A stream whose Envoy has had the listener `out` and the cluster `old` from another server. */
+/** A stream whose Envoy already has the listener `out` and the cluster `old` from another server. */
 function reconnected(): DeltaStream {
   const stream = new DeltaStream()
   stream.request(asks('clusters', { initialVersions: { old: '1', unused: '1' } }))
@@ -349,14 +357,14 @@ test('a last good version from an earlier stream keeps its clusters, and an inbo
   assert.deepEqual([...new Set(removals(known))], ['-in', '-unused'])
 })
 
-test('the placeholder of an invalid upstream replaces no listener, and holds back no intentions', () => {
+test('the placeholder for an invalid upstream neither replaces a listener nor delays intentions', () => {
   const stream = reconnected()
   const placeholders = resources({ clusters: ['invalid'], listeners: ['!in:2', 'out:2@invalid', 'new@invalid'] })
   stream.update(placeholders, undefined, { ...FAIL_CLOSED_POLICY, pending: new Set(['out', 'new']) })
   assert.deepEqual(taking(stream), ['clusters +invalid:1', 'listeners +in:2', 'listeners +new:1'])
 })
 
-/** An Envoy that takes answers when it likes, and asks for the children of what it has. */
+/** A simulated Envoy that ACKs responses after arbitrary delays and subscribes to the children of its resources. */
 class SmallEnvoy {
   readonly has = new Map<ResourceKind, Map<string, EncodedResource>>(KINDS.map((kind) => [kind, new Map()]))
   readonly #asked = new Map<ResourceKind, Set<string>>()
@@ -372,14 +380,17 @@ class SmallEnvoy {
     this.#waiting.push(...responses)
   }
 
-  /** Takes the oldest answer. @returns whether there was one */
+  /**
+   * Applies and ACKs the oldest response.
+   * @returns whether there was a response
+   */
   take(): boolean {
     const response = this.#waiting.shift()
     if (!response) return false
     const { kind, nonce, resources: added, removed } = response
     const own = this.has.get(kind)!
     const asked = this.#asked.get(kind)
-    // What it has just stopped asking for may still be on its way.
+    // A resource that was just unsubscribed may still be in flight.
     for (const each of added) if (asked?.has(each.name) ?? kind in CHILD_KIND) own.set(each.name, each)
     for (const name of removed) own.delete(name)
     this.#stream.request(asks(kind, { responseNonce: nonce }))
@@ -398,7 +409,7 @@ class SmallEnvoy {
   }
 }
 
-test('whatever changes when, a listener never refers to a cluster that is not there, and in the end all is there', () => {
+test('under random updates a listener never references a missing cluster, and Envoy converges', () => {
   for (let seed = 1; seed <= 300; seed++) {
     const random = seededRandom(seed)
     const stream = new DeltaStream()
@@ -409,7 +420,7 @@ test('whatever changes when, a listener never refers to a cluster that is not th
       if (random.int(4) === 0) {
         const version = () => 1 + random.int(3)
         const services = some()
-        // A listener refers to the cluster of its name, and to the route of its name.
+        // Each listener references the cluster and the route of the same name.
         wanted = resources({
           clusters: services.map((name) => `${name}:${version()}`),
           endpoints: services.map((name) => `${name}:${version()}`),

@@ -1,5 +1,5 @@
 /**
- * The search for faults in a shared inbound listener, with a slow Envoy that rejects every filter chain named `bad`.
+ * Tests fault isolation in a shared inbound listener, with a slow Envoy that NACKs every filter chain named `bad`.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -56,7 +56,7 @@ async function slowEnvoy(initialVersions: Record<string, string> = {}) {
 
 const many = (name: string): string[] => Array(100).fill(name)
 
-test('many faults are found with few probes, and outdated intentions do not stay until then', async () => {
+test('many faults are isolated with few probes, and stale intentions do not stay in effect meanwhile', async () => {
   const { stream, tell, probes } = await slowEnvoy()
   tell([...many('good'), 'allows', 'unchanged'])
   const acked = tell([...many('bad'), 'denies', 'unchanged'])
@@ -72,7 +72,7 @@ test('many faults are found with few probes, and outdated intentions do not stay
   assert.equal(stream.nacks.length, 100)
 })
 
-test('the search after a reconnect closes no healthy chain', async () => {
+test('fault isolation after a reconnect closes no healthy chain', async () => {
   const { tell } = await slowEnvoy({ gateway: 'earlier' })
   assert.deepEqual(
     tell([...many('bad'), 'healthy']).map(({ chains }) => chains.at(-1)),

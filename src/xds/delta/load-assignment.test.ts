@@ -1,5 +1,5 @@
 /**
- * The endpoints of a cluster are written from parts that are kept, and Envoy must not be able to tell.
+ * Tests that a ClusterLoadAssignment assembled from cached fragments equals a fully encoded one.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -9,7 +9,7 @@ import { MessageWriter } from '../messages.ts'
 import { assignments } from '../resources/discovery.ts'
 import { LoadAssignmentWriter } from './load-assignment.ts'
 
-test('endpoints that change are written as if nothing had been kept', async () => {
+test('changing endpoints encode to the same bytes with and without the cache', async () => {
   const messages = await MessageWriter.load()
   const writer = new LoadAssignmentWriter(messages)
   const random = seededRandom(1)

@@ -1,5 +1,5 @@
 /**
- * What clients can make a server keep, on real gRPC streams.
+ * Tests the limits on server memory per xDS client, on real gRPC streams.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -51,7 +51,7 @@ async function served(context: TestContext) {
   }
 }
 
-test('streams without a token are ended at their limits, and a large Envoy with one is not', async (context) => {
+test('anonymous streams are closed at their limits, and a large authenticated Envoy is not', async (context) => {
   const open = await served(context)
   const large = open('proxy')
   const versions = Array.from({ length: 10_000 }, (_, at) =>
@@ -78,12 +78,12 @@ test('streams without a token are ended at their limits, and a large Envoy with 
   assert.equal((await large.end()).status, String(GRPC_STATUS.ok))
 })
 
-test('a request has a limited number of names, and the reason of a NACK is cut', () => {
+test('the number of names in a request is limited, and a NACK reason is truncated', () => {
   assert.throws(() => readRequest(Buffer.concat(Array(MAX_NAMES_PER_REQUEST + 1).fill(text(3, '')))), /more than/)
   assert.equal(readRequest(text(7, text(2, 'x'.repeat(100_000)))).errorDetail?.length, MAX_REASON_BYTES)
 })
 
-test('the client that holds the most makes room for another, and cannot open more streams', () => {
+test('the client that holds the most memory has a stream evicted for another client, and cannot open more', () => {
   const budget = new MemoryBudget({ totalBytes: 30, streamBytes: 20, floorBytes: 10 })
   const evicted: number[] = []
   for (const index of [1, 2, 3]) budget.open('greedy', () => evicted.push(index)).hold(0)

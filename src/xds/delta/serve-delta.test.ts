@@ -17,7 +17,7 @@ import { OPEN_CONNECTIONS } from '../revocation/tcp-close.ts'
 import { ResourceEncoder } from './encoder.ts'
 import { serveDelta } from './serve-delta.ts'
 
-test('an Envoy is sent elsewhere when the server began to stop while the answers were loaded', {
+test('a stream fails with UNAVAILABLE if the server began to shut down while the handler was loading', {
   timeout: 10_000,
 }, async (context) => {
   const datacenters = await federation(['dc1'], { clock })
@@ -55,7 +55,7 @@ const message = (...fields: readonly (readonly [number, string | Uint8Array])[])
   return Buffer.from(writer.finish())
 }
 
-test('denied connections are closed though the stream broke between the new intentions and the closing', {
+test('denied connections are closed even if the stream broke right after the new intentions were sent', {
   timeout: 20_000,
 }, async (context) => {
   const datacenters = await federation(['dc1'], { clock })
@@ -72,7 +72,7 @@ test('denied connections are closed though the stream broke between the new inte
   const proxies = new ConnectedProxies({ clock, metrics: new Metrics() })
   const type = [2, 'type.googleapis.com/envoy.config.route.v3.RouteConfiguration'] as const
 
-  /** Subscribes to the route table that closes connections, and ACKs each version that the caller goes past. */
+  /** Subscribes to the route table that closes connections, and ACKs each version when the next one is requested. */
   async function* tables(initialVersion?: Buffer) {
     const messages = new PassThrough({ objectMode: true })
     const initial = initialVersion ? [[5, message([1, OPEN_CONNECTIONS], [2, initialVersion])] as const] : []

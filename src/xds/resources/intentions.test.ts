@@ -1,5 +1,5 @@
 /**
- * Who may call, as Envoy is told it: the same as the built-in sidecar decides, whatever intentions there are.
+ * Tests that Envoy's RBAC rules make the same decisions as the built-in sidecar, for arbitrary intentions.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -26,7 +26,7 @@ import { matchesString, passes, type RbacRequest } from './testing/access-fixtur
 const TRUST_DOMAIN = 't.consul'
 const uri = (service: string, datacenter = 'dc1') => serviceSpiffeId(TRUST_DOMAIN, datacenter, service)
 
-/** What the sidecar of front must know when there are such entries. */
+/** The config of front's sidecar for these entries. */
 function rulesetOf(entries: readonly object[], protocol: string, defaultAllow: boolean): SidecarConfig {
   const source = new EntrySet(entries.map((entry) => storedEntry(entryFromValue(entry))))
   return buildSidecarConfig({
@@ -76,7 +76,7 @@ function randomSource(random: Random, callers: object, hasPermissions: boolean):
   return { ...callers, Permissions }
 }
 
-test('whatever intentions there are, Envoy lets those requests pass that the built-in sidecar does', () => {
+test("for random intentions, Envoy's RBAC allows the same requests as the built-in sidecar", () => {
   const random = seededRandom(20)
   for (let round = 0; round < 80; round++) {
     const named = () => SOURCES.filter(() => random.int(3) === 0)
@@ -94,7 +94,7 @@ test('whatever intentions there are, Envoy lets those requests pass that the bui
       const about = `${caller}, default ${isDefaultAllow}: ${JSON.stringify(entries)}`
       const whole = passes(rulesOf(networkRbacFilter(tcp.Public)), { caller: caller })
       assert.equal(whole, authorizeConnection(tcp, caller).allowed, about)
-      // Names with unusual letters may be judged later.
+      // TLS may admit percent-encoded names and leave the decision to RBAC.
       const isLetIn = names.some(({ matcher }) => matchesString(matcher ?? {}, caller))
       assert.equal(isLetIn, whole || (isLetIn && caller.includes('%')), `TLS with ${about}`)
       for (const path of PATHS) {
@@ -108,7 +108,7 @@ test('whatever intentions there are, Envoy lets those requests pass that the bui
   }
 })
 
-test('a connection whose requests are judged later may be made by all of whom some request may pass', () => {
+test('the L4 filter of an L7 service admits every caller that has at least one allowed request', () => {
   const Permissions = [{ Action: 'allow', HTTP: { PathPrefix: '/a' } }]
   const entries = [
     intentions([
@@ -147,12 +147,12 @@ for (const isDefaultAllow of [false, true]) {
       passes(rules, { caller: uri('web'), path, method: 'GET', ...more })
   }
 
-  test(`a service that needs a token is called with one alone: ${by}`, () => {
+  test(`a service that requires a JWT allows only requests with a valid one: ${by}`, () => {
     const asks = client([intentions([{ Name: 'web', Action: 'allow' }], OF_ADMIN)])
     assert.deepEqual([asks('/'), asks('/', GUEST), asks('/', STRANGER), asks('/', ADMIN)], [false, false, false, true])
   })
 
-  test(`a permission that needs a token decides about its requests, with and without one: ${by}`, () => {
+  test(`a permission that requires a JWT decides its matching requests, with or without a token: ${by}`, () => {
     const Permissions = [
       { Action: 'allow', HTTP: { PathPrefix: '/a' }, ...OF_ADMIN },
       { Action: 'allow', HTTP: { PathPrefix: '/b' }, ...needs({ Name: 'idp' }, { Name: 'far' }) },
@@ -164,7 +164,7 @@ for (const isDefaultAllow of [false, true]) {
     assert.equal(asks('/c'), true)
   })
 
-  test(`another spelling of a path that needs a token is not left to a later allow: ${by}`, () => {
+  test(`another encoding of a path that requires a JWT does not fall through to a later allow: ${by}`, () => {
     const Permissions = [
       { Action: 'allow', HTTP: { PathPrefix: '/a' }, ...OF_ADMIN },
       { Action: 'allow', HTTP: { PathPrefix: '/' } },
@@ -176,14 +176,14 @@ for (const isDefaultAllow of [false, true]) {
     assert.equal(read('//c', '/c'), true)
   })
 
-  test(`where service and permission ask for tokens, both are needed: ${by}`, () => {
+  test(`if both the service and the permission require a JWT, both are needed: ${by}`, () => {
     const Permissions = [{ Action: 'allow', HTTP: { PathPrefix: '/a' }, ...needs({ Name: 'far' }) }]
     const asks = client([intentions([{ Name: 'web', Permissions }], OF_ADMIN)])
     const both = token({ ...ADMIN.metadata['envoy.filters.http.jwt_authn'], jwt_header_far: { alg: 'RS256' } })
     assert.deepEqual([asks('/a', ADMIN), asks('/a', BY_FAR), asks('/a', both)], [false, false, true])
   })
 
-  test(`a token of a provider that nobody knows any more allows nothing: ${by}`, () => {
+  test(`a JWT requirement with a deleted provider allows nothing: ${by}`, () => {
     const asks = client([intentions([{ Name: 'web', Action: 'allow' }], needs({ Name: 'gone' }))])
     assert.deepEqual([asks('/'), asks('/', ADMIN)], [false, false])
   })

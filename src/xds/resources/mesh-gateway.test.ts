@@ -1,5 +1,5 @@
 /**
- * What an Envoy is told that is a mesh gateway: names, and where they lead.
+ * Tests the xDS resources of a mesh gateway: SNI names and the clusters that they route to.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -29,7 +29,7 @@ function discovery({ type, cluster_type }: Cluster): unknown {
   return cluster_type?.typed_config?.['all_addresses_in_single_endpoint'] ? 'LOGICAL_DNS' : 'STRICT_DNS'
 }
 
-/** The clusters with how Envoy finds their endpoints, and where each name leads. */
+/** The clusters with their discovery types, and the SNI names of the filter chains. */
 function told(change: Partial<MeshGatewayProxyConfig> = {}) {
   const { clusters, listeners } = meshGatewayResources({ ...proxyConfig, ...change })
   return {
@@ -38,7 +38,7 @@ function told(change: Partial<MeshGatewayProxyConfig> = {}) {
   }
 }
 
-test('names lead to services, to servers, and to the gateways of other datacenters', () => {
+test('SNI names route to services, to servers, and to the gateways of other datacenters', () => {
   assert.deepEqual(told(), {
     clusters: {
       'web.default.dc1.internal.one.consul': 'EDS',
@@ -56,7 +56,7 @@ test('names lead to services, to servers, and to the gateways of other datacente
   })
 })
 
-test('servers are reached before there is a mesh, and only through gateways that are marked for it', () => {
+test('servers are reachable before the CA is initialized, and only through gateways that expose servers', () => {
   const early = told({ TrustDomain: '', Services: [] })
   assert.deepEqual(early.names, [
     ...['*.server.dc2.consul', 'server-1.server.dc1.consul', 'server-2.server.dc1.consul', 'any'],
@@ -65,7 +65,7 @@ test('servers are reached before there is a mesh, and only through gateways that
   assert.deepEqual(names, ['*.dc2.internal.one.consul', '*.dc3.internal.one.consul', 'any'])
 })
 
-test('a name is one endpoint that moves where somebody says so, which Envoy can do for one name alone', () => {
+test('logical_dns applies only to clusters with a single endpoint, as Envoy requires', () => {
   const { clusters } = told({ Config: { envoy_dns_discovery_type: 'logical_dns' } })
   assert.equal(clusters['server.dc2.consul'], 'LOGICAL_DNS')
   assert.equal(clusters['dc2.internal.one.consul'], 'STRICT_DNS')

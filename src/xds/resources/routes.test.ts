@@ -1,5 +1,5 @@
 /**
- * Header values of stored and replicated entries, which no write has checked, cannot read the secrets of a caller's Envoy.
+ * Tests that unvalidated header values in stored or replicated entries cannot read the secrets of a caller's Envoy.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

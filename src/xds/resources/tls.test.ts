@@ -1,5 +1,5 @@
 /**
- * Certificates as Envoy takes them.
+ * Tests the SDS secrets that carry certificates to Envoy.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -7,7 +7,7 @@ import { secretsOf } from './tls.ts'
 
 const leaf = (CertPEM: string, PrivateKeyPEM: string) => ({ CertPEM, PrivateKeyPEM, ValidBefore: '' })
 
-test('secretsOf() leaves out what is not known yet: Envoy refuses an empty certificate', () => {
+test('secretsOf() omits certificates that are not available yet, because Envoy rejects empty ones', () => {
   const names = (leafs: Parameters<typeof secretsOf>[0], roots: readonly string[]) =>
     secretsOf(leafs, roots).map(({ name }) => name)
   assert.deepEqual(names({ web: leaf('cert', 'key') }, ['root']), ['leaf:web', 'roots'])

@@ -1,5 +1,5 @@
 /**
- * Which connections end when a sidecar's ruleset changes, and where requests go meanwhile.
+ * Tests which connections are closed when a sidecar's protocol changes, and where requests go meanwhile.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -13,13 +13,13 @@ const sidecar = (Protocol: string, ...ports: readonly string[]) => {
   return { Kind: 'connect-proxy', Service: 'shop', Public } as unknown as ProxyConfig
 }
 
-test('connections end when their service begins to speak HTTP, and not when it loses a named port', () => {
+test('connections are closed when a service changes to HTTP, but not when it loses a named port', () => {
   assert.deepEqual([...servicesChangedToL7(sidecar('tcp', 'admin'), sidecar('http', 'admin'))], [[LOCAL_APP, 'shop']])
   assert.deepEqual([...servicesChangedToL7(sidecar('tcp', 'admin'), sidecar('tcp'))], [])
   assert.deepEqual([...servicesChangedToL7(sidecar('http', 'admin', 'db'), sidecar('http', 'db'))], [])
 })
 
-test('the cluster that takes requests meanwhile is not that of a named port', () => {
+test("the interim cluster for requests does not collide with a named port's cluster", () => {
   const clusters = [{ name: LOCAL_APP }, { name: portCluster('next') }]
   const resources = { secrets: [], clusters, endpoints: [], listeners: [], routes: [] }
   const earlier = { services: new Set(['shop']), clusters: [{ name: LOCAL_APP }], endpoints: [] }

@@ -1,15 +1,15 @@
 /**
- * When an Envoy is told to end connections, by a clock that the test moves.
+ * Tests the timing of connection revocation in Envoy, with a manual clock.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CloseSchedule } from './schedule.ts'
 
-test('connections end when Envoy has the new rules, and only for a while', () => {
+test('closing starts once Envoy has ACKed the new rules, and lasts a limited time', () => {
   const ended = new CloseSchedule()
   assert.equal(ended.step(0, true), undefined)
   ended.add(['api'])
-  assert.equal(ended.step(5_000, false), undefined, 'callers would come back under the old rules')
+  assert.equal(ended.step(5_000, false), undefined, 'callers would reconnect under the old rules')
   assert.deepEqual([...ended.current], [])
   assert.equal(ended.step(5_100, true), 8_100)
   assert.deepEqual([...ended.current], ['api'])
@@ -17,7 +17,7 @@ test('connections end when Envoy has the new rules, and only for a while', () =>
   assert.deepEqual([...ended.current], [])
 })
 
-test('connections that have to end meanwhile end after a pause, in which Envoy sees that others go on', () => {
+test('a revocation during another one starts after a pause, so that Envoy sees the first one finish', () => {
   const ended = new CloseSchedule()
   ended.step(0, true)
   ended.add(['api'])
@@ -30,7 +30,7 @@ test('connections that have to end meanwhile end after a pause, in which Envoy s
   assert.deepEqual([...ended.current], ['db'])
 })
 
-test('an Envoy that has just started hears nothing yet', () => {
+test('closing is delayed for an Envoy that has just started', () => {
   const ended = new CloseSchedule()
   ended.add(['api'])
   assert.equal(ended.step(5_000, false), undefined)

@@ -1,5 +1,5 @@
 /**
- * Which clusters are checked so that open connections can be ended.
+ * Tests which clusters get the health check that closes open TCP connections.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -13,7 +13,7 @@ const proxyConfig = {
   ...{ TrustDomain: 'c.consul', Public },
 } as unknown as ProxyConfig
 
-test('an application whose cluster finds it by itself is asked nothing', () => {
+test('an ORIGINAL_DST application cluster gets no health check', () => {
   const isChecked = (cluster: Cluster) => {
     const resources = { secrets: [], clusters: [cluster], endpoints: [], listeners: [], routes: [] }
     return withTcpClose(proxyConfig, resources).clusters[0]?.health_checks !== undefined
@@ -21,11 +21,11 @@ test('an application whose cluster finds it by itself is asked nothing', () => {
   const address = { socket_address: { address: '127.0.0.1', port_value: 5432 } }
   const load_assignment = { cluster_name: 'local_app', endpoints: [{ lb_endpoints: [{ endpoint: { address } }] }] }
   assert.equal(isChecked({ name: 'local_app', type: 'STATIC', load_assignment }), true)
-  // Checks would go to the application: nothing says there that they are for Envoy.
+  // The checks would reach the application, because there is no endpoint on which to redirect them to Envoy.
   assert.equal(isChecked({ name: 'local_app', type: 'ORIGINAL_DST', lb_policy: 'CLUSTER_PROVIDED' }), false)
 })
 
-test('the port at which Envoy asks itself is none of the application', () => {
+test("the port of Envoy's self-check listener avoids the application's ports", () => {
   const portWith = (Ports: readonly object[]) => {
     const of = { ...proxyConfig, Public: { ...Public, LocalApp: { Port: 20_700 }, Ports } } as unknown as ProxyConfig
     const { listeners } = withTcpClose(of, {

@@ -17,7 +17,7 @@ import {
 } from '../../index.ts'
 
 const HTTP = { Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http' } }
-/** Entries as a restore or the primary datacenter brings them: unchecked. */
+/** Entries stored without validation, as after a snapshot restore or replication from the primary datacenter. */
 const stored = (...bodies: object[]) => new EntrySet([HTTP, ...bodies].map((body) => storedEntry(entryFromValue(body))))
 const write = (body: object, entries = stored()) => checkWrite(entries, entryFromValue({ Name: 'web', ...body }), 'dc1')
 
@@ -45,8 +45,8 @@ test('checkWrite() names the field that Envoy would reject, and the reason', () 
     [destination({ RequestHeaders: { Remove: ['Host'] } }), /RequestHeaders.Remove\[0\] must not be "Host"/],
     [destination({ ResponseHeaders: { Add: { ':status': '200' } } }), /ResponseHeaders.Add key must not be ":status"/],
     [destination({ NumRetries: 2 ** 32 }), /NumRetries must be from 0 to 4294967295/],
-    [destination({ Service: 'a'.repeat(200) }), /Service makes a TLS server name of 265 bytes/],
-    [header('100%'), /Set\["x-a"\] has a "%" that starts no Envoy variable/],
+    [destination({ Service: 'a'.repeat(200) }), /Service results in a TLS server name of 265 bytes/],
+    [header('100%'), /Set\["x-a"\] has a "%" that does not start an Envoy variable/],
     [header('%NOPE%'), /unknown Envoy variable "%NOPE%"/],
     [header('%REQ%'), /invalid argument/],
     [header('%ENVIRONMENT(CONSUL_HTTP_TOKEN)%'), /Set\["x-a"\] must not use %ENVIRONMENT/],
@@ -73,12 +73,15 @@ test('checkWrite() names the field that Envoy would reject, and the reason', () 
     [rule({ Filters: { Headers: [{ Set: { Host: 'a' } }] } }), /Rules\[0\].Filters.Headers\[0\].Set key/],
     [keys({ Local: { JWKS: btoa('{"keys":[]}') } }), /Local.JWKS has no key/],
     [keys({ Remote: { URI: 'keys.example.com' } }), /Remote.URI is not a valid http or https URL/],
-    [{ Kind: 'inline-certificate', Certificate: pair().certPem, PrivateKey: pair().keyPem }, /not the key of/],
+    [
+      { Kind: 'inline-certificate', Certificate: pair().certPem, PrivateKey: pair().keyPem },
+      /PrivateKey does not match Certificate/,
+    ],
   ]
   for (const [body, message] of cases) assert.throws(() => write(body), { code: 'ENTRY_INVALID', message })
 })
 
-test("checkWrite() accepts Envoy's variables, pseudo-headers in matches, and timeouts that are off", () => {
+test("checkWrite() accepts Envoy's variables, pseudo-headers in matches, and disabled timeouts", () => {
   for (const value of [
     '100%%',
     '%%ENVIRONMENT(A)%%',
@@ -95,7 +98,7 @@ test("checkWrite() accepts Envoy's variables, pseudo-headers in matches, and tim
   write(ingress(80, { Name: 'a', Hosts: ['*.example.com', 'a.example:8443', 'a.*'] }))
 })
 
-test('regexProblem() rejects what re2js accepts and an Envoy does not', () => {
+test('regexProblem() rejects patterns that re2js accepts but Envoy does not', () => {
   for (const pattern of [
     '\\p{Emoji}',
     '[\\P{^Cn}]',
@@ -133,7 +136,7 @@ test('a stored invalid chain does not block the entries that it depends on', () 
   write({ Kind: 'service-resolver', ConnectTimeout: '1s' }, entries)
 })
 
-test('newRegistrationProblem() rejects what Envoy would, unless the proxy is registered like that', () => {
+test('newRegistrationProblem() rejects values that Envoy would reject, unless they are already registered', () => {
   const proxy = (config: object) => ({
     Kind: 'connect-proxy',
     Port: 21_000,
