@@ -1,5 +1,5 @@
 /**
- * What an agent says of itself, and what it never says.
+ * Tests the agent's self-description and the redaction of secrets from it.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -25,7 +25,7 @@ function config(context: TestContext, text: string): RuntimeConfig {
   return loadConfig({ args: ['-config-file', join(folder, 'c.hcl')], machine }).config
 }
 
-test('debugConfig() shows the configuration without its secrets, wherever they stand', (context) => {
+test('debugConfig() redacts secrets anywhere in the configuration', (context) => {
   const shown = debugConfig(
     config(
       context,
@@ -50,7 +50,7 @@ test('debugConfig() shows the configuration without its secrets, wherever they s
   assert.match(text, /http:\/\/me:hidden@127\.0\.0\.1\/health\?token=hidden&x=1/)
 })
 
-test('debugConfig() leaves what is no secret as it is', (context) => {
+test('debugConfig() leaves non-secret values unchanged', (context) => {
   const shown = JSON.stringify(
     debugConfig(config(context, 'node_meta { rack = "7" }\nretry_join = ["10.0.0.1:8301"]'), OPEN),
   )
@@ -58,7 +58,7 @@ test('debugConfig() leaves what is no secret as it is', (context) => {
   assert.match(shown, /10\.0\.0\.1:8301/)
 })
 
-test('debugConfig() has what Nomad looks up, by the names of Consul', (context) => {
+test("debugConfig() includes the fields that Nomad reads, under Consul's names", (context) => {
   const { ConnectEnabled, DNSAddrs, DNSPort, GRPCPort, GRPCTLSPort } = debugConfig(
     config(context, 'ports { dns = 8600 }\naddresses { dns = "10.0.0.1 ::1" }'),
     OPEN,
@@ -68,7 +68,7 @@ test('debugConfig() has what Nomad looks up, by the names of Consul', (context) 
   assert.deepEqual(debugConfig(config(context, 'ports { dns = -1 }'), OPEN)['DNSAddrs'], [])
 })
 
-test('agentMember() says the status as the number that clients know', () => {
+test('agentMember() reports the status as the number that clients expect', () => {
   const versions = { protocolMin: 1, protocolMax: 5, protocolCur: 2, delegateMin: 2, delegateMax: 5, delegateCur: 4 }
   const of = (status: 'alive' | 'leaving' | 'left' | 'failed' | 'none') =>
     agentMember({ name: 'a', address: '10.0.0.1', port: 8301, tags: {}, status, ...versions })
@@ -79,7 +79,7 @@ test('agentMember() says the status as the number that clients know', () => {
   assert.equal(of('alive').ProtocolCur, 2)
 })
 
-test('hostInfo() tells memory, processors and when they were looked at', () => {
+test('hostInfo() reports memory, CPUs and the collection time', () => {
   const { Memory, CPU, CollectionTime } = hostInfo(new ManualClock(0, 5))
   assert.ok(typeof Memory === 'object' && Array.isArray(CPU))
   assert.equal(CollectionTime, 5_000_000)

@@ -1,5 +1,5 @@
 /**
- * The agent's own tokens: where they come from, what is remembered, who can read it.
+ * Tests agent tokens: their sources, their persistence and the permissions of the token file.
  */
 import assert from 'node:assert/strict'
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
@@ -16,7 +16,7 @@ const newDirectory = () => mkdtempSync(join(folder, `${++directories}-`))
 const open = (dataDir: string, persist: boolean, configured: Record<string, string> = {}) =>
   new AgentTokens({ dataDir, persist, configured }, silentLogger)
 
-test('AgentTokens remembers what was set, for its owner alone', () => {
+test('AgentTokens persists tokens in a file that only its owner can read', () => {
   const dataDir = newDirectory()
   const tokens = open(dataDir, true, { agent: 'configured' })
   const heard: string[] = []
@@ -30,7 +30,7 @@ test('AgentTokens remembers what was set, for its owner alone', () => {
   assert.equal(again.get('agent'), 'other')
 })
 
-test('a token that cannot be remembered is in use, and whoever has used the one before is told', () => {
+test('a token that cannot be persisted still takes effect, and listeners are notified', () => {
   const dataDir = newDirectory()
   const tokens = open(dataDir, true, { default: 'before' })
   const heard: string[] = []
@@ -59,7 +59,7 @@ test('a token that was replaced stays replaced after a reload and a restart, and
   assert.doesNotMatch(lines.join(), /old|new/)
 })
 
-test('where tokens are not remembered a reload replaces only what changed in the configuration', () => {
+test('without persistence, a reload replaces only the tokens that changed in the configuration', () => {
   const tokens = open(newDirectory(), false, { agent: 'a1', dns: 'd1', default: 'gone' })
   tokens.set('agent', 'a2')
   tokens.set('dns', 'd2')
@@ -70,21 +70,21 @@ test('where tokens are not remembered a reload replaces only what changed in the
   assert.deepEqual(heard, ['default', 'dns'])
 })
 
-test('a file that has configured tokens among those that were set brings back none that was replaced since', () => {
+test('an outdated configured token in the token file does not override the current configuration', () => {
   const dataDir = newDirectory()
   writeFileSync(join(dataDir, 'acl-tokens.json'), '{"agent":"earlier","replication":"r"}')
   const tokens = open(dataDir, true, { agent: 'configured' })
   assert.deepEqual([tokens.get('agent'), tokens.get('replication')], ['configured', 'r'])
 })
 
-test('AgentTokens remembers nothing where that is not wanted', () => {
+test('AgentTokens writes no file when persistence is disabled', () => {
   const dataDir = newDirectory()
   open(dataDir, false).set('agent', 'a')
   assert.equal(existsSync(join(dataDir, 'acl-tokens.json')), false)
   assert.equal(open(dataDir, false).get('agent'), '')
 })
 
-test('AgentTokens starts without what is remembered where that cannot be read', () => {
+test('AgentTokens ignores an unreadable token file', () => {
   for (const text of ['', '{', '[]', 'null', '7', '{"agent":1,"nope":"x"}', '{"agent":{"a":1}}']) {
     const dataDir = newDirectory()
     writeFileSync(join(dataDir, 'acl-tokens.json'), text)
@@ -92,16 +92,16 @@ test('AgentTokens starts without what is remembered where that cannot be read', 
   }
 })
 
-test('AgentTokens.set() refuses what is no token, and says when it cannot remember one, without telling it', () => {
+test('AgentTokens.set() rejects an invalid token, and reports a failed write without revealing the token', () => {
   const tokens = open(join(newDirectory(), 'gone'), true)
   assert.throws(() => tokens.set('agent', 'x'.repeat(300)), { code: 'TOKEN_TOO_LONG' })
   assert.throws(
     () => tokens.set('agent', 'secret'),
-    (error: Error) => /Remember tokens in/.test(error.message) && !error.message.includes('secret'),
+    (error: Error) => /Failed to persist tokens in/.test(error.message) && !error.message.includes('secret'),
   )
 })
 
-test('takeBootstrapReset() gives the index that an operator wrote down, once', async () => {
+test('takeBootstrapReset() returns the index from the reset file only once', async () => {
   const dataDir = newDirectory()
   const path = join(dataDir, 'acl-bootstrap-reset')
   assert.equal(await takeBootstrapReset(dataDir), undefined)

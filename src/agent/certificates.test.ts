@@ -1,5 +1,5 @@
 /**
- * The gauges of when certificates end: there for each, going down, and gone with their certificate.
+ * Tests the certificate expiry gauges: one per certificate, counting down, removed with the certificate.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -13,7 +13,7 @@ import { CertificateMonitor } from './certificates.ts'
 const DAY_MS = 86_400_000
 const LEAF = 'spiffe://x.consul/ns/default/dc/dc2/svc/web'
 
-test('gauges tell how long certificates last, go down, and go away with a certificate', async (t) => {
+test('expiry gauges report the remaining lifetime, count down, and are removed with their certificate', async (t) => {
   const [clock, metrics] = [new ManualClock(), new Metrics()]
   const ca = createCertificateAuthority({}, { clock })
   const own = createCertificate({ ca, commonName: 'server.dc2.consul', days: 30 }, { clock })

@@ -1,4 +1,6 @@
-/** What the end of a server's port waits for: writes until they are answered, questions not for long. */
+/**
+ * Tests draining the RPC port at shutdown: writes may finish, and queries get only a short grace period.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from '#base'
@@ -15,8 +17,8 @@ function drained(unacknowledgedCount = 0) {
     },
   }
   const over = drain.run(port, clock)
-  assert.ok(told, 'callers are sent elsewhere first')
-  /** Whether it is over after so long. */
+  assert.ok(told, 'clients are redirected first')
+  /** Advances the clock and returns whether the drain has finished. */
   const passed = async (ms: number) => {
     for (let gone = 0; gone < ms; gone += 10) {
       clock.advance(10)
@@ -24,7 +26,7 @@ function drained(unacknowledgedCount = 0) {
     }
     return drain.over
   }
-  /** A call arrives; its answer. */
+  /** Starts a call and returns a function that completes it. */
   const call = (writes: boolean) => {
     const { promise, resolve } = Promise.withResolvers<void>()
     void drain.count(promise, writes)
@@ -33,12 +35,12 @@ function drained(unacknowledgedCount = 0) {
   return { port, passed, call, over }
 }
 
-test('a server that nobody calls stops at once', async () => {
+test('an idle server stops immediately', async () => {
   const { over } = drained()
   await over
 })
 
-test('a question that waits for a change is given half a second', async () => {
+test('a blocking query gets half a second to finish', async () => {
   const { passed, call, port } = drained(1)
   call(false)
   port.unacknowledgedCount = 0
@@ -46,7 +48,7 @@ test('a question that waits for a change is given half a second', async () => {
   assert.equal(await passed(200), true)
 })
 
-test('a write is waited for until it is answered', async () => {
+test('the drain waits for a write to complete', async () => {
   const { passed, call, port } = drained(1)
   const answer = call(true)
   port.unacknowledgedCount = 0
@@ -55,14 +57,14 @@ test('a write is waited for until it is answered', async () => {
   assert.equal(await passed(20), true)
 })
 
-test('a write that is never answered holds nothing up for ever', async () => {
+test('a write that never completes does not block the drain forever', async () => {
   const { passed, call, port } = drained(1)
   call(true)
   port.unacknowledgedCount = 0
   assert.equal(await passed(11_000), true)
 })
 
-test('a caller who hears of it late has its write answered', async () => {
+test('a write from a client that learns of the drain late still completes', async () => {
   const { passed, call, port } = drained(1)
   assert.equal(await passed(1_000), false)
   const answer = call(true)
@@ -72,7 +74,7 @@ test('a caller who hears of it late has its write answered', async () => {
   assert.equal(await passed(20), true)
 })
 
-test('callers who never hear of it hold nothing up for ever', async () => {
+test('clients that never acknowledge the drain do not block it forever', async () => {
   const { passed } = drained(2)
   assert.equal(await passed(2_900), false)
   assert.equal(await passed(200), true)

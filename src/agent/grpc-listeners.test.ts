@@ -1,5 +1,5 @@
 /**
- * Ports that cannot be opened: a server does without those that nobody asked for.
+ * Tests gRPC ports that cannot be bound: only an explicitly configured port prevents startup.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -20,23 +20,23 @@ function opened(settings: string) {
   return { lines, ports: openGrpcPorts(config, { listen: inUse }, log) }
 }
 
-test('a server starts without a gRPC port that it would open by itself, and says what to do', async () => {
+test('a server starts without its default gRPC port if the port is in use, and logs a hint', async () => {
   const { lines, ports } = opened('')
   assert.deepEqual(await ports, { grpc: [], grpcTls: [] })
   assert.match(lines.join(''), /127\.0\.0\.1:8503.*in use.*set ports\.grpc_tls to a free port/)
 })
 
-test('a server does not start without a gRPC port that was asked for', async () => {
+test('a server fails to start if an explicitly configured gRPC port is in use', async () => {
   await assert.rejects(opened('ports { grpc_tls = 8503 }').ports, { code: 'LISTEN_IN_USE' })
   await assert.rejects(opened('ports { grpc = 8502 }').ports, { code: 'LISTEN_IN_USE' })
 })
 
-test('a port that the configuration gives to others is not opened for gRPC by default', async () => {
+test('the default gRPC port is not opened if the configuration assigns it to another listener', async () => {
   const { lines, ports } = opened('ports { http = 8503 }')
   assert.deepEqual([await ports, lines], [{ grpc: [], grpcTls: [] }, []])
 })
 
-test('portOf() takes the port of the first address that has one', () => {
+test('portOf() returns the port of the first address that has one', () => {
   assert.equal(portOf(['unix:///run/grpc', '[::1]:8502', '127.0.0.1:1']), 8502)
   assert.equal(portOf([]), -1)
 })

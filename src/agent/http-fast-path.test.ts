@@ -28,5 +28,5 @@ test('on any other Node the fast path is off, and the log says why', () => {
   const lines: string[] = []
   const log = { ...silentLogger, info: (message: string) => void lines.push(message) }
   for (const version of ['24.11.0', '99.0.0']) assert.equal(usesFastPath(true, log, version), false)
-  assert.equal(lines.filter((line) => /not tested with this version of Node/.test(line)).length, 2)
+  assert.equal(lines.filter((line) => /untested on this Node version/.test(line)).length, 2)
 })

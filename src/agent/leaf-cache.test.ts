@@ -1,5 +1,5 @@
 /**
- * A new leaf while the authority is not there: waited for as long as it may only be restarting, then refused.
+ * Tests the leaf certificate cache: waiting for an unavailable CA, and eviction when the cache is full.
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
@@ -13,10 +13,10 @@ import { fixture, until } from './services/testing/fixture.ts'
 
 const WAIT = { minIndex: 0, waitMs: 600_000, signal: new AbortController().signal }
 
-/** Most leafs that are kept here. */
+/** Cache capacity in these tests. */
 const LIMIT = 40
 
-/** Leafs whose authority refuses the first `refusals` requests. */
+/** Creates a leaf cache whose CA rejects the first `refusals` requests. */
 async function leafs(context: TestContext, { refusals, known = true }: { refusals: number; known?: boolean }) {
   const clock = new ManualClock()
   const { state, endpoints } = await fixture(context)
@@ -37,10 +37,15 @@ async function leafs(context: TestContext, { refusals, known = true }: { refusal
   const made = new LeafCache('dc1', { endpoints: faulty, state, clock, random: seededRandom(1), log }, LIMIT)
   made.start()
   context.after(() => made.stop())
-  return { made, clock, begin, refused: (times: number) => until(`it was refused ${times} times`, () => said >= times) }
+  return {
+    made,
+    clock,
+    begin,
+    refused: (times: number) => until(`the CA rejected ${times} requests`, () => said >= times),
+  }
 }
 
-test('a new leaf waits for an authority that is only restarting', async (context) => {
+test('a request for a new leaf waits while the CA restarts', async (context) => {
   const { made, clock, refused } = await leafs(context, { refusals: 1 })
   const got = made.get('web', WAIT)
   await refused(1)
@@ -48,7 +53,7 @@ test('a new leaf waits for an authority that is only restarting', async (context
   assert.match((await got).certificate.CertPEM, /BEGIN CERTIFICATE/)
 })
 
-test('without an authority a new leaf is refused after seven seconds, and from then on at once', async (context) => {
+test('without a CA, a request for a new leaf fails after seven seconds, and later requests fail immediately', async (context) => {
   const { made, clock, refused } = await leafs(context, { refusals: 1_000 })
   let over = false
   const given = assert.rejects(made.get('web', WAIT), { code: 'CA_NOT_READY' }).finally(() => {
@@ -63,7 +68,7 @@ test('without an authority a new leaf is refused after seven seconds, and from t
   await assert.rejects(made.get('web', WAIT), { code: 'CA_NOT_READY' })
 })
 
-test('while no authority is known yet a leaf waits for one, and is refused after seven seconds', async (context) => {
+test('before the CA is initialized, a leaf request waits for it, and fails after seven seconds', async (context) => {
   const { made, clock, begin } = await leafs(context, { refusals: 0, known: false })
   const early = made.get('web', WAIT)
   const refused = assert.rejects(made.get('api', { ...WAIT, waitMs: 1_000 }), { code: 'CA_NOT_READY' })
@@ -73,7 +78,7 @@ test('while no authority is known yet a leaf waits for one, and is refused after
   assert.match((await early).certificate.CertPEM, /BEGIN CERTIFICATE/)
 })
 
-test('where no authority has been known for seven seconds, a leaf is refused at once', async (context) => {
+test('once the CA has been uninitialized for seven seconds, a leaf request fails immediately', async (context) => {
   const { made, clock } = await leafs(context, { refusals: 0, known: false })
   const refused = assert.rejects(made.get('web', WAIT), { code: 'CA_NOT_READY' })
   clock.advance(7_000)
@@ -81,11 +86,11 @@ test('where no authority has been known for seven seconds, a leaf is refused at 
   await assert.rejects(made.get('web', WAIT), { code: 'CA_NOT_READY' })
 })
 
-test('where all leafs are taken, who has the most gives way, and whoever was refused gets one later', async (context) => {
+test('a full cache evicts from the client with the most leafs, and a rejected client gets a leaf later', async (context) => {
   const { made, clock } = await leafs(context, { refusals: 0 })
   const ask = (service: string, client: string) => made.get(service, { ...WAIT, client })
   await Promise.all(Array.from({ length: LIMIT }, (_, each) => ask(`job-${each}`, 'jobs')))
-  // Its own are all in use.
+  // All of this client's leafs are in use.
   await assert.rejects(ask('one-more', 'jobs'), { code: 'CA_TOO_MANY_LEAFS' })
   assert.match((await ask('shop', 'shop')).certificate.CertPEM, /BEGIN CERTIFICATE/)
   await ask('job-1', 'jobs')
@@ -96,7 +101,7 @@ test('where all leafs are taken, who has the most gives way, and whoever was ref
   assert.equal(kept, LIMIT)
 })
 
-test('as many services as there are leafs, each with one in use, lose none to another', async (context) => {
+test('a cache that is full of leafs in use, one per service, evicts none for a new service', async (context) => {
   const { made } = await leafs(context, { refusals: 0 })
   await Promise.all(Array.from({ length: LIMIT }, (_, each) => made.get(`s${each}`, WAIT)))
   await assert.rejects(made.get('late', WAIT), { code: 'CA_TOO_MANY_LEAFS' })

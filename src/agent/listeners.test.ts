@@ -1,5 +1,5 @@
 /**
- * Ports that are opened or refused. DNS is the real server; what stands for HTTP opens real ports.
+ * Tests opening the agent's ports, with the real DNS server and an HTTP stub that binds real ports.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -60,7 +60,7 @@ async function servers(context: TestContext) {
   return { dns, opened, http: { listen } }
 }
 
-test('openPorts() opens what is configured and says where; negative ports are off', async (context) => {
+test('openPorts() opens the configured ports and returns their addresses; a negative port is disabled', async (context) => {
   const { dns, http } = await servers(context)
   const settings = config(context, 'ports { http = 0 dns = 0 https = -1 }')
   const ports = await openPorts(settings, { http, dns, httpsIdentity: undefined })
@@ -71,7 +71,7 @@ test('openPorts() opens what is configured and says where; negative ports are of
   assert.deepEqual(off, { http: [], https: [], dns: [] })
 })
 
-test('openPorts() opens HTTPS with the identity, as strict as the configuration says', async (context) => {
+test('openPorts() opens HTTPS with the TLS identity and the configured verification', async (context) => {
   const { dns, http, opened } = await servers(context)
   const ca = createCertificateAuthority({ days: 2, domain: 'consul' })
   const pair = createCertificate({ ca, commonName: 'web.test', days: 1 })
@@ -86,7 +86,7 @@ test('openPorts() opens HTTPS with the identity, as strict as the configuration 
   assert.deepEqual([minVersion, requestCert, rejectUnauthorized], ['TLSv1.3', true, true])
 })
 
-test('tlsOptions() has a certificate shown each time where one is asked for', async (context) => {
+test('tlsOptions() disables session resumption when client certificates are required', async (context) => {
   const ca = createCertificateAuthority({})
   const pair = createCertificate({ ca, commonName: 'web.test', dnsNames: ['web.test'] })
   const client = { ca: ca.certPem, cert: pair.certPem, key: pair.keyPem, servername: 'web.test' }
@@ -101,7 +101,7 @@ test('tlsOptions() has a certificate shown each time where one is asked for', as
   }
 })
 
-test('openPorts() opens HTTP on Unix sockets beside ports, with the file as it is set', async (context) => {
+test('openPorts() opens HTTP on Unix sockets as well as ports, with the configured owner and mode', async (context) => {
   const { dns, opened } = await servers(context)
   const settings = config(
     context,
@@ -118,7 +118,7 @@ test('openPorts() opens HTTP on Unix sockets beside ports, with the file as it i
   await assert.rejects(open(nobody), { code: 'UNKNOWN_USER' })
 })
 
-test('openPorts() refuses a port that is taken', async (context) => {
+test('openPorts() fails if a port is in use', async (context) => {
   const { dns, http } = await servers(context)
   const free = config(context, 'ports { http = 0 dns = 0 }')
   const ports = await openPorts(free, { http, dns, httpsIdentity: undefined })
@@ -127,7 +127,7 @@ test('openPorts() refuses a port that is taken', async (context) => {
   await assert.rejects(openPorts(settings, { http, dns, httpsIdentity: undefined }), { code: 'LISTEN_FAILED' })
 })
 
-test('dnsSettings() gives seconds where the configuration has milliseconds', (context) => {
+test('dnsSettings() converts milliseconds to seconds', (context) => {
   const text = 'dns_config { node_ttl = "90s" service_ttl { "*" = "5s" web = "1500ms" } only_passing = true }'
   const settings = dnsSettings(config(context, text))
   assert.equal(settings.nodeTtlSeconds, 90)

@@ -17,7 +17,7 @@ function directory(context: TestContext): string {
   return path
 }
 
-test('nodeIdOf() makes an ID once, for its owner only, and keeps it', (context) => {
+test('nodeIdOf() generates an ID once and stores it in a file that only its owner can read', (context) => {
   const path = directory(context)
   const id = nodeIdOf(path, undefined, seededRandom(1))
   assert.match(id, /^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/)
@@ -26,7 +26,7 @@ test('nodeIdOf() makes an ID once, for its owner only, and keeps it', (context) 
   assert.equal(statSync(join(path, 'node-id')).mode & 0o777, 0o600)
 })
 
-test('nodeIdOf() takes the configured ID, in lower case, and keeps it without the setting', (context) => {
+test('nodeIdOf() uses the configured ID in lower case, and keeps it after the setting is removed', (context) => {
   const path = directory(context)
   nodeIdOf(path, undefined, seededRandom(1))
   assert.equal(nodeIdOf(path, CONFIGURED, seededRandom(1)), CONFIGURED.toLowerCase())
@@ -35,13 +35,13 @@ test('nodeIdOf() takes the configured ID, in lower case, and keeps it without th
   assert.equal(nodeIdOf(path, undefined, seededRandom(1)), CONFIGURED.toLowerCase())
 })
 
-test('nodeIdOf() refuses a corrupt file by name, and follows its own advice', (context) => {
+test('nodeIdOf() reports a corrupt file by name, and the remedies in its hint work', (context) => {
   const path = directory(context)
   for (const content of ['', 'nonsense', CONFIGURED.slice(1), Buffer.alloc(100, 255)]) {
     writeFileSync(join(path, 'node-id'), content)
     assert.throws(() => nodeIdOf(path, undefined, seededRandom(1)), {
       code: 'NODE_ID_CORRUPT',
-      message: `Read node ID "${join(path, 'node-id')}": it is no UUID`,
+      message: `Failed to read node ID from "${join(path, 'node-id')}": not a valid UUID`,
     })
   }
   assert.equal(nodeIdOf(path, CONFIGURED, seededRandom(1)), CONFIGURED.toLowerCase(), 'set node_id')
@@ -49,7 +49,7 @@ test('nodeIdOf() refuses a corrupt file by name, and follows its own advice', (c
   nodeIdOf(path, undefined, seededRandom(1))
 })
 
-test('nodeIdOf() names a place that cannot be written', (context) => {
+test('nodeIdOf() reports an unwritable data directory', (context) => {
   const path = directory(context)
   writeFileSync(join(path, 'file'), '')
   assert.throws(() => nodeIdOf(join(path, 'file'), undefined, seededRandom(1)), { code: 'DATA_DIR_UNWRITABLE' })

@@ -1,4 +1,6 @@
-/** Holds times and limits of servers in the pages for operators to their constants. */
+/**
+ * Checks the server timeouts and limits in the operator docs against their constants.
+ */
 import { test } from 'node:test'
 import { assertSays } from '../../test/support/pages.ts'
 import { LEASE_TTL_MS } from './core/leadership.ts'
@@ -8,7 +10,7 @@ import { MAX_DOWNTIME_MS } from './services/registry.ts'
 
 const MINUTE_MS = 60_000
 
-test('the pages have the times and limits of servers and their checks', () => {
+test('the docs state the actual timeouts and limits of servers and health checks', () => {
   assertSays('docs/operating/high-availability.md', [
     ['The leader holds a lease', `${LEASE_TTL_MS / 1000} seconds`],
     ['An etcd member whose server', `${MISSING_MS / MINUTE_MS} minute`],

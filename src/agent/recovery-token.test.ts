@@ -1,5 +1,5 @@
 /**
- * The recovery token in the data directory: for who may read that, and until the next start.
+ * Tests the recovery token in the data directory: readable only by its owner, and valid until the next start.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs'
@@ -13,7 +13,7 @@ const dataDir = mkdtempSync(join(tmpdir(), 'hanse-recovery-'))
 after(() => rmSync(dataDir, { recursive: true }))
 const path = join(dataDir, 'recovery.token')
 
-test('each start makes another recovery token, for the owner of the data directory alone', () => {
+test('each start generates a new recovery token that only the owner of the data directory can read', () => {
   const tokens = [1, 2].map(() => {
     const token = makeRecoveryToken(dataDir, systemRandom, silentLogger)
     assert.equal(readFileSync(path, 'utf8').trim(), token)
@@ -23,6 +23,6 @@ test('each start makes another recovery token, for the owner of the data directo
   assert.equal(statSync(path).mode & 0o777, 0o600)
 })
 
-test('a server starts without a recovery token where it cannot be written', () => {
+test('a server starts without a recovery token if the file cannot be written', () => {
   assert.equal(makeRecoveryToken(join(dataDir, 'gone'), systemRandom, silentLogger), '')
 })

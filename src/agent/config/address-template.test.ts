@@ -1,5 +1,5 @@
 /**
- * Address templates as the documentation shows them, on a machine with several networks; wrong ones; random ones.
+ * Tests address templates on a multi-homed host: documented examples, invalid templates and fuzzing.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -35,7 +35,7 @@ const problem = (text: string) => {
   return 'problem' in result ? result.problem : assert.fail(result.text)
 }
 
-test('expandAddresses() knows the sources of one address and of several', () => {
+test('expandAddresses() supports the single-address and multi-address source functions', () => {
   const cases: Record<string, string> = {
     GetPrivateIP: '192.168.7.20',
     GetPublicIP: '2a00:1450::5',
@@ -53,7 +53,7 @@ test('expandAddresses() knows the sources of one address and of several', () => 
   assert.equal(expanded('10.0.0.1'), '10.0.0.1')
 })
 
-test('expandAddresses() chooses, sorts and calculates as pipelines say', () => {
+test('expandAddresses() filters, sorts and computes addresses in pipelines', () => {
   const cases: [pipeline: string, expected: string][] = [
     ['GetAllInterfaces | include `network` `127.0.0.0/8` | attr `address`', '127.0.0.1'],
     [
@@ -86,7 +86,7 @@ test('expandAddresses() chooses, sorts and calculates as pipelines say', () => {
   for (const [pipeline, result] of cases) assert.equal(expanded(`{{ ${pipeline} }}`), result, pipeline)
 })
 
-test('expandAddresses() takes the examples of the reference of `agent`', () => {
+test('expandAddresses() accepts the examples from the `agent` reference', () => {
   const all = (flags: string) => `{{ GetAllInterfaces | include "flags" "${flags}" | join "address" " " }}`
   assert.equal(
     expanded(`{{ GetPrivateInterfaces | exclude "type" "ipv6" | join "address" " " }} ${all('loopback')}`),
@@ -99,29 +99,29 @@ test('expandAddresses() takes the examples of the reference of `agent`', () => {
   )
 })
 
-test('expandAddresses() says what it does not understand', () => {
+test('expandAddresses() explains why a template is invalid', () => {
   const cases: [template: string, message: RegExp][] = [
-    ['{{ GetNothing }}', /function "GetNothing" is not known; known are GetAllInterfaces/],
-    ['{{ constructor }}', /function "constructor" is not known/],
-    ['{{ GetAllInterfaces', /a "}}" is missing/],
-    ['{{ GetAllInterfaces }}', /it ends with addresses; say what of them/],
-    ['{{ GetAllInterfaces | }}', /a function is missing/],
-    ['{{ GetPrivateIP ) }}', /a "\)" too many/],
-    ['{{ attr "name" (GetAllInterfaces }}', /a "\)" is missing/],
-    ['{{ GetAllInterfaces | attr "nme" }}', /attribute "nme" is not known/],
-    ['{{ GetAllInterfaces | include "rfc" "1" | attr "name" }}', /networks of RFC "1" are not known/],
-    ['{{ GetAllInterfaces | include "name" "(" | attr "name" }}', /"\(" is no regular expression/],
-    ['{{ GetAllInterfaces | sort "color" | attr "name" }}', /nothing sorts by "color"/],
-    ['{{ GetAllInterfaces | math "network" "+99999" | attr "name" }}', /leads from .* to no address/],
-    ['{{ GetAllInterfaces | attr "name" | attr "name" }}', /a filter takes one argument and addresses/],
-    ['{{ range . }}', /"\. }}" is not understood/],
-    [`{{ ${'('.repeat(100)}`, /nested too deep/],
+    ['{{ GetNothing }}', /unknown function "GetNothing" \(supported: GetAllInterfaces/],
+    ['{{ constructor }}', /unknown function "constructor"/],
+    ['{{ GetAllInterfaces', /missing "}}"/],
+    ['{{ GetAllInterfaces }}', /the result is a list of addresses; select an attribute/],
+    ['{{ GetAllInterfaces | }}', /expected a function/],
+    ['{{ GetPrivateIP ) }}', /unexpected "\)"/],
+    ['{{ attr "name" (GetAllInterfaces }}', /missing "\)"/],
+    ['{{ GetAllInterfaces | attr "nme" }}', /unknown attribute "nme"/],
+    ['{{ GetAllInterfaces | include "rfc" "1" | attr "name" }}', /unknown RFC "1"/],
+    ['{{ GetAllInterfaces | include "name" "(" | attr "name" }}', /"\(" is not a valid regular expression/],
+    ['{{ GetAllInterfaces | sort "color" | attr "name" }}', /unknown sort key "color"/],
+    ['{{ GetAllInterfaces | math "network" "+99999" | attr "name" }}', /offset .* from .* is out of range/],
+    ['{{ GetAllInterfaces | attr "name" | attr "name" }}', /a filter takes one argument and a list of addresses/],
+    ['{{ range . }}', /unexpected "\. }}"/],
+    [`{{ ${'('.repeat(100)}`, /nested too deeply/],
     [`{{ ${' '.repeat(MAX_TEMPLATE_CHARACTERS)} }}`, /longer than 4096/],
   ]
   for (const [template, message] of cases) assert.match(problem(template), message, template)
 })
 
-test('expandAddresses() fuzz: any text is expanded or refused in words', () => {
+test('expandAddresses() fuzz: any input is expanded or rejected with a message', () => {
   const random = seededRandom(3)
   const words =
     'GetAllInterfaces GetPrivateIP GetInterfaceIPs include exclude sort unique limit offset math attr join | | | ( ) {{ }} -}} ' +

@@ -1,4 +1,6 @@
-/** The store's settings: what they mean, and each message of what contradicts itself. */
+/**
+ * Tests the store settings: which engine they select, and the message for each invalid combination.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { messageOf } from '#base'
@@ -36,7 +38,7 @@ for (const { text, ...expected } of MEANINGS) {
   })
 }
 
-test('an own etcd has its defaults, and the prefix of its datacenter', () => {
+test('the managed etcd has default settings and a per-datacenter key prefix', () => {
   assert.deepEqual(stored('datacenter = "dc7"\nbootstrap_expect = 3'), {
     kind: 'own-etcd',
     chosen: false,
@@ -51,31 +53,40 @@ test('an own etcd has its defaults, and the prefix of its datacenter', () => {
 
 const WRONG = [
   { text: 'engine = "raft"', says: '"raft" is neither "sqlite" nor "etcd"' },
-  { text: 'engine = "sqlite" etcd { endpoints = ["http://10.0.0.1:2379"] }', says: 'several share an etcd' },
-  { text: 'etcd { endpoints = ["10.0.0.1:2379"] }', says: '"10.0.0.1:2379" is no URL such as' },
-  { text: 'etcd { endpoints = ["ftp://10.0.0.1:2379"] }', says: 'is no URL such as' },
-  { text: 'etcd { endpoints = ["https://10.0.0.1"] }', says: 'is no URL such as' },
-  { text: 'etcd { endpoints = ["https://10.0.0.1:2379/v3"] }', says: 'is no URL such as' },
-  { text: 'etcd { endpoints = ["https://u:p@10.0.0.1:2379"] }', says: 'is no URL such as' },
-  { text: 'etcd { endpoints = ["https://a:1", "http://b:1"] }', says: 'all with "https:" or all with "http:"' },
-  { text: 'etcd { endpoints = ["https://a:1"] cert_file = "/c" }', says: 'certificate and key belong together' },
-  { text: 'etcd { endpoints = ["https://a:1"] key_file = "/k" }', says: 'certificate and key belong together' },
-  { text: 'etcd { endpoints = ["http://a:1"] cert_file = "/c" key_file = "/k" }', says: 'are used with "https:" only' },
-  { text: 'etcd { endpoints = ["http://a:1"] ca_file = "/c" }', says: 'are used with "https:" only' },
-  { text: 'engine = "etcd" etcd { ca_file = "/c" }', says: 'it is for a named etcd' },
+  { text: 'engine = "sqlite" etcd { endpoints = ["http://10.0.0.1:2379"] }', says: 'multiple servers require etcd' },
+  { text: 'etcd { endpoints = ["10.0.0.1:2379"] }', says: '"10.0.0.1:2379" is not a URL such as' },
+  { text: 'etcd { endpoints = ["ftp://10.0.0.1:2379"] }', says: 'is not a URL such as' },
+  { text: 'etcd { endpoints = ["https://10.0.0.1"] }', says: 'is not a URL such as' },
+  { text: 'etcd { endpoints = ["https://10.0.0.1:2379/v3"] }', says: 'is not a URL such as' },
+  { text: 'etcd { endpoints = ["https://u:p@10.0.0.1:2379"] }', says: 'is not a URL such as' },
+  {
+    text: 'etcd { endpoints = ["https://a:1", "http://b:1"] }',
+    says: 'must use the same scheme, either "https:" or "http:"',
+  },
+  {
+    text: 'etcd { endpoints = ["https://a:1"] cert_file = "/c" }',
+    says: 'cert_file and key_file must be set together',
+  },
+  { text: 'etcd { endpoints = ["https://a:1"] key_file = "/k" }', says: 'cert_file and key_file must be set together' },
+  {
+    text: 'etcd { endpoints = ["http://a:1"] cert_file = "/c" key_file = "/k" }',
+    says: 'certificates require "https:" endpoints',
+  },
+  { text: 'etcd { endpoints = ["http://a:1"] ca_file = "/c" }', says: 'certificates require "https:" endpoints' },
+  { text: 'engine = "etcd" etcd { ca_file = "/c" }', says: 'applies only to an external etcd' },
   { text: 'etcd { endpoints = ["https://a:1"] prefix = "x" }', says: 'must end with a slash and not begin with one' },
   { text: 'etcd { endpoints = ["https://a:1"] prefix = "/x/" }', says: 'must end with a slash and not begin with one' },
-  { text: 'engine = "etcd" etcd { client_port = 0 }', says: 'client_port" at flag -hcl:2: 0 is no port' },
-  { text: 'engine = "etcd" etcd { peer_port = 65536 }', says: 'peer_port" at flag -hcl:2: 65536 is no port' },
+  { text: 'engine = "etcd" etcd { client_port = 0 }', says: 'client_port" at flag -hcl:2: 0 is not a valid port' },
+  { text: 'engine = "etcd" etcd { peer_port = 65536 }', says: 'peer_port" at flag -hcl:2: 65536 is not a valid port' },
   {
     text: 'engine = "etcd" etcd { client_port = 2380 }',
-    says: '2380 is the client_port as well',
+    says: '2380 is also the client_port',
   },
-  { text: 'engine = "etcd" etcd { advertise_host = "https://a" }', says: 'is neither an address nor a DNS name' },
-  { text: 'engine = "etcd" etcd { advertise_host = "a b" }', says: 'is neither an address nor a DNS name' },
+  { text: 'engine = "etcd" etcd { advertise_host = "https://a" }', says: 'is neither an IP address nor a DNS name' },
+  { text: 'engine = "etcd" etcd { advertise_host = "a b" }', says: 'is neither an IP address nor a DNS name' },
 ]
 for (const { text, says } of WRONG) {
-  test(`"store { ${text} }" is refused`, () => {
+  test(`"store { ${text} }" is rejected`, () => {
     assert.throws(
       () => stored(`store { ${text} }`),
       (error) => {
@@ -87,10 +98,10 @@ for (const { text, says } of WRONG) {
   })
 }
 
-test('several servers do not share sqlite, and -dev keeps nothing in etcd', () => {
-  assert.throws(() => stored('bootstrap_expect = 3\nstore { engine = "sqlite" }'), /several share an etcd/)
+test('sqlite is rejected for multiple servers, and etcd is rejected with -dev', () => {
+  assert.throws(() => stored('bootstrap_expect = 3\nstore { engine = "sqlite" }'), /multiple servers require etcd/)
   assert.throws(
     () => loadConfig({ args: ['-dev', '-hcl', 'store { engine = "etcd" }'] }),
-    /with -dev the data is in memory/,
+    /-dev keeps its data in memory/,
   )
 })

@@ -1,5 +1,5 @@
 /**
- * The table of keys as a whole: nothing that guards is without effect, and an old key does what the new one does.
+ * Tests the whole key table: no security setting is ignored, and each legacy key behaves like its replacement.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -9,21 +9,21 @@ import { loadConfig } from './load.ts'
 import type { RuntimeConfig } from './runtime.ts'
 import type { KeySpec, KeyTable } from './spec.ts'
 
-/** Words in the names of keys that restrict access, encrypt or verify. */
+/** Words that mark a key as restricting access, encrypting or verifying. */
 const GUARDS =
   /acl|allow|audit|auth|cert|cidr|deny|encrypt|intention|intro|key|master|mode|permission|polic|secret|tls|token|verify/
 
-/** Keys without effect whose names `GUARDS` matches, each with the reason why nothing is more open without it. */
+/** Ignored keys that match `GUARDS`, each with the reason why ignoring it does not weaken security. */
 const OPENS_NOTHING: readonly (readonly [RegExp, string])[] = [
-  [/^acl\.tokens\.|^acl_agent/, 'a token that gives rights: without it there are fewer'],
-  [/^auto_(config|encrypt)\b/, 'gives certificates to client agents: without it they get none'],
-  [/^cloud\b/, 'access for a service of the maker of Consul: there is none'],
+  [/^acl\.tokens\.|^acl_agent/, 'the token grants permissions, so ignoring it grants fewer'],
+  [/^auto_(config|encrypt)\b/, 'issues certificates to client agents; ignoring it issues none'],
+  [/^cloud\b/, "grants access to a service of Consul's vendor, which Hanse never contacts"],
   [/^tls\.grpc\.use_auto_cert$/, 'for client agents: a server always has a certificate for gRPC'],
-  [/^ui_config\./, 'the interface shows no metrics, so that there is no proxy for them'],
+  [/^ui_config\./, 'the UI shows no metrics, so there is no metrics proxy'],
   [/^tls_prefer_server_cipher_suites$/, 'the server always prefers its own order'],
-  [/^dns_config\.allow_stale$/, 'how old an answer may be, not who gets it'],
-  [/^(snapshot_agent|audit)$/, 'they write things down, and keep nobody out'],
-  [/circonus|^limits\.request_limits\.mode$/, 'of metrics and of load, not of access'],
+  [/^dns_config\.allow_stale$/, 'controls the staleness of DNS answers, not access to them'],
+  [/^(snapshot_agent|audit)$/, 'they record data and do not restrict access'],
+  [/circonus|^limits\.request_limits\.mode$/, 'they concern metrics and load, not access'],
 ]
 
 function knownKeys(table: KeyTable, prefix = ''): { path: string; spec: KeySpec }[] {
@@ -34,15 +34,15 @@ function knownKeys(table: KeyTable, prefix = ''): { path: string; spec: KeySpec 
   })
 }
 
-test('no key without effect restricts access, encrypts or verifies', () => {
+test('no ignored key restricts access, encrypts or verifies', () => {
   const open = knownKeys(CONFIG_KEYS)
     .filter(({ path, spec }) => GUARDS.test(path) && spec.always === undefined)
     .filter(({ path }) => !OPENS_NOTHING.some(([keys]) => keys.test(path)))
     .map(({ path }) => path)
-  assert.deepEqual(open, [], 'to be in force, or refused by always() with the reason: config-spec.ts')
+  assert.deepEqual(open, [], 'implement these keys, or reject them with always() and a reason: config-spec.ts')
 })
 
-/** A configuration in which one key is set. */
+/** Builds a configuration with one key set. */
 function configOf(key: string, value: unknown): RuntimeConfig {
   const tree = key.split('.').reduceRight<unknown>((inner, name) => ({ [name]: inner }), value)
   const base = {
@@ -55,14 +55,14 @@ function configOf(key: string, value: unknown): RuntimeConfig {
   return loadConfig({ args: ['-hcl', JSON.stringify(base), '-hcl', JSON.stringify(tree)] }).config
 }
 
-test('each old key does what the one does that took its place', () => {
+test('each legacy key behaves like its replacement', () => {
   const values = {
     string: ['allow', 'deny', 'TLSv1_3', 'TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256'],
     bool: [true, false],
     duration: ['7s'],
   }
   const olds = Object.entries(CONFIG_KEYS).flatMap(([old, { about = '', kind }]) => {
-    const now = /^Old: `([a-z_.]+)`/.exec(about)?.[1]
+    const now = /^Legacy name of `([a-z_.]+)`/.exec(about)?.[1]
     return now === undefined ? [] : [{ old, now, kind }]
   })
   assert.ok(olds.length > 15)
@@ -75,7 +75,7 @@ test('each old key does what the one does that took its place', () => {
         return []
       }
     })
-    assert.ok(results.length > 0, `${old}: no value is taken`)
+    assert.ok(results.length > 0, `${old}: no value is accepted`)
     for (const { was, is } of results) assert.deepEqual(was, is, old)
     assert.ok(
       results.some(({ was, without }) => !isDeepStrictEqual(was, without)),

@@ -1,5 +1,5 @@
 /**
- * Configuration from real files: order, defaults, every rule and its message, the reference page.
+ * Tests loading configuration from real files: precedence, defaults, validation messages and the reference page.
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -49,18 +49,18 @@ const faultOf = (text: string, ...args: string[]) => fault(() => load(text, ...a
 const TLS = 'tls { internal_rpc { ca_file = "/ca" cert_file = "/c" key_file = "/k" verify_outgoing = true } }\n'
 const GATEWAYS = 'connect { enabled = true enable_mesh_gateway_wan_federation = true }\n'
 
-test('loadConfig() takes auto_encrypt of a server that has TLS, runs the mesh for it, and refuses that of a client', () => {
+test('loadConfig() accepts auto_encrypt.allow_tls with TLS and enables the mesh for it, and rejects the client setting', () => {
   const { config, warnings } = load(`${TLS}connect { enabled = false }\nauto_encrypt { allow_tls = true }`)
   assert.deepEqual([config.autoEncrypt.allowTls, config.connect.enabled], [true, true])
-  assert.match(warnings.join(), /"auto_encrypt\.allow_tls" is on, and "tls\.internal_rpc\.verify_incoming" is off/)
+  assert.match(warnings.join(), /"auto_encrypt\.allow_tls" is enabled but "tls\.internal_rpc\.verify_incoming" is not/)
   const without = faultOf('auto_encrypt { allow_tls = true }').message
   for (const key of ['cert_file', 'key_file', 'ca_file']) {
     assert.match(without, new RegExp(`"auto_encrypt\\.allow_tls".*"tls\\.internal_rpc\\.${key}" is empty`))
   }
-  assert.match(faultOf(`${TLS}auto_encrypt { tls = true }`).message, /"auto_encrypt\.tls".*Hanse runs servers only/)
+  assert.match(faultOf(`${TLS}auto_encrypt { tls = true }`).message, /"auto_encrypt\.tls".*Hanse runs only as a server/)
 })
 
-test('loadConfig() fills in the defaults of Consul', () => {
+test("loadConfig() applies Consul's defaults", () => {
   const { config, warnings } = load('')
   assert.deepEqual(warnings, ['bootstrap = true: do not enable unless necessary'])
   assert.equal(config.datacenter, 'dc1')
@@ -97,15 +97,15 @@ test('loadConfig() fills in the defaults of Consul', () => {
 test('loadConfig() accepts 0 for no per-client connection limit, and rejects negative limits', () => {
   const { limits } = load('limits { http_max_conns_per_client = 0 rpc_max_conns_per_client = 0 }').config
   assert.deepEqual([limits.httpMaxConnsPerClient, limits.rpcMaxConnsPerClient], [0, 0])
-  assert.match(faultOf('limits { http_max_conns_per_client = -1 }').message, /-1 is below 0/)
+  assert.match(faultOf('limits { http_max_conns_per_client = -1 }').message, /-1 is less than the minimum of 0/)
 })
 
-test('loadConfig() takes an empty text for none', () => {
+test('loadConfig() treats an empty string as unset', () => {
   const { config } = load('bind_addr = ""\nclient_addr = " "\ndomain = ""')
   assert.deepEqual([config.bindAddress, config.listen.dns, config.domain], ['0.0.0.0', ['127.0.0.1'], 'consul'])
 })
 
-test('loadConfig() freezes the configuration all the way down', () => {
+test('loadConfig() deep-freezes the configuration', () => {
   const { config } = load('service { name = "a" tags = ["x"] }')
   assert.throws(() => Object.assign(config.ports, { http: 1 }), TypeError)
   assert.ok(Object.isFrozen(config.services[0]))
@@ -149,7 +149,7 @@ test('loadConfig() reads a directory in lexical order and skips other files', ()
   assert.equal(loadConfig({ args: ['-config-dir', directory], machine }).config.nodeName, 'b')
 })
 
-test('a file that is named is never skipped: its format is told by its name or by -config-format', () => {
+test('an explicitly named file is never skipped: its extension or -config-format determines the format', () => {
   const odd = file('node_name = "odd"', 'odd.conf')
   for (const read of [
     () => load('', '-config-file', odd),
@@ -158,36 +158,36 @@ test('a file that is named is never skipped: its format is told by its name or b
   ]) {
     const { code, message } = fault(read)
     assert.equal(code, 'CONFIG_FILE_FORMAT')
-    assert.ok(message.includes(`"${odd}": its name must end in .hcl or .json`))
+    assert.ok(message.includes(`"${odd}": the file name must end in .hcl or .json`))
   }
   assert.equal(load('', '-config-file', odd, '-config-format=hcl').config.nodeName, 'odd')
 })
 
-test('loadConfig() names file, line and the nearest key for a key that nobody knows', () => {
+test('loadConfig() reports the file, line and closest match for an unknown key', () => {
   const path = file(`${MINIMAL}\nretry_jion = ["a"]`)
   const thrown = fault(() => loadConfig({ args: ['-config-file', path], machine }))
   assert.equal(thrown.code, 'CONFIG_UNKNOWN_KEY')
-  assert.equal(
-    thrown.message,
-    `Cannot use key "retry_jion" at ${path}:5: no such key, the nearest known one is "retry_join"`,
-  )
+  assert.equal(thrown.message, `Unknown key "retry_jion" at ${path}:5: did you mean "retry_join"?`)
   const nested = faultOf('ports {\n  htp = 1\n}')
-  assert.match(nested.message, /^Cannot use key "ports\.htp" at .*:5: no such key, the nearest known one is "http"$/)
-  assert.match(faultOf('zzzzzzzzzzzzqqq = 1').message, /no such key$/)
+  assert.match(nested.message, /^Unknown key "ports\.htp" at .*:5: did you mean "http"\?$/)
+  assert.match(faultOf('zzzzzzzzzzzzqqq = 1').message, /^Unknown key "zzzzzzzzzzzzqqq" at \S+:4$/)
   const json = file('{\n  "server": true,\n  "data_dirr": "/d"\n}', 'bad.json')
-  assert.match(fault(() => loadConfig({ args: ['-config-file', json], machine })).message, /bad\.json:3: no such key/)
+  assert.match(
+    fault(() => loadConfig({ args: ['-config-file', json], machine })).message,
+    /^Unknown key "data_dirr" at .*bad\.json:3/,
+  )
 })
 
-test('loadConfig() warns with file and line about a key that Consul knows and Hanse does not use', () => {
+test('loadConfig() warns, with file and line, about a Consul key that Hanse ignores', () => {
   const path = file(`${MINIMAL}raft_boltdb {\n  no_freelist_sync = true\n}\nraft_protocol = 3`)
   const { warnings } = loadConfig({ args: ['-config-file', path], machine })
   assert.deepEqual(warnings.slice(0, 2), [
-    `Key "raft_boltdb" at ${path}:4 has no effect: Consul knows it, Hanse does not use it`,
-    `Key "raft_protocol" at ${path}:7 has no effect: Consul knows it, Hanse does not use it`,
+    `Key "raft_boltdb" at ${path}:4 has no effect: it is a Consul setting that Hanse ignores`,
+    `Key "raft_protocol" at ${path}:7 has no effect: it is a Consul setting that Hanse ignores`,
   ])
 })
 
-test('loadConfig() names key, place, expected and found kind for a wrong type', () => {
+test('loadConfig() reports the key, position, expected type and actual type for a type mismatch', () => {
   const cases: [text: string, key: string, expected: string, got: string][] = [
     ['log_json = "yes"', 'log_json', 'true or false', 'a string'],
     ['datacenter = 1', 'datacenter', 'a string', 'the number 1'],
@@ -209,23 +209,23 @@ test('loadConfig() names key, place, expected and found kind for a wrong type', 
   }
 })
 
-test('loadConfig() tells all problems at once', () => {
+test('loadConfig() reports all problems at once', () => {
   const thrown = faultOf('a_b_c_d_e = 1\nlog_level = "loud"\nports { http = 99999 }')
   assert.equal(thrown.code, 'CONFIG_SEVERAL')
   assert.equal(thrown.facts['count'], 3)
   assert.match(thrown.message, /a_b_c_d_e/)
-  assert.match(thrown.message, /"loud" is none of trace/)
-  assert.match(thrown.message, /99999 is no port/)
+  assert.match(thrown.message, /"loud" is not one of trace/)
+  assert.match(thrown.message, /99999 is not a valid port/)
 })
 
-test('loadConfig() takes one string for a list, a block for a list of objects, and keys in any case', () => {
+test('loadConfig() accepts a string for a list, a block for a list of objects, and keys in any case', () => {
   const { config } = load('retry_join = "a"\nService { Name = "w" EnableTagOverride = true }\nDatacenter = "DC9"')
   assert.deepEqual(config.retryJoin, ['a'])
   assert.deepEqual(config.services, [{ Name: 'w', EnableTagOverride: true }])
   assert.equal(config.datacenter, 'dc9')
 })
 
-test('loadConfig() gives services and checks as bodies of the agent API', () => {
+test('loadConfig() converts services and checks to agent API request bodies', () => {
   const { config } = load(`
 service {
   id = "w1" name = "web" port = 80 tags = ["v1"]
@@ -258,7 +258,7 @@ check { name = "node" tcp = "h:1" interval = "5s" deregister_critical_service_af
   assert.deepEqual(config.checks, [{ Name: 'node', TCP: 'h:1', Interval: '5s', DeregisterCriticalServiceAfter: '90m' }])
 })
 
-test('the bodies of services and checks fit the shapes of the agent API', () => {
+test('converted services and checks match the agent API schemas', () => {
   const { config } = load(`
 enable_local_script_checks = true
 service {
@@ -294,11 +294,17 @@ check { id = "n" name = "node" ttl = "30s" service_id = "w1" token = "t" }`)
   assert.equal(AgentCheckDefinition.fromJson(check, '', { unknownKeys: 'refuse' }).CheckID, 'n')
 })
 
-test('loadConfig() refuses services without name, with a bad port or the same id twice', () => {
-  assert.match(faultOf('service { port = 1 }').message, /"service" at .*:4: it has no name/)
-  assert.match(faultOf('service { name = "a" port = 70000 }').message, /port 70000 of service "a" is not 0 to 65535/)
-  assert.match(faultOf('service { name = "a" }\nservice { name = "a" }').message, /service "a" was defined at .*:4/)
-  assert.match(faultOf('check { ttl = "1s" }').message, /neither name nor id/)
+test('loadConfig() rejects services with no name, an invalid port or a duplicate ID', () => {
+  assert.match(faultOf('service { port = 1 }').message, /"service" at .*:4: the service has no name/)
+  assert.match(
+    faultOf('service { name = "a" port = 70000 }').message,
+    /port 70000 of service "a" is not between 0 and 65535/,
+  )
+  assert.match(
+    faultOf('service { name = "a" }\nservice { name = "a" }').message,
+    /service "a" is already defined at .*:4/,
+  )
+  assert.match(faultOf('check { ttl = "1s" }').message, /neither a name nor an id/)
 })
 
 test('loadConfig() applies -dev and lets files and flags override it', () => {
@@ -313,14 +319,14 @@ test('loadConfig() applies -dev and lets files and flags override it', () => {
   assert.deepEqual(warnings, [])
 })
 
-test('loadConfig() with -dev advertises the address that it is told to bind to', () => {
+test('loadConfig() with -dev advertises the bind address', () => {
   const advertised = (...args: string[]) => loadConfig({ args: ['-dev', ...args], machine }).config.advertiseAddress
   assert.equal(advertised('-bind=10.1.0.5'), '10.1.0.5')
   assert.equal(advertised('-bind=10.1.0.5', '-advertise=10.1.0.6'), '10.1.0.6')
   assert.equal(advertised('-bind=0.0.0.0'), '127.0.0.1')
 })
 
-test('loadConfig() says what validate prints for one expected server', () => {
+test('loadConfig() returns the warnings that validate prints for bootstrap_expect = 1', () => {
   const path = file('{"server": true, "data_dir": "/d", "bootstrap_expect": 1}', 'd1.json')
   const { config, warnings } = loadConfig({ paths: [path], machine })
   assert.deepEqual(warnings, [
@@ -331,20 +337,20 @@ test('loadConfig() says what validate prints for one expected server', () => {
   assert.equal(config.bootstrapExpect, 0)
 })
 
-test('loadConfig() resolves address forms and refuses others', () => {
+test('loadConfig() resolves address templates and rejects invalid ones', () => {
   assert.equal(load('bind_addr = "{{ GetInterfaceIP \\"eth1\\" }}"').config.bindAddress, '10.1.2.3')
   assert.equal(load('advertise_addr = "{{ GetPublicIP }}"').config.advertiseAddress, '198.41.0.4')
   assert.deepEqual(load('client_addr = "127.0.0.1 {{ GetPrivateIP }}"').config.listen.dns, ['127.0.0.1', '10.1.2.3'])
   assert.match(
     faultOf('bind_addr = "{{ GetAllInterfaces | sort `name` }}"').message,
-    /it ends with addresses; say what/,
+    /the result is a list of addresses; select an attribute/,
   )
   assert.match(faultOf('bind_addr = "10.0.0.1 10.0.0.2"').message, /expected one address, got/)
-  assert.match(faultOf('bind_addr = "{{ GetNothing }}"').message, /function "GetNothing" is not known/)
-  assert.match(faultOf('bind_addr = "{{ GetInterfaceIP \\"eth9\\" }}"').message, /no address of this machine fits/)
+  assert.match(faultOf('bind_addr = "{{ GetNothing }}"').message, /unknown function "GetNothing"/)
+  assert.match(faultOf('bind_addr = "{{ GetInterfaceIP \\"eth9\\" }}"').message, /no address of this host matches/)
 })
 
-test('loadConfig() reads config entries to begin with, and names one that could never be written', () => {
+test('loadConfig() reads bootstrap config entries and reports an invalid one', () => {
   const entry = 'kind = "proxy-defaults" name = "global" mesh_gateway { mode = "local" }'
   const [listed] = load(`config_entries { bootstrap = [{ ${entry} }] }`).config.configEntries
   assert.ok(listed?.Kind === 'proxy-defaults' && listed.MeshGateway.Mode === 'local')
@@ -358,20 +364,20 @@ test('loadConfig() reads config entries to begin with, and names one that could 
   assert.ok(secondary.warnings.some((line) => /"config_entries" has no effect in a secondary/.test(line)))
 })
 
-test('loadConfig() resolves templates among the addresses to join', () => {
+test('loadConfig() resolves templates in join addresses', () => {
   const { retryJoin } = load('retry_join = ["{{ GetPrivateIP }}:8305", "{{ GetInterfaceIPs `eth` }}", "host"]').config
   assert.deepEqual(retryJoin, ['10.1.2.3:8305', '198.41.0.4', '10.1.2.3', 'host'])
   assert.match(faultOf('retry_join = ["{{ GetNothing }}"]').message, /"retry_join" at .*function "GetNothing"/)
 })
 
-test('loadConfig() takes IPv6 addresses with and without brackets', () => {
+test('loadConfig() accepts IPv6 addresses with and without brackets', () => {
   const { config } = load('bind_addr = "[::]"\nclient_addr = "[::1] 127.0.0.1"\nadvertise_addr = "[fd00::1]"')
   assert.deepEqual([config.bindAddress, config.advertiseAddress], ['::', 'fd00::1'])
   assert.deepEqual(config.listen.http, ['::1', '127.0.0.1'])
   assert.match(faultOf('bind_addr = "[::"').message, /expected an IP address, got "\[::"/)
 })
 
-test('loadConfig() advertises an address that others reach when it binds to all of a family', () => {
+test('loadConfig() advertises a routable address when bound to a wildcard address', () => {
   const advertised = (bind: string, ...addresses: string[]) => {
     const list = addresses.map((address) => ({
       name: address === '127.0.0.1' || address === '::1' ? 'lo' : 'eth0',
@@ -390,7 +396,7 @@ test('loadConfig() advertises an address that others reach when it binds to all 
   assert.equal(advertised('::', '127.0.0.1', '::1'), '::1')
 })
 
-test('loadConfig() takes Unix sockets where HTTP listens, and what their files are to be', () => {
+test('loadConfig() accepts Unix sockets for HTTP, with their owner and mode', () => {
   const { config } = load(
     'addresses { http = "127.0.0.1 unix:///run/c.sock" }\nunix_sockets { user = "0" group = "7" mode = "0660" }',
   )
@@ -399,25 +405,25 @@ test('loadConfig() takes Unix sockets where HTTP listens, and what their files a
   assert.match(faultOf('addresses { dns = "unix:///x" }').message, /expected an IP address, got "unix:\/\/\/x"/)
   assert.match(faultOf('addresses { http = "unix://x" }').message, /expected an IP address or unix:\/\/\/path/)
   assert.match(faultOf('unix_sockets { mode = "rw" }').message, /"rw" is not permission bits/)
-  assert.match(faultOf('unix_sockets { group = "staff" }').message, /"staff" is not the number of a group/)
+  assert.match(faultOf('unix_sockets { group = "staff" }').message, /"staff" is not a numeric group ID/)
 })
 
-test('loadConfig() refuses ports that meet and takes them on different addresses', () => {
+test('loadConfig() rejects conflicting ports, and accepts equal ports on different addresses', () => {
   assert.match(
     faultOf('ports { http = 8300 }\nclient_addr = "0.0.0.0"').message,
-    /port 8300 is already that of "ports.http"/,
+    /port 8300 is already used by "ports.http"/,
   )
   assert.match(
     faultOf('ports { dns = 8500 }').message,
-    /"ports\.dns" at .*:4: port 8500 is already that of "ports\.http"/,
+    /"ports\.dns" at .*:4: port 8500 is already used by "ports\.http"/,
   )
   assert.equal(load('ports { dns = 53 server = 53 }\nbind_addr = "10.1.2.3"').config.ports.server, 53)
-  assert.match(faultOf('ports { http = -2 }').message, /-2 is no port/)
+  assert.match(faultOf('ports { http = -2 }').message, /-2 is not a valid port/)
 })
 
 const SUITES = ['TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256', 'TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA']
 
-test('loadConfig() merges TLS of interface, defaults and old keys', () => {
+test('loadConfig() merges per-interface, default and legacy TLS settings', () => {
   const { tls } = load(`
 ca_file = "/old-ca"
 verify_incoming_rpc = true
@@ -444,51 +450,54 @@ tls {
   assert.equal(load('tls { https { verify_incoming = true } }').config.tls.https.verifyIncoming, true, 'no HTTPS port')
 })
 
-test('loadConfig() starts where a retired version of TLS is allowed, and says that it is not spoken', () => {
+test('loadConfig() accepts an obsolete minimum TLS version and warns that TLS 1.2 applies', () => {
   for (const version of ['TLSv1_0', 'tls11']) {
     const { config, warnings } = load(`tls { defaults { tls_min_version = "${version}" } }`)
     assert.equal(config.tls.internalRpc.minVersion, 'TLSv1.2')
     assert.ok(
       warnings.some(
-        (line) => line.includes(`"${version}"`) && line.endsWith('counts as TLS 1.2: nothing older is spoken'),
+        (line) =>
+          line.includes(`"${version}"`) && line.endsWith('is treated as TLS 1.2: older versions are not supported'),
       ),
     )
   }
 })
 
-test('loadConfig() holds the rules of federation through gateways', () => {
+test('loadConfig() validates the settings for WAN federation through mesh gateways', () => {
   const secondary = `datacenter = "dc2"\nprimary_datacenter = "dc1"\nprimary_gateways = ["1.2.3.4:8443"]\n${GATEWAYS}`
   assert.deepEqual(load(secondary + TLS).config.primaryGateways, ['1.2.3.4:8443'])
   const cases: [text: string, message: RegExp][] = [
     [`${GATEWAYS}${TLS}primary_gateways = ["1.2.3.4:8443"]`, /datacenter "dc1" is the primary/],
     [
       `${secondary}${TLS}retry_join_wan = ["x"]`,
-      /"retry_join_wan" and "connect.enable_mesh_gateway_wan_federation": they exclude each other/,
+      /"retry_join_wan" and "connect.enable_mesh_gateway_wan_federation": they are mutually exclusive/,
     ],
-    [`${secondary}${TLS}node_name = "a.b"`, /"a\.b" may not have a "\."/],
-    [`${secondary}${TLS}ports { serf_wan = -1 }`, /the WAN pool is off/],
+    [`${secondary}${TLS}node_name = "a.b"`, /"a\.b" must not contain "\."/],
+    [`${secondary}${TLS}ports { serf_wan = -1 }`, /the WAN pool is disabled/],
     [`${secondary}${TLS.replace('ca_file', 'cert_file')}`, /"tls\.internal_rpc\.ca_file" is empty/],
     [`${secondary}${TLS.replace('verify_outgoing = true', '')}`, /verify_outgoing" is false/],
-    [`${secondary.replace('enabled = true', 'enabled = false')}${TLS}`, /needs "connect\.enabled"/],
+    [`${secondary.replace('enabled = true', 'enabled = false')}${TLS}`, /requires "connect\.enabled"/],
     [`${secondary}${TLS}primary_gateways = ["host-without-port"]`, /"host-without-port" is not host:port/],
     [`telemetry { statsd_address = "metrics" }`, /"telemetry.statsd_address".*"metrics" is not host:port/],
     [`telemetry { dogstatsd_addr = "unix:///s" }`, /"telemetry.dogstatsd_addr".*"unix:\/\/\/s" is not host:port/],
-    ['node_name = "a/b"', /"a\/b" may not have a "\/"/],
+    ['node_name = "a/b"', /"a\/b" must not contain "\/"/],
   ]
   for (const [text, message] of cases) assert.match(faultOf(text).message, message)
   const lonely = load(`datacenter = "dc2"\nprimary_datacenter = "dc1"\n${GATEWAYS}${TLS}`)
   assert.ok(lonely.warnings.some((line) => line.includes('cannot find its primary "dc1"')))
 })
 
-test('loadConfig() starts without the cloud providers that it would be told addresses by, says so, and shows no secret', () => {
+test('loadConfig() ignores cloud auto-join with a warning that reveals no secret', () => {
   const asked = 'provider=aws tag_key=x secret_access_key=hidden'
   const alone = load(`retry_join = ["${asked}"]`)
   assert.deepEqual(alone.config.retryJoin, [])
   assert.equal(alone.config.store.kind, 'sqlite')
-  const said = alone.warnings.filter((line) => line.includes('cloud provider "aws" has no effect; give addresses'))
+  const said = alone.warnings.filter((line) =>
+    line.includes('cloud auto-join with provider "aws" is not supported and is ignored; use IP addresses'),
+  )
   assert.equal(said.length, 1)
   assert.ok(!alone.warnings.join().includes('hidden'))
-  // Several wait for each other: none of them begins a datacenter of its own.
+  // Multiple servers wait for each other, so that none bootstraps a separate datacenter.
   const { config } = loadConfig({
     args: ['-server', '-data-dir=/d', '-bootstrap-expect=3', `-retry-join=${asked}`, '-retry-join=10.0.0.5'],
     machine,
@@ -499,12 +508,12 @@ test('loadConfig() starts without the cloud providers that it would be told addr
   assert.ok(later.config.store.kind === 'own-etcd' && later.config.store.bootstrapServers === 0)
 })
 
-test('loadConfig() refuses a wrong gossip key and never shows it', () => {
+test('loadConfig() rejects an invalid gossip key without revealing it', () => {
   const secret = 'c2VjcmV0LWtleQ=='
   const cases: [key: string, message: RegExp][] = [
     [secret, /the gossip key has 10 bytes, expected 16, 24 or 32/],
-    ['not base64!', /is not base64/],
-    ['c2VjcmV0LWtleQ', /is not base64/],
+    ['not base64!', /is not valid base64/],
+    ['c2VjcmV0LWtleQ', /is not valid base64/],
   ]
   for (const [key, message] of cases) {
     const thrown = faultOf(`encrypt = "${key}"`)
@@ -514,10 +523,10 @@ test('loadConfig() refuses a wrong gossip key and never shows it', () => {
   const good = Buffer.alloc(32, 7).toString('base64')
   const { config, warnings } = load('', '-encrypt', good)
   assert.equal(config.encrypt, good)
-  assert.ok(warnings.some((line) => line.includes('every user of the machine can read')))
+  assert.ok(warnings.some((line) => line.includes('every user on this host can read')))
 })
 
-test('loadConfig() refuses what cannot be run', () => {
+test('loadConfig() rejects invalid and unsupported settings', () => {
   const client = fault(() => loadConfig({ args: ['-data-dir=/d'], machine }))
   assert.equal(client.code, 'CONFIG_CLIENT_UNSUPPORTED')
   assert.equal(load('acl { enabled = true }').config.acl.enabled, true)
@@ -525,41 +534,47 @@ test('loadConfig() refuses what cannot be run', () => {
   assert.equal(tokens.config.acl.tokens['initial_management'], 'x')
   const said = tokens.warnings.filter((line) => line.includes('acl.tokens'))
   assert.equal(said.length, 1)
-  assert.match(said[0] ?? '', /^Key "acl\.tokens\.agent" at \S+ has no effect: Consul knows it, Hanse does not use it$/)
+  assert.match(
+    said[0] ?? '',
+    /^Key "acl\.tokens\.agent" at \S+ has no effect: it is a Consul setting that Hanse ignores$/,
+  )
   assert.match(fault(() => loadConfig({ args: ['-server'], machine })).message, /"data_dir": it is empty/)
   const cases: [text: string, message: RegExp][] = [
-    ['datacenter = "a b"', /"a b" may only have a-z, 0-9, - and _/],
-    ['bootstrap_expect = 3', /"bootstrap" and "bootstrap_expect": they exclude each other/],
+    ['datacenter = "a b"', /"a b" may contain only a-z, 0-9, - and _/],
+    ['bootstrap_expect = 3', /"bootstrap" and "bootstrap_expect": they are mutually exclusive/],
     ['node_id = "x"', /"x" is not a UUID/],
     ['node_meta { consul-x = "1" }', /prefix consul- is reserved/],
     ['recursors = ["dns.example"]', /is not an IP address/],
     ['http_config { allow_write_http_from = ["10.0.0.0/33"] }', /is not a network/],
     ['domain = "a..b"', /is not a DNS domain/],
-    ['gossip_lan { probe_interval = "0s" }', /"gossip_lan\.probe_interval" at .*: it must be above 0/],
-    ['retry_interval = "1ms"', /below 10ms/],
-    ['default_query_time = "700s"', /not above max_query_time/],
-    ['session_ttl_min = "0s"', /"session_ttl_min" at .*: it must be above 0 and not above 24h/],
-    ['session_ttl_min = "25h"', /not above 24h, the longest TTL/],
-    ['limits { kv_max_value_size = 0 }', /0 is below 1/],
+    ['gossip_lan { probe_interval = "0s" }', /"gossip_lan\.probe_interval" at .*: must be greater than 0/],
+    ['retry_interval = "1ms"', /must be at least 10ms/],
+    ['default_query_time = "700s"', /at most max_query_time/],
+    ['session_ttl_min = "0s"', /"session_ttl_min" at .*: must be greater than 0 and at most 24h/],
+    ['session_ttl_min = "25h"', /at most 24h, the maximum session TTL/],
+    ['limits { kv_max_value_size = 0 }', /0 is less than the minimum of 1/],
     [
       'tls_cipher_suites = "RC4"',
-      /"tls_cipher_suites" at .*: "RC4" is no cipher suite of TLS 1.2 that is known: TLS_ECDHE_/,
+      /"tls_cipher_suites" at .*: "RC4" is not a supported TLS 1.2 cipher suite \(supported: TLS_ECDHE_/,
     ],
     [
       'tls { https { tls_cipher_suites = "toString" } }',
-      /"tls.https.tls_cipher_suites" at .*: "toString" is no cipher/,
+      /"tls.https.tls_cipher_suites" at .*: "toString" is not a supported TLS 1.2 cipher/,
     ],
     [
       'tls { internal_rpc { verify_incoming = true } }',
-      /"tls.internal_rpc.verify_incoming": there is no CA to verify by: set "tls.internal_rpc.ca_file"/,
+      /"tls.internal_rpc.verify_incoming": verification requires a CA: set "tls.internal_rpc.ca_file"/,
     ],
-    ['tls { https { verify_incoming = true } }\nports { https = 8501 }', /"tls.https.verify_incoming": there is no CA/],
-    ['tls { defaults { tls_min_version = "SSLv3" } }', /"SSLv3" is none of TLSv1_2/],
+    [
+      'tls { https { verify_incoming = true } }\nports { https = 8501 }',
+      /"tls.https.verify_incoming": verification requires a CA/,
+    ],
+    ['tls { defaults { tls_min_version = "SSLv3" } }', /"SSLv3" is not one of TLSv1_2/],
   ]
   for (const [text, message] of cases) assert.match(faultOf(text).message, message)
 })
 
-test('loadConfig() names a file that cannot be read and a text that cannot be parsed', () => {
+test('loadConfig() reports an unreadable file and a syntax error', () => {
   const missing = fault(() => loadConfig({ args: ['-config-file', '/nope.hcl'], machine }))
   assert.equal(missing.message, 'Cannot read configuration "/nope.hcl": no such file or directory')
   assert.equal(faultOf('a = = 1').code, 'HCL_SYNTAX')
@@ -567,7 +582,7 @@ test('loadConfig() names a file that cannot be read and a text that cannot be pa
   assert.match(fault(() => loadConfig({ args: ['-config-file', list], machine })).message, /expected a JSON object/)
 })
 
-test('loadConfig() takes the files that the Kubernetes chart writes', () => {
+test('loadConfig() accepts the files that the Helm chart generates', () => {
   const server = file(
     JSON.stringify({
       bind_addr: '0.0.0.0',
@@ -599,7 +614,7 @@ test('loadConfig() takes the files that the Kubernetes chart writes', () => {
   assert.equal(config.tls.internalRpc.verifyServerHostname, true)
 })
 
-test('readServiceFiles() reads services of HCL and JSON and nothing else', () => {
+test('readServiceFiles() reads only the services from HCL and JSON files', () => {
   const hcl = file('service { name = "a" port = 1 }')
   const json = file('{"services": [{"Name": "b", "Port": 2}]}', 'services.json')
   assert.deepEqual(readServiceFiles([hcl, json]).services, [
@@ -611,7 +626,7 @@ test('readServiceFiles() reads services of HCL and JSON and nothing else', () =>
   assert.equal(fault(() => readServiceFiles([join(folder, 'nope.hcl')])).code, 'CONFIG_FILE_UNREADABLE')
 })
 
-test('docs/configuration.md is what the key table says', async () => {
+test('docs/configuration.md matches the key table', async () => {
   const { renderConfigurationReference } = await import('./reference.ts')
   const written = readFileSync(new URL('../../../docs/configuration.md', import.meta.url), 'utf8')
   assert.equal(written, renderConfigurationReference())
@@ -629,23 +644,28 @@ test('the examples of docs/configuration.md load without a problem', async () =>
   }
 })
 
-test('loadConfig() enables access control by the keys from before its section, and asks where it is unclear', () => {
+test('loadConfig() enables ACLs from legacy keys, and rejects an ambiguous ACL configuration', () => {
   const old = 'acl_datacenter = "dc1"\nacl_default_policy = "deny"\nacl_master_token = "m"\n'
   const { acl, primaryDatacenter } = load(old).config
   assert.deepEqual([acl.enabled, acl.defaultPolicy, acl.tokens], [true, 'deny', { initial_management: 'm' }])
   assert.equal(primaryDatacenter, 'dc1')
   assert.equal(load(`${old}acl { enabled = false }`).config.acl.enabled, false)
   for (const text of ['acl { default_policy = "deny" }', 'acl_default_policy = "deny"']) {
-    assert.match(faultOf(text).message, /= "deny": access control is not enabled: set "acl\.enabled"/)
+    assert.match(faultOf(text).message, /= "deny": ACLs are not enabled: set "acl\.enabled"/)
   }
   assert.equal(load('acl { role_ttl = "5s" token_ttl = "9s" }').config.acl.tokenTtlMs, 5_000)
 })
 
-test('loadConfig() refuses to start where a restriction is asked for that Hanse does not have', () => {
-  assert.match(faultOf('acl { msp_disable_bootstrap = true }').message, /Hanse cannot do it: a first token can always/)
+test('loadConfig() rejects a security restriction that Hanse does not support', () => {
+  assert.match(
+    faultOf('acl { msp_disable_bootstrap = true }').message,
+    /not supported by Hanse: ACL bootstrap is always possible/,
+  )
   const { warnings } = load('acl { msp_disable_bootstrap = false }\nencrypt_verify_incoming = true')
   assert.ok(!warnings.some((line) => line.includes('no effect')))
-  assert.ok(load('encrypt_verify_incoming = false').warnings.some((line) => /always as with true/.test(line)))
+  assert.ok(
+    load('encrypt_verify_incoming = false').warnings.some((line) => /always behaves as if it were true/.test(line)),
+  )
   assert.match(faultOf('connect { ca_provider = "vault" }').message, /"connect\.ca_provider" at .*vault/)
   assert.match(
     faultOf('connect { ca_config { leaf_cert_ttl = "1s" } }').message,
@@ -654,7 +674,7 @@ test('loadConfig() refuses to start where a restriction is asked for that Hanse 
   assert.match(faultOf('serf_lan_allowed_cidrs = ["10.0.0.0"]').message, /is not a network such as/)
 })
 
-test('loadConfig() takes what a program gives a server that it starts by the test kit of Consul', () => {
+test("loadConfig() accepts the configuration that Consul's test SDK generates", () => {
   const id = '11111111-2222-3333-4444-555555555555'
   const { config } = load(`version = "1.21.0"\nconnect { enabled = true ca_config { cluster_id = "${id}" } }`)
   assert.equal(config.connect.clusterId, id)
@@ -662,6 +682,6 @@ test('loadConfig() takes what a program gives a server that it starts by the tes
   assert.match(faultOf('connect { ca_config { cluster_id = "a/b" } }').message, /letters, digits and hyphens/)
 })
 
-test('loadConfig() starts with a limit for values that the store cannot have, and says which one counts', () => {
-  assert.match(load('limits { kv_max_value_size = 2000000 }').warnings.join(), /counts as 983040 bytes/)
+test("loadConfig() accepts a value size limit above the store's maximum, and reports the effective limit", () => {
+  assert.match(load('limits { kv_max_value_size = 2000000 }').warnings.join(), /is capped at 983040 bytes/)
 })

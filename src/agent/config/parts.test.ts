@@ -1,5 +1,5 @@
 /**
- * The parts of the configuration: key table, flags, names, reload; random configurations.
+ * Tests the key table, flags, key names and reload planning, and fuzzes the configuration.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -15,7 +15,7 @@ import { type KeyTable, nearestKey } from './spec.ts'
 const machine = { hostname: () => 'n', addresses: () => [] }
 const dev = (...args: string[]) => loadConfig({ args: ['-dev', ...args], machine }).config
 
-test('CONFIG_KEYS has the keys of Consul and a meaning for each that is used', () => {
+test("CONFIG_KEYS has Consul's keys, and a description for each supported key", () => {
   assert.ok(Object.keys(CONFIG_KEYS).length >= 137, String(Object.keys(CONFIG_KEYS).length))
   const visit = (table: KeyTable, path: string): void => {
     for (const [key, spec] of Object.entries(table)) {
@@ -27,7 +27,7 @@ test('CONFIG_KEYS has the keys of Consul and a meaning for each that is used', (
   visit(CONFIG_KEYS, '')
 })
 
-test('AGENT_FLAGS all set keys of the table', () => {
+test('every flag in AGENT_FLAGS sets a key in the key table', () => {
   for (const [flag, { key }] of Object.entries(AGENT_FLAGS)) {
     let table: KeyTable | undefined = CONFIG_KEYS
     for (const part of key) {
@@ -38,7 +38,7 @@ test('AGENT_FLAGS all set keys of the table', () => {
   }
 })
 
-test('nearestKey() finds misspellings and nothing far away', () => {
+test('nearestKey() matches misspellings but not unrelated names', () => {
   assert.equal(nearestKey(CONFIG_KEYS, 'data_dri'), 'data_dir')
   assert.equal(nearestKey(CONFIG_KEYS, 'retryjoin'), 'retry_join')
   assert.equal(nearestKey(CONFIG_KEYS, 'Bind_Adr'), 'bind_addr')
@@ -46,7 +46,7 @@ test('nearestKey() finds misspellings and nothing far away', () => {
   assert.equal(nearestKey(CONFIG_KEYS, 'x'.repeat(100_000)), undefined)
 })
 
-test('bodyKey() writes names as in bodies of the agent API', () => {
+test('bodyKey() converts keys to agent API field names', () => {
   assert.deepEqual(
     [
       'id',
@@ -104,15 +104,15 @@ test('parseAgentFlags() reads flags as Go does', () => {
   assert.equal(flags.fragments.length, 1)
 })
 
-test('parseAgentFlags() names the flag that it cannot use', () => {
+test('parseAgentFlags() names the invalid flag', () => {
   const cases: [args: string[], message: RegExp][] = [
-    [['-nope'], /Cannot use flag "-nope": no such flag/],
-    [['-node'], /"-node": its value is missing/],
+    [['-nope'], /Invalid flag "-nope": unknown flag/],
+    [['-node'], /"-node": a value is required/],
     [['-server=maybe'], /"-server": expected true or false, got "maybe"/],
-    [['-http-port=x'], /"-http-port": expected a whole number, got "x"/],
+    [['-http-port=x'], /"-http-port": expected an integer, got "x"/],
     [['agent.hcl'], /expected a flag/],
     [['-config-format=yaml'], /expected json or hcl/],
-    [['-constructor=1'], /no such flag/],
+    [['-constructor=1'], /unknown flag/],
   ]
   for (const [args, message] of cases) {
     assert.throws(
@@ -123,15 +123,15 @@ test('parseAgentFlags() names the flag that it cannot use', () => {
   }
 })
 
-test('a wrong value of a flag names the flag as its place', () => {
+test('the error for an invalid flag value names the flag as its source', () => {
   assert.throws(
     () => dev('-retry-interval=5'),
-    /Cannot use key "retry_interval" at flag -retry-interval: expected a duration/,
+    /Invalid type for "retry_interval" at flag -retry-interval: expected a duration/,
   )
-  assert.throws(() => dev('-http-port=70000'), /"ports.http" at flag -http-port: 70000 is no port/)
+  assert.throws(() => dev('-http-port=70000'), /"ports.http" at flag -http-port: 70000 is not a valid port/)
 })
 
-test('planReload() tells what takes effect now from what waits for a restart', () => {
+test('planReload() separates reloadable changes from changes that need a restart', () => {
   assert.deepEqual(planReload(dev(), dev()), { apply: [], restart: [] })
   const changed = dev(
     '-log-level=error',
@@ -153,17 +153,21 @@ test('planReload() tells what takes effect now from what waits for a restart', (
   ])
 })
 
-test('planReload() names a certificate that would open or close the HTTPS port, which a start does', () => {
+test('planReload() requires a restart for a certificate change that would open or close the HTTPS port', () => {
   const pair = (name: string) => `tls { https { cert_file = "/${name}" key_file = "/${name}-key" } }`
   const https = (...more: string[]) => dev('-https-port=8501', ...more.flatMap((text) => ['-hcl', text]))
   const changed = { apply: ['tls'], restart: ['tls.https.certFile'] }
   assert.deepEqual(planReload(https(), https(pair('a'))), changed)
   assert.deepEqual(planReload(https(pair('a')), https()), changed)
   assert.deepEqual(planReload(https(pair('a')), https(pair('b'))), { apply: ['tls'], restart: [] })
-  assert.deepEqual(planReload(dev(), dev('-hcl', pair('a'))), { apply: ['tls'], restart: [] }, 'there is no such port')
+  assert.deepEqual(
+    planReload(dev(), dev('-hcl', pair('a'))),
+    { apply: ['tls'], restart: [] },
+    'the HTTPS port is disabled',
+  )
 })
 
-test('every field that reloads has a key that says so', () => {
+test('every reloadable field is marked as reloadable in the key table', () => {
   const says = (key: string) =>
     CONFIG_KEYS[key]?.reload ?? Object.values(CONFIG_KEYS[key]?.keys ?? {}).some((spec) => spec.reload)
   for (const key of ['recursors', 'dns_config', 'log_level', 'services', 'checks', 'watches', 'ca_file']) {
@@ -171,7 +175,7 @@ test('every field that reloads has a key that says so', () => {
   }
 })
 
-test('loadConfig() fuzz: random keys and values of random kinds only ever give coded errors', () => {
+test('loadConfig() fuzz: random keys and values only produce coded errors', () => {
   const random = seededRandom(5)
   const keys = [...Object.keys(CONFIG_KEYS), 'x', '__proto__', 'constructor', 'http', 'enabled', 'name', 'defaults']
   const pick = (list: readonly string[]) => list[random.int(list.length)] ?? ''

@@ -1,5 +1,5 @@
 /**
- * Slips in a configuration that would leave a server open, unusable, or with a secret in its log.
+ * Tests configuration mistakes that would leave a server insecure or unusable, or leak a secret to its log.
  */
 import assert from 'node:assert/strict'
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -24,15 +24,15 @@ const load = (...args: string[]) => loadConfig({ args: ['-server', '-data-dir=/d
 const hcl = (text: string) => load('-hcl', text)
 const json = (text: string) => load('-config-file', file('c.json', text))
 
-test('an empty -value-file is refused where that opens something, and is a warning elsewhere', () => {
+test('an empty -value-file is rejected if it would weaken security, and causes a warning otherwise', () => {
   const empty = file('empty', '\n')
   for (const key of ['encrypt', 'ENCRYPT', 'acl.tokens.initial_management', 'acl.tokens.master', 'acl_master_token']) {
-    assert.throws(() => load(`-value-file=${key}=${empty}`), /the file is empty, and /, key)
+    assert.throws(() => load(`-value-file=${key}=${empty}`), /the file is empty, so /, key)
   }
   assert.match(load(`-value-file=acl.tokens.replication=${empty}`).warnings.join(), /replication" has no value/)
 })
 
-test('a section that one file has twice is merged, with a warning that names both lines', () => {
+test('a section that appears twice in one file is merged, with a warning that names both lines', () => {
   for (const { config, warnings } of [
     json('{"acl":{"enabled":true,"default_policy":"deny"},\n"acl":{"tokens":{"dns":"x"}}}'),
     hcl('acl { enabled = true default_policy = "deny" }\nACL { tokens { dns = "x" } }'),
@@ -42,21 +42,24 @@ test('a section that one file has twice is merged, with a warning that names bot
   }
 })
 
-test('harmless repeats stop no server, and join neither lists nor checks', () => {
+test('harmless duplicate keys do not prevent startup, and do not merge lists or checks', () => {
   const { config, warnings } =
     json(`{"//":"a","//":"b","ports":{"htp":1},"ports":{"http":1},"node_name":5,"node_name":"n",
     "recursors":["10.0.0.1"],"recursors":["10.0.0.2"],
     "service":{"name":"web","check":{"ttl":"5s"},"check":{"tcp":"127.0.0.1:1","interval":"5s"}}}`)
   assert.deepEqual([config.ports.http, config.nodeName, config.recursors], [1, 'n', ['10.0.0.2']])
-  assert.match(warnings.join(), /"ports\.htp".*no such key/)
-  assert.match(warnings.join(), /"service\.check" is given at .*only the second counts/)
+  assert.match(warnings.join(), /Unknown key "ports\.htp"/)
+  assert.match(warnings.join(), /"service\.check" is \w+ at .*only the second is used/)
 })
 
-test('verifying called servers needs a CA, and says so where it lacks a certificate', () => {
+test('verifying outgoing connections requires a CA, and warns if there is no certificate', () => {
   for (const key of ['verify_outgoing', 'verify_server_hostname']) {
-    assert.throws(() => hcl(`tls { defaults { ${key} = true } }`), new RegExp(`${key}": there is no CA to verify by`))
+    assert.throws(() => hcl(`tls { defaults { ${key} = true } }`), new RegExp(`${key}": verification requires a CA`))
   }
-  assert.match(hcl('verify_outgoing = true ca_file = "/ca"').warnings.join(), /called without TLS/)
+  assert.match(
+    hcl('verify_outgoing = true ca_file = "/ca"').warnings.join(),
+    /connections to other servers do not use TLS/,
+  )
 })
 
 test('ca_file and ca_path are inherited as a pair', () => {
@@ -67,14 +70,14 @@ test('ca_file and ca_path are inherited as a pair', () => {
   assert.deepEqual([tls.https.caFile, tls.grpc.caFile], ['/all', '/all'])
 })
 
-test('timeouts of zero or less stand for their defaults', () => {
+test('timeouts of zero or less fall back to their defaults', () => {
   const { config, warnings } = hcl(`reconnect_timeout = "0s" reconnect_timeout_wan = "-1s"
     limits { rpc_handshake_timeout = "0s" https_handshake_timeout = "0s" }`)
   assert.deepEqual(config, load().config)
-  assert.equal(warnings.filter((line) => line.endsWith('its default is in force')).length, 4)
+  assert.equal(warnings.filter((line) => line.endsWith('using the default')).length, 4)
 })
 
-test('no error shows a secret that was written wrongly', () => {
+test('errors never reveal a malformed secret', () => {
   for (const args of [
     ['-hcl', 'encrypt = s98989'],
     ['-hcl', 'encrypt = 098989'],
@@ -94,13 +97,13 @@ test('no error shows a secret that was written wrongly', () => {
   assert.deepEqual(separateFlags(['-encrypt=', folder], existsSync).rest, [folder])
 })
 
-test('the files to follow include ca_path and those of a named etcd', () => {
+test("the watched files include ca_path and an external etcd's TLS files", () => {
   const { files } = hcl(`tls { defaults { ca_path = "/cas" } }
     store { etcd { endpoints = ["https://127.0.0.1:2379"] ca_file = "/a" cert_file = "/b" key_file = "/c" } }`)
   assert.deepEqual(files, ['/cas', '/a', '/b', '/c'])
 })
 
-test('disabledVerifications() names what a reload turns off, and not what it turns on', () => {
+test('disabledVerifications() lists only the verifications that a reload disables', () => {
   const strict = hcl('tls { internal_rpc { ca_file = "/ca" verify_incoming = true verify_outgoing = true } }').config
   const open = load().config
   const ended = ['tls.internal_rpc.verify_incoming', 'tls.internal_rpc.verify_outgoing']

@@ -1,5 +1,5 @@
 /**
- * Files that change, as editors and Kubernetes change them.
+ * Tests watching files that editors and Kubernetes modify.
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -12,7 +12,7 @@ import { watchFiles } from './watch-files.ts'
 const root = mkdtempSync(join(tmpdir(), 'hanse-follow-'))
 after(() => rmSync(root, { recursive: true, force: true }))
 
-test('watchFiles() tells of a Secret that Kubernetes replaces by moving a link, once for each change', () => {
+test('watchFiles() reports once per change when Kubernetes updates a Secret by swapping a symlink', () => {
   const volume = join(root, 'volume')
   const version = (name: string, text: string) => {
     mkdirSync(join(volume, name), { recursive: true })
@@ -39,7 +39,7 @@ test('watchFiles() tells of a Secret that Kubernetes replaces by moving a link, 
   assert.equal(changes, 1)
 })
 
-test('watchFiles() tells of files that come to a directory, and of those that go', () => {
+test('watchFiles() reports files that are added to or removed from a directory', () => {
   const folder = join(root, 'conf.d')
   mkdirSync(folder)
   const clock = new ManualClock()
@@ -53,7 +53,7 @@ test('watchFiles() tells of files that come to a directory, and of those that go
   assert.equal(changes, 2)
 })
 
-test('watchFiles() tells of a file that cannot be looked at for a moment, and goes on', () => {
+test('watchFiles() reports a temporarily inaccessible file and keeps watching', () => {
   const file = join(root, 'looped')
   writeFileSync(file, 'here')
   const clock = new ManualClock()
@@ -70,7 +70,7 @@ test('watchFiles() tells of a file that cannot be looked at for a moment, and go
   timer.cancel()
 })
 
-/** Follows one new file with content, and notes what is told. */
+/** Watches a new non-empty file and records the notifications. */
 function followOne(name: string) {
   const file = join(root, name)
   writeFileSync(file, 'a = 1')
@@ -83,7 +83,7 @@ function followOne(name: string) {
   return { file, clock, told, followed }
 }
 
-test('watchFiles() waits until a file that is being written is at rest', () => {
+test('watchFiles() waits until a file has stopped changing', () => {
   const { file, clock, told } = followOne('slow.hcl')
   clock.advance(1_900)
   for (let length = 1; length < 10; length++) {
@@ -95,7 +95,7 @@ test('watchFiles() waits until a file that is being written is at rest', () => {
   assert.deepEqual(told, ['changed'])
 })
 
-test('watchFiles() tells of no change while a file that had content is empty, until it is read on request', () => {
+test('watchFiles() reports no change while a truncated file stays empty, until an explicit read', () => {
   const { file, clock, told, followed } = followOne('emptied.hcl')
   writeFileSync(file, '')
   clock.advance(60_000)
@@ -109,12 +109,12 @@ test('watchFiles() tells of no change while a file that had content is empty, un
   assert.deepEqual(told, ['changed'])
 })
 
-test('watchFiles() refuses a reading that it asked for when a file was emptied since, and asks again', () => {
+test('watchFiles() rejects a triggered read if a file was truncated in the meantime, and triggers another', () => {
   const { file, clock, told, followed } = followOne('raced.hcl')
   writeFileSync(file, 'a = 22')
   clock.advance(2_500)
   writeFileSync(file, '')
-  assert.throws(() => followed.read(() => ({ files: [file] })), /it is being written/)
+  assert.throws(() => followed.read(() => ({ files: [file] })), /the file is still being written/)
   writeFileSync(file, 'a = 333')
   clock.advance(2_500)
   assert.deepEqual(told, ['changed', 'changed'])

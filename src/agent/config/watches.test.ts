@@ -1,4 +1,6 @@
-/** `watches` of a configuration: what becomes of them, and what is wrong with bad ones. */
+/**
+ * Tests the parsing and validation of the `watches` setting.
+ */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -34,7 +36,7 @@ function faultOf(text: string): HanseError {
 const watch = (...lines: string[]) => `watches = [{\n${lines.join('\n')}\n}]`
 const SECRET = 'T0P-S3CRET'
 
-test('watches take what is watched, and a handler of each sort', () => {
+test('watches accept their parameters and each handler type', () => {
   const { config, warnings } = load(`watches = [
     { type = "key" key = "foo/bar" args = ["/usr/bin/handler", "-redis"] },
     { type = "service" service = "web" tag = ["a", "b"] passingonly = true handler = "cat > /dev/null" token = "t" datacenter = "dc2" },
@@ -63,32 +65,35 @@ test('watches take what is watched, and a handler of each sort', () => {
   })
 })
 
-test('a watch that could never run is refused by key and line, without its secrets', () => {
+test('an invalid watch is rejected with its key and line, without revealing secrets', () => {
   const script = 'args = ["x"]'
   const http = (...lines: string[]) =>
     watch('type = "nodes"', 'handler_type = "http"', `http_handler_config {\n${lines.join('\n')}\n}`)
   const cases: [text: string, message: RegExp][] = [
     [watch(script), /"watches\.type" at .*:6: Watch type must be specified/],
-    [watch(script, 'type = "color"'), /"watches\.type" at .*:7: Watch type "color" is not known; there are key, /],
+    [watch(script, 'type = "color"'), /"watches\.type" at .*:7: Unknown watch type "color"; supported types: key, /],
     [watch('type = "key"', script), /A watch of type "key" needs "key"/],
     [watch('type = "service"', script), /needs "service"/],
-    [watch('type = "nodes"'), /"watches\.args" at .*: there is no handler: name the program in "args"/],
-    [watch('type = "nodes"', 'args = []'), /there is no handler/],
-    [watch('type = "nodes"', script, 'handler = "y"'), /"args" and "handler" exclude each other/],
-    [watch('type = "nodes"', script, 'handler_type = "mail"'), /"mail" is none of script, http/],
-    [watch('type = "nodes"', 'handlr = "x"'), /no such key, the nearest known one is "handler"/],
-    [watch('type = "nodes"', script, 'http_handler_config { path = "http://x" }'), /needs "handler_type" to be "http"/],
-    [http(), /"path" is no URL with http:\/\/ or https:\/\//],
-    [http(`path = "ftp://x/${SECRET}"`), /"path" is no URL/],
-    [http(`path = "http://me:${SECRET}@x/"`), /"path" has a name or a password/],
-    [http('path = "http://x"', 'method = "A B"'), /"A B" is no HTTP method/],
-    [http('path = "http://x"', 'timeout = "0s"'), /"timeout" must be above 0/],
-    [http('path = "http://x"', `header { "a b" = ["${SECRET}"] }`), /"header" has one that HTTP does not allow: "a b"/],
-    [http('path = "http://x"', `header { a = ["${SECRET}\\n"] }`), /does not allow: "a"/],
-    [`${http('path = "http://x"').replace('}]', '\nargs = ["x"] }]')}`, /needs "handler_type" to be "script"/],
+    [watch('type = "nodes"'), /"watches\.args" at .*: the watch has no handler: specify a command in "args"/],
+    [watch('type = "nodes"', 'args = []'), /the watch has no handler/],
+    [watch('type = "nodes"', script, 'handler = "y"'), /"args" and "handler" are mutually exclusive/],
+    [watch('type = "nodes"', script, 'handler_type = "mail"'), /"mail" is not one of script, http/],
+    [watch('type = "nodes"', 'handlr = "x"'), /Unknown key .*: did you mean "handler"/],
+    [
+      watch('type = "nodes"', script, 'http_handler_config { path = "http://x" }'),
+      /requires "handler_type" to be "http"/,
+    ],
+    [http(), /"path" must be an http:\/\/ or https:\/\/ URL/],
+    [http(`path = "ftp://x/${SECRET}"`), /"path" must be an http.* URL/],
+    [http(`path = "http://me:${SECRET}@x/"`), /"path" must not contain a user name or password/],
+    [http('path = "http://x"', 'method = "A B"'), /"A B" is not a valid HTTP method/],
+    [http('path = "http://x"', 'timeout = "0s"'), /"timeout" must be greater than 0/],
+    [http('path = "http://x"', `header { "a b" = ["${SECRET}"] }`), /"header" contains an invalid HTTP header: "a b"/],
+    [http('path = "http://x"', `header { a = ["${SECRET}\\n"] }`), /invalid HTTP header: "a"/],
+    [`${http('path = "http://x"').replace('}]', '\nargs = ["x"] }]')}`, /requires "handler_type" to be "script"/],
     [
       `${watch('type = "nodes"', script)}\nports { http = -1 }`,
-      /"watches": they ask this agent over HTTP, and "ports.http" and "ports.https" are off/,
+      /"watches": watches query this agent over HTTP, but both "ports.http" and "ports.https" are disabled/,
     ],
     [
       `watches = [${Array.from({ length: MAX_WATCHES + 1 }, () => `{ type = "nodes" ${script} }`).join(',')}]`,
@@ -102,7 +107,7 @@ test('a watch that could never run is refused by key and line, without its secre
   }
 })
 
-test('localApiAccess() calls an address that this machine answers at', () => {
+test('localApiAccess() uses an address that is reachable on this host', () => {
   const identity = { caPem: '', certPem: 'cert', keyPem: 'key' }
   const cases = [
     ['127.0.0.1:8500', 'http://127.0.0.1:8500'],

@@ -1,5 +1,5 @@
 /**
- * Who leads, over real leases in memory: handed over on leave, given up on request, duties that begin and end with it.
+ * Tests leader election over in-memory leases: handover, stepping down, and starting and stopping leader tasks.
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
@@ -44,14 +44,14 @@ async function store(context: TestContext): Promise<Engine> {
   return engine
 }
 
-test('the holder of the lease says name, id and address, whatever the name is', () => {
+test('the lease holder string round-trips the name, ID and address, for any name', () => {
   for (const each of [server('s1'), server('a name'), { ...server('s1'), address: '[::1]:8300' }]) {
     assert.deepEqual(parseHolder(holderText(each)), each)
   }
   for (const text of ['', 's1', '127.0.0.1 id s1', '127.0.0.1:8300 id ']) assert.equal(parseHolder(text), undefined)
 })
 
-test('one server leads from its start, with its duties begun in order', async (context) => {
+test('a single server becomes leader at startup and starts its leader tasks in order', async (context) => {
   const s1 = contender(context, await store(context), 's1')
   await s1.duty('one')
   await s1.duty('two')
@@ -68,7 +68,7 @@ test('one server leads from its start, with its duties begun in order', async (c
   assert.ok(s1.log.some((line) => line.includes('cluster leadership acquired')))
 })
 
-test('a second server follows, knows who leads, and takes over when the first one stops', async (context) => {
+test('a second server follows, knows the leader, and takes over when the leader stops', async (context) => {
   const engine = await store(context)
   const s1 = contender(context, engine, 's1')
   const s2 = contender(context, engine, 's2')
@@ -82,27 +82,27 @@ test('a second server follows, knows who leads, and takes over when the first on
   assert.equal(s2.isLeader(), 0)
   await s1.leadership.stop()
   assert.deepEqual(s1.events, ['work begins', 'work ends'])
-  await until('the second one leads', () => s2.events.length > 0)
+  await until('the second server leads', () => s2.events.length > 0)
   assert.deepEqual(s2.events, ['work begins'])
   assert.deepEqual(s2.leadership.leader, server('s2'))
   assert.ok(s2.log.some((line) => line.includes('new leader elected') && line.includes('s1')))
 })
 
-test('standing down hands the lead to another server, and takes it again after a while where there is none', async (context) => {
+test('stepping down transfers leadership, or regains it after a delay if no other server takes over', async (context) => {
   const engine = await store(context)
   const s1 = contender(context, engine, 's1')
   const s2 = contender(context, engine, 's2')
   await s1.leadership.start()
   await s2.leadership.start()
   await s1.leadership.stepDown(60_000)
-  await until('the other one leads', () => s2.leadership.leading)
+  await until('s2 leads', () => s2.leadership.leading)
   assert.equal(s1.leadership.leading, false)
-  await until('it is known here', () => s1.leadership.leader?.name === 's2')
+  await until('s1 knows the new leader', () => s1.leadership.leader?.name === 's2')
   await s2.leadership.stepDown(100)
-  await until('it leads again', () => s2.leadership.leading && s2.told.length === 2)
+  await until('s2 leads again', () => s2.leadership.leading && s2.told.length === 2)
 })
 
-test('a follower that stands down lets the third one win', async (context) => {
+test('a follower that steps down lets the third server win', async (context) => {
   const engine = await store(context)
   const [s1, s2, s3] = ['s1', 's2', 's3'].map((name) => contender(context, engine, name))
   assert.ok(s1 && s2 && s3)
@@ -112,7 +112,7 @@ test('a follower that stands down lets the third one win', async (context) => {
   await until('the third leads', () => s3.leadership.leading)
 })
 
-test('a lease that is lost ends the duties, and they begin again when it is gained anew', async (context) => {
+test('losing the lease stops the leader tasks, and regaining it restarts them', async (context) => {
   const granted: AbortController[] = []
   const waiting: (() => void)[] = []
   const lease: Lease = {
@@ -135,17 +135,17 @@ test('a lease that is lost ends the duties, and they begin again when it is gain
   await s1.duty('work')
   await s1.leadership.start()
   granted[0]?.abort(new Error('the store is gone'))
-  await until('the duty has ended', () => s1.events.length === 2)
+  await until('the task has stopped', () => s1.events.length === 2)
   assert.deepEqual(s1.events, ['work begins', 'work ends'])
   assert.equal(s1.leadership.leading, false)
   assert.equal(s1.leadership.leader, undefined)
   assert.ok(s1.log.some((line) => line.includes('cluster leadership lost')))
-  await until('it asks again', () => waiting.length === 1)
+  await until('the server tries to acquire the lease again', () => waiting.length === 1)
   waiting[0]?.()
-  await until('it begins again', () => s1.events.length === 3)
+  await until('the task restarts', () => s1.events.length === 3)
 })
 
-test('a duty that fails is said once and tried again, and keeps no other from beginning', async (context) => {
+test('a failing leader task is logged once and retried, and does not block other tasks', async (context) => {
   const s1 = contender(context, await store(context), 's1')
   let attempts = 0
   await s1.leadership.addTask('stubborn', () => {
@@ -156,6 +156,6 @@ test('a duty that fails is said once and tried again, and keeps no other from be
   await s1.duty('other')
   await s1.leadership.start()
   assert.deepEqual(s1.events, ['other begins'])
-  await until('it was tried again', () => attempts === 2)
+  await until('the task was retried', () => attempts === 2)
   assert.equal(s1.log.filter((line) => line.includes('not yet')).length, 1)
 })

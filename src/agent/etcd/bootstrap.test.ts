@@ -1,5 +1,5 @@
 /**
- * The bootstrap of etcd, transition by transition and as a seeded simulation in which servers see old states of each other.
+ * Tests the etcd bootstrap protocol step by step, and in a seeded simulation where servers see stale state.
  */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
@@ -8,13 +8,13 @@ import { type Random, seededRandom, shuffled } from '#base'
 import { type BootstrapDecision, EtcdBootstrap } from './bootstrap.ts'
 import type { EtcdCandidate, EtcdPhase } from './candidates.ts'
 
-/** Seeds of the simulation. */
+/** Number of simulation seeds. */
 const RUNS = 700
 
 const peerUrl = (name: string) => `https://${name}:2380`
 const clientUrl = (name: string) => `https://${name}:2379`
 
-/** One server: its decisions, and what it tells the others. */
+/** A simulated server: its decision and the state that it advertises. */
 class Server {
   readonly name: string
   readonly bootstrap: EtcdBootstrap
@@ -47,7 +47,7 @@ class Server {
   }
 }
 
-/** All look at all until nothing changes. */
+/** Lets every server observe all others until the state converges. */
 function settle(servers: readonly Server[]): void {
   for (let round = 0; round < 10; round++) {
     for (const server of servers) server.look(servers.filter((other) => other !== server).map(({ said }) => said))
@@ -80,7 +80,7 @@ test('servers bootstrap the same etcd in every order of arrival', () => {
   }
 })
 
-test('one server alone bootstraps at once, and one that only joins waits for a member', () => {
+test('a single server bootstraps immediately, and a join-only server waits for an etcd member', () => {
   assert.equal(new Server('s1', 1).look([]).kind, 'bootstrap')
   const late = new Server('s9', 0)
   const first = new Server('s1', 1)
@@ -90,7 +90,7 @@ test('one server alone bootstraps at once, and one that only joins waits for a m
   assert.deepEqual(late.look([first.said]), { kind: 'join', clientUrls: [clientUrl('s1')] })
 })
 
-test('one more than needed waits until the others are members', () => {
+test('a surplus server waits until the others are etcd members', () => {
   const servers = ['s1', 's2', 's3', 's4'].map((name) => new Server(name, 3))
   settle(servers)
   assert.deepEqual(
@@ -102,7 +102,7 @@ test('one more than needed waits until the others are members', () => {
   assert.deepEqual(servers[3]?.decision, { kind: 'join', clientUrls: [clientUrl('s2')] })
 })
 
-test('one that comes while the others bootstrap does not keep them from it', () => {
+test('a server that arrives during the bootstrap does not disrupt it', () => {
   const [s1, s2, s3, s0] = ['s1', 's2', 's3', 's0'].map((name) => new Server(name, 3))
   assert.ok(s0 && s1 && s2 && s3)
   for (let round = 0; round < 3; round++) {
@@ -117,7 +117,7 @@ test('one that comes while the others bootstrap does not keep them from it', () 
   assert.equal(s0.decision?.kind, 'wait')
 })
 
-test('a server that was restarted before it bootstrapped with the others takes part', () => {
+test('a server that restarts before the bootstrap completes still takes part', () => {
   const [s1, s2, s3] = ['s1', 's2', 's3'].map((name) => new Server(name, 3))
   assert.ok(s1 && s2 && s3)
   for (let round = 0; round < 3; round++)
@@ -132,13 +132,13 @@ test('a server that was restarted before it bootstrapped with the others takes p
   assert.ok(again.decision?.kind === 'bootstrap')
 })
 
-test('servers that expect different numbers bootstrap nothing', () => {
+test('servers with different bootstrap_expect values do not bootstrap', () => {
   const servers = [new Server('s1', 2), new Server('s2', 3), new Server('s3', 3)]
   settle(servers)
   assert.ok(servers.every(({ decision }) => decision?.kind === 'wait'))
 })
 
-test('a server with data that is not ready yet keeps the others from bootstrapping', () => {
+test('a server that has data but is not ready yet prevents the others from bootstrapping', () => {
   const waiting: EtcdCandidate = {
     name: 's9',
     phase: 'waiting',
@@ -155,7 +155,7 @@ test('a server with data that is not ready yet keeps the others from bootstrappi
   assert.ok(servers.every(({ decision }) => decision?.kind === 'wait'))
 })
 
-test('a server makes no proposal while most members of an earlier one are gone', () => {
+test('a server makes no proposal while most members of its earlier proposal are gone', () => {
   const [s1, s2, s3, s4, s5] = ['s1', 's2', 's3', 's4', 's5'].map((name) => new Server(name, 3))
   assert.ok(s1 && s2 && s3 && s4 && s5)
   s1.look([s2.said, s3.said])
@@ -166,10 +166,10 @@ test('a server makes no proposal while most members of an earlier one are gone',
 })
 
 /**
- * Servers that see each other's states late by chance, though never an older one again, and that lose sight of each
- * other for a while.
+ * Simulates servers that see each other's state after a random delay (but in order), and sometimes lose sight of each
+ * other.
  *
- * @param blindness - one look in how many changes whether another is seen at all
+ * @param blindness - on average, one in this many observations toggles whether a peer is visible
  */
 function simulate(random: Random, expect: number, count: number, blindness: number) {
   const names = Array.from({ length: count }, (_, at) => `s${at}`)
@@ -202,7 +202,7 @@ function simulate(random: Random, expect: number, count: number, blindness: numb
   return { servers, step }
 }
 
-/** How many etcds have a quorum of their first members. */
+/** Counts the etcd clusters that have a quorum of their initial members. */
 function quorums(servers: Iterable<Server>): number {
   const started = new Map<string, { members: number; has: number }>()
   const tokens = new Map<string, string>()
@@ -221,24 +221,25 @@ for (const { blindness, least } of [
   { blindness: 20, least: 0.8 },
   { blindness: 1_000, least: 0.98 },
 ]) {
-  test(`two etcds never get a quorum, however old the sight is (one look in ${blindness} changes who is seen)`, () => {
+  test(`two etcd clusters never both get a quorum, however stale the views (visibility toggles 1 in ${blindness} times)`, () => {
     let bootstrapped = 0
     for (let seed = 1; seed <= RUNS; seed++) {
       const random = seededRandom(seed)
       const expect = 2 + random.int(2)
       const { servers, step } = simulate(random, expect, expect + random.int(3), blindness)
       for (let at = 0; at < 120; at++) step(false)
-      assert.ok(quorums(servers.values()) <= 1, `seed ${seed}: two etcds before all see all`)
+      assert.ok(quorums(servers.values()) <= 1, `seed ${seed}: two etcd clusters before the views converge`)
       for (let at = 0; at < 60; at++) step(true)
       assert.ok(quorums(servers.values()) <= 1, `seed ${seed}: two etcds`)
       bootstrapped += quorums(servers.values())
     }
-    // The rest wait and say for whom: who cannot know whether others have bootstrapped does not do so again.
-    assert.ok(bootstrapped >= RUNS * least, `only ${bootstrapped} of ${RUNS} came together`)
+    // In the other runs the servers wait, and report for which peers: a server must not bootstrap if others may already
+    // have.
+    assert.ok(bootstrapped >= RUNS * least, `only ${bootstrapped} of ${RUNS} runs bootstrapped`)
   })
 }
 
-test('servers that begin anew under the same names bootstrap another etcd, but finish one that was begun', () => {
+test('wiped servers with the same names bootstrap a new etcd cluster, but complete a bootstrap in progress', () => {
   const begin = (life: string) => ['s1', 's2', 's3'].map((name) => new Server(name, 3, life))
   const [lost, rebuilt] = [begin('first'), begin('second')]
   for (const servers of [lost, rebuilt]) settle(servers)
@@ -250,7 +251,7 @@ test('servers that begin anew under the same names bootstrap another etcd, but f
   assert.deepEqual(emptied.map(tokenOf), lost.map(tokenOf))
 })
 
-test('with a server of an earlier release, the token is the one that it makes', () => {
+test("with a server of an earlier release, the cluster token uses that release's algorithm", () => {
   const [server, earlier] = [new Server('s1', 2), { ...new Server('s2', 2).said, nonce: '0a1b' }]
   server.look([earlier])
   server.look([{ ...earlier, proposal: server.said.proposal }])

@@ -1,4 +1,6 @@
-/** Which of the servers looks after the members of etcd for all. */
+/**
+ * Tests which server reconciles the etcd membership.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { serverTags } from '#federation'
@@ -18,7 +20,7 @@ const SERVER = {
 const VERSIONS = { protocolMin: 1, protocolMax: 5, protocolCur: 2, delegateMin: 2, delegateMax: 5, delegateCur: 4 }
 const url = (server: number) => `https://10.0.0.${server}:2379`
 
-/** @param schema - undefined: a server of an earlier release, which says nothing of it */
+/** @param schema - undefined for a server of an earlier release, which does not advertise a schema */
 function server(number: number, schema: number | undefined, phase: EtcdPhase = 'member'): Member {
   const etcd = tagOf({
     phase,
@@ -31,14 +33,14 @@ function server(number: number, schema: number | undefined, phase: EtcdPhase = '
   return { name: `s${number}`, address: `10.0.0.${number}`, port: 8301, status: 'alive', tags, ...VERSIONS }
 }
 
-test('isMembershipReconciler() names one of the servers that are there: the first by its address', () => {
+test('isMembershipReconciler() picks the live server with the lowest address', () => {
   assert.equal(isMembershipReconciler(url(1), [server(2, 2), server(3, 2)], 'dc1'), true)
   assert.equal(isMembershipReconciler(url(2), [server(1, 2), server(3, 2)], 'dc1'), false)
   assert.equal(isMembershipReconciler(url(2), [{ ...server(1, 2), status: 'failed' }, server(3, 2)], 'dc1'), true)
   assert.equal(isMembershipReconciler(url(2), [server(1, 2, 'waiting'), server(3, 2)], 'dc1'), true)
 })
 
-test('isMembershipReconciler() does not count on servers of an earlier release, which leave a full etcd as it is', () => {
+test('isMembershipReconciler() ignores servers of an earlier release, which do not repair a full etcd', () => {
   assert.equal(isMembershipReconciler(url(3), [server(1, undefined), server(2, undefined)], 'dc1'), true)
   assert.equal(isMembershipReconciler(url(3), [server(1, undefined), server(2, 2)], 'dc1'), false)
 })

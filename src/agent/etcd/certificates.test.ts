@@ -1,4 +1,6 @@
-/** Certificates that the other members of etcd would not accept are refused before it starts. */
+/**
+ * Tests that a certificate that other etcd members would reject is rejected before etcd starts.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, systemClock, systemRandom } from '#base'
@@ -28,7 +30,7 @@ const { config } = loadConfig({ args: ['-server', '-data-dir', '/d', '-bind', '1
 const { config: bare } = loadConfig({ args: ['-server', '-data-dir', '/d', '-bind', '10.0.0.1'] })
 const name = 'server.dc1.consul'
 
-test('memberTls() takes a certificate with the name of servers and the address or DNS name of this one', () => {
+test("memberTls() accepts a certificate with the server name and this server's address or DNS name", () => {
   const paths = { ca: '/ca', cert: '/c', key: '/k', allowedName: name }
   assert.equal(serverNameOf(config), name)
   assert.deepEqual(memberTls(config, '10.0.0.1', identity([name], ['10.0.0.1'])), paths)
@@ -37,58 +39,64 @@ test('memberTls() takes a certificate with the name of servers and the address o
   assert.deepEqual(memberTls(config, 's1.hanse.svc', identity([name, '*.hanse.svc'], [])), paths)
 })
 
-test('memberTls() asks for none on loopback', () => {
+test('memberTls() requires no certificate on loopback', () => {
   for (const host of ['127.0.0.1', '127.1.2.3', '::1', 'localhost'])
     assert.equal(memberTls(bare, host, undefined), undefined)
 })
 
 const REFUSED = [
   {
-    what: 'an address that is missing',
+    what: 'a certificate without the address',
     host: '10.0.0.2',
     config,
     shown: identity([name], ['10.0.0.1']),
-    says: /"\/c" is not valid for it/,
+    says: /"\/c" is not valid for that address/,
   },
   {
-    what: 'a DNS name that is missing',
+    what: 'a certificate without the DNS name',
     host: 's2.hanse.svc',
     config,
     shown: identity([name], ['10.0.0.1']),
-    says: /"\/c" is not valid for it/,
+    says: /"\/c" is not valid for that address/,
   },
   {
     what: "another datacenter's name",
     host: '10.0.0.1',
     config,
     shown: identity(['server.dc2.consul'], ['10.0.0.1']),
-    says: /not that of "server\.dc1\.consul"/,
+    says: /not valid for "server\.dc1\.consul"/,
   },
   {
-    what: "a client's",
+    what: 'a client certificate',
     host: '10.0.0.1',
     config,
     shown: identity(['client.dc1.consul'], ['10.0.0.1']),
-    says: /not that of "server\.dc1\.consul"/,
+    says: /not valid for "server\.dc1\.consul"/,
   },
-  { what: 'none off loopback', host: '10.0.0.1', config: bare, shown: undefined, says: /has no ca_file/ },
   {
-    what: 'none at a name that only looks like loopback',
+    what: 'a missing certificate on a non-loopback address',
+    host: '10.0.0.1',
+    config: bare,
+    shown: undefined,
+    says: /must set ca_file/,
+  },
+  {
+    what: 'a missing certificate for a name that only looks like loopback',
     host: '127.example.com',
     config: bare,
     shown: undefined,
-    says: /has no ca_file/,
+    says: /must set ca_file/,
   },
   {
-    what: 'one without a CA file',
+    what: 'a certificate without a CA file',
     host: '10.0.0.1',
     config: bare,
     shown: identity([name], ['10.0.0.1']),
-    says: /has no ca_file/,
+    says: /must set ca_file/,
   },
 ]
 for (const { what, host, config: given, shown, says } of REFUSED) {
-  test(`memberTls() refuses ${what}`, () => {
+  test(`memberTls() rejects ${what}`, () => {
     assert.throws(
       () => memberTls(given, host, shown),
       (error) => {
@@ -102,7 +110,7 @@ for (const { what, host, config: given, shown, says } of REFUSED) {
   })
 }
 
-test('memberIdentity() is the same until the certificate changes', () => {
+test('memberIdentity() returns the same object until the certificate changes', () => {
   let shown: ReturnType<typeof identity> | undefined
   const current = memberIdentity(() => shown, name)
   assert.equal(current(), undefined)

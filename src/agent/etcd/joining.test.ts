@@ -1,4 +1,6 @@
-/** Which member of etcd a server may take for the one that it ran before, by what the members say. */
+/**
+ * Tests when a server may replace the etcd member that has its name.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { silentLogger, systemClock, systemRandom } from '#base'
@@ -9,7 +11,7 @@ import { joinMembers, rejectClonedMember } from './joining.ts'
 
 const SELF = { name: 's1', peerUrl: 'http://10.0.0.9:2380' }
 
-/** An etcd in which "s1" is at another address, and a member with this ID answers there. */
+/** Mocks an etcd cluster that lists "s1" at another address, where the member with ID `answering` responds. */
 async function withNamesake(
   answering: bigint,
   use: (dependencies: Parameters<typeof joinMembers>[1], removed: readonly bigint[]) => Promise<void>,
@@ -48,7 +50,7 @@ async function withNamesake(
   }
 }
 
-test('a server takes no place from one of its name that runs, and does not run beside it with the same data', () =>
+test('a server neither replaces a live member with its name nor starts with a clone of its data', () =>
   withNamesake(1n, async (dependencies, removed) => {
     await assert.rejects(joinMembers(SELF, dependencies), {
       code: 'ETCD_NAME_TAKEN',
@@ -58,7 +60,7 @@ test('a server takes no place from one of its name that runs, and does not run b
     assert.deepEqual(removed, [])
   }))
 
-test('it takes the place of one that is gone, though another member has the address by now', () =>
+test('a server replaces a dead member with its name, even if another member now has that address', () =>
   withNamesake(2n, async (dependencies, removed) => {
     await rejectClonedMember(SELF, dependencies)
     assert.deepEqual(await joinMembers(SELF, dependencies), [SELF])

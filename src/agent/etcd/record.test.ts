@@ -1,4 +1,6 @@
-/** What a server's member of etcd was: read, refused by name, put aside. */
+/**
+ * Tests the etcd member record in the data directory, and the etcd gossip tag.
+ */
 import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -21,7 +23,7 @@ const owner = { datacenter: 'dc1', nodeId: '11111111-2222-4333-8444-555555555555
 const members = [{ name: 's1', peerUrl: 'https://10.0.0.1:2380' }]
 const record: EtcdRecord = { ...owner, bootstrap: { members, token: 'abc' }, begun: true }
 
-test('EtcdDirectory keeps a record, for its owner only', () => {
+test('EtcdDirectory stores a record that only its owner can read', () => {
   const directory = folder()
   const kept = new EtcdDirectory(directory)
   assert.equal(kept.read(owner), undefined)
@@ -40,7 +42,7 @@ const OTHERS = [
   { what: 'another node ID', differs: { nodeId: '9' }, says: /with node ID 11111111-/ },
 ]
 for (const { what, differs, says } of OTHERS) {
-  test(`EtcdDirectory refuses the data of ${what} by name, and changes nothing`, () => {
+  test(`EtcdDirectory rejects the data of ${what}, names the owner, and changes nothing`, () => {
     const directory = folder()
     const kept = new EtcdDirectory(directory)
     kept.write(record)
@@ -51,10 +53,10 @@ for (const { what, differs, says } of OTHERS) {
   })
 }
 
-test('EtcdDirectory refuses data without a record, and a record that cannot be read', () => {
+test('EtcdDirectory rejects data without a record, and an unreadable record', () => {
   const without = folder()
   mkdirSync(join(without, 'etcd', 'member'), { recursive: true })
-  assert.throws(() => new EtcdDirectory(without).read(owner), foreign(/it does not say whose it is/))
+  assert.throws(() => new EtcdDirectory(without).read(owner), foreign(/there is no record of which server owns it/))
   for (const text of [
     '',
     '{',
@@ -65,11 +67,11 @@ test('EtcdDirectory refuses data without a record, and a record that cannot be r
   ]) {
     const directory = folder()
     writeFileSync(join(directory, 'etcd.json'), text)
-    assert.throws(() => new EtcdDirectory(directory).read(owner), foreign(/it cannot be read/), text)
+    assert.throws(() => new EtcdDirectory(directory).read(owner), foreign(/the member record is malformed/), text)
   }
   const directory = folder()
   mkdirSync(join(directory, 'etcd.json'))
-  assert.throws(() => new EtcdDirectory(directory).read(owner), foreign(/it cannot be read/))
+  assert.throws(() => new EtcdDirectory(directory).read(owner), foreign(/the member record cannot be read/))
 })
 
 test('putAside() keeps the data under another name', () => {
@@ -87,7 +89,7 @@ test('putAside() keeps the data under another name', () => {
   kept.putAside(18)
 })
 
-test('parseRecord() takes nothing but records, whatever bytes it gets', () => {
+test('parseRecord() fuzz: returns only valid records', () => {
   assert.deepEqual(parseRecord(JSON.stringify(record)), record)
   const random = seededRandom(1)
   const text = JSON.stringify(record)
@@ -99,7 +101,7 @@ test('parseRecord() takes nothing but records, whatever bytes it gets', () => {
   }
 })
 
-test('parseTag() reads what tagOf() writes, and nothing that is none, whatever bytes it gets', () => {
+test('parseTag() reads the output of tagOf() and rejects invalid tags, for any input', () => {
   const said = {
     name: 's1',
     phase: 'waiting',
@@ -131,7 +133,7 @@ test('parseTag() reads what tagOf() writes, and nothing that is none, whatever b
   }
 })
 
-test('candidatesAmong() leaves out who is gone, no server, of another datacenter or silent about etcd', () => {
+test('candidatesAmong() excludes dead members, clients, other datacenters and servers without an etcd tag', () => {
   const tags = { role: 'consul', dc: 'dc1', etcd: 'member https://a:1 2 n' }
   const versions = { protocolMin: 1, protocolMax: 5, protocolCur: 2, delegateMin: 2, delegateMax: 5, delegateCur: 4 }
   const member = { name: 's1', address: '10.0.0.1', port: 8301, status: 'alive', tags, ...versions } as const

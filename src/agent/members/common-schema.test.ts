@@ -1,4 +1,6 @@
-/** When the leader gives the store the schema of this release: only once no server is left that cannot read it. */
+/**
+ * Tests that the leader upgrades the store schema only once every server can read it.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { serverTags } from '#federation'
@@ -31,11 +33,11 @@ const member = (name: string, status: Member['status'], schema?: number): Member
   delegateCur: 4,
 })
 
-test('allSupportSchema() waits for servers of the release before, and for those that are away', () => {
+test('allSupportSchema() waits for servers of the previous release and for absent servers', () => {
   const [s1, s2] = [member('s1', 'alive', SCHEMA), member('s2', 'alive', SCHEMA)]
   assert.equal(allSupportSchema([s1, s2, member('s3', 'alive', SCHEMA)], 3), true)
-  assert.equal(allSupportSchema([s1, s2, member('s3', 'alive')], 3), false, 'an earlier release says none')
-  assert.equal(allSupportSchema([s1, s2, member('s3', 'failed')], 3), false, 'it may come back')
+  assert.equal(allSupportSchema([s1, s2, member('s3', 'alive')], 3), false, 'an earlier release advertises no schema')
+  assert.equal(allSupportSchema([s1, s2, member('s3', 'failed')], 3), false, 'a failed server may come back')
   assert.equal(allSupportSchema([s1, s2, member('s3', 'left')], 2), true)
-  assert.equal(allSupportSchema([s1, s2], 3), false, 'one has not been heard of yet')
+  assert.equal(allSupportSchema([s1, s2], 3), false, 'one server has not been seen yet')
 })

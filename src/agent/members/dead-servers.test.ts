@@ -1,5 +1,5 @@
 /**
- * Which dead servers are taken out, and when they keep their place.
+ * Tests when autopilot removes a dead server and when it keeps it.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -7,7 +7,7 @@ import { AutopilotConfig } from '#codec'
 import type { DatacenterServer } from '#endpoints'
 import { deadServers, MISSING_MS, MissingServers } from './dead-servers.ts'
 
-/** As Consul begins with. */
+/** Consul's defaults. */
 const DEFAULTS = AutopilotConfig.of({ CleanupDeadServers: true, ServerStabilizationTime: 10_000_000_000 })
 const NOW = 1_000_000
 
@@ -36,16 +36,28 @@ const cases: readonly [
   all: string[],
   gone: string[],
 ][] = [
-  ['one of three that is being restarted keeps its place', 3, {}, ['alive:99', 'alive:99', 'failed:60'], []],
-  ['once another one stands in it is taken out', 3, {}, ['alive:99', 'alive:99', 'failed:60', 'alive:20'], ['s2']],
-  ['not while that one is new', 3, {}, ['alive:99', 'alive:99', 'failed:60', 'alive:9'], []],
-  ['nor while it may be a moment', 3, {}, ['alive:99', 'alive:99', 'alive:99', 'failed:9'], []],
-  ['where no number is expected a majority decides', 0, {}, ['alive:99', 'alive:99', 'failed:60'], ['s2']],
-  ['half is no majority', 0, {}, ['alive:99', 'failed:60'], []],
-  ['MinQuorum keeps the number', 0, { MinQuorum: 3 }, ['alive:99', 'alive:99', 'failed:60'], []],
-  ['it can be switched off', 0, { CleanupDeadServers: false }, ['alive:99', 'alive:99', 'failed:60'], []],
+  ['one of three servers is kept while it restarts', 3, {}, ['alive:99', 'alive:99', 'failed:60'], []],
   [
-    'a longer time can be asked for',
+    'a failed server is removed once it has a replacement',
+    3,
+    {},
+    ['alive:99', 'alive:99', 'failed:60', 'alive:20'],
+    ['s2'],
+  ],
+  ['a failed server is kept while its replacement is new', 3, {}, ['alive:99', 'alive:99', 'failed:60', 'alive:9'], []],
+  ['a server that failed only recently is kept', 3, {}, ['alive:99', 'alive:99', 'alive:99', 'failed:9'], []],
+  [
+    'without an expected count, a live majority is enough for removal',
+    0,
+    {},
+    ['alive:99', 'alive:99', 'failed:60'],
+    ['s2'],
+  ],
+  ['half is not a majority', 0, {}, ['alive:99', 'failed:60'], []],
+  ['MinQuorum prevents removal', 0, { MinQuorum: 3 }, ['alive:99', 'alive:99', 'failed:60'], []],
+  ['cleanup can be disabled', 0, { CleanupDeadServers: false }, ['alive:99', 'alive:99', 'failed:60'], []],
+  [
+    'a longer stabilization time delays removal',
     0,
     { ServerStabilizationTime: 120e9 },
     ['alive:999', 'alive:999', 'failed:60'],
@@ -63,13 +75,13 @@ for (const [what, expected, config, all, gone] of cases) {
   })
 }
 
-test('a member of the store is missing once no server has had its name for long, without a break', () => {
+test('an etcd member is missing once no server has had its name for MISSING_MS without interruption', () => {
   const missing = new MissingServers()
   const both = servers('alive:99', 'failed:99')
   const look = (nowMs: number, there = both.slice(0, 1)) => missing.look(['s0', 's1'], there, nowMs)
   assert.deepEqual(look(0), [])
   assert.deepEqual(look(MISSING_MS - 1), [])
   assert.deepEqual(look(MISSING_MS), ['s1'])
-  assert.deepEqual(look(MISSING_MS + 1, both), [], 'gossip knows it, so it counts as failed')
+  assert.deepEqual(look(MISSING_MS + 1, both), [], 'gossip knows the server, so it is failed rather than missing')
   assert.deepEqual(look(MISSING_MS + 2), [])
 })

@@ -1,4 +1,6 @@
-/** When a server asks again for the others of its datacenter, and when it has them. */
+/**
+ * Tests when a server retries joining the LAN pool, and when it stops.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
@@ -10,15 +12,15 @@ type Settings = Partial<Parameters<typeof joinLan>[1]>
 type Seconds = Readonly<Record<string, number>>
 
 const NAMES = ['s1', 's2', 's3']
-/** No pause is shortened by chance. */
+/** Disables jitter. */
 const random = { float: () => 0, int: () => 0, bytes: (length: number) => Buffer.alloc(length) }
 
 /**
- * Runs s1 for some minutes.
+ * Runs s1 for five minutes.
  *
- * @param since - from which second on a name is known
- * @param until - at which second a member leaves
- * @returns seconds of its tries, and its log
+ * @param since - the second from which each name resolves
+ * @param until - the second at which each member leaves
+ * @returns the times of the join attempts in seconds, and the levels of the log lines
  */
 async function tries(since: Seconds, settings: Settings = {}, until: Seconds = {}) {
   const clock = new ManualClock()
@@ -49,28 +51,28 @@ async function tries(since: Seconds, settings: Settings = {}, until: Seconds = {
   return { tried, said }
 }
 
-test('joinLan() asks soon again when names are not known yet, as with pods that start together', async () => {
+test('joinLan() retries quickly while names do not resolve yet, as with pods that start together', async () => {
   assert.deepEqual((await tries({})).tried, [0])
   assert.deepEqual((await tries({ s1: 1, s2: 1, s3: 1 })).tried, [0, 0.5, 1.5])
   const late = await tries({ s1: 70, s2: 70, s3: 70 })
   assert.deepEqual(late.tried, [0, 0.5, 1.5, 3.5, 7.5, 15.5, 31.5, 61.5, 91.5])
-  // A datacenter that starts is healthy: it is worth a warning only when it takes long.
+  // Failures are normal while a datacenter starts, so they only become warnings after a while.
   assert.deepEqual(late.said, [...Array(6).fill('INFO'), 'WARN', 'WARN'])
 })
 
-test('joinLan() goes on while it has found nobody but its own server', async () => {
+test('joinLan() keeps retrying while it has only found itself', async () => {
   assert.deepEqual((await tries({ s2: 3, s3: 60 })).tried, [0, 0.5, 1.5, 3.5])
   assert.deepEqual((await tries({}, { retryJoin: ['s1'] })).tried, [0])
 })
 
-test('joinLan() gives up when as many whole intervals have passed as retry_max says, and start_join tries once', async () => {
+test('joinLan() gives up after retry_max full intervals, and start_join tries once', async () => {
   const never = { s1: 1_000, s2: 1_000, s3: 1_000 }
   assert.equal((await tries(never, { retryJoinMaxAttempts: 3 })).tried.at(-1), 61.5)
   assert.deepEqual((await tries(never, { retryJoinMaxAttempts: 1 })).tried, [0])
   assert.deepEqual((await tries(never, { startJoin: ['s2'], retryJoin: [] })).tried, [0])
 })
 
-test('joinLan() goes on when the only member that it has found leaves soon, and not when that one leaves later', async () => {
+test('joinLan() resumes if the only member that it found leaves soon, but not if that member leaves later', async () => {
   assert.deepEqual((await tries({ s3: 35 }, {}, { s2: 10 })).tried, [0, 30.5, 31.5, 33.5, 37.5])
   assert.deepEqual((await tries({ s3: 100 }, {}, { s2: 40 })).tried, [0])
   assert.deepEqual((await tries({ s3: 100 }, { retryJoinMaxAttempts: 1 }, { s2: 10 })).tried, [0])

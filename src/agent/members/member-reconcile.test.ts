@@ -1,5 +1,5 @@
 /**
- * How members of a pool get into the catalog. The pool is a list; catalog and endpoints are real.
+ * Tests reconciling gossip members into the catalog, with a stub pool and a real catalog and endpoints.
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
@@ -43,7 +43,7 @@ async function setting(context: TestContext, reconnectTimeoutMs = RECONNECT_TIME
   const clock = new ManualClock()
   const members = new Map<string, Member>()
   const listeners = new Set<(event: GossipEvent) => void>()
-  /** What the pool was asked for: one member, or all. */
+  /** Lookups in the pool: a member's name, or "all". */
   const asked: string[] = []
   const lan: Pick<GossipPool, 'member' | 'members' | 'on'> = {
     member: (name) => {
@@ -80,22 +80,24 @@ async function setting(context: TestContext, reconnectTimeoutMs = RECONNECT_TIME
     reconcile,
     put,
     asked,
-    /** Members change, and the pool tells it. */
+    /** Updates members and emits the pool event. */
     change: (...given: Member[]) => {
       put(...given)
       tell('member-update', ...given)
     },
-    /** The pool forgets a member. */
+    /** Removes a member from the pool and emits the reap event. */
     reap: (name: string) => {
       const forgotten = members.get(name)
       members.delete(name)
       tell('member-reap', ...(forgotten ? [forgotten] : []))
     },
     start: () => pumped(reconcile.start({ leading: true }), clock),
-    /** Moves the clock, and waits until `until` holds; without it, long enough for something wrong to happen. */
+    /**
+     * Advances the clock and waits for `until`. Without `until`, waits long enough for an unwanted change to happen.
+     */
     passed: (ms: number, until?: () => void) => {
       clock.advance(ms)
-      const happened = until ? eventually('what was to happen', until).then(() => {}) : sleep(systemClock, 50)
+      const happened = until ? eventually('the expected state', until).then(() => {}) : sleep(systemClock, 50)
       return pumped(happened, clock)
     },
     nodes: () =>
@@ -107,7 +109,7 @@ async function setting(context: TestContext, reconnectTimeoutMs = RECONNECT_TIME
   }
 }
 
-test('members are nodes with their health, servers the service consul as recorded', async (context) => {
+test("members become nodes with a health check, and servers get the consul service, as in Consul's recordings", async (context) => {
   const { put, start, passed, nodes, state } = await setting(context)
   put(member('web'), member('down', { status: 'failed' }), member('gone', { status: 'left' }))
   await start()
@@ -140,7 +142,7 @@ test('members are nodes with their health, servers the service consul as recorde
   })
 })
 
-test('a member that fails is critical at once, and gone when it has left; ourselves we never remove', async (context) => {
+test('a failed member becomes critical immediately and is removed after it leaves; the local node is never removed', async (context) => {
   const { put, start, nodes, change, reap, passed } = await setting(context)
   put(member('web'))
   await start()
@@ -164,7 +166,7 @@ test('a member that is leaving keeps its health until it has left', async (conte
   await passed(10, () => assert.deepEqual(nodes(), [[NODE, 'passing', 1]]))
 })
 
-test('a new process removes nobody whom it has not seen go, and says so of who stays away', async (context) => {
+test('a restarted server does not remove nodes that it has not seen leave, and marks absent nodes critical', async (context) => {
   const { put, start, nodes, change, passed, reap, endpoints } = await setting(context)
   for (const [at, name] of ['back', 'away', 'forgotten'].entries()) {
     const Check = HealthCheck.of({ Node: name, CheckID: 'serfHealth', Status: 'passing' })
@@ -191,7 +193,7 @@ test('a new process removes nobody whom it has not seen go, and says so of who s
   await passed(60_000, () => assert.deepEqual(others(), [['back', 'passing', 1]]))
 })
 
-test('a node that is gone for good is removed in time, however often another server leads', async (context) => {
+test('a permanently absent node is eventually removed, however often the leader changes', async (context) => {
   const { start, nodes, passed, endpoints, reconcile, clock } = await setting(context, 60 * 60_000)
   const Check = HealthCheck.of({ Node: 'away', CheckID: 'serfHealth', Status: 'passing' })
   const said = { Node: 'away', ID: id(1), Address: '10.0.0.9', Check }
@@ -206,22 +208,22 @@ test('a node that is gone for good is removed in time, however often another ser
     await passed(10)
     assert.equal(nodes().length, 2)
   }
-  // The last leader has to have missed the node for a while itself.
+  // The last leader must itself have seen the node absent for a while.
   for (let minutes = 1; minutes < 10; minutes++) await passed(60_000)
   assert.equal(nodes().length, 2)
   await passed(60_000)
   await passed(60_000, () => assert.equal(nodes().length, 1))
 })
 
-test('a change is looked at alone, however many members there are, and all are looked at in parts', async (context) => {
+test('a change reconciles only the affected member, and a full pass runs in batches', async (context) => {
   const { put, start, nodes, change, passed, asked, clock } = await setting(context)
   const uuid = (i: number) => `${String(i).padStart(8, '0')}-0000-4000-8000-000000000000`
   put(...Array.from({ length: 450 }, (_, i) => member(`n${i}`, { tags: { id: uuid(i + 100) } })))
   await start()
   assert.equal(nodes().length, 1)
   clock.advance(10)
-  // The clock stands still from here on: the look goes on only as far as its first pause.
-  await eventually('the first part', () => assert.ok(nodes().length >= 99))
+  // The clock is frozen from here on, so the pass stops at its first pause.
+  await eventually('the first batch', () => assert.ok(nodes().length >= 99))
   await sleep(systemClock, 20)
   assert.ok(nodes().length <= 101)
   await passed(0, () => assert.equal(nodes().length, 451))
@@ -232,7 +234,7 @@ test('a change is looked at alone, however many members there are, and all are l
   assert.deepEqual([...new Set(asked)], ['n7'])
 })
 
-test('nothing is written while nothing changes, and nodes of others are left alone', async (context) => {
+test('nothing is written while nothing changes, and external nodes are left alone', async (context) => {
   const { put, start, nodes, passed, calls, state, endpoints, change } = await setting(context)
   put(member('web'))
   await start()
@@ -258,7 +260,7 @@ test('nothing is written while nothing changes, and nodes of others are left alo
   assert.deepEqual(state.read((tx) => tx.nodes.get('web')?.Meta).value, { rack: '7' })
 })
 
-test('a member that the catalog refuses keeps no other out and is tried again', async (context) => {
+test('a member that the catalog rejects does not block others, and is retried', async (context) => {
   const { put, start, nodes, passed, refused } = await setting(context)
   refused.add('web')
   put(member('web'), member('zebra'))
@@ -273,7 +275,7 @@ test('a member that the catalog refuses keeps no other out and is tried again', 
   await passed(1_000, () => assert.deepEqual(nodes()[1], ['web', 'passing', 0]))
 })
 
-test('what gossip says of a member holds though its agent was installed anew, and has another node ID', async (context) => {
+test("a member's gossip state applies even after its agent is reinstalled with a new node ID", async (context) => {
   const { put, start, nodes, change, passed, state, endpoints } = await setting(context)
   const as = (digit: number, status: Member['status'] = 'alive') => member('web', { tags: { id: id(digit) }, status })
   put(as(1))
@@ -286,12 +288,12 @@ test('what gossip says of a member holds though its agent was installed anew, an
   change(as(2))
   await passed(10, () => assert.equal(node()?.ID, id(2)))
   assert.deepEqual([nodes().at(-1), node()?.Meta], [['web', 'passing', 1], Meta])
-  // It is installed anew and dies before anybody looked.
+  // The agent is reinstalled and fails before the next pass.
   change(as(3, 'failed'))
   await passed(10, () => assert.deepEqual(nodes().at(-1), ['web', 'critical', 1]))
 })
 
-test('a machine that takes the name of another one brings along what runs on it', async (context) => {
+test("a host that takes over another host's name keeps its own services", async (context) => {
   const { put, start, nodes, change, passed, state, endpoints, reap } = await setting(context)
   put(member('old', { tags: { id: id(1) } }), member('web', { tags: { id: id(2) } }))
   await start()
@@ -304,7 +306,7 @@ test('a machine that takes the name of another one brings along what runs on it'
   assert.deepEqual([nodes().length, state.read((tx) => tx.nodes.get('web')?.ID).value], [2, id(1)])
 })
 
-test('a member that comes back in another spelling keeps its node when the first one is forgotten', async (context) => {
+test('a member that rejoins with its name in a different case keeps its node when the old name is reaped', async (context) => {
   const { put, start, nodes, passed, change, reap } = await setting(context)
   const tags = { id: id(1) }
   put(member('Web', { tags }))
@@ -317,7 +319,7 @@ test('a member that comes back in another spelling keeps its node when the first
   assert.deepEqual(nodes()[1]?.slice(1), ['passing', 0])
 })
 
-test('a change during a pass is looked at right after it, and a failed pass is repeated soon', async (context) => {
+test('a change during a pass is reconciled right after it, and a failed pass is retried soon', async (context) => {
   const { start, nodes, change, passed, broken, clock } = await setting(context)
   broken.on = true
   await start()
@@ -346,7 +348,7 @@ test('stop() leaves no timer and no listener', async (context) => {
   assert.equal(nodes().length, 1)
 })
 
-test('a server that does not lead says where it is and no more, until it leads', async (context) => {
+test('a follower registers only its own node until it becomes leader', async (context) => {
   const { reconcile, put, change, state, clock, passed } = await setting(context)
   put(member('other'))
   await pumped(reconcile.start({ leading: false }), clock)

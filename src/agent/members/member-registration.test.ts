@@ -1,4 +1,6 @@
-/** What of a member can be registered at all. */
+/**
+ * Tests converting a gossip member to a catalog registration.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { NodeService } from '#codec'
@@ -13,7 +15,7 @@ const member = (name: string, more: Partial<Member>): Member => ({
 const SERVER_TAGS = { role: 'consul', dc: 'dc1', port: '8300', vsn: '2', build: '1.21.0:abc', grpc_tls_port: '8503' }
 const OWN = { name: 'a1', address: '127.0.0.1', taggedAddresses: {}, meta: {} }
 
-test('registrationOf() takes no ID that is none, and no server that says too little', () => {
+test('registrationOf() drops an invalid node ID, and the service of a server with incomplete tags', () => {
   const odd = member('odd', { tags: { role: 'consul', id: 'nonsense' } })
   const { ID, Service, Node } = registrationOf(odd, OWN, undefined)
   assert.deepEqual([ID, Service, Node], ['', null, 'odd'])

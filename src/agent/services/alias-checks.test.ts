@@ -1,5 +1,5 @@
 /**
- * What aliases make of the checks that they stand for.
+ * Tests how an alias check derives its status from its target's checks.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -8,7 +8,7 @@ import { type AliasTarget, aliasState } from './alias-checks.ts'
 
 type World = Readonly<Record<string, readonly (readonly [id: string, status: string, alias?: string])[]>>
 
-/** Services and their checks; a check with a third part is an alias of that service. */
+/** Computes an alias check's state in `world`, where a check's third element names the service that it aliases. */
 function stateIn(world: World, id: string, service: string) {
   const aliases = new Map(Object.values(world).flatMap((checks) => checks.map(([check, , alias]) => [check, alias])))
   return aliasState(
@@ -27,7 +27,7 @@ function stateIn(world: World, id: string, service: string) {
   )
 }
 
-test('aliasState() takes the worst of what it stands for', () => {
+test("aliasState() returns the worst status of the target's checks", () => {
   const world = {
     web: [
       ['a', 'passing'],
@@ -51,12 +51,12 @@ test('aliasState() takes the worst of what it stands for', () => {
   assert.deepEqual(stateIn({ web: [['a', 'strange']] }, 'x', 'web').status, 'critical')
 })
 
-test('aliasState() passes for a service without checks and is critical for one that is not there', () => {
+test('aliasState() is passing for a service without checks and critical for a missing service', () => {
   assert.deepEqual(stateIn({ web: [] }, 'x', 'web'), { status: 'passing', output: 'No checks found.' })
   assert.deepEqual(stateIn({}, 'x', 'web'), { status: 'critical', output: 'Service web could not be found' })
 })
 
-test('aliasState() looks through aliases, and neither circles nor itself hold it critical', () => {
+test('aliasState() resolves nested aliases, and cycles or self-references do not keep it critical', () => {
   const world = (status: string): World => ({
     a: [
       ['to-b', 'critical', 'b'],
@@ -74,7 +74,7 @@ test('aliasState() looks through aliases, and neither circles nor itself hold it
   })
 })
 
-test('aliasState() takes bounded time and text over long chains and where everything stands for everything', () => {
+test('aliasState() bounds its time and output for long chains and fully connected aliases', () => {
   const chain: Record<string, [string, string, string?][]> = {}
   for (let i = 0; i < 20_000; i++) chain[`s${i}`] = [[`alias-of-service-${i + 1}`, 'critical', `s${i + 1}`]]
   const { status, output } = stateIn(chain, 'x', 's0')

@@ -1,4 +1,6 @@
-/** How an agent's records get into the catalog, whatever fails on the way. */
+/**
+ * Tests anti-entropy: syncing an agent's services and checks to the catalog despite failures.
+ */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { type Clock, ManualClock, seededRandom, silentLogger } from '#base'
@@ -7,7 +9,7 @@ import { catalog } from '#endpoints'
 import { CatalogSync } from './catalog-sync.ts'
 import { countedCatalog, type Fixture, fixture, held, NODE, pumped, until } from './testing/fixture.ts'
 
-/** An agent's records, a catalog whose calls are counted and can be made to fail. */
+/** Creates an agent's local records and a catalog whose calls are counted and can be made to fail. */
 async function setting(context: TestContext) {
   const at: Fixture = await fixture(context)
   const clock = new ManualClock()
@@ -19,7 +21,7 @@ async function setting(context: TestContext) {
     endpoints,
     state: at.state,
     clock: clock as Clock,
-    // Whole pauses, not shortened at random.
+    // Disables jitter.
     random: { ...seededRandom(1), float: () => 0 },
     log: silentLogger,
     records: {
@@ -47,7 +49,7 @@ async function setting(context: TestContext) {
     forget: (ID: string) => services.delete(ID),
     check: (CheckID: string, more: Partial<HealthCheck> = {}) =>
       void checks.set(CheckID, HealthCheck.of({ Node: NODE, CheckID, Name: CheckID, Status: 'passing', ...more })),
-    /** What the catalog has now. */
+    /** IDs currently in the catalog. */
     ids: () => [...held(at).services.map(({ ID }) => ID), ...held(at).checks.map(({ CheckID }) => CheckID)],
     passed: (ms: number, work: Promise<unknown> = Promise.resolve()) => {
       clock.advance(ms)
@@ -56,7 +58,7 @@ async function setting(context: TestContext) {
   }
 }
 
-test('what is equal already is not written again, by no pass', async (context) => {
+test('unchanged records are never rewritten, even by a full sync', async (context) => {
   const { at, clock, calls, sync, service, check, passed } = await setting(context)
   service('web')
   check('a', { ServiceID: 'web', Output: 'o' })
@@ -70,7 +72,7 @@ test('what is equal already is not written again, by no pass', async (context) =
   assert.deepEqual([calls.length, at.state.index], [2, index])
 })
 
-test('a pause in which the catalog takes nothing is survived, with ever longer pauses and no loss', async (context) => {
+test('a catalog outage is retried with exponential backoff, and loses nothing', async (context) => {
   const { clock, calls, broken, sync, service, ids, passed } = await setting(context)
   broken.on = true
   service('web')
@@ -80,26 +82,26 @@ test('a pause in which the catalog takes nothing is survived, with ever longer p
     await passed(ms - 1)
     assert.equal(calls.length, before)
     clock.advance(1)
-    await until('it is tried again', () => calls.length > before, clock)
+    await until('the sync is retried', () => calls.length > before, clock)
   }
   broken.on = false
   await pumped(sync.changed('web'), clock)
-  assert.deepEqual(ids(), ['web'], 'a change does not wait for the end of the pause')
+  assert.deepEqual(ids(), ['web'], 'a change does not wait for the backoff')
 })
 
-test('services of a node that was taken out of the catalog wait until it is back', async (context) => {
+test('services of a deregistered node are not synced until the node is back', async (context) => {
   const { at, clock, sync, service, ids, passed } = await setting(context)
   service('web')
   await pumped(sync.start(), clock)
   await at.endpoints.call(catalog.deregister, DeregisterRequest.of({ Node: NODE }))
   await passed(60_000)
-  assert.equal(at.state.read((tx) => tx.nodes.get(NODE)).value, undefined, 'no node without an address is made')
+  assert.equal(at.state.read((tx) => tx.nodes.get(NODE)).value, undefined, 'no node is created without an address')
   await at.endpoints.call(catalog.register, RegisterRequest.of({ Node: NODE, Address: '127.0.0.1' }))
   clock.advance(15_000)
   await until('the service is back too', () => ids().join() === 'web', clock)
 })
 
-test('an output that waits is not written by a full pass, a status takes it along', async (context) => {
+test('a deferred check output is written with the next status change, but not by a full sync', async (context) => {
   const { at, clock, sync, check, deferred, passed } = await setting(context)
   check('a', { Output: 'one' })
   await pumped(sync.start(), clock)
@@ -112,7 +114,7 @@ test('an output that waits is not written by a full pass, a status takes it alon
   assert.equal(held(at).checks[0]?.Output, 'two')
 })
 
-test('what is gone is taken out at once, and strangers once a minute', async (context) => {
+test('a removed service is deregistered immediately, and unknown services once a minute', async (context) => {
   const { at, clock, sync, service, forget, ids } = await setting(context)
   service('web')
   await pumped(sync.start(), clock)
@@ -125,7 +127,7 @@ test('what is gone is taken out at once, and strangers once a minute', async (co
   await until('nothing is left', () => ids().length === 0, clock)
 })
 
-test('stop() ends what waits, and nothing is written afterwards', async (context) => {
+test('stop() cancels pending syncs, and nothing is written afterwards', async (context) => {
   const { clock, calls, sync, service, passed } = await setting(context)
   await pumped(sync.start(), clock)
   service('late')

@@ -1,5 +1,5 @@
 /**
- * When checks run and when a result counts, on a clock that stands still; targets are real.
+ * Tests health check scheduling and status thresholds, with a manual clock and real targets.
  */
 import assert from 'node:assert/strict'
 import net, { type AddressInfo } from 'node:net'
@@ -30,7 +30,7 @@ function runner(context: TestContext, log: Logger = silentLogger) {
 
 const turn = () => new Promise((resolve) => setImmediate(resolve))
 
-/** A port that can be closed and opened again. */
+/** Opens a TCP port that the test can close and reopen. */
 async function door(context: TestContext) {
   let server = net.createServer((socket) => socket.destroy())
   const open = (port: number) => new Promise<void>((resolve) => server.listen(port, '127.0.0.1', resolve))
@@ -48,7 +48,7 @@ async function door(context: TestContext) {
   }
 }
 
-test('a TTL check expires once its time is over, and touch() gives it all of it again', (context) => {
+test('a TTL check expires after its TTL, and touch() restarts the full TTL', (context) => {
   const { clock, checks, results } = runner(context)
   checks.start(spec('a', 'ttl', { TTL: 1_000 * MS }))
   clock.advance(900)
@@ -61,10 +61,10 @@ test('a TTL check expires once its time is over, and touch() gives it all of it 
   assert.equal(results.length, 1)
   checks.touch('a', 50_000)
   clock.advance(1_000)
-  assert.equal(results.length, 2, 'a restart gives no check more time than its TTL')
+  assert.equal(results.length, 2, 'a restart never extends a check beyond its TTL')
 })
 
-test('a TTL longer than timers reach expires at its time', (context) => {
+test('a TTL beyond the maximum timer delay expires on time', (context) => {
   const { clock, checks, results } = runner(context)
   const ttlMs = MAX_TIMER_MS * 2 + 5
   checks.start(spec('a', 'ttl', { TTL: ttlMs * MS }))
@@ -74,7 +74,7 @@ test('a TTL longer than timers reach expires at its time', (context) => {
   assert.equal(results.length, 1)
 })
 
-test('probes begin soon, then run at their interval, a second at least', async (context) => {
+test('probes start promptly, then run at their interval, which is at least one second', async (context) => {
   const { TCP } = await door(context)
   const { clock, checks, results } = runner(context)
   checks.start(spec('a', 'tcp', { TCP, Interval: 1 }))
@@ -90,7 +90,7 @@ test('probes begin soon, then run at their interval, a second at least', async (
   assert.equal(checks.probes, 0)
 })
 
-test('until its first success a check is probed sooner than its interval, and fails once for all of that', async (context) => {
+test('until its first success a check is probed faster than its interval, and those probes count as one failure', async (context) => {
   const target = await door(context)
   await target.close()
   const { clock, checks, results } = runner(context)
@@ -108,7 +108,7 @@ test('until its first success a check is probed sooner than its interval, and fa
   assert.deepEqual(await second(), ['warning', 'passing'])
 })
 
-test('checks that begin together spread over their interval', async (context) => {
+test('checks that start together spread out over their interval', async (context) => {
   const { TCP } = await door(context)
   const { clock, checks, results } = runner(context)
   const all = 100
@@ -131,7 +131,7 @@ test('checks that begin together spread over their interval', async (context) =>
   assert.ok(Math.max(...perSecond) < all / 3, perSecond.join())
 })
 
-test('statuses count after as many results in a row as asked for', async (context) => {
+test('the status changes after the configured number of consecutive results', async (context) => {
   const target = await door(context)
   const { clock, checks, results } = runner(context)
   const type = { TCP: target.TCP, Interval: 1_000 * MS }
@@ -151,7 +151,7 @@ test('statuses count after as many results in a row as asked for', async (contex
   assert.deepEqual([await round(), await round()], [undefined, 'passing'])
 })
 
-test('a bounded number of probes runs at a time; the others wait for a place, and those removed never run', async (context) => {
+test('concurrent probes are bounded; the rest wait for a slot, and removed checks never run', async (context) => {
   const { clock, checks, results } = runner(context)
   const more = 40
   for (let i = 0; i < MAX_CONCURRENT_PROBES + more; i++) {
@@ -160,7 +160,7 @@ test('a bounded number of probes runs at a time; the others wait for a place, an
   }
   clock.advance(100)
   assert.equal(checks.probes, MAX_CONCURRENT_PROBES)
-  await eventually('all have been asked', () => results.length === MAX_CONCURRENT_PROBES + more)
+  await eventually('all checks have run', () => results.length === MAX_CONCURRENT_PROBES + more)
   assert.equal(checks.probes, 0)
   results.length = 0
   clock.advance(60_000)
@@ -169,7 +169,7 @@ test('a bounded number of probes runs at a time; the others wait for a place, an
   assert.deepEqual(results, [])
 })
 
-test('checks that nobody answers hold up no check of another service, and the log says that some wait', async (context) => {
+test("unresponsive targets do not delay another service's checks, and delayed checks are logged", async (context) => {
   const silent = net.createServer(() => {})
   await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve))
   context.after(() => silent.close())
@@ -186,8 +186,8 @@ test('checks that nobody answers hold up no check of another service, and the lo
   const { TCP } = await door(context)
   checks.start({ ...spec('shop', 'tcp', { TCP, Interval: 1_000 * MS }), serviceId: 'shop' })
   clock.advance(100)
-  await eventually('the other service is asked', () => results.length === 1)
+  await eventually('the other service is probed', () => results.length === 1)
   assert.deepEqual([results[0]?.id, lines], ['shop', []])
   clock.advance(10_000)
-  assert.match(lines.join('\n'), /^[^\n]*a check is not run when it should be[^\n]*service=team-a-\d[^\n]*$/)
+  assert.match(lines.join('\n'), /^[^\n]*health check delayed[^\n]*service=team-a-\d[^\n]*$/)
 })

@@ -16,7 +16,7 @@ async function target(context: TestContext, answer: () => number): Promise<Serve
   return Object.assign(server, { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/health` })
 }
 
-test('HTTP and TCP checks see their target and say so in the words of Consul', async (context) => {
+test('HTTP and TCP checks probe their target and report the same output as Consul', async (context) => {
   const at = await fixture(context)
   const { url } = await target(context, () => 200)
   const { host } = new URL(url)
@@ -32,7 +32,7 @@ test('HTTP and TCP checks see their target and say so in the words of Consul', a
   await until('refused is critical', () => agent.check('refused')?.Output === refusal)
 })
 
-test('a status counts after as many results in a row as the check asks for', async (context) => {
+test('the status changes after the configured number of consecutive results', async (context) => {
   const at = await fixture(context)
   let asked = 0
   const { url } = await target(context, () => {
@@ -41,13 +41,13 @@ test('a status counts after as many results in a row as the check asks for', asy
   })
   const agent = await at.start()
   await agent.registerCheck(checkOf({ Name: 'slow', HTTP: url, Interval: '1s', SuccessBeforePassing: 2 }))
-  await until('it was asked once', () => asked === 1)
+  await until('the target was probed once', () => asked === 1)
   assert.equal(agent.check('slow')?.Status, 'critical')
   await until('it passes', () => agent.check('slow')?.Status === 'passing')
   assert.equal(asked, 2)
 })
 
-test('discard_check_output keeps the status of checks and not what they said, from when it is set', async (context) => {
+test('discard_check_output drops the output of checks but keeps their status, as soon as it is set', async (context) => {
   const at = await fixture(context)
   const { url } = await target(context, () => 200)
   let discards = false
@@ -65,7 +65,7 @@ test('discard_check_output keeps the status of checks and not what they said, fr
   assert.equal(agent.check('http')?.Status, 'passing')
 })
 
-test('a TTL that nobody renews expires', async (context) => {
+test('a TTL check expires if it is not renewed', async (context) => {
   const at = await fixture(context)
   const agent = await at.start()
   await agent.registerCheck(checkOf({ Name: 'ttl', TTL: '50ms', Status: 'passing' }))
@@ -74,7 +74,7 @@ test('a TTL that nobody renews expires', async (context) => {
   )
 })
 
-test('an alias follows a service of another node, also when that comes and goes', async (context) => {
+test('an alias check tracks a service on another node as it is registered and changes', async (context) => {
   const at = await fixture(context)
   const agent = await at.start()
   const alias = { AliasNode: 'other', AliasService: 'db' }
@@ -86,7 +86,7 @@ test('an alias follows a service of another node, also when that comes and goes'
   await until('it passes', () => agent.check('follows')?.Status === 'passing')
   await remote('warning')
   await until('it warns', () => agent.check('follows')?.Status === 'warning')
-  await until('the catalog has it', () => held(at).checks[0]?.Status === 'warning')
+  await until('the catalog has the warning', () => held(at).checks[0]?.Status === 'warning')
   await agent.deregisterService('web')
   await remote('critical')
   assert.equal(agent.check('follows'), undefined)
@@ -98,7 +98,7 @@ function remoteService(endpoints: Endpoints, Status: string): Promise<unknown> {
   return endpoints.call(catalog.register, RegisterRequest.of({ Node: 'other', Address: '192.0.2.1', Service, Check }))
 }
 
-test('stop() ends the probes that run, and leaves no connection', async (context) => {
+test('stop() cancels running probes and leaves no open connection', async (context) => {
   const at = await fixture(context)
   let open = 0
   const server = createServer(() => {})
@@ -111,9 +111,9 @@ test('stop() ends the probes that run, and leaves no connection', async (context
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`
   const agent = await at.start()
   for (const Name of ['a', 'b', 'c']) await agent.registerCheck(checkOf({ Name, HTTP: url, Interval: '1s' }))
-  await until('they are asked', () => open === 3)
+  await until('the probes have connected', () => open === 3)
   const { index } = at.state
   await agent.stop()
-  await until('they are gone', () => open === 0)
+  await until('the connections are closed', () => open === 0)
   assert.deepEqual([at.state.index, agent.checks().map((check) => check.Output)], [index, ['', '', '']])
 })

@@ -1,5 +1,5 @@
 /**
- * Checks of an application that its agent does not reach, asked through the sidecar that exposes them.
+ * Tests exposed checks, which probe an application through its sidecar.
  */
 import assert from 'node:assert/strict'
 import { createServer } from 'node:http'
@@ -24,7 +24,7 @@ const sidecar = (Expose: object) =>
     Proxy: { DestinationServiceName: 'app', DestinationServiceID: 'app', Expose },
   })
 
-test('a check is asked at the port of the sidecar that the catalog names, with the host and rights that it has', async (context) => {
+test("an exposed check probes the sidecar's port from the catalog, with its original host and credentials", async (context) => {
   const asked: (string | undefined)[][] = []
   const server = createServer(({ url, headers }, answer) => {
     asked.push([url, headers.host, headers.authorization])
@@ -50,7 +50,7 @@ test('a check is asked at the port of the sidecar that the catalog names, with t
   )
 })
 
-test('what config entries say of exposed checks counts at once, and ports outlive a restart', async (context) => {
+test('config entries that expose checks apply immediately, and the ports survive a restart', async (context) => {
   const at = await fixture(context)
   const first = await at.start()
   await first.registerService(app, keep)
@@ -70,11 +70,11 @@ test('what config entries say of exposed checks counts at once, and ports outliv
     tx.putConfigEntry(entry)
     tx.deleteConfigEntry('proxy-defaults', 'global')
   })
-  await until('they have none', () => String(ports()) === '0,0')
+  await until('the checks have no ports', () => String(ports()) === '0,0')
   assert.equal(second.check('g')?.ExposedPort, 0)
 })
 
-test('the checks of an application are asked directly again when its sidecar goes', async (context) => {
+test('checks probe the application directly again after its sidecar is deregistered', async (context) => {
   const at = await fixture(context)
   const agent = await at.start()
   await agent.registerService(app, keep)
@@ -87,7 +87,7 @@ test('the checks of an application are asked directly again when its sidecar goe
   )
 })
 
-test('a sidecar that passes no checks on makes no healthy application critical', async (context) => {
+test('a sidecar that does not forward checks does not make a healthy application critical', async (context) => {
   const server = createServer((_, answer) => answer.end('fine'))
   await listenOn(server, { host: '127.0.0.1', port: 0, setting: 'test' })
   context.after(() => server.close())

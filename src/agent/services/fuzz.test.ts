@@ -1,5 +1,5 @@
 /**
- * Random definitions: each is refused with an error that says why, or stands in the catalog as the agent has it.
+ * Fuzzes service and check definitions: each is rejected with a coded error or synced to the catalog unchanged.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -40,7 +40,7 @@ class Draw {
     return found
   }
 
-  /** Some of the members, most of the time. */
+  /** Picks a random subset of the fields. */
   some(members: Readonly<Record<string, () => unknown>>): Record<string, unknown> {
     const kept = Object.entries(members).filter(() => this.#random.int(3) === 0)
     return Object.fromEntries(kept.map(([key, make]) => [key, make()]))
@@ -109,7 +109,7 @@ class Draw {
 
 type Records = readonly [services: readonly NodeService[], checks: readonly HealthCheck[]]
 
-/** Without what only the catalog can say, in one order. */
+/** Sorts the records and strips the fields that only the catalog sets. */
 function plain(services: readonly NodeService[], checks: readonly HealthCheck[]): Records {
   const indexless = <T extends object>(record: T) => ({ ...record, CreateIndex: 0, ModifyIndex: 0 })
   const sorted = <T>(records: readonly T[], key: (record: T) => string) =>
@@ -123,7 +123,7 @@ function plain(services: readonly NodeService[], checks: readonly HealthCheck[])
   ]
 }
 
-/** What the catalog has of the agent, which did not register the server and its health. */
+/** Returns the agent's records in the catalog, without the server's own service and health check. */
 function inCatalog(at: Fixture, agent: RegisteredServices): Records {
   const { services, checks } = held(at)
   return plain(
@@ -132,7 +132,7 @@ function inCatalog(at: Fixture, agent: RegisteredServices): Records {
   )
 }
 
-test('any definition is refused with its reason or is in the catalog as the agent has it, over a restart too', async (context) => {
+test('any definition is rejected with a coded error or synced to the catalog, also across a restart', async (context) => {
   const clock = new ManualClock()
   const at = await fixture(context, { clock })
   const random = seededRandom(11)
@@ -170,9 +170,9 @@ test('any definition is refused with its reason or is in the catalog as the agen
     agent = await start()
     assert.deepEqual(new Set(agent.services().map(({ ID }) => ID)), new Set(ids))
   }
-  assert.ok(taken > ROUNDS / 5, `${taken} were taken`)
+  assert.ok(taken > ROUNDS / 5, `${taken} were accepted`)
   const both = (): [Records, Records] => [inCatalog(at, agent), plain(agent.services(), agent.checks())]
-  await until('the catalog has what the agent has', () => isDeepStrictEqual(...both()), clock).finally(() =>
+  await until('the catalog matches the agent', () => isDeepStrictEqual(...both()), clock).finally(() =>
     assert.deepEqual(...both()),
   )
 })

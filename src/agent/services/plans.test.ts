@@ -1,5 +1,5 @@
 /**
- * Services and checks of a configuration: what a validation says of them is what an agent does with them.
+ * Tests that `hanse validate` and a running agent agree on the services and checks in a configuration.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
@@ -15,7 +15,7 @@ const machine = {
   addresses: () => [{ name: 'eth0', address: '10.0.0.1', family: 'IPv4' as const, internal: false }],
 }
 
-/** A server's configuration with what is given added to it, as `hanse validate` reads it. */
+/** Loads a server configuration with extra settings, as `hanse validate` does. */
 function validated(context: TestContext, settings: object): LoadedConfig {
   const folder = mkdtempSync(join(tmpdir(), 'hanse-plans-'))
   context.after(() => rmSync(folder, { recursive: true }))
@@ -27,7 +27,7 @@ function validated(context: TestContext, settings: object): LoadedConfig {
 const LOCAL = { enable_local_script_checks: true }
 const every = { interval: '1h' }
 
-test('every kind of check is taken by a validation and by the agent that starts with it', async (context) => {
+test('every check type passes validation and is accepted by the agent', async (context) => {
   const kinds = {
     http: { http: 'http://127.0.0.1:1/', ...every },
     tcp: { tcp: '127.0.0.1:1', tcp_use_tls: true, ...every },
@@ -51,7 +51,7 @@ test('every kind of check is taken by a validation and by the agent that starts 
   )
 })
 
-test('what a validation refuses names the definition, and stops no agent that starts with it all the same', async (context) => {
+test('validation names an invalid definition, and an agent skips it and still starts', async (context) => {
   const bad = [
     { name: 'program', args: ['true'], ...every },
     { name: 'container', docker_container_id: 'x', args: ['true'], ...every },
@@ -78,7 +78,7 @@ test('what a validation refuses names the definition, and stops no agent that st
   assert.equal(lines.filter((line) => /left out: name=(bad|program) error=/.test(line)).length, 2, lines.join('\n'))
 })
 
-test('a program is run by a check of the configuration with one setting, and by one of the API with the other', async (context) => {
+test('script checks need one setting in the configuration, and another through the API', async (context) => {
   const http = { enable_script_checks: true }
   for (const [settings, allowed] of [
     [{}, false],
@@ -87,7 +87,7 @@ test('a program is run by a check of the configuration with one setting, and by 
   ] as const) {
     const { config, warnings } = validated(context, settings)
     assert.equal(
-      warnings.some((line) => line.includes('can run programs here')),
+      warnings.some((line) => line.includes('can run commands on this host')),
       allowed,
     )
     const agent = await (await fixture(context)).start({
@@ -102,7 +102,7 @@ test('a program is run by a check of the configuration with one setting, and by 
   }
 })
 
-test('a check that was registered with a program waits in its file while programs are not allowed', async (context) => {
+test('a persisted script check stays on disk but is not loaded while script checks are disabled', async (context) => {
   const at = await fixture(context)
   const scriptChecks = 'all'
   const body = serviceOf({ Name: 'web', Check: { Args: ['true'], Interval: '1h' } })
@@ -117,9 +117,9 @@ test('a check that was registered with a program waits in its file while program
   assert.equal(third.check('service:web')?.Type, 'script')
 })
 
-test('a check of the configuration waits for its service, comes and goes with it, and no registration removes it', async (context) => {
+test('a configured check waits for its service, is added and removed with it, and survives re-registration', async (context) => {
   const { config, warnings } = validated(context, { check: { id: 'extra', service_id: 'web', ttl: '1h' } })
-  assert.match(warnings.join(), /Check "extra" waits until somebody registers its service "web"/)
+  assert.match(warnings.join(), /Check "extra" will not run until its service "web" is registered/)
   const agent = await (await fixture(context)).start(config)
   assert.equal(agent.check('extra'), undefined)
   const register = () => agent.registerService(serviceOf({ Name: 'web' }), { replaceExistingChecks: true })
@@ -133,7 +133,7 @@ test('a check of the configuration waits for its service, comes and goes with it
   assert.equal(agent.check('extra')?.Status, 'critical')
 })
 
-test('of several checks with one ID a validation says that only the last one runs', (context) => {
+test('validation warns that only the last of several checks with the same ID runs', (context) => {
   const check = { id: 'same', ttl: '1h' }
   const { warnings } = validated(context, {
     services: [
@@ -144,8 +144,8 @@ test('of several checks with one ID a validation says that only the last one run
   assert.match(warnings.join(), /Several checks have the ID "same"/)
   try {
     validated(context, { check: { ttl: '1h' } })
-    assert.fail('it has no name')
+    assert.fail('the check has no name')
   } catch (error) {
-    assert.match(messageOf(error), /^Cannot use the value of "check" at .*: it has neither name nor id$/)
+    assert.match(messageOf(error), /^Invalid value for "check" at .*: the check has neither a name nor an id$/)
   }
 })

@@ -11,7 +11,7 @@ import { catalog } from '#endpoints'
 import type { RegisteredServices } from './registered-services.ts'
 import { checkOf, fixture, held, keep, NODE, serviceOf, until } from './testing/fixture.ts'
 
-test('registerService() is in the catalog, with its checks and sidecar, when it resolves', async (context) => {
+test('registerService() resolves once the service, its checks and its sidecar are in the catalog', async (context) => {
   const at = await fixture(context)
   const agent = await at.start()
   await agent.registerService(
@@ -44,7 +44,7 @@ test('registerService() is in the catalog, with its checks and sidecar, when it 
   await until('the alias follows', () => agent.check('service:web1-sidecar-proxy:2')?.Status === 'passing')
 })
 
-test('configured() shows a sidecar with what config entries say, and tells when they change', async (context) => {
+test('configured() merges config entries into a sidecar, and its watch fires when they change', async (context) => {
   const at = await fixture(context)
   const agent = await at.start()
   const SidecarService = { Proxy: { Config: { x: 1 } } }
@@ -72,7 +72,7 @@ test('a sidecar keeps its port when it is registered again and after a restart',
   assert.deepEqual(ports(await at.start()), [21_001, 21_002])
 })
 
-test('a sidecar that cannot be leaves nothing behind', async (context) => {
+test('an invalid sidecar definition leaves nothing registered', async (context) => {
   const at = await fixture(context)
   const agent = await at.start()
   const body = { Name: 'web', Port: 80, Connect: { SidecarService: { Check: { HTTP: 'http://127.0.0.1' } } } }
@@ -83,7 +83,7 @@ test('a sidecar that cannot be leaves nothing behind', async (context) => {
   assert.deepEqual(readdirSync(join(at.dataDir, 'services')), [])
 })
 
-test('services, checks, TTL states and maintenance outlive a restart; files are 0600', async (context) => {
+test('services, checks, TTL states and maintenance survive a restart; files are 0600', async (context) => {
   const at = await fixture(context)
   const services = [{ Name: 'from-file', Port: 1 }]
   const first = await at.start({ services })
@@ -106,7 +106,7 @@ test('services, checks, TTL states and maintenance outlive a restart; files are 
   assert.equal((await at.start()).check('_service_maintenance:web'), undefined)
 })
 
-test('start() puts a corrupt file aside and goes on', async (context) => {
+test('start() renames a corrupt file and continues', async (context) => {
   const at = await fixture(context)
   await (await at.start()).stop()
   writeFileSync(join(at.dataDir, 'services', 'bad.json'), '{"Name":')
@@ -115,7 +115,7 @@ test('start() puts a corrupt file aside and goes on', async (context) => {
   assert.deepEqual(readdirSync(join(at.dataDir, 'services')), ['bad.json.corrupt'])
 })
 
-test('start() survives files with any content, and runs nothing that it could not register', async (context) => {
+test('start() survives files with any content, and loads no invalid definition', async (context) => {
   const at = await fixture(context)
   await (await at.start()).stop()
   const random = seededRandom(7)
@@ -144,7 +144,7 @@ test('start() survives files with any content, and runs nothing that it could no
   assert.ok(readdirSync(join(at.dataDir, 'services')).includes('0.json.corrupt'))
 })
 
-test('prepareDefinitions() replaces what the configuration gave and leaves what came by HTTP', async (context) => {
+test('prepareDefinitions() replaces definitions from the configuration and keeps those registered over HTTP', async (context) => {
   const at = await fixture(context)
   const agent = await at.start({
     services: [{ Name: 'old' }, { Name: 'both', Check: { TTL: '1h' } }],
@@ -179,7 +179,7 @@ test('prepareDefinitions() replaces what the configuration gave and leaves what 
   )
 })
 
-test('the recorded errors are said word for word', async (context) => {
+test("error messages match Consul's recordings exactly", async (context) => {
   const agent = await (await fixture(context)).start()
   const service = 'Unknown service ID "x". Ensure that the service ID is passed, not the service name.'
   const check = 'Unknown check ID "x". Ensure that the check ID is passed, not the check name.'
@@ -197,7 +197,7 @@ test('the recorded errors are said word for word', async (context) => {
   assert.equal(agent.check('disk')?.Output, `${'o'.repeat(4096)} ... (captured 4096 of 4200 bytes)`)
 })
 
-test('aliases that stand for each other recover when what they stand for does', async (context) => {
+test('checks that alias each other recover when the underlying check does', async (context) => {
   const agent = await (await fixture(context)).start()
   for (const [name, other] of [
     ['a', 'b'],
@@ -217,7 +217,7 @@ test('aliases that stand for each other recover when what they stand for does', 
   assert.deepEqual(states(), ['passing', 'passing'])
 })
 
-test('the catalog loses what this agent does not know, but for the server and its health', async (context) => {
+test("records unknown to the agent are removed from the catalog, except the server's service and health check", async (context) => {
   const at = await fixture(context)
   await at.endpoints.call(
     catalog.register,
@@ -242,7 +242,7 @@ test('the catalog loses what this agent does not know, but for the server and it
   )
 })
 
-test('tags that others may override stay overridden until the service is registered anew', async (context) => {
+test('with EnableTagOverride, overridden tags remain until the service is registered again', async (context) => {
   const at = await fixture(context)
   const agent = await at.start()
   const body = (Tags: readonly string[]) =>
@@ -257,7 +257,7 @@ test('tags that others may override stay overridden until the service is registe
   assert.deepEqual(held(at).services[0]?.Tags, ['new'])
 })
 
-test('more checks than one registration may hold all come into the catalog', async (context) => {
+test('all checks reach the catalog even if they do not fit in one registration', async (context) => {
   const at = await fixture(context)
   const agent = await at.start()
   const Checks = Array.from({ length: 100 }, () => ({ TTL: '1h' }))
@@ -271,7 +271,7 @@ test('more checks than one registration may hold all come into the catalog', asy
   assert.deepEqual(held(at), { services: [], checks: [] })
 })
 
-test('a service that the catalog refuses keeps no other out', async (context) => {
+test('a service that the catalog rejects does not block others', async (context) => {
   const at = await fixture(context)
   const agent = await at.start()
   const Notes = 'x'.repeat(1_100_000)
@@ -282,7 +282,7 @@ test('a service that the catalog refuses keeps no other out', async (context) =>
   assert.ok(found.includes('good') && found.includes('later'))
 })
 
-test('IDs that cannot be keys are refused', async (context) => {
+test('invalid and reserved IDs are rejected', async (context) => {
   const agent = await (await fixture(context)).start()
   for (const ID of ['a\0b', 'x'.repeat(1_025)]) {
     await assert.rejects(agent.registerService(serviceOf({ Name: 'web', ID }), keep), {
@@ -293,6 +293,10 @@ test('IDs that cannot be keys are refused', async (context) => {
   }
   await assert.rejects(agent.registerService(serviceOf({ Name: 'consul' }), keep), { code: 'ID_RESERVED' })
   const own = checkOf({ Name: 'serfHealth', TTL: '1h' })
-  await assert.rejects(agent.registerCheck(own), { code: 'ID_RESERVED' }, 'the server says of itself whether it lives')
+  await assert.rejects(
+    agent.registerCheck(own),
+    { code: 'ID_RESERVED' },
+    "serfHealth is the server's own liveness check",
+  )
   assert.deepEqual([agent.services(), agent.checks()], [[], []])
 })
