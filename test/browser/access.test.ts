@@ -1,8 +1,9 @@
 /**
- * Access control in the web interface: policies, tokens, roles and auth methods, and what they allow, told before it is saved.
+ * ACLs in the web UI: policies, tokens, roles and auth methods, with a preview of their effective permissions before
+ * saving.
  */
 
-// biome-ignore-all lint/suspicious/noTemplateCurlyInString: names of binding rules are such templates
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: bind names of binding rules use this template syntax
 import assert from 'node:assert/strict'
 import { generateKeyPairSync } from 'node:crypto'
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
@@ -25,10 +26,10 @@ before(async () => {
 })
 after(() => federation?.stop())
 
-const preview = (page: Page) => page.locator('section', { hasText: 'What it allows' })
+const preview = (page: Page) => page.locator('section', { hasText: 'Effective permissions' })
 const confirm = (page: Page) => page.locator('dialog[open]').getByRole('button', { name: 'Delete' }).click()
 
-test('a policy says what it allows while it is written, and where it is wrong', async () => {
+test('the policy editor previews effective permissions and reports the line of an error', async () => {
   const page = await federation.open('/ui/dc1/acls/policies')
   await button(page, 'Create').click()
   await page.getByLabel('Name', { exact: true }).fill('readers')
@@ -46,14 +47,14 @@ test('a policy says what it allows while it is written, and where it is wrong', 
     'service_prefix "" { policy = "read" }\nservice "web" { policy = "write" }\nkey_prefix "x/" { policy = "deny" }',
   )
   await preview(page).getByText('all services').waitFor()
-  await preview(page).getByText('keys that begin with x/').waitFor()
-  await page.getByLabel('What it does').selectOption('write')
-  await page.getByLabel('Of which name').fill('web')
+  await preview(page).getByText('keys with the prefix x/').waitFor()
+  await page.getByLabel('Access level').selectOption('write')
+  await page.getByLabel('Resource name').fill('web')
   await preview(page).getByText('Yes').waitFor()
-  await page.getByLabel('Of which name').fill('shop')
+  await page.getByLabel('Resource name').fill('shop')
   await preview(page).getByText('No', { exact: true }).waitFor()
-  await page.getByLabel('Only in').selectOption('dc2')
-  await assertUsable(page, 'a policy that is written')
+  await page.getByLabel('Restrict to').selectOption('dc2')
+  await assertUsable(page, 'the policy editor')
   await button(page, 'Create').click()
   await page.getByRole('heading', { name: 'readers' }).waitFor()
   await picture(page, 'policy')
@@ -68,11 +69,11 @@ test('a policy says what it allows while it is written, and where it is wrong', 
 
   const id = new URL(page.url()).pathname.split('/').at(-1) ?? ''
   await federation.client.json('PUT', `/v1/acl/policy/${id}`, { body: { Name: 'readers', Description: 'Theirs' } })
-  await shows(page, /^Somebody else has changed this since you began/)
+  await shows(page, /^Someone else changed this while you were editing/)
   assert.deepEqual(federation.browser.errors, [])
 })
 
-test('without live updates a save gives nobody back what somebody else has taken away', async () => {
+test('without live updates, saving does not restore access that another user revoked', async () => {
   const { client } = federation
   const identities = (...names: string[]) => ({ ServiceIdentities: names.map((ServiceName) => ({ ServiceName })) })
   const body = { Name: 'team', Description: 'old', ...identities('web', 'pay') }
@@ -80,7 +81,7 @@ test('without live updates a save gives nobody back what somebody else has taken
   const query = { source: 'web', destination: 'pay' }
   await client.expect('PUT', '/v1/connect/intentions/exact', { query, body: { Action: 'allow' } })
 
-  // The secondary has copies, with indexes of their own.
+  // The secondary holds replicas, which have their own indexes.
   for (const datacenter of ['dc1', 'dc2']) {
     const page = await federation.open(`/ui/${datacenter}/settings`)
     await page.getByLabel('Show changes as they happen').uncheck()
@@ -88,11 +89,11 @@ test('without live updates a save gives nobody back what somebody else has taken
     await page.getByLabel('Description').fill(`new in ${datacenter}`)
     await client.json('PUT', `/v1/acl/role/${ID}`, { body: { ...body, ...identities('web') } })
     await button(page, 'Save').click()
-    await shows(page, 'Not saved: somebody else has changed this since you began')
+    await shows(page, 'Not saved: someone else changed this while you were editing')
     const left = await client.json('GET', `/v1/acl/role/${ID}`)
     assert.partialDeepStrictEqual(left, { Description: 'old', ...identities('web') })
 
-    await button(page, 'Take theirs in').click()
+    await button(page, 'Merge their changes').click()
     await page.getByLabel('Name for Service').nth(1).waitFor({ state: 'detached' })
     await button(page, 'Save').click()
     await shows(page, 'Saved.')
@@ -101,10 +102,10 @@ test('without live updates a save gives nobody back what somebody else has taken
     await client.json('PUT', `/v1/acl/role/${ID}`, { body })
 
     await page.goto(`/ui/${datacenter}/intentions/web/pay`)
-    await page.getByLabel('Why (optional)').fill('mine')
+    await page.getByLabel('Description (optional)').fill('mine')
     await client.expect('PUT', '/v1/connect/intentions/exact', { query, body: { Action: 'deny' } })
     await button(page, 'Save').click()
-    await shows(page, 'Not saved: somebody else has changed this since you began')
+    await shows(page, 'Not saved: someone else changed this while you were editing')
     const kept = await client.json('GET', '/v1/connect/intentions/exact', { query })
     assert.partialDeepStrictEqual(kept, { Action: 'deny' })
     await client.expect('PUT', '/v1/connect/intentions/exact', { query, body: { Action: 'allow' } })
@@ -115,18 +116,18 @@ test('without live updates a save gives nobody back what somebody else has taken
   )
 })
 
-test('a token gets policies and identities, an end and a place; it is copied, used and deleted', async () => {
+test('a token is created with policies, identities, an expiry and a locality, then duplicated, used and deleted', async () => {
   const page = await federation.open('/ui/dc1/acls/tokens')
   await button(page, 'Create').click()
   await page.getByLabel('Description').fill('for the screen')
   await page.getByLabel('Add a policy').selectOption('global-management')
   await button(page, 'Remove global-management').click()
   await page.getByLabel('Add a policy').selectOption('builtin/global-read-only')
-  await page.getByLabel('Add an identity').selectOption('What a service needs, with its sidecar')
+  await page.getByLabel('Add an identity').selectOption('Service identity')
   await page.getByLabel('Name for Service').fill('web')
-  await page.getByLabel('Add an identity').selectOption('What a node needs')
+  await page.getByLabel('Add an identity').selectOption('Node identity')
   await page.getByLabel('Name for Node').fill('n1')
-  // Arrow keys choose each entry on their way: nothing is added before it is said.
+  // Arrow keys select every option they pass, so nothing is added until the user confirms.
   const menu = page.getByLabel('Add an identity')
   await menu.focus()
   await page.keyboard.type('builtin/dns')
@@ -135,9 +136,9 @@ test('a token gets policies and identities, an end and a place; it is copied, us
   await page.keyboard.press('Enter')
   await page.locator('.identity', { hasText: 'builtin/dns' }).waitFor()
   await preview(page).getByText('services web, web-sidecar-proxy').waitFor()
-  await page.getByRole('combobox', { name: 'Good for' }).selectOption('a day')
-  await page.getByRole('combobox', { name: 'Good in' }).selectOption('dc1 only')
-  await assertUsable(page, 'a token that is made')
+  await page.getByRole('combobox', { name: 'Expires after' }).selectOption('1 day')
+  await page.getByRole('combobox', { name: 'Valid in' }).selectOption('dc1 only')
+  await assertUsable(page, 'the form for a new token')
   await button(page, 'Create').click()
   await page.getByRole('heading', { name: 'for the screen' }).waitFor()
   const id = new URL(page.url()).pathname.split('/').at(-1) ?? ''
@@ -155,7 +156,7 @@ test('a token gets policies and identities, an end and a place; it is copied, us
   await shows(page, SecretID)
   await shows(page, /^(tomorrow|in 23 hours)$/)
 
-  await button(page, 'Copy to a new one').click()
+  await button(page, 'Duplicate').click()
   await page.getByRole('heading', { name: 'Create a token' }).waitFor()
   assert.equal(await page.getByLabel('Name for Service').inputValue(), 'web')
   await button(page, 'Remove builtin/global-read-only').waitFor()
@@ -168,11 +169,11 @@ test('a token gets policies and identities, an end and a place; it is copied, us
   assert.equal(await page.getByText('for the screen').count(), 0)
 
   await page.getByRole('link', { name: /hello-dc1 and its sidecar/ }).click()
-  await button(page, 'Log in with it').click()
+  await button(page, 'Log in with this token').click()
   await shows(page, /lacks permission 'acl:read'/)
 })
 
-test('a role is made and says who has it, and a builtin policy cannot be changed', async () => {
+test('a new role lists the tokens that use it, and a builtin policy is read-only', async () => {
   const policy = 'builtin/global-read-only'
   const page = await federation.open('/ui/dc1/acls/roles')
   await button(page, 'Create').click()
@@ -192,7 +193,7 @@ test('a role is made and says who has it, and a builtin policy cannot be changed
   assert.equal(await button(page, 'Delete').count(), 0)
 })
 
-test('an auth method is made with rules for what its logins get, copied and deleted', async () => {
+test('an auth method is created with binding rules, duplicated and deleted', async () => {
   const { client } = federation
   const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
   const page = await federation.open('/ui/dc1/acls/auth-methods')
@@ -202,13 +203,13 @@ test('an auth method is made with rules for what its logins get, copied and dele
   await shows(page, /^Pods log in/)
   await page.getByLabel('Type').selectOption('jwt')
   await page.getByLabel('Name', { exact: true }).fill('ci')
-  await page.getByLabel('Name for people').fill('Pipelines')
-  await page.getByLabel('Its tokens are good for').fill('30m')
+  await page.getByLabel('Display name').fill('Pipelines')
+  await page.getByLabel('Maximum token TTL').fill('30m')
   const config = page.getByLabel('Configuration')
   await config.fill('{\n  "JWTValidationPubKeys": ["no key"]\n}')
   await button(page, 'Create').click()
   await shows(page, /^Line 2: .*public key/)
-  await assertUsable(page, 'an auth method that is refused')
+  await assertUsable(page, 'a rejected auth method')
   const JWTValidationPubKeys = [publicKey.export({ type: 'spki', format: 'pem' })]
   await config.fill(JSON.stringify({ JWTValidationPubKeys, ClaimMappings: { team: 'team' } }, undefined, 2))
   await button(page, 'Create').click()
@@ -216,16 +217,16 @@ test('an auth method is made with rules for what its logins get, copied and dele
   const elsewhere = page.locator('.menu a', { hasText: 'dc2' })
   assert.equal(await elsewhere.getAttribute('href'), '/ui/dc2/acls/auth-methods')
 
-  await shows(page, 'There is no binding rule: every login is refused.')
+  await shows(page, 'There are no binding rules, so every login is denied.')
   await button(page, 'Add a rule').click()
   const rule = page.locator('dialog[open]')
   await rule.getByText('${value.team}').waitFor()
-  await rule.getByLabel('Who logs in').fill('value.team == ')
-  await rule.getByLabel('Its name').fill('${value.team}')
-  await assertUsable(page, 'a binding rule that is made')
+  await rule.getByLabel('Selector').fill('value.team == ')
+  await rule.getByLabel('Bind name').fill('${value.team}')
+  await assertUsable(page, 'the form for a new binding rule')
   await rule.getByRole('button', { name: 'Add' }).click()
   await rule.getByText(/invalid Selector/).waitFor()
-  await rule.getByLabel('Who logs in').fill('value.team == web')
+  await rule.getByLabel('Selector').fill('value.team == web')
   await rule.getByRole('button', { name: 'Add' }).click()
   await shows(page, /gets the service identity \$\{value\.team\}/)
   await picture(page, 'auth-method')
@@ -240,25 +241,25 @@ test('an auth method is made with rules for what its logins get, copied and dele
   const token = JSON.parse((await login()).body.toString())
   assert.partialDeepStrictEqual(token, { ServiceIdentities: [{ ServiceName: 'web' }] })
 
-  await button(page, 'Change the rule for ${value.team}').click()
-  await rule.getByLabel('What they get').selectOption('node identity')
+  await button(page, 'Edit the rule for ${value.team}').click()
+  await rule.getByLabel('Bind type').selectOption('node identity')
   await rule.getByRole('button', { name: 'Save' }).click()
   await shows(page, /gets the node identity/)
-  await page.getByLabel('Name for people').fill(HOSTILE)
+  await page.getByLabel('Display name').fill(HOSTILE)
   await button(page, 'Save').click()
   await page.getByRole('heading', { name: HOSTILE }).waitFor()
   const method = await client.json('GET', '/v1/acl/auth-method/ci')
   assert.partialDeepStrictEqual(method, { MaxTokenTTL: '30m0s', DisplayName: HOSTILE })
 
-  await button(page, 'Copy to a new one').click()
+  await button(page, 'Duplicate').click()
   await page.getByLabel('Name', { exact: true }).fill('ci')
   assert.match(await config.inputValue(), /BEGIN PUBLIC KEY/)
   await button(page, 'Create').click()
-  await shows(page, 'There is such an auth method already: choose another name')
+  await shows(page, 'An auth method with this name already exists')
   await page.goBack()
   await button(page, 'Delete the rule for ${value.team}').click()
   await confirm(page)
-  await shows(page, 'There is no binding rule: every login is refused.')
+  await shows(page, 'There are no binding rules, so every login is denied.')
   await button(page, 'Delete').click()
   await confirm(page)
   await shows(page, 'No auth methods yet')
@@ -266,7 +267,7 @@ test('an auth method is made with rules for what its logins get, copied and dele
   assert.deepEqual(federation.browser.errors, [])
 })
 
-test('who may only read access control sees it, and nothing to change it with', async () => {
+test('a token with only acl:read sees ACL objects but no buttons to change them', async () => {
   const { client, browser } = federation
   const body = { Policies: [READS] }
   const { SecretID: token } = (await client.json('PUT', '/v1/acl/token', { body })) as { SecretID: string }
@@ -274,14 +275,14 @@ test('who may only read access control sees it, and nothing to change it with', 
   await page.getByRole('link', { name: 'global-management' }).click()
   await shows(page, 'Your token cannot change this: it lacks acl:write')
   for (const name of ['Save', 'Delete']) assert.equal(await button(page, name).count(), 0)
-  await assertUsable(page, 'a policy that cannot be changed')
+  await assertUsable(page, 'a read-only policy')
   const self = (await client.json('GET', '/v1/acl/token/self', { token })) as { AccessorID: string }
   await client.expect('DELETE', `/v1/acl/token/${self.AccessorID}`)
   await page.reload()
-  await shows(page, 'Your token is no longer good')
+  await shows(page, 'Your token is no longer valid')
 })
 
-test('a browser keeps nothing on its disk of what pages have read', async () => {
+test('the browser does not cache API responses on disk', async () => {
   const profile = mkdtempSync(join(tmpdir(), 'hanse-profile-'))
   try {
     const context = await chromium.launchPersistentContext(profile, CHROMIUM)
@@ -289,11 +290,11 @@ test('a browser keeps nothing on its disk of what pages have read', async () => 
     const page = await context.newPage()
     await page.goto(`http://${federation.server}/ui/dc1/acls/tokens`)
     await shows(page, 'Bootstrap Token')
-    // Chromium takes away what it has begun to write of answers that are under way, once nobody waits for them.
+    // Chromium deletes the partial cache entries of in-flight responses once no page waits for them.
     await page.goto('about:blank')
-    await eventually('its disk has the files of the interface, and nothing of the API', () => {
+    await eventually('the disk cache has the UI assets and no API responses', () => {
       const files = readdirSync(profile, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile())
-      // Answers may be compressed there, but stand under their addresses.
+      // Cached bodies may be compressed, but their URLs are stored as plain text.
       const texts = files.map((file) => readFileSync(join(file.parentPath, file.name), 'latin1'))
       assert.ok(texts.some((text) => text.includes('/ui/assets/')))
       assert.deepEqual(

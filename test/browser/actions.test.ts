@@ -1,5 +1,5 @@
 /**
- * What is done in the web interface: intentions and config entries are made, changed and deleted.
+ * Editing in the web UI: creating, updating and deleting intentions and config entries.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -13,19 +13,19 @@ before(async () => {
 })
 after(() => federation?.stop())
 
-test('an intention is made, changed and deleted, and none is overwritten', async () => {
+test('an intention is created, updated and deleted, and an existing intention is never overwritten', async () => {
   const page = await federation.open('/ui/dc1/intentions')
   const create = async () => {
     await page.goto('/ui/dc1/intentions')
     await button(page, 'Create').click()
-    await page.getByLabel('The service that calls').fill('*')
-    await page.getByLabel('The service that is called').fill('hello-dc2')
+    await page.getByLabel('Source service').fill('*')
+    await page.getByLabel('Destination service').fill('hello-dc2')
     await page.getByLabel('denied').check()
-    await page.getByLabel('Why').fill('<b>closed</b>')
+    await page.getByLabel('Description').fill('<b>closed</b>')
     await button(page, 'Create').click()
   }
   await page.goto('/ui/dc1/intentions/create')
-  // Services of all datacenters are offered.
+  // The form suggests services from all datacenters.
   await page.locator('datalist option[value="hello-dc2"]').waitFor({ state: 'attached' })
   await federation.client.request('DELETE', '/v1/connect/intentions/exact', {
     query: { source: '*', destination: 'hello-dc2' },
@@ -34,7 +34,7 @@ test('an intention is made, changed and deleted, and none is overwritten', async
   const row = page.getByRole('link', { name: /every service.*hello-dc2/ })
   await row.getByText('<b>closed</b>').waitFor()
   await create()
-  await shows(page, 'There is such an intention already')
+  await shows(page, 'This intention already exists')
   await assertUsable(page, 'the form for an intention')
   await page.goto('/ui/dc1/intentions?calls=deny')
   await row.click()
@@ -43,53 +43,53 @@ test('an intention is made, changed and deleted, and none is overwritten', async
   await shows(page, 'Saved.')
   const query = { source: '*', destination: 'hello-dc2' }
   await federation.client.expect('PUT', '/v1/connect/intentions/exact', { query, body: { Action: 'deny' } })
-  await shows(page, /^Somebody else has changed this since you began/)
+  await shows(page, /^Someone else changed this while you were editing/)
   await button(page, 'Delete').click()
   await page.locator('dialog[open]').getByRole('button', { name: 'Delete' }).click()
   await page.waitForURL(/\/intentions$/)
   await row.waitFor({ state: 'detached' })
 })
 
-test('an intention about callers of one datacenter stands beside that about those of all', async () => {
+test('an intention for one source datacenter coexists with the intention for all datacenters', async () => {
   const { client } = federation
   const query = { source: 'web', destination: 'music' }
   await client.expect('PUT', '/v1/connect/intentions/exact', { query, body: { Action: 'deny' } })
   const page = await federation.open('/ui/dc1/intentions/create?source=web&destination=music')
-  await page.getByLabel('The datacenter that it calls from').selectOption('dc2')
+  await page.getByLabel('Source datacenter').selectOption('dc2')
   await button(page, 'Create').click()
-  await page.getByRole('link', { name: /web of dc2.*music/ }).click()
-  await page.getByRole('heading', { name: 'web of dc2 → music' }).waitFor()
+  await page.getByRole('link', { name: /web in dc2.*music/ }).click()
+  await page.getByRole('heading', { name: 'web in dc2 → music' }).waitFor()
   const ofDc2 = { ...query, 'source-datacenter': 'dc2' }
   const made = (await client.json('GET', '/v1/connect/intentions/exact', { query: ofDc2 })) as { Action: string }
   assert.equal(made.Action, 'allow')
   await button(page, 'Delete').click()
   await page.locator('dialog[open]').getByRole('button', { name: 'Delete' }).click()
-  await page.getByRole('link', { name: /web of dc2.*music/ }).waitFor({ state: 'detached' })
+  await page.getByRole('link', { name: /web in dc2.*music/ }).waitFor({ state: 'detached' })
   await page.getByRole('link', { name: /web.*music/ }).waitFor()
   await client.expect('DELETE', '/v1/connect/intentions/exact', { query })
 })
 
-test('requests are judged one by one, in the order that is set by keyboard', async () => {
+test('L7 permissions are saved in the order set with the keyboard', async () => {
   const { client } = federation
   await client.expect('PUT', '/v1/config', { body: { Kind: 'service-defaults', Name: 'books', Protocol: 'http' } })
   const page = await federation.open('/ui/dc1/intentions/create?source=web&destination=books')
-  await page.getByLabel('judged by request').check()
+  await page.getByLabel('evaluated per request (L7)').check()
   await button(page, 'Create').click()
   await shows(page, 'Add a permission, or allow or deny all calls')
   await button(page, 'Add a permission').click()
-  await page.getByLabel('How the path of permission 1 is compared').selectOption('matches')
+  await page.getByLabel('Path match type of permission 1').selectOption('matches')
   await page.getByLabel('Path of permission 1', { exact: true }).fill('/v[12]/.*')
   await page.getByLabel('Only').selectOption('GET')
   await button(page, 'Add a permission').press('Enter')
-  await page.getByLabel('What permission 2 does').selectOption('Deny')
+  await page.getByLabel('Action of permission 2').selectOption('Deny')
   await page.getByLabel('Path of permission 2', { exact: true }).fill('/admin')
   await button(page, 'Add a header').nth(1).press('Enter')
-  await page.getByLabel('Name of the header').fill('x-role')
-  await page.getByLabel('How the header x-role is compared').selectOption('not: is exactly')
-  await page.getByLabel('Value of the header x-role').fill('admin')
-  await page.getByLabel('Try permission 2 earlier').press('Enter')
+  await page.getByLabel('Header name').fill('x-role')
+  await page.getByLabel('Match type for header x-role').selectOption('not: is exactly')
+  await page.getByLabel('Value of header x-role').fill('admin')
+  await page.getByLabel('Move permission 2 up').press('Enter')
   await button(page, 'Add a header').nth(1).press('Enter')
-  await page.getByLabel('Name of the header').nth(1).fill('x-gone')
+  await page.getByLabel('Header name').nth(1).fill('x-gone')
   await button(page, 'Remove the header x-gone').press('Enter')
   await button(page, 'Add a permission').press('Enter')
   await button(page, 'Remove permission 3').press('Enter')
@@ -107,7 +107,7 @@ test('requests are judged one by one, in the order that is set by keyboard', asy
   await client.expect('DELETE', '/v1/connect/intentions/exact', { query })
 })
 
-test('an intention of a custom resource is shown with where it is changed', async () => {
+test('an intention managed by a custom resource is read-only and shows where to edit it', async () => {
   const Meta = { 'external-source': 'kubernetes', 'consul.hashicorp.com/source-datacenter': 'dc2' }
   const body = { Kind: 'service-intentions', Name: 'billing', Meta, Sources: [{ Name: 'web', Action: 'deny' }] }
   await federation.client.expect('PUT', '/v1/config', { body })
@@ -116,16 +116,16 @@ test('an intention of a custom resource is shown with where it is changed', asyn
   await shows(page, 'kubectl get serviceintentions --all-namespaces')
   assert.equal(await page.getByLabel('allowed').isDisabled(), true)
   for (const name of ['Save', 'Delete']) assert.equal(await button(page, name).count(), 0)
-  await assertUsable(page, 'an intention of Kubernetes')
+  await assertUsable(page, 'an intention managed by Kubernetes')
 })
 
-test('a config entry is changed and deleted in a secondary, whose copies have indexes of their own', async () => {
+test('a config entry is updated and deleted in a secondary, whose replicas have their own indexes', async () => {
   const { client } = federation
   const entry = { Kind: 'service-defaults', Name: 'copied', Protocol: 'http', Meta: { b: '1', a: '2' } }
   await client.expect('PUT', '/v1/config', { body: entry })
   const page = await federation.open('/ui/dc2/config')
   await page.getByRole('link', { name: /copied/ }).click()
-  const text = page.getByLabel('The entry, as JSON')
+  const text = page.getByLabel('Config entry (JSON)')
   await text.fill((await text.inputValue()).replace('"http"', '"grpc"'))
   await button(page, 'Save').click()
   await shows(page, 'Saved.')
@@ -138,13 +138,13 @@ test('a config entry is changed and deleted in a secondary, whose copies have in
   assert.equal((await client.request('GET', '/v1/config/service-defaults/copied')).status, 404)
 })
 
-test('config entries are made and changed, and a service says where they send its requests', async () => {
+test("config entries are created and updated, and a service's page shows the resulting routing", async () => {
   const page = await federation.open('/ui/dc1/config')
   const create = async (entry: object) => {
     await page.goto('/ui/dc1/config')
     await button(page, 'Create').click()
     await page.waitForURL(/config\/create$/)
-    await page.getByLabel('The entry, as JSON').fill(JSON.stringify(entry))
+    await page.getByLabel('Config entry (JSON)').fill(JSON.stringify(entry))
     await button(page, 'Create').click()
   }
   await create({ Kind: 'service-defaults', Name: 'shop', Protocol: 'http' })
@@ -160,7 +160,7 @@ test('config entries are made and changed, and a service says where they send it
   await create({ Kind: 'service-splitter', Name: 'shop', Splits: [{ Weight: 100 }] })
   await page.waitForURL(/config\/service-splitter\/shop$/)
   await create({ Kind: 'service-splitter', Name: 'shop', Splits: [{ Weight: 100 }] })
-  await page.getByText('There is such an entry already').waitFor()
+  await page.getByText('This config entry already exists').waitFor()
 
   const Service = { ID: 'shop', Service: 'shop', Port: 80 }
   await federation.client.expect('PUT', '/v1/catalog/register', {
@@ -169,7 +169,7 @@ test('config entries are made and changed, and a service says where they send it
   await page.goto('/ui/dc1/services/shop/routing')
   await shows(page, 'else in dc2')
   await page.getByRole('link', { name: 'Splitter of shop' }).click()
-  const entry = page.getByLabel('The entry, as JSON')
+  const entry = page.getByLabel('Config entry (JSON)')
   await entry.fill('{')
   await shows(page, /^Line 1: /)
   await entry.fill('{\n  "Kind": "service-splitter",\n  "Name": "shop",\n  "Splits": [\n    { "Weight": 70 }\n  ]\n}')
@@ -182,14 +182,14 @@ test('config entries are made and changed, and a service says where they send it
   assert.equal((await federation.client.request('GET', '/v1/config/service-splitter/shop')).status, 404)
 })
 
-test('there is an example of each kind, which the server takes', async () => {
+test('every config entry kind has an example that the server accepts', async () => {
   const { client } = federation
   const page = await federation.open('/ui/dc1/config/create')
-  const example = page.getByLabel('Begin with the example of')
+  const example = page.getByLabel('Start from the example for')
   const kinds = await example.locator('option').allTextContents()
   assert.ok(kinds.length > 10)
   await client.expect('DELETE', '/v1/config/proxy-defaults/global')
-  // Where all services speak HTTP, their requests can be routed.
+  // Routing requires HTTP, so proxy-defaults sets that protocol for all services first.
   for (const kind of ['proxy-defaults', ...kinds.filter((name) => name !== 'proxy-defaults')]) {
     await follow(page, '/ui/dc1/config/create')
     await example.selectOption(kind)
@@ -197,11 +197,11 @@ test('there is an example of each kind, which the server takes', async () => {
     await page.waitForURL(new RegExp(`/config/${kind}/`))
   }
   await page.goto('/ui/dc1/config/create')
-  const entry = page.getByLabel('The entry, as JSON')
+  const entry = page.getByLabel('Config entry (JSON)')
   await entry.fill('{ "Kind": "mine" }')
   await example.selectOption('mesh')
   assert.match(await entry.inputValue(), /mine/)
-  await button(page, 'Replace it with the example').click()
+  await button(page, 'Reset to the example').click()
   assert.match(await entry.inputValue(), /"Kind": "mesh"/)
   await page.goto('/ui/dc1/config?kind=mesh')
   await shows(page, /^1 of \d+ config entries$/)
@@ -210,7 +210,7 @@ test('there is an example of each kind, which the server takes', async () => {
   await page.getByRole('link', { name: /Managed by Kubernetes/ }).click()
   await shows(page, 'kubectl get mesh --all-namespaces')
   assert.equal(await button(page, 'Save').count(), 0)
-  await assertUsable(page, 'a config entry of Kubernetes')
+  await assertUsable(page, 'a config entry managed by Kubernetes')
 
   await page.goto('/ui/dc1/config/create?kind=service-intentions')
   await entry.fill(
@@ -220,5 +220,5 @@ test('there is an example of each kind, which the server takes', async () => {
   await shows(page, /^Line 6: .*Action/)
   assert.match((await page.locator('.wrong-line').textContent()) ?? '', /sing/)
   await picture(page, 'config')
-  await assertUsable(page, 'a config entry that is refused')
+  await assertUsable(page, 'a rejected config entry')
 })

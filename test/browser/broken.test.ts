@@ -1,5 +1,5 @@
 /**
- * The front page when something is wrong: what it says is broken, where, what to do, and when it is well again.
+ * The overview page during an outage: it shows what failed, where, the suggested fix, and the recovery.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -29,27 +29,27 @@ after(async () => {
   await bed.stop()
 })
 
-test('a gateway of the primary that dies is seen from a secondary, with a remedy, and so is its return', async () => {
+test("a secondary shows the failure of the primary's mesh gateway, a suggested fix, and the recovery", async () => {
   const page = await browser.open('/ui/')
-  await shows(page, 'The federation is whole: 2 datacenters reach each other')
+  await shows(page, 'The federation is healthy: all 2 datacenters are connected')
   await dc1.gateway?.stop('SIGKILL')
 
-  await shows(page, 'Datacenter dc2 does not reach its primary')
-  await page.getByRole('heading', { name: 'dc2 does not reach dc1' }).waitFor()
-  await shows(page, 'What to do:')
+  await shows(page, 'Datacenter dc2 cannot reach its primary')
+  await page.getByRole('heading', { name: 'dc2 cannot reach dc1' }).waitFor()
+  await shows(page, 'Suggested fix:')
   const states = page
     .getByRole('table', { name: 'Between dc1 and dc2' })
     .getByRole('row', { name: 'State' })
     .getByRole('cell')
-  await states.nth(0).getByText('dc1 does not answer').waitFor()
+  await states.nth(0).getByText('dc1 is not responding').waitFor()
   await states.nth(1).getByText('broken').waitFor()
   await page.locator('svg.map .cut-off', { hasText: '0 of 1 gateway' }).waitFor()
-  await assertUsable(page, 'a federation that is broken')
+  await assertUsable(page, 'a broken federation')
   await picture(page, 'broken')
 
-  // What is said to be refused is refused, and what belongs to this datacenter is changed all the same.
+  // The writes that the banner lists are rejected, and writes to local data still succeed.
   await page.goto('/ui/dc2/intentions/create?source=web&destination=api')
-  await shows(page, 'changes of intentions and config entries are refused')
+  await shows(page, 'changes to intentions and config entries are rejected')
   await button(page, 'Create').click()
   await shows(page, /^Not saved: /)
   await page.goto('/ui/dc2/kv/create')
@@ -59,27 +59,27 @@ test('a gateway of the primary that dies is seen from a secondary, with a remedy
   await page.goto('/ui/')
 
   dc1.startGateway(gateway1)
-  await shows(page, 'The federation is whole: 2 datacenters reach each other')
-  await page.getByText('does not reach its primary').waitFor({ state: 'detached' })
-  const changes = page.getByRole('region', { name: 'What has changed' }).getByRole('listitem')
-  await changes.getByText('The primary "dc1" is reached again').first().waitFor()
-  await changes.getByText(`Mesh gateway ${gateway1} is there`).waitFor()
-  // The newest six are shown at first, and a link that heals may break once more before.
+  await shows(page, 'The federation is healthy: all 2 datacenters are connected')
+  await page.getByText('cannot reach its primary').waitFor({ state: 'detached' })
+  const changes = page.getByRole('region', { name: 'Recent changes' }).getByRole('listitem')
+  await changes.getByText('The primary "dc1" is reachable again').first().waitFor()
+  await changes.getByText(`Mesh gateway ${gateway1} was added`).waitFor()
+  // Only the newest six are shown at first, and a link may flap before it recovers.
   const showAll = page.getByRole('button', { name: /^Show all/ })
   if (await showAll.isVisible()) await showAll.click()
-  await changes.getByText('The primary "dc1" is not reached any more').first().waitFor()
+  await changes.getByText('The primary "dc1" is no longer reachable').first().waitFor()
   await page.getByRole('region', { name: 'Certificates' }).scrollIntoViewIfNeeded()
   await picture(page, 'changes')
   assert.deepEqual(browser.errors, [])
 })
 
-test('a page says that its server is gone, keeps what it has shown, and goes on when it is back', async () => {
+test('a page reports that its server is down, keeps the stale data, and resumes when the server is back', async () => {
   const page = await browser.open('/ui/dc2/services')
   await shows(page, 'mesh-gateway')
   await dc2.server?.stop('SIGKILL')
-  await shows(page, /This is how it was.*The server does not answer/)
+  await shows(page, /This data may be stale.*The server is not responding/)
   await shows(page, 'mesh-gateway')
   dc2.startServer()
   await dc2.ready()
-  await page.getByText('This is how it was').waitFor({ state: 'detached' })
+  await page.getByText('This data may be stale').waitFor({ state: 'detached' })
 })

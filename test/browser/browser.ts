@@ -1,5 +1,5 @@
 /**
- * A browser for tests: real Chromium, with what no page may do held against each of them, and pictures of pages.
+ * Test browser: real Chromium that records page errors and CSP violations, checks accessibility and takes screenshots.
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, readFileSync } from 'node:fs'
@@ -8,26 +8,26 @@ import { join } from 'node:path'
 import { type Browser, type BrowserContextOptions, chromium, type Locator, type Page } from 'playwright-core'
 
 const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8')
-/** Where pictures go; without it none are made. */
+/** Screenshot directory. If unset, no screenshots are taken. */
 const PICTURES = process.env.HANSE_PICTURES
 const SMALL = { width: 390, height: 844 }
 const LARGE = { width: 1280, height: 900 }
 
-/** What a page is opened with. */
+/** Options for opening a page. */
 export interface OpenOptions {
   readonly token?: string
   readonly isDark?: boolean
   readonly isSmall?: boolean
 }
 
-/** How Chromium is started. It refuses to keep its sandbox where it runs as root, as it does in containers of continuous integration. */
+/** Chromium launch options. Chromium cannot use its sandbox as root, which is how it runs in CI containers. */
 export const CHROMIUM = { executablePath: '/usr/bin/chromium', args: process.getuid?.() === 0 ? ['--no-sandbox'] : [] }
 
 export class TestBrowser {
   readonly #browser: Browser
-  /** "host:port" of the server whose pages are opened. */
+  /** "host:port" of the server that serves the UI. */
   readonly #server: string
-  /** Errors that pages have thrown, and what the Content-Security-Policy refused: there are to be none. */
+  /** Uncaught page errors and Content-Security-Policy violations. Tests expect none. */
   readonly errors: string[] = []
 
   private constructor(browser: Browser, server: string) {
@@ -39,7 +39,7 @@ export class TestBrowser {
     return new TestBrowser(await chromium.launch(CHROMIUM), server)
   }
 
-  /** Opens a page in a window of its own, as somebody who is logged in or not. */
+  /** Opens a page in a new browser context, logged in if a token is given. */
   async open(path: string, { token = '', isDark = false, isSmall = false }: OpenOptions = {}): Promise<Page> {
     const options: BrowserContextOptions = {
       baseURL: `http://${this.#server}`,
@@ -53,7 +53,7 @@ export class TestBrowser {
       if (/Content Security Policy|Refused to/.test(message.text())) this.errors.push(`${path}: ${message.text()}`)
     })
     page.on('dialog', (dialog) => {
-      this.errors.push(`${path}: it said "${dialog.message()}"`)
+      this.errors.push(`${path}: unexpected dialog "${dialog.message()}"`)
       void dialog.dismiss()
     })
     if (token !== '') await page.addInitScript((secret) => sessionStorage.setItem('hanse-token', secret), token)
@@ -66,22 +66,22 @@ export class TestBrowser {
   }
 }
 
-/** Goes to another page of the interface as its links do: nothing is loaded anew. */
+/** Navigates within the UI as its links do, without a page load. */
 export async function follow(page: Page, path: string): Promise<void> {
   await page.evaluate(`history.pushState(null, '', ${JSON.stringify(path)}); dispatchEvent(new Event('popstate'))`)
 }
 
-/** Waits for a text on the page. */
+/** Waits until the page shows a text. */
 export async function shows(page: Page, text: string | RegExp): Promise<void> {
   await page.locator('main').getByText(text).first().waitFor({ timeout: 20_000 })
 }
 
-/** The buttons of a name. */
+/** Locates the buttons with exactly this name. */
 export function button(page: Page, name: string): Locator {
   return page.getByRole('button', { name, exact: true })
 }
 
-/** Holds a page to axe-core's rules, and to the width of its window. */
+/** Asserts that a page passes the axe-core rules and fits the width of its window. */
 export async function assertUsable(page: Page, what: string): Promise<void> {
   if (!(await page.evaluate("'axe' in globalThis"))) await page.evaluate(AXE)
   const violations = await page.evaluate(async () => {
@@ -99,11 +99,11 @@ interface AxeViolation {
   readonly nodes: readonly { readonly html: string }[]
 }
 
-/** Makes a picture for docs/ui.md, where `HANSE_PICTURES` names the folder. */
+/** Takes a screenshot for docs/ui.md if `HANSE_PICTURES` names a directory. */
 export async function picture(page: Page, name: string): Promise<void> {
   if (PICTURES === undefined) return
   mkdirSync(PICTURES, { recursive: true })
-  // Nothing is lit up because the pointer happens to be there.
+  // Move the pointer away, so that no element shows a hover state.
   await page.mouse.move(0, 0)
   await page.screenshot({ path: join(PICTURES, `${name}.png`) })
 }

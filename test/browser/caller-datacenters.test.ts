@@ -1,5 +1,5 @@
 /**
- * Callers of one name in two datacenters: each call is judged and decided by the datacenter that it comes from.
+ * Callers with the same name in two datacenters: the UI evaluates and edits intentions per source datacenter.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -32,13 +32,13 @@ before(async () => {
 })
 after(() => federation?.stop())
 
-/** Allows callers of a datacenter, or those of all where it is empty. */
+/** Allows a caller from one datacenter, or from all datacenters if `from` is empty. */
 async function allow(source: string, from: string, destination: string): Promise<void> {
   const query = { source, 'source-datacenter': from, destination }
   await federation.client.expect('PUT', EXACT, { query, body: { Action: 'allow' } })
 }
 
-/** The datacenters from which the server lets web call a service. */
+/** Returns the datacenters from which the server allows web to call a service. */
 async function allowedFrom(destination: string): Promise<string[]> {
   const allowed: string[] = []
   for (const from of ['dc1', 'dc2']) {
@@ -49,7 +49,7 @@ async function allowedFrom(destination: string): Promise<string[]> {
   return allowed
 }
 
-/** The word on the call from web of a datacenter, once it is this verdict. */
+/** Locates the label on the topology edge from web in a datacenter, once it shows this verdict. */
 function edge(page: Page, from: string, verdict: string): Locator {
   const has = page.locator(`a[href^="/ui/${from}/services/web/"]`)
   return page.getByRole('listitem').filter({ has }).getByRole('button').filter({ hasText: verdict })
@@ -61,33 +61,33 @@ async function decide(page: Page, verdict: string, does: string): Promise<void> 
   await page.locator('dialog[open]').waitFor({ state: 'detached' })
 }
 
-test('a call that is allowed from another datacenter alone is drawn so, and is denied there', async () => {
+test('the topology shows a call that is allowed only from another datacenter, and can deny it', async () => {
   await allow('web', 'dc2', 'orders')
   const page = await federation.open('/ui/dc1/services/orders/topology')
   await edge(page, 'dc1', 'denied').waitFor()
   await edge(page, 'dc2', 'allowed').click()
-  await page.getByRole('heading', { name: 'web of dc2 calls orders' }).waitFor()
-  await shows(page, 'It is allowed by the intention web of dc2 → orders.')
+  await page.getByRole('heading', { name: 'web in dc2 calls orders' }).waitFor()
+  await shows(page, 'This call is allowed by the intention web in dc2 → orders.')
   // An intention for all datacenters would not decide this call.
-  assert.equal(await page.getByRole('radio', { name: 'web of all datacenters' }).count(), 0)
+  assert.equal(await page.getByRole('radio', { name: 'web in all datacenters' }).count(), 0)
   await decide(page, 'denied', 'Save')
   await edge(page, 'dc2', 'denied').waitFor()
   assert.deepEqual(await allowedFrom('orders'), [])
 })
 
-test("what is saved for a caller of another datacenter leaves the intention of the page's datacenter alone", async () => {
+test("saving an intention for a caller in another datacenter does not change the intention for the page's datacenter", async () => {
   await allow('web', 'dc1', 'stock')
   const page = await federation.open('/ui/dc1/services/stock/topology')
   await edge(page, 'dc1', 'allowed').waitFor()
   await edge(page, 'dc2', 'denied').click()
-  await shows(page, 'It is denied by the default policy')
-  await assertUsable(page, 'the window of a call from another datacenter')
+  await shows(page, 'This call is denied by the default policy')
+  await assertUsable(page, 'the dialog for a call from another datacenter')
   await decide(page, 'denied', 'Create the intention')
   assert.deepEqual(await allowedFrom('stock'), ['dc1'])
 })
 
-test('an intention for all datacenters is changed only where the user chooses that', async () => {
-  // Names that differ in case only are one service to the server.
+test('an intention for all datacenters changes only if the user selects it', async () => {
+  // The server treats names that differ only in case as one service.
   await allow('Web', '', 'prices')
   const page = await federation.open('/ui/dc1/services/prices/topology')
   await edge(page, 'dc2', 'allowed').click()
@@ -98,24 +98,24 @@ test('an intention for all datacenters is changed only where the user chooses th
   await allow('web', '', 'news')
   await page.goto('/ui/dc1/services/news/topology')
   await edge(page, 'dc2', 'allowed').click()
-  await page.getByRole('radio', { name: 'web of all datacenters' }).check()
+  await page.getByRole('radio', { name: 'web in all datacenters' }).check()
   await decide(page, 'denied', 'Save')
   assert.deepEqual(await allowedFrom('news'), [])
 })
 
-test('the question who may call whom, and the intentions of a service, count the datacenter of the caller', async () => {
+test("the intention check and a service's intention list take the source datacenter into account", async () => {
   await allow('web', 'dc2', 'mail')
   await allow('web', 'dc1', 'post')
   const page = await federation.open('/ui/dc1/intentions?from=web&to=mail', { isSmall: true })
   await shows(page, 'No, by the default policy')
-  await page.getByLabel('The datacenter that it calls from').selectOption('dc2')
-  await shows(page, 'Yes, web of dc2 → mail')
-  await assertUsable(page, 'the question about a caller of another datacenter')
+  await page.getByLabel('Source datacenter').selectOption('dc2')
+  await shows(page, 'Yes, web in dc2 → mail')
+  await assertUsable(page, 'the intention check for a caller in another datacenter')
   await page.goto('/ui/dc1/intentions?from=web&of=dc2&to=post')
   await shows(page, 'No, by the default policy')
 
   await page.goto('/ui/dc1/services/web/intentions')
-  await page.getByRole('link', { name: /web of dc1.*post/ }).waitFor()
-  assert.equal(await page.getByRole('link', { name: /web of dc2/ }).count(), 0)
+  await page.getByRole('link', { name: /web in dc1.*post/ }).waitFor()
+  assert.equal(await page.getByRole('link', { name: /web in dc2/ }).count(), 0)
   assert.deepEqual(federation.browser.errors, [])
 })

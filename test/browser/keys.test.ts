@@ -1,5 +1,5 @@
 /**
- * Keys and values in the web interface: made, changed by several people at once, locked, coloured, and deleted by folders.
+ * The KV store in the web UI: creating keys, concurrent edits, locks, syntax highlighting and deleting folders.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -13,7 +13,7 @@ before(async () => {
 })
 after(() => federation?.stop())
 
-test('a value is written only over the one that was shown', async () => {
+test('saving uses check-and-set against the value that was shown', async () => {
   const page = await federation.open('/ui/dc1/kv')
   await button(page, 'Create').click()
   await page.waitForURL(/\/ui\/dc1\/kv\/create$/)
@@ -32,17 +32,17 @@ test('a value is written only over the one that was shown', async () => {
 
   await value.fill('mine')
   await federation.client.expect('PUT', '/v1/kv/app/colour', { body: 'theirs' })
-  await shows(page, 'Somebody else has changed this since you began')
+  await shows(page, 'Someone else changed this while you were editing')
   await picture(page, 'conflict')
   await assertUsable(page, 'a conflict')
   assert.equal(await button(page, 'Save').isDisabled(), true)
-  await button(page, 'Keep mine, to be saved over it').click()
+  await button(page, 'Keep mine and overwrite theirs').click()
   await button(page, 'Save').click()
   await shows(page, 'Saved.')
   assert.equal(await kept(), 'mine')
   await value.fill('mine again')
   await federation.client.expect('PUT', '/v1/kv/app/colour', { body: 'theirs' })
-  await button(page, 'Take theirs').click()
+  await button(page, 'Use their version').click()
   assert.equal(await value.inputValue(), 'theirs')
 
   await button(page, 'Delete').click()
@@ -51,7 +51,7 @@ test('a value is written only over the one that was shown', async () => {
   assert.equal((await federation.client.request('GET', '/v1/kv/app/colour')).status, 404)
 })
 
-test('a lock is seen with its session, and given back when that is ended', async () => {
+test('a lock is shown with its session, and is released when the session is invalidated', async () => {
   const { client } = federation
   const made = await client.json('PUT', '/v1/session/create', { body: { Name: 'deploy' } })
   const acquire = (made as { ID: string }).ID
@@ -59,14 +59,14 @@ test('a lock is seen with its session, and given back when that is ended', async
   const page = await federation.open('/ui/dc1/kv/lock/edit')
   await shows(page, acquire)
   await page.locator('main .facts').getByRole('link', { name: 'server-dc1' }).click()
-  await button(page, 'End session deploy').click()
-  await page.locator('dialog[open]').getByRole('button', { name: 'End' }).click()
-  await shows(page, 'No lock depends on this node')
+  await button(page, 'Invalidate session deploy').click()
+  await page.locator('dialog[open]').getByRole('button', { name: 'Invalidate' }).click()
+  await shows(page, 'No lock sessions on this node')
   const [entry] = (await client.json('GET', '/v1/kv/lock')) as { Session?: string }[]
   assert.equal(entry?.Session, undefined)
 })
 
-test('a folder is made, and deleted with all keys below it once their number was said', async () => {
+test('a folder is created, and is deleted recursively only after the dialog has shown the key count', async () => {
   const page = await federation.open('/ui/dc1/kv/')
   const create = async (name: string) => {
     await button(page, 'Create').click()
@@ -81,29 +81,29 @@ test('a folder is made, and deleted with all keys below it once their number was
   await federation.client.expect('PUT', '/v1/kv/%3Cb%3E/deep/two', { body: '2' })
   await page.locator('main > nav').getByRole('link', { name: '<b>' }).click()
   await create('one')
-  await shows(page, 'There is such a key already')
+  await shows(page, 'This key already exists')
   await button(page, 'Cancel').click()
   await shows(page, '2 entries')
   const counting = /\/v1\/kv\/%3Cb%3E\/\?(?!.*separator).*keys=/
   await page.route(counting, (route) => route.fulfill({ status: 500, body: 'No cluster leader' }))
   await button(page, 'Delete the folder').click()
-  await shows(page, 'It is not known how many keys would be gone: No cluster leader')
+  await shows(page, 'Failed to count the keys that would be deleted: No cluster leader')
   assert.equal(await page.locator('dialog[open]').getByRole('button', { name: 'Delete' }).count(), 0)
   await page.locator('dialog[open]').getByRole('button', { name: 'Close' }).click()
   await page.unroute(counting)
   await button(page, 'Delete the folder').click()
   // The folder is a key itself.
   await page.getByRole('heading', { name: 'Delete 3 keys?' }).waitFor()
-  await assertUsable(page, 'the question before a folder is deleted')
+  await assertUsable(page, 'the confirmation dialog for deleting a folder')
   await page.locator('dialog[open]').getByRole('button', { name: 'Delete' }).click()
   await page.waitForURL(/\/ui\/dc1\/kv\/$/)
   assert.equal((await federation.client.request('GET', '/v1/kv/%3Cb%3E/', { query: { recurse: true } })).status, 404)
 })
 
-test('a name with dots, which a browser would resolve, leads to no other key', async () => {
+test('a key with dot segments, which a browser would normalize, does not resolve to another key', async () => {
   const { client } = federation
   const kept = async (path: string) => (await client.request('GET', path, { query: { raw: true } })).body.toString()
-  // The client sends paths as they are written.
+  // This client does not normalize paths.
   const [dotted, plain] = ['/v1/kv/team/../shop/price', '/v1/kv/shop/price']
   await client.expect('PUT', dotted, { body: 'dotted' })
   await client.expect('PUT', plain, { body: 'plain' })
@@ -124,7 +124,7 @@ test('a name with dots, which a browser would resolve, leads to no other key', a
   assert.deepEqual([await kept(dotted), await kept(plain)], ['', 'plain'])
 })
 
-test('values are coloured in their language, and the line is marked that is wrong', async () => {
+test('values get syntax highlighting, and the line with an error is marked', async () => {
   await federation.client.expect('PUT', '/v1/kv/app/settings.json', {
     body: '{\n  "name": "shop",\n  "port": 8080,\n  "regions": ["eu-north", "eu-west"]\n}',
     query: { flags: 42 },
@@ -136,31 +136,31 @@ test('values are coloured in their language, and the line is marked that is wron
   await value.fill('{\n  "port": 8080,\n}')
   await shows(page, /^Line 3: /)
   assert.equal(await page.locator('.wrong-line').textContent(), '}')
-  await assertUsable(page, 'a value that is no JSON')
+  await assertUsable(page, 'invalid JSON')
   await page.getByLabel('Language').selectOption('YAML')
   await value.fill('port: 1\n  deep: 2')
   await shows(page, /^Line \d: /)
   await page.getByLabel('Language').selectOption('HCL')
   await value.fill('service "{" {\n  port = [1, 2\n}')
-  await shows(page, 'Line 3: This "}" closes nothing')
+  await shows(page, 'Line 3: Unexpected "}"')
   await page.getByLabel('Language').selectOption('YAML')
   await value.fill('port: 1')
   await page.locator('.wrong-line').waitFor({ state: 'detached' })
   await button(page, 'Save').click()
   await shows(page, 'Saved.')
   const [entry] = (await federation.client.json('GET', '/v1/kv/app/settings.json')) as { Flags: number }[]
-  assert.equal(entry?.Flags, 42, 'what programs mark it with stays')
+  assert.equal(entry?.Flags, 42, 'saving preserves the flags')
 })
 
-test('a value that is no text is shown as it is, and cannot be damaged', async () => {
+test('a binary value is shown as hex and cannot be edited', async () => {
   await federation.client.expect('PUT', '/v1/kv/picture', { body: Buffer.from([0xff, 0x00, 0x9f]) })
   const page = await federation.open('/ui/dc1/kv/picture/edit')
   await shows(page, 'ff 00 9f')
   assert.equal(await button(page, 'Save').count(), 0)
-  await assertUsable(page, 'a value that is no text')
+  await assertUsable(page, 'a binary value')
 })
 
-test('who may only read keys is told so before anything is typed', async () => {
+test('a token that can only read keys sees a notice before the user edits anything', async () => {
   const { client, browser } = federation
   await client.expect('PUT', '/v1/kv/seen', { body: 'yes' })
   await client.json('PUT', '/v1/acl/policy', { body: { Name: 'keys', Rules: 'key_prefix "" { policy = "read" }' } })

@@ -1,5 +1,5 @@
 /**
- * A federation as `hanse up` starts it, with access control, and a browser on its primary: whoever opens a page has all rights.
+ * A federation started by `hanse up` with ACLs, and a browser on its primary. Pages open with the bootstrap token.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
@@ -12,7 +12,7 @@ import { type OpenOptions, TestBrowser } from './browser.ts'
 
 export class LocalFederation {
   readonly browser: TestBrowser
-  /** Asks the primary, with all rights. */
+  /** Client for the primary, with the bootstrap token. */
   readonly client: HttpClient
   /** "host:port" of the primary. */
   readonly server: string
@@ -48,7 +48,7 @@ export class LocalFederation {
     }
   }
 
-  /** Opens a page as somebody who may do everything. */
+  /** Opens a page, logged in with the bootstrap token. */
   open(path: string, options: OpenOptions = {}): Promise<Page> {
     return this.browser.open(path, { token: this.token, ...options })
   }

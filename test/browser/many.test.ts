@@ -1,5 +1,6 @@
 /**
- * A datacenter with 5,000 services and 50,000 instances: lists scroll as smoothly as short ones, and ask no more.
+ * A datacenter with 5,000 services and 50,000 instances: long lists scroll as smoothly as short lists, with no extra
+ * requests.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -9,14 +10,14 @@ import { longestTaskMs, scrollAll } from './tasks.ts'
 
 const SERVICES = 5_000
 const INSTANCES = 50_000
-/** One service has so many, the others share the rest. */
+/** Instance count of the largest service. The other services share the rest. */
 const OF_ONE = 5_009
 const NODES = 500
-/** The most that a transaction takes. */
+/** Maximum number of operations in a transaction. */
 const AT_ONCE = 128
-/** So many transactions are under way at a time: the store writes them together. */
+/** Number of concurrent transactions. The store writes them in one batch. */
 const TOGETHER = 8
-/** A longer task is felt. */
+/** Users notice a longer main-thread task. */
 const MAX_TASK_MS = 50
 
 const bed = new TestBed()
@@ -67,7 +68,7 @@ const LISTS = [
 ]
 
 for (const { path, says, last, asks } of LISTS) {
-  test(`${path} scrolls without a task that is felt, and asks only for what it shows`, async (t) => {
+  test(`${path} scrolls without long tasks, and requests only the data that it shows`, async (t) => {
     const page = await browser.open('/ui/dc1/settings')
     const asked = new Set<string>()
     page.on('request', (request) => asked.add(new URL(request.url()).pathname))

@@ -1,5 +1,5 @@
 /**
- * The front page of a federation that is larger than tests can start: what the server of a real one answers, many times over.
+ * The overview page of a federation too large to start in a test, simulated by multiplying a real server's response.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -8,7 +8,7 @@ import type { FederationStatus } from '#client'
 import { TestBed } from '../support/federation.ts'
 import { assertUsable, picture, shows, TestBrowser } from './browser.ts'
 
-/** In the order of the page. */
+/** In the order in which the page lists them. */
 const NAMES = [
   'dc1',
   'amsterdam',
@@ -39,10 +39,10 @@ after(async () => {
   await bed.stop()
 })
 
-/** Whether a datacenter does not reach another one. */
+/** Whether one datacenter cannot reach another. */
 type IsBroken = (from: string, to: string) => boolean
 
-/** Has the page see twelve datacenters. */
+/** Intercepts the page's API requests to simulate twelve datacenters. */
 async function multiply(page: Page, isBroken: IsBroken): Promise<void> {
   await page.route('**/v1/catalog/datacenters', (route) => route.fulfill({ json: NAMES }))
   await page.route('**/v1/internal/federation-status*', async (route) => {
@@ -71,7 +71,7 @@ async function multiply(page: Page, isBroken: IsBroken): Promise<void> {
   })
 }
 
-test('twelve datacenters with 500 leafs each are a map, a list that the keyboard narrows, and a calendar', async () => {
+test('twelve datacenters with 500 leaf certificates each render as a map, a list with a keyboard filter, and a calendar', async () => {
   for (const [how, options] of Object.entries({ light: {}, dark: { isDark: true }, small: { isSmall: true } })) {
     const page = await browser.open('/ui/nothing', options)
     await multiply(page, (from, to) => from === 'london' && to === 'dublin')
@@ -83,7 +83,7 @@ test('twelve datacenters with 500 leafs each are a map, a list that the keyboard
       .first()
       .getByRole('button', { name: /^Critical/ })
     assert.match(await broken.innerText(), /dublin\W+london/)
-    await page.getByRole('heading', { name: 'london does not reach dublin' }).waitFor()
+    await page.getByRole('heading', { name: 'london cannot reach dublin' }).waitFor()
     await page
       .getByRole('table', { name: /Between/ })
       .getByText('connection refused')
@@ -110,31 +110,31 @@ test('twelve datacenters with 500 leafs each are a map, a list that the keyboard
     const certificates = page.getByRole('region', { name: 'Certificates' })
     await certificates.getByText('6000').click()
     await certificates.getByText('service-0', { exact: true }).first().waitFor()
-    await certificates.getByText('and 5900 that end later').waitFor()
+    await certificates.getByText('and 5900 that expire later').waitFor()
     await assertUsable(page, `twelve datacenters, ${how}`)
-    // What the page still asks for is answered by nobody when it is closed.
+    // Intercepted requests that are still in flight fail when the page closes.
     await page.unrouteAll({ behavior: 'ignoreErrors' })
     await page.close()
   }
-  await shows(await browser.open('/ui/'), 'the only one')
+  await shows(await browser.open('/ui/'), 'the only datacenter')
   assert.deepEqual(browser.errors, [])
 })
 
 const VERDICTS: Readonly<Record<string, IsBroken>> = {
-  'No datacenter reaches paris': (from, to) => from !== to && to === 'paris',
-  '2 datacenters do not reach paris': (from, to) => to === 'paris' && ['milan', 'london'].includes(from),
-  'milan and paris do not reach each other': (from, to) => [from, to].sort().join() === 'milan,paris',
+  'No datacenter can reach paris': (from, to) => from !== to && to === 'paris',
+  '2 datacenters cannot reach paris': (from, to) => to === 'paris' && ['milan', 'london'].includes(from),
+  'milan and paris cannot reach each other': (from, to) => [from, to].sort().join() === 'milan,paris',
   'milan is cut off from all other datacenters': (from, to) => from !== to && [from, to].includes('milan'),
   'milan is cut off from 2 datacenters': (from, to) => from === 'milan' && ['paris', 'london'].includes(to),
   '2 links between datacenters are broken': (from, to) => ['milan,paris', 'dc1,dublin'].includes([from, to].join()),
 }
 
-test('the front page names what is broken before it says anything else', async () => {
+test('the headline of the overview page names the broken links', async () => {
   const page = await browser.open('/ui/nothing')
   let isBroken: IsBroken = () => false
   await multiply(page, (from, to) => isBroken(from, to))
   await page.goto('/ui/')
-  await shows(page, 'The federation is whole: 12 datacenters reach each other')
+  await shows(page, 'The federation is healthy: all 12 datacenters are connected')
   for (const [words, next] of Object.entries(VERDICTS)) {
     isBroken = next
     await page.getByRole('heading', { name: words, exact: true }).waitFor()

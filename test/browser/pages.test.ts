@@ -1,5 +1,5 @@
 /**
- * The web interface as a user sees it: each page, in a real browser on a real federation with access control.
+ * End-to-end tests of every page of the web UI, in a real browser on a real federation with ACLs.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -8,14 +8,14 @@ import type { Request } from 'playwright-core'
 import { assertUsable, button, follow, picture, shows } from './browser.ts'
 import { LocalFederation } from './local-federation.ts'
 
-/** Names that a page must show as they are: one that would run, one that is long, one that is written from right to left. */
+/** Names that pages must display literally: a script, a very long name, and right-to-left text. */
 const HOSTILE = ['<script>alert(1)</script>', 'x'.repeat(180), 'שירות-מאוד-חשוב'] as const
-/** Of script, style sheet, typeface and icon, compressed. */
+/** Compressed size budget for the script, stylesheet, font and icon. */
 const MAX_FIRST_BYTES = 150 * 1024
-/** It is to be 1 s; a busy machine may take longer, and the quickest of a few visits says most. */
+/** The target is 1 s. A busy machine may take longer, so the test uses the fastest of several visits. */
 const MAX_FIRST_PAGE_MS = 5_000
 const VISITS = 4
-/** As long as answers are followed that no page shows any more; see live.ts. */
+/** How long the UI keeps watching a query that no page displays; see live.ts. */
 const LINGER_MS = 500
 
 let federation: LocalFederation
@@ -25,7 +25,7 @@ before(async () => {
 })
 after(() => federation?.stop())
 
-/** A service whose every field has the name, on a node of that name, with a check that fails. */
+/** Registers a service with the name in every field, on a node with that name, with a failing check. */
 async function register(name: string): Promise<void> {
   const Check = { CheckID: `check ${name}`, Name: name, Status: 'critical', Output: name, Notes: name, ServiceID: name }
   const Service = { ID: name, Service: name, Tags: [name], Meta: { note: name }, Port: 80 }
@@ -46,7 +46,7 @@ async function register(name: string): Promise<void> {
   })
 }
 
-test('the files are small, kept by browsers, and allow nothing that this server did not send', async (t) => {
+test('the assets are small and cacheable, and the CSP allows only resources from this server', async (t) => {
   const ask = (path: string) => fetch(`http://${federation.server}${path}`, { redirect: 'manual' })
   for (const path of ['/', '/ui']) assert.equal((await ask(path)).headers.get('location'), '/ui/')
   const page = await ask('/ui/dc1/services/any%2Fname')
@@ -70,10 +70,10 @@ test('the files are small, kept by browsers, and allow nothing that this server 
   assert.equal((await ask('/ui/assets/main-of-an-older-server.js')).status, 404)
 })
 
-test('who has no token is told what is missing, logs in with one that there is, and out', async () => {
+test('an anonymous user sees the missing permission, logs in with a valid token, and logs out', async () => {
   const page = await federation.browser.open('/ui/')
   await shows(page, /lacks permission 'agent:read'/)
-  await assertUsable(page, 'a page that is not permitted')
+  await assertUsable(page, 'a page that shows a permission error')
   await page.goto('/ui/dc1/services')
   await shows(page, 'service:read and node:read')
   await picture(page, 'denied')
@@ -82,7 +82,7 @@ test('who has no token is told what is missing, logs in with one that there is, 
   await assertUsable(page, 'the login')
   await page.getByLabel('The SecretID of your token').fill('00000000-0000-0000-0000-00000000000f')
   await page.keyboard.press('Enter')
-  await page.getByText('The server knows no such token.').waitFor()
+  await page.getByText('The server does not recognize this token.').waitFor()
   await page.getByLabel('The SecretID of your token').fill(federation.token)
   await page.keyboard.press('Enter')
   await shows(page, 'hello-dc1')
@@ -90,30 +90,30 @@ test('who has no token is told what is missing, logs in with one that there is, 
   assert.equal(await page.evaluate('localStorage.length + document.cookie.length'), 0)
 
   await button(page, 'Log out').click()
-  await shows(page, 'Not permitted')
+  await shows(page, 'Permission denied')
   assert.equal(await page.evaluate('sessionStorage.length'), 0)
 })
 
-test('the front page says that the federation is whole, with each link in both directions', async () => {
+test('the overview page shows a healthy federation, with each link in both directions', async () => {
   const page = await federation.open('/ui/')
-  await shows(page, 'The federation is whole: 2 datacenters reach each other')
+  await shows(page, 'The federation is healthy: all 2 datacenters are connected')
   const link = page.getByRole('table', { name: 'Between dc1 and dc2' })
-  await link.getByText('reached').nth(1).waitFor()
+  await link.getByText('connected').nth(1).waitFor()
   for (const type of ['config entries', 'policies', 'tokens']) await link.getByText(type).waitFor()
-  // The gateways tell every few seconds what they pass on.
+  // Gateways report their traffic every few seconds.
   await link
-    .getByText(/B\/s there, .*B\/s back/)
+    .getByText(/B\/s sent, .*B\/s received/)
     .nth(1)
     .waitFor()
-  const changes = page.getByRole('region', { name: 'What has changed' })
-  await changes.getByText('The primary "dc1" is reached').waitFor()
+  const changes = page.getByRole('region', { name: 'Recent changes' })
+  await changes.getByText('The primary "dc1" is reachable').waitFor()
   assert.match((await changes.getByRole('time').first().getAttribute('title')) ?? '', /\d:\d\d:\d\d/)
   const certificates = page.getByRole('region', { name: 'Certificates' })
   await certificates.getByText('server', { exact: true }).click()
   await certificates.getByText('server.dc2.consul').waitFor()
 })
 
-test('the menu of datacenters says what each is, and keeps the page; by keyboard alone', async () => {
+test('the datacenter menu marks the primary, stays on the same page, and works with the keyboard', async () => {
   const page = await federation.open('/ui/dc1/services')
   await shows(page, 'hello-dc1')
   await page.keyboard.press('Tab')
@@ -132,7 +132,7 @@ test('the menu of datacenters says what each is, and keeps the page; by keyboard
   await shows(page, 'hello-dc1')
 })
 
-test('services are listed of one datacenter or all, searched and filtered, down to the output of a check', async () => {
+test('services of one or all datacenters can be listed, searched, filtered, and opened down to the check output', async () => {
   const page = await federation.open('/ui/dc1/services')
   await shows(page, /^\d+ services$/)
   await page.getByRole('combobox', { name: 'In', exact: true }).selectOption('all datacenters')
@@ -141,7 +141,7 @@ test('services are listed of one datacenter or all, searched and filtered, down 
   await shows(page, /^2 of \d+ services$/)
   await page.getByLabel('Health').selectOption('Critical')
   await shows(page, /^0 of \d+ services$/)
-  // The address has it all, for whoever it is sent to.
+  // The URL holds the whole state, so that it can be shared.
   assert.match(page.url(), /\?in=all&search=HELLO&health=critical$/)
   await page.reload()
   await shows(page, /^0 of \d+ services$/)
@@ -160,7 +160,7 @@ test('services are listed of one datacenter or all, searched and filtered, down 
   await shows(page, 'hello-dc2-sidecar-proxy')
 })
 
-test('a change is seen at once, without a reload', async () => {
+test('a change appears immediately, without a reload', async () => {
   const page = await federation.open('/ui/dc1/services')
   await shows(page, 'hello-dc1')
   const Service = { ID: 'late', Service: 'late' }
@@ -172,7 +172,7 @@ test('a change is seen at once, without a reload', async () => {
   await page.locator('main').getByText('late').waitFor({ state: 'detached' })
 })
 
-test('a page is live again for who comes back at the moment when its answers are let go', async () => {
+test('live updates resume if the user returns just as the watches of a page are released', async () => {
   const page = await federation.open('/ui/dc1/intentions')
   await shows(page, 'hello-dc1')
   await page.clock.install()
@@ -192,7 +192,7 @@ test('a page is live again for who comes back at the moment when its answers are
   })
 })
 
-test('a page that nobody sees asks nothing', async () => {
+test('a hidden page sends no requests', async () => {
   const page = await federation.open('/ui/dc1/services')
   await shows(page, 'hello-dc1')
   const isWait = (request: Request) => /summary.*wait=/.test(request.url())
@@ -204,12 +204,12 @@ test('a page that nobody sees asks nothing', async () => {
   await Promise.all([page.waitForRequest(isWait), show(false)])
 })
 
-test('nodes are listed with the server that leads', async () => {
+test('the node list marks the leader', async () => {
   const page = await federation.open('/ui/dc1/nodes')
-  await page.getByRole('link', { name: /server-dc1 Leading server/ }).waitFor()
+  await page.getByRole('link', { name: /server-dc1 Leader/ }).waitFor()
 })
 
-test('hostile names are shown as they are, on every page', async () => {
+test('hostile names are displayed literally on every page', async () => {
   for (const name of HOSTILE) await register(name)
   const page = await federation.open('/ui/dc1/services')
   for (const name of HOSTILE) {
@@ -243,7 +243,7 @@ test('hostile names are shown as they are, on every page', async () => {
     assert.equal(await page.getByLabel('Value').inputValue(), name)
   }
 
-  // The front page names what fails in any datacenter, until it is mended.
+  // The overview page lists failing checks from all datacenters until they are fixed.
   await follow(page, '/ui/')
   await shows(page, '3 failing checks')
   for (const name of HOSTILE) await page.locator('main').getByRole('link', { name }).waitFor()
@@ -256,7 +256,7 @@ test('hostile names are shown as they are, on every page', async () => {
   assert.deepEqual(federation.browser.errors, [])
 })
 
-test('a list in which nothing is found says so, and shows all again', async () => {
+test('a search without matches reports that, and "Show all" resets it', async () => {
   const page = await federation.open('/ui/')
   for (const list of ['services', 'nodes', 'intentions', 'kv', 'config', 'acls/tokens', 'acls/policies']) {
     await follow(page, `/ui/dc1/${list}?search=there-is-no-such-name`)
@@ -267,7 +267,7 @@ test('a list in which nothing is found says so, and shows all again', async () =
   }
 })
 
-test('every page can be used by everyone: on a telephone, in the dark, with a screen reader', async () => {
+test('every page is accessible: on a phone, in dark mode, and with a screen reader', async () => {
   const names = [
     'services?in=all',
     'nodes',
@@ -285,7 +285,7 @@ test('every page can be used by everyone: on a telephone, in the dark, with a sc
     'acls/auth-methods',
     'acls/auth-methods/create',
     'nothing',
-    // Last: by then its servers know how far they are from each other.
+    // Last, so that the servers have measured their round-trip times by then.
     'federation',
   ]
   for (const [how, options] of Object.entries({ light: {}, dark: { isDark: true }, small: { isSmall: true } })) {
@@ -300,7 +300,9 @@ test('every page can be used by everyone: on a telephone, in the dark, with a sc
   assert.deepEqual(federation.browser.errors, [])
 })
 
-/** How long it takes until a page has what a selector finds. Each window loads all anew, as the first visit does. */
+/**
+ * Measures the time until a selector matches on a page. Each context starts with an empty cache, like a first visit.
+ */
 async function firstDataMs(path: string, selector: string): Promise<number> {
   const page = await federation.open(path)
   const shown = await page.waitForFunction((what) => {
@@ -312,7 +314,7 @@ async function firstDataMs(path: string, selector: string): Promise<number> {
   return ms
 }
 
-test('with 1,000 nodes the first page is there at once', async (t) => {
+test('the first page loads quickly with 1,000 nodes', async (t) => {
   const names = Array.from({ length: 1_000 }, (_, index) => `node-${String(index).padStart(3, '0')}`)
   for (let at = 0; at < names.length; at += 125) {
     const body = names

@@ -1,5 +1,5 @@
 /**
- * Services, nodes and settings in a browser, with the example of a shop in which not all is well.
+ * The service, node and settings pages in a browser, using an example shop with some failing checks.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -16,7 +16,7 @@ before(async () => {
 })
 after(() => federation?.stop())
 
-test('services are narrowed by kind and by who registered them', async () => {
+test('services can be filtered by kind and by source', async () => {
   const page = await federation.open('/ui/dc1/services?in=all')
   const names = () => page.locator('main .rows .name').allTextContents()
   await shows(page, 'recommend')
@@ -24,13 +24,13 @@ test('services are narrowed by kind and by who registered them', async () => {
   await page.getByLabel('Source').selectOption('Kubernetes')
   await shows(page, /^7 of \d+ services$/)
   assert.deepEqual(await names(), ['basket', 'checkout', 'catalogue', 'mobile', 'payments', 'recommend', 'web'])
-  await page.getByLabel('Source').selectOption('not said')
+  await page.getByLabel('Source').selectOption('none')
   await page.getByLabel('Kind').selectOption('Mesh gateway')
   await shows(page, /^2 of \d+ services$/)
   assert.deepEqual(await names(), ['mesh-gateway', 'mesh-gateway'])
   await page.getByLabel('Search by name or tag').fill('pci')
-  await shows(page, 'Nothing fits')
-  await assertUsable(page, 'a list of which nothing fits')
+  await shows(page, 'No matches')
+  await assertUsable(page, 'a list without matches')
   await button(page, 'Show all').click()
   await shows(page, /^\d+ services$/)
   assert.match(page.url(), /services\?in=all$/)
@@ -51,18 +51,18 @@ test('services are narrowed by kind and by who registered them', async () => {
   assert.equal(await page.evaluate('navigator.clipboard.readText()'), '10.1.0.11:8081')
 })
 
-test('a part that may not be seen says what it takes', async () => {
+test('a tab that the token cannot read names the required permission', async () => {
   const page = await federation.browser.open('/ui/')
   for (const part of ['instances', 'topology', 'routing', 'intentions', 'tags', 'instances/worker-1/web-1']) {
     await page.goto(`/ui/dc1/services/web/${part}`)
-    await shows(page, 'Not permitted')
+    await shows(page, 'Permission denied')
     await shows(page, /:read on web/)
   }
   await page.goto('/ui/dc1/nodes/worker-1')
   await shows(page, 'node:read on worker-1')
 })
 
-test('who may see one service is told what it takes to see the others', async () => {
+test('a token that can read one service is shown the permissions required to see the others', async () => {
   const { client } = federation
   const Rules = 'service "web" { policy = "read" } node_prefix "" { policy = "read" }'
   await client.json('PUT', '/v1/acl/policy', { body: { Name: 'web-team', Rules } })
@@ -76,12 +76,12 @@ test('who may see one service is told what it takes to see the others', async ()
   }
   for (const [path, rights] of Object.entries(places)) {
     await follow(page, `/ui/dc1/${path}`)
-    await shows(page, `Your token may not see everything here: it takes ${rights} on all names.`)
+    await shows(page, `Your token may not see everything here: that requires ${rights} on all names.`)
     assert.equal(await page.getByText('may not see everything').count(), 1)
   }
 })
 
-test('the menu of datacenters keeps the service, and the part of it', async () => {
+test('the datacenter menu stays on the same service and tab', async () => {
   const page = await federation.open('/ui/dc1/services/payments/tags')
   await shows(page, 'No tags')
   await button(page, 'Datacenter dc1, choose another').click()
@@ -90,7 +90,7 @@ test('the menu of datacenters keeps the service, and the part of it', async () =
   assert.match(page.url(), /\/ui\/dc2\/services\/payments\/tags$/)
 })
 
-test('a service is drawn with its calls in all datacenters, and a call is denied and allowed there, by keyboard', async () => {
+test("the topology shows a service's calls in all datacenters, and a call can be denied and allowed with the keyboard", async () => {
   const page = await federation.open('/ui/dc1/services/web')
   await page.getByRole('link', { name: 'Topology' }).click()
   await page.getByRole('link', { name: 'mobile dc2' }).waitFor()
@@ -101,58 +101,58 @@ test('a service is drawn with its calls in all datacenters, and a call is denied
   await button(page, 'web calls checkout: allowed. Change it').focus()
   await page.keyboard.press('Enter')
   await page
-    .getByText('It is allowed by the intention web → checkout, which is about callers of all datacenters.')
+    .getByText('This call is allowed by the intention web → checkout, which applies to callers in all datacenters.')
     .waitFor()
-  await assertUsable(page, 'the window of a call')
-  await page.getByRole('radio', { name: 'web of all datacenters' }).check()
+  await assertUsable(page, 'the dialog for a call')
+  await page.getByRole('radio', { name: 'web in all datacenters' }).check()
   await page.getByRole('radio', { name: 'denied' }).check()
   await page.keyboard.press('Enter')
   await button(page, 'web calls checkout: denied. Change it').waitFor()
   const query = { source: 'web', destination: 'checkout' }
   const kept = await federation.client.json('GET', '/v1/connect/intentions/exact', { query })
   assert.partialDeepStrictEqual(kept, { Action: 'deny', Description: 'Orders' })
-  // Somebody else decides it while the window is open, and that stays.
+  // Another user changes the intention while the dialog is open. That change is not overwritten.
   await button(page, 'web calls checkout: denied. Change it').click()
   const closed = { Action: 'deny', Description: 'Closed' }
   await federation.client.json('PUT', '/v1/connect/intentions/exact', { query, body: closed })
-  await page.getByRole('radio', { name: 'web of all datacenters' }).check()
+  await page.getByRole('radio', { name: 'web in all datacenters' }).check()
   await page.getByRole('radio', { name: 'allowed' }).check()
   await button(page, 'Save').click()
-  await page.getByText('somebody else has changed this since you began').waitFor()
+  await page.getByText('someone else changed this while you were editing').waitFor()
   await button(page, 'Cancel').click()
   assert.partialDeepStrictEqual(await federation.client.json('GET', '/v1/connect/intentions/exact', { query }), closed)
 
   await button(page, 'web calls catalogue: denied. Change it').click()
-  await page.getByText('It is denied by the default policy: no intention is about it.').waitFor()
+  await page.getByText('This call is denied by the default policy: no intention matches it.').waitFor()
   await page.getByRole('radio', { name: 'allowed' }).check()
   await button(page, 'Create the intention').click()
   await button(page, 'web calls catalogue: allowed. Change it').waitFor()
 
-  // What this window cannot change it leads to.
+  // For intentions that the dialog cannot edit, it shows where to edit them.
   await button(page, 'web calls recommend: denied. Change it').click()
   await page.getByText('kubectl get serviceintentions').waitFor()
   await button(page, 'Close').click()
   await page.goto('/ui/dc1/services/catalogue/topology')
-  await button(page, 'basket calls catalogue: by request. Change it').click()
-  await page.getByRole('link', { name: 'See the intention' }).click()
+  await button(page, 'basket calls catalogue: per request. Change it').click()
+  await page.getByRole('link', { name: 'View the intention' }).click()
   await page.waitForURL(/intentions\/basket\/catalogue$/)
   await page.locator('main').getByRole('link', { name: 'Intentions' }).click()
   await page.getByRole('link', { name: /basket.*catalogue/ }).waitFor()
   await page.goto('/ui/dc1/services/web/topology')
 
-  // The other end of a call across datacenters shows it as well.
+  // The destination of a cross-datacenter call shows the call too.
   await page.getByRole('link', { name: 'recommend dc2' }).click()
   await page.getByRole('link', { name: 'web dc1' }).waitFor()
   assert.match(page.url(), /\/ui\/dc2\/services\/recommend\/topology$/)
 })
 
-test('whether one service may call another is answered, with what decides it', async () => {
+test('the intention check shows whether one service may call another, and which intention decides', async () => {
   const page = await federation.open('/ui/dc1/intentions')
-  const [caller, called] = [page.getByLabel('The service that calls'), page.getByLabel('The service that is called')]
+  const [caller, called] = [page.getByLabel('Source service'), page.getByLabel('Destination service')]
   const answers = {
     'No, every service → payments': ['recommend', 'payments'],
     'Yes, checkout → payments': ['checkout', 'payments'],
-    'It depends on the request: basket → catalogue': ['basket', 'catalogue'],
+    'Depends on the request (L7): basket → catalogue': ['basket', 'catalogue'],
     'No, by the default policy': ['mobile', 'postgres'],
   } as const
   for (const [answer, [from, to]] of Object.entries(answers)) {
@@ -160,18 +160,18 @@ test('whether one service may call another is answered, with what decides it', a
     await called.fill(to)
     await page.getByRole('status').getByText(answer, { exact: true }).waitFor()
   }
-  // Services of all datacenters are offered, and the address has the question.
+  // The form suggests services from all datacenters, and the URL holds the query.
   await page.locator('datalist option[value=recommend]').waitFor({ state: 'attached' })
   assert.match(page.url(), /\?from=mobile&to=postgres$/)
   await page.goto('/ui/dc1/intentions?from=web&to=payments')
   await shows(page, 'No, every service → payments')
   await picture(page, 'intentions')
-  await assertUsable(page, 'the question who may call whom')
+  await assertUsable(page, 'the intention check')
   await page.getByRole('status').getByRole('link').click()
   await page.waitForURL(/intentions\/\*\/payments$/)
 })
 
-test('the way of a request is drawn, each step with its config entry', async () => {
+test('the routing tab shows the discovery chain, with the config entry of each step', async () => {
   const page = await federation.open('/ui/dc1/services/catalogue/routing')
   for (const text of ['/similar…', 'PUT or POST, /edit…', 'all others', '90 %', 'v1 in dc1', 'else v1 in dc2']) {
     await page.locator('.step').getByText(text, { exact: true }).waitFor()
@@ -179,7 +179,7 @@ test('the way of a request is drawn, each step with its config entry', async () 
   const ends = page.locator('.step').getByRole('listitem')
   await ends
     .filter({ hasText: /^in dc1/ })
-    .getByText('no instance')
+    .getByText('no instances')
     .nth(1)
     .waitFor()
   await ends
@@ -192,7 +192,7 @@ test('the way of a request is drawn, each step with its config entry', async () 
   await page.waitForURL(/config\/service-resolver\/catalogue$/)
 })
 
-test('the way of a request says where it ends now: where instances are healthy, else in the next datacenter', async () => {
+test('the routing tab shows the current target: the datacenter with healthy instances, or the next failover datacenter', async () => {
   const { client } = federation
   const register = (Datacenter: string, id: number, Status: string) =>
     client.expect('PUT', '/v1/catalog/register', {
@@ -226,7 +226,7 @@ test('the way of a request says where it ends now: where instances are healthy, 
     .filter({ hasText: /^in dc1/ })
     .locator('.passing', { hasText: '1 of 2 healthy' })
     .waitFor()
-  // What waits for the other to fail is told, and not marked.
+  // A standby failover target is listed but not highlighted.
   await ends
     .filter({ hasText: /^else in dc2/ })
     .locator('.soft', { hasText: '1 healthy' })
@@ -237,7 +237,7 @@ test('the way of a request says where it ends now: where instances are healthy, 
   }
 })
 
-test('names in drawings are never cut off for want of room, however wide the window is', async () => {
+test('names in diagrams are not truncated at any window width', async () => {
   const page = await federation.open('/ui/')
   const places = { 'services/web/topology': '.topology .name', 'services/catalogue/routing': '.step bdi' }
   for (const [path, names] of Object.entries(places)) {
@@ -253,33 +253,33 @@ test('names in drawings are never cut off for want of room, however wide the win
   }
 })
 
-test('the addresses that Consul has for parts of services, instances and nodes lead to them', async () => {
+test("Consul's URLs for the tabs of services, instances and nodes open those tabs", async () => {
   const instance = 'services/web/instances/worker-1/web-1'
   const parts = {
     'services/web/instances': 'worker-1',
     'services/web/topology': 'Called by',
     'services/web/upstreams': 'Called by',
-    'services/web/intentions': 'Who may call it',
+    'services/web/intentions': 'Inbound calls',
     'services/web/tags': 'public',
     'services/front/upstreams': /shop\.example/,
     'services/payments/instances': 'It runs in dc2 (2 healthy)',
-    'services/nobody/instances': 'It runs in no other datacenter either.',
+    'services/nobody/instances': 'It does not run in any other datacenter either.',
     'routing-config/catalogue': 'else v1 in dc2',
     'services/postgres/routing': 'Requests go to 1 healthy instance in dc1',
     'services/postgres/topology': 'No calls through the mesh',
     [`${instance}/health-checks`]: 'web answers',
     [`${instance}/upstreams`]: '127.0.0.1:5003',
-    [`${instance}/exposed-paths`]: 'port 20200 leads to 8080',
+    [`${instance}/exposed-paths`]: 'port 20200 forwards to 8080',
     [`${instance}/addresses`]: '203.0.113.10:8080',
     [`${instance}/metadata`]: 'external-source',
-    'services/postgres/instances/db-1/postgres-1/upstreams': 'No sidecar proxy stands beside this instance',
+    'services/postgres/instances/db-1/postgres-1/upstreams': 'This instance has no sidecar proxy',
     'nodes/worker-1/health-checks': /503 Service Unavailable/,
     'nodes/worker-1/service-instances': 'web-1-sidecar-proxy',
     'nodes/worker-1/round-trip-time': 'Median',
-    'nodes/worker-1/lock-sessions': 'No lock depends on this node',
+    'nodes/worker-1/lock-sessions': 'No lock sessions on this node',
     'nodes/server-dc1/metadata': 'consul-version',
     'overview/server-status': '1 failing check: basket in dc1',
-    peers: 'The federation is whole: 2 datacenters reach each other',
+    peers: 'The federation is healthy: all 2 datacenters are connected',
   }
   const page = await federation.open('/ui/', { isSmall: true, isDark: true })
   for (const [path, text] of Object.entries(parts)) {
@@ -290,7 +290,7 @@ test('the addresses that Consul has for parts of services, instances and nodes l
   assert.deepEqual(federation.browser.errors, [])
 })
 
-test('a node says how far it is from the others, nearest first', async () => {
+test('a node shows its round-trip times to the other nodes, nearest first', async () => {
   const page = await federation.open('/ui/dc1/nodes')
   await page.getByRole('link', { name: 'worker-1' }).waitFor()
   await picture(page, 'nodes')
@@ -302,28 +302,28 @@ test('a node says how far it is from the others, nearest first', async () => {
   await picture(page, 'node')
 })
 
-test('every component can be used in each of its states, in light and dark, wide and small', async () => {
+test('every component is accessible in each of its states, in light and dark mode, on wide and small screens', async () => {
   for (const options of [{}, { isDark: true, isSmall: true }]) {
     const page = await federation.open('/ui/dc1/components', options)
-    await shows(page, 'In the place of an answer')
+    await shows(page, 'Loading, empty and error states')
     await assertUsable(page, `components, ${JSON.stringify(options)}`)
     await button(page, 'Dangerous').click()
     await button(page, 'Delete').click()
     await page.getByText('This is an example: nothing was deleted').waitFor()
-    await assertUsable(page, `a window, ${JSON.stringify(options)}`)
+    await assertUsable(page, `a dialog, ${JSON.stringify(options)}`)
   }
   assert.deepEqual(federation.browser.errors, [])
 })
 
-test('settings are kept in the browser: the colours, and whether pages change by themselves', async () => {
-  // Consul's address of the page.
+test('the browser stores the settings for the theme and for live updates', async () => {
+  // Consul's URL for this page.
   const page = await federation.open('/ui/dc1/setting')
   const ground = () => page.evaluate('getComputedStyle(document.body).backgroundColor')
   const light = await ground()
   await picture(page, 'settings')
   await page.getByLabel('Dark').check()
   assert.notEqual(await ground(), light)
-  await assertUsable(page, 'settings in the dark')
+  await assertUsable(page, 'settings in dark mode')
   await page.getByLabel('Show changes as they happen').uncheck()
   assert.ok(!JSON.stringify(await page.evaluate('({ ...localStorage })')).includes(federation.token))
 
@@ -338,10 +338,10 @@ test('settings are kept in the browser: the colours, and whether pages change by
   await shows(page, 'first')
   assert.notEqual(await ground(), light)
   await lock('second')
-  // What is changed here is shown, and with it what others have changed meanwhile.
-  await button(page, 'End session first').click()
+  // A write refreshes the page, which then also shows the changes that others made in the meantime.
+  await button(page, 'Invalidate session first').click()
   assert.equal(await page.getByText('second').count(), 0)
-  await page.locator('dialog[open]').getByRole('button', { name: 'End' }).click()
+  await page.locator('dialog[open]').getByRole('button', { name: 'Invalidate' }).click()
   await shows(page, 'second')
   assert.equal(await page.getByText('first').count(), 0)
   assert.deepEqual(waits, [])

@@ -1,21 +1,21 @@
 /**
- * An example for pages: a shop over two datacenters, run by Kubernetes and by hand, where not all is well.
+ * Example data for the UI: a shop in two datacenters, registered by Kubernetes and manually, with some failing checks.
  */
 import type { HttpClient } from '#client'
 
-/** A service with its instances, and what their sidecars are registered to call. */
+/** A service with its instances and the upstreams of their sidecars. */
 interface Example {
   readonly dc?: string
   readonly name: string
-  /** One instance on each. */
+  /** Each node runs one instance. */
   readonly nodes: readonly string[]
   readonly port: number
   readonly tags?: readonly string[]
-  /** Who registered it, where it is not Kubernetes. */
+  /** Whether the service is registered manually instead of by Kubernetes. */
   readonly byHand?: boolean
-  /** Without a sidecar it is no part of the mesh. */
+  /** Upstreams. If undefined, the service has no sidecar and is not in the mesh. */
   readonly calls?: readonly { readonly name: string; readonly dc?: string }[]
-  /** What the check of the first instance says, where it does not pass. */
+  /** Check result of the first instance, if it is not passing. */
   readonly wrong?: { readonly Status: string; readonly Output: string }
 }
 
@@ -75,7 +75,7 @@ const INTENTIONS = [
   { source: 'web', destination: 'basket', Action: 'deny', Description: 'Until it is repaired' },
 ]
 
-/** What a custom resource would make. */
+/** The config entry that a custom resource would create. */
 const MANAGED = {
   Kind: 'service-intentions',
   Name: 'recommend',
@@ -116,7 +116,7 @@ const ENTRIES = [
   },
 ]
 
-/** Where customers come in. */
+/** The ingress gateway for customers. */
 const FRONT = {
   Kind: 'ingress-gateway',
   Name: 'front',

@@ -1,21 +1,24 @@
 /**
- * How long a page keeps its browser from answering: the longest task while something is done.
+ * Measures how long a page blocks the browser's main thread: the longest task during an action.
  */
 import assert from 'node:assert/strict'
 import type { Page } from 'playwright-core'
 
-/** An event of Chromium's trace; times in microseconds. */
+/** A Chromium trace event. Times are in microseconds. */
 interface TraceEvent {
   readonly name: string
   readonly pid: number
   readonly tid: number
   readonly dur?: number
-  /** What the thread has computed for it, however busy the machine is with other things. */
+  /** Thread CPU time, which does not depend on the load of the machine. */
   readonly tdur?: number
   readonly args?: { readonly name?: string }
 }
 
-/** Does something, and answers with the longest task of the page meanwhile. @returns its computing time, in milliseconds */
+/**
+ * Runs an action and measures the page's longest task during that action.
+ * @returns the task's CPU time in milliseconds
+ */
 export async function longestTaskMs(page: Page, act: () => Promise<unknown>): Promise<number> {
   const browser = page.context().browser() ?? assert.fail('the page has no browser')
   await browser.startTracing(page, { categories: ['toplevel'] })
@@ -28,7 +31,7 @@ export async function longestTaskMs(page: Page, act: () => Promise<unknown>): Pr
   return Math.max(...tasks.map(({ tdur = 0 }) => tdur)) / 1_000
 }
 
-/** Scrolls as fast as a hand can, then to the end. */
+/** Scrolls as fast as a user can, then jumps to the end. */
 export async function scrollAll(page: Page): Promise<void> {
   await page.evaluate(`(async () => {
     for (let top = 0; top < 20_000; top += 300) {

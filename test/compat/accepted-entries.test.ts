@@ -1,6 +1,7 @@
 /**
- * A property: whatever the servers accept, Envoy ACKs. Random config entries, intentions and registrations are written while
- * a sidecar, a transparent sidecar and every kind of gateway follow them. `HANSE_SEED` picks another sequence.
+ * Property test: Envoy ACKs everything that the servers accept. Random config entries, intentions and registrations are
+ * written while a sidecar, a transparent sidecar and every kind of gateway watch them. `HANSE_SEED` selects another
+ * sequence.
  */
 import assert from 'node:assert/strict'
 import { env } from 'node:process'
@@ -24,7 +25,7 @@ const bed = new TestBed()
 const envoys = new Map<string, Envoy>()
 let datacenter: Datacenter
 let ports: TestPorts
-/** Registers the sidecar with explicit upstreams, with other settings. */
+/** Builds the registration of the sidecar with explicit upstreams, with the given settings. */
 let sidecar: (proxy: { readonly Upstreams: readonly object[] }) => object
 
 const registration = (Service: object) => ({ Node: NODE, Address: LOOPBACK, Service })
@@ -69,7 +70,7 @@ before(async () => {
   await Promise.all(
     Object.keys(proxies).map(async (id) => {
       const binary = id === 'web-proxy' || id === 'ingress' ? OLD_ENVOY : ENVOY
-      // Envoy looks up the random host names at the test's own server, which knows none of them.
+      // Envoy resolves the random host names at the test's own DNS server, which knows none of them.
       const proxy = { id, node: NODE, dnsPort: own.dns, binary }
       envoys.set(id, await startEnvoy(bed.programs, { folder: bed.root, datacenter, ...proxy }))
     }),
@@ -78,7 +79,7 @@ before(async () => {
 
 after(() => bed.stop())
 
-/** What any Envoy has rejected since its start, and what the server could not encode for one. */
+/** Returns the NACKs of all Envoys since they started, and the resources that the server failed to encode. */
 async function rejections(): Promise<string[]> {
   const logged = [...envoys].flatMap(([id, { program }]) =>
     (program.output.match(/(?<=delta config for ).* rejected: .*/g) ?? []).map(
@@ -90,10 +91,10 @@ async function rejections(): Promise<string[]> {
   }
   const known = status.Proxies.flatMap(({ ID, Refusals }) => (Refusals ?? []).map(({ Reason }) => `${ID}: ${Reason}`))
   // The server also lists settings that Hanse does not implement, and that it never sends.
-  return [...new Set([...logged, ...known])].filter((line) => !line.includes('not carried out'))
+  return [...new Set([...logged, ...known])].filter((line) => !line.includes('not supported'))
 }
 
-/** Changes something that every Envoy gets, and waits until each has it, and thus all that was written before. */
+/** Writes a marker that reaches every Envoy, and waits until each has it, and therefore all earlier writes. */
 async function untilAllHave(round: number): Promise<void> {
   const mark = `round-${round}-mark`
   const match = { PathPrefix: `/${mark}` }

@@ -1,5 +1,6 @@
 /**
- * The model that judges requests in chaos: strict outside of changes, and never about what a disturbance cannot explain.
+ * Tests for the model that checks requests in the chaos test: it is strict outside changes, and a disturbance never
+ * excuses a denied call that succeeds.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -18,7 +19,7 @@ function modelAt0() {
   return { model, lasting, isWrong }
 }
 
-test('a call that was denied may be answered until the second after the change, and not later', async () => {
+test('a denied call may succeed until one second after the change, but not later', async () => {
   const { model, lasting, isWrong } = modelAt0()
   await lasting(10)()
   await model.become(new Map([[CALL, 'failed']]), lasting(100))
@@ -28,7 +29,7 @@ test('a call that was denied may be answered until the second after the change, 
   assert.equal(isWrong('answered', settledMs + 1, settledMs + 9_000), true)
 })
 
-test('while something is disturbed a call may fail, but one that is denied is never answered', async () => {
+test('during a disturbance a call may fail, but a denied call never succeeds', async () => {
   const { model, lasting, isWrong } = modelAt0()
   await model.disturb([CALL], lasting(100))
   assert.deepEqual([isWrong('failed', 50), isWrong('failed', 101 + SETTLE_MS)], [false, true])

@@ -1,13 +1,13 @@
 /**
- * Who may call whom at which time, as far as a test has said so; and which requests contradict that.
+ * Model of the expected outcome of each call over time, used to find requests that contradict it.
  *
- * While a change is made, and for a second after it, both outcomes are right. A request is judged by its whole time: it is wrong
- * only if its outcome was right at no moment of it.
+ * During a change and for one second after it, both outcomes are valid. A request is wrong only if its outcome was
+ * invalid for its entire duration.
  */
 
 export type Outcome = 'answered' | 'failed'
 
-/** The time in which an outcome of a call is right. */
+/** An interval in which an outcome of a call is valid. */
 interface Span {
   readonly call: string
   readonly outcome: Outcome
@@ -15,7 +15,7 @@ interface Span {
   untilMs: number
 }
 
-/** One request that has ended. */
+/** A completed request. */
 export interface Made {
   readonly call: string
   readonly fromMs: number
@@ -23,7 +23,7 @@ export interface Made {
   readonly outcome: Outcome
 }
 
-/** How long a change may take to reach all proxies after it was made. */
+/** Maximum time for a change to reach all proxies. */
 export const SETTLE_MS = 1_000
 
 export class CallModel {
@@ -41,7 +41,7 @@ export class CallModel {
     return span
   }
 
-  /** Makes a change after which each of the calls ends as is said. */
+  /** Applies a change after which each call has the given outcome. */
   async become(wanted: ReadonlyMap<string, Outcome>, change: () => Promise<void>): Promise<void> {
     const ending = this.#spans.filter(
       ({ call, outcome, untilMs }) =>
@@ -52,7 +52,7 @@ export class CallModel {
     for (const span of ending) span.untilMs = this.#nowMs() + SETTLE_MS
   }
 
-  /** Makes a change during which calls may fail. None of them may be answered because of it. */
+  /** Applies a change during which calls may fail. The change must not let a denied call succeed. */
   async disturb(calls: readonly string[], change: () => Promise<void>): Promise<void> {
     const spans = calls.map((call) => this.#begin(call, 'failed'))
     await change()

@@ -1,9 +1,8 @@
 /**
- * Two datacenters that reach each other by gateways only, with a real Envoy as every sidecar and gateway; and all that may happen
- * to them.
+ * Chaos test environment: two datacenters connected only through mesh gateways, with a real Envoy for every sidecar and
+ * gateway, and the changes and faults that the test can inject.
  *
- * web and shop of the first datacenter call api of the second, whose requests are looked at; api calls web, of whose connections
- * only the caller is known.
+ * web and shop in the first datacenter call api, an HTTP (L7) service in the second. api calls web, a TCP (L4) service.
  */
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
@@ -22,7 +21,7 @@ import { HANSE, type Program } from '../support/programs.ts'
 const LOOPBACK = '127.0.0.1'
 const REQUEST_TIMEOUT_MS = 10_000
 const ROOTS = { path: '/v1/connect/ca/roots', kind: IndexedCARoots }
-/** Certificates are renewed within half a minute of a new root, and later where a server is down meanwhile. */
+/** Certificates are renewed within 30 seconds of a root rotation, or later if a server is down in the meantime. */
 const ROTATED_MS = 120_000
 const SERVERS_BACK_MS = 120_000
 
@@ -30,13 +29,13 @@ const SERVERS_BACK_MS = 120_000
 export const CALLS = ['web api', 'shop api', 'api web'] as const
 export type Call = (typeof CALLS)[number]
 
-/** An Envoy, with questions to its administration. */
+/** An Envoy, with a client for its admin API. */
 interface Proxy {
   readonly id: string
   readonly datacenter: Datacenter
   readonly program: Program
   readonly admin: HttpClient
-  /** Where others of the mesh reach it. */
+  /** The port for inbound mesh traffic. */
   readonly port: number
 }
 
@@ -59,7 +58,7 @@ export class ChaosWorld {
   #steps = 0
   #gatewaysMade = 0
 
-  /** @param applicationPort - where something answers for all instances; each has an application of its own otherwise */
+  /** @param applicationPort - port of an application shared by all instances; by default each instance gets its own */
   constructor(applicationPort?: number) {
     this.#applicationPort = applicationPort
   }
@@ -96,7 +95,7 @@ export class ChaosWorld {
       this.addInstance({ id: 'api', service: 'api', datacenter: dc2, upstreams: to('web', 'dc1', apiWeb) }),
     ])
     for (const call of CALLS) {
-      await eventually(`the call "${call}" is answered`, async () => assert.equal(await this.call(call), 'answered'))
+      await eventually(`the call "${call}" succeeds`, async () => assert.equal(await this.call(call), 'answered'))
     }
   }
 
@@ -120,7 +119,7 @@ export class ChaosWorld {
     const program = this.#bed.programs.start(name, [...command, '--', '--concurrency', '1', '--log-level', 'warning'])
     const admin = new HttpClient({ address: `${LOOPBACK}:${adminPort}` })
     await eventually(`${name} is ready`, async () => {
-      if (!program.running) throw new Error(`it ended:\n${program.output.slice(-2_000)}`)
+      if (!program.running) throw new Error(`Envoy exited:\n${program.output.slice(-2_000)}`)
       await admin.expect('GET', '/ready')
     })
     return { id, datacenter, program, admin, port }
@@ -143,7 +142,7 @@ export class ChaosWorld {
     })
   }
 
-  /** Another instance of a service that is there. */
+  /** Adds another instance of an existing service. */
   addAnother(id: string, like: string): Promise<void> {
     const instance = this.#instances.get(like)
     assert.ok(instance)
@@ -163,7 +162,7 @@ export class ChaosWorld {
     await this.#startSidecar(instance, Port)
   }
 
-  /** @returns its port */
+  /** @returns the application's port */
   async #startApplication(id: string): Promise<number> {
     const server = createServer((_, answer) => answer.end(id)).listen(0, LOOPBACK)
     this.#applications.push(server)
@@ -176,15 +175,15 @@ export class ChaosWorld {
     await this.#passes(datacenter, `${service}-sidecar-proxy`, `${id}-sidecar-proxy`)
   }
 
-  /** Takes an instance out of the catalog, and stops it when nobody calls it any more. */
+  /** Deregisters an instance, and stops it once it has no callers. */
   async removeInstance(id: string): Promise<void> {
     const [instance, sidecar] = [this.#instances.get(id), this.#sidecars.get(id)]
     assert.ok(instance && sidecar)
     await instance.datacenter.client.expect('PUT', `/v1/agent/service/deregister/${id}`)
     await this.#unused(sidecar)
-    // Callers behind gateways keep their connections until they are told to take others.
+    // Callers behind gateways keep their connections until the listener drains them.
     await sidecar.admin.expect('POST', '/drain_listeners?graceful')
-    await eventually(`nobody is connected to ${id}`, async () => {
+    await eventually(`${id} has no active connections`, async () => {
       const { body } = await sidecar.admin.expect('GET', '/stats?filter=^http.public_listener.downstream_cx_active$')
       assert.match(body.toString('utf8'), /: 0$/m)
     })
@@ -193,13 +192,13 @@ export class ChaosWorld {
     this.#sidecars.delete(id)
   }
 
-  /** Waits until no other Envoy has an address among those that it calls. */
+  /** Waits until no other Envoy has this proxy's address among its endpoints. */
   async #unused({ port }: Proxy): Promise<void> {
-    await eventually(`nobody calls port ${port}`, async () => {
+    await eventually(`no Envoy has an endpoint on port ${port}`, async () => {
       for (const { id, admin, port: own } of [...this.#gateways.values(), ...this.#sidecars.values()]) {
         if (own === port) continue
         const { body } = await admin.expect('GET', '/clusters')
-        assert.ok(!body.toString('utf8').includes(`${LOOPBACK}:${port}::`), `${id} does`)
+        assert.ok(!body.toString('utf8').includes(`${LOOPBACK}:${port}::`), `${id} still has the endpoint`)
       }
     })
   }
@@ -210,9 +209,9 @@ export class ChaosWorld {
   }
 
   /**
-   * Starts a gateway at another address, and stops the old one when nobody calls it any more.
+   * Starts a gateway at a new address, and stops the old gateway once no Envoy has it as an endpoint.
    *
-   * @param ending - is given the stop: connections that were made before go through the old one until then
+   * @param ending - wraps the stop; existing connections use the old gateway until then
    */
   async moveGateway(position: number, ending: (stop: () => Promise<void>) => Promise<void>): Promise<void> {
     const datacenter = this.#datacenters[position]
@@ -225,7 +224,7 @@ export class ChaosWorld {
     await this.inStep()
   }
 
-  /** An Envoy ends without a word, and is started again. */
+  /** Kills an Envoy with SIGKILL and restarts it. */
   async restartSidecar(id: string): Promise<void> {
     const [instance, sidecar] = [this.#instances.get(id), this.#sidecars.get(id)]
     assert.ok(instance && sidecar)
@@ -233,7 +232,7 @@ export class ChaosWorld {
     await this.#startSidecar(instance, sidecar.port)
   }
 
-  /** Kills servers, starts them again, and waits until each has given the sidecars of its datacenter new certificates. */
+  /** Kills and restarts servers, and waits until each has issued new certificates to the sidecars in its datacenter. */
   async restartServers(positions: readonly number[], meanwhile: () => Promise<unknown>): Promise<void> {
     const datacenters = this.#datacenters.filter((_, position) => positions.includes(position))
     const before = await this.#leafs(datacenters)
@@ -245,13 +244,13 @@ export class ChaosWorld {
     await this.inStep()
   }
 
-  /** The certificates that the sidecars of some datacenters show, by the sidecars' IDs. */
+  /** Returns the serial numbers of the leaf certificates of the sidecars in these datacenters, by sidecar ID. */
   async #leafs(datacenters: readonly Datacenter[]): Promise<ReadonlyMap<string, string>> {
     const sidecars = [...this.#sidecars].filter(([, { datacenter }]) => datacenters.includes(datacenter))
     return new Map(await Promise.all(sidecars.map(async ([id, sidecar]) => [id, await leafOf(sidecar)] as const)))
   }
 
-  /** Waits until each of these sidecars that is still there shows another certificate. */
+  /** Waits until each of these sidecars that still exists has a different certificate. */
   async #renewed(before: ReadonlyMap<string, string>): Promise<void> {
     for (const [id, leaf] of before) {
       await eventually(`Envoy of ${id} has a new certificate`, async () => {
@@ -261,11 +260,11 @@ export class ChaosWorld {
     }
   }
 
-  /** Makes a new root, by another kind of key, and waits until all sidecars show certificates under it. */
+  /** Rotates the root by changing the key size, and waits until all sidecars have certificates under the new root. */
   async rotateRoot(bits: 256 | 384): Promise<void> {
     const { client } = this.#primary
     let old = ''
-    // Its server may be killed at any moment.
+    // The primary's server may be killed at any time.
     const mayBeAway = { timeoutMs: SERVERS_BACK_MS }
     await eventually(
       'the root is known',
@@ -276,7 +275,7 @@ export class ChaosWorld {
     )
     const body = { Provider: 'consul', Config: { PrivateKeyType: 'ec', PrivateKeyBits: bits } }
     await eventually(
-      'the new kind of key is taken',
+      'the new key size is accepted',
       () => client.expect('PUT', '/v1/connect/ca/configuration', { body }),
       mayBeAway,
     )
@@ -305,12 +304,12 @@ export class ChaosWorld {
     }
   }
 
-  /** The port on loopback where a call is made. */
+  /** Returns the loopback port of a call's upstream listener. */
   portOf(call: Call): number {
     return this.#ports.get(call) ?? 0
   }
 
-  /** What the sidecar of an instance shows, and the authorities that it trusts. */
+  /** Returns the certificate chain and key of an instance's sidecar, and the CA roots that it trusts. */
   async identityOf(id: string): Promise<{ chain: string; key: string; roots: string }> {
     const instance = this.#instances.get(id)
     assert.ok(instance)
@@ -326,30 +325,33 @@ export class ChaosWorld {
     return primary
   }
 
-  /** Waits until the second datacenter has what is written in the first. */
+  /** Waits until the secondary has replicated all writes to the primary. */
   async inStep(): Promise<void> {
     const [primary, secondary] = this.#datacenters
     const Name = `step-${++this.#steps}`
     const body = { Kind: 'service-defaults', Name }
-    await eventually('the first datacenter takes writes', () => primary?.client.expect('PUT', '/v1/config', { body }))
-    await eventually('the second datacenter is in step', () =>
+    await eventually('the primary accepts writes', () => primary?.client.expect('PUT', '/v1/config', { body }))
+    await eventually('the secondary has caught up', () =>
       secondary?.client.expect('GET', `/v1/config/service-defaults/${Name}`),
     )
   }
 
-  /** Says which services may not call another. */
+  /** Writes intentions that deny these sources and allow all others. */
   async intend(destination: string, denied: readonly string[]): Promise<void> {
     const Sources = [...denied.map((Name) => ({ Name, Action: 'deny' })), { Name: '*', Action: 'allow' }]
     const body = { Kind: 'service-intentions', Name: destination, Sources }
     const write = () => this.#primary.client.expect('PUT', '/v1/config', { body })
-    // There may be no server at the moment, for a minute in a long run.
-    await eventually('the intentions are taken', write, { timeoutMs: SERVERS_BACK_MS })
+    // The server may be down, for up to a minute in a long run.
+    await eventually('the intentions are written', write, { timeoutMs: SERVERS_BACK_MS })
   }
 
-  /** One request. @returns "answered", or how it failed */
+  /**
+   * Sends one request.
+   * @returns "answered", or a description of the failure
+   */
   async call(call: Call): Promise<string> {
     const asked = request({ host: LOOPBACK, port: this.#ports.get(call), agent: false, timeout: REQUEST_TIMEOUT_MS })
-    asked.on('timeout', () => asked.destroy(new Error(`no answer in ${REQUEST_TIMEOUT_MS / 1_000} s`)))
+    asked.on('timeout', () => asked.destroy(new Error(`no response within ${REQUEST_TIMEOUT_MS / 1_000} s`)))
     try {
       const [answer] = await once(asked.end(), 'response')
       let text = ''
@@ -361,7 +363,7 @@ export class ChaosWorld {
   }
 }
 
-/** The serial number of the certificate that an Envoy shows. */
+/** Returns the serial number of an Envoy's leaf certificate. */
 async function leafOf({ admin }: Proxy): Promise<string> {
   const { certificates } = (await admin.json('GET', '/certs')) as {
     certificates: { cert_chain: { serial_number: string }[] }[]

@@ -1,9 +1,9 @@
 /**
- * Chaos in a mesh of real Envoys: services, gateways, certificates, intentions and servers change while requests go on. None may
- * be answered that was denied, and none may fail that was allowed, but for the second of a change.
+ * Chaos test on a mesh of real Envoys: services, gateways, certificates, intentions and servers change under traffic.
+ * Except within a second of a change, no denied request may succeed and no allowed request may fail.
  *
- * Every change is made alone first, then several at a time, in an order that HANSE_SEED repeats. HANSE_LONG=1 goes on for ten
- * minutes instead of one.
+ * Each change first runs alone, then several run concurrently, in an order that HANSE_SEED reproduces. HANSE_LONG=1
+ * runs for ten minutes instead of one.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -17,12 +17,12 @@ import { CALLS, type Call, ChaosWorld } from './chaos-world.ts'
 const SEED = Number(process.env['HANSE_SEED'] ?? Date.now() % 1_000_000)
 const TOTAL_MS = rounds(60_000, 600_000)
 const OUTAGE_MS = rounds(5_000, 60_000)
-/** Between two requests of one call. */
+/** Pause between two requests of the same call. */
 const PAUSE_MS = 20
 const TOGETHER = 3
-/** The call that is not made while its intention changes. */
+/** This call pauses while its intention changes. */
 const SELDOM: Call = 'shop api'
-/** The changes that undo each other: an intention for each call, and an instance. */
+/** Number of changes that toggle: one intention per call, and one instance. */
 const REVERSIBLE = CALLS.length + 1
 
 const nowMs = () => performance.now()
@@ -30,14 +30,14 @@ const world = new ChaosWorld()
 before(() => world.start())
 after(() => world.stop())
 
-/** Something that happens to the mesh. */
+/** A change or fault in the mesh. */
 interface Change {
   readonly name: string
-  /** What no other change may touch at the same time. */
+  /** Resources that no concurrent change may touch. */
   readonly touches: readonly string[]
-  /** How calls end from then on, where that changes. */
+  /** New expected outcomes of the affected calls. */
   readonly becomes?: readonly (readonly [Call, Outcome])[]
-  /** Calls that may fail meanwhile. */
+  /** Calls that may fail during the change. */
   readonly disturbs?: readonly Call[]
   run(): Promise<unknown>
 }
@@ -45,15 +45,15 @@ interface Change {
 const model = new CallModel(CALLS, nowMs)
 const denied = new Set<Call>()
 const failures: string[] = []
-/** When the last requests of each call began, of which nothing was wrong to say. */
+/** Start time of the latest checked request of each call. */
 const judged = new Map<Call, number>()
-/** Calls that are not made at the moment. */
+/** Calls that are currently paused. */
 const resting = new Set<Call>()
 const history: string[] = []
 const startedMs = nowMs()
 const note = (text: string) => history.push(`${((nowMs() - startedMs) / 1_000).toFixed(2)} s: ${text}`)
 
-/** Makes requests of one call, one after the other, and judges each. */
+/** Sends the requests of one call sequentially, and checks each against the model. */
 async function keepCalling(call: Call, signal: AbortSignal): Promise<void> {
   while (!signal.aborted) {
     if (resting.has(call)) {
@@ -73,7 +73,7 @@ async function keepCalling(call: Call, signal: AbortSignal): Promise<void> {
   }
 }
 
-/** Waits until each call has been made several times since the last change had its second. */
+/** Waits until each call has been made several times after the last change has settled. */
 async function observed(): Promise<void> {
   const sinceMs = nowMs() + SETTLE_MS
   for (let round = 0; round < 5; round++) {
@@ -84,13 +84,13 @@ async function observed(): Promise<void> {
   }
 }
 
-/** An intention that denies a call, or allows it again. */
+/** Toggles the intention of a call between deny and allow. */
 function flip(call: Call): Change {
   const [, destination = ''] = call.split(' ')
   const isDenied = !denied.has(call)
   return {
     name: `${isDenied ? 'deny' : 'allow'} "${call}"`,
-    // An instance that goes waits for all who are connected to it, and one who is quiet stays connected.
+    // Removing an instance waits for its connections to close, and a paused caller stays connected.
     touches: [`intentions of ${destination}`, ...(call === SELDOM ? [destination] : [])],
     becomes: [[call, isDenied ? 'failed' : 'answered']],
     run: () => {
@@ -106,10 +106,10 @@ function flip(call: Call): Change {
 }
 
 let hasSecond = false
-/** A second instance of the service that is called most, or its end. */
+/** Adds or removes a second instance of the service with the most callers. */
 function comeOrGo(): Change {
   return {
-    name: hasSecond ? 'an instance goes' : 'an instance comes',
+    name: hasSecond ? 'an instance is removed' : 'an instance is added',
     touches: ['dc2', 'api'],
     run: async () => {
       if (hasSecond) await world.removeInstance('api-2')
@@ -140,7 +140,7 @@ const restartServers = (...positions: readonly number[]): Change => ({
 
 let bits: 256 | 384 = 256
 const rotateRoot = (): Change => ({
-  name: 'a new root',
+  name: 'the root is rotated',
   touches: ['root'],
   run: () => {
     bits = bits === 256 ? 384 : 256
@@ -148,7 +148,7 @@ const rotateRoot = (): Change => ({
   },
 })
 
-/** Everything that can happen, as it would happen now; first what the next of its kind undoes. */
+/** Lists all changes that are possible in the current state, starting with the changes that toggle. */
 const possible = (random: Random): readonly Change[] => [
   ...CALLS.map(flip),
   comeOrGo(),
@@ -158,12 +158,12 @@ const possible = (random: Random): readonly Change[] => [
   restartServers(0, 1),
 ]
 
-/** Makes changes at the same time, and looks at what follows. */
+/** Applies changes concurrently and checks the requests that follow. */
 async function make(changes: readonly Change[]): Promise<void> {
   const name = changes.map((change) => change.name).join(' + ')
   const fromMs = nowMs()
   note(name)
-  // A caller that was quiet meanwhile has connections from before the change, which must not let it in.
+  // A caller that pauses during the change keeps its earlier connections, which must not bypass the new intention.
   const quiet = changes.some(({ becomes = [] }) => becomes.some(([call]) => call === SELDOM))
   if (quiet) resting.add(SELDOM)
   await model.become(new Map(changes.flatMap(({ becomes = [] }) => becomes)), () =>
@@ -171,7 +171,7 @@ async function make(changes: readonly Change[]): Promise<void> {
       changes.flatMap(({ disturbs = [] }) => disturbs),
       async () => {
         await Promise.all(changes.map((change) => change.run()))
-        // What was written while there was no way to the other datacenter gets there with the last change.
+        // Writes made while the datacenters were disconnected are replicated after the last change.
         if (changes.length > 1) await world.inStep()
       },
     ),
@@ -183,7 +183,7 @@ async function make(changes: readonly Change[]): Promise<void> {
   assert.deepEqual(failures, [], `seed ${SEED}:\n${history.join('\n')}`)
 }
 
-/** As many changes as there may be at the same time, of those that leave each other alone. */
+/** Picks up to `TOGETHER` changes that do not conflict. */
 function several(random: Random): readonly Change[] {
   const chosen: Change[] = []
   for (const change of shuffled(possible(random), random)) {
@@ -193,7 +193,7 @@ function several(random: Random): readonly Change[] {
   return chosen
 }
 
-test('no request is answered that was denied, and none fails that was allowed, whatever changes', async (t) => {
+test('no denied request succeeds and no allowed request fails, under any change', async (t) => {
   t.diagnostic(`HANSE_SEED=${SEED}`)
   const random = seededRandom(SEED)
   const ended = new AbortController()
@@ -202,7 +202,7 @@ test('no request is answered that was denied, and none fails that was allowed, w
     const untilMs = nowMs() + TOTAL_MS
     await observed()
     const kinds = [...possible(random).keys()]
-    // What is denied or comes is there for some of the others, until it is allowed again or goes.
+    // Toggles run twice, so that some of the other changes run while a call is denied or the second instance exists.
     for (const kind of shuffled([...kinds, ...kinds.slice(0, REVERSIBLE)], random)) {
       await make([possible(random)[kind] as Change])
     }
@@ -213,7 +213,7 @@ test('no request is answered that was denied, and none fails that was allowed, w
       .finally(() => {
         isRotated = true
       })
-    // It is looked at when the changes are over.
+    // The result is awaited after the changes.
     rotation.catch(() => undefined)
     while (nowMs() < untilMs || !isRotated) await make(several(random))
     await rotation

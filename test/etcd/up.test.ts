@@ -1,6 +1,6 @@
 /**
- * The main job with three servers in each datacenter: they are restarted one after the other, then each is killed with its
- * member of etcd. A caller in the other datacenter does not notice, and no write that it was answered is lost.
+ * `hanse up` with three servers per datacenter: a rolling restart, then each server is killed together with its etcd
+ * member. A client in the other datacenter sees no failed reads, and no acknowledged write is lost.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
@@ -25,7 +25,7 @@ interface Plan {
   readonly datacenters: readonly { readonly ports: { readonly http: number } }[]
 }
 
-/** Processes that were started over our data directory, by what their command lines say. */
+/** Returns the PIDs of the processes whose command line contains the text. */
 function processesWith(text: string): readonly number[] {
   return readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
@@ -39,7 +39,7 @@ function processesWith(text: string): readonly number[] {
     })
 }
 
-test('each of three servers is restarted, then killed, in turn: callers in the other datacenter do not notice', async (t) => {
+test('clients in the other datacenter are unaffected when each of three servers is restarted, then killed', async (t) => {
   const program = programs.start('hanse up', [HANSE, 'up', '-servers', '3', '-data-dir', dataDir], { group: true })
   await program.says('Ctrl-C stops everything', { timeoutMs: 120_000 })
   assert.match(program.output, /\nVerified: /)
@@ -92,23 +92,19 @@ test('each of three servers is restarted, then killed, in turn: callers in the o
     processesWith(join(dataDir, 'dc2', position === 0 ? 'server.json' : `server-${position}.json`))
   const readOn = async () => {
     const begun = reads
-    await eventually('reads go on', () => assert.ok(reads > begun + 20), { timeoutMs: 60_000 })
+    await eventually('reads continue', () => assert.ok(reads > begun + 20), { timeoutMs: 60_000 })
   }
-  // A rolling restart: each is told to stop, and is started again.
+  // Rolling restart: each server gets SIGTERM and is restarted.
   for (const position of [2, 1, 0]) {
     const [pid = 0] = processOf(position)
     process.kill(pid, 'SIGTERM')
-    await eventually(
-      'another process has its place',
-      () => assert.ok(![0, pid].includes(processOf(position)[0] ?? 0)),
-      {
-        timeoutMs: 60_000,
-      },
-    )
+    await eventually('the server has restarted', () => assert.ok(![0, pid].includes(processOf(position)[0] ?? 0)), {
+      timeoutMs: 60_000,
+    })
     await allHealthy()
   }
   await readOn()
-  assert.deepEqual(refused, [], 'a write was refused during a rolling restart')
+  assert.deepEqual(refused, [], 'a write was rejected during a rolling restart')
   for (const position of [2, 1, 0]) {
     const data = join(dataDir, 'dc2', position === 0 ? 'data' : `data-${position}`)
     const victims = [...processOf(position), Number.parseInt(readFileSync(join(data, 'etcd.pid'), 'utf8'), 10)]
@@ -120,7 +116,7 @@ test('each of three servers is restarted, then killed, in turn: callers in the o
   going = false
   await load
   t.diagnostic(
-    `${reads} reads, ${written.length} writes answered, ${refused.length} writes refused while a server died: ${refused.join('; ')}`,
+    `${reads} reads, ${written.length} writes acknowledged, ${refused.length} writes rejected while a server died: ${refused.join('; ')}`,
   )
   assert.deepEqual(failures, [])
   assert.ok(written.length > 50)
@@ -130,7 +126,7 @@ test('each of three servers is restarted, then killed, in turn: callers in the o
   assert.deepEqual(
     written.filter((key) => !there.has(key)),
     [],
-    'answered writes are gone',
+    'acknowledged writes were lost',
   )
   program.interruptGroup()
   await program.ended

@@ -1,4 +1,6 @@
-/** Three servers of an earlier release on etcd are replaced by this one, one after the other, while all of them are written to. */
+/**
+ * Rolling upgrade of three servers on etcd from an earlier release, while clients write to all of them.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -9,7 +11,10 @@ import { HANSE } from '../support/programs.ts'
 
 const PAUSE_MS = 50
 
-/** Writes one key after the other at a server, as long as `runs` says so. @returns those that were answered */
+/**
+ * Writes keys to a server sequentially while `runs` returns true.
+ * @returns the acknowledged keys
+ */
 async function writeTo(server: EtcdServer, runs: () => boolean): Promise<readonly string[]> {
   const written: string[] = []
   for (let at = 0; runs(); at++) {
@@ -22,7 +27,7 @@ async function writeTo(server: EtcdServer, runs: () => boolean): Promise<readonl
 }
 
 for (const release of ['dcb3d7b', '823aa0a'] as const) {
-  test(`servers of ${release} are replaced one after the other, and nothing that was answered is lost`, async (context) => {
+  test(`a rolling upgrade from ${release} loses no acknowledged write`, async (context) => {
     const dc = await EtcdDatacenter.make(context, ['s1', 's2', 's3'])
     const earlier = unpackRelease(release, dc.root)
     for (const server of dc.servers) server.command = earlier

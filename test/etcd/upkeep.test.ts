@@ -1,4 +1,6 @@
-/** Members of etcd that servers run: full ones make room by themselves, and what was stored is all there. */
+/**
+ * Maintenance of managed etcd: full members are compacted and defragmented automatically, without data loss.
+ */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { type Clock, type Logger, silentLogger, systemClock, systemRandom } from '#base'
@@ -12,9 +14,9 @@ import { openEngine } from './storm.ts'
 const QUOTA_BYTES = 16 * 1024 * 1024
 const VALUE_BYTES = 256 * 1024
 const LOOK_MS = 200
-/** Of the quota: so much that history is shortened, and not so much that etcd is full. */
+/** Share of the quota that triggers compaction but does not fill etcd. */
 const LARGE_SHARE = 0.7
-/** What is written after that, in quotas. */
+/** Amount to write after recovery, as a multiple of the quota. */
 const QUOTAS = 2
 
 async function start(t: TestContext, size: number, binary?: string): Promise<EtcdCluster> {
@@ -25,13 +27,16 @@ async function start(t: TestContext, size: number, binary?: string): Promise<Etc
   return cluster
 }
 
-/** What a test hears of the upkeep: each look of the server whose turn it is, and each member that gives back space. */
+/** Maintenance callbacks: for each check by the responsible server, and for each member that is defragmented. */
 interface Heard {
   readonly onLook?: () => void
   readonly onDefragment?: (endpoint: string) => void
 }
 
-/** Looks after the members as the servers beside them do. @returns what the log warns of */
+/**
+ * Starts maintenance for each member, as its server would.
+ * @returns the logged warnings
+ */
 async function lookAfter(t: TestContext, cluster: EtcdCluster, heard: Heard = {}): Promise<readonly string[]> {
   const warnings: string[] = []
   const log: Logger = {
@@ -60,7 +65,7 @@ async function lookAfter(t: TestContext, cluster: EtcdCluster, heard: Heard = {}
   return warnings
 }
 
-/** Always the same four keys: what grows is history. */
+/** Reuses the same four keys, so that only the history grows. */
 const large = (at: number) => ({ key: `k/${at % 4}`, value: Buffer.alloc(VALUE_BYTES, at) })
 
 async function fill(engine: Engine): Promise<void> {
@@ -75,7 +80,7 @@ for (const [what, size, binary] of [
   ['three members', 3, undefined],
   ...Object.entries(oldEtcd()).map(([name, path]) => [name, 3, path] as const),
 ] as const) {
-  test(`an etcd that is full takes writes again by itself, and its files shrink: ${what}`, async (t) => {
+  test(`a full etcd accepts writes again automatically, and its files shrink: ${what}`, async (t) => {
     const cluster = await start(t, size, binary)
     const engine = await openEngine(cluster.endpoints, 'upkeep/', 's1')
     t.after(() => engine.close())
@@ -84,7 +89,7 @@ for (const [what, size, binary] of [
     const warnings = await lookAfter(t, cluster)
     assert.ok(warnings.some((message) => message.startsWith('etcd was full')))
     for (let at = 0; at < (QUOTAS * QUOTA_BYTES) / VALUE_BYTES; at++) {
-      await eventually('etcd takes a write', () => committed(engine, { writes: [large(at)] }))
+      await eventually('etcd accepts a write', () => committed(engine, { writes: [large(at)] }))
     }
     const { records } = await loaded(engine)
     assert.deepEqual(
@@ -111,7 +116,7 @@ for (const [what, binary] of [['the newest etcd', undefined], ...Object.entries(
   })
 }
 
-test('no second member gives back its space while another one is down', async (t) => {
+test('no further member is defragmented while a member is down', async (t) => {
   const cluster = await start(t, 3)
   const engine = await openEngine(cluster.endpoints, 'upkeep/', 's1')
   t.after(() => engine.close())
@@ -129,13 +134,13 @@ test('no second member gives back its space while another one is down', async (t
       looks = 0
     },
   })
-  await eventually('the look that found free space is over', () => given.length > 0 && looks > 0)
+  await eventually('the check that started the defragmentation has finished', () => given.length > 0 && looks > 0)
   assert.equal(given.length, 1)
   for (const member of followers) if (member.endpoint !== given[0]) member.start()
-  await eventually('all have given back their space', () => new Set(given).size === cluster.members.length)
+  await eventually('all members are defragmented', () => new Set(given).size === cluster.members.length)
 })
 
-test('one restore after the other succeeds, though their history is larger than the quota', async (t) => {
+test('repeated restores succeed although their history exceeds the quota', async (t) => {
   const cluster = await start(t, 1)
   const warnings = await lookAfter(t, cluster)
   const engine = await openEngine(cluster.endpoints, 'upkeep/', 's1')
@@ -150,22 +155,22 @@ test('one restore after the other succeeds, though their history is larger than 
   }
   const { records } = await loaded(engine)
   assert.ok(records.length === 20 && records.every(({ value }) => value[0] === 8))
-  await eventually('there is more than half of what fits', () => engine.replaceAll(snapshot(9, 36)))
-  await eventually('the log warns', () => warnings.some((message) => message.startsWith('etcd fills up')))
+  await eventually('the data exceeds half of the quota', () => engine.replaceAll(snapshot(9, 36)))
+  await eventually('the log warns', () => warnings.some((message) => message.startsWith('etcd is filling up')))
 })
 
-test('reads go on in a full etcd, though an attempt to follow it was left over from before a restore', async (t) => {
+test('a full etcd still serves reads after a leftover watch retry from before a restore', async (t) => {
   const cluster = await start(t, 1)
   const { leader } = await leaderOf(cluster)
   const memberID = (await statusOf(leader)).header.member_id
   const setAlarm = (action: string) => ask(leader, 'maintenance/alarm', { action, memberID, alarm: 'NOSPACE' })
-  // The timer that is set right after this warning is that of the next attempt. It is held back.
+  // The timer set right after this warning schedules the retry. The test delays it.
   let isNextAttempt = false
   const attempt = Promise.withResolvers<() => void>()
   const log: Logger = {
     ...silentLogger,
     warn: (message) => {
-      isNextAttempt = message.startsWith('cannot follow etcd')
+      isNextAttempt = message.startsWith('failed to watch etcd')
     },
   }
   const after: Clock['after'] = (delayMs, task) => {

@@ -1,4 +1,7 @@
-/** Writes go to the member of etcd that leads, wherever a server reads and watches, and to another one that leads later. */
+/**
+ * Writes go to the etcd leader, whichever member a server reads from and watches, and to the new leader after an
+ * election.
+ */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import type { EtcdEngine } from '#store'
@@ -15,7 +18,7 @@ before(async () => {
 })
 after(() => cluster.stop())
 
-/** How many transactions a member was asked for, as it counts them itself. */
+/** Returns the number of Txn requests that a member has received, from its metrics. */
 async function asked(member: EtcdProcess): Promise<number> {
   const response = await fetch(`${member.endpoint}/metrics`)
   const line = /^grpc_server_started_total\{grpc_method="Txn",.*\} (\S+)$/m.exec(await response.text())
@@ -38,15 +41,15 @@ async function assertLeaderIsAsked(engine: EtcdEngine, members: readonly EtcdPro
       await write(engine)
       for (const member of members) {
         const more = (await asked(member)) - (counts.get(member.name) ?? 0)
-        if (member === leader) assert.ok(more >= WRITES, `the leader was asked ${more} times`)
-        else assert.equal(more, 0, 'a follower was asked')
+        if (member === leader) assert.ok(more >= WRITES, `the leader received ${more} requests`)
+        else assert.equal(more, 0, 'a follower received requests')
       }
     },
     { timeoutMs: 30_000 },
   )
 }
 
-test('writes go to the leader of etcd, and to its successor when it is gone', async () => {
+test('writes go to the etcd leader, and to the new leader after a failover', async () => {
   const { leader, followers } = await leaderOf(cluster)
   const endpoints = [...followers, leader].map(({ endpoint }) => endpoint)
   const engine = await openEngine(endpoints, 'writes/', 's1')

@@ -1,9 +1,9 @@
 /**
- * A door into a network namespace: a program that runs there, listens at a Unix socket, which any namespace can reach,
- * and passes connections on to an address that only its own can. So the test asks servers over HTTP without being in
- * their network, and without opening a path between them.
+ * Proxy into a network namespace: runs in the namespace, listens on a Unix socket that every namespace can reach, and
+ * forwards connections to an address inside. Tests use it to call a server's HTTP API without joining its network or
+ * opening a path between the servers.
  *
- * Arguments: path of the socket, host, port.
+ * Arguments: socket path, host, port.
  */
 import { connect, createServer } from 'node:net'
 

@@ -1,11 +1,11 @@
 /**
- * A storm of three engines on three members of etcd, each in a network namespace of its own, while the network between
- * the members is cut; a program, run by etcd-partition.test.ts in the namespace that all clients are in.
+ * Stress test of three engines on three etcd members, each member in its own network namespace, during partitions
+ * between the members. etcd-partition.test.ts runs this script in the clients' namespace.
  *
- *     members' namespaces ── peers (a bridge: members among themselves, what is cut)
- *                         └─ clients (a bridge: from here to the members, never cut)
+ *     members' namespaces ── peers (bridge between the members, which is partitioned)
+ *                         └─ clients (bridge from this script to the members, never partitioned)
  *
- * Arguments: the part of namespaces' names before `e1`. Ends with 0 when nothing was lost, repeated or stale.
+ * Arguments: the namespace name prefix before `e1`. Exits with 0 if no data was lost, duplicated or stale.
  */
 import { spawnSync } from 'node:child_process'
 import { argv } from 'node:process'
@@ -17,17 +17,17 @@ import { EtcdCluster, type EtcdProcess } from '../support/etcd.ts'
 export const MEMBERS = 3
 export const peerAddress = (at: number): string => `10.8.0.${at + 1}`
 export const clientAddress = (at: number): string => `10.9.0.${at + 1}`
-/** The bridge's end of a member's cable. */
+/** The bridge side of a member's veth pair. */
 export const peerPort = (at: number): string => `peer-e${at + 1}`
 const CUT_MS = 6_000
 
-/** Cuts a member off from the others, or lets it back. Clients still reach it. */
+/** Partitions a member from its peers, or reconnects it. Clients can still reach it. */
 function setPeers(at: number, state: 'up' | 'down'): void {
   const { status, stderr } = spawnSync('ip', ['link', 'set', peerPort(at), state], { encoding: 'utf8' })
   if (status !== 0) throw new Error(`cut member ${at + 1}: ${stderr}`)
 }
 
-/** One engine asks only the member that is cut off, the others all of them. */
+/** Partitions a member. One engine uses only that member; the other engines use all members. */
 async function cut(cluster: EtcdCluster, what: string, member: EtcdProcess): Promise<void> {
   const at = cluster.members.indexOf(member)
   const storm = await Storm.start({
@@ -39,10 +39,11 @@ async function cut(cluster: EtcdCluster, what: string, member: EtcdProcess): Pro
   try {
     await storm.progress(`before the ${what} is cut off`)
     setPeers(at, 'down')
-    await storm.progress(`beside the ${what} that is cut off`, { servers: ['s2', 's3'] })
+    await storm.progress(`while the ${what} is cut off`, { servers: ['s2', 's3'] })
     await delay(CUT_MS)
     const [cutOff] = storm.sides
-    if ((cutOff?.engine.staleMs() ?? 0) < CUT_MS / 2) throw new Error('who is cut off says that it is not')
+    if ((cutOff?.engine.staleMs() ?? 0) < CUT_MS / 2)
+      throw new Error('the partitioned engine does not report stale data')
     setPeers(at, 'up')
     await storm.progress(`when the ${what} is back`)
     process.stdout.write(`${what}: ${storm.said()}\n`)

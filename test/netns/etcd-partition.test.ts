@@ -1,4 +1,6 @@
-/** A member of etcd, leader or not, is cut off from the others while clients still reach it: no engine is led astray. */
+/**
+ * An etcd leader or follower is partitioned from its peers while clients still reach it: all engines stay consistent.
+ */
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { execPath } from 'node:process'
@@ -8,7 +10,7 @@ import { fileURLToPath } from 'node:url'
 import { clientAddress, MEMBERS, peerAddress, peerPort } from './etcd-lab.ts'
 
 const LAB = fileURLToPath(new URL('./etcd-lab.ts', import.meta.url))
-/** Names as in network.ts, which removes what a run that was killed has left. */
+/** Same prefix as in network.ts, which cleans up the namespaces of killed runs. */
 const BEFORE = `hanse${process.pid}-`
 
 function ip(...args: readonly string[]): void {
@@ -43,7 +45,7 @@ function make(): void {
   }
 }
 
-test('engines lose nothing and go never back while a member of etcd is cut off from the others, with its clients', async (t) => {
+test('engines lose no writes and never go back in time while an etcd member with clients is partitioned from its peers', async (t) => {
   try {
     make()
     const args = ['netns', 'exec', lab, execPath, '--disable-warning=ExperimentalWarning', LAB, BEFORE]

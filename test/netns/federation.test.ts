@@ -1,8 +1,8 @@
 /**
- * A federation whose datacenters have no way to each other but through their mesh gateways: it comes up, heals and
- * stands an outage of its primary. Needs root and iproute2.
+ * A federation whose datacenters are connected only through mesh gateways: it starts, recovers from faults and survives
+ * an outage of the primary. Needs root and iproute2.
  *
- * With HANSE_LONG=1 the primary is gone for three minutes, without for twenty seconds.
+ * The outage lasts twenty seconds, or three minutes with HANSE_LONG=1.
  */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
@@ -16,9 +16,12 @@ import { ADDRESS, GATEWAY_PORT, GATEWAYS, Network, type Place } from './network.
 
 const LONG = process.env.HANSE_LONG === '1'
 const OUTAGE_MS = LONG ? 180_000 : 20_000
-/** What the protocol that we speak needs at most to take up replication again. */
+/** Maximum time that the protocol needs to resume replication. */
 const HEALS = { timeoutMs: 45_000 }
-/** In the long form, how long all must stay well afterwards: longer than a suspicion from the outage could live. */
+/**
+ * In a long run, how long everything must stay healthy after recovery: longer than a gossip suspicion from the outage
+ * can last.
+ */
 const STAYS_WELL_MS = LONG ? 60_000 : 0
 const PORTS = { http: 8500, dns: 8600, server: 8300, serf_lan: 8301, serf_wan: 8302, grpc_tls: -1 }
 const WITNESS_PORT = 9999
@@ -32,7 +35,10 @@ let dc2: Datacenter
 const program = (name: string) => fileURLToPath(new URL(name, import.meta.url))
 const gatewayAt = (address: string) => `${address}:${GATEWAY_PORT}`
 
-/** Opens a door to the server's HTTP API. @returns the address to ask at */
+/**
+ * Starts a proxy to the server's HTTP API.
+ * @returns the proxy's address
+ */
 async function door(place: Place, host: string): Promise<string> {
   const path = join(bed.root, `${place}.sock`)
   const words = [...network.at(place), process.execPath, program('doorway.ts'), path, host, String(PORTS.http)]
@@ -68,7 +74,7 @@ after(async () => {
   }
 })
 
-/** Which of `addresses` a program in `place` gets through to: "tcp host:port", "udp host:port". */
+/** Returns the `addresses` that a process in `place` can reach, as "tcp host:port" and "udp host:port". */
 async function reached(place: Place, ...addresses: readonly string[]): Promise<readonly string[]> {
   const words = [...network.at(place), process.execPath, program('witness.ts'), 'try', ...addresses]
   const asked = bed.programs.start(`witness in ${place}`, words)
@@ -78,14 +84,18 @@ async function reached(place: Place, ...addresses: readonly string[]): Promise<r
 
 const counter = (place: Place, name: string): number => network.counters(place).get(name) ?? 0
 
-test('the network between the datacenters is shut but for TCP to the port of gateways', async () => {
+test('the network between the datacenters passes only TCP to the gateway port', async () => {
   for (const place of ['server1', 'server2', 'gateway2'] as const) {
     const words = [...network.at(place), process.execPath, program('witness.ts'), 'listen', String(WITNESS_PORT)]
     await bed.programs.start(`witness in ${place}`, words).says('listening')
   }
   const at = (host: string) => `${host}:${WITNESS_PORT}`
   const within = at(ADDRESS.server2)
-  assert.deepEqual(await reached('gateway2', within), [`tcp ${within}`, `udp ${within}`], 'the witness is deaf')
+  assert.deepEqual(
+    await reached('gateway2', within),
+    [`tcp ${within}`, `udp ${within}`],
+    'the witness does not respond',
+  )
   assert.deepEqual(await reached('server1', within, at(ADDRESS.gateway2.wan), at(ADDRESS.gateway2.lan)), [])
   assert.deepEqual(await reached('gateway1', within), [])
   assert.deepEqual(await reached('egress', at(ADDRESS.server1)), [])
@@ -93,7 +103,7 @@ test('the network between the datacenters is shut but for TCP to the port of gat
   for (const place of GATEWAYS) assert.equal(counter(place, 'Ip.Forwarding'), 2, `${place} forwards packets`)
 })
 
-test('a federation comes up through gateways alone, and each datacenter reads and writes in the other', async (t) => {
+test('a federation starts through gateways only, and each datacenter reads and writes in the other', async (t) => {
   const startedMs = performance.now()
   dc1.startServer()
   dc1.startGateway(gatewayAt(ADDRESS.gateway1.lan), {
@@ -110,7 +120,7 @@ test('a federation comes up through gateways alone, and each datacenter reads an
   await readEachOther([dc1, dc2])
   const nowMs = performance.now()
   t.diagnostic(
-    `both read each other ${seconds(nowMs - startedMs)} after the start, ${seconds(nowMs - secondaryMs)} after that of the secondary`,
+    `both read each other ${seconds(nowMs - startedMs)} after the start, ${seconds(nowMs - secondaryMs)} after the secondary started`,
   )
   await dc1.put('a', 'in dc2, by dc1', { dc: 'dc2' })
   await dc2.put('b', 'in dc1, by dc2', { dc: 'dc1' })
@@ -124,8 +134,8 @@ test('a federation comes up through gateways alone, and each datacenter reads an
   }
 })
 
-test('nothing but TCP through the gateways passes between the datacenters', async () => {
-  // Gossip has had the time for probes of the WAN pool, both ways.
+test('the only traffic between the datacenters is TCP through the gateways', async () => {
+  // Give gossip time to probe the WAN pool in both directions.
   await delay(6_000)
   const { gateway1, gateway2 } = ADDRESS
   assert.deepEqual([...network.peers('server1')], [gateway1.lan])
@@ -133,7 +143,7 @@ test('nothing but TCP through the gateways passes between the datacenters', asyn
   assert.ok(ofServer2.includes(gateway2.lan), `the secondary does not use its own gateway: ${ofServer2}`)
   for (const peer of ofServer2) assert.ok(peer === gateway2.lan || peer === gateway1.wan, `a connection to ${peer}`)
   const datagrams = [...SERVERS, 'gateway1', 'gateway2'] as const
-  // The witness has sent three by UDP from within dc2 and between its own.
+  // The witness has already sent some UDP datagrams, so compare the counters over an interval.
   for (const place of datagrams) {
     const before = counter(place, 'Udp.OutDatagrams')
     await delay(1_500)
@@ -142,7 +152,7 @@ test('nothing but TCP through the gateways passes between the datacenters', asyn
   for (const place of GATEWAYS) assert.equal(counter(place, 'Ip.ForwDatagrams'), 0, `${place} forwarded packets`)
 })
 
-test('gateways killed and replaced at other addresses are found by themselves', async (t) => {
+test('replacement gateways at new addresses are discovered automatically', async (t) => {
   const { otherGateway1, otherGateway2 } = ADDRESS
   await dc1.gateway?.stop('SIGKILL')
   dc1.startGateway(gatewayAt(otherGateway1.lan), {
@@ -160,7 +170,7 @@ test('gateways killed and replaced at other addresses are found by themselves', 
   t.diagnostic(`secondary's gateway: healed after ${seconds(await readEachOther([dc1, dc2], HEALS))}`)
 })
 
-/** What a secondary does without its primary: all that is its own. */
+/** Asserts that the secondary serves all local data without its primary. */
 async function servesItsOwn(value: string): Promise<void> {
   await dc2.reads('dc2')
   await dc2.put('alone', value)
@@ -170,14 +180,14 @@ async function servesItsOwn(value: string): Promise<void> {
   assert.deepEqual(await dc2.client.json('GET', '/v1/catalog/datacenters'), ['dc2', 'dc1'])
 }
 
-/** What it says of a primary that has been gone for so long; its last answer was before that. */
+/** Asserts that errors report the duration of the outage, which is at least `goneMs`. */
 async function saysHowLong(goneMs: number): Promise<void> {
   const startedMs = performance.now()
   const text = await dc2.readError('dc1')
-  assert.ok(performance.now() - startedMs < 2_500, 'it waited for a time-out')
+  assert.ok(performance.now() - startedMs < 2_500, 'the request waited for a timeout')
   assert.match(text, /^Remote DC has no server currently reachable: primary datacenter "dc1", mesh gateways tried: /)
   assert.ok(text.includes(gatewayAt(ADDRESS.otherGateway1.wan)), text)
-  const silent = Number(/silent for (\d+\.\d) s/.exec(text)?.[1])
+  const silent = Number(/no response for (\d+\.\d) s/.exec(text)?.[1])
   assert.ok(silent >= Math.floor(goneMs / 100) / 10, text)
   assert.equal((await dc2.client.request('PUT', '/v1/kv/b', { body: 'x', query: { dc: 'dc1' } })).status, 500)
   const status = await dc2.statusOf('dc1')
@@ -185,7 +195,7 @@ async function saysHowLong(goneMs: number): Promise<void> {
   assert.notEqual(status.Problems.length, 0)
 }
 
-/** Waits until the secondary notices that its primary is gone, then watches it through the rest of the outage. */
+/** Waits until the secondary detects that its primary is down, then checks it for the rest of the outage. */
 async function standsTheOutage(t: TestContext): Promise<void> {
   const goneMs = performance.now()
   const noticed = async () => assert.equal((await dc2.statusOf('dc1')).State, 'unreachable')
@@ -218,7 +228,7 @@ async function heals(t: TestContext): Promise<void> {
   }
 }
 
-test(`a primary that is cut off for ${OUTAGE_MS / 1000} s and comes back`, async (t) => {
+test(`the federation recovers after the primary is partitioned for ${OUTAGE_MS / 1000} s`, async (t) => {
   network.cable('gateway1b', 'wan', 'down')
   await standsTheOutage(t)
   assert.match(await dc1.readError('dc2'), /^Remote DC has no server currently reachable: datacenter "dc2"/)
@@ -226,7 +236,7 @@ test(`a primary that is cut off for ${OUTAGE_MS / 1000} s and comes back`, async
   await heals(t)
 })
 
-test(`a primary whose server is killed and away for ${OUTAGE_MS / 1000} s`, async (t) => {
+test(`the federation recovers after the primary's server is killed and down for ${OUTAGE_MS / 1000} s`, async (t) => {
   await dc1.server?.stop('SIGKILL')
   await standsTheOutage(t)
   dc1.startServer()

@@ -1,6 +1,6 @@
 /**
- * etcd on a disk that fills up: a small file system of its own, which only root can make. Writes are refused by name, nothing
- * that was answered is lost, and all goes on when there is space.
+ * etcd on a full disk, using a small tmpfs that only root can mount. Writes fail with a specific error code, no
+ * acknowledged write is lost, and writes resume once there is space.
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
@@ -13,7 +13,7 @@ import { openEtcd } from '#store'
 import { EtcdCluster } from '../support/etcd.ts'
 import { eventually } from '../support/eventually.ts'
 
-/** etcd makes its log of 64 MiB at once, and the next one before that is full. */
+/** etcd preallocates a 64 MiB WAL file, and the next file before the first is full. */
 const DISK = '150m'
 const VALUE_BYTES = 512 * 1024
 const MAX_WRITES = 1_000
@@ -31,7 +31,7 @@ after(() => {
   rmSync(disk, { recursive: true, force: true })
 })
 
-test('etcd runs out of disk: writes fail by name, what was answered stays, and all goes on with more space', async (t) => {
+test('when etcd runs out of disk, writes fail with an error code, acknowledged writes survive, and more space resumes writes', async (t) => {
   mount('-t', 'tmpfs', '-o', `size=${DISK}`, 'tmpfs')
   process.env.TMPDIR = disk
   const cluster = await EtcdCluster.start(1)
@@ -60,7 +60,7 @@ test('etcd runs out of disk: writes fail by name, what was answered stays, and a
       refused = error
     }
   }
-  t.diagnostic(`refused after ${answered.length} writes: ${refused}`)
+  t.diagnostic(`rejected after ${answered.length} writes: ${refused}`)
   assert.ok(['STORE_FULL', 'STORE_UNREACHABLE'].includes(codeOf(refused) ?? ''), String(refused))
   assert.ok(answered.length > 10)
 
@@ -68,7 +68,7 @@ test('etcd runs out of disk: writes fail by name, what was answered stays, and a
   const [member] = cluster.members
   await member?.signal('SIGKILL')
   member?.start()
-  await eventually('writes go on', () => engine.commit({ writes: [{ key: 'after', value: Buffer.from('x') }] }), {
+  await eventually('writes resume', () => engine.commit({ writes: [{ key: 'after', value: Buffer.from('x') }] }), {
     timeoutMs: 60_000,
   })
   const there = new Set<string>()
@@ -78,6 +78,6 @@ test('etcd runs out of disk: writes fail by name, what was answered stays, and a
   assert.deepEqual(
     answered.filter((key) => !there.has(key)),
     [],
-    'answered writes are gone',
+    'acknowledged writes were lost',
   )
 })

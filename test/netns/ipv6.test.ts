@@ -109,7 +109,7 @@ for (const { kind, suffix, ips } of [
       assert.doesNotMatch(output, /this is/)
     })
 
-    test('in permissive mode it reaches the application, and only while that mode is set', async () => {
+    test('a plaintext request reaches the application only while the mTLS mode is permissive', async () => {
       const plaintext = get(`http://${apiPod}:8080/`)
       await put('/v1/config', { Kind: 'mesh', AllowEnablingPermissiveMutualTLS: true })
       await put('/v1/config', { Kind: 'service-defaults', Name: apiName, MutualTLSMode: 'permissive' })

@@ -1,21 +1,21 @@
 /**
- * A machine as the pages of the documentation suppose it: a root shell with addresses of its own, and with `/etc`, `/var`
- * and `/usr/local` that are the real ones until something is written there, so that commands are run as they are printed.
+ * A simulated host for running the manual's commands verbatim: a root shell with its own addresses, and with
+ * copy-on-write overlays on `/etc`, `/var` and `/usr/local`.
  *
- * All that runs on it ends with its shell, and that with the test; what was written is gone then.
+ * All its processes exit with the shell, which exits with the test. Written files are then discarded.
  */
 import assert from 'node:assert/strict'
 import { dirname } from 'node:path'
 import { HANSE, type Program, type Programs } from '../support/programs.ts'
 import { addNamespace, ip, name } from './namespaces.ts'
 
-/** The namespace that has the bridge between the machines. */
+/** The namespace that contains the bridge between the machines. */
 const NETWORK = 'net'
 const OWN_FOLDERS = ['/etc', '/var', '/usr/local']
-/** Far more than any command takes on a busy machine. */
+/** Far longer than any command takes on a busy machine. */
 const COMMAND_TIMEOUT_MS = 60_000
 
-/** What the shell does before anything else: folders of its own, and a place to work in. */
+/** Shell setup: mounts the overlays and creates a working directory. */
 const SETUP = `set -e
 unset HANSE_STOP_WITH_STDIN
 umask 022
@@ -36,7 +36,7 @@ export interface Ran {
   readonly output: string
 }
 
-/** Makes the network that machines are on. */
+/** Creates the network that connects the machines. */
 export function makeNetwork(): void {
   addNamespace(NETWORK)
   ip(NETWORK, 'link add bridge type bridge', 'link set bridge up')
@@ -52,7 +52,7 @@ export class Machine {
     this.#shell = shell
   }
 
-  /** @param addresses - with the lengths of their networks; who is in the same network reaches it there */
+  /** @param addresses - in CIDR notation; machines in the same subnet can reach each other */
   static async start(machine: string, addresses: readonly string[], programs: Programs): Promise<Machine> {
     addNamespace(machine)
     ip(
@@ -61,7 +61,7 @@ export class Machine {
       `link set ${machine} master bridge up`,
     )
     ip(machine, 'link set lo up', ...addresses.map((address) => `addr add ${address} dev eth0`), 'link set eth0 up')
-    // As the first process of its own, the shell takes all others with it.
+    // The shell is PID 1 of its own namespace, so all other processes exit with it.
     const own = ['unshare', '--pid', '--fork', '--kill-child', '--mount-proc', 'bash']
     const shell = programs.start(machine, ['ip', 'netns', 'exec', name(machine), ...own])
     const made = new Machine(machine, shell)
@@ -71,7 +71,7 @@ export class Machine {
     return made
   }
 
-  /** Runs a command in the shell, which keeps its variables and its directory. */
+  /** Runs a command in the shell. Variables and the working directory persist between commands. */
   async try(command: string): Promise<Ran> {
     const number = ++this.#commands
     this.#shell.write(`echo "begin ${number}"\n{\n${command}\n} </dev/null 2>&1\necho "end ${number} $?"\n`)
@@ -81,14 +81,17 @@ export class Machine {
     return { status: Number(status), output }
   }
 
-  /** The same for one that has to succeed. @returns what it printed */
+  /**
+   * Runs a command that must succeed.
+   * @returns its output
+   */
   async run(command: string): Promise<string> {
     const { status, output } = await this.try(command)
     assert.equal(status, 0, `${this.name}$ ${command}\n${output}`)
     return output
   }
 
-  /** Starts a command that goes on until it is stopped, as in a terminal of its own. */
+  /** Starts a long-running command in the background, as if in its own terminal. */
   async start(command: string): Promise<Service> {
     const log = `/var/work/${++this.#commands}.log`
     const pid = await this.run(`set -m\n{\n${command}\n} >${log} 2>&1 &\nset +m\necho $!`)
@@ -111,16 +114,16 @@ export class Service {
     this.#facts = facts
   }
 
-  /** What it has written until now; fails when it has ended. */
+  /** Returns the output so far. Fails if the process has exited. */
   async log(): Promise<string> {
     const { pid, log } = this.#facts
     const { status } = await this.#machine.try(`kill -0 ${pid}`)
     const text = await this.#machine.run(`cat ${log}`)
-    assert.equal(status, 0, `${this.#machine.name}$ ${this.#command}\nhas ended:\n${text}`)
+    assert.equal(status, 0, `${this.#machine.name}$ ${this.#command}\nhas exited:\n${text}`)
     return text
   }
 
-  /** Ends it as Ctrl-C does. */
+  /** Stops the whole process group, as Ctrl-C does. */
   async stop(): Promise<void> {
     const { pid } = this.#facts
     await this.#machine.run(`kill -TERM -- -${pid}\nwhile kill -0 -- -${pid} 2>/dev/null; do sleep 0.05; done`)

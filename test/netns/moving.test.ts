@@ -1,8 +1,8 @@
 /**
- * `docs/moving-from-consul.md` word by word, on two machines with the addresses that the page names.
+ * Runs `docs/moving-from-consul.md` verbatim, on two machines with the addresses from the page.
  *
- * There is no Consul here: the datacenters that are moved are of Hanse, whose commands and questions are the same, with `consul`
- * as another name of the command. What servers of Consul say otherwise is held by the recordings in `test/vectors/`.
+ * Consul is not installed: the datacenters to migrate run Hanse, which has the same commands and API, with `consul` as
+ * an alias. The recordings in `test/vectors/` cover the responses in which Consul servers differ.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -41,7 +41,7 @@ after(async () => {
 const until = (machine: Machine, command: string, wanted = /./) =>
   eventually(`${machine.name}$ ${command}`, async () => assert.match(await machine.run(command), wanted))
 
-/** Runs the next block, each command of which has to succeed, if need be after a moment. */
+/** Runs the next code block. Each command is retried until it succeeds. */
 async function follow(machine: Machine, beginning: string): Promise<void> {
   for (const command of page.commands(beginning)) await until(machine, command, /^/)
 }
@@ -52,7 +52,7 @@ async function startServer(machine: Machine, command: string): Promise<Service> 
   return server
 }
 
-/** The block that starts the server, then the one that starts the gateway. */
+/** Runs the block that starts the server, then the block that starts the gateway. */
 async function start(machine: Machine): Promise<void> {
   const [server = ''] = page.commands('hanse agent')
   const started = await startServer(machine, server)
@@ -68,7 +68,7 @@ async function leave(machine: Machine, beginning: string): Promise<void> {
 
 const bring = async (file: string, from: Machine, to: Machine) => to.write(file, await from.run(`cat ${file}`))
 
-/** A datacenter as it was before: of Consul, with access control. */
+/** Starts a datacenter in its state before the migration: "Consul" with ACLs. */
 async function begin(machine: Machine, address: string, wan: string): Promise<void> {
   await machine.write('management.token', `${TOKEN}\n`)
   await machine.run('export CONSUL_HTTP_TOKEN_FILE=$PWD/management.token')
@@ -87,7 +87,7 @@ async function begin(machine: Machine, address: string, wan: string): Promise<vo
   running.set(machine, [server, await machine.start(gateway)])
 }
 
-test('two datacenters of Consul are federated, with what is to be moved', async () => {
+test('two Consul datacenters are federated and have data to migrate', async () => {
   for (const machine of [dc1, dc2]) {
     await machine.write('/usr/local/bin/consul', '#!/bin/sh\nexec hanse "$@"\n')
     await machine.run('chmod 755 /usr/local/bin/consul; mkdir -p /etc/consul.d')
@@ -132,7 +132,7 @@ test('two datacenters of Consul are federated, with what is to be moved', async 
   await dc2.write('web.json', '{ "service": { "name": "web", "port": 80 } }\n')
 })
 
-test('a secondary is moved, and has what the primary holds and its own keys', async () => {
+test("a migrated secondary has the primary's data and its own keys", async () => {
   await follow(dc2, 'consul snapshot save')
   await leave(dc2, 'consul leave')
   await follow(dc2, 'hanse federation import')
@@ -146,7 +146,7 @@ test('a secondary is moved, and has what the primary holds and its own keys', as
   assert.match(await dc2.run('hanse members -wan -detailed'), /build=\S*hanse/)
 })
 
-test('it becomes the primary, with all that the former one held, and makes a root of its own', async () => {
+test("the secondary becomes the primary, with all of the old primary's data, and creates its own root", async () => {
   const roots = async () =>
     (await dc2.run('curl -sS http://127.0.0.1:8500/v1/connect/ca/roots')).match(/"RootCert"/g)?.length
   assert.equal(await roots(), 1)
@@ -156,12 +156,12 @@ test('it becomes the primary, with all that the former one held, and makes a roo
   await server?.stop()
   assert.ok(gateway)
   running.set(dc2, [await startServer(dc2, HANSE), gateway])
-  await eventually('there is a new root beside the old one', async () => assert.equal(await roots(), 2))
+  await eventually('there is a new root in addition to the old root', async () => assert.equal(await roots(), 2))
   await dc2.run(`echo '{"Kind": "service-defaults", "Name": "api", "Protocol": "grpc"}' | hanse config write -`)
   assert.match(await dc2.run('hanse config list -kind service-defaults'), /^api\nweb\n$/)
 })
 
-test('what was the primary follows as a secondary', async () => {
+test('the old primary rejoins as a secondary', async () => {
   for (const name of ['consul-agent-ca.pem', 'consul-agent-ca-key.pem', 'replication.token'])
     await bring(name, dc1, dc2)
   const [secret = ''] = page.commands('hanse federation secret')
@@ -183,6 +183,6 @@ test('what was the primary follows as a secondary', async () => {
   }
 })
 
-test('the page has no block that was not followed', () => {
+test('every code block of the page was run', () => {
   assert.deepEqual(page.rest, [])
 })

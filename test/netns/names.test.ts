@@ -1,6 +1,6 @@
 /**
- * A program on a machine whose resolver is one of our servers finds what the catalog names: services and nodes at a host name
- * of another domain as well, which another server of names knows.
+ * A host that uses a Hanse server as its DNS resolver can resolve catalog names, including services and nodes whose
+ * address is a host name in another domain, which a recursor resolves.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -18,7 +18,7 @@ before(async () => {
   makeNetwork()
   machine = await Machine.start('names', ['10.1.0.5/24', `${OUTSIDE}/24`], programs)
   const outside = { node_name: 'outside', domain: 'example.com', bind_addr: OUTSIDE, client_addr: OUTSIDE }
-  // The first recursor is in a network that this machine has no way to; at the second address nobody listens.
+  // The first recursor is unroutable from this machine, and nothing listens at the second address.
   const inside = { node_name: 'inside', recursors: ['10.2.0.53', '127.0.0.9', OUTSIDE], bind_addr: '10.1.0.5' }
   for (const [name, settings] of Object.entries({ outside, inside })) {
     await machine.write(`${name}.json`, `${JSON.stringify({ ...settings, ports: { dns: 53, grpc: -1 } })}\n`)
@@ -39,18 +39,18 @@ async function register(server: string, registration: object): Promise<void> {
   await eventually(command, async () => assert.match(await machine.run(command), /true/))
 }
 
-test('getent finds the address of a service and of a node that are at a host name', async () => {
+test('getent resolves a service and a node whose address is a host name', async () => {
   for (const name of ['db.service.consul', 'ext.node.consul']) {
     assert.match(await machine.run(`getent ahostsv4 ${name}`), /^10\.9\.9\.1 /, name)
   }
 })
 
-test('getent finds a node by its full host name, and that name by its address', async () => {
+test('getent resolves a node by its fully qualified name, and its address by reverse lookup', async () => {
   assert.match(await machine.run('getent ahostsv4 web1.example.org.node.consul'), /^10\.1\.0\.7 /)
   assert.match(await machine.run('getent hosts 10.1.0.7'), / web1\.example\.org\.node\.dc1\.consul$/m)
 })
 
-test('a question that names no port to answer to is dropped, and the next one is answered', async () => {
+test('a DNS query with source port 0 is dropped, and the next query is answered', async () => {
   await machine.write(
     'ask-without-port.pl',
     `use Socket;

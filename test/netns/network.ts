@@ -5,15 +5,15 @@
  *                                               │                         │
  *                                               └───────── egress ────────┘
  *
- * Bridges are in a namespace of their own. Gateways forward no packet: what passes them, their process has passed. A
- * secondary's server has to reach the primary's gateways before it has any of its own, as it does over the internet:
- * that is the egress, a router that forwards TCP to the gateways' port and its answers, and nothing else.
+ * The bridges have their own namespace. Gateway hosts do not forward packets, so all traffic passes through the proxy. A
+ * secondary's server must reach the primary's gateways before it has local gateways, as it would over the internet.
+ * The egress router provides that path: it forwards only TCP to the gateway port, and the replies.
  *
- * Made with iproute2 alone; routing rules by port stand in for a packet filter. Names carry the process id.
+ * Uses only iproute2: port-based routing rules replace a packet filter. Namespace names contain the PID.
  */
 import { addNamespace, inside, ip, name, removeLeftBehind, removeNamespaces } from './namespaces.ts'
 
-/** Port that gateways listen at in both networks: the only one that egress forwards to. */
+/** Gateway port in both networks, and the only port that the egress router forwards. */
 export const GATEWAY_PORT = 8443
 
 export const ADDRESS = {
@@ -32,7 +32,7 @@ const LAN2 = '10.2.0.0/24'
 
 type Bridge = 'lan1' | 'lan2' | 'wan'
 
-/** Namespace → the bridges it is on, with its address there. */
+/** For each namespace, its bridges and its address on each. */
 const PLACES = {
   server1: { lan1: ADDRESS.server1 },
   gateway1: { lan1: ADDRESS.gateway1.lan, wan: ADDRESS.gateway1.wan },
@@ -46,12 +46,12 @@ const PLACES = {
 export type Place = keyof typeof PLACES
 export const GATEWAYS: readonly Place[] = ['gateway1', 'gateway1b', 'gateway2', 'gateway2b']
 
-/** The bridge's end of a cable; names of interfaces have at most 15 characters. */
+/** The bridge side of a veth pair. Interface names are limited to 15 characters. */
 const portOf = (place: string, bridge: Bridge): string => `${place}-${bridge}`
 const lengthOf: Readonly<Record<Bridge, number>> = { lan1: 24, lan2: 24, wan: 28 }
 
 export class Network {
-  /** Makes all, and removes what a run that was killed has left. */
+  /** Removes the leftovers of killed runs and creates the network. */
   static make(): Network {
     removeLeftBehind()
     const network = new Network()
@@ -86,13 +86,13 @@ export class Network {
     this.#openEgress()
   }
 
-  /** The way from a server of dc2 to the primary's gateways: TCP to their port and its answers, and nothing else. */
+  /** Opens the path from dc2's server to the primary's gateways, only for TCP to the gateway port and its replies. */
   #openEgress(): void {
     ip('server2', `route add ${WAN} via ${ADDRESS.egress.lan}`)
     for (const place of ['gateway1', 'gateway1b']) ip(place, `route add ${LAN2} via ${ADDRESS.egress.wan}`)
     ip(
       'egress',
-      // Table 100 knows both networks; only what the rules name is routed by it, all else goes nowhere.
+      // Table 100 has routes to both networks. Only traffic that matches the rules uses it; the rest is blackholed.
       `route add ${WAN} dev wan table 100`,
       `route add ${LAN2} dev lan2 table 100`,
       `rule add pref 10 iif lan2 to ${WAN} ipproto tcp dport ${GATEWAY_PORT} lookup 100`,
@@ -101,21 +101,21 @@ export class Network {
       'rule add pref 13 iif wan blackhole',
     )
     inside('egress', ['sh', '-c', 'echo 1 > /proc/sys/net/ipv4/ip_forward'])
-    // It looks up where a packet came from by the same rules, which name no way back.
+    // Reverse path filtering would use the same rules, which have no reverse route.
     inside('egress', ['sh', '-c', 'for f in /proc/sys/net/ipv4/conf/*/rp_filter; do echo 0 > "$f"; done'])
   }
 
-  /** Words to put before a command, so that it runs there; it keeps its process id. */
+  /** Returns the command prefix that runs a command in a namespace, with the same PID. */
   at(place: Place): readonly string[] {
     return ['ip', 'netns', 'exec', name(place)]
   }
 
-  /** Pulls or puts back the cable of one place. */
+  /** Takes the link of a namespace down or up. */
   cable(place: Place, bridge: Bridge, state: 'up' | 'down'): void {
     ip('net', `link set ${portOf(place, bridge)} ${state}`)
   }
 
-  /** Counters of the protocol stack there: "Ip.ForwDatagrams" → 3. */
+  /** Returns the network stack counters of a namespace, such as "Ip.ForwDatagrams" → 3. */
   counters(place: Place): ReadonlyMap<string, number> {
     const lines = inside(place, ['cat', '/proc/net/snmp']).trim().split('\n')
     const counters = new Map<string, number>()
@@ -129,7 +129,7 @@ export class Network {
     return counters
   }
 
-  /** Addresses that sockets there are connected to now, those of the place itself and loopback excepted. */
+  /** Returns the remote addresses of a namespace's TCP sockets, except its own addresses and loopback. */
   peers(place: Place): ReadonlySet<string> {
     const own: readonly string[] = ['127.0.0.1', '0.0.0.0', ...Object.values(PLACES[place])]
     const lines = inside(place, ['cat', '/proc/net/tcp']).trim().split('\n').slice(1)
@@ -137,7 +137,7 @@ export class Network {
     return new Set(remotes.filter((address) => !own.includes(address)))
   }
 
-  /** Removes every namespace of this process, whatever state they are in. */
+  /** Removes all namespaces of this process, in any state. */
   remove(): void {
     removeNamespaces([...Object.keys(PLACES), 'net'])
   }

@@ -1,7 +1,7 @@
 /**
- * The pages of `docs/operating/` word by word: every command as it is printed and every file as it is shown, in their order, on
- * two machines with the addresses that the pages name. Only the logins from Kubernetes are not followed here: they need a cluster,
- * and `test/kube/login.test.ts` makes the same auth method, rules and logins in one.
+ * Runs the pages of `docs/operating/` verbatim: every command and file, in order, on two machines with the addresses
+ * from the pages. The exception is login from Kubernetes, which needs a cluster; `test/kube/login.test.ts` creates the
+ * same auth method, rules and logins there.
  */
 import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
@@ -20,7 +20,7 @@ const FOLDER = 'docs/operating'
 const pages = new Map(
   readdirSync(new URL(`../../${FOLDER}`, import.meta.url)).map((file) => [file, new Page(`${FOLDER}/${file}`)]),
 )
-/** The page that is followed now. */
+/** The current page. */
 let page: Page
 const programs = new Programs()
 let dc1: Machine
@@ -39,19 +39,22 @@ after(async () => {
   removeNamespaces(['dc1', 'dc2', 'net'])
 })
 
-/** Goes on in a page where it was left. */
+/** Switches to a page, and resumes at its next unused block. */
 function open(file: string): void {
   page = pages.get(file) ?? assert.fail(`there is no ${FOLDER}/${file}`)
 }
 
-/** Runs the next block, each command of which has to succeed. @returns what they printed */
+/**
+ * Runs the next code block. Every command must succeed.
+ * @returns the combined output
+ */
 async function follow(machine: Machine, beginning: string): Promise<string> {
   let output = ''
   for (const command of page.commands(beginning)) output += await machine.run(command)
   return output
 }
 
-/** The same where the last command goes on until it is stopped. */
+/** Runs the next code block, and leaves its last command running in the background. */
 async function begin(machine: Machine, beginning: string): Promise<Service> {
   const commands = [...page.commands(beginning)]
   const last = commands.pop() ?? ''
@@ -59,11 +62,11 @@ async function begin(machine: Machine, beginning: string): Promise<Service> {
   return machine.start(last)
 }
 
-/** Saves the next block under the name that the page gives it. */
+/** Saves the next code block under the file name from the page. */
 const save = (machine: Machine, path: string, language: string, beginning: string, change = (text: string) => text) =>
   machine.write(path, change(page.next(language, beginning)))
 
-/** Asks again, as a reader does who is told that something takes a moment. */
+/** Retries a command, as a user would where the page says that a step takes a moment. */
 const until = (machine: Machine, command: string, wanted = /./) =>
   eventually(`${machine.name}$ ${command}`, async () => assert.match(await machine.run(command), wanted))
 
@@ -91,7 +94,7 @@ test('a primary and a secondary are set up and see each other', async () => {
   await save(dc1, '/etc/hanse/server.json', 'json', '{\n  "datacenter": "dc1"')
   const server1 = await begin(dc1, 'hanse validate')
   const gateway1 = await begin(dc1, 'hanse connect proxy -gateway=mesh')
-  // These need systemd, and systemd.test.ts follows them.
+  // These blocks need systemd; systemd.test.ts runs them.
   page.next('sh', 'cp /usr/local/lib')
   page.next('sh', 'useradd')
 
@@ -104,13 +107,13 @@ test('a primary and a secondary are set up and see each other', async () => {
   servers = [server1, await begin(dc2, 'hanse agent')]
   gateways = [gateway1, await begin(dc2, 'hanse connect proxy -gateway=mesh')]
   await seeEachOther(page.commands('hanse members -wan'))
-  // Here nothing was made before they joined; test/e2e-local/stranger-primary.test.ts has such a datacenter.
+  // This secondary had no data before it joined; test/e2e-local/stranger-primary.test.ts covers that case.
   page.next('sh', 'hanse federation follow-primary')
 })
 
-test('services are found by DNS and HTTP, in both datacenters, as the page says', async () => {
+test('DNS and HTTP discover services in both datacenters, as documented', async () => {
   open('finding-services.md')
-  /** In whatever order: that of DNS is random. */
+  /** Sort the lines, because DNS records are in random order. */
   const see = async (beginning: string) => {
     for (const { command, output } of page.examples(beginning)) {
       await eventually(`dc1$ ${command}`, async () =>
@@ -130,7 +133,7 @@ test('services are found by DNS and HTTP, in both datacenters, as the page says'
   await dc2.run('hanse services deregister -id web')
 })
 
-test('a service has checks, one of which runs a program', async () => {
+test('a service has health checks, including a script check', async () => {
   open('health-checks.md')
   await save(dc1, '/etc/hanse/billing.hcl', 'hcl', 'enable_local_script_checks')
   servers = [await restart(dc1, servers[0]), servers[1]]
@@ -138,7 +141,7 @@ test('a service has checks, one of which runs a program', async () => {
   await until(dc1, checks, /"Name":"disk"[^}]*"Status":"passing"/)
 })
 
-test('a service calls one of the other datacenter, until an intention denies it', async () => {
+test('a service calls a service in the other datacenter until an intention denies it', async () => {
   open('service-mesh.md')
   const answer = `require('http').createServer((_, response) => response.end('this is api')).listen(9090)`
   const api = await dc2.start(`${process.execPath} -e "${answer}"`)
@@ -200,7 +203,7 @@ test('a service calls one of the other datacenter, until an intention denies it'
   await dc2.run('hanse services deregister api.json')
 })
 
-test('access control is enabled in a federation that runs', async () => {
+test('ACLs are enabled in a running federation', async () => {
   open('access-control.md')
   await save(dc1, '/etc/hanse/acl.hcl', 'hcl', 'acl {')
   const server1 = await restart(dc1, servers[0])
@@ -225,13 +228,13 @@ test('access control is enabled in a federation that runs', async () => {
   await seeEachOther(VERIFIED)
 })
 
-test('two blocks need a cluster of Kubernetes, and no other does', () => {
+test('only two blocks need a Kubernetes cluster', () => {
   open('access-control.md')
   page.next('sh', 'kubectl create serviceaccount')
   page.next('sh', 'hanse login')
 })
 
-test('what several servers need is valid configuration', async () => {
+test('the high availability examples are valid configuration', async () => {
   open('high-availability.md')
   const validated = async (language: string, beginning: string) => {
     const file = `/etc/hanse/several.${language}`
@@ -242,18 +245,18 @@ test('what several servers need is valid configuration', async () => {
   await dc1.run(`ln -s ${etcdBinary()} /usr/local/bin/etcd`)
   await validated('json', '{\n  "bootstrap_expect": 3')
   await follow(dc1, 'hanse tls cert create -server -dc dc1 -node s2')
-  // The certificates of somebody's etcd.
+  // Certificates for an external etcd.
   await dc1.run('hanse tls cert create -client && cp consul-agent-ca.pem /etc/hanse/etcd-ca.pem')
   await dc1.run('cp dc1-client-consul-0.pem /etc/hanse/etcd-client.pem')
   await dc1.run('cp dc1-client-consul-0-key.pem /etc/hanse/etcd-client-key.pem')
   await validated('hcl', 'store {')
   open('consul-agents.md')
   await validated('hcl', 'auto_encrypt { allow_tls')
-  // These are for an agent of Consul, which is not here.
+  // This block is for a Consul agent, which is not installed.
   page.next('hcl', 'auto_encrypt { tls')
 })
 
-test('a watch runs a program when a key changes', async () => {
+test('a watch runs its handler when a key changes', async () => {
   open('locks-and-watches.md')
   await dc1.write('/usr/local/bin/reload-web', '#!/bin/sh\ncat >> /var/work/reloaded\n')
   await dc1.run('chmod 755 /usr/local/bin/reload-web')
@@ -265,7 +268,7 @@ test('a watch runs a program when a key changes', async () => {
   await dc1.run('rm /etc/hanse/watches.hcl && hanse reload')
 })
 
-test('the gossip key of all datacenters is replaced', async () => {
+test('the gossip key is rotated in all datacenters', async () => {
   open('keys-and-certificates.md')
   await follow(dc1, 'OLD=')
   await until(dc1, 'hanse keyring -list | grep -c "$NEW"', /3/)
@@ -273,7 +276,7 @@ test('the gossip key of all datacenters is replaced', async () => {
   assert.equal((await dc1.try('hanse keyring -list | grep "$OLD"')).output, '')
 })
 
-test('a datacenter is saved, and restored on a machine that has lost its data', async () => {
+test('a snapshot is saved, and restored on a machine that has lost its data', async () => {
   open('backup.md')
   const printed = await follow(dc1, 'hanse snapshot save')
   assert.match(printed, /"Key":"web\/config"/)
@@ -285,28 +288,29 @@ test('a datacenter is saved, and restored on a machine that has lost its data', 
   await follow(dc1, 'umask 077')
   assert.equal(await dc1.run('hanse kv get web/config'), '1\n')
   await seeEachOther(VERIFIED)
-  // There are no data any more in test/e2e-local/stranger-primary.test.ts and in test/kube/changes.test.ts.
+  // test/e2e-local/stranger-primary.test.ts and test/kube/changes.test.ts cover data loss without a snapshot.
   page.next('sh', 'hanse federation status')
   page.next('sh', 'kubectl rollout restart')
 })
 
-test('a federation that is healthy has no problems', async () => {
+test('a healthy federation reports no problems', async () => {
   open('troubleshooting.md')
   const [status = ''] = page.commands('hanse federation status')
   for (const machine of [dc1, dc2]) await until(machine, status)
-  // test/compat/dashboard.test.ts has a Prometheus that does this. Here a token is missing, but the path is there.
+  // test/compat/dashboard.test.ts scrapes with a real Prometheus. This request has no token, and only checks that the
+  // path exists.
   const [, path = ''] = /metrics_path: (\S+)/.exec(page.next('yaml', 'scrape_configs:')) ?? []
   const answer = `curl -sS -o /dev/null -w '%{http_code}' http://127.0.0.1:8500${path}`
   assert.match(await dc1.run(answer), /^(?:200|403)$/)
 })
 
-test('a token and the gossip key have leaked', async () => {
+test('recovery from a leaked token and gossip key', async () => {
   open('emergencies.md')
   await dc1.run("hanse acl token create -service-identity web | sed -n 's/^SecretID: *//p' > leaked.token")
   await bring('leaked.token')
   await until(dc2, 'hanse acl token read -self -token-file leaked.token')
   await follow(dc1, 'ID=')
-  await eventually('the token is refused elsewhere, too', async () =>
+  await eventually('the other datacenter rejects the token too', async () =>
     assert.notEqual((await dc2.try('hanse acl token read -self -token-file leaked.token')).status, 0),
   )
 
@@ -318,7 +322,7 @@ test('a token and the gossip key have leaked', async () => {
   assert.match(await follow(dc1, 'hanse members'), / alive /)
 })
 
-test('the CA of the servers is replaced in all datacenters', async () => {
+test("the servers' CA is replaced in all datacenters", async () => {
   await follow(dc1, 'mkdir new-ca')
   await bring('both.pem')
   const trust = page.commands('cp both.pem')
@@ -340,7 +344,7 @@ test('the CA of the servers is replaced in all datacenters', async () => {
   assert.equal(await dc2.run('grep -c BEGIN /etc/hanse/consul-agent-ca.pem'), '1\n')
 })
 
-test('the key of a service and a snapshot were stolen', async () => {
+test('recovery from a stolen service key and snapshot', async () => {
   await follow(dc1, 'hanse intention create -deny -replace')
   await save(dc1, 'new-root.json', 'json', '{ "Provider"')
   await follow(dc1, 'hanse connect ca set-config')
@@ -348,6 +352,6 @@ test('the key of a service and a snapshot were stolen', async () => {
   for (const machine of [dc1, dc2]) await until(machine, roots, /"RootCert".*"RootCert"/)
 })
 
-test('no page has a block that was not followed', () => {
+test('every code block of every page was run', () => {
   for (const [file, { rest }] of pages) assert.deepEqual(rest, [], file)
 })

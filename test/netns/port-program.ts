@@ -1,7 +1,10 @@
 /**
- * A program of a machine under test: `serve TEXT PORT…` answers every connection and datagram with a text and its port, and
- * `ask tcp|udp HOST PORT USER` prints what is answered to a user. `hold PORT` says nothing to who connects until it is told a line;
- * `wait HOST PORT` prints when it is connected, and what it hears then.
+ * Test client and server that runs inside a namespace.
+ *
+ * - `serve TEXT PORT…` replies to every connection and datagram with the text and the port.
+ * - `ask tcp|udp HOST PORT USER` connects as that user and prints the reply.
+ * - `hold PORT` accepts connections and stays silent until it reads a line on standard input.
+ * - `wait HOST PORT` prints "connected", then everything that it receives.
  */
 import { createSocket } from 'node:dgram'
 import { connect, createServer } from 'node:net'

@@ -1,5 +1,6 @@
 /**
- * `hanse connect redirect-traffic` on a machine with a neighbour, by nftables and by iptables: who is led where.
+ * Tests which traffic `hanse connect redirect-traffic` redirects, with nftables and iptables, on a host with a
+ * neighbour.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -35,8 +36,8 @@ before(async () => {
   ip('here', `addr add ${OWN_IPV6}/64 dev eth0 nodad`, 'link set eth0 up', 'link set lo up')
   serve('here', '15001', '20000', '8080', '9102', '8600')
   serve('next', '80', '443', '53')
-  await eventually('the neighbour answers', () => assert.equal(ask('here', 'tcp', NEIGHBOUR, 80), 'next:80'))
-  await eventually('this machine answers', () => assert.equal(ask('next', 'tcp', OWN, 8080), 'here:8080'))
+  await eventually('the neighbour responds', () => assert.equal(ask('here', 'tcp', NEIGHBOUR, 80), 'next:80'))
+  await eventually('this machine responds', () => assert.equal(ask('next', 'tcp', OWN, 8080), 'here:8080'))
 })
 after(async () => {
   await programs.stop()
@@ -44,7 +45,7 @@ after(async () => {
   rmSync(folder, { recursive: true })
 })
 
-/** A connection that is open before there are rules, and on which the neighbour speaks first. */
+/** Opens a connection before any rules exist, on which the neighbour sends first. */
 async function connection() {
   const run = (place: string, ...words: readonly string[]) =>
     programs.start(place, ['ip', 'netns', 'exec', name(place), process.execPath, PROGRAM, ...words])
@@ -55,7 +56,7 @@ async function connection() {
   return { holder, waiter }
 }
 
-/** Calls the command from a namespace without any of these machines, with one packet filter in PATH. */
+/** Runs the command from a third namespace, with only one packet filter in PATH. */
 const redirect = (filter: keyof typeof FILTERS, ...words: readonly string[]) =>
   redirectWithout(undefined, filter, words)
 
@@ -86,7 +87,7 @@ echo "$rules" | ${found} "$@"
 }
 
 for (const filter of ['nftables', 'iptables'] as const) {
-  test(`by ${filter}, connections are led to the sidecar, but for those that are left out`, async () => {
+  test(`with ${filter}, connections are redirected to the sidecar unless they are excluded`, async () => {
     const own = ['-proxy-uid', SIDECAR, '-proxy-inbound-port', '20000']
     const left = ['-exclude-uid', ADMINISTRATOR, '-exclude-inbound-port', '9102', '-exclude-outbound-port', '443']
     const dns = ['-consul-dns-ip', '127.0.0.1', '-consul-dns-port', '8600']
@@ -98,7 +99,7 @@ for (const filter of ['nftables', 'iptables'] as const) {
     holder.write('\n')
     await waiter.says('at last')
     await Promise.all([holder.stop(), waiter.stop()])
-    assert.equal(ask('here', 'tcp', NEIGHBOUR, 80), 'next:80', 'a network that is left out')
+    assert.equal(ask('here', 'tcp', NEIGHBOUR, 80), 'next:80', 'an excluded CIDR')
     assert.equal((await redirect(filter, ...own, ...left, ...dns)).code, 0, 'the rules are replaced')
     assert.equal(ask('here', 'tcp', NEIGHBOUR, 80), 'here:15001')
     assert.equal(ask('here', 'tcp', NEIGHBOUR, 443), 'next:443')
@@ -121,7 +122,7 @@ const WITH_IPV6 = ['-proxy-uid', SIDECAR, '-proxy-inbound-port', '20000', '-excl
 const WITHOUT_IPV6_NAT = { nftables: 'table ip6 hanse_redirect . +chain outbound . +type nat', iptables: '^.nat' }
 
 for (const filter of ['nftables', 'iptables'] as const) {
-  test(`by ${filter}, IPv6 is redirected with -ipv6 only, and blocked if the kernel cannot redirect it`, async () => {
+  test(`with ${filter}, IPv6 is redirected with -ipv6 only, and blocked if the kernel cannot redirect it`, async () => {
     const outbound = (user = ANYONE) => ask('here', 'tcp', NEIGHBOUR_IPV6, 80, user)
     const inbound = (port = 8080) => ask('next', 'tcp', OWN_IPV6, port)
     const exempt = () => [outbound(SIDECAR), inbound(9102), ask('here', 'tcp', '::1', 8080)]
@@ -157,7 +158,7 @@ test('a kernel that cannot filter IPv6 is an error only where there is an IPv6 a
   assert.equal(ask('here', 'tcp', NEIGHBOUR, 80), 'here:15001')
 })
 
-test('says what is missing', async () => {
+test('the error names the missing flag', async () => {
   const { code, output } = await redirect('nftables', '-proxy-uid', SIDECAR)
   assert.equal(code, 1)
   assert.match(output, /either -proxy-id or -proxy-inbound-port is required/)

@@ -1,8 +1,8 @@
 /**
- * A machine that systemd has booted: with a network, processes and control groups of its own, and with this machine's files
- * until something is written there. Hanse is installed where npm installs it.
+ * A simulated host booted by systemd, with its own network, PID and cgroup namespaces and a copy-on-write overlay of
+ * the real file system. Hanse is installed at npm's global path.
  *
- * It stops before this machine's own services would start there, and all that runs on it ends with the test.
+ * The boot stops before the real host's services would start, and all processes exit with the test.
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
@@ -12,15 +12,15 @@ import { eventually } from '../support/eventually.ts'
 import { HANSE, type Programs } from '../support/programs.ts'
 
 const PACKAGE = '/usr/local/lib/node_modules/hanse'
-/** The package that has the Node of this process, which is the one that Hanse runs on. */
+/** The package that contains this process's Node binary, which Hanse also runs on. */
 const NODE = dirname(dirname(process.execPath))
 const DEVICES = 'null zero full random urandom tty'
 const GROUP = `hanse-test-${process.pid}`
-/** Far more than any command takes on a busy machine. */
+/** Far longer than any command takes on a busy machine. */
 const COMMAND_TIMEOUT_MS = 30_000
 const PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin'
 
-/** Systemd moves the processes that it finds in its control group, so this one becomes the first of a new group. */
+/** systemd moves the processes that it finds in its cgroup, so start it in a new cgroup. */
 const enterGroup = `set -e
 mount -t cgroup2 cgroup2 /mnt
 mkdir /mnt/${GROUP}
@@ -43,7 +43,7 @@ mount --bind ${dirname(dirname(HANSE))} .${PACKAGE}/dist
 mount --bind ${NODE} .${PACKAGE}/node_modules/${basename(NODE)}
 ln -sf ${PACKAGE}/dist/bin/hanse usr/local/bin/hanse
 : > etc/fstab
-# Settings of the kernel are those of this machine: systemd leaves them alone where it cannot write them.
+# Kernel settings are shared with the real host, so make them read-only for systemd.
 mount -t proc proc proc
 mount --bind proc/sys proc/sys
 mount -o remount,bind,ro proc/sys
@@ -59,7 +59,7 @@ ln -s pts/ptmx dev/ptmx
 ln -s /proc/self/fd dev/fd
 pivot_root . mnt
 umount -l /mnt
-# Systemd hands credentials over by mounts that have to reach its services.
+# systemd passes credentials through mounts, which must propagate to its services.
 mount --make-rshared /
 exec env -i container=test PATH=${PATH} /lib/systemd/systemd --unit=basic.target --show-status=no`
 
@@ -70,13 +70,13 @@ export class SystemdMachine {
     this.#pid = pid
   }
 
-  /** @param addresses - with the lengths of their networks */
+  /** @param addresses - in CIDR notation */
   static async boot(addresses: readonly string[], programs: Programs): Promise<SystemdMachine> {
-    // Systemd does not watch its standard input as our programs do: it ends with this process by a signal.
+    // Unlike Hanse, systemd does not exit when its standard input closes, so use a parent-death signal.
     const command = ['setpriv', '--pdeathsig', 'KILL', 'unshare', '--mount', 'sh', '-c', enterGroup, boot(addresses)]
     const program = programs.start('systemd', command)
     let pid = ''
-    // Until the first process there has become systemd, it still has the files of this machine.
+    // Until PID 1 has become systemd, it still sees the real host's files.
     await eventually('systemd is started', () => {
       assert.ok(program.running, program.output)
       pid = readFileSync(`/proc/${program.pid}/task/${program.pid}/children`, 'utf8').trim()
@@ -87,7 +87,11 @@ export class SystemdMachine {
     return machine
   }
 
-  /** Runs a command in a shell of root's. @returns what it printed @throws when it fails */
+  /**
+   * Runs a command in a root shell.
+   * @returns its output
+   * @throws if the command fails
+   */
   run(command: string): string {
     const shell = ['sh', '-c', `mkdir -p /var/work; cd /var/work; ${command}`]
     const args = ['-t', this.#pid, '-m', '-p', '-n', '-u', '-i', '-C', ...shell]
@@ -101,10 +105,10 @@ export class SystemdMachine {
     return stdout
   }
 
-  /** Ends all that runs on it, and removes its control group from this machine. */
+  /** Stops all processes, and removes the cgroup from the real host. */
   static async end(programs: Programs): Promise<void> {
     await programs.stop()
-    await eventually('its last process has ended', () => {
+    await eventually('the last process has exited', () => {
       const { status, stderr } = spawnSync('unshare', ['--mount', 'sh', '-c', removeGroup], { encoding: 'utf8' })
       assert.equal(status, 0, stderr)
     })

@@ -1,4 +1,6 @@
-/** The units of systemd, installed as `docs/operating/install.md` says and run by systemd itself. */
+/**
+ * The systemd units, installed as described in `docs/operating/install.md` and run by a real systemd.
+ */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { after, before, test } from 'node:test'
@@ -8,7 +10,7 @@ import { Programs } from '../support/programs.ts'
 import { SystemdMachine } from './systemd-machine.ts'
 
 const GATEWAY = 'hanse-mesh-gateway'
-/** CAP_NET_BIND_SERVICE, as the kernel shows a set that has nothing else. */
+/** A capability set with only CAP_NET_BIND_SERVICE, as the kernel prints it. */
 const ONLY_LOW_PORTS = '0000000000000400'
 
 const page = new Page('docs/operating/install.md')
@@ -24,13 +26,13 @@ const follow = (beginning: string) => machine.run(`set -e\n${page.next('sh', beg
 const write = (path: string, text: string) => machine.run(`cat > ${path} <<'END OF FILE'\n${text}\nEND OF FILE`)
 const mainPid = (unit: string) => machine.run(`systemctl show -P MainPID ${unit}`).trim()
 
-/** Waits for the gateway in the catalog, which it leaves whenever it stops. */
+/** Waits until the gateway is in the catalog. The gateway deregisters whenever it stops. */
 const untilRegistered = (token = '') =>
   eventually('the gateway is registered', () => {
     assert.match(machine.run(`CONSUL_HTTP_TOKEN=${token} hanse catalog services`), /^mesh-gateway$/m)
   })
 
-test('a gateway that systemd runs is nobody on its machine, and sees no file of the server but the certificate of the CA', async () => {
+test("under systemd, a gateway runs unprivileged and sees none of the server's files except the CA certificate", async () => {
   follow('hanse tls ca create')
   write('/etc/hanse/server.json', page.next('json', '{\n  "datacenter": "dc1"'))
   page.next('sh', 'hanse validate')
@@ -48,19 +50,19 @@ test('a gateway that systemd runs is nobody on its machine, and sees no file of 
   assert.equal(machine.run(`nsenter -t ${pid} -m ls /etc/hanse`), 'consul-agent-ca.pem\n')
 })
 
-test('it listens at a port below 1024, and comes back when it is killed', async () => {
+test('the gateway listens on a port below 1024, and restarts when it is killed', async () => {
   machine.run(`sed -i s/:8443/:443/g /etc/hanse/mesh-gateway.env && systemctl restart ${GATEWAY}`)
   await untilRegistered()
   const killed = mainPid(GATEWAY)
   machine.run(`kill -9 ${killed}`)
-  await eventually('another one listens', () => {
+  await eventually('a new process listens', () => {
     const pid = mainPid(GATEWAY)
     assert.ok(pid !== '0' && pid !== killed)
     assert.match(machine.run('ss -Hltnp sport = :443'), new RegExp(`198\\.51\\.100\\.1:443 .*pid=${pid},`))
   })
 })
 
-test('with access control systemd hands its token over, and the server can have a user of its own', async () => {
+test("with ACLs, systemd passes the gateway's token as a credential, and the server can run as its own user", async () => {
   const token = randomUUID()
   const tokens = `tokens { initial_management = "${token}" }`
   write('/etc/hanse/acl.hcl', `acl { enabled = true default_policy = "deny" ${tokens} }`)
@@ -70,7 +72,7 @@ test('with access control systemd hands its token over, and the server can have 
   await untilRegistered(token)
   assert.equal(machine.run(`stat -c %U /proc/${mainPid('hanse')} /var/lib/hanse`), 'hanse\nhanse\n')
   machine.run('systemctl reload hanse')
-  await eventually('the server has read its files again', () =>
+  await eventually('the server has reloaded its configuration', () =>
     assert.match(machine.run('journalctl -u hanse'), /configuration reloaded/),
   )
   machine.run(`systemctl stop ${GATEWAY} hanse`)

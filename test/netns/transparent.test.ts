@@ -1,6 +1,6 @@
 /**
- * Transparent proxy as a user has it: an application without a word of configuration calls a service of the other datacenter by its
- * virtual name. Its machine has no way there but its own Envoy and the gateways of both datacenters.
+ * Transparent proxy end to end: an unconfigured application calls a service in the other datacenter by its virtual DNS
+ * name. The only path is through its Envoy sidecar and the mesh gateways of both datacenters.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -25,7 +25,7 @@ let dc2: Machine
 let web: Machine
 let envoy: Service
 
-/** Has a command of an application's user, not of the sidecar's, who is root here. */
+/** Runs a command as the application's user. The sidecar runs as root here. */
 const asApplication = (command: string) => `setpriv --reuid=1000 --regid=1000 --clear-groups ${command}`
 const until = (machine: Machine, command: string, wanted: RegExp) =>
   eventually(`${machine.name}$ ${command}`, async () => assert.match(await machine.run(command), wanted), STARTED)
@@ -87,16 +87,20 @@ test('an application calls a service of another datacenter by its virtual name',
   await serve(web, 'this is web', 8080)
   envoy = await web.start(`hanse connect envoy -sidecar-for web -envoy-binary ${process.env.HANSE_ENVOY}`)
   const dns = `-consul-dns-ip ${PLACES.dc1.host} -consul-dns-port ${PORTS.dns}`
-  assert.notEqual((await web.try(`curl -sS --max-time 2 http://${PLACES.dc2.host}:8500/`)).status, 0, 'there is a way')
+  assert.notEqual(
+    (await web.try(`curl -sS --max-time 2 http://${PLACES.dc2.host}:8500/`)).status,
+    0,
+    'dc2 is directly reachable',
+  )
   await web.run(`hanse connect redirect-traffic -proxy-id web-sidecar-proxy -proxy-uid root ${dns}`)
   await until(web, asApplication(CALL), /^this is api$/)
 })
 
-test('it calls another port of that service by the name of the port', async () => {
+test('the application calls another port of that service by port name', async () => {
   await until(web, asApplication(CALL_PORT), /^this is the administration of api$/)
 })
 
-test('the agent asks the health check of the application through its sidecar', async () => {
+test("the agent runs the application's health check through the sidecar", async () => {
   await until(dc1, 'curl -sS http://$CONSUL_HTTP_ADDR/v1/agent/checks', /http:\/\/10\.1\.0\.20:21500\/: 200 OK/)
 })
 
@@ -107,12 +111,16 @@ test("Envoy closes connections to an exposed health check that come from another
   assert.ok([52, 56].includes((await from(PLACES.dc1.wan)).status))
 })
 
-test('what is not in the mesh is called as ever, until the mesh is all that may be called', async () => {
+test('destinations outside the mesh are reachable until MeshDestinationsOnly is set', async () => {
   const elsewhere = asApplication(`curl -sS --max-time 5 http://${PLACES.dc1.host}:8500/v1/status/leader`)
   await until(web, elsewhere, /:8300/)
   const only = '{"Kind": "mesh", "TransparentProxy": {"MeshDestinationsOnly": true}}'
   await web.run(`echo '${only}' | hanse config write -`)
-  await eventually('it is refused', async () => assert.notEqual((await web.try(elsewhere)).status, 0), STARTED)
+  await eventually(
+    'the connection is refused',
+    async () => assert.notEqual((await web.try(elsewhere)).status, 0),
+    STARTED,
+  )
   await until(web, asApplication(CALL), /^this is api$/)
 })
 

@@ -1,8 +1,8 @@
 /**
- * Listens at a TCP and a UDP port and says who got through, to prove which paths between namespaces are shut.
+ * TCP and UDP probe that proves which paths between namespaces are blocked.
  *
- * Arguments: `listen` and a port, or `try` and addresses "host:port". `try` sends to each by both protocols and prints as
- * JSON those that answered, as "tcp host:port" and "udp host:port".
+ * Arguments: `listen` and a port, or `try` and "host:port" addresses. `try` probes each address with both protocols,
+ * and prints a JSON list of those that responded, as "tcp host:port" and "udp host:port".
  */
 import { createSocket } from 'node:dgram'
 import { connect, createServer } from 'node:net'
