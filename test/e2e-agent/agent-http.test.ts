@@ -1,9 +1,9 @@
 /**
- * Recorded HTTP exchanges with agents replayed, in their order, against a running server: services, checks, maintenance,
- * members, joins, coordinates, status, errors.
+ * Replays recorded agent HTTP exchanges in order against a running server: services, checks, maintenance, members,
+ * joins, coordinates, status and errors.
  *
- * The recording had a server "s1" and a client agent "a1"; here one server, "s1", is both, so a1's name, ID and address
- * in the recording are read as s1's. Indexes, hashes and ports of ours differ and are blanked on both sides.
+ * The recording had a server "s1" and a client agent "a1". Here the server "s1" plays both roles, so a1's name, ID and
+ * address in the recording are replaced with s1's. Indexes, hashes and ports differ and are masked on both sides.
  */
 
 import assert from 'node:assert/strict'
@@ -13,7 +13,7 @@ import { type Reply, ServerProcess } from './server-process.ts'
 
 const exchanges = recordedExchanges('http.json')
 
-/** All of these, but for LEFT_OUT. */
+/** All exchanges in these areas are replayed, except those in LEFT_OUT. */
 const AREAS = new Set([
   'agent',
   'agent services',
@@ -23,25 +23,25 @@ const AREAS = new Set([
   'agent health by name/id',
   'community edition: namespace and partition',
 ])
-/** Of the areas that are about other things too. */
+/** Selected exchanges from areas that also cover other topics. */
 const MORE = new Set([
   ...[16, 17, 19, 673, 680, 685, 686, 687, 688, 690, 696],
   ...[728, 731, 732, 733, 734, 736, 737, 738, 739, 741, 742, 746, 747, 748, 749, 758, 759, 760, 764, 788, 789, 791],
 ])
 
-/** Left out, and why. */
+/** Skipped exchanges, with the reason. */
 const LEFT_OUT: ReadonlyMap<number, string> = new Map([
   [234, 'a client agent describes itself'],
   ...[286, 287, 288, 289, 290].map((n): [number, string] => [
     n,
-    'the alias check "al" had found itself critical, from which it could not recover; ours leaves itself out',
+    'the recorded alias check "al" included itself and could not recover from critical; Hanse excludes the check itself',
   ]),
-  [267, 'a check that probes had not run yet, and so was not critical'],
+  [267, 'a probing check had not run yet in the recording, so it was not critical'],
   [773, 'the whole catalog of the recording'],
   [777, 'config entries are not served yet'],
 ])
 
-/** What an anonymous caller was refused, or shown less of: this version does not enforce ACLs. */
+/** Exchanges in which an anonymous client was denied or got filtered results. The server here does not enforce ACLs. */
 function deniedByAcl({ request, response, note }: Exchange): boolean {
   if (request.headers?.['X-Consul-Token'] !== undefined) return false
   return response.status === 403 || /anonymous/.test(note ?? '') || response.body === '{}'
@@ -52,13 +52,13 @@ function isReplayed(exchange: Exchange): boolean {
   return (AREAS.has(area) || MORE.has(n)) && !LEFT_OUT.has(n) && !deniedByAcl(exchange)
 }
 
-/** Requests of the recording that it does not list, by the exchange that they came before. */
+/** Requests that were made but not listed in the recording, keyed by the exchange that followed them. */
 const UNLISTED: ReadonlyMap<number, readonly string[]> = new Map([
   [334, ['/v1/agent/check/deregister/disk', '/v1/agent/check/pass/web1-ttl']],
   [336, ['/v1/agent/check/warn/web1-ttl']],
 ])
 
-/** Answers whose values are this machine's: the names of their fields are compared, as deep as this. */
+/** Responses with machine-specific values. Only the field names are compared, to the given depth. */
 const FIELDS_ONLY: ReadonlyMap<number, number> = new Map([
   [685, 4],
   [686, 3],
@@ -78,7 +78,7 @@ before(async () => {
 
 after(() => server.stop())
 
-/** The recording as if its client agent had been its server. */
+/** Rewrites the recording as if its client agent had been the server. */
 const asServer = (text: string): string =>
   text
     .replaceAll('aaaaaaaa-1111-4111-8111-111111111111', '11111111-1111-4111-8111-111111111111')
@@ -87,7 +87,7 @@ const asServer = (text: string): string =>
     .replace(/\/a1(?=$|\?)/, '/s1')
 
 function pathOf({ request }: Exchange): string {
-  // Our member listens where it could; joining it again is what the recorded join did.
+  // The member listens on an ephemeral port. Joining it again is equivalent to the recorded join.
   if (request.path === '/v1/agent/join/127.10.1.1') return `/v1/agent/join/127.10.1.1:${lanPort}`
   return asServer(request.path)
 }
@@ -99,7 +99,7 @@ function bodyOf({ request }: Exchange): string | undefined {
   return request.body
 }
 
-/** Without what differs from run to run, or is another program's. */
+/** Masks values that differ between runs or between implementations. */
 function blank(text: string): string {
   return text
     .replace(/"(CreateIndex|ModifyIndex)": ?\d+/g, '"$1":0')
@@ -109,7 +109,7 @@ function blank(text: string): string {
     .replace(/127\.10\.1\.1:\d+/g, '127.10.1.1:port')
     .replace(PROBED, '$1')
 }
-/** Checks that probe had not run yet when they were recorded: ours run at once. */
+/** Probing checks had not run yet in the recording, but Hanse runs them immediately. */
 const PROBED =
   /("Name":"(?:Connect Sidecar \w+ ?\w*|Service 'api' check)",)"Status":"\w+","Notes":"","Output":"(?:[^"\\]|\\.)*",/g
 
@@ -125,7 +125,7 @@ interface Members {
   readonly Port: number
 }
 
-/** Our member alone, without the tags that name a build, a port, ACLs, the schema of our store or what only servers of Hanse know. */
+/** The local member, without the tags for the build, ports, ACLs, the store schema and Hanse-only features. */
 function ourMember(text: string): object {
   const members: readonly Members[] = JSON.parse(text)
   const own = members.find((member) => member.Name.startsWith('s1'))
@@ -141,7 +141,7 @@ interface Self {
   readonly Stats: Readonly<Record<string, object>>
 }
 
-/** `DebugConfig` is each program's own configuration: it is not compared. */
+/** `DebugConfig` is specific to each implementation and is not compared. */
 function compareSelf(recorded: string, ours: string): void {
   const wanted: Self = JSON.parse(recorded)
   const got: Self = JSON.parse(ours)
@@ -151,7 +151,7 @@ function compareSelf(recorded: string, ours: string): void {
   }
 }
 
-/** Services that only a server has, left out of a node's list. */
+/** Removes server-only services from a node's service list. */
 function withoutOwn(text: string): string {
   const node: { Services: readonly { Service: string }[] } = JSON.parse(text)
   return JSON.stringify({ ...node, Services: node.Services.filter(({ Service }) => Service !== 'consul') })
@@ -167,7 +167,7 @@ function compareBody({ n, request, response }: Exchange, ours: Reply): void {
   else if (/^\/v1\/agent\/members(?:$|\?wan)/.test(request.path))
     assert.deepEqual(ourMember(ours.text), ourMember(wanted))
   else if (n === 231)
-    assert.equal(ours.text, '[]') // members that are client agents: there is none
+    assert.equal(ours.text, '[]') // There are no client agent members.
   else if (n === 233) assert.deepEqual(fieldsOf(JSON.parse(ours.text), 1), fieldsOf(JSON.parse(wanted), 1))
   else if (n === 309) assert.equal(blank(withoutOwn(ours.text)), blank(withoutOwn(wanted)))
   else assert.equal(blank(ours.text), blank(wanted))
@@ -186,7 +186,7 @@ const PRESENT_HEADERS = ['X-Consul-Contenthash', 'X-Consul-Index', 'X-Consul-Def
 function compareHeaders({ response }: Exchange, { headers }: Reply): void {
   for (const name of COMPARED_HEADERS) assert.equal(headers[name.toLowerCase()], response.headers[name], name)
   for (const name of PRESENT_HEADERS) {
-    assert.equal(headers[name.toLowerCase()] !== undefined, response.headers[name] !== undefined, `${name} is there`)
+    assert.equal(headers[name.toLowerCase()] !== undefined, response.headers[name] !== undefined, `${name} is present`)
   }
 }
 
@@ -198,7 +198,7 @@ function compare(exchange: Exchange, ours: Reply): void {
 
 const CATALOG_WAIT_MS = 5_000
 
-/** What the agent knows reaches the catalog a little later: such answers may take a while to be right. */
+/** The agent syncs to the catalog asynchronously, so these responses may take a while to match. */
 const isOfCatalog = ({ request }: Exchange): boolean => /^\/v1\/(?:catalog|health|coordinate)\//.test(request.path)
 
 async function replay(exchange: Exchange): Promise<void> {
@@ -228,7 +228,7 @@ function isSame(exchange: Exchange, ours: Reply): boolean {
   }
 }
 
-test('the server is its own only member', async () => {
+test('the server is the only member', async () => {
   const members: Members[] = JSON.parse((await server.ask('GET', '/v1/agent/members')).text)
   lanPort = members[0]?.Port ?? 0
   assert.equal(members.length, 1)
@@ -237,10 +237,10 @@ test('the server is its own only member', async () => {
 for (const exchange of exchanges.filter(isReplayed)) {
   const { n, request, note } = exchange
   const what = `${n} ${request.method} ${request.path}${note === undefined ? '' : ` (${note})`}`
-  test(`a server answers as recorded: ${what}`, () => replay(exchange))
+  test(`the response matches the recording: ${what}`, () => replay(exchange))
 }
 
-test('leave stops the server after its answer', async () => {
+test('leave stops the server after it has responded', async () => {
   assert.equal((await server.ask('PUT', '/v1/agent/leave')).status, 200)
   await server.ended()
   assert.equal(server.hasEnded, true)

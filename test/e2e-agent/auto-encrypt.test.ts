@@ -1,8 +1,8 @@
 /**
- * Client agents get their certificates from a server: one that has none asks for it, and is heard with it where nobody is
- * without; and whoever asks for what is not theirs gets nothing.
+ * Auto-encrypt: a client agent without a certificate requests one from a server, and can then connect where
+ * verify_incoming requires one. Requests for another identity are denied.
  *
- * The agent is written out in test/support/auto-encrypt.ts. Consul 1.8.7 has been seen to join in the same way.
+ * The client agent is implemented in test/support/auto-encrypt.ts. Consul 1.8.7 was observed to join in the same way.
  */
 import assert from 'node:assert/strict'
 import { generateKeyPairSync, X509Certificate } from 'node:crypto'
@@ -59,7 +59,7 @@ async function put(path: string, body: object): Promise<Reply> {
   return reply
 }
 
-/** A token with these rules. */
+/** Creates a token with these rules. */
 async function tokenWith(name: string, Rules: string): Promise<string> {
   await put('/v1/acl/policy', { Name: name, Rules })
   return JSON.parse((await put('/v1/acl/token', { Policies: [{ Name: name }] })).text).SecretID
@@ -67,7 +67,7 @@ async function tokenWith(name: string, Rules: string): Promise<string> {
 
 const request = (names: Partial<RequestOptions>) => createCertificateRequest({ key, uris: [AGENT], ...names })
 
-/** Asks for a certificate as an agent that has none. */
+/** Requests a certificate, as an agent without one does. */
 async function sign(CSR: string, more: { readonly Datacenter?: string; readonly Token?: string } = {}) {
   const stream = await openTls(server.rpcPort, 7)
   const answer = await call(stream, 'AutoEncrypt.Sign', { CSR, Datacenter: 'dc1', Token: MANAGEMENT, ...more })
@@ -75,7 +75,7 @@ async function sign(CSR: string, more: { readonly Datacenter?: string; readonly 
   return answer
 }
 
-/** A call behind byte 3, as an agent with this certificate makes it. */
+/** Makes an RPC with type byte 3, as an agent with this certificate does. */
 async function callWith(
   identity: ConnectionOptions,
   method = 'Status.Leader',
@@ -102,8 +102,8 @@ function field(value: Value | undefined, ...path: readonly string[]): Value | un
   )
 }
 
-test('an agent with node:write gets a certificate for its node, what to trust, and is heard with it by verify_incoming', async () => {
-  assert.ok(!('reply' in (await callWith({}))), 'nobody is heard without one')
+test('an agent with node:write gets a certificate for its node and the CA roots, and passes verify_incoming with it', async () => {
+  assert.ok(!('reply' in (await callWith({}))), 'a client without a certificate is rejected')
   const token = await tokenWith('n1', 'node "n1" { policy = "write" }')
   const CSR = request({ dnsNames: ['localhost', 'n1.example'], ipAddresses: ['127.0.0.1', '::1'] })
   const { reply, error } = await sign(CSR, { Token: token })
@@ -122,20 +122,21 @@ test('an agent with node:write gets a certificate for its node, what to trust, a
   const identity = { cert, key: keyPem }
   assert.match(JSON.stringify(await callWith(identity)), /"reply":"127\.0\.0\.1:\d+"/)
 
-  // It is no server, nor may it speak as those that come through gateways do.
+  // The certificate does not allow server RPCs, or the ALPN protocols used through gateways.
   assert.match((await callWith(identity, 'Status.RaftStats')).error ?? 'answered', /only servers of datacenter "dc1"/)
   const native = openTls(server.rpcPort, undefined, { ...identity, ALPNProtocols: ['consul/rpc-single'] })
   const answer = await native.then((stream) => call(stream, 'Status.Leader', {})).catch(() => ({ closed: true }))
   assert.deepEqual(answer, { closed: true })
 
-  // The mesh gets another root: the old certificate is good until it ends, and new ones are of the new root.
+  // After a root rotation, the old certificate stays valid until it expires, and new certificates chain to the new
+  // root.
   await put('/v1/connect/ca/configuration', {
     Provider: 'consul',
     Config: { PrivateKeyType: 'ec', PrivateKeyBits: 384 },
   })
   const renewed = await callWith(identity, 'ConnectCA.Sign', { CSR, Token: token })
   const next = String(field(renewed.reply, 'CertPEM'))
-  // An agent takes up only what has a higher index than its last one, and asks again at once for all else.
+  // An agent accepts only a certificate with a higher index than its last one, and otherwise retries immediately.
   const indexes = [field(reply, 'IssuedCert', 'ModifyIndex'), field(renewed.reply, 'ModifyIndex')].map(Number)
   assert.ok(0 < Number(indexes[0]) && Number(indexes[0]) < Number(indexes[1]), indexes.join())
   assert.deepEqual(new X509Certificate(next).subjectAltName?.split(', ').sort(), names)
@@ -147,38 +148,48 @@ test('an agent with node:write gets a certificate for its node, what to trust, a
 const weak = generateKeyPairSync('rsa', { modulusLength: 1024 }).privateKey
 const REFUSED: readonly (readonly [string, Partial<RequestOptions>, object, RegExp])[] = [
   ['no token', {}, { Token: '' }, /Permission denied.*node:write/],
-  ['a token that there is not', {}, { Token: 'none' }, /ACL not found/],
-  ['another datacenter', {}, { Datacenter: 'dc2' }, /datacenter "dc2": these are the servers of "dc1"/],
-  ['an agent of another one', { uris: [AGENT.replace('dc1', 'dc2')] }, {}, /different datacenter: dc2, we are dc1/],
-  ['a server', { uris: ['spiffe://unknown/agent/server/dc/dc1'] }, {}, /only client agents/],
-  ['a service', { uris: ['spiffe://unknown/ns/default/dc/dc1/svc/web'] }, {}, /only client agents/],
-  ['two names', { uris: [AGENT, AGENT.replace('n1', 'n2')] }, {}, /asks for 2 URIs/],
-  ['an authority', { authority: true }, {}, /must ask for a leaf/],
-  ["a server's name", { dnsNames: ['localhost', 'server.dc1.consul'] }, {}, /"server\.dc1\.consul": servers are known/],
-  ["one server's name", { dnsNames: ['S1.Server.DC2.consul'] }, {}, /servers are known by it/],
-  ['a wildcard for it', { dnsNames: ['*.dc1.consul'] }, {}, /servers are known by it/],
-  ['no DNS name', { dnsNames: ['server.dc1.consul.'] }, {}, /it is no DNS name/],
+  ['an unknown token', {}, { Token: 'none' }, /ACL not found/],
+  ['another datacenter', {}, { Datacenter: 'dc2' }, /datacenter "dc2": this server is in datacenter "dc1"/],
+  [
+    'an agent in another datacenter',
+    { uris: [AGENT.replace('dc1', 'dc2')] },
+    {},
+    /different datacenter: dc2, we are dc1/,
+  ],
+  ['a server', { uris: ['spiffe://unknown/agent/server/dc/dc1'] }, {}, /only to client agents/],
+  ['a service', { uris: ['spiffe://unknown/ns/default/dc/dc1/svc/web'] }, {}, /only to client agents/],
+  ['two names', { uris: [AGENT, AGENT.replace('n1', 'n2')] }, {}, /requests 2 URIs/],
+  ['a CA certificate', { authority: true }, {}, /must request a leaf/],
+  [
+    "a server's name",
+    { dnsNames: ['localhost', 'server.dc1.consul'] },
+    {},
+    /"server\.dc1\.consul": it is reserved for servers/,
+  ],
+  ["a specific server's name", { dnsNames: ['S1.Server.DC2.consul'] }, {}, /it is reserved for servers/],
+  ['a wildcard that covers a server name', { dnsNames: ['*.dc1.consul'] }, {}, /it is reserved for servers/],
+  ['an invalid DNS name', { dnsNames: ['server.dc1.consul.'] }, {}, /it is not a valid DNS name/],
   ['a weak key', { key: weak }, {}, /not between 2048 and 8192 bits/],
   ['65 names', { dnsNames: Array.from({ length: 65 }, (_, at) => `a${at}`) }, {}, /more than 64 names/],
 ]
 
 for (const [what, names, more, error] of REFUSED) {
-  test(`who asks for a certificate by auto_encrypt gets none: ${what}`, async () => {
+  test(`auto_encrypt rejects a certificate request: ${what}`, async () => {
     assert.match((await sign(request(names), more)).error ?? 'signed', error)
   })
 }
 
-test('a request that is too long is refused, by its text and by its bytes', async () => {
+test('an oversized request is rejected, by the CSR length limit and by the message size limit', async () => {
   assert.match((await sign(`${request({})}${'\n'.repeat(17_000)}`)).error ?? 'signed', /longer than 16384 characters/)
   assert.match((await sign('x'.repeat(100_000))).error ?? 'signed', /above the limit of 65536 bytes/)
 })
 
-test("another node's certificate takes another node's token", async () => {
+test("a node's certificate requires a token with write access to that node", async () => {
   const token = await tokenWith('n2', 'node "n2" { policy = "write" }\nnode "n1" { policy = "read" }')
   assert.match((await sign(request({}), { Token: token })).error ?? 'signed', /Permission denied.*node:write/)
 })
 
-test('nothing else is answered without a certificate, whatever the token, and the connection ends with it', async () => {
+test('without a certificate, every other RPC is rejected regardless of the token, and the connection is closed', async () => {
   for (const method of ['Catalog.ListNodes', 'KVS.Get', 'ConnectCA.Sign', 'AutoConfig.InitialConfiguration']) {
     const stream = await openTls(server.rpcPort, 7)
     const { error } = await call(stream, method, { Datacenter: 'dc1', Token: MANAGEMENT })
@@ -187,21 +198,21 @@ test('nothing else is answered without a certificate, whatever the token, and th
   }
 })
 
-test("a service's certificate of the mesh opens no door to the servers", async () => {
+test("a service's mesh certificate is not accepted on the server port", async () => {
   const leaf = await server.ask('GET', '/v1/agent/connect/ca/leaf/web', { headers: HEADERS })
   const { CertPEM, PrivateKeyPEM } = JSON.parse(leaf.text)
   const answer = await callWith({ cert: CertPEM, key: PrivateKeyPEM })
   assert.ok(!('reply' in answer), JSON.stringify(answer))
-  await eventually('the log says why', () =>
+  await eventually('the reason is logged', () =>
     assert.match(server.output, /client certificate is not for a client agent.*\/svc\/web/),
   )
 })
 
-test('a server without auto_encrypt.allow_tls hears nobody without a certificate, and says what is off', async () => {
+test('without auto_encrypt.allow_tls, a server rejects clients without a certificate and logs the setting', async () => {
   const other = await ServerProcess.start(settings(false))
   try {
     await assert.rejects(openTls(other.rpcPort, 7))
-    await eventually('the log says why', () => assert.match(other.output, /auto_encrypt\.allow_tls is off/))
+    await eventually('the reason is logged', () => assert.match(other.output, /auto_encrypt\.allow_tls is off/))
   } finally {
     await other.stop()
   }

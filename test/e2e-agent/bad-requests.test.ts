@@ -1,5 +1,5 @@
 /**
- * Bad input over HTTP to a running server: each gets the status and text that clients expect, and changes nothing.
+ * Invalid HTTP requests to a running server: each gets the status and text that clients expect, and changes nothing.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -44,16 +44,24 @@ const CASES: readonly Case[] = [
     '{bad',
     /^Request decode failed: invalid character 'b' looking for beginning of object key/,
   ),
-  register('JSON that ends too early', '{"Node":"n"', /^Request decode failed: unexpected EOF$/),
-  register('no body', '', /^Request decode failed: EOF$/),
-  register('an array for an object', '[]', /cannot unmarshal array into Go value/),
-  register('a number for a text', '{"Node":5,"Address":"x"}', /cannot unmarshal number into Go struct field .*Node/),
+  register('truncated JSON', '{"Node":"n"', /^Request decode failed: unexpected EOF$/),
+  register('an empty body', '', /^Request decode failed: EOF$/),
+  register('an array instead of an object', '[]', /cannot unmarshal array into Go value/),
+  register(
+    'a number instead of a string',
+    '{"Node":5,"Address":"x"}',
+    /cannot unmarshal number into Go struct field .*Node/,
+  ),
   register('an unknown key', '{"Node":"n","Address":"x","Nope":1}', /json: unknown field "Nope"/),
-  register('bytes that are no text', '\u0000\u0001', /^Request decode failed: invalid character/),
-  register('nesting without end', '['.repeat(20_000), /^Request decode failed: /),
-  service('a text for a number', '{"Name":"w","Port":"abc"}', /cannot unmarshal string into Go struct field .*Port/),
+  register('binary data', '\u0000\u0001', /^Request decode failed: invalid character/),
+  register('excessive nesting', '['.repeat(20_000), /^Request decode failed: /),
+  service(
+    'a string instead of a number',
+    '{"Name":"w","Port":"abc"}',
+    /cannot unmarshal string into Go struct field .*Port/,
+  ),
   service('a duration without a unit', '{"Name":"w","Check":{"TTL":"abc"}}', /time: invalid duration "abc"/),
-  service('no name', '{"Port":1}', /^Missing service name$/),
+  service('a missing name', '{"Port":1}', /^Missing service name$/),
   {
     what: 'a value above 512 KiB',
     method: 'PUT',
@@ -64,10 +72,17 @@ const CASES: readonly Case[] = [
   },
   { what: 'a conflict', method: 'PUT', path: '/v1/kv/kept?cas=1', body: 'other', status: 200, text: /^false\n?$/ },
   { what: 'a conflict', method: 'DELETE', path: '/v1/kv/kept?cas=1', status: 200, text: /^false\n?$/ },
-  { what: 'no number', method: 'PUT', path: '/v1/kv/kept?cas=x', body: 'other', status: 500, text: /invalid syntax/ },
-  { what: 'no key', method: 'PUT', path: '/v1/kv/', body: 'x', status: 400, text: /^Missing key name$/ },
   {
-    what: 'a gossip key that is no base64',
+    what: 'a non-numeric index',
+    method: 'PUT',
+    path: '/v1/kv/kept?cas=x',
+    body: 'other',
+    status: 500,
+    text: /invalid syntax/,
+  },
+  { what: 'a missing key', method: 'PUT', path: '/v1/kv/', body: 'x', status: 400, text: /^Missing key name$/ },
+  {
+    what: 'a gossip key that is not base64',
     method: 'POST',
     path: '/v1/operator/keyring',
     body: '{"Key":"zz"}',
@@ -75,7 +90,7 @@ const CASES: readonly Case[] = [
     text: /not standard base64/,
   },
   {
-    what: 'a gossip key of a wrong length',
+    what: 'a gossip key of the wrong length',
     method: 'POST',
     path: '/v1/operator/keyring',
     body: '{"Key":"AAAA"}',
@@ -86,16 +101,22 @@ const CASES: readonly Case[] = [
   noPath('PUT', '/v1/kv/kept?dc=nowhere', 'other'),
   noPath('PUT', '/v1/catalog/register', '{"Datacenter":"nowhere","Node":"n","Address":"192.0.2.1"}'),
   noPath('GET', '/v1/health/service/web?dc=nowhere'),
-  { what: 'no number', method: 'GET', path: '/v1/catalog/nodes?index=x', status: 400, text: /^Invalid index$/ },
   {
-    what: 'no duration',
+    what: 'a non-numeric index',
+    method: 'GET',
+    path: '/v1/catalog/nodes?index=x',
+    status: 400,
+    text: /^Invalid index$/,
+  },
+  {
+    what: 'an invalid duration',
     method: 'GET',
     path: '/v1/catalog/nodes?index=1&wait=x',
     status: 400,
     text: /^Invalid wait time$/,
   },
   {
-    what: 'a filter that is none',
+    what: 'an invalid filter',
     method: 'GET',
     path: `/v1/catalog/nodes?filter=${encodeURIComponent('Node = = x')}`,
     status: 500,
@@ -121,7 +142,7 @@ before(async () => {
 
 after(() => server.stop())
 
-/** All that a request could have changed, indexes included. */
+/** All state that a request could have changed, including indexes. */
 async function everything(): Promise<readonly string[]> {
   const paths = [
     '/v1/kv/?recurse',
@@ -135,7 +156,7 @@ async function everything(): Promise<readonly string[]> {
 }
 
 for (const { what, method, path, body, status, text } of CASES) {
-  test(`${method} ${path.slice(0, 60)} refuses ${what}, and nothing changes`, async () => {
+  test(`${method} ${path.slice(0, 60)} rejects ${what}, and nothing changes`, async () => {
     const past = await everything()
     const reply = await server.ask(method, path, body === undefined ? {} : { body })
     assert.match(reply.text, text)
@@ -144,7 +165,7 @@ for (const { what, method, path, body, status, text } of CASES) {
   })
 }
 
-test('a value of exactly 512 KiB is taken', async () => {
+test('a value of exactly 512 KiB is accepted', async () => {
   const body = 'x'.repeat(KV_LIMIT_BYTES)
   assert.equal((await server.ask('PUT', '/v1/kv/large', { body })).status, 200)
   assert.equal((await server.ask('GET', '/v1/kv/large?raw')).body.length, KV_LIMIT_BYTES)

@@ -1,6 +1,6 @@
 /**
- * Starts that must fail: bad configuration, ports in use, data directories and certificates that cannot be used. The
- * program ends with status 1 and says what is wrong, where, and what to do; what is on disk stays as it was.
+ * Startup failures: invalid configuration, ports in use, and unusable data directories and certificates. The agent
+ * exits with status 1, reports what is wrong, where, and how to fix it, and leaves the files on disk unchanged.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -35,7 +35,7 @@ function write(name: string, text: string | Buffer): string {
   return path
 }
 
-/** Starts with these settings, which have to fail: nothing on standard output but the banner, and no stack. */
+/** Starts the agent with these settings and asserts that it fails without a stack trace. */
 async function startFails(settings: Settings): Promise<Finished> {
   return fails(write('server.json', JSON.stringify(serverSettings(directory, settings))))
 }
@@ -56,7 +56,7 @@ interface ConfigCase {
 
 const CONFIGURATIONS: readonly ConfigCase[] = [
   { what: 'malformed JSON', name: 'bad.json', text: '{\n  "server": tru\n}', says: [/bad\.json/, /2/] },
-  { what: 'JSON that is no object', name: 'list.json', text: '[]', says: [/list\.json/, /object/] },
+  { what: 'JSON that is not an object', name: 'list.json', text: '[]', says: [/list\.json/, /object/] },
   {
     what: 'malformed HCL',
     name: 'bad.hcl',
@@ -70,7 +70,7 @@ const CONFIGURATIONS: readonly ConfigCase[] = [
     says: [/"datacentre" at .*key\.hcl:2/, /nearest known one is "datacenter"/, /^hint: docs\/configuration\.md/m],
   },
   {
-    what: 'a value of a wrong type',
+    what: 'a value of the wrong type',
     name: 'type.json',
     text: '{"server": true, "ports": {"http": "eighty"}}',
     says: [/"ports\.http" at .*type\.json/, /expected .*, got /],
@@ -82,13 +82,13 @@ const CONFIGURATIONS: readonly ConfigCase[] = [
     says: [/"check_update_interval" at .*duration\.hcl:2/],
   },
   {
-    what: 'a gossip key that is no base64',
+    what: 'a gossip key that is not base64',
     name: 'encrypt.hcl',
     text: 'server = true\nencrypt = "not base64!"\n',
     says: [/"encrypt" at .*encrypt\.hcl:2/],
   },
   {
-    what: 'a gossip key of a wrong length',
+    what: 'a gossip key of the wrong length',
     name: 'short.hcl',
     text: 'server = true\nencrypt = "AAAA"\n',
     says: [/"encrypt" at .*short\.hcl:2/, /16, 24 or 32/],
@@ -96,14 +96,14 @@ const CONFIGURATIONS: readonly ConfigCase[] = [
 ]
 
 for (const { what, name, text, says } of CONFIGURATIONS) {
-  test(`agent refuses ${what} with file and place`, async () => {
+  test(`agent rejects ${what} and reports the file and position`, async () => {
     const { stderr } = await fails(write(name, text))
     for (const pattern of says) assert.match(stderr, pattern)
     assert.doesNotMatch(stderr, /not base64!|AAAA/)
   })
 }
 
-test('agent refuses a configuration file that does not exist', async () => {
+test('agent rejects a configuration file that does not exist', async () => {
   const { stderr } = await fails(join(directory, 'none.hcl'))
   assert.match(stderr, /none\.hcl": /)
 })
@@ -119,14 +119,14 @@ for (const name of ['http', 'dns', 'server', 'serf_lan'] as const) {
       const { stderr } = await startFails({ ports, data_dir: join(directory, `data-${name}`) })
       assert.match(stderr, new RegExp(`"127\\.0\\.0\\.1:${port}".* in use`))
       assert.match(stderr, new RegExp(`^hint: .*ports\\.${name}`, 'm'))
-      assert.ok(!existsSync(join(directory, `data-${name}`)), 'what the start made is gone')
+      assert.ok(!existsSync(join(directory, `data-${name}`)), 'the failed start removed its data directory')
     } finally {
       taken.close()
     }
   })
 }
 
-test('agent refuses a data directory that is a file', async () => {
+test('agent rejects a data directory that is a file', async () => {
   const path = write('occupied', 'a file')
   const { stderr } = await startFails({ data_dir: path })
   assert.match(stderr, /data directory ".*occupied": /)
@@ -147,18 +147,18 @@ test('agent and validate reject the data directory of a Consul server, and write
   }
 })
 
-test('agent refuses a data directory that it may not write', async () => {
+test('agent rejects a data directory that is not writable', async () => {
   const path = join(directory, 'locked')
   mkdirSync(path)
   chmodSync(path, 0o500)
-  // Root may write everywhere: for it, a place where nobody may.
+  // Root can write anywhere, so use a path that no user can write.
   const isRoot = process.getuid?.() === 0
   const { stderr } = await startFails({ data_dir: isRoot ? '/proc/hanse-data' : join(path, 'data') })
   assert.match(stderr, /data directory ".*": /)
   assert.match(stderr, /^hint: .*data_dir/m)
 })
 
-/** A data directory with a store that a server wrote and closed. */
+/** Creates a data directory with a store that a server wrote and closed. */
 async function usedDirectory(): Promise<{ path: string; store: string; data: string }> {
   const server = await ServerProcess.start()
   assert.equal((await server.ask('PUT', '/v1/kv/kept', { body: 'x'.repeat(50_000) })).status, 200)
@@ -181,24 +181,24 @@ const DAMAGES: readonly { what: string; damage(bytes: Buffer): Buffer; says: Reg
     says: /Cannot read store ".*store\.db": it is damaged, /,
   },
   {
-    what: 'that is no database',
+    what: 'that is not a database',
     damage: () => Buffer.alloc(8192, 'x'),
     says: /it is damaged, the file is not a database/,
   },
-  { what: 'that was cut', damage: (bytes) => bytes.subarray(0, 5000), says: /it is damaged, / },
+  { what: 'that was truncated', damage: (bytes) => bytes.subarray(0, 5000), says: /it is damaged, / },
   {
-    what: 'of a newer version',
+    what: 'from a newer version',
     damage: (bytes) => {
       const newer = Buffer.from(bytes)
       newer.writeUInt32BE(99, 60)
       return newer
     },
-    says: /it has format 99 and this version of Hanse knows format 2; nothing was changed/,
+    says: /it has format 99, but this version of Hanse supports format 2; nothing was changed/,
   },
 ]
 
 for (const { what, damage, says } of DAMAGES) {
-  test(`agent refuses a store ${what}, and leaves it as it is`, async () => {
+  test(`agent rejects a store ${what}, and does not modify it`, async () => {
     const { path, store, data } = await usedDirectory()
     try {
       const damaged = damage(readFileSync(store))
@@ -213,7 +213,7 @@ for (const { what, damage, says } of DAMAGES) {
   })
 }
 
-test('agent refuses a data directory that another server uses', async () => {
+test('agent rejects a data directory that another server is using', async () => {
   const server = await ServerProcess.start()
   try {
     const { stderr } = await startFails({ data_dir: join(server.directory, 'data') })
@@ -225,7 +225,7 @@ test('agent refuses a data directory that another server uses', async () => {
   assert.match(server.output, /stopped by SIGTERM: stopping\n(.*\n)*.*agent: stopped\n/)
 })
 
-/** Our clock, so many days ago. */
+/** A clock that is `days` behind the system clock. */
 const daysAgo = (days: number) => ({
   clock: { ...systemClock, wallMs: () => systemClock.wallMs() - days * DAY_MS },
 })
@@ -262,21 +262,21 @@ function tls({ ca, cert, key = cert.keyPem }: Identity): Settings {
   }
 }
 
-test('agent refuses an expired certificate', async () => {
+test('agent rejects an expired certificate', async () => {
   const longAgo = daysAgo(365)
   const ca = authority(longAgo)
   const { stderr } = await startFails(tls({ ca, cert: certificate(ca, longAgo) }))
   assert.match(stderr, /cannot use certificate ".*cert\.pem" of ".*": expired at \d{4}-/)
-  assert.match(stderr, /^hint: make a new one with: hanse tls cert create/m)
+  assert.match(stderr, /^hint: create a new certificate with: hanse tls cert create/m)
 })
 
-test('agent refuses a certificate of a foreign CA', async () => {
+test('agent rejects a certificate from another CA', async () => {
   const { stderr } = await startFails(tls({ ca: authority(), cert: certificate(authority()) }))
-  assert.match(stderr, /cannot use certificate ".*cert\.pem": signed by ".*", not by a CA of ".*ca\.pem"/)
+  assert.match(stderr, /cannot use certificate ".*cert\.pem": signed by ".*", not by a CA in ".*ca\.pem"/)
   assert.match(stderr, /^hint: /m)
 })
 
-test("agent refuses a key that is not the certificate's, and does not print it", async () => {
+test('agent rejects a key that does not match the certificate, and does not print it', async () => {
   const ca = authority()
   const other = certificate(ca)
   const { stderr } = await startFails(tls({ ca, cert: certificate(ca), key: other.keyPem }))
@@ -284,18 +284,18 @@ test("agent refuses a key that is not the certificate's, and does not print it",
   assert.doesNotMatch(stderr, /PRIVATE KEY/)
 })
 
-test('agent refuses a certificate file that is none, and one that is not there', async () => {
+test('agent rejects an invalid or missing certificate file', async () => {
   const ca = authority()
   const settings = tls({ ca, cert: certificate(ca) })
   write('cert.pem', 'nothing of the kind')
-  assert.match((await startFails(settings)).stderr, /cannot read ".*cert\.pem": no PEM block "CERTIFICATE"/)
+  assert.match((await startFails(settings)).stderr, /cannot read ".*cert\.pem": no "CERTIFICATE" PEM block/)
   rmSync(join(directory, 'cert.pem'))
   const { stderr } = await startFails(settings)
   assert.match(stderr, /cert_file ".*cert\.pem": /)
-  assert.match(stderr, /^hint: compare the setting cert_file/m)
+  assert.match(stderr, /^hint: check that cert_file points to the file/m)
 })
 
-test('agent refuses a pid file that it cannot write, and leaves none of a start that fails', async () => {
+test('agent rejects an unwritable pid file, and leaves no pid file after a failed start', async () => {
   const unwritable = await startFails({ pid_file: join(directory, 'none', 'pid') })
   assert.match(unwritable.stderr, /none\/pid": /)
   const pidFile = join(directory, 'pid')
@@ -303,7 +303,7 @@ test('agent refuses a pid file that it cannot write, and leaves none of a start 
   assert.ok(!existsSync(pidFile))
 })
 
-test('a second start with the same configuration leaves the pid file of the server that runs', async (context) => {
+test("a second start with the same configuration does not touch the running server's pid file", async (context) => {
   const pidFile = join(directory, 'running.pid')
   const server = await ServerProcess.start({ pid_file: pidFile })
   context.after(() => server.stop())

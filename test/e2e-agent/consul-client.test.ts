@@ -1,6 +1,6 @@
 /**
- * The npm package `consul`, a client that users have, against a running server: its catalog, health, kv, agent, status
- * and watch calls do what its own documentation says.
+ * Runs the npm package `consul`, a real client, against a running server. Its catalog, health, kv, agent, status and
+ * watch calls behave as its documentation describes.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -29,13 +29,13 @@ async function portOf(listening: Server): Promise<number> {
 
 const isNotFound = { statusCode: 404 }
 
-test('status: leader() and peers() name the server port', async () => {
+test('status: leader() and peers() return the server RPC address', async () => {
   const address = `127.0.0.1:${server.rpcPort}`
   assert.equal(await consul.status.leader(), address)
   assert.deepEqual(await consul.status.peers(), [address])
 })
 
-test('kv: set(), get(), keys() and del() keep what was written, flags and binary values included', async () => {
+test('kv: set(), get(), keys() and del() preserve values, including flags and binary data', async () => {
   assert.equal(await consul.kv.set('a/text', 'wörld'), true)
   assert.equal(await consul.kv.set({ key: 'a/flagged', value: 'x', flags: 42 }), true)
   assert.equal((await consul.kv.get('a/text'))?.Value, 'wörld')
@@ -54,16 +54,16 @@ test('kv: set(), get(), keys() and del() keep what was written, flags and binary
   await assert.rejects(consul.kv.keys('a/'), isNotFound)
 })
 
-test('kv: set() and del() with `cas` change nothing when the index is not the last one', async () => {
+test('kv: set() and del() with a stale `cas` index change nothing', async () => {
   assert.equal(await consul.kv.set({ key: 'cas', value: 'one', cas: 0 }), true)
-  assert.ok(!(await consul.kv.set({ key: 'cas', value: 'two', cas: 0 }))) // the package makes undefined of false
+  assert.ok(!(await consul.kv.set({ key: 'cas', value: 'two', cas: 0 }))) // The package turns false into undefined.
   const index = (await consul.kv.get('cas'))?.ModifyIndex ?? 0
   assert.ok(!(await consul.kv.del({ key: 'cas', cas: index + 1 })))
   assert.equal((await consul.kv.get('cas'))?.Value, 'one')
   assert.equal(await consul.kv.del({ key: 'cas', cas: index }), true)
 })
 
-test('catalog: register(), the lists and deregister()', async () => {
+test('catalog: register(), the list calls and deregister() work', async () => {
   await consul.catalog.register({
     node: 'elsewhere',
     address: '192.0.2.7',
@@ -153,7 +153,7 @@ test('agent.check: a TTL check follows pass(), warn() and fail()', async () => {
   await assert.rejects(consul.agent.check.pass('heart'), isNotFound)
 })
 
-test('agent.check: HTTP and TCP checks probe what they name', async () => {
+test('agent.check: HTTP and TCP checks probe their targets', async () => {
   const target = createServer((request, response) => {
     response.writeHead(request.url === '/ok' ? 200 : 503)
     response.end()
@@ -180,7 +180,7 @@ test('agent.check: HTTP and TCP checks probe what they name', async () => {
   }
 })
 
-test('agent: maintenance() marks the node and unmarks it', async () => {
+test('agent: maintenance() enables and disables node maintenance', async () => {
   const maintained = async () => '_node_maintenance' in (await consul.agent.check.list())
   await consul.agent.maintenance({ enable: true, reason: 'disk' })
   assert.equal(await maintained(), true)
@@ -190,7 +190,7 @@ test('agent: maintenance() marks the node and unmarks it', async () => {
 
 test('agent: reload() reads the configuration again', async () => {
   await consul.agent.reload()
-  await eventually('the log tells of it', () => assert.match(server.output, /configuration reloaded/))
+  await eventually('the reload is logged', () => assert.match(server.output, /configuration reloaded/))
 })
 
 async function lanMember(name: string): Promise<Gossip> {
@@ -204,7 +204,7 @@ async function lanMember(name: string): Promise<Gossip> {
   })
 }
 
-test('agent: join() brings a member into the pool, forceLeave() ends it; both say when they cannot', async () => {
+test('agent: join() adds a member, forceLeave() removes it, and both report failures', async () => {
   const other = await lanMember('other')
   try {
     await consul.agent.join(`127.0.0.1:${other.lan.port}`)
@@ -218,7 +218,10 @@ test('agent: join() brings a member into the pool, forceLeave() ends it; both sa
     await eventually('the member failed', async () => (await statusOf('other')) === 4)
     await consul.agent.forceLeave('other')
     await eventually('the member left', async () => (await statusOf('other')) === 3)
-    await eventually('the catalog without it', async () => (await consul.catalog.node.list()).length === 1)
+    await eventually(
+      'the member is removed from the catalog',
+      async () => (await consul.catalog.node.list()).length === 1,
+    )
   } finally {
     await other.shutdown()
   }
@@ -250,6 +253,6 @@ test('watch: a change of a key and of a service reaches the watcher', async () =
   }
 })
 
-test('an unknown datacenter is refused in the words that clients match', async () => {
+test('an unknown datacenter is rejected with the text that clients match on', async () => {
   await assert.rejects(consul.catalog.node.list({ dc: 'dc9' }), /No path to datacenter/)
 })

@@ -1,4 +1,6 @@
-/** User events as an operator fires and watches them, through the real gossip of one server. */
+/**
+ * Fires and watches user events as an operator would, through one server's real gossip.
+ */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { runProgram, ServerProcess } from './server-process.ts'
@@ -15,7 +17,7 @@ const hanse = (...words: string[]) => {
   return runProgram([command, '-http-addr', `127.0.0.1:${server.httpPort}`, ...rest])
 }
 
-test('an event that is fired is listed with its Lamport time, and wakes who waits', async () => {
+test('a fired event is listed with its Lamport time, and wakes blocking queries', async () => {
   const empty = await server.ask('GET', '/v1/event/list')
   assert.deepEqual([empty.text, empty.headers['x-consul-index']], ['[]', '1'])
   const waiting = server.ask('GET', '/v1/event/list?name=deploy&index=1&wait=60s')
@@ -42,7 +44,7 @@ test('an event that is fired is listed with its Lamport time, and wakes who wait
   assert.deepEqual(JSON.parse(watched.stdout), [event])
 })
 
-test('an event for a service reaches the agent that has it', async () => {
+test('an event with a service filter reaches only an agent that has the service', async () => {
   const body = JSON.stringify({ Name: 'web', Tags: ['v1'] })
   await server.ask('PUT', '/v1/agent/service/register', { body })
   for (const filters of ['service=db', 'service=web&tag=v2', 'service=^web$&tag=v1']) {
@@ -55,7 +57,7 @@ test('an event for a service reaches the agent that has it', async () => {
   )
 })
 
-test('an event that is too large for gossip is refused with its limit', async () => {
+test('an event that is too large for gossip is rejected with the size limit', async () => {
   const { status, text } = await server.ask('PUT', '/v1/event/fire/big', { body: 'x'.repeat(600) })
   assert.deepEqual([status, text], [400, 'user event exceeds sane limit of 512 bytes before encoding'])
 })

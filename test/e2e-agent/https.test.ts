@@ -1,6 +1,6 @@
 /**
- * TLS of a real server's ports: when the certificate of HTTPS ends is told, and what a reload changes holds for new
- * connections: certificates, whom they are asked of, versions and cipher suites.
+ * TLS on a real server's ports: the expiry of the HTTPS certificate is reported, and a reload applies certificates,
+ * client verification, TLS versions and cipher suites to new connections.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -25,7 +25,7 @@ interface Gauges {
   }[]
 }
 
-/** The common name that the port shows to a client of this authority. */
+/** The common name that the port presents to a client that trusts this CA. */
 async function shown(port: number, caPem: string): Promise<string | string[] | undefined> {
   const socket = connect({ host: '127.0.0.1', port, ca: caPem, servername: 'localhost' })
   await once(socket, 'secureConnect')
@@ -34,7 +34,7 @@ async function shown(port: number, caPem: string): Promise<string | string[] | u
   return subject.CN
 }
 
-test('a certificate of the HTTPS port that ends soon is named, and gone after a reload with a new one', async (t) => {
+test('an HTTPS certificate that expires soon is reported as a problem until a reload replaces it', async (t) => {
   const files = temporaryDirectory()
   t.after(() => rmSync(files, { recursive: true }))
   const ca = createCertificateAuthority({})
@@ -64,7 +64,7 @@ test('a certificate of the HTTPS port that ends soon is named, and gone after a 
     [['https', 'old']],
   )
   const ends = before.Problems.find(({ Code }) => Code === 'CERTIFICATE_ENDS')
-  assert.match(ends?.Message ?? '', /^Certificate of the HTTPS port \(setting "tls\.https\.cert_file"\): "old" ends /)
+  assert.match(ends?.Message ?? '', /^HTTPS certificate \(setting "tls\.https\.cert_file"\): "old" expires /)
   const { Gauges }: Gauges = JSON.parse((await server.ask('GET', '/v1/agent/metrics')).text)
   const gauge = Gauges.find(({ Name, Labels }) => Name === 'hanse.certificate.expiry' && Labels.kind === 'https')
   assert.ok(gauge && gauge.Value > 80_000 && gauge.Value <= 86_400, JSON.stringify(gauge))
@@ -79,7 +79,7 @@ test('a certificate of the HTTPS port that ends soon is named, and gone after a 
   )
   assert.ok(!after.Problems.some(({ Code }) => Code === 'CERTIFICATE_ENDS'))
 
-  // A file that is no certificate changes nothing.
+  // An invalid certificate file changes nothing.
   writeFileSync(certFile, 'no certificate')
   const refused = await server.ask('PUT', '/v1/agent/reload')
   assert.notEqual(refused.status, 200)
@@ -87,7 +87,10 @@ test('a certificate of the HTTPS port that ends soon is named, and gone after a 
   assert.equal(await shown(https, ca.certPem), 'new')
 })
 
-/** What an HTTPS port answers to a client that offers this, and what they agreed on. */
+/**
+ * Sends an HTTPS request with these TLS options. Returns the status line, the negotiated version and cipher, and the
+ * session ticket.
+ */
 async function answered(port: number, offer: ConnectionOptions) {
   const socket = connect({ host: '127.0.0.1', port, servername: 'localhost', ...offer })
   const tickets: Buffer[] = []
@@ -102,18 +105,18 @@ async function answered(port: number, offer: ConnectionOptions) {
   return { status: Buffer.concat(chunks).toString().split('\r\n')[0], agreed, ticket: tickets.at(-1) }
 }
 
-/** Whether the server port takes a call that is not encrypted. */
+/** Whether the server port accepts a plaintext RPC. */
 async function takesPlain(port: number): Promise<boolean> {
   const socket = connectTcp({ host: '127.0.0.1', port })
   socket.on('error', () => {})
-  // Status.Ping, on the connection of a single caller.
+  // Status.Ping on a non-multiplexed connection.
   socket.write(Buffer.from('0082a353657101ad536572766963654d6574686f64ab5374617475732e50696e6780', 'hex'))
   const answer = await Promise.race([once(socket, 'data'), once(socket, 'close').then(() => undefined)])
   socket.destroy()
   return answer !== undefined
 }
 
-test('verify_incoming, tls_min_version and tls_cipher_suites hold after a reload as after a start', async (t) => {
+test('verify_incoming, tls_min_version and tls_cipher_suites apply after a reload as after a start', async (t) => {
   const files = temporaryDirectory()
   t.after(() => rmSync(files, { recursive: true }))
   const ca = createCertificateAuthority({})
@@ -161,5 +164,5 @@ test('verify_incoming, tls_min_version and tls_cipher_suites hold after a reload
   behindByte.write(Buffer.from([3]))
   const rpc = connect({ socket: behindByte, servername: 'server.dc1.consul', ...known, ...old })
   await assert.rejects(once(rpc, 'secureConnect'), /protocol version/)
-  assert.doesNotMatch(server.output, /next start/)
+  assert.doesNotMatch(server.output, /requires a restart/)
 })

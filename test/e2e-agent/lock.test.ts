@@ -1,5 +1,5 @@
 /**
- * `hanse lock` as its users run it: real processes that compete for locks and slots of a real server.
+ * End-to-end tests of `hanse lock`: real processes compete for locks and semaphore slots on a real server.
  */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
@@ -16,8 +16,8 @@ const running = new Set<ChildProcess>()
 
 before(async () => {
   server = await ServerProcess.start()
-  // A session needs the node's health.
-  await eventually('the node has its health', async () =>
+  // A session requires the node's serfHealth check.
+  await eventually('the node has its serfHealth check', async () =>
     (await server.ask('GET', '/v1/health/node/s1')).text.includes('serfHealth'),
   )
 })
@@ -62,20 +62,20 @@ async function keys(prefix: string): Promise<{ Key: string; Session?: string }[]
 const sessions = async (): Promise<{ ID: string; Name: string; TTL: string }[]> =>
   JSON.parse((await server.ask('GET', '/v1/session/list')).text)
 
-/** Nothing of a lock is left when its command has ended. */
+/** Asserts that no key or session remains after the command has exited. */
 async function nothingLeft(prefix: string): Promise<void> {
   assert.deepEqual(await keys(prefix), [])
   assert.deepEqual(await sessions(), [])
 }
 
-test('the command runs with its words and environment, its output is passed on, and nothing is left', async () => {
+test('the command runs with its arguments and environment, its output is forwarded, and the lock is cleaned up', async () => {
   const run = lock(['plain', 'echo "held: $CONSUL_LOCK_HELD" && echo no >&2'])
   assert.equal(await run.ended, 0)
   assert.deepEqual([run.stdout, run.stderr], ['held: true\n', 'no\n'])
   await nothingLeft('plain')
 })
 
-test('without a shell the words are those of the program; input is passed on when asked', async () => {
+test('with -shell=false the arguments go directly to the program, and -pass-stdin forwards input', async () => {
   const run = lock([
     '-shell=false',
     '-pass-stdin',
@@ -94,7 +94,7 @@ test('without a shell the words are those of the program; input is passed on whe
   await nothingLeft('words')
 })
 
-test('how the command ended is told with -child-exit-code only', async () => {
+test("the command's exit status is reported only with -child-exit-code", async () => {
   assert.equal(await lock(['exits', 'exit 3']).ended, 0)
   const told = lock(['-child-exit-code', 'exits', 'exit 3'])
   assert.equal(await told.ended, 2)
@@ -102,7 +102,7 @@ test('how the command ended is told with -child-exit-code only', async () => {
   assert.equal(await lock(['-child-exit-code', 'exits', 'true']).ended, 0)
 })
 
-test('of several that compete one runs at a time, and all get their turn', async () => {
+test('competing commands run one at a time, and all of them run', async () => {
   const file = join(server.directory, 'turns')
   const work = `echo in >> ${file} && sleep 0.1 && echo out >> ${file}`
   const runs = Array.from({ length: 4 }, () => lock(['one', work]))
@@ -111,14 +111,14 @@ test('of several that compete one runs at a time, and all get their turn', async
   await nothingLeft('one')
 })
 
-test('with -n so many run at a time and no more; who disagrees on -n is refused', async () => {
+test('-n limits how many commands run at a time, and a conflicting -n is rejected', async () => {
   const file = join(server.directory, 'slots')
   appendFileSync(file, '')
   const stop = join(server.directory, 'stop')
   const work = `echo in >> ${file}; while [ ! -e ${stop} ]; do sleep 0.05; done; echo out >> ${file}`
   const runs = Array.from({ length: 3 }, () => lock(['-n', '2', 'many', work]))
   const said = () => readFileSync(file, 'utf8')
-  await eventually('two are in', () => said() === 'in\nin\n')
+  await eventually('two commands are running', () => said() === 'in\nin\n')
   await eventually('the third has its session', async () => (await sessions()).length === 3)
   const other = lock(['-n=3', 'many', 'true'])
   assert.equal(await other.ended, 1)
@@ -130,7 +130,7 @@ test('with -n so many run at a time and no more; who disagrees on -n is refused'
   await nothingLeft('many')
 })
 
-test('who does not get the lock in time gives up, and a key that is used otherwise is left alone', async () => {
+test('acquiring a lock times out, and a key that is not a lock is not modified', async () => {
   const holder = lock(['-name', 'the holder', 'busy', 'echo up; sleep 60'])
   await eventually('the command runs', () => holder.stdout === 'up\n')
   assert.deepEqual(
@@ -148,14 +148,14 @@ test('who does not get the lock in time gives up, and a key that is used otherwi
   await server.ask('PUT', '/v1/kv/mine/.lock', { body: 'precious' })
   const conflict = lock(['mine', 'echo never'])
   assert.equal(await conflict.ended, 1)
-  assert.match(conflict.stderr, /used for something else than a lock/)
+  assert.match(conflict.stderr, /in use, but not as a lock/)
   assert.equal((await server.ask('GET', '/v1/kv/mine/.lock?raw')).text, 'precious')
 })
 
-/** A child that says when it gets SIGTERM, and has a child of its own. */
+/** A command that reports SIGTERM and has a child process. */
 const LISTENING = 'trap "echo told; exit 0" TERM; echo up; while true; do sleep 0.05; done'
 
-test('a lock that is lost ends the command', async () => {
+test('losing the lock terminates the command', async () => {
   const run = lock(['lost', LISTENING])
   await eventually('the command runs', () => run.stdout === 'up\n')
   const [session] = await sessions()
@@ -165,7 +165,7 @@ test('a lock that is lost ends the command', async () => {
   assert.match(run.stderr, /^Lock lost, killing child/)
 })
 
-test('a slot that is lost ends the command', async () => {
+test('losing a semaphore slot terminates the command', async () => {
   const run = lock(['-n=2', 'lost-slot', LISTENING])
   await eventually('the command runs', () => run.stdout === 'up\n')
   await server.ask('DELETE', '/v1/kv/lost-slot/.lock')
@@ -174,14 +174,14 @@ test('a slot that is lost ends the command', async () => {
 })
 
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const) {
-  test(`${signal} ends the command and what it started, and gives the lock back`, () => endedBy(signal))
+  test(`${signal} terminates the command and its children, and releases the lock`, () => endedBy(signal))
 }
 
 async function endedBy(signal: NodeJS.Signals): Promise<void> {
   const run = lock(['signal', `(${LISTENING}) & wait`])
   await eventually('the command runs', () => run.stdout === 'up\n')
   run.child.kill(signal)
-  // A terminal that closes sends its signal more than once.
+  // A closing terminal sends its signal more than once.
   run.child.kill(signal)
   assert.equal(await run.ended, 1)
   assert.equal(run.stdout, 'up\ntold\n')
@@ -189,9 +189,9 @@ async function endedBy(signal: NodeJS.Signals): Promise<void> {
   await nothingLeft('signal')
 }
 
-test('a command whose server goes away is ended', async () => {
+test('the command is terminated when the server goes away', async () => {
   const other = await ServerProcess.start()
-  await eventually('the node has its health', async () =>
+  await eventually('the node has its serfHealth check', async () =>
     (await other.ask('GET', '/v1/health/node/s1')).text.includes('serfHealth'),
   )
   const run = lock([`-http-addr=127.0.0.1:${other.httpPort}`, '-monitor-retry=0', 'silence', LISTENING])
@@ -201,7 +201,7 @@ test('a command whose server goes away is ended', async () => {
   assert.equal(run.stdout, 'up\ntold\n')
 })
 
-test('kv put takes a lock for a session and gives it back', async () => {
+test('kv put acquires and releases a lock for a session', async () => {
   const { ID } = JSON.parse((await server.ask('PUT', '/v1/session/create', { body: '{"LockDelay": "0s"}' })).text)
   const put = async (...args: string[]) => {
     const { code, stdout, stderr } = await runProgram(['kv', 'put', `-http-addr=127.0.0.1:${server.httpPort}`, ...args])
@@ -214,13 +214,13 @@ test('kv put takes a lock for a session and gives it back', async () => {
   await server.ask('PUT', `/v1/session/destroy/${ID}`)
 })
 
-test('what cannot be is refused before anything is locked', async () => {
+test('invalid arguments are rejected before anything is locked', async () => {
   const cases: readonly (readonly [readonly string[], RegExp])[] = [
     [['only-a-prefix'], /takes 2 or more arguments: 1 given/],
-    [['/', 'true'], /the prefix is empty/],
+    [['/', 'true'], /lock prefix must not be empty/],
     [['-n=0', 'x', 'true'], /"0" is not a number from 1 to 1024/],
     [['-timeout=soon', 'x', 'true'], /"soon" is not a duration/],
-    [['-monitor-retry=-1', 'x', 'true'], /"-1" is not a number from 0 on/],
+    [['-monitor-retry=-1', 'x', 'true'], /"-1" is not a non-negative integer/],
   ]
   for (const [args, message] of cases) {
     const run = lock(args)

@@ -1,11 +1,13 @@
-/** `log_file` of a real server: every line is there, over as many files as the settings for them make. */
+/**
+ * `log_file` on a real server: rotation splits the log across files without losing a line.
+ */
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { ServerProcess, temporaryDirectory } from './server-process.ts'
 
-test('the log is in files as large as log_rotate_bytes allows, without a line lost', async (context) => {
+test('the log is rotated at log_rotate_bytes without losing a line', async (context) => {
   const folder = temporaryDirectory()
   context.after(() => rmSync(folder, { recursive: true }))
   const server = await ServerProcess.start({ log_file: join(folder, 'agent.log'), log_rotate_bytes: 300 })

@@ -1,5 +1,6 @@
 /**
- * One server whose reads three threads answer, as users see it: rights that end, waits that wake, names that move, ports that are taken, and numbers.
+ * One server that serves reads from three threads, as clients see it: revoked permissions, blocking queries, DNS
+ * changes, port conflicts and metrics.
  */
 import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
@@ -34,12 +35,12 @@ async function write(path: string, body: object | string): Promise<string> {
   return reply.text
 }
 
-/** Asks on many connections until all threads know the answer. */
+/** Opens enough connections to reach every thread. */
 async function connections() {
   return Promise.all(Array.from({ length: CONNECTIONS }, () => open(server.httpPort)))
 }
 
-test('a token that is deleted, or loses its policy, reads nothing more in any thread', async () => {
+test('a token that is deleted or loses its policy is denied in every thread', async () => {
   await write('/v1/kv/secret', 'x')
   const rules = 'key_prefix "" { policy = "read" }'
   await write('/v1/acl/policy', { Name: 'reads', Rules: rules })
@@ -59,7 +60,7 @@ test('a token that is deleted, or loses its policy, reads nothing more in any th
   for (const { socket } of all) socket.destroy()
 })
 
-test('the default token counts from the moment it is set, in all threads', async () => {
+test('a change of the default token takes effect immediately in every thread', async () => {
   await write('/v1/kv/open', 'x')
   const all = await connections()
   const statuses = async () => {
@@ -75,7 +76,7 @@ test('the default token counts from the moment it is set, in all threads', async
   for (const { socket } of all) socket.destroy()
 })
 
-test('blocking queries wake on every thread, and their indexes never go back', async () => {
+test('blocking queries wake on every thread, and their indexes never decrease', async () => {
   const all = await connections()
   await write('/v1/kv/watched', '0')
   const indexOf = (head: string) => Number(/X-Consul-Index: (\d+)/.exec(head)?.[1])
@@ -94,7 +95,7 @@ test('blocking queries wake on every thread, and their indexes never go back', a
   for (const { socket } of all) socket.destroy()
 })
 
-test('a name that moves has its new address in all threads that answer DNS', async () => {
+test("every thread answers DNS queries with a service's new address", async () => {
   const sockets = await Promise.all(
     Array.from({ length: CONNECTIONS }, async () => {
       const socket = createSocket('udp4')
@@ -125,14 +126,14 @@ test('a name that moves has its new address in all threads that answer DNS', asy
   for (const socket of sockets) socket.close()
 })
 
-test('a second server does not get the port of one that shares it with its own threads', async () => {
+test('a second server cannot bind a port that the first shares with its worker threads', async () => {
   const ports = { http: server.httpPort, dns: -1, server: 0, serf_lan: 0, serf_wan: -1, grpc_tls: -1 }
   await assert.rejects(ServerProcess.start({ ports, performance: { reader_threads: 2 } }), /in use/)
   const names = { ...ports, http: 0, dns: server.dnsPort }
   await assert.rejects(ServerProcess.start({ ports: names, performance: { reader_threads: 2 } }), /in use/)
 })
 
-test('the numbers of requests include those that other threads have answered', async () => {
+test('request metrics include the requests that worker threads served', async () => {
   const { ask, socket } = await open(server.httpPort)
   const count = async () => {
     const { text } = await server.ask('GET', '/v1/agent/metrics', { headers: { 'X-Consul-Token': MANAGEMENT } })

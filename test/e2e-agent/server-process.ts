@@ -1,8 +1,8 @@
 /**
- * Real servers for tests and benchmarks: `bin/hanse` in a process of its own, on loopback, on free ports, with its data
- * in a temporary directory; and HTTP asked byte by byte.
+ * Real servers for tests and benchmarks: runs `bin/hanse` as a separate process on free loopback ports, with its data
+ * in a temporary directory. Includes a raw HTTP client.
  *
- * A server holds our end of a pipe and stops when that closes, so nothing is left even if a test is killed.
+ * A server stops when its standard input pipe closes, so no process is left even if the test is killed.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -16,12 +16,12 @@ import { HANSE } from '../support/programs.ts'
 const START_TIMEOUT_MS = 30_000
 const STOP_TIMEOUT_MS = 10_000
 const RUN_TIMEOUT_MS = 30_000
-/** There need not be an HTTP port. */
+/** The HTTP port may be disabled. */
 const SERVING = /serving: http=(?:\S*?:(\d+))?\S* dns=\S*?:(\d+) server=\S*?:(\d+)/
 
 export type Settings = Readonly<Record<string, unknown>>
 
-/** One server on loopback, without a port of its own choice and without a WAN pool. */
+/** Settings for one server on loopback, with ephemeral ports and no WAN pool. */
 export function serverSettings(directory: string, more: Settings = {}): Settings {
   return {
     datacenter: 'dc1',
@@ -44,12 +44,12 @@ type Environment = Readonly<Record<string, string>>
 function spawnProgram(args: readonly string[], more: Environment = {}): ChildProcess {
   const child = spawn(HANSE, [...args], { stdio: ['pipe', 'pipe', 'pipe'], env: { ...environment(), ...more } })
   child.stdin?.on('error', () => {
-    // The child closed its end: its exit says the rest.
+    // The child closed the pipe; its exit status reports the rest.
   })
   return child
 }
 
-/** No setting of the person who runs the tests reaches the program. */
+/** Removes the user's own CONSUL_, HANSE_ and NODE_ variables from the child's environment. */
 function environment(): NodeJS.ProcessEnv {
   const kept = Object.entries(process.env).filter(([name]) => !/^(?:CONSUL|HANSE|NODE)_/.test(name))
   return { ...Object.fromEntries(kept), HANSE_STOP_WITH_STDIN: '1' }
@@ -61,7 +61,7 @@ export interface Finished {
   readonly stderr: string
 }
 
-/** Runs one command to its end; one that does not end by itself is stopped, and its code is null. */
+/** Runs one command until it exits. On timeout it is killed, and its code is null. */
 export async function runProgram(args: readonly string[], more: Environment = {}): Promise<Finished> {
   const child = spawnProgram(args, more)
   const output = { stdout: '', stderr: '' }
@@ -89,11 +89,11 @@ export class ServerProcess {
   }
 
   /**
-   * Starts a server and waits until it serves.
+   * Starts a server and waits until it is serving.
    *
-   * @param settings - added to those of serverSettings()
-   * @param environment - added to ours
-   * @throws with what the program said when it ended instead
+   * @param settings - merged over serverSettings()
+   * @param environment - additional environment variables
+   * @throws with the server's output if it exits instead
    */
   static async start(settings: Settings = {}, environment: Environment = {}): Promise<ServerProcess> {
     const directory = temporaryDirectory()
@@ -153,7 +153,7 @@ export class ServerProcess {
       this.#child.stderr?.on('data', read)
       this.#child.once('exit', (code, signal) => {
         clearTimeout(timer)
-        fail(`ended with ${code ?? signal}`)
+        fail(`exited with ${code ?? signal}`)
       })
     })
   }
@@ -162,13 +162,13 @@ export class ServerProcess {
     return ask(this.httpPort, method, path, options)
   }
 
-  /** Resolves when the process has ended by itself, with its exit status; null: a signal killed it. */
+  /** Resolves to the exit status when the process exits, or null if a signal killed it. */
   async ended(): Promise<number | null> {
     if (!this.hasEnded) await once(this.#child, 'exit')
     return this.#child.exitCode
   }
 
-  /** Stops it and, unless they are to be kept, removes its files. */
+  /** Stops the server and removes its files, unless `keepFiles` is set. */
   async stop({ keepFiles = false } = {}): Promise<void> {
     if (!this.hasEnded) {
       this.#child.kill('SIGTERM')
@@ -209,7 +209,7 @@ export function ask(port: number, method: string, path: string, options: AskOpti
   })
 }
 
-/** A port of loopback that was free a moment ago. */
+/** A loopback port that was free a moment ago. */
 export async function freePort(): Promise<number> {
   const server = createServer().listen(0, '127.0.0.1')
   await once(server, 'listening')

@@ -1,4 +1,6 @@
-/** What signals do to a real server, beside those that end it; and what a lost output does to servers and other commands. */
+/**
+ * How a real server handles signals, and how servers and other commands handle unwritable output.
+ */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -21,19 +23,19 @@ test('SIGUSR1 makes a server write its metrics, and opens no debugger', async (c
   assert.doesNotMatch(server.output, /Debugger listening/)
 })
 
-test('a server that leaves already, as `hanse leave` said, goes on with it at SIGTERM and ends with status 0', async (context) => {
+test('a server that is already leaving after `hanse leave` finishes on SIGTERM and exits with status 0', async (context) => {
   const performance = { leave_drain_time: '1s' }
   const server = await ServerProcess.start({ leave_on_terminate: true, performance })
   context.after(() => server.stop())
   assert.equal((await server.ask('PUT', '/v1/agent/leave')).status, 200)
-  await eventually('it leaves', () => /agent: leaving/.test(server.output))
+  await eventually('the server is leaving', () => /agent: leaving/.test(server.output))
   process.kill(server.pid, 'SIGTERM')
   assert.equal(await server.ended(), 0, server.output)
   assert.equal(server.output.match(/agent: leaving/g)?.length, 1, server.output)
   assert.match(server.output, /agent: stopped/)
 })
 
-/** A server whose output goes elsewhere than to the test. */
+/** Starts a server with its standard output on a file descriptor or a pipe. */
 async function serverWritingTo(output: number | 'pipe') {
   const folder = temporaryDirectory()
   const port = await freePort()
@@ -51,25 +53,25 @@ async function serverWritingTo(output: number | 'pipe') {
     return code ?? signal
   }
   const serves = () =>
-    eventually('it serves', async () => (await ask(port, 'GET', '/v1/status/leader')).text.includes(':'))
+    eventually('the server is serving', async () => (await ask(port, 'GET', '/v1/status/leader')).text.includes(':'))
   return { child, port, serves, stop }
 }
 
-test('a hangup never ends a server: while it starts the configuration is read again after that, and when it stops none is', async () => {
+test('SIGHUP never stops a server: the reload is deferred during startup and skipped during shutdown', async () => {
   const server = await serverWritingTo('pipe')
   let output = ''
   server.child.stdout?.on('data', (chunk: Buffer) => {
     output += chunk.toString()
-    // At every line of the start.
+    // Send it on every line of startup output.
     server.child.kill('SIGHUP')
   })
   await server.serves()
   await eventually('the reload is done', () => /\[INFO\] .*reloaded/.test(output))
   assert.equal(await server.stop(), 0, output)
-  assert.match(output, /the configuration is read again as soon as the start is done/)
+  assert.match(output, /configuration reload deferred until startup completes/)
 })
 
-test('a server goes on when its output is on a full disk, or nobody reads it any more', async () => {
+test('a server keeps running when its output is on a full disk or a closed pipe', async () => {
   const full = openSync('/dev/full', 'w')
   for (const output of [full, 'pipe'] as const) {
     const server = await serverWritingTo(output)
@@ -83,7 +85,7 @@ test('a server goes on when its output is on a full disk, or nobody reads it any
   closeSync(full)
 })
 
-test('a command whose output is lost says so with status 1; one whose reader has gone does all that it should', async (context) => {
+test('a command that cannot write its output exits with status 1, but completes its work if the pipe is closed', async (context) => {
   const full = openSync('/dev/full', 'w')
   context.after(() => closeSync(full))
   const version = spawn(HANSE, ['version'], { stdio: ['ignore', full, 'pipe'] })

@@ -1,5 +1,5 @@
 /**
- * `hanse snapshot decode` on a real server's snapshot: everything that was written is in its lines, and no secret is.
+ * `hanse snapshot decode` on a real server's snapshot: the output contains every record and no secret.
  */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
@@ -41,7 +41,7 @@ before(async () => {
 })
 after(() => server.stop())
 
-test('every record is a line of its type, as the API shows it, and no secret is in any', async () => {
+test('each record is printed as one typed line in API format, with secrets hidden', async () => {
   const file = join(server.directory, 'dc1.snap')
   const saved = await runProgram([
     'snapshot',

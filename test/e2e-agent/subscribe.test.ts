@@ -1,6 +1,6 @@
 /**
- * A server of another datacenter subscribes at the server port: by mutual TLS with the ALPN that Consul's servers use,
- * then HTTP/2, to a real server process; services come and go over its HTTP API.
+ * A server in another datacenter subscribes on a real server's RPC port, over mTLS with Consul's ALPN protocol and
+ * HTTP/2, while services are registered and deregistered through the HTTP API.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -103,7 +103,7 @@ test('a recorded subscription gets a snapshot, a registration, a change and a re
   assert.equal(answer['grpc-status'], '12')
   assert.match(String(answer['grpc-message']), /^Cannot subscribe to topic 6 \(ServiceIntentions\)/)
 
-  // What a client agent asks before it gives an Envoy that is a mesh gateway its configuration.
+  // A client agent makes this call before it configures an Envoy mesh gateway.
   const path = '/hashicorp.consul.internal.peering.PeeringService/TrustBundleListByService'
   const bundles = session.request({ ...headers, ':path': path })
   const trailers = once(bundles, 'trailers')

@@ -1,6 +1,6 @@
 /**
- * `watches` of a real server's configuration: programs and URLs that are called at each change, with the rights of their
- * tokens, and that a reload adds, ends and leaves alone.
+ * `watches` in a real server's configuration: script and HTTP handlers run on each change with their tokens'
+ * permissions, and a reload adds, stops or preserves watches.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -15,12 +15,12 @@ import { freePort, ServerProcess, temporaryDirectory } from './server-process.ts
 
 const MANAGEMENT = '5fd4b8d1-0f4c-4c10-8b3e-6a7e7a1b8a11'
 
-/** A handler that appends what it is given to a file of its own. */
+/** A handler that appends its input to a file. */
 const appending = (file: string) => ['sh', '-c', `(cat; echo "at $CONSUL_INDEX") >> ${file}; echo told`]
 const read = (file: string) => (existsSync(file) ? readFileSync(file, 'utf8') : '')
 
 async function holds(file: string, pattern: RegExp): Promise<void> {
-  await eventually('the handler has told it', () => pattern.test(read(file)))
+  await eventually('the handler has written the update', () => pattern.test(read(file)))
 }
 
 interface Hooked {
@@ -48,7 +48,7 @@ function settingsOf(server: ServerProcess): Record<string, unknown> {
   return JSON.parse(readFileSync(join(server.directory, 'server.json'), 'utf8'))
 }
 
-test('watches run at each change, with their token, and as a reload says', async (context) => {
+test('watches run on each change with their token, and follow reloads', async (context) => {
   const files = temporaryDirectory()
   const [key, denied, event] = ['key', 'denied', 'event'].map((name) => join(files, name)) as [string, string, string]
   const { path, calls } = await hook(context)
@@ -72,9 +72,9 @@ test('watches run at each change, with their token, and as a reload says', async
   await put('/v1/kv/a/b', 'one')
   await holds(key, /"Key":"a\/b".*"Value":"b25l".*\nat \d+\n$/)
   assert.match(server.output, /agent\.watch: watch handler: .*output=told/)
-  await eventually('the watch without rights has failed', () => server.output.includes('watch="key a/c"'))
+  await eventually('the watch without permissions has failed', () => server.output.includes('watch="key a/c"'))
   assert.match(server.output, /watch failed: watch="key a\/c" .*lacks permission/)
-  assert.equal(read(denied), '', 'nobody may read that without a token')
+  assert.equal(read(denied), '', 'the key is not readable without a token')
   await eventually('the hook was called', () => calls.some(({ body }) => body.includes('"consul"')))
   assert.match(calls[0]?.index ?? '', /^\d+$/)
 
@@ -90,12 +90,12 @@ test('watches run at each change, with their token, and as a reload says', async
   await holds(event, /^\[\]\nat /)
   await put('/v1/event/fire/deploy', 'now')
   await holds(event, /"Name":"deploy"/)
-  assert.equal(read(key), runs, 'one that stays is not begun anew')
+  assert.equal(read(key), runs, 'an unchanged watch is not restarted')
   const before = calls.length
   await put('/v1/catalog/register', JSON.stringify({ Node: 'n', Address: '10.0.0.1', Service: { Service: 'web' } }))
   await put('/v1/kv/a/b', 'two')
   await holds(key, /"Value":"dHdv"/)
-  assert.equal(calls.length, before, 'one that is gone is not called')
+  assert.equal(calls.length, before, 'a removed watch is not called')
 
   const refused = await reload([{ type: 'color', args: ['x'] }])
   assert.match(refused.text, /"watches\.type" at .*: Watch type "color" is not known/)
@@ -104,7 +104,7 @@ test('watches run at each change, with their token, and as a reload says', async
   assert.doesNotMatch(server.output, new RegExp(MANAGEMENT))
 })
 
-test('watches of an agent that only speaks HTTPS, and only to who shows a certificate, run too', async (context) => {
+test('watches also run on an HTTPS-only agent that requires client certificates', async (context) => {
   const files = temporaryDirectory()
   const out = join(files, 'nodes')
   const ca = createCertificateAuthority({})

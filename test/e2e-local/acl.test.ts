@@ -1,6 +1,6 @@
 /**
- * Three datacenters that deny by default: what is written in any of them is in force in all, tokens are good at once,
- * local ones stay where they are, and what is known goes on without the primary.
+ * ACLs in three datacenters with default deny: a write in any datacenter takes effect in all, new tokens are valid
+ * immediately, local tokens stay local, and known tokens keep working without the primary.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -15,8 +15,8 @@ import { eventually, seconds } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import type { Program } from '../support/programs.ts'
 
-/** Longer than a change may need on a slow machine; what it took is printed. */
-const IN_FORCE = { timeoutMs: 10_000 }
+/** Generous enough for a slow machine. The actual time is printed. */
+const PROPAGATED = { timeoutMs: 10_000 }
 const STARTED = { timeoutMs: 30_000 }
 const MANAGEMENT = 'aaaaaaaa-1111-4000-8000-00000000000a'
 const REPLICATION = 'bbbbbbbb-2222-4000-8000-00000000000b'
@@ -28,13 +28,13 @@ const REPLICATION_RULES = `
   node_prefix "" { policy = "write" }
   service_prefix "" { policy = "read" intentions = "read" }`
 
-/** No more than a gateway needs, as docs/operating/access-control.md says. */
+/** The minimum permissions for a gateway, as listed in docs/operating/access-control.md. */
 const GATEWAY_RULES = `
   service "mesh-gateway" { policy = "write" }
   node_prefix "" { policy = "read" }
   service_prefix "" { policy = "read" }`
 
-/** Passing from the start: the default is a look every ten seconds. */
+/** Passing from the start, because the default check runs only every ten seconds. */
 const ALIVE = { Name: 'alive', TTL: '1h', Status: 'passing' }
 
 const bed = new TestBed()
@@ -72,9 +72,9 @@ before(async () => {
   for (const each of [dc2, dc3]) {
     each.startServer()
     await each.ready()
-    // Known by nobody here yet: the primary is asked, through its gateway.
+    // The token is not replicated yet, so the server resolves it in the primary, through the primary's gateway.
     await eventually(
-      `${each.name} takes its replication token`,
+      `${each.name} accepts its replication token`,
       () => each.client.expect('PUT', '/v1/agent/token/replication', { body: { Token: REPLICATION } }),
       STARTED,
     )
@@ -108,7 +108,7 @@ async function makeToken(where: Datacenter, body: object): Promise<Token> {
   return (await where.client.json('PUT', '/v1/acl/token', { body })) as Token
 }
 
-test('without a token nothing is shown and nothing is written, anywhere', async () => {
+test('without a token, nothing can be read or written in any datacenter', async () => {
   for (const where of all) {
     const nobody = where.as('')
     assert.deepEqual(await nobody.json('GET', '/v1/catalog/nodes'), [])
@@ -119,13 +119,13 @@ test('without a token nothing is shown and nothing is written, anywhere', async 
   }
 })
 
-test('policy, role and token written in any of three datacenters: the token is good at once in all', async () => {
+test('with policy, role and token written in different datacenters, the token is valid in all immediately', async () => {
   for (const [at, where] of all.entries()) {
     const name = `from-${where.name}`
     await where.client.json('PUT', '/v1/acl/policy', {
       body: { Name: name, Rules: `key_prefix "${name}/" { policy = "write" }` },
     })
-    // Links by name are looked up where the object is written, in the primary.
+    // Links by name are resolved in the primary, where the object is written.
     const next = all[(at + 1) % all.length] ?? where
     await next.client.json('PUT', '/v1/acl/role', { body: { Name: name, Policies: [{ Name: name }] } })
     const { SecretID } = await makeToken(all[(at + 2) % all.length] ?? where, { Roles: [{ Name: name }] })
@@ -136,7 +136,7 @@ test('policy, role and token written in any of three datacenters: the token is g
   }
 })
 
-test('what a secondary has confirmed can be read there', async () => {
+test('a write acknowledged by a secondary is immediately readable there', async () => {
   const [, dc2] = all
   const { client } = dc2
   for (let at = 0; at < 5; at++) {
@@ -155,7 +155,7 @@ test('what a secondary has confirmed can be read there', async () => {
   }
 })
 
-test('a changed policy is in force in all datacenters, and a deleted token is refused in all', async (t) => {
+test('a policy change takes effect in all datacenters, and a deleted token is denied in all', async (t) => {
   const [dc1, dc2] = all
   const policy = { Name: 'changes', Rules: 'key_prefix "c/" { policy = "write" }' }
   const { ID } = (await dc2.client.json('PUT', '/v1/acl/policy', { body: policy })) as { ID: string }
@@ -163,15 +163,15 @@ test('a changed policy is in force in all datacenters, and a deleted token is re
   for (const each of all) assert.equal(await status(each, token.SecretID, 'PUT', '/v1/kv/c/x'), 200)
   await dc2.client.json('PUT', `/v1/acl/policy/${ID}`, { body: { ...policy, ID, Rules: '' } })
   const changedMs = await eventually(
-    'nobody may write any more',
+    'writes are denied everywhere',
     async () => {
       for (const each of all) assert.equal(await status(each, token.SecretID, 'PUT', '/v1/kv/c/x'), 403)
     },
-    IN_FORCE,
+    PROPAGATED,
   )
   await dc2.client.json('DELETE', `/v1/acl/token/${token.AccessorID}`)
   const deletedMs = await eventually(
-    'nobody knows the token any more',
+    'the token is unknown everywhere',
     async () => {
       for (const each of all) {
         const { body } = await each.client.request('GET', `/v1/acl/token/${token.AccessorID}`)
@@ -179,12 +179,12 @@ test('a changed policy is in force in all datacenters, and a deleted token is re
         assert.equal(await status(each, token.SecretID, 'GET', '/v1/acl/token/self'), 403)
       }
     },
-    IN_FORCE,
+    PROPAGATED,
   )
   t.diagnostic(`changed everywhere after ${seconds(changedMs)}, deleted after ${seconds(deletedMs)}`)
 })
 
-test('a local token is good in its datacenter and is not sent to others', async () => {
+test('a local token is valid in its datacenter and is not forwarded to others', async () => {
   const [dc1, dc2] = all
   const body = { Local: true, Policies: [{ Name: 'global-management' }] }
   const { SecretID } = await makeToken(dc2, body)
@@ -195,7 +195,7 @@ test('a local token is good in its datacenter and is not sent to others', async 
   client.close()
 })
 
-test('services call each other with no more than a token for themselves, once an intention allows it', async (t) => {
+test('services with only their own service tokens can call each other once an intention allows it', async (t) => {
   const [dc1, dc2] = all
   const app = createServer((_, response) => response.end('api in dc2'))
   app.listen(0, '127.0.0.1')
@@ -223,22 +223,22 @@ test('services call each other with no more than a token for themselves, once an
   await assert.rejects(call())
   const query = { source: 'web', destination: 'api' }
   await dc2.client.json('PUT', '/v1/connect/intentions/exact', { query, body: { Action: 'allow' } })
-  await eventually('the call is answered', async () => assert.equal(await call(), 'api in dc2'), STARTED)
+  await eventually('the call succeeds', async () => assert.equal(await call(), 'api in dc2'), STARTED)
   await dc1.client.expect('DELETE', '/v1/connect/intentions/exact', { query })
-  await eventually('the call is refused', () => assert.rejects(call()), IN_FORCE)
+  await eventually('the call is refused', () => assert.rejects(call()), PROPAGATED)
 
-  // What a sidecar was told last does not count for long once its rights are gone.
+  // A sidecar's last proxy config expires soon after its token is deleted.
   await dc2.client.json('PUT', '/v1/connect/intentions/exact', { query, body: { Action: 'allow' } })
-  await eventually('the call is answered', call, STARTED)
+  await eventually('the call succeeds', call, STARTED)
   const [api] = started
   assert.ok(api)
   await dc1.client.expect('DELETE', `/v1/acl/token/${api.token}`)
-  await api.sidecar.says('the agent sends no rules')
-  await api.sidecar.says('every connection is refused')
+  await api.sidecar.says('failed to fetch the proxy config from the agent')
+  await api.sidecar.says('refusing all connections')
   await assert.rejects(call())
 })
 
-test('/v1/acl/replication says that copying goes on', async () => {
+test('/v1/acl/replication reports that replication is running', async () => {
   const [dc1, dc2] = all
   const primary = (await dc1.client.json('GET', '/v1/acl/replication')) as { Enabled: boolean }
   assert.equal(primary.Enabled, false)
@@ -251,24 +251,24 @@ test('/v1/acl/replication says that copying goes on', async () => {
   }
 })
 
-test('a replication token that was set while running is remembered over a restart', async () => {
+test('a replication token set at runtime persists across a restart', async () => {
   const [dc1, , dc3] = all
   await dc3.server?.stop()
   await dc1.client.json('PUT', '/v1/acl/policy', { body: { Name: 'meanwhile', Rules: '' } })
   dc3.startServer()
   await dc3.ready()
   await eventually(
-    'dc3 has what was written meanwhile',
+    'dc3 has the policy that was written while it was down',
     () => dc3.client.json('GET', '/v1/acl/policy/name/meanwhile'),
     STARTED,
   )
 })
 
-test('without the primary, known tokens go on, and global writes fail by name', async () => {
+test('without the primary, known tokens keep working, and global writes fail with a specific error', async () => {
   const [dc1, dc2] = all
   const local = await makeToken(dc2, { Local: true, Policies: [{ Name: 'from-dc1' }] })
   const global = await makeToken(dc1, { Policies: [{ Name: 'from-dc1' }] })
-  await eventually('dc2 has the token', () => dc2.client.json('GET', `/v1/acl/token/${global.AccessorID}`), IN_FORCE)
+  await eventually('dc2 has the token', () => dc2.client.json('GET', `/v1/acl/token/${global.AccessorID}`), PROPAGATED)
   await dc1.server?.stop('SIGKILL')
   await dc1.gateway?.stop('SIGKILL')
   for (const { SecretID } of [local, global]) {
@@ -281,16 +281,17 @@ test('without the primary, known tokens go on, and global writes fail by name', 
   await makeToken(dc2, { Local: true })
 })
 
-test('no token is in any output, nor in a file that others may read', () => {
+test('no token appears in any output, or in a file that other users can read', () => {
   const secrets = [MANAGEMENT, REPLICATION, GATEWAY]
   for (const program of bed.programs.started) {
-    for (const secret of secrets) assert.ok(!program.output.includes(secret), `${program.name} tells a token`)
+    for (const secret of secrets) assert.ok(!program.output.includes(secret), `${program.name} printed a token`)
   }
   for (const entry of readdirSync(bed.root, { recursive: true, withFileTypes: true })) {
     if (!entry.isFile()) continue
     const path = join(entry.parentPath, entry.name)
     if ((statSync(path).mode & 0o077) === 0) continue
     const text = readFileSync(path, 'latin1')
-    for (const secret of secrets) assert.ok(!text.includes(secret), `${path} holds a token and others may read it`)
+    for (const secret of secrets)
+      assert.ok(!text.includes(secret), `${path} contains a token and is readable by other users`)
   }
 })

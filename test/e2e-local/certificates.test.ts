@@ -1,6 +1,6 @@
 /**
- * One certificate authority over two datacenters, as services use it: leafs of one verify in the other, also while the
- * root is changed, and a secondary goes on signing while its primary is away.
+ * One CA across two datacenters, as services use it: leaf certificates from one datacenter verify in the other,
+ * including during root rotation, and a secondary keeps signing while its primary is down.
  */
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
@@ -44,7 +44,7 @@ async function trustOf(datacenter: Datacenter, service: string): Promise<Trust> 
   return { leaf, roots: (Roots ?? []).map((root) => root.RootCert) }
 }
 
-/** A mutual TLS handshake between two services; resolves to the identity that the client saw. */
+/** Performs an mTLS handshake between two services. Resolves to the server identity that the client saw. */
 async function handshake(client: Trust, server: Trust): Promise<string> {
   const options = { cert: server.leaf.CertPEM, key: server.leaf.PrivateKeyPEM, ca: [...server.roots] }
   const listener = createServer({ ...options, requestCert: true, rejectUnauthorized: true }, (socket) => {
@@ -60,7 +60,7 @@ async function handshake(client: Trust, server: Trust): Promise<string> {
     cert: client.leaf.CertPEM,
     key: client.leaf.PrivateKeyPEM,
     ca: [...client.roots],
-    // The name is the URI in the certificate, which is looked at below.
+    // The identity is the certificate's URI, which is checked below.
     checkServerIdentity: () => undefined,
   })
   try {
@@ -73,15 +73,15 @@ async function handshake(client: Trust, server: Trust): Promise<string> {
   }
 }
 
-test('a service of one datacenter and one of the other verify each other', async () => {
-  await eventually('both datacenters have an authority', () => Promise.all([trustOf(dc1, 'web'), trustOf(dc2, 'api')]))
+test('services in different datacenters verify each other', async () => {
+  await eventually('both datacenters have a CA', () => Promise.all([trustOf(dc1, 'web'), trustOf(dc2, 'api')]))
   const [web, api] = [await trustOf(dc1, 'web'), await trustOf(dc2, 'api')]
   assert.match(await handshake(web, api), /^URI:spiffe:\/\/[0-9a-f-]{36}\.consul\/ns\/default\/dc\/dc2\/svc\/api$/)
   assert.match(await handshake(api, web), /\/dc\/dc1\/svc\/web$/)
   assert.deepEqual(web.roots, api.roots)
 })
 
-test('status and metrics tell when the root, what signs, a leaf and the server certificate end', async () => {
+test('status and metrics report the expiry of the root, signing, leaf and server certificates', async () => {
   const { Certificates, Problems } = await dc2.status()
   const active = Certificates.filter(({ Active, State }) => Active && State === 'ok')
   const kinds = new Set(active.map(({ Kind }) => Kind))
@@ -103,7 +103,7 @@ test('status and metrics tell when the root, what signs, a leaf and the server c
   })
 })
 
-test('a new root reaches both datacenters, and not one handshake fails meanwhile', async () => {
+test('a new root reaches both datacenters without a single failed handshake', async () => {
   const before = await trustOf(dc2, 'api')
   let handshakes = 0
   let stop = false
@@ -121,28 +121,28 @@ test('a new root reaches both datacenters, and not one handshake fails meanwhile
   })
   let asked = 0
   await eventually('the secondary signs under the new root', async () => {
-    // Another service each time: one that was signed under the old root a moment before is renewed later.
+    // Use a new service each time: a leaf that was just signed under the old root is renewed only later.
     const { roots, leaf } = await trustOf(dc2, `fresh-${asked++}`)
     assert.equal(roots.length, 2)
     const intermediates = leaf.CertPEM.match(/-----BEGIN CERTIFICATE-----/g)?.length
     assert.ok(intermediates === 3, `${intermediates} certificates: leaf, cross-signed root and intermediate`)
   })
   await eventually(
-    'old leafs are renewed',
+    'old leaf certificates are renewed',
     async () => {
       const { leaf } = await trustOf(dc2, 'api')
       assert.notEqual(leaf.CertPEM, before.leaf.CertPEM)
     },
     { timeoutMs: 45_000 },
   )
-  // The moment of renewal is chance: it may come before many calls were made.
-  await Promise.race([calls, eventually('there were calls enough', () => assert.ok(handshakes > 20, `${handshakes}`))])
+  // Renewal has jitter, so it may happen before many calls were made.
+  await Promise.race([calls, eventually('enough calls were made', () => assert.ok(handshakes > 20, `${handshakes}`))])
   stop = true
   await calls
   assert.deepEqual(failures, [])
 })
 
-test('a waiting read of a leaf is answered when it is renewed, and not before', async () => {
+test('a blocking query for a leaf certificate returns no new data before renewal', async () => {
   const { path } = leafOf('waits')
   const first = await dc1.client.expect('GET', path)
   const waited = await dc1.client.expect('GET', path, { query: { index: first.index, wait: '300ms' } })
@@ -150,7 +150,7 @@ test('a waiting read of a leaf is answered when it is renewed, and not before', 
   assert.deepEqual(waited.body, first.body)
 })
 
-test('a secondary without its primary signs leafs for new services', async () => {
+test('a secondary signs leaf certificates for new services while its primary is down', async () => {
   await dc1.server?.stop('SIGKILL')
   const { leaf, roots } = await trustOf(dc2, 'born-alone')
   const own = await trustOf(dc2, 'api')
@@ -158,7 +158,7 @@ test('a secondary without its primary signs leafs for new services', async () =>
   assert.ok(new X509Certificate(leaf.CertPEM).validTo)
 })
 
-test('an authority that was restarted goes on with its root', async () => {
+test('the CA keeps its root across a restart', async () => {
   const before = await trustOf(dc2, 'api')
   dc1.startServer()
   await dc1.ready()

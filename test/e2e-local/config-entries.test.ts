@@ -1,6 +1,6 @@
 /**
- * Config entries and intentions in three datacenters: written in any of them they are in force in all, through the
- * primary; and what happens to them while the primary is gone.
+ * Config entries and intentions in three datacenters: a write in any datacenter goes through the primary and takes
+ * effect in all. Also covers an outage of the primary.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -8,8 +8,8 @@ import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { eventually, seconds } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 
-/** Longer than a change may need on a slow machine; what it took is printed. */
-const IN_FORCE = { timeoutMs: 10_000 }
+/** Generous enough for a slow machine. The actual time is printed. */
+const PROPAGATED = { timeoutMs: 10_000 }
 
 const bed = new TestBed()
 let all: readonly [Datacenter, Datacenter, Datacenter]
@@ -46,14 +46,14 @@ async function read(where: Datacenter, path: string): Promise<Shown> {
   return (await where.client.json('GET', `/v1/config/${path}`)) as Shown
 }
 
-/** Waits until all three show it; gives the milliseconds. */
+/** Waits until `check` passes in all three datacenters. Returns the elapsed milliseconds. */
 function everywhere(what: string, check: (where: Datacenter) => Promise<void>): Promise<number> {
   return eventually(
     what,
     async () => {
       for (const each of all) await check(each)
     },
-    IN_FORCE,
+    PROPAGATED,
   )
 }
 
@@ -69,14 +69,14 @@ test('nodes and instances of all datacenters are counted', async () => {
   assert.doesNotMatch((await count('-connect')).output, /dc1|Nodes/)
 })
 
-test('an entry written in any of three datacenters is in force in all, and comes from the primary', async (t) => {
+test('an entry written in any of three datacenters is replicated from the primary to all', async (t) => {
   for (const where of all) {
     const name = `from-${where.name}`
     assert.equal(await write(where, { Kind: 'service-defaults', Name: name, Protocol: 'http' }), true)
     const tookMs = await everywhere(`${name} is everywhere`, async (each) => {
       assert.equal((await read(each, `service-defaults/${name}`)).Protocol, 'http')
     })
-    t.diagnostic(`written in ${where.name}, in force in all after ${seconds(tookMs)}`)
+    t.diagnostic(`written in ${where.name}, in effect everywhere after ${seconds(tookMs)}`)
   }
   for (const where of all) {
     const entries = (await where.client.json('GET', '/v1/config/service-defaults')) as readonly { Name: string }[]
@@ -87,7 +87,7 @@ test('an entry written in any of three datacenters is in force in all, and comes
   }
 })
 
-test('cas compares with what the primary has, wherever it is asked', async () => {
+test("cas compares with the primary's index, whichever datacenter receives the write", async () => {
   const [dc1, dc2] = all
   const entry = { Kind: 'service-defaults', Name: 'from-dc1', Protocol: 'grpc' }
   const { ModifyIndex } = await read(dc1, 'service-defaults/from-dc1')
@@ -99,7 +99,7 @@ test('cas compares with what the primary has, wherever it is asked', async () =>
   })
 })
 
-test('an entry that is invalid is refused in a secondary as in the primary, and nothing is written', async () => {
+test('an invalid entry is rejected in a secondary as in the primary, and nothing is written', async () => {
   const entry = { Kind: 'service-splitter', Name: 'web', Splits: [{ Weight: 90 }] }
   for (const where of all) {
     const { status, body } = await where.client.request('PUT', '/v1/config', { body: entry })
@@ -117,23 +117,23 @@ async function allowed(where: Datacenter): Promise<boolean> {
   return (answer as { Allowed: boolean }).Allowed
 }
 
-test('an intention set in one datacenter decides in all, until it is removed in another', async (t) => {
+test('an intention set in one datacenter applies in all, until it is deleted in another', async (t) => {
   const [, dc2, dc3] = all
   assert.equal(await dc2.client.json('PUT', exact, { query: check, body: { Action: 'deny' } }), true)
   const deniedMs = await everywhere('front may not call web', async (each) => assert.equal(await allowed(each), false))
   assert.equal(await dc3.client.json('DELETE', exact, { query: check }), true)
-  const removedMs = await everywhere('nobody says so', async (each) => {
+  const removedMs = await everywhere('the intention is gone', async (each) => {
     assert.equal((await each.client.request('GET', exact, { query: check })).status, 404)
     assert.equal(await allowed(each), true)
   })
   t.diagnostic(`denied everywhere after ${seconds(deniedMs)}, removed after ${seconds(removedMs)}`)
 })
 
-test('a redirect is followed by the chains of all datacenters, each evaluated for the one that is asked', async () => {
+test('the discovery chain in every datacenter follows a redirect, and is evaluated for that datacenter', async () => {
   const [, , dc3] = all
   const Redirect = { Service: 'web', Datacenter: 'dc2' }
   assert.equal(await write(dc3, { Kind: 'service-resolver', Name: 'web-elsewhere', Redirect }), true)
-  await everywhere('the chain leads to dc2', async (each) => {
+  await everywhere('the chain resolves to dc2', async (each) => {
     const answer = await each.client.json('GET', '/v1/discovery-chain/web-elsewhere')
     const { Chain } = answer as { Chain: { Datacenter: string; Targets: object } }
     assert.equal(Chain.Datacenter, each.name)
@@ -144,23 +144,23 @@ test('a redirect is followed by the chains of all datacenters, each evaluated fo
 test('an entry deleted in a secondary is gone everywhere', async () => {
   const [, dc2] = all
   assert.deepEqual(await dc2.client.json('DELETE', '/v1/config/service-defaults/from-dc3'), {})
-  await everywhere('it is gone', async (each) => {
+  await everywhere('the entry is gone', async (each) => {
     assert.equal((await each.client.request('GET', '/v1/config/service-defaults/from-dc3')).status, 404)
   })
 })
 
-test('without the primary entries are read and waited for, writes fail by name, and all comes back alone', async (t) => {
+test('without the primary, reads work and writes fail with a specific error; everything recovers automatically', async (t) => {
   const [dc1, dc2, dc3] = all
   await dc1.server?.stop('SIGKILL')
   const write2 = () => dc2.client.request('PUT', '/v1/config', { body: { Kind: 'service-defaults', Name: 'late' } })
-  await eventually('a write fails by name', async () => {
+  await eventually('a write fails with a specific error', async () => {
     const { status, body } = await write2()
     assert.equal(status, 500)
     assert.match(body.toString(), /Remote DC has no server currently reachable|No path to datacenter/)
   })
   for (const secondary of [dc2, dc3]) {
     assert.equal((await read(secondary, 'service-defaults/from-dc1')).Protocol, 'grpc')
-    await eventually('the status says that nothing is copied', async () => {
+    await eventually('the status reports replication lag', async () => {
       const { Replication } = await secondary.statusOf('dc1')
       const copied = Replication?.['config-entries']
       assert.ok(copied !== undefined && copied.LagSeconds > 0, JSON.stringify(Replication))
@@ -171,11 +171,11 @@ test('without the primary entries are read and waited for, writes fail by name, 
   t.diagnostic(`a write without the primary failed after ${seconds(performance.now() - startedMs)}`)
   dc1.startServer()
   await dc1.ready()
-  await eventually('a write is taken again', async () => assert.equal((await write2()).status, 200), {
+  await eventually('a write succeeds again', async () => assert.equal((await write2()).status, 200), {
     timeoutMs: 30_000,
   })
   await eventually(
-    'it is everywhere',
+    'the entry is everywhere',
     async () => {
       for (const each of all) await read(each, 'service-defaults/late')
     },

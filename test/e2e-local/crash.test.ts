@@ -1,5 +1,5 @@
 /**
- * A server that is killed in a storm of writes, again and again: what it answered is there when it starts again.
+ * Repeatedly kills a server under heavy write load, and checks that every acknowledged write survives the restart.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -12,9 +12,9 @@ import { rounds } from '../support/long.ts'
 
 const KILLS = rounds(8, 50)
 const WRITERS = 16
-/** Keys of one writer, so that most writes replace a value. */
+/** Few keys per writer, so that most writes replace a value. */
 const KEYS_PER_WRITER = 8
-/** The kill comes at a random moment up to here, from the first write on. */
+/** Maximum random delay between the first write and the kill. */
 const MAX_STORM_MS = 400
 
 const bed = new TestBed()
@@ -26,14 +26,14 @@ before(async () => {
 after(() => bed.stop())
 
 interface Storm {
-  /** Key → number of the last write that was answered. */
+  /** Maps each key to the number of its last acknowledged write. */
   readonly answered: Map<string, number>
   /** Highest X-Consul-Index that a reader saw. */
   index: number
   writes: number
 }
 
-/** Writes rising numbers until the server is gone. */
+/** Writes increasing numbers until the server is gone. */
 async function write(writer: number, storm: Storm): Promise<void> {
   for (;;) {
     const key = `storm/${writer}/${storm.writes % KEYS_PER_WRITER}`
@@ -56,14 +56,14 @@ async function read(storm: Storm): Promise<void> {
       await delay(5)
     } catch (error) {
       if (error instanceof assert.AssertionError) throw error
-      // No key yet is 404, a server that is gone no answer.
+      // Either a 404 because no key exists yet, or no response because the server is gone.
       if (!dc1.server?.running) return
       await delay(5)
     }
   }
 }
 
-/** Every answered write is there; one that was under way may be, too. */
+/** Asserts that every acknowledged write is stored. An in-flight write may be stored too. */
 async function verify(storm: Storm): Promise<void> {
   if (storm.answered.size === 0) return
   const answer = await dc1.client.expect('GET', '/v1/kv/storm/', { query: { recurse: true } })
@@ -74,11 +74,11 @@ async function verify(storm: Storm): Promise<void> {
   )
   for (const [key, number] of storm.answered) {
     const found = stored.get(key) ?? -1
-    assert.ok(found >= number, `${key}: ${number} was answered, ${found} is stored`)
+    assert.ok(found >= number, `${key}: ${number} was acknowledged, but ${found} is stored`)
   }
 }
 
-test(`a server killed ${KILLS} times in a storm of writes holds every write that it answered`, async (t) => {
+test(`a server killed ${KILLS} times under write load retains every acknowledged write`, async (t) => {
   const random = seededRandom(20)
   const storm: Storm = { answered: new Map(), index: 0, writes: 0 }
   for (let kill = 0; kill < KILLS; kill++) {
@@ -88,7 +88,7 @@ test(`a server killed ${KILLS} times in a storm of writes holds every write that
     const before = storm.writes
     const workers = Array.from({ length: WRITERS }, (_, writer) => write(writer, storm))
     const reader = read(storm)
-    await eventually('a write is answered', () => storm.writes > before)
+    await eventually('a write is acknowledged', () => storm.writes > before)
     await delay(random.int(MAX_STORM_MS))
     await server.stop('SIGKILL')
     await Promise.all([...workers, reader])

@@ -1,4 +1,7 @@
-/** A primary whose settings name its cluster is lost, begins with no data, and gets its snapshot: its secondary misses nothing meanwhile. */
+/**
+ * A primary with a configured cluster ID loses its data, starts empty, and is restored from a snapshot. Its secondary
+ * loses nothing in the meantime.
+ */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import type { Datacenter } from '../support/datacenter.ts'
@@ -22,7 +25,7 @@ async function names({ client }: Datacenter): Promise<readonly string[]> {
   return entries.map(({ Name }) => Name)
 }
 
-test('a secondary keeps its copies while its primary is empty, and goes on copying once that is restored', async () => {
+test('a secondary retains replicated data while its primary is empty, and resumes replication after the restore', async () => {
   const primaryGateway = await bed.address()
   const dc1 = await bed.make({ name: 'dc1', settings: { connect } })
   const dc2 = await bed.make({ name: 'dc2', primaryGateways: [primaryGateway] })
@@ -32,23 +35,23 @@ test('a secondary keeps its copies while its primary is empty, and goes on copyi
   }
   const gateway = dc1.startGateway(primaryGateway)
   await write(dc1, 'one')
-  await eventually('dc2 has a copy', async () => assert.deepEqual(await names(dc2), ['one']))
+  await eventually('dc2 has replicated the entry', async () => assert.deepEqual(await names(dc2), ['one']))
   const { body: snapshot } = await dc1.client.expect('GET', '/v1/snapshot')
   await gateway.stop()
   await dc1.server?.stop()
 
-  const anew = await bed.make({ name: 'dc1', label: 'anew', ports: dc1.ports, settings: { connect } })
-  anew.startServer()
-  await anew.ready()
-  anew.startGateway(primaryGateway)
-  await eventually('dc2 says so', async () => {
+  const emptied = await bed.make({ name: 'dc1', label: 'emptied', ports: dc1.ports, settings: { connect } })
+  emptied.startServer()
+  await emptied.ready()
+  emptied.startGateway(primaryGateway)
+  await eventually('dc2 reports the problem', async () => {
     const problem = (await dc2.problems()).find(({ Code }) => Code === 'PRIMARY_REPLACED')
-    assert.match(problem?.Message ?? '', /with data that began anew/)
+    assert.match(problem?.Message ?? '', /with a reinitialized data store/)
   })
-  assert.deepEqual([await names(anew), await names(dc2)], [[], ['one']])
+  assert.deepEqual([await names(emptied), await names(dc2)], [[], ['one']])
 
-  await anew.client.expect('PUT', '/v1/snapshot', { body: snapshot })
-  await write(anew, 'two')
-  await eventually('dc2 copies again', async () => assert.deepEqual(await names(dc2), ['one', 'two']))
+  await emptied.client.expect('PUT', '/v1/snapshot', { body: snapshot })
+  await write(emptied, 'two')
+  await eventually('dc2 replicates again', async () => assert.deepEqual(await names(dc2), ['one', 'two']))
   await eventually('dc2 has no problem', async () => assert.deepEqual(await dc2.problems(), []))
 })

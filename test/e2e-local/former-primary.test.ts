@@ -1,4 +1,6 @@
-/** Two datacenters change their parts: what the former primary wrote before it follows the other one is kept. */
+/**
+ * Two datacenters swap roles. Data that the former primary wrote before it became a secondary is preserved.
+ */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import type { Datacenter } from '../support/datacenter.ts'
@@ -16,7 +18,7 @@ async function names({ client }: Datacenter): Promise<readonly string[]> {
   return entries.map(({ Name }) => Name)
 }
 
-test('a former primary keeps what it wrote, and takes it to the new one when that is decided', async () => {
+test('a former primary retains its writes, and moves them to the new primary when the operator confirms', async () => {
   const [first, second] = [await bed.address(), await bed.address()]
   const dc1 = await bed.make({ name: 'dc1' })
   const dc2 = await bed.make({ name: 'dc2', primaryGateways: [first] })
@@ -26,7 +28,7 @@ test('a former primary keeps what it wrote, and takes it to the new one when tha
   }
   const gateway = dc1.startGateway(first)
   await write(dc1, 'both')
-  await eventually('dc2 has a copy', async () => assert.deepEqual(await names(dc2), ['both']))
+  await eventually('dc2 has replicated the entry', async () => assert.deepEqual(await names(dc2), ['both']))
   await dc2.server?.stop()
   const primary = await bed.make({ name: 'dc2', primary: 'dc2', ports: dc2.ports })
   primary.startServer()
@@ -40,7 +42,7 @@ test('a former primary keeps what it wrote, and takes it to the new one when tha
   follower.startServer()
   await follower.ready()
   let hint = ''
-  await eventually('it asks', async () => {
+  await eventually('the former primary reports OWN_DATA', async () => {
     const problem = (await follower.problems()).find(({ Code }) => Code === 'OWN_DATA')
     assert.ok(problem)
     hint = problem.Hint
@@ -48,9 +50,11 @@ test('a former primary keeps what it wrote, and takes it to the new one when tha
   assert.deepEqual(await names(follower), ['both', 'since'])
   const [, ID = ''] = /-keep (\S+);/.exec(hint) ?? []
   await follower.client.expect('PUT', '/v1/internal/federation-primary', { query: { cluster: ID, keep: '' } })
-  await eventually('both have all', async () => {
+  await eventually('both datacenters have all entries', async () => {
     for (const each of [follower, primary]) assert.deepEqual(await names(each), ['both', 'since'])
   })
   await write(primary, 'then')
-  await eventually('it copies', async () => assert.deepEqual(await names(follower), ['both', 'since', 'then']))
+  await eventually('the former primary replicates', async () =>
+    assert.deepEqual(await names(follower), ['both', 'since', 'then']),
+  )
 })

@@ -1,6 +1,6 @@
 /**
- * Datacenters that cannot federate because a setting of one does not fit the other: each says which setting, which
- * datacenters and what to change, in its log and in its status.
+ * Datacenters that cannot federate because their settings do not match. Each reports the setting, the datacenters and
+ * the fix, in its log and in its status.
  */
 import assert from 'node:assert/strict'
 import { createServer, type Server } from 'node:http'
@@ -11,7 +11,7 @@ import { TestBed } from '../support/federation.ts'
 
 const MANAGEMENT = 'aaaaaaaa-1111-4000-8000-00000000000a'
 const bed = new TestBed()
-/** Two primaries that are right in themselves: with and without gossip encryption. */
+/** Two correctly configured primaries, with and without gossip encryption. */
 let encrypted: Datacenter
 let plain: Datacenter
 let encryptedGateway = ''
@@ -36,7 +36,7 @@ before(async () => {
 })
 after(() => bed.stop())
 
-/** Starts the server of a secondary that is wrong in `options`. */
+/** Starts the server of a secondary that `options` misconfigures. */
 async function secondary(options: Parameters<TestBed['make']>[0]): Promise<Datacenter> {
   const made = await bed.make({ primaryGateways: [encryptedGateway], ...options })
   made.startServer()
@@ -48,13 +48,13 @@ interface Expected {
   readonly code: string
   readonly message: RegExp
   readonly hint: RegExp
-  /** How the log says it: as an error, unless it may pass. */
+  /** The log level: ERROR, unless the problem may be transient. */
   readonly level?: 'INFO' | 'ERROR'
 }
 
-/** Waits until a server names the problem in its status and in its log. */
+/** Waits until a server reports the problem in its status and in its log. */
 async function names(at: Datacenter, { code, message, hint, level = 'ERROR' }: Expected): Promise<void> {
-  await eventually(`the status of ${at.node} names ${code}`, async () => {
+  await eventually(`the status of ${at.node} reports ${code}`, async () => {
     const problems = await at.problems()
     const found = problems.find((problem) => problem.Code === code)
     assert.ok(found, JSON.stringify(problems))
@@ -64,12 +64,12 @@ async function names(at: Datacenter, { code, message, hint, level = 'ERROR' }: E
   await at.server?.says(new RegExp(`\\[${level}\\].*code=${code}`))
 }
 
-test('a gossip key in the primary only is named by both sides', async () => {
+test('both sides report a gossip key that only the primary has', async () => {
   const dc2 = await secondary({ name: 'dc2', label: 'keyless', gossipKey: undefined })
   await names(dc2, {
     code: 'GOSSIP_KEY_MISSING_HERE',
     message: /^Gossip encryption key \(setting "encrypt"\): datacenter "dc1".* has one, datacenter "dc2" has none$/,
-    hint: /set "encrypt" in datacenter "dc2" to the key of the primary/,
+    hint: /set "encrypt" in datacenter "dc2" to the primary's key/,
   })
   await names(encrypted, {
     code: 'GOSSIP_KEY_MISSING_THERE',
@@ -78,7 +78,7 @@ test('a gossip key in the primary only is named by both sides', async () => {
   })
 })
 
-test('a gossip key in the secondary only is named by both sides', async () => {
+test('both sides report a gossip key that only the secondary has', async () => {
   const dc2 = await secondary({ name: 'dc2', label: 'keyed', primaryGateways: [plainGateway] })
   await names(dc2, {
     code: 'GOSSIP_KEY_MISSING_THERE',
@@ -92,7 +92,7 @@ test('a gossip key in the secondary only is named by both sides', async () => {
   })
 })
 
-test('different gossip keys are named by both sides, and never shown', async () => {
+test('both sides report different gossip keys, without printing them', async () => {
   const gossipKey = newGossipKey()
   const dc3 = await secondary({ name: 'dc3', label: 'other-key', gossipKey })
   await names(dc3, {
@@ -112,26 +112,26 @@ test('different gossip keys are named by both sides, and never shown', async () 
   }
 })
 
-test('two datacenters with one name are named by both', async () => {
+test('two datacenters with the same name both report the conflict', async () => {
   const one = await secondary({ name: 'dc2', label: 'first-dc2', node: 'server-a' })
   one.startGateway(await bed.address())
-  await eventually('the first is read by the primary', () => encrypted.reads('dc2'))
+  await eventually('the primary can query the first datacenter', () => encrypted.reads('dc2'))
   const two = await secondary({ name: 'dc2', label: 'second-dc2', node: 'server-b' })
   const expected = {
     code: 'DATACENTER_NAME_TAKEN',
-    message: /^Datacenter name \(setting "datacenter"\): two datacenters call themselves "dc2"/,
+    message: /^Datacenter name \(setting "datacenter"\): two datacenters are named "dc2"/,
     hint: /give each datacenter of the federation its own name/,
   }
   await names(one, expected)
   await names(two, expected)
 })
 
-test('two datacenters with one name and one node name are named', async () => {
+test('two datacenters with the same name and the same node name are reported', async () => {
   const one = await secondary({ name: 'dc4', label: 'first-dc4' })
   one.startGateway(await bed.address())
-  await eventually('the first is read by the primary', () => encrypted.reads('dc4'))
+  await eventually('the primary can query the first datacenter', () => encrypted.reads('dc4'))
   const two = await secondary({ name: 'dc4', label: 'second-dc4' })
-  await eventually('one of them names it', async () => {
+  await eventually('one of the servers reports the conflict', async () => {
     const codes = await Promise.all(
       [one, two, encrypted].map(async (each) => (await each.problems()).map((p) => p.Code)),
     )
@@ -147,78 +147,78 @@ async function webServer(): Promise<{ server: Server; address: string }> {
   return { server, address: `127.0.0.1:${at.port}` }
 }
 
-test('a secondary without a mesh gateway is named by its primary', async () => {
+test('the primary reports a secondary without a mesh gateway', async () => {
   const dc9 = await secondary({ name: 'dc9', label: 'gatewayless' })
-  await eventually('the primary knows it', async () => {
+  await eventually('the primary sees the secondary in the WAN pool', async () => {
     assert.ok((await encrypted.wanMembers()).has(`${dc9.node}.dc9`))
   })
-  // Through its gateway the primary finds no way to one that has none.
+  // The primary's gateway has no route to a datacenter without a gateway.
   await names(encrypted, {
     code: 'DATACENTER_SILENT',
-    message: /^Mesh gateways and servers of datacenter "dc9": they do not answer behind our mesh gateway at "127/,
-    hint: /see that a mesh gateway and a server of "dc9" run/,
+    message: /^Mesh gateways and servers of datacenter "dc9": no response through the local mesh gateway at "127/,
+    hint: /check that a mesh gateway and a server are running in "dc9"/,
     level: 'INFO',
   })
 })
 
-test('access control on one side only is named by both', async () => {
+test('both sides report ACLs that are enabled on only one side', async () => {
   const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT } }
   const dc10 = await secondary({ name: 'dc10', label: 'guarded', token: MANAGEMENT, settings: { acl } })
   await names(encrypted, {
     code: 'ACL_MISSING_HERE',
-    message: /^Access control \(setting "acl.enabled"\): datacenter "dc10" has it, datacenter "dc1" has none: /,
-    hint: /set "acl.enabled" in datacenter "dc1", .* or remove it in every datacenter/,
+    message: /^ACLs \(setting "acl.enabled"\): enabled in datacenter "dc10" but not in datacenter "dc1": /,
+    hint: /set "acl.enabled" in datacenter "dc1", .* or disable ACLs in every datacenter/,
   })
   await dc10.server?.says(/\[ERROR\].*code=ACL_MISSING_THERE/)
 })
 
-// Each waits until the problem has lasted long enough to be logged: together that is one wait.
-describe('a way to the primary that is none', { concurrency: true }, () => {
-  test('another certificate authority is named, and reads say so', async () => {
+// Each test waits until its problem has lasted long enough to be logged, so they run concurrently.
+describe('a broken path to the primary', { concurrency: true }, () => {
+  test('a different CA is reported, and reads fail with a specific error', async () => {
     const dc5 = await secondary({ name: 'dc5', label: 'other-ca', ca: newCa() })
     await names(dc5, {
       code: 'CA_DIFFERS',
       message:
         /^Certificate authority \(setting "ca_file"\): datacenter "dc5" and datacenter "dc1" do not trust the same CA: /,
-      hint: /with the CA of the primary: caCert and caKey in the federation secret/,
+      hint: /from the primary's CA: caCert and caKey in the federation secret/,
     })
     assert.match(await dc5.readError('dc1'), /Remote DC has no server currently reachable: primary datacenter "dc1"/)
   })
 
-  test('primary_gateways that nothing listens at are named, and reads say so', async () => {
+  test('unreachable primary_gateways are reported, and reads fail with a specific error', async () => {
     const closed = await bed.address()
     const dc6 = await secondary({ name: 'dc6', label: 'closed', primaryGateways: [closed] })
     await names(dc6, {
       code: 'GATEWAY_UNREACHABLE',
-      message: new RegExp(`^Mesh gateway on the way to datacenter "dc1": .*"${closed}".*connection refused$`),
-      hint: /compare "primary_gateways" of datacenter "dc6" with where the mesh gateways of "dc1" listen/,
+      message: new RegExp(`^Mesh gateway on the path to datacenter "dc1": .*"${closed}".*connection refused$`),
+      hint: /check that the mesh gateways of "dc1" are running, and that "primary_gateways" in datacenter "dc6" has their/,
     })
     const text = await dc6.readError('dc1')
     assert.match(text, new RegExp(`mesh gateways tried: ${closed}, never reached \\(.*connection refused\\)$`))
   })
 
-  test('primary_gateways at which something else answers are named', async () => {
+  test('primary_gateways that are not mesh gateways are reported', async () => {
     const web = await webServer()
     try {
       const dc7 = await secondary({ name: 'dc7', label: 'web', primaryGateways: [web.address] })
       await names(dc7, {
         code: 'GATEWAY_WRONG',
-        message: new RegExp(`^Mesh gateway on the way to datacenter "dc1": .*"${web.address}"`),
-        hint: /what answers there may be no mesh gateway/,
+        message: new RegExp(`^Mesh gateway on the path to datacenter "dc1": .*"${web.address}"`),
+        hint: /the address may not be a mesh gateway/,
       })
     } finally {
       web.server.close()
     }
   })
 
-  test("primary_gateways that are the secondary's own gateway are named", async () => {
+  test("primary_gateways that point to the secondary's own gateway are reported", async () => {
     const own = await bed.address()
     const dc8 = await secondary({ name: 'dc8', label: 'own', primaryGateways: [own] })
     dc8.startGateway(own)
     await names(dc8, {
       code: 'GATEWAY_WRONG',
-      message: new RegExp(`^Mesh gateway on the way to datacenter "dc1": .*"${own}"`),
-      hint: /compare "primary_gateways" of datacenter "dc8"/,
+      message: new RegExp(`^Mesh gateway on the path to datacenter "dc1": .*"${own}"`),
+      hint: /"primary_gateways" in datacenter "dc8" has their addresses/,
     })
     const answer = await bed.programs.hanse(['federation', 'status', '-http-addr', dc8.client.address])
     assert.match(answer.output, /GATEWAY_WRONG/)

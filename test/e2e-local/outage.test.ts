@@ -1,5 +1,5 @@
 /**
- * What goes on and what comes back by itself when parts of a federation are gone: servers, gateways, a datacenter.
+ * Federation outages of servers, gateways and whole datacenters: what keeps working, and what recovers automatically.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -8,7 +8,7 @@ import { askDns } from '../support/dns.ts'
 import { eventually, seconds } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 
-/** Longer than anything here may need on a slow machine; what it took is printed. */
+/** Generous enough for a slow machine. The actual time is printed. */
 const HEALS = { timeoutMs: 30_000 }
 
 const bed = new TestBed()
@@ -26,7 +26,7 @@ before(async () => {
 })
 after(() => bed.stop())
 
-test('a secondary that starts reads its primary, and is read, without waiting for a tick', async (t) => {
+test('a new secondary and its primary can query each other without waiting for a periodic sync', async (t) => {
   await eventually('the primary has a gateway', () => dc1.reads('dc1'))
   const startedMs = performance.now()
   dc2.startServer()
@@ -39,7 +39,7 @@ test('a secondary that starts reads its primary, and is read, without waiting fo
   assert.equal(await dc2.get('from', { dc: 'dc1' }), 'dc1')
 })
 
-test('a gateway of the primary that is killed and replaced at another address is found by itself', async (t) => {
+test("the primary's gateway is rediscovered after it is killed and restarted at another address", async (t) => {
   await dc1.gateway?.stop('SIGKILL')
   gateway1 = await bed.address()
   dc1.startGateway(gateway1)
@@ -54,27 +54,27 @@ test('a gateway of the primary that is killed and replaced at another address is
   })
 })
 
-test('a gateway of the secondary that is killed and replaced by another at another address is found by itself', async (t) => {
+test("the secondary's gateway is rediscovered after it is killed and replaced at another address", async (t) => {
   await dc2.gateway?.stop('SIGKILL')
   dc2.startGateway(await bed.address(), { id: 'mesh-gateway-2' })
   const tookMs = await readEachOther([dc1, dc2], HEALS)
   t.diagnostic(`healed after ${seconds(tookMs)}`)
-  await eventually('the dead one is out of use', async () => {
+  await eventually('the dead gateway is no longer used', async () => {
     const { Gateways } = await dc1.statusOf('dc2')
     assert.deepEqual(Gateways.length, 1, JSON.stringify(Gateways))
   })
 })
 
-test('both gateways killed at once and replaced at other addresses are found by themselves', async (t) => {
+test('both gateways are rediscovered after they are killed at the same time and replaced', async (t) => {
   await Promise.all([dc1.gateway?.stop('SIGKILL'), dc2.gateway?.stop('SIGKILL')])
   const gateway2 = await bed.address()
-  // At the address of `primary_gateways`, which is what an operator has left to heal this with.
+  // Reuse the primary gateway's previous address: that is the operator's only remaining way to recover.
   dc1.startGateway(gateway1)
   dc2.startGateway(gateway2, { id: 'mesh-gateway-2' })
   t.diagnostic(`healed after ${seconds(await readEachOther([dc1, dc2], HEALS))}`)
 })
 
-test('one of two gateways killed costs no read', async () => {
+test('no read fails when one of two gateways is killed', async () => {
   dc1.startGateway(await bed.address(), { id: 'second' })
   await eventually('both gateways are known', async () => {
     const { Gateways } = await dc2.statusOf('dc1')
@@ -90,13 +90,13 @@ test('one of two gateways killed costs no read', async () => {
   )
   await killed?.stop('SIGKILL')
   await reading
-  await eventually('the dead one is known as such', async () => {
+  await eventually('the dead gateway is no longer listed', async () => {
     const { Gateways } = await dc2.statusOf('dc1')
     assert.equal(Gateways.filter(({ Source }) => Source !== 'configured').length, 1)
   })
 })
 
-test('a secondary whose server is killed and started again is read again', async (t) => {
+test('a secondary is reachable again after its server is killed and restarted', async (t) => {
   await dc2.server?.stop('SIGKILL')
   await eventually('the primary notices', async () => assert.equal((await dc1.statusOf('dc2')).State, 'unreachable'))
   assert.match(
@@ -107,7 +107,7 @@ test('a secondary whose server is killed and started again is read again', async
   t.diagnostic(`start of the server until healed: ${seconds(await readEachOther([dc1, dc2], HEALS))}`)
 })
 
-test('a secondary without its primary serves its own, fails at once for the primary, and says so', async () => {
+test('without its primary, a secondary serves local requests, fails fast for the primary, and reports the outage', async () => {
   await dc1.server?.stop('SIGKILL')
   await eventually('the status says unreachable', async () => {
     const status = await dc2.statusOf('dc1')
@@ -123,28 +123,28 @@ test('a secondary without its primary serves its own, fails at once for the prim
 
   const startedMs = performance.now()
   const text = await dc2.readError('dc1')
-  assert.ok(performance.now() - startedMs < 2_500, 'it waited for a time-out')
+  assert.ok(performance.now() - startedMs < 2_500, 'the request waited for a timeout')
   assert.match(text, /Remote DC has no server currently reachable: primary datacenter "dc1"/)
   assert.match(text, new RegExp(`mesh gateways tried: .*${gateway1}`))
-  assert.match(text, /silent for \d+\.\d s/)
+  assert.match(text, /no response for \d+\.\d s/)
   assert.deepEqual(await dc2.client.json('GET', '/v1/catalog/datacenters'), ['dc2', 'dc1'])
   assert.match(dc2.server?.output ?? '', /degraded: primary unreachable/)
   const { headers } = await dc2.client.request('GET', '/v1/kv/alone')
   const since = /^primary "dc1" unreachable since (\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z)$/
   assert.match(String(headers['x-hanse-degraded']), since)
-  await eventually('the metrics say it, and how far the copies are behind', async () => {
+  await eventually('the metrics report the degraded state and the replication lag', async () => {
     assert.equal(await gauge('hanse.federation.degraded'), 1)
     assert.ok(Number(await gauge('hanse.replication.lag_seconds')) > 0)
   })
 })
 
-/** The value of a gauge of dc2's server. */
+/** Reads a gauge from dc2's server. */
 async function gauge(name: string): Promise<number | undefined> {
   const metrics = (await dc2.client.json('GET', '/v1/agent/metrics')) as { Gauges: { Name: string; Value: number }[] }
   return metrics.Gauges.find(({ Name }) => Name === name)?.Value
 }
 
-test('a primary that comes back is read again by itself', async (t) => {
+test('a restarted primary becomes reachable again automatically', async (t) => {
   dc1.startServer()
   t.diagnostic(`start of the server until healed: ${seconds(await readEachOther([dc1, dc2], HEALS))}`)
   await eventually('the status is ok', async () => assert.equal((await dc2.statusOf('dc1')).State, 'ok'), HEALS)
@@ -152,13 +152,15 @@ test('a primary that comes back is read again by itself', async (t) => {
   assert.equal(await dc2.get('from', { dc: 'dc1' }), 'dc1')
 })
 
-test('a secondary that reaches its primary again is not degraded any more', async () => {
+test('a secondary is no longer degraded once it reaches its primary again', async () => {
   const { headers } = await dc2.client.request('GET', '/v1/kv/alone')
   assert.equal(headers['x-hanse-degraded'], undefined)
-  await eventually('the metrics say it', async () => assert.equal(await gauge('hanse.federation.degraded'), 0))
+  await eventually('the metrics report the recovery', async () =>
+    assert.equal(await gauge('hanse.federation.degraded'), 0),
+  )
 })
 
-test('a datacenter that leaves is no path any more', async () => {
+test('a datacenter that has left is reported as "No path to datacenter"', async () => {
   await dc2.client.expect('PUT', '/v1/agent/leave')
   await dc2.server?.ended
   await eventually('the primary lists itself alone', async () =>
@@ -168,7 +170,7 @@ test('a datacenter that leaves is no path any more', async () => {
   assert.equal((await dc1.wanMembers()).get('server-dc2.dc2'), 3)
 })
 
-test('a datacenter that left and starts again is read again, with what it had', async (t) => {
+test('a datacenter that left is reachable again after a restart, with its data', async (t) => {
   dc2.startServer()
   t.diagnostic(`start of the server until healed: ${seconds(await readEachOther([dc1, dc2], HEALS))}`)
   assert.equal(await dc1.get('from', { dc: 'dc2' }), 'dc2')

@@ -1,5 +1,5 @@
 /**
- * `hanse up -data-dir` after its user has changed things: the place of the directory, and who may do what.
+ * `hanse up -data-dir` after the user has moved the directory or changed tokens and intentions.
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
@@ -43,7 +43,7 @@ test('hanse up resumes a directory that was moved', async () => {
   assert.match(running.output, /\nVerified: /)
 })
 
-test('hanse up does not restore what was revoked, says what is missing, and makes new secrets on demand', async () => {
+test('hanse up does not restore revoked access, reports what is missing, and creates new secrets on demand', async () => {
   const files = ['dc1/replication', 'dc2/mesh-gateway', 'dc2/dns']
   const revoked = files.map(secretOf)
   for (const secret of revoked) {
@@ -53,18 +53,18 @@ test('hanse up does not restore what was revoked, says what is missing, and make
   assert.equal((await ask('DELETE', 'connect/intentions/exact?source=*&destination=hello-dc2')).status, 200)
   await running.stop()
 
-  // Its data are in a place of the user's choice, which ends as their own did.
+  // Move dc1's data to a user-chosen path with the same suffix as the default path.
   const [config, data] = [join(dataDir, 'dc1', 'server.json'), join(root, 'big', 'dc1', 'data')]
   mkdirSync(dirname(data), { recursive: true })
   renameSync(join(dataDir, 'dc1', 'data'), data)
   writeFileSync(config, JSON.stringify({ ...JSON.parse(readFileSync(config, 'utf8')), data_dir: data }))
   rmSync(join(dataDir, 'dc2', 'data'), { recursive: true })
-  // As an earlier release has left it.
+  // Simulate a directory from an earlier release.
   for (const name of ['dc1', 'dc2']) rmSync(join(dataDir, name, 'seeded'), { force: true })
   const { code, output } = await programs.hanse(['up', '-data-dir', dataDir, '-check'])
   assert.equal(code, 1, output)
-  assert.match(output, /WARNING: .*replication\.token": it was deleted/)
-  assert.match(output, /^Resume .*dc2\/mesh-gateway\.token": it was deleted.*\nhint: remove that file/m)
+  assert.match(output, /WARNING: .*replication\.token": the token was deleted/)
+  assert.match(output, /^Cannot resume .*dc2\/mesh-gateway\.token": the token was deleted.*\nhint: delete that file/m)
 
   for (const file of files) rmSync(join(dataDir, `${file}.token`))
   running = await up(dataDir)
@@ -73,12 +73,12 @@ test('hanse up does not restore what was revoked, says what is missing, and make
   assert.ok(readFileSync(join(dataDir, 'dc2', 'server.json'), 'utf8').includes(secretOf('dc1/replication')))
 })
 
-test('hanse up verifies beside an intention as the web interface writes it, and makes no bootstrap token anew', async () => {
+test('hanse up verifies despite an intention from the web interface, and does not recreate the bootstrap token', async () => {
   const exact = 'connect/intentions/exact?source=hello-dc1&source-datacenter=dc1&destination=hello-dc2'
   assert.equal((await ask('PUT', exact, undefined, '{"Action":"allow"}')).status, 200)
   await running.stop()
   const verified = await programs.hanse(['up', '-data-dir', dataDir, '-check'])
-  assert.match(verified.output, /is left alone: .*\n\nVerified: /)
+  assert.match(verified.output, /Skipping the call from .*: .*\n\nVerified: /)
   rmSync(join(dataDir, 'dc1', 'bootstrap.token'))
   const { output } = await programs.hanse(['up', '-data-dir', dataDir, '-check'])
   assert.match(output, /bootstrap\.token": there is none/)

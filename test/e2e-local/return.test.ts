@@ -1,6 +1,6 @@
 /**
- * Three datacenters in unhappy orders: secondaries before their primary, gateways that move, a primary that comes back
- * with its gateway elsewhere.
+ * Three datacenters in awkward orders: secondaries that start before their primary, gateways that move, and a primary
+ * that returns with its gateway at a new address.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -9,7 +9,7 @@ import { type Datacenter, readEachOther } from '../support/datacenter.ts'
 import { eventually, seconds } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 
-/** Longer than anything here may need on a slow machine; what it took is printed. */
+/** Generous enough for a slow machine. The actual time is printed. */
 const HEALS = { timeoutMs: 30_000 }
 
 const bed = new TestBed()
@@ -33,7 +33,7 @@ test('secondaries that were started before their primary find it, and each other
     each.startServer()
     each.startGateway(await bed.address())
   }
-  await eventually('a secondary serves its own', () => dc2.reads('dc2'))
+  await eventually('a secondary serves local requests', () => dc2.reads('dc2'))
   assert.match(
     await dc2.readError('dc1'),
     /Remote DC has no server currently reachable: primary datacenter "dc1".*never reached/,
@@ -51,7 +51,7 @@ test("a secondary's gateway that moves is found by the other secondary", async (
   t.diagnostic(`healed after ${seconds(await readEachOther(all, HEALS))}`)
 })
 
-test('a primary whose server and gateway are gone, the gateway to come back elsewhere, is read again', async (t) => {
+test('a primary is reachable again after its server restarts and its gateway returns at a new address', async (t) => {
   await Promise.all([dc1.server?.stop('SIGKILL'), dc1.gateway?.stop('SIGKILL')])
   await eventually('a secondary notices', async () => assert.equal((await dc3.statusOf('dc1')).State, 'unreachable'))
   await Promise.all([dc2.reads('dc3'), dc3.reads('dc2')])
@@ -60,7 +60,7 @@ test('a primary whose server and gateway are gone, the gateway to come back else
   t.diagnostic(`start of the primary until all read each other: ${seconds(await readEachOther(all, HEALS))}`)
 })
 
-test('all servers killed at once and started again read each other', async (t) => {
+test('all datacenters reconnect after all servers are killed at once and restarted', async (t) => {
   await Promise.all(all.map((each) => each.server?.stop('SIGKILL')))
   for (const each of all) each.startServer()
   t.diagnostic(`healed after ${seconds(await readEachOther(all, HEALS))}`)

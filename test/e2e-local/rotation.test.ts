@@ -1,6 +1,6 @@
 /**
- * Keys are changed while calls run, in a federation as `hanse up` starts it: root and leaf certificates, the gossip key
- * and the replication token. Not one call may fail.
+ * Rotates credentials under traffic in a federation started by `hanse up`: root and leaf certificates, the gossip key
+ * and the replication token. No call may fail.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -48,10 +48,10 @@ after(async () => {
   rmSync(root, { recursive: true, force: true, maxRetries: 5 })
 })
 
-/** One call of dc1's demo service to dc2's, on a connection of its own. */
+/** Makes one call from dc1's demo service to dc2's, on a new connection. */
 async function call(): Promise<void> {
   const asked = request({ host: '127.0.0.1', port: upstream, agent: false, timeout: 5_000 })
-  asked.on('timeout', () => asked.destroy(new Error('no answer')))
+  asked.on('timeout', () => asked.destroy(new Error('request timed out')))
   asked.end()
   const [answer] = await once(asked, 'response')
   let text = ''
@@ -59,7 +59,7 @@ async function call(): Promise<void> {
   assert.match(text, /^hello from hello-dc2 in dc2/)
 }
 
-/** Calls one after the other while `change` runs; every failure of a call is a failure of the test. */
+/** Makes calls continuously while `change` runs. Any failed call fails the test. */
 async function whileCalling(change: () => Promise<void>): Promise<void> {
   let stop = false
   let calls = 0
@@ -73,7 +73,7 @@ async function whileCalling(change: () => Promise<void>): Promise<void> {
   })()
   try {
     await change()
-    // What follows late from the change, such as sessions that end, is part of it.
+    // Also cover delayed effects of the change, such as sessions that close.
     await delay(500)
   } finally {
     stop = true
@@ -86,13 +86,13 @@ async function whileCalling(change: () => Promise<void>): Promise<void> {
 const leafOf = async (client: HttpClient, service: string) =>
   (await client.get({ path: `/v1/agent/connect/ca/leaf/${service}`, kind: IssuedCert })).CertPEM
 
-test('a new root and new leafs', () =>
+test('no call fails during rotation of the root and leaf certificates', () =>
   whileCalling(async () => {
     const before = [await leafOf(dc1, 'hello-dc1'), await leafOf(dc2, 'hello-dc2')]
     const body = { Provider: 'consul', Config: { PrivateKeyType: 'ec', PrivateKeyBits: 384 } }
     await dc1.expect('PUT', '/v1/connect/ca/configuration', { body })
     await eventually(
-      'both services have leafs under the new root',
+      'both services have leaf certificates under the new root',
       async () => {
         const active = await Promise.all([dc1, dc2].map((each) => each.get(ROOTS)))
         assert.equal(active[0]?.Roots?.length, 2)
@@ -104,7 +104,7 @@ test('a new root and new leafs', () =>
     )
   }))
 
-test('a new gossip key', () =>
+test('no call fails during rotation of the gossip key', () =>
   whileCalling(async () => {
     const key = newGossipKey()
     const { encrypt } = JSON.parse(readFileSync(join(root, 'dc1', 'server.json'), 'utf8')) as { encrypt: string }
@@ -119,7 +119,7 @@ test('a new gossip key', () =>
     for (const { Keys, NumNodes } of pools) assert.deepEqual(Keys, { [key]: NumNodes })
   }))
 
-test('a new replication token', () =>
+test('no call fails during rotation of the replication token', () =>
   whileCalling(async () => {
     const old = readFileSync(join(root, 'dc1', 'replication.token'), 'utf8').trim()
     const asOld = new HttpClient({ address: dc1.address, token: old })
@@ -130,7 +130,7 @@ test('a new replication token', () =>
     await dc2.expect('PUT', '/v1/agent/token/replication', { body: { Token: SecretID } })
     await dc1.expect('DELETE', `/v1/acl/token/${AccessorID}`)
     await dc1.expect('PUT', '/v1/acl/policy', { body: { Name: 'after-the-rotation', Rules: '' } })
-    await eventually('ACLs are copied with the new token', async () => {
+    await eventually('ACLs are replicated with the new token', async () => {
       await dc2.expect('GET', '/v1/acl/policy/name/after-the-rotation', { query: { stale: true } })
       const status = (await dc2.json('GET', '/v1/acl/replication')) as { Running: boolean; LastErrorMessage?: string }
       assert.equal(status.Running, true)
@@ -138,7 +138,7 @@ test('a new replication token', () =>
     await call()
   }))
 
-test('a replication token that the primary refuses is a problem until there is a good one', async () => {
+test('a replication token that the primary denies is reported as a problem until it is replaced', async () => {
   const use = (Token: string) => dc2.expect('PUT', '/v1/agent/token/replication', { body: { Token } })
   const primary = async () => {
     const { Datacenters } = (await dc2.json('GET', '/v1/internal/federation-status')) as unknown as FederationStatus
@@ -149,12 +149,12 @@ test('a replication token that the primary refuses is a problem until there is a
     return { codes, behind: Object.values(Replication).filter(({ LagSeconds }) => LagSeconds > 0).length }
   }
   await use('11111111-2222-3333-4444-555555555555')
-  await eventually('nothing is copied, and that is said', async () => {
+  await eventually('the status reports that replication has stopped', async () => {
     assert.deepEqual(await primary(), { codes: ['NOT_COPIED'], behind: 5 })
   })
   const { SecretID } = (await dc1.json('PUT', '/v1/acl/token', {
     body: { Policies: [{ Name: 'replication' }] },
   })) as { SecretID: string }
   await use(SecretID)
-  await eventually('all is well', async () => assert.deepEqual(await primary(), { codes: [], behind: 0 }))
+  await eventually('replication has recovered', async () => assert.deepEqual(await primary(), { codes: [], behind: 0 }))
 })

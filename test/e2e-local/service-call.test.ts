@@ -1,6 +1,6 @@
 /**
- * A service of one datacenter calls one of another: through its sidecar, both mesh gateways and the other's sidecar, with
- * mutual TLS from end to end, as config entries and intentions say.
+ * A service calls a service in another datacenter through its sidecar, both mesh gateways and the destination's
+ * sidecar, with end-to-end mTLS, according to config entries and intentions.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -21,10 +21,10 @@ let dc1: Datacenter
 let dc2: Datacenter
 let dc3: Datacenter
 const backends: Server[] = []
-/** Where web's sidecar takes connections to api. */
+/** Local port of the upstream listener for api in web's sidecar. */
 let upstream = 0
 
-/** @param tls - for a server that ends TLS itself */
+/** @param tls - for a server that terminates TLS itself */
 async function listen(name: string, tls?: ServerOptions): Promise<{ server: Server; port: number }> {
   const answer: RequestListener = (incoming, outgoing) => {
     outgoing.setHeader('x-served-by', name).setHeader('x-path', incoming.url ?? '')
@@ -63,7 +63,7 @@ after(async () => {
   for (const backend of backends) backend.close()
 })
 
-/** A service with a sidecar that says which one has answered. */
+/** Starts a service with a sidecar. Its responses identify the instance. */
 async function serve(where: Datacenter, name: string): Promise<void> {
   const { server, port } = await listen(`${name} in ${where.name}`)
   backends.push(server)
@@ -74,7 +74,7 @@ async function serve(where: Datacenter, name: string): Promise<void> {
   where.startSidecar(name)
 }
 
-/** A service whose sidecar takes connections to one of another datacenter. @returns where */
+/** Starts a caller whose sidecar has an upstream in another datacenter. @returns the upstream's local port */
 async function startCaller(where: Datacenter, name: string, target: Datacenter, called = 'api'): Promise<number> {
   const [Port = 0, LocalBindPort = 0] = await freePorts(2)
   const Upstreams = [{ DestinationName: called, Datacenter: target.name, LocalBindPort }]
@@ -85,10 +85,10 @@ async function startCaller(where: Datacenter, name: string, target: Datacenter, 
   return LocalBindPort
 }
 
-/** @param agent - keeps connections for later calls; without one each call has its own */
+/** @param agent - reuses connections; by default each call opens a new one */
 async function call(body: string, port = upstream, by = 'api in dc2', agent: Agent | false = false): Promise<string> {
   const asked = request({ host: LOOPBACK, port, method: 'POST', agent, timeout: 5_000 })
-  asked.on('timeout', () => asked.destroy(new Error('no answer')))
+  asked.on('timeout', () => asked.destroy(new Error('request timed out')))
   asked.end(body)
   const [answer] = await once(asked, 'response')
   let text = ''
@@ -97,7 +97,7 @@ async function call(body: string, port = upstream, by = 'api in dc2', agent: Age
   return text
 }
 
-/** @param datacenter - of the callers; of all where it is absent */
+/** @param datacenter - the source datacenter; defaults to all */
 async function intend(action: string, datacenter?: string): Promise<void> {
   await dc1.client.expect('PUT', '/v1/connect/intentions/exact', {
     query: { source: 'web', destination: 'api', ...(datacenter && { 'source-datacenter': datacenter }) },
@@ -106,12 +106,12 @@ async function intend(action: string, datacenter?: string): Promise<void> {
 }
 
 test('web in dc1 calls api in dc2 through both gateways', async () => {
-  await eventually('the call is answered', async () => assert.equal(await call('hello'), 'hello'), CALLED)
+  await eventually('the call succeeds', async () => assert.equal(await call('hello'), 'hello'), CALLED)
   const large = 'x'.repeat(1 << 20)
   assert.equal(await call(large), large)
 })
 
-test('an intention that denies it refuses calls, also on a connection that was kept, until one allows them', async () => {
+test('a deny intention blocks calls, including on a keep-alive connection, until an intention allows them', async () => {
   const keeping = new Agent({ keepAlive: true, maxSockets: 1 })
   assert.equal(await call('hello', upstream, undefined, keeping), 'hello')
   const [kept] = Object.values(keeping.freeSockets).flat()
@@ -122,24 +122,24 @@ test('an intention that denies it refuses calls, also on a connection that was k
   await assert.rejects(call('hello'))
   keeping.destroy()
   await intend('allow')
-  await eventually('the call is answered', () => call('hello'))
+  await eventually('the call succeeds', () => call('hello'))
 })
 
-test('an intention about callers of one datacenter decides about these alone', async () => {
+test('an intention with a source datacenter applies only to callers in that datacenter', async () => {
   await intend('deny')
   await eventually('the call is refused', () => assert.rejects(call('hello')))
   await intend('allow', 'dc1')
-  await eventually('the call is answered', () => call('hello'))
+  await eventually('the call succeeds', () => call('hello'))
   await intend('deny', 'dc1')
   await intend('allow')
   await eventually('the call is refused', () => assert.rejects(call('hello')))
   await dc1.client.expect('DELETE', '/v1/connect/intentions/exact', {
     query: { source: 'web', destination: 'api', 'source-datacenter': 'dc1' },
   })
-  await eventually('the call is answered', () => call('hello'))
+  await eventually('the call succeeds', () => call('hello'))
 })
 
-test('an intention with permissions lets one path through, on the same connection as others', async () => {
+test('an L7 intention allows one path and denies others on the same connection', async () => {
   const write = (body: object) => dc1.client.expect('PUT', '/v1/config', { body })
   const Permissions = [
     { Action: 'allow', HTTP: { PathPrefix: '/open' } },
@@ -154,15 +154,15 @@ test('an intention with permissions lets one path through, on the same connectio
     await once(answer.resume(), 'end')
     return answer.statusCode
   }
-  await eventually('the other path is refused', async () => assert.equal(await statusOf('/other'), 403), CALLED)
+  await eventually('the other path is denied', async () => assert.equal(await statusOf('/other'), 403), CALLED)
   assert.deepEqual([await statusOf('/open/x'), await statusOf('/open/../other')], [200, 403])
   agent.destroy()
   await dc1.client.expect('DELETE', '/v1/config/service-intentions/api')
   await dc1.client.expect('DELETE', '/v1/config/service-defaults/api')
-  await eventually('every call is answered', () => call('hello'), CALLED)
+  await eventually('every call succeeds', () => call('hello'), CALLED)
 })
 
-test('a named port of a service is called through both gateways, and one that is gone by nobody', async () => {
+test('a named port of a service is reachable through both gateways until it is removed', async () => {
   const [usual, admin] = [await listen('shop'), await listen('admin of shop')]
   backends.push(usual.server, admin.server)
   const [sidecar = 0, web = 0, whole = 0, named = 0] = await freePorts(4)
@@ -189,7 +189,7 @@ test('a named port of a service is called through both gateways, and one that is
   await call('hello', whole, 'shop')
 })
 
-test('routes send paths to a subset behind the gateway and to another datacenter, and what has no effect is named', async () => {
+test('routes send paths to a subset behind the gateway and to another datacenter, and ignored settings are reported', async () => {
   const http = { Kind: 'service-defaults', Protocol: 'http' }
   const entries = [
     { ...http, Name: 'api' },
@@ -213,7 +213,7 @@ test('routes send paths to a subset behind the gateway and to another datacenter
     return `${answer.statusCode} ${answer.headers['x-served-by']} ${answer.headers['x-path']}`
   }
   await eventually(
-    'each path goes its way',
+    'each path reaches its destination',
     async () =>
       assert.deepEqual(await Promise.all(['/far/1', '/one/1', '/'].map(answerTo)), [
         '200 api in dc3 /far/1',
@@ -228,10 +228,10 @@ test('routes send paths to a subset behind the gateway and to another datacenter
   for (const { Kind, Name } of entries.reverse()) {
     await dc1.client.expect('DELETE', `/v1/config/${Kind}/${Name}`)
   }
-  await eventually('every call is answered', () => call('hello'), CALLED)
+  await eventually('every call succeeds', () => call('hello'), CALLED)
 })
 
-/** Serves `name` in dc2 with TLS of its own, registered as something that is no sidecar, and calls it from dc1. */
+/** Serves `name` in dc2 without a sidecar, terminating mTLS itself, and calls it from dc1. */
 async function callWithoutSidecar(name: string, registration: object): Promise<void> {
   const leaf = (await dc2.client.json('GET', `/v1/agent/connect/ca/leaf/${name}`)) as Record<string, string>
   const { Roots } = (await dc2.client.json('GET', '/v1/connect/ca/roots')) as { Roots: { RootCert: string }[] }
@@ -243,7 +243,7 @@ async function callWithoutSidecar(name: string, registration: object): Promise<v
   })
   const local = await startCaller(dc1, `calls-${name}`, dc2, name)
   const answered = async () => assert.equal(await call('hello', local, `${name} in dc2`), 'hello')
-  await eventually('the call is answered', answered, CALLED)
+  await eventually('the call succeeds', answered, CALLED)
 }
 
 test('a connect-native service of another datacenter, which has no sidecar, is called through both gateways', () =>
@@ -268,15 +268,15 @@ test('a sidecar that is started before its agent waits for it', async () => {
   agent.close()
 })
 
-test('calls go on while the primary is away, and its server comes back to them', async () => {
+test("calls keep working while the primary's server is down, and after it restarts", async () => {
   await dc1.server?.stop('SIGKILL')
   assert.equal(await call('hello'), 'hello')
   dc1.startServer()
   await dc1.ready()
-  await eventually('the call is answered', () => call('hello'))
+  await eventually('the call succeeds', () => call('hello'))
 })
 
-test('two secondaries call each other while the primary and its gateway are gone, new services too', async () => {
+test('two secondaries call each other, including from new services, while the primary and its gateway are down', async () => {
   const both = [
     [dc2, dc3],
     [dc3, dc2],
@@ -284,7 +284,11 @@ test('two secondaries call each other while the primary and its gateway are gone
   const calls = async (name: string) => {
     for (const [from, to] of both) {
       const port = await startCaller(from, name, to)
-      await eventually(`${name} in ${from.name} is answered`, () => call('hello', port, `api in ${to.name}`), CALLED)
+      await eventually(
+        `the call from ${name} in ${from.name} succeeds`,
+        () => call('hello', port, `api in ${to.name}`),
+        CALLED,
+      )
       known.push([port, `api in ${to.name}`])
     }
   }
@@ -292,7 +296,9 @@ test('two secondaries call each other while the primary and its gateway are gone
   await calls('early')
   await Promise.all([dc1.server?.stop('SIGKILL'), dc1.gateway?.stop('SIGKILL')])
   for (const [port, by] of known) assert.equal(await call('hello', port, by), 'hello')
-  await eventually('the primary is missed', async () => assert.match(await dc2.readError('dc1'), /^Remote DC has no/))
+  await eventually('the primary is reported unreachable', async () =>
+    assert.match(await dc2.readError('dc1'), /^Remote DC has no/),
+  )
   await calls('late')
   for (const [port, by] of known) assert.equal(await call('hello', port, by), 'hello')
 })

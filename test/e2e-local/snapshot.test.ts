@@ -1,6 +1,6 @@
 /**
- * A datacenter saved and restored as an operator does it: by the command line, through gateways, on another machine's
- * engine, and over a kill -9 in the middle.
+ * Saves and restores a datacenter as an operator would: with the CLI, through gateways, onto another server's storage
+ * engine, and with a kill -9 during the restore.
  */
 import assert from 'node:assert/strict'
 import { copyFileSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs'
@@ -17,7 +17,7 @@ import { rounds } from '../support/long.ts'
 import { HANSE } from '../support/programs.ts'
 
 const KILLS = rounds(3, 20)
-/** A kill comes at a random moment up to here after the restore was asked for. */
+/** Maximum random delay between the restore request and the kill. */
 const MAX_RESTORE_MS = 1_500
 
 const bed = new TestBed()
@@ -57,7 +57,7 @@ interface Leaf {
 const leafOf = async (at: Datacenter, service: string) =>
   (await at.client.json('GET', `/v1/agent/connect/ca/leaf/${service}`)) as Leaf
 
-test('snapshot save and restore take a datacenter back; watchers wake, indexes and serial numbers go on', async () => {
+test('snapshot restore rolls a datacenter back, wakes blocking queries, and does not reuse indexes or serial numbers', async () => {
   await dc1.put('k', 'before')
   const root = await rootOf(dc1)
   assert.match(await hanse(dc1, 'snapshot', 'save', file('s.snap')), /^Saved and verified snapshot to index \d+\n$/)
@@ -82,7 +82,7 @@ test('snapshot save and restore take a datacenter back; watchers wake, indexes a
   for (const answer of [k, missing, never]) assert.ok((answer?.index ?? 0) > Math.max(asked.index, gone.index))
   assert.equal(await dc1.get('k'), 'before')
   assert.equal(await rootOf(dc1), root)
-  // What the agent itself knows is in the catalog again, and what signs goes on with other numbers.
+  // The agent syncs its local services to the catalog again, and the CA continues with new serial numbers.
   await eventually('the agent registers its service again', async () => {
     const instances = await dc1.client.json('GET', '/v1/catalog/service/registered-after')
     assert.equal((instances as unknown[]).length, 1)
@@ -108,7 +108,7 @@ test('a secondary is saved and restored through the gateways, and catches up wit
   await leafOf(dc2, 'three')
 })
 
-test('what is no snapshot, is cut, altered or of another datacenter is refused, and nothing changes', async () => {
+test("an invalid, truncated or altered snapshot, or another datacenter's, is rejected and nothing changes", async () => {
   await dc1.put('k', 'kept')
   const whole = readFileSync(file('s.snap'))
   copyFileSync(file('s.snap'), file('cut.snap'))
@@ -119,9 +119,9 @@ test('what is no snapshot, is cut, altered or of another datacenter is refused, 
   writeFileSync(file('text.snap'), 'not an archive')
   const cases: [string, RegExp][] = [
     ['cut.snap', /it is damaged/],
-    ['altered.snap', /it is damaged|not made by Hanse/],
+    ['altered.snap', /it is damaged|not created by Hanse/],
     ['text.snap', /failed to decompress snapshot: gzip: invalid header/],
-    ['dc2.snap', /it is of datacenter "dc2" and this is "dc1"/],
+    ['dc2.snap', /it is from datacenter "dc2", but this is "dc1"/],
     ['missing.snap', /ENOENT/],
   ]
   for (const [name, message] of cases) {
@@ -135,7 +135,7 @@ test('what is no snapshot, is cut, altered or of another datacenter is refused, 
   assert.equal(await dc1.get('k'), 'kept')
 })
 
-test('a snapshot moves a datacenter to a new server, in memory or on disk, with its authority', async () => {
+test('a snapshot moves a datacenter and its CA to a new server, in memory or on disk', async () => {
   const root = await rootOf(dc1)
   const { index } = await dc1.client.expect('GET', '/v1/kv/k')
   await hanse(dc1, 'snapshot', 'save', '-append-filename', 'version,dc,node,status', file('move.snap'))
@@ -153,7 +153,7 @@ test('a snapshot moves a datacenter to a new server, in memory or on disk, with 
     const client = new HttpClient({ address })
     const answer = await client.expect('GET', '/v1/kv/k', { query: { raw: true } })
     assert.equal(answer.body.toString(), 'kept')
-    assert.ok(answer.index > index, 'who knew the old server sees a lower index')
+    assert.ok(answer.index > index, 'a client of the old server sees a lower index')
     const roots = (await client.json('GET', '/v1/agent/connect/ca/roots')) as { ActiveRootID: string }
     assert.equal(roots.ActiveRootID, root)
     client.close()
@@ -161,7 +161,7 @@ test('a snapshot moves a datacenter to a new server, in memory or on disk, with 
   await Promise.all([onDisk.server?.stop(), inMemory.stop()])
 })
 
-test(`a server killed in the middle of a restore, ${KILLS} times, holds the old or the new, whole`, async (t) => {
+test(`a server killed during a restore, ${KILLS} times, has either all of the old data or all of the new`, async (t) => {
   const random = seededRandom(31)
   const keys = Array.from({ length: 40 }, (_, at) => `big/${String(at).padStart(2, '0')}`)
   const fill = (value: string) => Promise.all(keys.map((key) => dc1.put(key, value.repeat(400_000))))
@@ -178,7 +178,8 @@ test(`a server killed in the middle of a restore, ${KILLS} times, holds the old 
       },
       () => {},
     )
-    // The first is cut off at once; the last not at all: what was answered is there after a kill as well.
+    // The first restore is interrupted immediately. The last one completes, to show that an acknowledged restore
+    // survives a kill.
     if (kill === KILLS - 1) await restore
     else if (kill > 0) await delay(random.int(MAX_RESTORE_MS))
     await dc1.server?.stop('SIGKILL')
@@ -189,7 +190,7 @@ test(`a server killed in the middle of a restore, ${KILLS} times, holds the old 
     const found = new Set(values.map((value) => `${value[0]}${value.length}`))
     assert.equal(found.size, 1, `a mixture: ${[...found]}`)
     for (const one of found) seen.set(one, (seen.get(one) ?? 0) + 1)
-    assert.ok(!answered || found.has('n400000'), 'an answered restore is gone')
+    assert.ok(!answered || found.has('n400000'), 'an acknowledged restore was lost')
     assert.ok((await dc1.client.expect('GET', '/v1/kv/big/00')).index >= index, 'the index went back')
   }
   t.diagnostic([...seen].map(([what, times]) => `${times} times ${what}`).join(', '))

@@ -1,6 +1,7 @@
 /**
- * A primary with access control begins anew with its old settings, which name a token that was deleted long ago. Whoever has that token
- * is nobody in the secondaries, one that copies tokens and one that does not; their operators decide with what they have themselves.
+ * A primary with ACLs starts empty with its old configuration, which contains a management token that was deleted long
+ * ago. That token has no access in the secondaries, with or without token replication. Their operators decide how to
+ * continue, using their own credentials.
  */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
@@ -12,12 +13,12 @@ import { TestBed } from '../support/federation.ts'
 import { Page } from '../support/pages.ts'
 
 const id = (digit: number) => `aaaaaaaa-0000-4000-8000-00000000000${digit}`
-/** In the settings of the primary; somebody else has it by now. */
+/** The token in the primary's configuration, which has since leaked. */
 const OLD = id(1)
 const [REPLICATION, OPERATOR, SERVICE] = [id(2), id(3), id(4)]
-/** May write agents, and is no operator. */
+/** Has agent:write, but no operator permissions. */
 const OF_AGENTS = id(7)
-/** The recovery token in the settings of the secondaries. */
+/** The recovery token in the secondaries' configuration. */
 const CONFIGURED = id(8)
 const MANAGEMENT = [{ Name: 'global-management' }]
 
@@ -29,7 +30,7 @@ let copying: Datacenter
 let asking: Datacenter
 let primaryGateway: string
 let restore: () => Promise<unknown>
-/** The primary, which has begun anew. */
+/** The primary after it was reinitialized. */
 let empty: Datacenter
 
 const make = ({ client }: Datacenter, SecretID: string, Policies: object[]) =>
@@ -40,11 +41,14 @@ async function copied({ client }: Datacenter): Promise<readonly string[]> {
   const entries = (await client.json('GET', '/v1/config/service-defaults')) as { Name: string }[]
   return entries.map(({ Name }) => Name)
 }
-/** Runs a command of an operator, whose tokens are in files. */
+/** Runs an operator's command. Tokens are passed in files. */
 async function hanse({ ports }: Datacenter, ...words: string[]) {
   return bed.programs.hanse(words, { CONSUL_HTTP_ADDR: `127.0.0.1:${ports.http}` })
 }
-/** Runs a command of a page on the server's machine. @param cluster - the ID that `hanse federation status` shows */
+/**
+ * Runs a command from the manual on the server's machine.
+ * @param cluster - the ID that `hanse federation status` shows
+ */
 const asPrinted = (where: Datacenter, command: string, cluster = '') => {
   const filled = command.replace('/var/lib/hanse', join(bed.root, where.name, 'data')).replace('CLUSTER-ID', cluster)
   return hanse(where, ...filled.split(' ').slice(1))
@@ -56,7 +60,7 @@ const fileWith = (name: string, secret: string) => {
 }
 
 /** Starts the primary in another directory, without data. */
-async function beginAnew(label: string): Promise<void> {
+async function startEmptyPrimary(label: string): Promise<void> {
   empty = await bed.make({ name: 'dc1', label, ports: dc1.ports, token: OLD, settings })
   empty.startServer()
   await empty.ready()
@@ -89,25 +93,25 @@ before(async () => {
   for (const each of [copying, asking]) {
     each.startServer()
     await each.ready()
-    await eventually('it knows the operator', async () => {
+    await eventually("the secondary accepts the operator's token", async () => {
       assert.equal(await statusOf(each, OPERATOR, '/v1/operator/raft/configuration'), 200)
     })
     assert.equal(await statusOf(each, SERVICE, '/v1/kv/none'), 404)
-    await eventually('it copies', async () => assert.deepEqual(await copied(each), ['web']))
+    await eventually('the secondary replicates', async () => assert.deepEqual(await copied(each), ['web']))
   }
   await dc1.as(OPERATOR).expect('DELETE', `/v1/acl/token/${AccessorID}`)
   const { body: snapshot } = await dc1.as(OPERATOR).expect('GET', '/v1/snapshot')
   restore = () => empty.client.expect('PUT', '/v1/snapshot', { body: snapshot })
   await gateway.stop()
   await dc1.server?.stop()
-  await beginAnew('anew')
+  await startEmptyPrimary('emptied')
 })
 after(() => bed.stop())
 
-/** Waits for the problem, and returns the ID that it names. */
+/** Waits for the PRIMARY_REPLACED problem, and returns the cluster ID in its hint. */
 async function offered(where: Datacenter): Promise<string> {
   let cluster = ''
-  await eventually('it says so', async () => {
+  await eventually('the secondary reports the problem', async () => {
     const problem = (await where.problems()).find(({ Code }) => Code === 'PRIMARY_REPLACED')
     cluster = /follow-primary (\S+)/.exec(problem?.Hint ?? '')?.[1] ?? ''
     assert.notEqual(cluster, '')
@@ -115,7 +119,7 @@ async function offered(where: Datacenter): Promise<string> {
   return cluster
 }
 
-test('who has the first token of the empty primary is nobody in its secondaries, and services go on', async () => {
+test("the empty primary's initial token has no access in the secondaries, and service tokens keep working", async () => {
   assert.equal(await statusOf(empty, OLD, '/v1/operator/raft/configuration'), 200)
   for (const each of [copying, asking]) {
     const cluster = await offered(each)
@@ -123,19 +127,19 @@ test('who has the first token of the empty primary is nobody in its secondaries,
     const token = fileWith('old.token', OLD)
     const { code, output } = await hanse(each, 'federation', 'follow-primary', '-token-file', token, cluster)
     assert.equal(code, 1)
-    assert.match(output, /"dc1" is not the one that this datacenter copies .*: ACL not found/)
+    assert.match(output, /"dc1" is not the cluster that this datacenter replicates from .*: ACL not found/)
     assert.equal(await statusOf(each, SERVICE, '/v1/kv/none'), 404)
   }
 })
 
-test('who may set the tokens of a server does not become its operator by setting a recovery token', async () => {
+test('a token with agent:write cannot gain operator access by setting a recovery token', async () => {
   const cluster = await offered(copying)
   const follow = (token: string, cluster: string) =>
     copying.as(token).request('PUT', '/v1/internal/federation-primary', { query: { cluster } })
   assert.match(
     `${(await follow(CONFIGURED, 'another')).body}`,
     /the primary is of cluster/,
-    'that of the settings counts',
+    'the configured recovery token is accepted',
   )
   assert.equal((await follow(OF_AGENTS, cluster)).status, 403)
 
@@ -147,28 +151,28 @@ test('who may set the tokens of a server does not become its operator by setting
   assert.deepEqual(await copied(copying), ['web'])
 })
 
-test('once the primary has its data back, nobody has to decide anything', async () => {
+test('no operator action is needed once the primary is restored', async () => {
   await restore()
   const made = id(5)
   await empty.as(OPERATOR).json('PUT', '/v1/acl/token', { body: { SecretID: made, Policies: MANAGEMENT } })
   for (const each of [copying, asking]) {
     assert.equal(await statusOf(each, made, '/v1/operator/raft/configuration'), 200)
-    await eventually('it has noticed', async () => {
+    await eventually('the problem has cleared', async () => {
       assert.ok((await each.problems()).every(({ Code }) => Code !== 'PRIMARY_REPLACED'))
     })
   }
 })
 
-test('an operator decides with a token of the secondary, or with the recovery token of its server', async () => {
+test("an operator confirms the new primary with a token of the secondary, or with its server's recovery token", async () => {
   await empty.gateway?.stop()
   await empty.server?.stop()
-  await beginAnew('again')
+  await startEmptyPrimary('again')
   const byOperator = ['federation', 'follow-primary', '-keep', '-token-file', fileWith('operator.token', OPERATOR)]
   const cluster = await offered(copying)
   const refused = await hanse(copying, ...byOperator, cluster)
-  assert.match(refused.output, /refuses the token, .*-primary-token-file: .*ACL not found/)
+  assert.match(refused.output, /denied the token; .*-primary-token-file: .*ACL not found/)
   const kept = await hanse(copying, ...byOperator, '-primary-token-file', fileWith('old.token', OLD), cluster)
-  assert.deepEqual(kept, { code: 0, output: `The primary of cluster "${cluster}" is copied from now on.\n` })
+  assert.deepEqual(kept, { code: 0, output: `Now replicating from the primary with cluster ID "${cluster}".\n` })
 
   const page = new Page('docs/operating/backup.md')
   while (!page.rest[0]?.text.startsWith('hanse federation')) page.next('sh', '')
@@ -178,15 +182,15 @@ test('an operator decides with a token of the secondary, or with the recovery to
   const [, shown = ''] = /follow-primary (\S+)/.exec(status.output) ?? []
   const followed = await asPrinted(asking, follow, shown)
   assert.equal(followed.code, 0, followed.output)
-  assert.deepEqual([await copied(empty), await copied(copying)], [['web'], ['web']], 'what was kept')
+  assert.deepEqual([await copied(empty), await copied(copying)], [['web'], ['web']], 'the local data was preserved')
   for (const each of [copying, asking]) {
-    await eventually('the new operator is heard', async () => {
+    await eventually("the new primary's token is accepted", async () => {
       assert.equal(await statusOf(each, OLD, '/v1/operator/raft/configuration'), 200)
     })
   }
 })
 
-test('a datacenter with access control of its own joins by the word of its operator, who has a token of the primary', async () => {
+test('a datacenter with its own ACLs joins once its operator confirms with a token of the primary', async () => {
   const own = id(6)
   const tokens = { initial_management: own }
   const alone = await bed.make({ name: 'dc4', primary: 'dc4', token: own, settings: { acl: { ...acl, tokens } } })
@@ -201,7 +205,7 @@ test('a datacenter with access control of its own joins by the word of its opera
   joined.startServer()
   await joined.ready()
   let cluster = ''
-  await eventually('it asks', async () => {
+  await eventually('the datacenter reports OWN_DATA', async () => {
     const problem = (await joined.problems()).find(({ Code }) => Code === 'OWN_DATA')
     cluster = /-keep (\S+);/.exec(problem?.Hint ?? '')?.[1] ?? ''
     assert.notEqual(cluster, '')
@@ -213,7 +217,7 @@ test('a datacenter with access control of its own joins by the word of its opera
   const kept = await asPrinted(joined, follow.replace('management.token', fileWith('old.token', OLD)), cluster)
   assert.equal(kept.code, 0, kept.output)
   assert.ok((await copied(empty)).includes('own'))
-  await eventually('the primary is heard', async () => {
+  await eventually("the primary's token is accepted", async () => {
     assert.equal(await statusOf(joined, OLD, '/v1/operator/raft/configuration'), 200)
   })
 })

@@ -1,6 +1,6 @@
 /**
- * A server of dc2 subscribes to a service of dc1 as Consul's servers do: mutual TLS with the name of dc1's server and the
- * protocol of gRPC, through the gateways' processes, which see no more than that name.
+ * A dc2 server subscribes to a service in dc1 as Consul's servers do: over mTLS with dc1's server name as SNI and the
+ * gRPC ALPN protocol, through real gateway processes that see only the SNI.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -53,7 +53,7 @@ before(async () => {
 })
 after(() => bed.stop())
 
-/** A connection that a server of dc2 opens, by a gateway, to the server of dc1 that it names. */
+/** Connects as a dc2 server, through a gateway, to the named dc1 server. */
 async function connection(t: TestContext, gateway: string, servername: string): Promise<ClientHttp2Session> {
   const domain = 'server.dc2.consul'
   const certificate = createCertificate(
@@ -80,22 +80,22 @@ const register = (Service: string, Port: number) =>
 const deregister = (ServiceID: string) => put('/v1/catalog/deregister', { Node: 'n1', ServiceID })
 
 for (const [way, gateway, servername] of [
-  ["the gateway of dc1, any server's name", () => gateway1, 'server.dc1.consul'],
-  ["the gateway of dc1, one server's name", () => gateway1, 'server-dc1.server.dc1.consul'],
-  ['the gateway of dc2, which passes it on', () => gateway2, 'server-dc1.server.dc1.consul'],
+  ["dc1's gateway, to any server", () => gateway1, 'server.dc1.consul'],
+  ["dc1's gateway, to a specific server", () => gateway1, 'server-dc1.server.dc1.consul'],
+  ["dc2's gateway, which forwards to dc1", () => gateway2, 'server-dc1.server.dc1.consul'],
 ] as const) {
-  test(`a subscription sees what comes, changes and goes, by ${way}`, async (t) => {
+  test(`a subscription receives registrations, changes and removals through ${way}`, async (t) => {
     await register('db', 5000)
-    // The secondary's gateway may not have heard of dc1's gateway yet.
+    // The secondary's gateway may not know dc1's gateway yet.
     let session: ClientHttp2Session | undefined
-    await eventually('the way is there', async () => {
+    await eventually('the route exists', async () => {
       session = await connection(t, gateway(), servername)
     })
     assert.ok(session)
     const db = subscribe(session, 'db', MANAGEMENT)
     assert.equal(await db.next(), '+db-1:5000')
     assert.equal(await db.next(), 'end of snapshot')
-    // Many on one connection, as a server asks for all of its proxies.
+    // Many subscriptions on one connection, as when a server subscribes for all of its proxies.
     const others = Array.from({ length: 20 }, (_, i) =>
       subscribe(session as ClientHttp2Session, `other-${i}`, MANAGEMENT),
     )
@@ -111,7 +111,7 @@ for (const [way, gateway, servername] of [
   })
 }
 
-test('a token that is revoked ends its subscription at once, and is refused after', async (t) => {
+test('revoking a token closes its subscription immediately, and new subscriptions are denied', async (t) => {
   await register('web', 80)
   await put('/v1/acl/policy', {
     Name: 'web',
@@ -127,17 +127,17 @@ test('a token that is revoked ends its subscription at once, and is refused afte
   const startedMs = performance.now()
   await dc1.client.expect('DELETE', `/v1/acl/token/${READER}`)
   assert.equal(await reader.next(), undefined)
-  assert.equal(await reader.end(), '10 Subscription closed: the rights of its token have changed')
-  t.diagnostic(`ended ${seconds(performance.now() - startedMs)} after the token`)
+  assert.equal(await reader.end(), '10 Subscription closed: the permissions of its token have changed')
+  t.diagnostic(`closed ${seconds(performance.now() - startedMs)} after the token was deleted`)
 
   const again = subscribe(session, 'web', READER)
   assert.equal(await again.next(), undefined)
   assert.equal(await again.end(), '7 ACL not found')
-  // Others on the connection go on.
+  // Other subscriptions on the connection continue.
   await register('web', 81)
   assert.equal(await other.next(), '+web-1:81')
 })
 
-test('a subscription by a name that is not of dc1 finds no way', async (t) => {
+test('a subscription with the server name of an unknown datacenter is not routed', async (t) => {
   await assert.rejects(connection(t, gateway1, 'server.dc9.consul'), { code: /^DIAL_/ })
 })

@@ -1,5 +1,5 @@
 /**
- * The main job as a user runs it: `hanse up`, from nothing to two or three datacenters that read each other.
+ * End-to-end tests of `hanse up`, from nothing to two or three federated datacenters.
  */
 import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
@@ -15,12 +15,12 @@ import { HANSE, type Program, Programs } from '../support/programs.ts'
 
 const programs = new Programs()
 const root = mkdtempSync(join(tmpdir(), 'hanse-up-test-'))
-/** Where temporary directories of the programs go, so that one that is left is seen. */
+/** The processes' temporary directory, so that leftovers can be detected. */
 const TMPDIR = join(root, 'tmp')
 const dataDir = join(root, 'data')
 const clients: HttpClient[] = []
 
-/** Commands and calls of the tests are those of whoever started the federation. */
+/** Commands and requests in these tests use the bootstrap token, like the user who started the federation. */
 const tokenFile = join(dataDir, 'dc1', 'bootstrap.token')
 process.env.CONSUL_HTTP_TOKEN_FILE = tokenFile
 
@@ -120,7 +120,7 @@ test('servers and gateways of a healthy federation start without a warning or an
   assert.deepEqual(complaints, [])
 })
 
-test('hanse up gives a secondary nothing of its primary but what the federation secret holds', () => {
+test('hanse up gives a secondary only the data in the federation secret', () => {
   const datacenters = plannedDatacenters()
   const text = readFileSync(join(dataDir, 'dc2', 'server.json'), 'utf8')
   const source = join(dataDir, 'dc2', 'federation-secret.yaml')
@@ -142,7 +142,7 @@ test('hanse up gives a secondary nothing of its primary but what the federation 
   assert.ok(!readdirSync(join(dataDir, 'dc2')).includes('bootstrap.token'))
 })
 
-test('hanse up denies by default: without a token nothing is shown, and only the bootstrap token may do everything', async () => {
+test('hanse up denies by default: nothing is visible without a token, and only the bootstrap token has full access', async () => {
   for (const { name, ports } of plannedDatacenters()) {
     const asked = async (token: string) => {
       const asking = new HttpClient({ address: `127.0.0.1:${ports.http}`, token })
@@ -157,7 +157,7 @@ test('hanse up denies by default: without a token nothing is shown, and only the
   }
 })
 
-test('hanse federation secret exports what the secondaries were given, into a file for its owner alone', async () => {
+test('hanse federation secret exports what the secondaries were given, to a file that only its owner can read', async () => {
   const out = join(root, 'secret.yaml')
   writeFileSync(out, 'old', { mode: 0o644 })
   const directory = join(dataDir, 'dc1')
@@ -165,13 +165,16 @@ test('hanse federation secret exports what the secondaries were given, into a fi
   const address = ['-http-addr', client('dc1').address]
   const { code, output } = await programs.hanse(['federation', 'secret', ...address, ...ca, '-out', out])
   assert.equal(code, 0, output)
-  assert.ok(!('replicationToken' in parseFederationSecret(readFileSync(out, 'utf8'), out)), 'it was not given')
+  assert.ok(
+    !('replicationToken' in parseFederationSecret(readFileSync(out, 'utf8'), out)),
+    'no replication token was passed',
+  )
   const whole = await programs.hanse([
     ...['federation', 'secret', ...address, ...ca, '-out', out],
     ...['-replication-token-file', join(directory, 'replication.token')],
   ])
   assert.equal(whole.code, 0, whole.output)
-  assert.match(output, /holds the key of the certificate authority/)
+  assert.match(output, /contains the CA private key/)
   assert.equal(statSync(out).mode & 0o777, 0o600)
   assert.equal(readFileSync(out, 'utf8'), readFileSync(join(directory, 'federation-secret.yaml'), 'utf8'))
   const token = join(root, 'replication.token')
@@ -203,9 +206,9 @@ test("a user's own service is registered in one datacenter and found in another,
   assert.equal(await answer.text(), 'hello from hello-dc3 in dc3\n')
 })
 
-test('hanse federation status is well everywhere', async () => {
+test('hanse federation status is healthy in every datacenter', async () => {
   for (const name of ['dc1', 'dc2', 'dc3']) {
-    await eventually(`${name} says that all is well`, async () => {
+    await eventually(`${name} reports a healthy federation`, async () => {
       const { code, output } = await programs.hanse(['federation', 'status', '-http-addr', client(name).address])
       assert.equal(code, 0, output)
       for (const other of ['dc1', 'dc2', 'dc3']) assert.match(output, new RegExp(`^${other} +.*\\bok\\b`, 'm'))
@@ -224,8 +227,8 @@ test('hanse up leaves no secret in logs, arguments, environments or files that o
   }
   const { encrypt } = JSON.parse(readFileSync(join(dataDir, 'dc1', 'server.json'), 'utf8')) as { encrypt: string }
   secrets.set('the gossip key', encrypt)
-  // Three programs and DNS in each, the first and the replication token; a server's recovery token, a CA's and a server's key in each;
-  // the gossip key.
+  // Tokens for three processes and DNS in each datacenter, plus the bootstrap and replication tokens; a recovery token,
+  // a CA key and a server key in each datacenter; and the gossip key.
   assert.equal(secrets.size, 3 * 3 + 2 + 3 * 3 + 1)
   const seen = (text: string) => [...secrets].filter(([, secret]) => text.includes(secret)).map(([of]) => of)
   for (const path of files) {
@@ -233,7 +236,7 @@ test('hanse up leaves no secret in logs, arguments, environments or files that o
     if (open || path.endsWith('.log')) assert.deepEqual(seen(readFileSync(path, 'latin1')), [], path)
   }
   const output = programs.started.map((program) => program.output).join('\n')
-  assert.deepEqual(seen(output), [], 'what was printed')
+  assert.deepEqual(seen(output), [], 'printed output')
   for (const command of programs.running()) {
     assert.deepEqual(seen(command), [], command)
     const environ = `/proc/${command.split(' ')[0]}/environ`
@@ -242,7 +245,7 @@ test('hanse up leaves no secret in logs, arguments, environments or files that o
   assert.ok(programs.running().length > 3 * 4, 'a server, a gateway, a sidecar and a service in each')
 })
 
-test('hanse up stops everything at SIGTERM, and -data-dir resumes where it was', async (t) => {
+test('hanse up stops everything on SIGTERM, and -data-dir resumes with the same data', async (t) => {
   const first = programs.started.findLast(({ name }) => name === 'hanse up')
   assert.deepEqual(await first?.stop('SIGTERM'), { code: 0, signal: null })
   await nothingIsLeft()
@@ -253,34 +256,34 @@ test('hanse up stops everything at SIGTERM, and -data-dir resumes where it was',
     const answer = await client(name).expect('GET', '/v1/kv/kept', { query: { raw: true } })
     assert.equal(answer.body.toString(), `by ${name}`)
   }
-  // Ctrl-C reaches every process of the terminal's group at once.
+  // Ctrl-C reaches every process in the terminal's process group at once.
   second.interruptGroup()
   assert.deepEqual(await second.ended, { code: 0, signal: null })
   await nothingIsLeft()
 })
 
-test('hanse up that is interrupted within its verification ends at once, and the next one removes the denial it left', async () => {
+test('hanse up exits immediately if interrupted during verification, and the next run deletes the leftover deny intention', async () => {
   const program = up('-data-dir', dataDir)
   await program.says('hanse intention create -deny')
   const startedMs = performance.now()
   program.interruptGroup()
   assert.deepEqual(await program.ended, { code: 1, signal: null })
   assert.doesNotMatch(program.output, /verified|NOT AS EXPECTED/i)
-  assert.ok(performance.now() - startedMs < 10_000, 'it does not wait for calls that nobody can answer')
+  assert.ok(performance.now() - startedMs < 10_000, 'it does not wait for calls that cannot succeed')
   const next = up('-data-dir', dataDir, '-check')
   assert.deepEqual(await next.ended, { code: 0, signal: null }, next.output)
   assert.match(next.output, /hanse intention delete hello-dc1 hello-dc2/)
   await nothingIsLeft()
 })
 
-test('hanse up that is killed takes all its processes along', async () => {
+test('killing hanse up stops all its processes', async () => {
   const program = up('-data-dir', dataDir)
   await program.says('starting, with the federation secret', { timeoutMs: 10_000 }).catch(() => undefined)
   await program.stop('SIGKILL')
   await nothingIsLeft()
 })
 
-test('hanse up -acls=false -gossip-encryption=false: anybody may do anything, and the data directory remembers it', async () => {
+test('hanse up -acls=false -gossip-encryption=false disables both, and the data directory records that', async () => {
   const open = join(root, 'open')
   const program = up('-data-dir', open, '-acls=false', '-gossip-encryption=false', '-check')
   assert.deepEqual(await program.ended, { code: 0, signal: null }, program.output)
@@ -288,16 +291,19 @@ test('hanse up -acls=false -gossip-encryption=false: anybody may do anything, an
   assert.doesNotMatch(config, /"(acl|encrypt)"/)
   const other = up('-data-dir', open, '-acls')
   assert.equal((await other.ended).code, 1)
-  assert.match(other.output, /^Resume ".*": it was set up with -acls=false: -acls=true was asked for$/m)
+  assert.match(other.output, /^Cannot resume ".*": it was set up with -acls=false, but -acls=true was requested$/m)
 })
 
-test('hanse up refuses other datacenters than the directory holds', async () => {
+test('hanse up rejects datacenters that differ from those in the directory', async () => {
   const program = up('-data-dir', dataDir, '-datacenters', 'dc1,dc2')
   assert.equal((await program.ended).code, 1)
-  assert.match(program.output, /^Resume ".*": it holds the datacenters dc1,dc2,dc3: dc1,dc2 were asked for$/m)
+  assert.match(
+    program.output,
+    /^Cannot resume ".*": it contains the datacenters dc1,dc2,dc3, but dc1,dc2 were requested$/m,
+  )
 })
 
-test('hanse up -base-port names a port that is taken, and starts nothing', async () => {
+test('hanse up -base-port reports a port that is in use, and starts nothing', async () => {
   const taken = createServer()
   await new Promise<void>((resolve) => taken.listen(0, '127.0.0.1', resolve))
   const address = taken.address()

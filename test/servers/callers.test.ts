@@ -1,5 +1,5 @@
 /**
- * What servers say to each other is taken from servers alone, though others have certificates of the same CA.
+ * Server-to-server RPCs are accepted only from servers, even though other clients have certificates from the same CA.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -16,7 +16,7 @@ import { type TestServer, testServers } from '../support/servers.ts'
 const root = mkdtempSync(join(tmpdir(), 'hanse-callers-'))
 const ca = newCa()
 const cleanups: (() => void | Promise<void>)[] = [() => rmSync(root, { recursive: true, force: true })]
-// What testServers() wants of a test: the server here lives as long as the file.
+// A stub test context for testServers(), so that the server lives for the whole file.
 const whole = { after: (task: () => void | Promise<void>) => void cleanups.push(task) } as unknown as TestContext
 let server: TestServer
 
@@ -56,7 +56,10 @@ function bodyOf(value: Parameters<typeof writeValue>[1]): Buffer {
   return writer.finish()
 }
 
-/** One call with a certificate, as a client agent makes it (byte 3) or as other datacenters do. @returns what was said */
+/**
+ * Makes one RPC with a certificate, as a client agent (type byte 3) or as another datacenter would. @returns 'done' or
+ * the error text
+ */
 async function call(identity: TlsIdentity, method: string, body: Buffer, native = false): Promise<string> {
   const { host, port } = server.agent.core.serverPort.address
   const servername = 's1.server.dc2.consul'
@@ -98,7 +101,7 @@ const pushed = async () => {
   return known.filter(({ Source }) => Source === 'pushed').length
 }
 
-test('gateways of the primary are taken from a server of the primary, and from no other certificate of the CA', async () => {
+test("the primary's gateways are accepted from a primary server, and from no other certificate of the CA", async () => {
   for (const names of [['client.dc1.consul'], ['client.dc2.consul'], ['server.dc3.consul'], ['s1.server.dc1.consul']]) {
     const said = await call(identityOf(...names), 'Hanse.PrimaryGateways', gateways(1))
     assert.match(said, /only servers of datacenter "dc1" may call Hanse.PrimaryGateways/, names[0])
@@ -111,7 +114,7 @@ test('gateways of the primary are taken from a server of the primary, and from n
   assert.equal(await pushed(), 64)
 })
 
-test('what the servers of a datacenter ask each other, others are not told', async () => {
+test('RPCs between the servers of a datacenter are denied to other clients', async () => {
   for (const method of ['Hanse.CopyNow', 'Hanse.ReplicationStatus', 'Hanse.StandDown', 'Status.RaftStats']) {
     for (const name of ['client.dc2.consul', 'server.dc1.consul']) {
       assert.match(
@@ -124,7 +127,7 @@ test('what the servers of a datacenter ask each other, others are not told', asy
   assert.equal(await call(identityOf('server.dc2.consul'), 'Status.RaftStats', bodyOf({})), 'done')
 })
 
-test('a datacenter speaks for itself alone, and only servers get an intermediate certificate', async () => {
+test('a datacenter can update only its own federation state, and only servers get an intermediate certificate', async () => {
   const client = identityOf('client.dc2.consul')
   const State = { Datacenter: 'dc3', MeshGateways: [] }
   const other = await call(identityOf('server.dc2.consul'), 'FederationState.Apply', bodyOf({ Op: 'upsert', State }))
@@ -134,7 +137,7 @@ test('a datacenter speaks for itself alone, and only servers get an intermediate
   assert.equal(await call(client, 'Status.Ping', bodyOf({})), 'done')
 })
 
-test('the way of other datacenters, gossip included, is shut for whoever is no server', async () => {
+test('the cross-datacenter ALPN protocols, including gossip, are closed to non-servers', async () => {
   const { host, port } = server.agent.core.serverPort.address
   for (const alpn of [
     'consul/wan-gossip/packet',

@@ -1,5 +1,6 @@
 /**
- * Several servers of a datacenter over one store, in one process: each serves everything, one has the duties.
+ * Several servers of a datacenter on one store, in one process: each serves all requests, and one runs the leader
+ * tasks.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -14,7 +15,7 @@ async function json(server: TestServer, path: string): Promise<unknown> {
 
 const leaderOf = (servers: readonly TestServer[]) => servers.find(({ agent }) => agent.core.leadership.leading)
 
-test('three servers: one leads, all say so, each serves what another wrote', async (context) => {
+test('three servers agree on one leader, and each serves the writes of the others', async (context) => {
   const datacenter = await testServers(context)
   const s1 = await datacenter.start('s1')
   const s2 = await datacenter.start('s2')
@@ -28,7 +29,7 @@ test('three servers: one leads, all say so, each serves what another wrote', asy
     }
   })
   await s2.client.request('PUT', '/v1/kv/a', { body: 'one' })
-  await eventually('the third has it', async () => {
+  await eventually('the third server has the value', async () => {
     const [entry] = (await json(s3, '/v1/kv/a')) as { Value: string }[]
     assert.equal(entry?.Value, Buffer.from('one').toString('base64'))
   })
@@ -39,7 +40,7 @@ test('three servers: one leads, all say so, each serves what another wrote', asy
   assert.equal(((await json(s3, '/v1/connect/ca/roots')) as { Roots: unknown[] }).Roots.length, 1)
 })
 
-test('a leader that leaves hands over at once, and the next one takes it out of the catalog', async (context) => {
+test('a leader that leaves hands over immediately, and the new leader deregisters it from the catalog', async (context) => {
   const datacenter = await testServers(context)
   const s1 = await datacenter.start('s1')
   const s2 = await datacenter.start('s2')
@@ -51,22 +52,22 @@ test('a leader that leaves hands over at once, and the next one takes it out of 
     assert.equal(((await json(s3, '/v1/catalog/nodes')) as unknown[]).length, 3)
   })
   await s1.agent.leave()
-  await eventually('another one leads', () => assert.ok(leaderOf([s2, s3])))
+  await eventually('another server is the leader', () => assert.ok(leaderOf([s2, s3])))
   const next = leaderOf([s2, s3])
   for (const each of [s2, s3]) {
-    await eventually('both know it', async () => {
+    await eventually('both servers know the new leader', async () => {
       assert.equal(await json(each, '/v1/status/leader'), next?.agent.core.rpcAddress)
       const nodes = (await json(each, '/v1/catalog/nodes')) as { Node: string }[]
       assert.deepEqual(nodes.map(({ Node }) => Node).sort(), ['s2', 's3'])
     })
   }
   const again = await datacenter.start('s4')
-  await eventually('a new one is registered', async () => {
+  await eventually('the new server is registered', async () => {
     assert.equal(((await json(again, '/v1/catalog/nodes')) as unknown[]).length, 3)
   })
 })
 
-test('a server that dies is critical in the catalog, written by the leader', async (context) => {
+test('the leader marks a dead server critical in the catalog', async (context) => {
   const datacenter = await testServers(context)
   const s1 = await datacenter.start('s1')
   const s2 = await datacenter.start('s2')
@@ -74,15 +75,15 @@ test('a server that dies is critical in the catalog, written by the leader', asy
     assert.equal(((await json(s1, '/v1/health/service/consul?passing')) as unknown[]).length, 2)
   })
   const facts = (await json(s2, '/v1/catalog/node/s2')) as { Node: { TaggedAddresses: object } }
-  assert.ok('wan' in facts.Node.TaggedAddresses, 'it says of itself what only it knows')
+  assert.ok('wan' in facts.Node.TaggedAddresses, 'the server registers the details that only it knows')
   await s2.agent.shutdown()
-  await eventually('it is critical', async () => {
+  await eventually('the server is critical', async () => {
     const [check] = (await json(s1, '/v1/health/node/s2')) as { Status: string }[]
     assert.equal(check?.Status, 'critical')
   })
 })
 
-test('tokens made on one server count on the others', async (context) => {
+test('tokens created on one server are valid on the others', async (context) => {
   const secret = '11111111-2222-4333-8444-555555555555'
   const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: secret } }
   const datacenter = await testServers(context, { primary_datacenter: 'dc1', acl })
@@ -97,11 +98,11 @@ test('tokens made on one server count on the others', async (context) => {
   await ask(s2, 'PUT', '/v1/kv/a', secret, 'one')
   const made = await ask(s1, 'PUT', '/v1/acl/token', secret, { Policies: [{ Name: 'global-management' }] })
   const { SecretID, AccessorID } = JSON.parse(String(made.body)) as { SecretID: string; AccessorID: string }
-  await eventually('it counts', async () => {
+  await eventually('the token is valid', async () => {
     assert.equal((await ask(s2, 'GET', '/v1/kv/a', SecretID)).status, 200)
   })
   await ask(s1, 'DELETE', `/v1/acl/token/${AccessorID}`, secret)
-  await eventually('it counts no more', async () => {
+  await eventually('the token is rejected', async () => {
     const { status, body } = await ask(s2, 'GET', '/v1/kv/a', SecretID)
     assert.deepEqual([status, String(body)], [403, 'ACL not found'])
   })

@@ -1,6 +1,6 @@
 /**
- * Starts that fail, one for each step of a start: nothing stays behind, neither in the process (ports, threads, timers that
- * keep it alive) nor on disk.
+ * Fails each step of startup in turn, and checks that nothing is left in the process (ports, threads, timers that keep
+ * it alive) or on disk.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -14,7 +14,7 @@ import { LogSink, systemClock, systemRandom } from '#base'
 import { storeError } from '#store'
 import { eventually } from '../support/eventually.ts'
 
-/** What of the process would go on without the server. */
+/** Active resources that would keep the process running after the server has stopped. */
 function resources(): readonly string[] {
   return process
     .getActiveResourcesInfo()
@@ -22,7 +22,7 @@ function resources(): readonly string[] {
     .sort()
 }
 
-/** Those that were not there before. */
+/** Active resources that are not in `before`. */
 function beyond(before: readonly string[]): readonly string[] {
   const left = [...before]
   return resources().filter((name) => {
@@ -38,7 +38,7 @@ function scratch(context: TestContext): string {
   return path
 }
 
-/** A port of loopback that somebody has, by TCP and UDP alike. */
+/** Occupies a loopback port for the duration of the test. */
 async function takenPort(context: TestContext): Promise<number> {
   const server = createServer().listen(0, '127.0.0.1')
   await once(server, 'listening')
@@ -54,9 +54,9 @@ interface Case {
   /** The step that fails. */
   readonly step: string
   readonly code: string
-  /** Settings of the server, for a directory that is the test's own and a port that is taken. */
+  /** Builds the server settings from the test's directory and an occupied port. */
   readonly settings: (root: string, taken: number) => Readonly<Record<string, unknown>>
-  /** What is in the data directory before. */
+  /** Initial contents of the data directory. */
   readonly files?: Readonly<Record<string, string>>
 }
 
@@ -75,11 +75,11 @@ const CASES: readonly Case[] = [
   { step: 'the LAN pool', code: 'GOSSIP_BIND', settings: withPort('serf_lan') },
   { step: 'the WAN pool', code: 'GOSSIP_BIND', settings: withPort('serf_wan') },
   {
-    step: 'the member of etcd',
+    step: 'the etcd member',
     code: 'ETCD_NOT_FOUND',
     settings: (root) => ({ bootstrap_expect: 3, store: { etcd: { binary: join(root, 'none') } } }),
   },
-  { step: 'own services', code: 'LOCAL_FILE_UNWRITABLE', settings: () => ({}), files: { services: 'a file' } },
+  { step: 'local services', code: 'LOCAL_FILE_UNWRITABLE', settings: () => ({}), files: { services: 'a file' } },
   { step: 'DNS', code: 'LISTEN_IN_USE', settings: withPort('dns') },
   { step: 'HTTP', code: 'LISTEN_IN_USE', settings: withPort('http') },
   {
@@ -90,7 +90,7 @@ const CASES: readonly Case[] = [
 ]
 
 for (const { step, code, settings, files = {} } of CASES) {
-  test(`a start that fails at ${step} takes back all that it made`, async (context) => {
+  test(`a start that fails at ${step} releases everything that it created`, async (context) => {
     const root = scratch(context)
     const dataDir = join(root, 'data')
     for (const [name, text] of Object.entries(files)) {
@@ -103,7 +103,7 @@ for (const { step, code, settings, files = {} } of CASES) {
     writeFileSync(file, JSON.stringify({ ...common, ...settings(root, taken) }))
     const [before, filesBefore] = [resources(), readdirSync(root)]
     await assert.rejects(startFrom(['-config-file', file]), { code })
-    await eventually('the process has no more than before', () => assert.deepEqual(beyond(before), []))
+    await eventually('no new resources remain', () => assert.deepEqual(beyond(before), []))
     assert.deepEqual(readdirSync(root), filesBefore)
   })
 }
@@ -130,7 +130,7 @@ function startFrom(args: readonly string[]): Promise<unknown> {
   )
 }
 
-test('of two servers that are started at once on an empty directory, the one that fails takes nothing from the other', async (context) => {
+test("when two servers start at once on an empty directory, the one that fails does not remove the other's files", async (context) => {
   const root = scratch(context)
   const dataDir = join(root, 'data')
   const settings = { server: true, bootstrap: true, bind_addr: '127.0.0.1', node_name: 's1', ports: PORTS }

@@ -1,6 +1,6 @@
 /**
- * Two datacenters of three servers each, joined by mesh gateways: all six are in the WAN pool, any of them asks and
- * answers, and one that goes away is noticed by nobody outside.
+ * Two datacenters of three servers each, federated through mesh gateways. All six servers are in the WAN pool, each
+ * sends and serves cross-datacenter requests, and the other datacenter does not notice a server restart.
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
@@ -21,7 +21,7 @@ import { type TestServer, type TestServers, testServers } from '../support/serve
 interface Datacenter {
   readonly name: string
   readonly servers: TestServers
-  /** Those that run, by name. */
+  /** Running servers by name. */
   readonly running: Map<string, TestServer>
 }
 
@@ -33,7 +33,7 @@ const programs = new Programs()
 const ca = newCa()
 const encrypt = newGossipKey()
 const cleanups: (() => void | Promise<void>)[] = []
-// What testServers() wants of a test: everything here lives as long as the file.
+// A stub test context for testServers(), so that the servers live for the whole file.
 const whole = { after: (task: () => void | Promise<void>) => void cleanups.push(task) } as unknown as TestContext
 let dc1: Datacenter
 let dc2: Datacenter
@@ -67,7 +67,7 @@ async function datacenter(name: string, gateways: readonly number[], primaryGate
     datacenter: name,
     primary_datacenter: 'dc1',
     encrypt,
-    // As in operation: on a busy machine faster ones take servers for dead that are not.
+    // Production probe timings: on a busy machine, shorter ones mark live servers as failed.
     gossip_lan: { gossip_interval: '100ms' },
     gossip_wan: { gossip_interval: '200ms' },
     connect: { enabled: true, enable_mesh_gateway_wan_federation: true },
@@ -115,11 +115,11 @@ after(async () => {
   rmSync(root, { recursive: true, force: true, maxRetries: 5 })
 })
 
-test('members -wan is a table of six, on every server', async () => {
+test('members -wan lists all six servers on every server', async () => {
   const [first] = all()
   const command = ['members', '-wan', `-http-addr=${first?.agent.ports.http[0]}`]
   const took = await eventually(
-    'all know all',
+    'every server sees all six alive',
     async () => {
       for (const server of all()) {
         const members = (await server.client.json('GET', '/v1/agent/members', { query: { wan: 1 } })) as {
@@ -133,7 +133,7 @@ test('members -wan is a table of six, on every server', async () => {
           server.name + server.agent.core.endpoints.datacenter,
         )
       }
-      // What gossip lost comes when lists are exchanged, which takes its time.
+      // Updates that gossip lost arrive with the next push/pull, which takes a while.
     },
     WAN_LISTS,
   )
@@ -145,7 +145,7 @@ test('members -wan is a table of six, on every server', async () => {
     assert.match(row, /^s[123]\.dc[12] +127\.0\.0\.1:\d+ +alive +server +1\.21\.0 +2 +dc[12] +default +<all>$/)
 })
 
-test('copies are made by the leader alone, and every server says how far they are', async () => {
+test('only the leader replicates, and every server reports the replication status', async () => {
   const statuses = await Promise.all(
     [...dc2.running.values()].map(async (server) => {
       const status = (await server.client.json('GET', '/v1/internal/federation-status')) as {
@@ -162,7 +162,7 @@ test('copies are made by the leader alone, and every server says how far they ar
   }
 })
 
-test('changes are noted, and the traffic of all gateways added up, by the leader; every server tells of them', async () => {
+test('the leader records changes and aggregates gateway traffic, and every server reports both', async () => {
   interface Status {
     readonly Traffic: Readonly<Record<string, { readonly Connections: number }>>
     readonly ChangesSince: string
@@ -170,7 +170,7 @@ test('changes are noted, and the traffic of all gateways added up, by the leader
   for (const { running } of [dc1, dc2]) {
     const ask = async ({ client }: TestServer) =>
       (await client.json('GET', '/v1/internal/federation-status')) as unknown as Status
-    await eventually('all servers say the same', async () => {
+    await eventually('all servers report the same', async () => {
       const [first, ...others] = await Promise.all([...running.values()].map(ask))
       const isTold = Object.keys(first?.Traffic ?? {}).length === 1
       return isTold && others.every(({ ChangesSince }) => ChangesSince === first?.ChangesSince)
@@ -189,18 +189,18 @@ test('the gossip keys of all servers are counted', async () => {
   assert.deepEqual(counted.sort(), ['WAN 6', 'dc1 3', 'dc2 3'], JSON.stringify(pools))
 })
 
-/** @throws with what a gateway has written, where one has ended */
+/** @throws with the gateway's output if a gateway has exited */
 function signalGateways(signal: NodeJS.Signals): void {
   for (const gateway of programs.started) {
     try {
       process.kill(gateway.pid, signal)
     } catch (error) {
-      throw new Error(`a gateway cannot be signalled; it wrote:\n${gateway.output}`, { cause: error })
+      throw new Error(`failed to signal a gateway; its output:\n${gateway.output}`, { cause: error })
     }
   }
 }
 
-test('servers of the other datacenter are restarted one after the other, and no request fails', async () => {
+test('no request fails during a rolling restart of the other datacenter', async () => {
   const failures: string[] = []
   let asked = 0
   let stop = false
@@ -224,7 +224,7 @@ test('servers of the other datacenter are restarted one after the other, and no 
   const clients = [...dc1.running.values()].flatMap((server) => Array.from({ length: 4 }, () => client(server)))
   for (const name of ['s1', 's2', 's3']) {
     phase = `${name} stops`
-    // Its word that it goes crosses calls that are on their way to it, however slow the way is.
+    // Pause the gateways so that the server's shutdown notice races with in-flight calls, as on a slow link.
     signalGateways('SIGSTOP')
     const stopped = dc2.running.get(name)?.agent.shutdown()
     await delay(GATEWAYS_STAND_STILL_MS)
@@ -241,7 +241,7 @@ test('servers of the other datacenter are restarted one after the other, and no 
       await reads(again, 'dc1')
     })
     phase = `${name} is back`
-    // Its gateway is counted on again.
+    // Wait until its gateway is usable again.
     await eventually('both gateways are passing', async () => {
       const path = '/v1/health/service/mesh-gateway?passing'
       assert.equal(((await again.client.json('GET', path)) as unknown[]).length, 2)

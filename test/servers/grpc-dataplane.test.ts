@@ -1,5 +1,5 @@
 /**
- * The gRPC services for programs beside Envoy, asked by the client of gRPC's own authors with the recorded requests.
+ * The gRPC services for dataplane clients, called with the official gRPC client and recorded requests.
  */
 import assert from 'node:assert/strict'
 import { createSign, generateKeyPairSync } from 'node:crypto'
@@ -44,12 +44,12 @@ const SERVICE = {
   dns: '/hashicorp.consul.dns.DNSService',
 } as const
 
-/** Where a message of DNS says how many answers it has. */
+/** Offset of the answer count in a DNS message. */
 const ANSWERS_AT = 6
 
 const same = (bytes: Buffer) => bytes
 
-/** One call: its first message, or the error that ended it. */
+/** Makes one call. Resolves to its first message, or rejects with its error. */
 function call(client: Client, path: string, message: Uint8Array, token = ''): Promise<Buffer> {
   const metadata = new Metadata()
   if (token !== '') metadata.set('x-consul-token', token)
@@ -60,11 +60,11 @@ function call(client: Client, path: string, message: Uint8Array, token = ''): Pr
       stream.cancel()
     })
     stream.on('error', reject)
-    stream.once('end', () => reject(new Error(`${path} ended without an answer`)))
+    stream.once('end', () => reject(new Error(`${path} closed without a response`)))
   })
 }
 
-/** A server that is called as the recorded one was. */
+/** Starts a server with the same name and ID as the recorded one. */
 async function recordedServer(context: TestContext): Promise<{ server: TestServer; client: Client }> {
   const ports = { http: 0, dns: -1, server: 0, serf_lan: 0, serf_wan: -1, grpc: 0, grpc_tls: 0 }
   const server = await (await testServers(context)).start('s2', {
@@ -81,14 +81,14 @@ const put = async ({ client }: TestServer, path: string, body: unknown) => {
   assert.equal(answer.status, 200, String(answer.body))
 }
 
-/** What has no fixed order is compared as JSON. */
+/** Messages without a fixed field order are compared as JSON. */
 function comparable(path: string, bytes: Buffer): unknown {
   if (!path.endsWith('/GetEnvoyBootstrapParams')) return bytes.toString('hex')
   const { Config, ...rest } = EnvoyBootstrapResponse.decode(bytes)
   return { ...rest, Config: toJson(StructSchema, fromBinary(StructSchema, Config ?? new Uint8Array())) }
 }
 
-test('recorded questions get the recorded answers', async (context) => {
+test('recorded requests get the recorded responses', async (context) => {
   const { server, client } = await recordedServer(context)
   const Config = { protocol: 'http', local_connect_timeout_ms: 1000, nested: { a: [1, 'two', 3.5, true] } }
   await put(server, '/v1/agent/service/register', { Name: 'front', Port: 80 })
@@ -99,7 +99,7 @@ test('recorded questions get the recorded answers', async (context) => {
     Proxy: { DestinationServiceName: 'front', Config },
   })
   await put(server, '/v1/catalog/register', { Node: 'n', Address: '127.0.0.1', Service: { Service: 'db' } })
-  // Requests that were cut, and answers that hold keys of their own, are asked for below.
+  // Truncated requests, and responses that contain generated keys, are tested below.
   const fixed = RECORDED.filter(({ path, request_hex }) => !request_hex.includes('…') && !path.endsWith('/WatchRoots'))
   const differ: unknown[] = []
   for (const { path, request_hex, token, messages, grpc } of fixed) {
@@ -118,13 +118,13 @@ test('recorded questions get the recorded answers', async (context) => {
     }
   }
   assert.deepEqual(differ, [])
-  // A stranger sees by DNS what strangers may.
+  // Without a token, DNS returns only records that the anonymous token may read.
   const { request_hex = '' } = RECORDED.find(({ path }) => path.startsWith(SERVICE.dns)) ?? {}
   const answer = GrpcDnsResponse.decode(await call(client, `${SERVICE.dns}/Query`, Buffer.from(request_hex, 'hex')))
   assert.equal(answer.Message?.readUInt16BE(ANSWERS_AT), 0)
 })
 
-test('a login by gRPC gives a token that signs for its service alone, until its logout', async (context) => {
+test('a gRPC login returns a token that can sign only for its own service, until logout', async (context) => {
   const { server, client } = await recordedServer(context)
   const keys = generateKeyPairSync('ec', { namedCurve: 'P-256' })
   const JWTValidationPubKeys = [keys.publicKey.export({ type: 'spki', format: 'pem' }).toString()]
@@ -165,7 +165,7 @@ test('a login by gRPC gives a token that signs for its service alone, until its 
   await assert.rejects(sign('web'), { code: 16 })
 })
 
-test('who watches servers is told of each change by TLS too, until the token is deleted', async (context) => {
+test('WatchServers streams each change over TLS, until the token is deleted', async (context) => {
   const { server } = await recordedServer(context)
   const { body } = await server.client.request('PUT', '/v1/acl/token', { body: {}, query: { token: MANAGEMENT } })
   const { AccessorID, SecretID } = JSON.parse(String(body)) as { AccessorID: string; SecretID: string }
@@ -192,7 +192,7 @@ test('who watches servers is told of each change by TLS too, until the token is 
   await Promise.all([assert.rejects(told.next(), { code: 16 }), appears('s4', '127.0.0.4')])
 })
 
-test('who may not read a service does not learn of its proxy, and a stranger learns nothing', async (context) => {
+test("bootstrap parameters of a proxy are denied to another service's token and to unauthenticated clients", async (context) => {
   const { server, client } = await recordedServer(context)
   await put(server, '/v1/agent/service/register', { Name: 'web', Port: 80, Connect: { SidecarService: {} } })
   const { body } = await server.client.request('PUT', '/v1/acl/token', {
@@ -203,7 +203,7 @@ test('who may not read a service does not learn of its proxy, and a stranger lea
   const question = EnvoyBootstrapRequest.encode({ ...named, NodeName: 's2', ProxyID: 'web-sidecar-proxy' })
   const ask = (token: string) => call(client, `${SERVICE.dataplane}/GetEnvoyBootstrapParams`, question, token)
   assert.equal(EnvoyBootstrapResponse.decode(await ask(MANAGEMENT)).Service, 'web')
-  // An identity of a service may read all others.
+  // Denied even though a service identity may read all other services.
   await assert.rejects(ask(SecretID), { code: 7 })
   await assert.rejects(ask(''), { code: 16 })
   await assert.rejects(ask('no-such-token'), { code: 16 })

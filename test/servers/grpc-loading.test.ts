@@ -1,5 +1,6 @@
 /**
- * A server that cannot read the code for Envoys when the first one asks. In a file of its own, since a process reads that only once.
+ * A server that fails to load the xDS code when the first Envoy connects. This is a separate file because a process
+ * loads that code only once.
  */
 import assert from 'node:assert/strict'
 import { registerHooks } from 'node:module'
@@ -13,7 +14,7 @@ import { testServers } from '../support/servers.ts'
 
 const CLUSTERS = 'type.googleapis.com/envoy.config.cluster.v3.Cluster'
 
-test('Envoys are served although the server could open no file when the first ones asked', async (context) => {
+test('Envoy is served even if the server was out of file descriptors for the first xDS requests', async (context) => {
   const ports = { http: 0, dns: -1, server: 0, serf_lan: 0, serf_wan: -1, grpc_tls: -1, grpc: 0 }
   const { client, agent } = await (await testServers(context)).start('s1', { bootstrap_expect: 1, ports })
   const service = { Name: 'web', Port: 9090, Connect: { SidecarService: {} } }
@@ -28,7 +29,7 @@ test('Envoys are served although the server could open no file when the first on
     return call
   }
 
-  for (const file of ['/xds/answers.ts', '/xds/definitions/descriptors.ts']) {
+  for (const file of ['/xds/handlers.ts', '/xds/definitions/descriptors.ts']) {
     const hooks = registerHooks({
       load(url, said, next) {
         if (url.endsWith(file)) throw new Error(`EMFILE: too many open files, open '${file}'`)

@@ -1,5 +1,5 @@
 /**
- * The gRPC ports of a server, as Envoy and its companions meet them.
+ * A server's gRPC ports, as used by Envoy and dataplane clients.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -19,7 +19,7 @@ const PORTS = { http: 0, dns: -1, server: 0, serf_lan: 0, serf_wan: -1, grpc_tls
 const startOne = async (context: TestContext, settings: Readonly<Record<string, unknown>> = {}) =>
   (await testServers(context)).start('s1', { bootstrap_expect: 1, ports: PORTS, ...settings })
 
-/** A session with a port, as long as the test. */
+/** Opens an HTTP/2 session that is closed after the test. */
 function sessionAt(context: TestContext, address = '') {
   const { host, port } = parseHostPort(address) ?? { host: '', port: 0 }
   const socket = connect(port, host)
@@ -28,14 +28,14 @@ function sessionAt(context: TestContext, address = '') {
   return session
 }
 
-/** Envoy's first question: who it is, and for all clusters. */
+/** Envoy's first xDS request: its node ID and a wildcard subscription to clusters. */
 function firstRequest(id: string): Uint8Array {
   const node = new BinaryWriter().tag(1, WireType.LengthDelimited).string(id).finish()
   const writer = new BinaryWriter().tag(1, WireType.LengthDelimited).bytes(node)
   return writer.tag(2, WireType.LengthDelimited).string(CLUSTERS).finish()
 }
 
-/** The names of the resources in an answer. */
+/** The resource names in an xDS response. */
 function namesIn(response: Uint8Array): readonly string[] {
   const names: string[] = []
   const read = (bytes: Uint8Array, on: (field: number, reader: BinaryReader) => boolean) => {
@@ -58,7 +58,7 @@ async function registerWeb({ client }: TestServer): Promise<void> {
   await client.request('PUT', '/v1/agent/service/register', { body: JSON.stringify(service) })
 }
 
-test('Envoy gets its configuration at the port that the agent names, and is sent elsewhere when the server stops', async (context) => {
+test('Envoy gets its configuration on the advertised port, and is sent to another server on shutdown', async (context) => {
   const server = await startOne(context)
   await registerWeb(server)
   const { xDS, DebugConfig, Member } = JSON.parse(String((await server.client.request('GET', '/v1/agent/self')).body))
@@ -69,17 +69,17 @@ test('Envoy gets its configuration at the port that the agent names, and is sent
   call.send(firstRequest('web-sidecar-proxy'))
   assert.deepEqual(namesIn(await call.next()), ['local_app'])
   const stopped = server.agent.shutdown()
-  assert.deepEqual(await call.end(), { status: '14', text: 'this server stops, please ask another' })
+  assert.deepEqual(await call.end(), { status: '14', text: 'this server is shutting down, try another server' })
   await stopped
 })
 
-test('a port that somebody else has ends the start only where it was asked for', async (context) => {
+test('startup fails if an explicitly configured gRPC port is in use', async (context) => {
   const first = await startOne(context)
   const taken = Number(parseHostPort(first.agent.ports.grpc[0] ?? '')?.port)
   await assert.rejects(startOne(context, { ports: { ...PORTS, grpc: taken } }), { code: 'LISTEN_IN_USE' })
 })
 
-/** Resolves when the handshake is over. @throws what the server says against it */
+/** Resolves after the TLS handshake. @throws the server's TLS alert */
 async function secureConnection(context: TestContext, server: TestServer, ca: string): Promise<TLSSocket> {
   const { port } = parseHostPort(server.agent.ports.grpcTls[0] ?? '') ?? { port: 0 }
   const socket = connectTls({ host: '127.0.0.1', port, ca, servername: 'server.dc1.consul', ALPNProtocols: ['h2'] })
@@ -88,7 +88,7 @@ async function secureConnection(context: TestContext, server: TestServer, ca: st
   return socket
 }
 
-test('with TLS the server shows who it is by the authority that proxies know, without any file', async (context) => {
+test('the gRPC TLS port presents a certificate from the mesh CA, without any certificate file', async (context) => {
   const server = await startOne(context, { ports: { ...PORTS, grpc: -1, grpc_tls: 0 } })
   await registerWeb(server)
   const secure = async () => {
@@ -109,7 +109,7 @@ test('with TLS the server shows who it is by the authority that proxies know, wi
   assert.deepEqual(namesIn(await call.next()), ['local_app'])
 })
 
-test('without a certificate, as where the mesh is off, each handshake is refused', async (context) => {
+test('every handshake is rejected when the mesh is disabled and there is no certificate', async (context) => {
   const settings = { ports: { ...PORTS, grpc: -1, grpc_tls: 0 }, connect: { enabled: false } }
   const server = await startOne(context, settings)
   await assert.rejects(secureConnection(context, server, ''), { code: 'ERR_SSL_TLSV1_UNRECOGNIZED_NAME' })

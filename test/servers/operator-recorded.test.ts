@@ -1,4 +1,6 @@
-/** A server of ours answers operators as one of Consul was recorded to (test/vectors/http-operator.json), with access control. */
+/**
+ * With ACLs enabled, the operator API responds as recorded from Consul (test/vectors/http-operator.json).
+ */
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -8,7 +10,7 @@ import { testServers } from '../support/servers.ts'
 const exchanges = recordedExchanges('http-operator.json')
 const MANAGEMENT = 'd82752e8-0b4b-5583-a656-ebd1a2a5644a'
 
-/** Without what is another's in every run: IDs, certificates, addresses, times, and how many there are of what. */
+/** Masks the values that differ between runs: IDs, certificates, addresses, times and counts. */
 const comparable = (body: string): string =>
   body
     .replace(/"[^"]*-----BEGIN[^"]*"/g, '"PEM"')
@@ -19,7 +21,7 @@ const comparable = (body: string): string =>
     .replace(/":\d+/g, '":0')
     .replace(',"rack":"r1"', '')
 
-test('operators are answered as recorded', async (context) => {
+test('operator API responses match the recording', async (context) => {
   const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT } }
   const datacenter = await testServers(context, { primary_datacenter: 'dc1', acl, connect: { enabled: true } })
   const { client } = await datacenter.start('s1')

@@ -1,5 +1,5 @@
 /**
- * Operators look at and change the servers of a datacenter: any server answers, and what it says is true.
+ * The operator API for inspecting and changing the servers of a datacenter: any server responds, with accurate data.
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
@@ -40,7 +40,7 @@ async function three(context: Parameters<typeof testServers>[0], shared = {}) {
   return { datacenter, servers }
 }
 
-test('one server: its lead cannot be handed over, and it cannot be removed', async (context) => {
+test('a single server cannot transfer leadership or be removed', async (context) => {
   const s1 = await (await testServers(context, { bootstrap_expect: 1 })).start('s1')
   const [peer] = await peers(s1)
   assert.deepEqual([peer?.Node, peer?.Leader, peer?.Voter], ['s1', true, true])
@@ -61,7 +61,7 @@ test('one server: its lead cannot be handed over, and it cannot be removed', asy
   }
 })
 
-test('three servers: each says the same of all, and how each is', async (context) => {
+test('all three servers report the same peers and health', async (context) => {
   const { servers } = await three(context)
   const address = (server: TestServer) => server.agent.core.rpcAddress
   for (const server of servers) {
@@ -72,7 +72,7 @@ test('three servers: each says the same of all, and how each is', async (context
     )
     assert.ok(
       found.every(({ LastIndex }) => LastIndex > 0),
-      'each was asked',
+      'each server was queried',
     )
     const { text } = await ask(server, 'GET', '/v1/status/peers')
     assert.deepEqual(JSON.parse(text), servers.map(address))
@@ -89,7 +89,7 @@ test('three servers: each says the same of all, and how each is', async (context
   }
 })
 
-test('the lead goes to the server that is named, asked of any server', async (context) => {
+test('any server can transfer leadership to a named server', async (context) => {
   const { servers } = await three(context)
   const [s1, s2, s3] = servers
   const id = (await peers(s1)).find(({ Node }) => Node === 's3')?.ID
@@ -102,11 +102,11 @@ test('the lead goes to the server that is named, asked of any server', async (co
   assert.deepEqual([nobody.status, nobody.text], [500, 'cannot find peer'])
 })
 
-test('a server that died is unhealthy, and can be removed by any other; then it is in no pool and no catalog', async (context) => {
+test('a dead server is unhealthy, and any other server can remove it from the pool and the catalog', async (context) => {
   const { servers } = await three(context)
   const [s1, s2, s3] = servers
   await s3.agent.shutdown()
-  await eventually('it is seen', async () => {
+  await eventually('the failure is detected', async () => {
     const health = await ask(s1, 'GET', '/v1/operator/autopilot/health')
     assert.equal(health.status, 429)
     const { FailureTolerance, Servers } = JSON.parse(health.text) as {
@@ -122,7 +122,7 @@ test('a server that died is unhealthy, and can be removed by any other; then it 
   })
   const gone = (await peers(s2)).find(({ Node }) => Node === 's3')
   assert.equal((await ask(s2, 'DELETE', `/v1/operator/raft/peer?address=${gone?.Address}`)).status, 200)
-  await eventually('nobody has it', async () => {
+  await eventually('no server lists the removed peer', async () => {
     for (const server of [s1, s2]) {
       assert.equal((await peers(server)).length, 2)
       assert.equal((JSON.parse((await ask(server, 'GET', '/v1/catalog/nodes')).text) as unknown[]).length, 2)
@@ -130,18 +130,18 @@ test('a server that died is unhealthy, and can be removed by any other; then it 
   })
 })
 
-test('a dead server is removed by itself once another one stands in for it', async (context) => {
+test('a dead server is removed automatically once a replacement has joined', async (context) => {
   const { datacenter, servers } = await three(context)
   const [s1, s2, s3] = servers
   const config = JSON.parse((await ask(s2, 'GET', '/v1/operator/autopilot/configuration')).text) as object
   const set = await ask(s2, 'PUT', '/v1/operator/autopilot/configuration', { ...config, ServerStabilizationTime: '1s' })
   assert.equal(set.status, 200)
   await s3.agent.shutdown()
-  await eventually('it has failed', async () => {
+  await eventually('the server has failed', async () => {
     assert.equal((await ask(s1, 'GET', '/v1/operator/autopilot/health')).status, 429)
   })
   const s4 = await datacenter.start('s4')
-  await eventually('it is gone, all others are well', async () => {
+  await eventually('the dead server is gone and all others are healthy', async () => {
     for (const server of [s1, s4]) {
       const names = (await peers(server)).map(({ Node }) => Node)
       assert.deepEqual(names, ['s1', 's2', 's4'])
@@ -151,7 +151,7 @@ test('a dead server is removed by itself once another one stands in for it', asy
   assert.equal(s1.log.filter((line) => line.includes('removing a dead server')).length, 1)
 })
 
-test('the configuration of autopilot: defaults, changes by any server, and by version', async (context) => {
+test('the autopilot configuration has defaults, can be changed through any server, and supports check-and-set', async (context) => {
   const { servers } = await three(context)
   const [s1, s2] = servers
   const path = '/v1/operator/autopilot/configuration'
@@ -170,7 +170,7 @@ test('the configuration of autopilot: defaults, changes by any server, and by ve
   })
   assert.deepEqual([CreateIndex, ModifyIndex], [0, 0])
   assert.equal((await ask(s2, 'PUT', path, { ...defaults, MinQuorum: 3 })).status, 200)
-  await eventually('the other one knows', async () => assert.equal((await read(s1)).MinQuorum, 3))
+  await eventually('the other server has the change', async () => assert.equal((await read(s1)).MinQuorum, 3))
   const now = await read(s1)
   assert.equal((await ask(s1, 'PUT', `${path}?cas=1`, { ...defaults, MinQuorum: 4 })).text.trim(), 'false')
   assert.equal(
@@ -180,14 +180,14 @@ test('the configuration of autopilot: defaults, changes by any server, and by ve
   assert.equal((await read(s1)).MinQuorum, 5)
   assert.equal((await ask(s1, 'PUT', path, { maxTrailingLogs: 0 })).status, 200)
   const { CreateIndex: _, ModifyIndex: __, ...partial } = await read(s1)
-  assert.deepEqual(partial, { ...defaults, MaxTrailingLogs: 0 }, 'what is missing has its default')
+  assert.deepEqual(partial, { ...defaults, MaxTrailingLogs: 0 }, 'omitted fields get their defaults')
   for (const body of ['{bad', '{"LastContactThreshold":"soon"}', '{"Nonsense":1}', '{"MinQuorum":-1}']) {
     assert.equal((await ask(s1, 'PUT', path, body)).status, 400, body)
   }
   assert.equal((await ask(s1, 'PUT', `${path}?cas=x`, defaults)).status, 400)
 })
 
-test('who may: operator:read to look, operator:write to change', async (context) => {
+test('reads require operator:read and changes require operator:write', async (context) => {
   const secret = '11111111-2222-4333-8444-555555555555'
   const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: secret } }
   const datacenter = await testServers(context, { primary_datacenter: 'dc1', acl })
@@ -217,7 +217,7 @@ test('who may: operator:read to look, operator:write to change', async (context)
   assert.equal(s2.agent.core.leadership.leading, true)
 })
 
-test('while nobody leads, reads say so and are answered, and what needs a leader waits for one', async (context) => {
+test('without a leader, reads succeed and report no known leader, and leader-only requests wait for one', async (context) => {
   const { servers } = await three(context)
   const [s1, s2, s3] = servers
   for (const server of [s3, s2, s1]) await server.agent.core.leadership.stepDown(2_000)
@@ -226,17 +226,17 @@ test('while nobody leads, reads say so and are answered, and what needs a leader
   assert.equal(nodes.headers['x-consul-knownleader'], 'false')
   assert.equal((await ask(s1, 'GET', '/v1/status/leader')).text.trim(), '""')
   const write = await ask(s1, 'PUT', '/v1/kv/a', 'one')
-  assert.equal(write.text.trim(), 'true', 'the store needs no leader of ours')
+  assert.equal(write.text.trim(), 'true', 'the store accepts writes without a Hanse leader')
   const held = await ask(s1, 'POST', '/v1/operator/raft/transfer-leader')
-  assert.equal(held.status, 200, 'it waited, and the new leader answered')
-  await eventually('all know the new one', async () => {
+  assert.equal(held.status, 200, 'the request waited for the new leader')
+  await eventually('all servers know the new leader', async () => {
     for (const server of servers) {
       assert.equal((await ask(server, 'GET', '/v1/catalog/nodes')).headers['x-consul-knownleader'], 'true')
     }
   })
 })
 
-test('the commands show what the API says', async (context) => {
+test('the CLI commands print the same data as the API', async (context) => {
   const { servers } = await three(context)
   const [s1] = servers
   const run = async (words: string) => {
@@ -255,7 +255,7 @@ test('the commands show what the API says', async (context) => {
   assert.match((await run('operator autopilot get-config')).stdout, /^MinQuorum = 3$/m)
 })
 
-test('autopilot begins as the configuration says, and goes on as an operator says', async (context) => {
+test('autopilot starts with the configured settings until an operator changes them', async (context) => {
   const datacenter = await testServers(context, { autopilot: { cleanup_dead_servers: false, min_quorum: 3 } })
   const { client } = await datacenter.start('s1')
   const config = async () => {

@@ -1,5 +1,5 @@
 /**
- * A server that does not belong to the datacenter is refused, and both sides say why by name.
+ * A server that does not belong to the datacenter is rejected, and both sides log the reason.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -15,7 +15,7 @@ import { type TestServer, testServers } from '../support/servers.ts'
 const root = mkdtempSync(join(tmpdir(), 'hanse-refusals-'))
 after(() => rmSync(root, { recursive: true, force: true }))
 
-/** @param trusted - other CAs than the one that signs */
+/** @param trusted - the trusted CAs, if different from the signing CA */
 function tlsOf(label: string, ca: PemPair, trusted = ca.certPem) {
   const dnsNames = ['server.dc1.consul', '*.server.dc1.consul']
   const { certPem, keyPem } = createCertificate(
@@ -38,39 +38,39 @@ function tlsOf(label: string, ca: PemPair, trusted = ca.certPem) {
 const said = (server: TestServer, pattern: RegExp) => () =>
   assert.ok(
     server.log.some((line) => pattern.test(line)),
-    `${server.name} says nothing of ${pattern}`,
+    `${server.name} has not logged ${pattern}`,
   )
 
-test('another datacenter name', async (context) => {
+test('a server with a different datacenter name is rejected', async (context) => {
   const datacenter = await testServers(context)
   const s1 = await datacenter.start('s1')
   const stranger = await datacenter.start('x1', { datacenter: 'dc9' })
-  await eventually('the stranger says it', said(stranger, /Member 's1' part of wrong datacenter 'dc1'/))
-  await eventually('the other one says it', said(s1, /Member 'x1' part of wrong datacenter 'dc9'/))
+  await eventually('the joining server logs it', said(stranger, /Member 's1' part of wrong datacenter 'dc1'/))
+  await eventually('the existing server logs it', said(s1, /Member 'x1' part of wrong datacenter 'dc9'/))
   assert.equal(s1.agent.core.gossip.lan.members().length, 1)
 })
 
-test('another gossip key', async (context) => {
+test('a server with a different gossip key is rejected', async (context) => {
   const datacenter = await testServers(context, { encrypt: newGossipKey() })
   const s1 = await datacenter.start('s1')
   const stranger = await datacenter.start('x1', { encrypt: newGossipKey() })
-  await eventually('the stranger says it', said(stranger, /no LAN member could be joined/))
-  await eventually('the other one says it', said(s1, /GOSSIP_KEY_DIFFERS/))
+  await eventually('the joining server logs it', said(stranger, /failed to join any LAN member/))
+  await eventually('the existing server logs it', said(s1, /GOSSIP_KEY_DIFFERS/))
   assert.equal(s1.agent.core.gossip.lan.members().length, 1)
 })
 
-test('another CA', async (context) => {
+test('a server with a different CA is rejected', async (context) => {
   const datacenter = await testServers(context, { tls: tlsOf('ours', newCa()) })
   const s1 = await datacenter.start('s1')
   const stranger = await datacenter.start('x1', { tls: tlsOf('theirs', newCa()) })
-  await eventually('the stranger says it', said(stranger, /Member 's1' trusts another CA than 'x1'/))
-  await eventually('the other one says it', said(s1, /Member 'x1' trusts another CA than 's1'.*LAN_ANOTHER_CA/))
+  await eventually('the joining server logs it', said(stranger, /Member 's1' trusts another CA than 'x1'/))
+  await eventually('the existing server logs it', said(s1, /Member 'x1' trusts another CA than 's1'.*LAN_ANOTHER_CA/))
   assert.equal(s1.agent.core.gossip.lan.members().length, 1)
   const { status, body } = await s1.client.request('GET', '/v1/operator/autopilot/health')
   assert.equal(status, 200, String(body))
 })
 
-test('two CAs for a while keep servers together; a certificate that one of them does not trust is named', async (context) => {
+test('servers stay connected while two CAs are trusted, and an untrusted certificate is logged', async (context) => {
   const [old, next] = [newCa(), newCa()]
   const both = `${old.certPem}\n${next.certPem}`
   const datacenter = await testServers(context, { tls: tlsOf('old', old) })
@@ -82,6 +82,6 @@ test('two CAs for a while keep servers together; a certificate that one of them 
     assert.equal(s1.agent.core.gossip.lan.members().length, 2)
   })
   await datacenter.start('s3', { tls: tlsOf('early', next, both) })
-  const refused = /a server of this datacenter is refused: its certificate is not of our CA.*s3/
-  await eventually('the one that does not trust it says so', said(s1, refused))
+  const refused = /cannot connect to a server in this datacenter: its certificate is from another CA.*s3/
+  await eventually('the server that does not trust the certificate logs it', said(s1, refused))
 })

@@ -1,5 +1,5 @@
 /**
- * A reload with one bad part: it is refused, and nothing at all is changed, however many good parts came with it.
+ * A reload with one invalid setting is rejected and changes nothing, even if all other changes are valid.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -21,7 +21,7 @@ const SETTINGS = {
   client_addr: '127.0.0.1',
   ports: { http: 0, dns: 0, server: 0, serf_lan: 0, serf_wan: -1, grpc_tls: -1 },
 }
-/** All that a reload can change, as it is at first and as it comes with each bad part. */
+/** All reloadable settings: variant 1 is the initial state, and variant 2 accompanies each invalid setting. */
 const settingsOf = (n: number) => ({
   log_level: n === 1 ? 'error' : 'warn',
   dns_config: { node_ttl: `${n}s` },
@@ -34,8 +34,8 @@ let agent: Agent
 const write = (settings: object) =>
   writeFileSync(join(root, 'server.json'), JSON.stringify({ ...SETTINGS, ...settings }))
 
-/** What the server goes by, seen from outside where that can be. */
-async function inForce(): Promise<object> {
+/** The settings in effect, observed from outside where possible. */
+async function inEffect(): Promise<object> {
   const port = Number(agent.ports.dns[0]?.split(':').at(-1))
   const [answer] = await dnsAnswers(port, 's1.node.consul', 'A')
   const { state, tokens } = agent.core
@@ -62,12 +62,12 @@ after(async () => {
 })
 
 const BAD_PARTS: Readonly<Record<string, { readonly settings: object; readonly code: string }>> = {
-  'a setting that there is not': { settings: { datacentre: 'dc1' }, code: 'CONFIG_UNKNOWN_KEY' },
-  'a certificate that is not there': {
+  'an unknown setting': { settings: { datacentre: 'dc1' }, code: 'CONFIG_UNKNOWN_KEY' },
+  'a missing certificate': {
     settings: { tls: { https: { cert_file: join(root, 'none'), key_file: join(root, 'none') } } },
     code: 'TLS_FILE_UNREADABLE',
   },
-  'a check that only a restart can allow': {
+  'a script check that requires a restart': {
     settings: {
       enable_local_script_checks: true,
       services: [{ name: 'program', port: 1, check: { args: ['true'], interval: '1s' } }],
@@ -78,27 +78,27 @@ const BAD_PARTS: Readonly<Record<string, { readonly settings: object; readonly c
 
 for (const [part, { settings, code }] of Object.entries(BAD_PARTS)) {
   test(`a reload with ${part} changes nothing at all`, async () => {
-    const earlier = await inForce()
+    const earlier = await inEffect()
     assert.deepEqual(earlier, { level: 'error', ttl: 1, token: 'token-1', port: 1, entries: [1] })
     write({ ...settingsOf(2), ...settings })
     await assert.rejects(agent.reload(), { code })
-    assert.deepEqual(await inForce(), earlier)
+    assert.deepEqual(await inEffect(), earlier)
   })
 }
 
-test('a reload without a bad part changes all of it', async () => {
+test('a valid reload applies every change', async () => {
   write(settingsOf(2))
   await agent.reload()
-  assert.deepEqual(await inForce(), { level: 'warn', ttl: 2, token: 'token-2', port: 2, entries: [1, 2] })
+  assert.deepEqual(await inEffect(), { level: 'warn', ttl: 2, token: 'token-2', port: 2, entries: [1, 2] })
 })
 
-test('of two reloads at once the later configuration is in force, whatever the earlier one waits for', async () => {
+test('of two concurrent reloads, the later configuration wins even if the earlier reload is slower', async () => {
   const withoutService = (n: number) => ({ ...settingsOf(n), service: undefined })
   write(withoutService(1))
-  // The catalog has to forget the service before this one goes on; the next one has nothing to wait for.
+  // This reload waits for the catalog to remove the service; the next one has nothing to wait for.
   const first = agent.reload()
   write(withoutService(2))
   await Promise.all([agent.reload(), first])
   const expected = { level: 'warn', ttl: 2, token: 'token-2', port: undefined, entries: [1, 2] }
-  assert.deepEqual(await inForce(), expected)
+  assert.deepEqual(await inEffect(), expected)
 })

@@ -1,12 +1,12 @@
 /**
- * What a workload's token may register with an agent, which tells the catalog with rights of its own: services with all that
- * comes with them, and checks. What is refused leaves everything as it was.
+ * ACL enforcement when a workload registers services and checks with an agent, which then writes to the catalog with
+ * its own permissions. A denied request changes nothing.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { guardedServer, MANAGEMENT, on, putTeam, recordsIn, SERVER, send, Tokens } from '../support/rights-world.ts'
 
-/** What a service and its sidecar take, and no more. */
+/** The minimum permissions for a service and its sidecar. */
 const EVIL = [on('service', 'evil')('write'), on('service', 'evil-sidecar-proxy')('write')].join('\n')
 
 const TTL = '1h'
@@ -16,39 +16,51 @@ const withSidecar = (SidecarService: object) => ({ Name: 'evil', Port: 80, Conne
 type Case = readonly [what: string, body: object, permission?: string]
 
 const SERVICES: readonly Case[] = [
-  ["another's service", { Name: 'payroll' }, `'service:write' on "payroll"`],
-  ["the ID of another's service", { ID: 'payroll-2', Name: 'evil' }, `'service:write' on "payroll"`],
-  ['the ID of the server’s own service', { ID: 'consul', Name: 'evil' }, 'the server keeps it'],
-  ["a sidecar called like another's service", withSidecar({ Name: 'payroll' }), `'service:write' on "payroll"`],
-  ["a sidecar for another's service", withSidecar(proxyOf('payroll')), `'service:write' on "payroll"`],
-  ["a proxy of another's service", { Name: 'evil', Port: 80, Kind: 'connect-proxy', ...proxyOf('payroll') }, 'payroll'],
-  ['a mesh gateway', { Name: 'evil', Port: 80, Kind: 'mesh-gateway' }, `'mesh:write'`],
-  ["another's check", { Name: 'evil', Check: { CheckID: 'payroll-ttl', TTL } }, `'service:write' on "payroll"`],
-  ['whether the server lives', { Name: 'evil', Check: { CheckID: 'serfHealth', TTL } }, 'the server keeps it'],
+  ["another team's service", { Name: 'payroll' }, `'service:write' on "payroll"`],
+  ["the ID of another team's service", { ID: 'payroll-2', Name: 'evil' }, `'service:write' on "payroll"`],
+  ['the ID of the server’s own service', { ID: 'consul', Name: 'evil' }, 'this ID is reserved for the server'],
+  ["a sidecar named like another team's service", withSidecar({ Name: 'payroll' }), `'service:write' on "payroll"`],
+  ["a sidecar for another team's service", withSidecar(proxyOf('payroll')), `'service:write' on "payroll"`],
   [
-    "what another's checks say",
+    "a proxy for another team's service",
+    { Name: 'evil', Port: 80, Kind: 'connect-proxy', ...proxyOf('payroll') },
+    'payroll',
+  ],
+  ['a mesh gateway', { Name: 'evil', Port: 80, Kind: 'mesh-gateway' }, `'mesh:write'`],
+  ["another team's check", { Name: 'evil', Check: { CheckID: 'payroll-ttl', TTL } }, `'service:write' on "payroll"`],
+  [
+    "the server's serfHealth check",
+    { Name: 'evil', Check: { CheckID: 'serfHealth', TTL } },
+    'this ID is reserved for the server',
+  ],
+  [
+    "an alias of another team's checks",
     { Name: 'evil', Check: { Name: 'a', AliasService: 'payroll-2' } },
     `'service:read' on "payroll"`,
   ],
-  // Nothing listens at port 1: the first probe that succeeds would change a record.
+  // Nothing listens on port 1. A successful probe would change a record.
   ['its own service with its sidecar', withSidecar({ Port: 1 })],
 ]
 
 const CHECKS: readonly Case[] = [
-  ["another's check", { Name: 'payroll-ttl', ServiceID: 'evil', TTL }, `'service:write' on "payroll"`],
-  ["a check of another's service", { Name: 'c', ServiceID: 'payroll-2', TTL }, `'service:write' on "payroll"`],
-  ['whether the server lives', { Name: 'serfHealth', ServiceID: 'evil', TTL }, 'the server keeps it'],
-  ['a check of the node', { Name: 'c', TTL }, `'node:write' on "${SERVER}"`],
+  ["another team's check", { Name: 'payroll-ttl', ServiceID: 'evil', TTL }, `'service:write' on "payroll"`],
+  ["a check on another team's service", { Name: 'c', ServiceID: 'payroll-2', TTL }, `'service:write' on "payroll"`],
   [
-    "what another's checks on another node say",
+    "the server's serfHealth check",
+    { Name: 'serfHealth', ServiceID: 'evil', TTL },
+    'this ID is reserved for the server',
+  ],
+  ['a node check', { Name: 'c', TTL }, `'node:write' on "${SERVER}"`],
+  [
+    "an alias of another team's checks on another node",
     { Name: 'c', ServiceID: 'evil', AliasNode: 'ledger', AliasService: 'payroll-1' },
     `'service:read' on "payroll"`,
   ],
-  ['what the checks of a node say', { Name: 'c', ServiceID: 'evil', AliasNode: 'ledger' }, `'node:read' on "ledger"`],
+  ["an alias of a node's checks", { Name: 'c', ServiceID: 'evil', AliasNode: 'ledger' }, `'node:read' on "ledger"`],
   ['a check of its own service', { Name: 'c', ServiceID: 'evil', TTL }],
 ]
 
-test('the recovery token of an agent opens that agent alone, and nothing that servers decide', async (context) => {
+test("an agent's recovery token grants access to that agent's endpoints only, not to server RPCs", async (context) => {
   const { agent } = await guardedServer(context)
   const ask = (method: string, path: string, token: string, body?: object) =>
     send(agent.ports.http[0] ?? '', { method, path, token, ...(body && { body }) })
@@ -75,7 +87,7 @@ test('the recovery token of an agent opens that agent alone, and nothing that se
   assert.equal((await ask('GET', '/v1/agent/self', secret)).status, 403)
 })
 
-test('a workload registers what is its own with an agent, and nothing else', async (context) => {
+test('a workload can register only its own services and checks with an agent', async (context) => {
   const { agent } = await guardedServer(context)
   const { state } = agent.core
   const token = await new Tokens(state).with(EVIL)

@@ -1,6 +1,6 @@
 /**
- * What an agent already holds for one team, asked for and written over by another: certificates that it has in memory, and
- * the state of health checks, by every way that leads to them.
+ * One team cannot read or overwrite the state that an agent holds for another team, through any route: cached
+ * certificates and health check status.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -19,7 +19,7 @@ async function world(context: Parameters<typeof guardedServer>[0]) {
   return { state, evil, ask }
 }
 
-test('a certificate that the agent has in memory goes to nobody who may not write its service', async (context) => {
+test('a cached leaf certificate is denied to tokens without service:write', async (context) => {
   const { evil, ask } = await world(context)
   const leaf = '/v1/agent/connect/ca/leaf'
   const held = await ask('GET', `${leaf}/payroll`, MANAGEMENT)
@@ -35,7 +35,7 @@ test('a certificate that the agent has in memory goes to nobody who may not writ
   assert.match((await ask('GET', `${leaf}/evil`, evil)).body, /PRIVATE KEY/)
 })
 
-test("nobody changes the state of a health check of another's service", async (context) => {
+test("a token cannot change the health check status of another team's service", async (context) => {
   const { state, evil, ask } = await world(context)
   const ours = { ID: 'payroll-9', Name: 'payroll', Port: 82, Check: { CheckID: CHECK, TTL: '1h', Status: 'passing' } }
   assert.equal((await ask('PUT', '/v1/agent/service/register', MANAGEMENT, ours)).status, 200)

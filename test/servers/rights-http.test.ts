@@ -1,8 +1,10 @@
 /**
- * Every route of the HTTP API, asked without a token, with one that there is not, with another team's, with each that is one
- * right short, and with one of exactly the rights that it takes: who gets in, and what became of a team's records.
+ * ACL enforcement on every HTTP route. Each is called with no token, an unknown token, another team's token, each token
+ * that lacks one permission, and a token with exactly the required permissions. Checks who is allowed and whether the
+ * team's records changed.
  *
- * A row says the rights, as rules; what is one right short is made of them. A route without a row fails the test.
+ * Each row lists the required ACL rules, from which the insufficient tokens are derived. A route without a row fails
+ * the test.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -42,26 +44,26 @@ import {
 } from '../support/rights-world.ts'
 
 interface Row {
-  /** What it takes, each rule of it. */
+  /** The required ACL rules. */
   readonly needs: readonly string[]
-  /** What follows the pattern. */
+  /** Appended to the route pattern. */
   readonly path?: string
   readonly body?: object | string
-  /** What the answer to who may ask has, and no other answer. */
+  /** Matches the response to an authorized request, and no other response. */
   readonly shows?: RegExp
-  /** The status for who may, where it is not 200: the request is one that ends after the rights were asked. */
+  /** Status for an authorized request, if not 200 because the request fails after the ACL check. */
   readonly status?: number
 }
-/** Why everyone may ask. Their answers say nothing of any team all the same. */
+/** A route that requires no permission, with the reason. Its responses must still not reveal any team's data. */
 interface Open {
   readonly open: string
   readonly path?: string
   readonly body?: object | string
 }
 
-const NAMES_ONLY = 'it names datacenters, servers or templates, which are the same for all'
-const FILES = 'the files of the web interface are the same for all'
-const SELF = 'each is told about its own token'
+const NAMES_ONLY = 'it lists datacenters, servers or templates, which are the same for every client'
+const FILES = 'the web interface files are the same for every client'
+const SELF = 'each client learns only about its own token'
 const proxy = { Kind: 'connect-proxy', Proxy: { DestinationServiceName: 'payroll' } }
 const onLedger = { Node: 'ledger', SkipNodeUpdate: true }
 const method = { Type: 'jwt', Description: 'changed', Config: LOGINS }
@@ -69,7 +71,7 @@ const intention = { SourceName: 'hr', DestinationName: 'payroll', Action: 'deny'
 
 const ROWS: Readonly<Record<string, Row | Open>> = {
   'PUT /v1/agent/token/': { needs: [agent('write')], path: 'agent', body: { Token: '' }, shows: /^$/ },
-  'PUT /v1/acl/bootstrap': { open: 'it works once, for whoever sets the datacenter up' },
+  'PUT /v1/acl/bootstrap': { open: 'it works only once, when the datacenter is set up' },
   'GET /v1/acl/replication': { open: NAMES_ONLY },
   'GET /v1/acl/policies': { needs: [acl('read')] },
   'PUT /v1/acl/policy': { needs: [acl('write')], body: { Name: 'made' }, shows: /made/ },
@@ -125,8 +127,11 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
     body: { AuthMethod: 'payroll', BindType: 'role', BindName: 'y' },
   },
   'DELETE /v1/acl/binding-rule/': { needs: [acl('write')], path: OWN_ID, shows: /true/ },
-  'POST /v1/acl/login': { open: 'who logs in has no token yet', body: { AuthMethod: 'none', BearerToken: 'x' } },
-  'POST /v1/acl/logout': { open: 'it ends the token that it comes with, if that came from a login' },
+  'POST /v1/acl/login': {
+    open: 'a client that logs in has no token yet',
+    body: { AuthMethod: 'none', BearerToken: 'x' },
+  },
+  'POST /v1/acl/logout': { open: "it deletes the request's own token, if a login created it" },
 
   'GET /v1/agent/self': { needs: [agent('read')], shows: /NodeName/ },
   'GET /v1/agent/version': { needs: [agent('read')], shows: /HumanVersion/ },
@@ -157,7 +162,7 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'PUT /v1/agent/check/update/': { needs: [service('write')], path: 'payroll-ttl', body: { Status: 'passing' } },
   'GET /v1/agent/health/service/id/': { needs: [service('read')], path: 'payroll-2', status: 503 },
   'GET /v1/agent/health/service/name/': { needs: [service('read')], path: 'payroll', status: 503 },
-  'GET /v1/agent/connect/ca/roots': { open: 'whoever verifies a certificate needs them' },
+  'GET /v1/agent/connect/ca/roots': { open: 'every client that verifies a certificate needs the roots' },
   'GET /v1/agent/connect/ca/leaf/': { needs: [service('write')], path: 'payroll', shows: /PRIVATE KEY/ },
   'POST /v1/agent/connect/authorize': {
     needs: [service('write')],
@@ -273,7 +278,7 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'GET /v1/connect/intentions/': { needs: [service('read')], path: OWN_ID },
   'PUT /v1/connect/intentions/': { needs: [intentions('write')], path: OWN_ID, body: intention, shows: /ID/ },
   'DELETE /v1/connect/intentions/': { needs: [intentions('write')], path: OWN_ID, shows: /true/ },
-  'GET /v1/connect/ca/roots': { open: 'whoever verifies a certificate needs them' },
+  'GET /v1/connect/ca/roots': { open: 'every client that verifies a certificate needs the roots' },
   'GET /v1/connect/ca/configuration': { needs: [operator('write')], shows: /Provider/ },
   'PUT /v1/connect/ca/configuration': {
     needs: [operator('write')],
@@ -297,7 +302,7 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'GET /v1/exported-services': { open: 'there are no peers' },
   'GET /v1/peerings': { open: 'there are no peers' },
   'GET /v1/peering/': { open: 'there are no peers', path: 'x' },
-  'POST /v1/peering/': { open: 'it is refused to everybody', path: 'token' },
+  'POST /v1/peering/': { open: 'it is rejected for every client', path: 'token' },
   'GET /v1/internal/ui/services': { needs: [node('read'), service('read')], shows: /payroll/ },
   'GET /v1/internal/service-dump': { needs: [node('read'), service('read')], shows: /payroll/ },
   'GET /v1/internal/ui/nodes': { needs: [node('read')] },
@@ -356,31 +361,31 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'GET /v1/operator/autopilot/state': { needs: [operator('read')], shows: /Healthy/ },
   'GET /v1/operator/usage': { needs: [operator('read')], shows: /ConnectServiceInstances/ },
   'GET /v1/snapshot': { needs: [acl('write')], shows: /./ },
-  'PUT /v1/snapshot': { needs: [acl('write')], body: 'no ruleset', shows: /./, status: 500 },
+  'PUT /v1/snapshot': { needs: [acl('write')], body: 'not a snapshot', shows: /./, status: 500 },
 }
 
-/** The team's service that this agent runs. */
+/** The team's service that is registered with this agent. */
 const LOCAL_SERVICE = {
-  // Nothing listens at the sidecar's port: the first probe that succeeds would change a record.
+  // Nothing listens on the sidecar's port. A successful probe would change a record.
   ...{ ID: 'payroll-2', Name: 'payroll', Port: 82, Connect: { SidecarService: { Port: 1 } } },
   Check: { CheckID: 'payroll-ttl', TTL: '1h' },
 }
 
-/** The last, because nothing can be asked after it. */
+/** Tested last, because it stops the server. */
 const ENDS_THE_SERVER = 'PUT /v1/agent/leave'
 
-test('every route gives and takes exactly what the rights of the token say', async (context) => {
+test("every route allows exactly what the token's permissions grant", async (context) => {
   const { agent: running } = await guardedServer(context)
   const { state } = running.core
   const address = running.ports.http[0] ?? ''
   const tokens = new Tokens(state)
-  assert.deepEqual([...running.routes].sort(), Object.keys(ROWS).sort(), 'each route has its row')
+  assert.deepEqual([...running.routes].sort(), Object.keys(ROWS).sort(), 'every route has a row')
 
   const put = async (path: string, body?: object) => {
     const said = await send(address, { method: 'PUT', path, token: MANAGEMENT, body })
     assert.equal(said.status, 200, said.body)
   }
-  /** What the agent has of the team, as it was. */
+  /** Resets the team's local state on the agent. */
   const renewLocal = async () => {
     await put('/v1/agent/service/register', LOCAL_SERVICE)
     await put('/v1/agent/maintenance?enable=false')
@@ -424,7 +429,7 @@ test('every route gives and takes exactly what the rights of the token say', asy
       const { status, body } = await ask(right)
       assert.equal(status, row.status ?? 200, body)
       if (method === 'GET' || row.shows !== undefined) assert.match(body, shows)
-      else assert.notDeepEqual(recordsIn(state), before, 'who may does it')
+      else assert.notDeepEqual(recordsIn(state), before, 'an authorized request takes effect')
       if (route === ENDS_THE_SERVER) await running.stopped
       else if (method !== 'GET') await putTeam(state)
       if (route.startsWith('PUT /v1/agent/') && route !== ENDS_THE_SERVER) await renewLocal()

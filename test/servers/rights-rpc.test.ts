@@ -1,9 +1,9 @@
 /**
- * Every operation of the wire, asked as rights-http.test.ts asks the routes: by nobody, with a token that there is not, with
- * another team's, with each that is one right short, and with one of exactly the rights that it takes.
+ * ACL enforcement on every RPC, tested as rights-http.test.ts tests the routes: with no token, an unknown token,
+ * another team's token, each token that lacks one permission, and a token with exactly the required permissions.
  *
- * An operation without a row fails the test. Those that only servers may call are refused to whoever has not shown that it
- * is one, whatever its token.
+ * An operation without a row fails the test. Server-only operations are denied to clients that have not authenticated
+ * as a server, regardless of their token.
  */
 import assert from 'node:assert/strict'
 import { generateKeyPairSync } from 'node:crypto'
@@ -41,18 +41,18 @@ import {
 } from '../support/rights-world.ts'
 
 interface Row {
-  /** What it takes, each rule of it. */
+  /** The required ACL rules. */
   readonly needs: readonly string[]
   /** The arguments, as JSON. */
   readonly args?: object
-  /** Arguments that have no form in JSON. */
+  /** Arguments that cannot be expressed in JSON. */
   readonly made?: object
-  /** What the answer to who may ask has, and no other answer; or the error that comes only after the rights. */
+  /** Matches the response to an authorized request and no other, or an error that occurs only after the ACL check. */
   readonly shows?: RegExp
-  /** It leaves out what the caller may not see, though it is no question to the tables alone. */
+  /** The operation filters its results by ACL, even though it is not a plain state store read. */
   readonly filters?: true
 }
-/** Why everyone may ask. */
+/** An operation that requires no permission, with the reason. */
 interface Open {
   readonly open: string
   readonly args?: object
@@ -61,8 +61,8 @@ interface Open {
 const BY_NAME = { Name: 'payroll' }
 const ON_LEDGER = { Node: 'ledger' }
 const OF_PAYROLL = { ServiceName: 'payroll' }
-const OLD = 'it names what everyone in the mesh knows'
-const SELF = 'each is told about its own token'
+const OLD = 'it returns information that is public within the mesh'
+const SELF = 'each client learns only about its own token'
 const DONE = /^answered/
 const FAILED = /^refused/
 const defaults = { Kind: 'service-defaults', Name: 'payroll', MaxInboundConnections: 5 }
@@ -85,9 +85,12 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'ACL.BindingRuleList': { needs: [acl('read')] },
   'ACL.BindingRuleRead': { needs: [acl('read')], args: { BindingRuleID: OWN_ID } },
   'ACL.BindingRuleSet': { needs: [acl('write')], args: { BindingRule: bindingRule } },
-  'ACL.BootstrapTokens': { open: 'it works once, for whoever sets the datacenter up' },
-  'ACL.Login': { open: 'who logs in has no token yet', args: { Auth: { AuthMethod: 'none', BearerToken: 'x' } } },
-  'ACL.Logout': { open: 'it ends the token that it comes with, if that came from a login' },
+  'ACL.BootstrapTokens': { open: 'it works only once, when the datacenter is set up' },
+  'ACL.Login': {
+    open: 'a client that logs in has no token yet',
+    args: { Auth: { AuthMethod: 'none', BearerToken: 'x' } },
+  },
+  'ACL.Logout': { open: "it deletes the request's own token, if a login created it" },
   'ACL.PolicyBatchRead': { needs: [acl('read')], args: { PolicyIDs: [OWN_ID] } },
   'ACL.PolicyDelete': { needs: [acl('write')], args: { PolicyID: OWN_ID } },
   'ACL.PolicyList': { needs: [acl('read')] },
@@ -136,9 +139,9 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'Internal.AssignManualServiceVIPs': { needs: [mesh('write')], args: { Service: 'payroll' }, shows: DONE },
   'Internal.CatalogOverview': { needs: [operator('read')], shows: DONE },
   'Internal.EventFire': { needs: [event('write')], args: BY_NAME, shows: DONE },
-  'Internal.ExportedPeeredServices': { open: 'there are no peers to say anything of' },
-  'Internal.ExportedServicesForPeer': { open: 'there are no peers to say anything of', args: { PeerName: 'x' } },
-  'Internal.PeeredUpstreams': { open: 'there are no peers to say anything of' },
+  'Internal.ExportedPeeredServices': { open: 'there are no peers' },
+  'Internal.ExportedServicesForPeer': { open: 'there are no peers', args: { PeerName: 'x' } },
+  'Internal.PeeredUpstreams': { open: 'there are no peers' },
   'Internal.GatewayIntentions': {
     needs: [exit('read'), intentions('read')],
     args: { Match: { Entries: [{ Name: 'exit' }] } },
@@ -179,7 +182,7 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
 
   'ConnectCA.ConfigurationGet': { needs: [operator('write')], shows: DONE },
   'ConnectCA.ConfigurationSet': { needs: [operator('write')], args: { Config: { Provider: 'none' } }, shows: /./ },
-  'ConnectCA.Roots': { open: 'whoever verifies a certificate needs them' },
+  'ConnectCA.Roots': { open: 'every client that verifies a certificate needs the roots' },
   'ConnectCA.Sign': { needs: [service('write')], args: { CSR }, shows: /trust domain|CERTIFICATE/ },
   'ConnectCA.SignIntermediate': { needs: [operator('write')], args: { CSR }, shows: /./ },
 
@@ -251,24 +254,24 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
   'Operator.Usage': { needs: [operator('read')], shows: DONE },
   'Operator.TransferLeader': { needs: [operator('write')], shows: FAILED },
   'Hanse.StandDown': { needs: [operator('write')], args: { HoldOffMs: 0 }, shows: DONE },
-  'Hanse.CopyNow': { open: 'that what is new is copied, which happens by itself a moment later' },
-  'Hanse.ReplicationStatus': { open: 'how far copies are, without what is in them' },
+  'Hanse.CopyNow': { open: 'it only triggers replication that would run a moment later anyway' },
+  'Hanse.ReplicationStatus': { open: 'it reports replication progress but no replicated data' },
   'Hanse.FederationStatus': { needs: [agent('read')], shows: /dc1/ },
   'Hanse.Proxies': { needs: [service('read')], args: { Service: 'payroll' }, shows: DONE },
   'Hanse.OwnProxies': { needs: [service('read')], args: { Service: 'payroll' }, shows: DONE },
   'Hanse.ACLPreview': { needs: [acl('read')], args: { Rules: 'operator = "read"' }, shows: DONE },
   'Hanse.VirtualUpstreams': { needs: [service('read')], args: OF_PAYROLL, shows: DONE },
-  'Hanse.DataSet': { open: 'a random ID, by which servers notice that they do not share their data' },
+  'Hanse.DataSet': { open: 'a random ID, with which servers detect that they do not share a store' },
   'Hanse.FollowPrimary': { needs: [operator('write')], args: { ClusterID: 'none' }, shows: FAILED },
   'Hanse.History': {
-    open: 'what has changed, and how much traffic there is, for servers that tell it to who may know',
+    open: 'it returns changes and traffic to other servers, which authorize their own clients',
   },
   'Hanse.GatewayTraffic': {
     needs: [on('event', 'mesh-gateway-traffic')('write')],
     args: { Service: 'mesh-gateway', Address: '10.0.0.1:8443' },
     shows: DONE,
   },
-  'Hanse.PrimaryGateways': { open: 'the certificate says who may, not the token' },
+  'Hanse.PrimaryGateways': { open: 'authorized by certificate, not by token' },
   'Status.Leader': { open: OLD },
   'Status.Peers': { open: OLD },
   'Status.Ping': { open: OLD },
@@ -280,13 +283,13 @@ function bytesOf({ args: kind }: AnyOperation, row: Row | Open, Token: string): 
   return encode(kind, { ...json, ...('made' in row ? row.made : {}), Token })
 }
 
-test('every operation gives and takes exactly what the rights of the token say', async (context) => {
+test("every RPC allows exactly what the token's permissions grant", async (context) => {
   const { agent } = await guardedServer(context)
   const { state, endpoints } = agent.core
   const tokens = new Tokens(state)
   const foreign = await tokens.with(FOREIGN_RULES)
   const operations = [...endpoints.operations]
-  assert.deepEqual(operations.map(({ name }) => name).sort(), Object.keys(ROWS).sort(), 'each operation has its row')
+  assert.deepEqual(operations.map(({ name }) => name).sort(), Object.keys(ROWS).sort(), 'every operation has a row')
   await putTeam(state)
 
   for (const operation of operations) {
@@ -309,7 +312,7 @@ test('every operation gives and takes exactly what the rights of the token say',
 
       if (operation.callers !== undefined) {
         assert.match(await call(right, false), /^refused.*server/)
-        unchanged('who is no server')
+        unchanged('a non-server')
       }
       if ('open' in row) {
         for (const token of ['', UNKNOWN, foreign]) assert.doesNotMatch(await call(token, true), TEAM)

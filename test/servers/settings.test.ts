@@ -1,5 +1,5 @@
 /**
- * Settings of a server's configuration on their way to what they are about: asked of running servers.
+ * Checks on running servers that configuration settings take effect.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -15,27 +15,23 @@ async function json<T>({ client }: TestServer, path: string): Promise<T> {
   return JSON.parse(String(body)) as T
 }
 
-test(
-  'disable_coordinates keeps the coordinate of its server, and of no other, out of the catalog',
-  limit,
-  async (context) => {
-    const datacenter = await testServers(context)
-    const silent = await datacenter.start('s1', { disable_coordinates: true })
-    const other = await datacenter.start('s2')
-    await eventually('the one that began later has told its own', async () => {
-      for (const server of [silent, other]) {
-        const known = await json<{ Node: string }[]>(server, '/v1/coordinate/nodes')
-        assert.deepEqual(
-          known.map(({ Node }) => Node),
-          ['s2'],
-        )
-      }
-    })
-  },
-)
+test("disable_coordinates keeps only that server's coordinate out of the catalog", limit, async (context) => {
+  const datacenter = await testServers(context)
+  const silent = await datacenter.start('s1', { disable_coordinates: true })
+  const other = await datacenter.start('s2')
+  await eventually('the second server has published its coordinate', async () => {
+    for (const server of [silent, other]) {
+      const known = await json<{ Node: string }[]>(server, '/v1/coordinate/nodes')
+      assert.deepEqual(
+        known.map(({ Node }) => Node),
+        ['s2'],
+      )
+    }
+  })
+})
 
 test(
-  'what is kept of checks, how long reads wait, how large headers may be and the first config entries are as configured',
+  'the settings for check output, query wait times, header size and bootstrap config entries take effect',
   limit,
   async (context) => {
     const datacenter = await testServers(context)
@@ -61,7 +57,7 @@ test(
   },
 )
 
-test('what guards by its old name, or by one of its own, guards', limit, async (context) => {
+test('security settings take effect, including those with legacy names', limit, async (context) => {
   const datacenter = await testServers(context)
   const management = '11111111-2222-3333-4444-555555555555'
   const server = await datacenter.start('s1', {
@@ -80,7 +76,7 @@ test('what guards by its old name, or by one of its own, guards', limit, async (
   assert.equal(JSON.parse(String(asked.body)).Config.LeafCertTTL, '5h')
 })
 
-test('kv_max_value_size is the limit for values, whichever way they come', limit, async (context) => {
+test('kv_max_value_size limits values written by PUT, transaction or RPC', limit, async (context) => {
   const most = 983_040
   const raised = { limits: { kv_max_value_size: most, txn_max_req_len: 2_000_000 } }
   const server = await (await testServers(context)).start('s1', raised)
@@ -101,7 +97,7 @@ test('kv_max_value_size is the limit for values, whichever way they come', limit
   }
   const { body } = await server.client.expect('GET', '/v1/snapshot')
 
-  // What one datacenter has taken another one restores, though it takes no more of that size.
+  // Another datacenter can restore these values, even though its own limit rejects new writes of that size.
   const other = await (await testServers(context)).start('s1')
   await other.client.expect('PUT', '/v1/snapshot', { body })
   for (const way of Object.keys(ways)) {

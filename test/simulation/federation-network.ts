@@ -1,8 +1,10 @@
 /**
- * A federation in memory: the WAN pool of its servers, whose messages pass mesh gateways as each server chooses them, and the
- * federation states that secondaries copy from the primary. Joins, the choice of gateways and copying are the product's own.
+ * An in-memory federation: the servers' WAN pool, whose messages pass through the mesh gateways that each server
+ * selects, and the federation states that secondaries replicate from the primary. Joining, gateway selection and
+ * replication use the production code.
  *
- * How a datacenter tells the primary of its gateways works on tables and has tests of its own: here it is told once a second.
+ * Publishing a datacenter's gateways to the primary needs the state store and has its own tests. Here it is simulated
+ * once a second.
  */
 import { Metrics, type Random, seededRandom, silentLogger } from '#base'
 import { CheckServiceNode, FederationState, Node, NodeService } from '#codec'
@@ -25,28 +27,28 @@ const GATEWAY_PORT = 443
 const WAN_PORT = 8302
 const MAX_GATEWAYS_TRIED = 4
 const TELL_MS = 1_000
-/** Between two moments at which promises go on. */
+/** Simulated time between yields to pending promises. */
 const STEP_MS = 100
 const LOST_CALL_MS = 1_000
 
 export interface SimDatacenter {
   readonly name: string
   readonly servers: readonly SimNode[]
-  /** Where its gateway listens now; undefined while it is down. */
+  /** The gateway's current address, or undefined while it is down. */
   gateway: string | undefined
-  /** Where the gateway of the primary was when it was set up. */
+  /** The address of the primary's gateway when this datacenter was set up. */
   readonly configured: string | undefined
-  /** What its store holds: copies in a secondary. */
+  /** The federation states in its store. In a secondary, these are replicated. */
   states: Map<string, FederationState>
   index: number
 }
 
-/** What a running server has beside its member of the pool; a restart makes it anew. */
+/** A running server's state apart from its pool member. It is recreated on restart. */
 interface Running {
   readonly locator: GatewayLocator
   readonly reachability: Reachability
   readonly rejoin: WanRejoin
-  /** The primary's gateway that it was told of directly. */
+  /** The gateway address that the primary last pushed to this server. */
   pushed: string | undefined
   stop(): void
 }
@@ -66,9 +68,9 @@ export class FederationNetwork {
   readonly #lists = new Map<SimNode, { readonly events: number; readonly members: readonly Member[] }>()
   readonly #replicators: Replicator<FederationState>[] = []
   readonly #waiting = new Set<() => void>()
-  /** Datacenters that nobody outside reaches. */
+  /** Datacenters that are unreachable from outside. */
   readonly cutOff = new Set<string>()
-  /** States that secondaries were sent. */
+  /** Number of states replicated to secondaries. */
   copied = 0
   #addresses = 0
 
@@ -77,7 +79,7 @@ export class FederationNetwork {
     this.pool = new GossipNetwork({ seed, ...options, tags: tagsOf, route: (from, to) => this.#route(from, to) })
   }
 
-  /** Its gateway is there, and its servers begin to look for the primary. */
+  /** Adds a datacenter with a running gateway. Its servers start joining the primary. */
   add(name: string, servers: number): SimDatacenter {
     const nodes = Array.from({ length: servers }, (_, index) => this.pool.add(`s${index + 1}.${name}`))
     const configured = this.datacenters.get(PRIMARY)?.gateway
@@ -90,7 +92,7 @@ export class FederationNetwork {
     return datacenter
   }
 
-  /** The gateway goes, and comes back at an address that nobody knows yet. */
+  /** Restarts the gateway at an address that no other datacenter knows yet. */
   moveGateway(datacenter: SimDatacenter): void {
     this.stopGateway(datacenter)
     const address = `198.51.${this.#addresses >> 8}.${this.#addresses++ & 255}`
@@ -118,7 +120,7 @@ export class FederationNetwork {
     if (datacenter) this.#start(node, datacenter)
   }
 
-  /** Ends all that runs beside the pool. */
+  /** Stops all background tasks other than the pool. */
   stop(): void {
     for (const running of this.#running.values()) running.stop()
     for (const replicator of this.#replicators) replicator.stop()
@@ -136,12 +138,12 @@ export class FederationNetwork {
     return condition()
   }
 
-  /** Whether all servers run and none is cut off. */
+  /** Whether all servers are running and no datacenter is cut off. */
   get isWhole(): boolean {
     return this.cutOff.size === 0 && this.pool.living().length === this.pool.nodes.size
   }
 
-  /** What living servers do not know of others that live, one line for each that misses something. */
+  /** One line for each live server that is missing a live server or a current gateway address. */
   missing(): string[] {
     const living = this.pool.living()
     const primary = this.datacenters.get(PRIMARY)
@@ -197,7 +199,7 @@ export class FederationNetwork {
     this.#follow(datacenter)
   }
 
-  /** The pool of its own datacenter, where the servers that live know each other. */
+  /** The datacenter's LAN pool, in which all live servers know each other. */
   #lan(node: SimNode, { servers }: SimDatacenter): ConstructorParameters<typeof WanFlood>[1]['lan'] {
     const short = (name: string) => name.slice(0, name.indexOf('.'))
     const members = () =>
@@ -208,7 +210,7 @@ export class FederationNetwork {
     return { localName: short(node.name), members, on: () => () => {} }
   }
 
-  /** The same list until a member changes, as the product's. */
+  /** Returns the same array until a member changes, as the production code does. */
   #members(node: SimNode): readonly Member[] {
     const known = this.#lists.get(node)
     if (known?.events === node.events.length) return known.members
@@ -217,7 +219,7 @@ export class FederationNetwork {
     return members
   }
 
-  /** Its servers hear of a change in the store. */
+  /** Notifies the datacenter's servers of a change in the store. */
   #follow({ name, servers, states }: SimDatacenter): void {
     const others = [...states.values()].filter(({ Datacenter }) => Datacenter !== name && Datacenter !== PRIMARY)
     for (const node of servers) {
@@ -227,7 +229,7 @@ export class FederationNetwork {
     }
   }
 
-  /** Whoever gets what a server sends to a member; undefined where no gateway leads there. */
+  /** Returns the node that receives a server's message, or undefined if no gateway routes to it. */
   #route(from: SimNode, to: Destination): SimNode | undefined {
     const here = datacenterOf(from.name)
     const there = datacenterOf(to.name)
@@ -246,19 +248,19 @@ export class FederationNetwork {
         reachability.gatewaySucceeded(there, address)
         return target
       }
-      reachability.gatewayFailed(there, address, new Error('no way'))
+      reachability.gatewayFailed(there, address, new Error('no route'))
     }
     return undefined
   }
 
-  /** A gateway of our own passes on to those of other datacenters that our servers know. */
+  /** A local gateway forwards to the remote gateways that the local servers know. */
   #leadsTo(there: string, host: string, here: string, locator: GatewayLocator): boolean {
     const at = this.#gateways.get(host)?.name
     if (at !== here) return at === there
     return locator.of(there).some((gateway) => this.#gateways.get(gateway.host)?.name === there)
   }
 
-  /** The living server of a datacenter that leads, and whether it reaches the primary. */
+  /** The datacenter's live leader, and whether it can reach the primary. */
   #leader({ servers }: SimDatacenter): { leader: SimNode; reaches: boolean } | undefined {
     const leader = servers.find(({ alive }) => alive)
     if (!leader) return undefined
@@ -280,7 +282,7 @@ export class FederationNetwork {
     for (const wake of this.#waiting) wake()
   }
 
-  /** The primary tells every server of a secondary where its gateway is now, until it has heard. */
+  /** The primary pushes its current gateway address to every secondary server until that server has received it. */
   #push(primary: SimDatacenter): void {
     const from = primary.servers.find(({ alive }) => alive)
     const { gateway } = primary
@@ -331,7 +333,7 @@ export class FederationNetwork {
     replicator.start()
   }
 
-  /** A blocking query, which ends with an error once the way to the primary is lost. */
+  /** A blocking query that fails once the primary is unreachable. */
   async #list(datacenter: SimDatacenter, minIndex: number, signal: AbortSignal): Promise<PrimaryList<FederationState>> {
     for (;;) {
       const primary = this.datacenters.get(PRIMARY)

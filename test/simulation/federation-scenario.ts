@@ -1,6 +1,6 @@
 /**
- * A handful of datacenters to which a seed does what happens to federations: lost datagrams, datacenters that are cut off, gateways
- * that go and move, servers that restart. Once there is peace, every server must see all others and know all gateways.
+ * A few datacenters with seeded fault injection: packet loss, partitioned datacenters, gateways that stop and move, and
+ * server restarts. After the faults stop, every server must see all others and know all gateways.
  */
 import assert from 'node:assert/strict'
 import { type Random, seededRandom } from '#base'
@@ -12,17 +12,17 @@ const FAULTS = 8
 const MAX_FAULT_MS = 20_000
 const SETTLED_MS = 240_000
 const CALM_MS = 20_000
-/** Several times a minute what else happens every minute or two, so that a seed takes moments. */
+/** Shorter than the defaults of a minute or two, so that a seed runs quickly. */
 const TIMING = { probeIntervalMs: 1_000, probeTimeoutMs: 500, pushPullIntervalMs: 10_000, reconnectIntervalMs: 5_000 }
 
 export class FederationScenario {
   readonly #network: FederationNetwork
   readonly #random: Random
   readonly #log: (text: string) => void
-  /** Whose gateways have moved since all agreed last. */
+  /** Whose gateways have moved since the federation last converged. */
   #moved: 'nobody' | 'primary' | 'secondaries' = 'nobody'
 
-  /** @param log - is told all that is done to the federation */
+  /** @param log - receives a line for each action on the federation */
   constructor(seed: number, log: (text: string) => void) {
     this.#random = seededRandom(seed)
     const lossShare = this.#random.float() < 0.5 ? 0 : this.#random.float() * 0.1
@@ -31,7 +31,7 @@ export class FederationScenario {
     this.#log(`${Math.round(lossShare * 100)} % of all datagrams are lost`)
   }
 
-  /** @throws AssertionError that says what did not come true */
+  /** @throws AssertionError that describes the violated expectation */
   async run(): Promise<void> {
     const count = 2 + this.#random.int(MAX_DATACENTERS - 1)
     for (let index = 1; index <= count; index++) {
@@ -47,7 +47,7 @@ export class FederationScenario {
     this.#heal()
     await this.#settle('after the faults')
     await this.#network.run(CALM_MS)
-    assert.deepEqual(this.#network.missing(), [], 'servers are lost again while nothing happens')
+    assert.deepEqual(this.#network.missing(), [], 'the federation lost servers without any fault')
     this.#network.stop()
   }
 
@@ -68,12 +68,15 @@ export class FederationScenario {
       this.#log(`${node.name} is killed`)
       network.kill(node)
     } else if (chance < 0.7) {
-      this.#log(`${node.name} starts again`)
+      this.#log(`${node.name} restarts`)
       network.restart(node)
     } else this.#move(datacenter)
   }
 
-  /** The primary and a secondary that move before they have heard of each other have lost each other, until somebody configures it. */
+  /**
+   * If the primary and a secondary both move before either learns the other's new address, they stay disconnected until
+   * an operator reconfigures them. The scenario avoids that case.
+   */
   #move(datacenter: SimDatacenter): void {
     const who = datacenter.name === PRIMARY ? 'primary' : 'secondaries'
     if (this.#moved !== 'nobody' && this.#moved !== who) return
@@ -83,7 +86,7 @@ export class FederationScenario {
   }
 
   #heal(): void {
-    this.#log('peace')
+    this.#log('faults stop')
     this.#network.cutOff.clear()
     for (const { servers } of this.#network.datacenters.values()) {
       for (const node of servers) if (!node.alive) this.#network.restart(node)
@@ -93,6 +96,6 @@ export class FederationScenario {
   async #settle(when: string): Promise<void> {
     await this.#network.runUntil(() => this.#network.missing().length === 0, SETTLED_MS)
     assert.deepEqual(this.#network.missing(), [], `${when}, servers or gateways are not known`)
-    this.#log(`all agree ${when}`)
+    this.#log(`converged ${when}`)
   }
 }
