@@ -1,5 +1,5 @@
 /**
- * Metrics as servers of statsd and DogStatsD receive them.
+ * Tests the metrics that statsd and DogStatsD servers receive.
  */
 import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
@@ -7,7 +7,7 @@ import { type TestContext, test } from 'node:test'
 import { ManualClock, Metrics, silentLogger } from '#base'
 import { SEND_INTERVAL_MS, type StatsdOptions, StatsdSender } from './statsd.ts'
 
-/** A server, and an agent that sends to it: what arrives of one interval. */
+/** Starts a statsd server and a sender. `interval()` returns the lines received in one flush interval. */
 async function sending(t: TestContext, options: Omit<StatsdOptions, 'server'>) {
   const server = createSocket('udp4')
   await new Promise<void>((resolve) => server.bind(0, '127.0.0.1', resolve))
@@ -23,7 +23,7 @@ async function sending(t: TestContext, options: Omit<StatsdOptions, 'server'>) {
   server.on('message', (datagram) => seen.push(datagram))
   const interval = async (): Promise<string[]> => {
     seen = []
-    // The last metric to be sent: once it is here, all are.
+    // A sentinel: this metric is sent last, so its arrival means that all others have arrived.
     metrics.sample('end', 0)
     clock.advance(SEND_INTERVAL_MS)
     while (!seen.at(-1)?.toString().includes('end:0|ms')) await new Promise((resolve) => setTimeout(resolve, 5))
@@ -34,7 +34,7 @@ async function sending(t: TestContext, options: Omit<StatsdOptions, 'server'>) {
   return { metrics, interval }
 }
 
-test('a statsd server gets gauges, what was added to counters, and each time, with labels in the names', async (t) => {
+test('statsd receives gauges, counter deltas and every timing, with labels in the names', async (t) => {
   const { metrics, interval } = await sending(t, { hostname: 'host-1' })
   metrics.gauge('consul.state.nodes', 3, { datacenter: 'dc1' })
   metrics.gauge('hanse.lag', -1)
@@ -49,7 +49,7 @@ test('a statsd server gets gauges, what was added to counters, and each time, wi
   assert.deepEqual(await interval(), ['consul.host-1.state.nodes.dc1:3|g', 'consul.raft.apply:5|c'])
 })
 
-test('a server that knows tags gets the labels as tags, beside those of the configuration', async (t) => {
+test('DogStatsD receives labels as tags, along with the configured tags', async (t) => {
   const { metrics, interval } = await sending(t, { tags: ['env:prod'], hostname: 'host-1' })
   metrics.gauge('consul.state.nodes', 3, { datacenter: 'dc1' })
   metrics.count('consul.joins', 1, { who: 'a|b,c #d' })
@@ -59,7 +59,7 @@ test('a server that knows tags gets the labels as tags, beside those of the conf
   ])
 })
 
-test('of very many times those that are kept stand for the others', async (t) => {
+test('a large number of timings is sampled, and sent with its sample rate', async (t) => {
   const { metrics, interval } = await sending(t, {})
   for (let round = 0; round < 1280; round++) metrics.sample('consul.kvs.apply', 2)
   const lines = await interval()

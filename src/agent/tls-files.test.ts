@@ -1,5 +1,5 @@
 /**
- * Certificates in real files: what is taken, and which file is named when one is wrong.
+ * Tests loading TLS certificates from real files, and which file an error names.
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -65,7 +65,7 @@ test('loadIdentity() reads certificate, key and CA, from a file or a directory',
   assert.equal(identity?.caPem.match(/BEGIN CERTIFICATE/g)?.length, 2)
 })
 
-test('loadIdentity() is none without a certificate, and takes one without a CA', () => {
+test('loadIdentity() returns undefined without a certificate, and accepts a certificate without a CA', () => {
   assert.equal(loadIdentity({ ...GOOD, certFile: '' }, [NAME], systemClock), undefined)
   assert.equal(loadIdentity({ ...GOOD, keyFile: '' }, [NAME], systemClock), undefined)
   assert.equal(loadIdentity({ ...GOOD, caFile: '' }, [], systemClock)?.caPem, '')
@@ -79,12 +79,12 @@ test('loadIdentity() names the setting and the file that cannot be read', () => 
   ] as const) {
     const { code, message } = fault({ [key]: join(folder, 'none') })
     assert.equal(code, 'TLS_FILE_UNREADABLE')
-    assert.match(message, new RegExp(`^Read ${setting} "${join(folder, 'none')}": `))
+    assert.match(message, new RegExp(`^Failed to read ${setting} "${join(folder, 'none')}": `))
   }
-  assert.match(fault({ caFile: '', caPath: join(folder, 'none') }).message, /^Read ca_path /)
+  assert.match(fault({ caFile: '', caPath: join(folder, 'none') }).message, /^Failed to read ca_path /)
 })
 
-test('loadIdentity() names the file that is wrong: foreign, expired, without a name, no PEM, no key of it', () => {
+test('loadIdentity() names the invalid file: wrong CA, expired, missing name, not PEM, mismatched key', () => {
   const day = 86_400_000
   const late = new ManualClock(0, systemClock.wallMs() + 3 * day)
   for (const { code, message } of [
@@ -102,15 +102,15 @@ test('loadIdentity() names the file that is wrong: foreign, expired, without a n
   }
 })
 
-test('loadIdentity() refuses a CA that is named and has no certificate, for which the public ones would be trusted', () => {
+test('loadIdentity() rejects an empty CA file or directory, which would make it trust the public CAs', () => {
   const empty = file('empty.pem', '')
-  assert.match(fault({ caFile: empty }).message, /^Read ca_file ".*empty\.pem": it is empty/)
-  assert.throws(() => readTlsFile('store.etcd.ca_file', empty), /it is empty/)
+  assert.match(fault({ caFile: empty }).message, /^Failed to read ca_file ".*empty\.pem": the file is empty/)
+  assert.throws(() => readTlsFile('store.etcd.ca_file', empty), /the file is empty/)
   const path = join(folder, 'no-cas')
   mkdirSync(path)
   for (const name of ['README', 'empty.pem']) {
     writeFileSync(join(path, name), '')
-    assert.match(fault({ caFile: '', caPath: path }).message, /^Read ca_path .*\*\.pem or \*\.crt/)
+    assert.match(fault({ caFile: '', caPath: path }).message, /^Failed to read ca_path .*\*\.pem or \*\.crt/)
   }
   writeFileSync(join(path, 'ca.crt'), ca.certPem)
   assert.ok(loadIdentity({ ...GOOD, caFile: '', caPath: path }, [], systemClock)?.caPem.includes(ca.certPem))

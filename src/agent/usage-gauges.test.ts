@@ -1,5 +1,5 @@
 /**
- * The gauges that dashboards of Consul show of a datacenter.
+ * Tests the datacenter usage gauges that Consul dashboards display.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -25,7 +25,7 @@ function proxy(id: string, dataPlane: ConnectedProxy['dataPlane'], ...refused: r
   return { id, node: 'n1', dataPlane, version: '', sinceMs: 0, refusals, told: () => undefined }
 }
 
-test('gauges tell what the catalog and the store hold, who is a member, and how much memory is used', async (t) => {
+test('gauges report catalog and store contents, member counts and memory use', async (t) => {
   const [clock, metrics] = [new ManualClock(), new Metrics()]
   const engine = await openMemory()
   const state = await State.open({ engine, clock, log: silentLogger, metrics, datacenter: 'dc1' })
@@ -63,11 +63,11 @@ test('gauges tell what the catalog and the store hold, who is a member, and how 
   assert.equal(value('consul.state.config_entries', { kind: 'service-defaults' }), 0)
 })
 
-test('a catalog that takes long to count is counted seldom', async (t) => {
+test('a catalog that is slow to count is counted less often', async (t) => {
   const engine = await openMemory()
   const metrics = new Metrics()
   const state = await State.open({ engine, clock: new ManualClock(), log: silentLogger, metrics, datacenter: 'dc1' })
-  /** Each look at the clock takes 20 ms, and so does counting. */
+  /** Each clock read advances the time by 20 ms, so counting appears to take 20 ms. */
   class SlowClock extends ManualClock {
     #looksMs = 0
     override nowMs(): number {
@@ -91,7 +91,7 @@ test('a catalog that takes long to count is counted seldom', async (t) => {
   assert.equal(keys(), 1)
 })
 
-test('gauges tell how many proxies follow the server, and how much they go without', async (t) => {
+test('gauges report the connected proxies and the resources that they rejected', async (t) => {
   const [engine, clock, metrics] = [await openMemory(), new ManualClock(), new Metrics()]
   const state = await State.open({ engine, clock, log: silentLogger, metrics, datacenter: 'dc1' })
   let following = [proxy('a', 'envoy', 'public_listener', 'api'), proxy('b', 'envoy', 'api'), proxy('c', 'built-in')]

@@ -1,4 +1,6 @@
-/** Which user events an agent keeps: those for its node, services and tags, the newest 256, whatever else arrives. */
+/**
+ * Tests the user event buffer: it keeps the latest 256 events that match the agent's node, services and tags.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Metrics, silentLogger } from '#base'
@@ -28,7 +30,7 @@ function setting(services: readonly NodeService[] = []) {
 
 const web = NodeService.of({ ID: 'web1', Service: 'web', Tags: ['v1', 'blue'] })
 
-test('events for this node, its services and their tags are kept, others not', () => {
+test('only events whose filters match this node, its services and their tags are kept', () => {
   const cases: [Partial<UserEvent>, boolean][] = [
     [{}, true],
     [{ NodeFilter: 's' }, true],
@@ -48,7 +50,7 @@ test('events for this node, its services and their tags are kept, others not', (
   }
 })
 
-test('the newest events are kept with their Lamport time, and listeners hear of each', () => {
+test('the latest events are kept with their Lamport time, and listeners are notified of each', () => {
   const { events, fire } = setting()
   let heard = 0
   const cancel = events.onEvent(() => heard++)
@@ -65,7 +67,7 @@ test('the newest events are kept with their Lamport time, and listeners hear of 
   assert.notEqual(events.list().at(-1)?.ID, 'late')
 })
 
-test('what cannot be read is counted and left out, and messages of other sorts are none of ours', () => {
+test('malformed events are counted and dropped, and other gossip events are ignored', () => {
   const { events, metrics, arrive, fire } = setting()
   arrive('consul:new-leader', Buffer.from('s2'))
   assert.equal(metrics.counters.get('hanse.agent.events_unreadable'), undefined)

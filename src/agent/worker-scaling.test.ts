@@ -1,5 +1,5 @@
 /**
- * Readers follow the load, within the limits of CPU and memory.
+ * Tests that worker threads scale with the load, within CPU and memory limits.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -12,7 +12,7 @@ async function scaled(wanted: number | undefined, given: { ownMiB: number; limit
   const machine = { limitMiB: Number.POSITIVE_INFINITY, cores: 32, busy: 1, ...given }
   const clock = new ManualClock()
   const http = { cachedResponseCount: 0 }
-  /** The allocator keeps the memory of threads that have ended. */
+  /** The allocator retains the memory of threads that have exited. */
   let peak = 0
   const readers = {
     count: 0,
@@ -36,7 +36,7 @@ async function scaled(wanted: number | undefined, given: { ownMiB: number; limit
     busyShare: () => machine.busy,
   }
   await startWorkerScaling(readers, wanted, { clock, log: silentLogger, http, dns: { answeredAtOnce: 0 }, resources })
-  /** @returns the number of readers after that load */
+  /** @returns the number of worker threads after that load */
   const load = async (perS: number, forMs = IDLE_MS) => {
     for (let ms = 0; ms < forMs; ms += SCALING_INTERVAL_MS) {
       const servedCount = (perS * SCALING_INTERVAL_MS) / 1_000
@@ -50,7 +50,7 @@ async function scaled(wanted: number | undefined, given: { ownMiB: number; limit
   return { machine, readers, resources, load }
 }
 
-test('readers start when cached reads keep the server busy, run while the load lasts, and stop after it', async () => {
+test('worker threads start when cached reads keep the server busy, and stop when the load ends', async () => {
   const { machine, load } = await scaled(undefined, { ownMiB: 1_000, cores: 4 })
   assert.equal(await load(100), 0)
   machine.busy = 0.1
@@ -65,7 +65,7 @@ test('readers start when cached reads keep the server busy, run while the load l
   assert.equal(await load(20_000), 3)
 })
 
-test('readers add at most half of the memory of the server, also after stopping and starting again', async () => {
+test("worker threads add at most half of the server's memory, also after stopping and restarting", async () => {
   for (const wanted of [15, undefined]) {
     const { machine, resources, load } = await scaled(wanted, { ownMiB: 110 })
     for (const [ownMiB, count] of [
@@ -82,7 +82,7 @@ test('readers add at most half of the memory of the server, also after stopping 
   }
 })
 
-test('configured readers run from the start, and stay clear of the memory limit', async () => {
+test('configured worker threads run from the start, and stay below the memory limit', async () => {
   assert.equal((await scaled(3, { ownMiB: 110, cores: 1 })).readers.count, 3)
   assert.equal(await (await scaled(15, { ownMiB: 160, limitMiB: 256 })).load(20_000), 2)
   assert.equal(await (await scaled(15, { ownMiB: 200, limitMiB: 256 })).load(20_000), 0)

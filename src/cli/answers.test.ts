@@ -1,5 +1,5 @@
 /**
- * Answers of an agent are outside data: whatever they hold, a command shows them or refuses them in its own frame.
+ * Fuzzes agent responses, which are untrusted input: a command must print them or fail with its own error prefix.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -35,7 +35,7 @@ function anything(random: Random, depth: number): unknown {
   return Object.fromEntries(entries)
 }
 
-test('shapes of answers only ever refuse with JSON_TYPE, for any JSON', () => {
+test('response schemas only throw JSON_TYPE, for any JSON', () => {
   const random = seededRandom(11)
   const questions: readonly ApiResource<unknown>[] = [MEMBERS, AGENT_SELF, FEDERATION_STATUS]
   for (let round = 0; round < ROUNDS; round++) {
@@ -50,7 +50,7 @@ test('shapes of answers only ever refuse with JSON_TYPE, for any JSON', () => {
   }
 })
 
-test('a command ends with a status and a framed error for any answer', async () => {
+test('a command exits with a valid status and a prefixed error for any response', async () => {
   const random = seededRandom(12)
   for (let round = 0; round < 60; round++) {
     const body = random.int(5) === 0 ? random.bytes(40) : JSON.stringify(anything(random, 0))

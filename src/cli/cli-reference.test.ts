@@ -1,11 +1,11 @@
 /**
- * Holds docs/cli.md equal to the commands.
+ * Checks that docs/cli.md matches the commands.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { renderCliReference } from './cli-reference.ts'
 
-test('docs/cli.md is what the commands say (node src/cli/cli-reference.ts > docs/cli.md)', async () => {
+test('docs/cli.md matches the commands (node src/cli/cli-reference.ts > docs/cli.md)', async () => {
   assert.equal(readFileSync(new URL('../../docs/cli.md', import.meta.url), 'utf8'), await renderCliReference())
 })

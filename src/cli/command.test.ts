@@ -1,5 +1,5 @@
 /**
- * Flags as Go reads them, the nearest word, and that no command line whatever can do more than be refused.
+ * Tests Go-style flag parsing and closest-match suggestions, and fuzzes command lines.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -16,7 +16,7 @@ const SPECS: FlagSpecs = {
 const refused = (code: string, message?: RegExp) => (error: unknown) =>
   error instanceof HanseError && error.code === code && (message === undefined || message.test(error.message))
 
-test('parseFlags() takes -flag value, -flag=value, --flag, and a boolean flag without a value of its own', () => {
+test('parseFlags() accepts -flag value, -flag=value, --flag, and a boolean flag without a value', () => {
   const { flags, args } = parseFlags(
     ['-name', 'a', '--port=80', '-wan', '-tag=x=y', '-tag', 'z', 'rest', '-wan'],
     SPECS,
@@ -28,19 +28,19 @@ test('parseFlags() takes -flag value, -flag=value, --flag, and a boolean flag wi
   assert.deepEqual(args, ['rest', '-wan'])
 })
 
-test('parseFlags() ends at -- and at a single dash', () => {
+test('parseFlags() stops at -- and at a single dash', () => {
   assert.deepEqual(parseFlags(['-wan', '--', '-name'], SPECS).args, ['-name'])
   assert.deepEqual(parseFlags(['-', '-wan'], SPECS).args, ['-', '-wan'])
 })
 
-test('parseFlags() reads flags behind arguments only for commands that allow it', () => {
+test('parseFlags() reads flags after arguments only for commands that allow it', () => {
   const specs = { dc: { kind: 'string', help: '' } } as const
   assert.deepEqual(parseFlags(['FILE', '-dc', 'dc2'], specs).args, ['FILE', '-dc', 'dc2'])
   const { flags, args } = parseFlags(['FILE', '-dc', 'dc2', '-', '--', '-x'], specs, { flagsAnywhere: true })
   assert.deepEqual([flags.string('dc'), args], ['dc2', ['FILE', '-', '-x']])
 })
 
-test('parseFlags() keeps the last of a flag given twice, and takes an empty value', () => {
+test('parseFlags() keeps the last value of a repeated flag, and accepts an empty value', () => {
   assert.equal(parseFlags(['-name=a', '-name='], SPECS).flags.string('name'), '')
   for (const [text, value] of [
     ['true', true],
@@ -54,17 +54,17 @@ test('parseFlags() keeps the last of a flag given twice, and takes an empty valu
   }
 })
 
-test('parseFlags() names the nearest flag, and says what a value must be', () => {
+test('parseFlags() rejects unknown flags and explains invalid values', () => {
   assert.throws(() => parseFlags(['-nme', 'a'], SPECS), refused('FLAG_UNKNOWN', /"-nme"/))
   assert.throws(() => parseFlags(['-toString'], SPECS), refused('FLAG_UNKNOWN'))
-  assert.throws(() => parseFlags(['-name'], SPECS), refused('FLAG_VALUE', /a value is missing/))
+  assert.throws(() => parseFlags(['-name'], SPECS), refused('FLAG_VALUE', /a value is required/))
   assert.throws(() => parseFlags(['-wan=yes'], SPECS), refused('FLAG_VALUE', /"yes" is not true or false/))
   for (const bad of ['1.5', '', 'x', '9'.repeat(20), '9'.repeat(400)]) {
-    assert.throws(() => parseFlags([`-port=${bad}`], SPECS).flags.number('port'), refused('FLAG_VALUE', /whole number/))
+    assert.throws(() => parseFlags([`-port=${bad}`], SPECS).flags.number('port'), refused('FLAG_VALUE', /an integer/))
   }
 })
 
-test('Flags.pairs() and choice() refuse what is neither pair nor choice', () => {
+test('Flags.pairs() and choice() reject invalid pairs and choices', () => {
   const { flags } = parseFlags(['-tag=a=b=c', '-tag=d='], SPECS)
   assert.deepEqual(flags.pairs('tag'), [
     ['a', 'b=c'],
@@ -78,7 +78,7 @@ test('Flags.pairs() and choice() refuse what is neither pair nor choice', () => 
   assert.throws(() => given.choice('name', ['pretty', 'json']), refused('FLAG_VALUE', /pretty or json/))
 })
 
-test('checkArgs() counts the words behind the flags', () => {
+test('checkArgs() validates the number of arguments', () => {
   const command: Command = { name: 'x', flags: {}, run: async () => 0 }
   checkArgs(command, [])
   assert.throws(() => checkArgs(command, ['a']), refused('ARGUMENT_COUNT', /takes no arguments: 1 given/))
@@ -87,7 +87,7 @@ test('checkArgs() counts the words behind the flags', () => {
   assert.throws(() => checkArgs(several, []), refused('ARGUMENT_COUNT', /takes 1 or more arguments: 0 given/))
 })
 
-test('closestMatch() finds a slip and a beginning, and nothing for a word of another kind', () => {
+test('closestMatch() matches typos and prefixes, but not unrelated words', () => {
   const known = ['members', 'monitor', 'up', 'info']
   assert.equal(closestMatch('membrs', known), 'members')
   assert.equal(closestMatch('memb', known), 'members')
@@ -97,7 +97,7 @@ test('closestMatch() finds a slip and a beginning, and nothing for a word of ano
   assert.equal(closestMatch('', known), '')
 })
 
-test('parseFlags() only ever throws what it documents, for any words', () => {
+test('parseFlags() only throws its documented errors, for any input', () => {
   const random = seededRandom(7)
   const parts = [
     '-',

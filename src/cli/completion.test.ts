@@ -1,5 +1,5 @@
 /**
- * Completion, asked of a real bash: commands, subcommands, flags, and nothing behind an argument.
+ * Tests shell completion in a real bash: commands, subcommands and flags, but not arguments.
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
@@ -9,7 +9,7 @@ import { runCommand } from './test-run.ts'
 
 const { stdout: script } = await runCommand(['completion', 'bash'])
 
-/** What bash offers for the last of the words. */
+/** Returns bash's completions for the last word. */
 function offered(...words: readonly string[]): readonly string[] {
   const line = ['hanse', ...words].map((word) => `'${word}'`).join(' ')
   const asked = `${script}\nCOMP_WORDS=(${line}); COMP_CWORD=${words.length}; _hanse; printf '%s\\n' "\${COMPREPLY[@]}"`
@@ -31,7 +31,7 @@ test('completion bash leaves arguments to the shell', () => {
   assert.deepEqual(offered('nonsense', ''), [])
 })
 
-test('completion has every command for every shell, and refuses another shell', async () => {
+test('completion lists every command for every supported shell, and rejects other shells', async () => {
   for (const shell of ['bash', 'zsh', 'fish']) {
     const { stdout, status } = await runCommand(['completion', shell])
     assert.equal(status, 0)
@@ -39,5 +39,5 @@ test('completion has every command for every shell, and refuses another shell', 
   }
   const { status, stderr } = await runCommand(['completion', 'tcsh'])
   assert.equal(status, 1)
-  assert.match(stderr, /"tcsh": it is none of bash, zsh, fish/)
+  assert.match(stderr, /"tcsh": must be one of bash, zsh, fish/)
 })

@@ -1,5 +1,5 @@
 /**
- * `config …` and `intention …` beyond the recordings: conditions, files, refusals.
+ * Tests `config …` and `intention …` beyond the recordings: check-and-set, files and errors.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -19,7 +19,7 @@ function file(name: string, text: string): string {
   return path
 }
 
-test('config write takes HCL, also from standard input, and says the name that the one entry of a kind has', async () => {
+test("config write accepts HCL, also from standard input, and prints a singleton entry's implicit name", async () => {
   const answers: CannedResponses = { 'PUT /v1/config': { body: 'true' } }
   const hcl = 'kind = "mesh"\ntransparent_proxy {\n  mesh_destinations_only = true\n}\n'
   const ran = await runCommand(['config', 'write', '-'], { answers, stdin: Readable.from([hcl]) })
@@ -30,7 +30,7 @@ test('config write takes HCL, also from standard input, and says the name that t
   })
 })
 
-test('config write -cas fails with status 1 when the entry is another by now', async () => {
+test('config write -cas exits with status 1 if the entry has changed', async () => {
   const path = file('web.json', '{"Kind": "service-defaults", "Name": "web"}')
   const answers: CannedResponses = { 'PUT /v1/config?cas=7': { body: 'false' } }
   const ran = await runCommand(['config', 'write', '-cas', '-modify-index=7', path], { answers })
@@ -38,7 +38,7 @@ test('config write -cas fails with status 1 when the entry is another by now', a
   assert.equal(ran.stderr, 'Config entry not updated: service-defaults/web\n')
 })
 
-test('config write frames what the server refuses, and names a file that is no entry', async () => {
+test('config write prefixes server errors, and names a file that is not a config entry', async () => {
   const path = file('bad.json', '{"Kind": "service-defaults", "Name": "x", "Nope": 1}')
   const body = 'Request decoding failed: 1 error occurred:\n\t* invalid config key "Nope"\n\n'
   const refused = await runCommand(['config', 'write', path], { answers: { 'PUT /v1/config': { status: 400, body } } })
@@ -63,7 +63,7 @@ test('config write survives any text (fuzz)', async () => {
   }
 })
 
-test('config read, list and delete say what they need', async () => {
+test('config read, list and delete report missing or conflicting flags', async () => {
   const words: readonly (readonly [string, RegExp])[] = [
     ['config read -name x', /Must specify the -kind parameter/],
     ['config read -kind service-defaults', /Must specify the -name parameter/],
@@ -79,7 +79,7 @@ test('config read, list and delete say what they need', async () => {
   }
 })
 
-test('config read says what is missing in the words that scripts match on', async () => {
+test('config read reports a missing entry with the text that scripts match on', async () => {
   const text = 'Config entry not found for "service-defaults" / "nope"'
   const answers: CannedResponses = { 'GET /v1/config/service-defaults/nope': { status: 404, body: text } }
   const ran = await runCommand(['config', 'read', '-kind', 'service-defaults', '-name', 'nope'], { answers })
@@ -90,7 +90,7 @@ test('config read says what is missing in the words that scripts match on', asyn
   )
 })
 
-test('config delete takes the entry from a file, and tells whether its condition held', async () => {
+test('config delete reads the entry from a file, and reports a failed check-and-set', async () => {
   const path = file('web.hcl', 'kind = "service-defaults"\nname = "web"\n')
   const answers: CannedResponses = {
     'DELETE /v1/config/service-defaults/web': { body: '{}' },
@@ -110,7 +110,7 @@ const intention = (more: object) => ({
 })
 const ID = '005ca8fc-95d5-f80e-857a-95a340dabc34'
 
-test('intention create -replace changes the one that is there, by its ID or by its names, and else creates one', async () => {
+test('intention create -replace updates an existing intention by ID or by names, and otherwise creates one', async () => {
   const words = ['intention', 'create', '-deny', '-replace', 'web', 'db']
   const list = 'GET /v1/connect/intentions'
   const byId = await runCommand(words, {
@@ -137,13 +137,13 @@ test('intention create -file reads intentions from files', async () => {
   assert.match(wrong.stderr, /^Error reading intention from ".*w\.json": .*unknown field "Nope"/)
 })
 
-test('intention create, match and delete refuse words that contradict or are missing', async () => {
+test('intention create, match and delete reject conflicting or missing arguments', async () => {
   const words: readonly (readonly [string, RegExp])[] = [
     ['intention create -allow -deny a b', /Only one of -allow or -deny may be specified/],
     ['intention create a', /Must specify two arguments: source and destination/],
     ['intention create -meta x a b', /"x" is not key=value/],
     ['intention match -source -destination a', /Only one of -source or -destination may be specified/],
-    ['intention delete a', /Find intention "a": it is no ID/],
+    ['intention delete a', /"a" is not an intention ID/],
   ]
   for (const [line, wanted] of words) {
     const { status, stderr } = await runCommand(line.split(' '))
@@ -152,7 +152,7 @@ test('intention create, match and delete refuse words that contradict or are mis
   }
 })
 
-test('intention get shows one by its ID, with description, metadata and permissions', async () => {
+test('intention get shows an intention by ID, with description, metadata and permissions', async () => {
   const Permissions = [{ Action: 'allow', HTTP: { PathPrefix: '/' } }]
   const shown = intention({ ID, Description: 'why', Meta: { b: '2', a: '1' }, Action: '', Permissions })
   const answers: CannedResponses = { [`GET /v1/connect/intentions/${ID}`]: { body: shown } }
@@ -169,13 +169,13 @@ test('intention get shows one by its ID, with description, metadata and permissi
   assert.equal(ran.stdout, `${lines.join('\n')}\n`)
 })
 
-test('intention list says when there are none', async () => {
+test('intention list reports that there are no intentions', async () => {
   const answers: CannedResponses = { 'GET /v1/connect/intentions': { body: [] } }
   const ran = await runCommand(['intention', 'list'], { answers })
   assert.deepEqual([ran.status, ran.stdout, ran.stderr], [0, '', 'There are no intentions.\n'])
 })
 
-test('intention commands name callers of one datacenter with -source-datacenter', async () => {
+test('intention commands select a source datacenter with -source-datacenter', async () => {
   const exact = '/v1/connect/intentions/exact?source=web&destination=db&source-datacenter=dc2'
   const ofDc2 = intention({ SourceDatacenter: 'dc2' })
   const flag = ['-source-datacenter=DC2', 'web', 'db']
@@ -203,12 +203,12 @@ test('intention commands name callers of one datacenter with -source-datacenter'
   )
 })
 
-test('an agent that does not know callers of one datacenter is not asked to change the intention about all', async () => {
+test('on an agent without source datacenter support, the intention for all datacenters is not modified', async () => {
   const exact = '/v1/connect/intentions/exact?source=web&destination=db&source-datacenter=dc2'
   const words = ['intention', 'delete', '-source-datacenter=dc2', 'web', 'db']
   const ran = await runCommand(words, { answers: { [`GET ${exact}`]: { body: intention({}) } } })
   assert.equal(ran.status, 1)
-  assert.match(ran.stderr, /the agent does not know intentions about callers of one datacenter/)
+  assert.match(ran.stderr, /the agent does not support intentions with a source datacenter/)
   assert.deepEqual(
     ran.asked.map(({ line }) => line),
     [`GET ${exact}`],
@@ -219,5 +219,5 @@ test('an agent that does not know callers of one datacenter is not asked to chan
   }
   const path = file('all.json', JSON.stringify({ SourceName: 'web', DestinationName: 'db', Action: 'allow' }))
   const files = await runCommand(['intention', 'create', '-source-datacenter=dc2', '-file', path])
-  assert.match(files.stderr, /with -file, write SourceDatacenter into the files/)
+  assert.match(files.stderr, /with -file: set SourceDatacenter in the files/)
 })

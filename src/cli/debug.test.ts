@@ -1,4 +1,6 @@
-/** `hanse debug`: one archive with what the agent said, also of a run that is stopped; and `hanse troubleshoot ports`. */
+/**
+ * Tests the archive that `hanse debug` writes, also when interrupted, and `hanse troubleshoot ports`.
+ */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
@@ -23,7 +25,7 @@ const answers = {
   'GET /v1/agent/monitor?loglevel=debug': { body: 'the line of the log\n' },
 }
 
-test('debug: stopped by Ctrl-C it has an archive of all that was there, and names what it could not get', async () => {
+test('debug: after Ctrl-C it archives everything captured so far, and lists the failed captures', async () => {
   const output = join(folder, 'all')
   const stop = new AbortController()
   const running = runCommand(['debug', '-duration=1h', `-output=${output}`], { answers, signal: stop.signal })
@@ -48,7 +50,7 @@ test('debug: stopped by Ctrl-C it has an archive of all that was there, and name
   assert.match(JSON.parse(textOf('index.json')).Problems['federation.json'], /404/)
 })
 
-test('debug: only what is wanted, as a directory; never over one that is there', async () => {
+test('debug: captures only the selected targets, into a directory that must not exist yet', async () => {
   const output = join(folder, 'some')
   const words = ['debug', '-capture=host,metrics', '-duration=1ms', '-archive=false', `-output=${output}`]
   const { status, both } = await runCommand(words, { answers })
@@ -59,7 +61,7 @@ test('debug: only what is wanted, as a directory; never over one that is there',
   assert.match((await runCommand(['debug'], {})).stderr, /^Error querying target agent: /)
 })
 
-test('troubleshoot ports tells of each port whether it is open, in the recorded words', async (context) => {
+test("troubleshoot ports reports whether each port is open, in Consul's recorded wording", async (context) => {
   const server = createServer().listen(0, '127.0.0.1')
   context.after(() => server.close())
   await eventually('it listens', () => server.listening)

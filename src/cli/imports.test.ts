@@ -1,5 +1,5 @@
 /**
- * Start-up: a command that only talks to an agent loads nothing of the server.
+ * Tests startup cost: a command that only calls an agent loads no server code.
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
@@ -8,9 +8,9 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 
 const folder = import.meta.dirname
-/** What clients may load; the rest is the server. */
+/** Modules that client commands may import; all others are server code. */
 const CLIENT_FACES = ['#base', '#client', '#codec', '#snapshot', '#watch']
-/** Files that are a part of the server, or make what it takes (`import()` inside a command is not loading). */
+/** Files that are part of the server or generate its input. A dynamic `import()` inside a command does not count. */
 const SERVER_FILES = [
   'agent.ts',
   'connect/envoy-binary.ts',
@@ -23,14 +23,14 @@ const SERVER_FILES = [
   'up.ts',
 ]
 
-/** Faces that a file imports when it is loaded; types are erased. */
+/** Returns the modules that a file imports statically, ignoring type-only imports. */
 function facesOf(file: string): string[] {
   const source = readFileSync(join(folder, file), 'utf8')
   const imports = [...source.matchAll(/^(?:import|export) (?!type )[^'"]*?from '(#\w+)'/gm)]
   return imports.map(([, face = '']) => face)
 }
 
-test('commands that talk to an agent import base/, codec/ and client/ alone', () => {
+test('commands that call an agent import only client modules', () => {
   const files = readdirSync(folder, { encoding: 'utf8', recursive: true }).filter(
     (name) => name.endsWith('.ts') && !/(?:\.test|-fixture)\.ts$/.test(name),
   )
@@ -42,7 +42,7 @@ test('commands that talk to an agent import base/, codec/ and client/ alone', ()
   }
 })
 
-test('`hanse members` loads no file of the server', () => {
+test('`hanse members` loads no server code', () => {
   const loaded = `
     import { registerHooks } from 'node:module'
     const files = []

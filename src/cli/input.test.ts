@@ -1,4 +1,6 @@
-/** Files that people have saved in Windows, given to commands that store what is in them. */
+/**
+ * Tests commands that store the contents of files saved in Windows encodings.
+ */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -30,7 +32,7 @@ test('an export that PowerShell has saved as UTF-16 is imported, from a file and
   }
 })
 
-test('text of another encoding is refused by name and line, and nothing of it is stored', async () => {
+test('text in another encoding is rejected with its file name and line, and nothing is stored', async () => {
   const policy = file('policy.hcl', Buffer.from('# for all\nkey_prefix "b\u00fcro/" { policy = "read" }', 'latin1'))
   const service = file('service.hcl', Buffer.from('service { name = "b\u00fcro" }', 'latin1'))
   const cases = [

@@ -1,4 +1,6 @@
-/** The file of the log over its changes: by size, by age, and with only so many older ones. */
+/**
+ * Tests log file rotation by size and by age, and the limit on rotated files.
+ */
 import assert from 'node:assert/strict'
 import {
   existsSync,
@@ -27,7 +29,7 @@ function logIn(context: TestContext, rotation: Partial<LogRotation>, before?: st
     log.close()
     rmSync(folder, { recursive: true })
   })
-  /** What each file holds, the oldest first, and the one that is written to last. */
+  /** Contents of each file, from the oldest to the current one. */
   const held = () => {
     const older = readdirSync(folder).filter((name) => name !== 'agent.log')
     return [...older.sort(), 'agent.log'].map((name) => readFileSync(join(folder, name), 'utf8'))
@@ -39,7 +41,7 @@ function logIn(context: TestContext, rotation: Partial<LogRotation>, before?: st
   return { path, folder, clock, write, held }
 }
 
-test('LogFile goes on in the file that is there, for its owner alone, and begins anew before it is too large', (context) => {
+test('LogFile appends to an existing file, uses mode 0600, and rotates before the size limit is exceeded', (context) => {
   const { path, write, held } = logIn(context, { bytes: 10 }, 'before\n')
   write('one')
   write('two')
@@ -49,7 +51,7 @@ test('LogFile goes on in the file that is there, for its owner alone, and begins
   assert.equal(statSync(path).mode & 0o777, 0o600)
 })
 
-test('LogFile begins anew when the file is too old, and not while nothing is in it', (context) => {
+test('LogFile rotates by age, but not while the file is empty', (context) => {
   const { clock, write, held } = logIn(context, { afterMs: 60_000 })
   clock.advance(70_000)
   write('one')
@@ -59,7 +61,7 @@ test('LogFile begins anew when the file is too old, and not while nothing is in 
   assert.deepEqual(held(), ['one\ntwo\n', 'three\n'])
 })
 
-test('LogFile keeps as many older files as it is told to, and touches no others', (context) => {
+test('LogFile keeps the configured number of rotated files, and leaves unrelated files alone', (context) => {
   for (const [maxFiles, left] of [
     [0, ['1\n', '2\n', '3\n', '4\n']],
     [2, ['2\n', '3\n', '4\n']],
@@ -76,7 +78,7 @@ test('LogFile keeps as many older files as it is told to, and touches no others'
   }
 })
 
-test('LogFile makes a new file where somebody took the old one away, and writes on where none can be made', (context) => {
+test('LogFile creates a new file if the old one was moved, and keeps writing to the old one if it cannot', (context) => {
   const { path, folder, write, held } = logIn(context, { bytes: 1 })
   write('1')
   renameSync(path, join(folder, 'a-taken'))

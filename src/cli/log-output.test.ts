@@ -1,4 +1,6 @@
-/** A log that cannot be written for a while, on real files. */
+/**
+ * Tests log output that is temporarily unwritable, with real files.
+ */
 import assert from 'node:assert/strict'
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -6,7 +8,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { LossyLines, writeWhole } from './log-output.ts'
 
-test('LossyLines drops what a full disk refuses, and says how much it was when it can write again', (context) => {
+test('LossyLines drops lines while the disk is full, and reports their count once it can write again', (context) => {
   const folder = mkdtempSync(join(tmpdir(), 'hanse-log-'))
   const path = join(folder, 'log')
   const [disk, full] = [openSync(path, 'a'), openSync('/dev/full', 'a')]
@@ -22,6 +24,6 @@ test('LossyLines drops what a full disk refuses, and says how much it was when i
   file = disk
   lines.write('four')
   lines.write('five')
-  const said = '\n==> Lines of the log that could not be written: 2 (ENOSPC)\n'
+  const said = '\n==> Log lines that could not be written: 2 (ENOSPC)\n'
   assert.equal(readFileSync(path, 'utf8'), `one\n${said}four\nfive\n`)
 })

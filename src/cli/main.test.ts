@@ -1,5 +1,5 @@
 /**
- * The program around the commands: which one is meant, help everywhere, unknown words, exit statuses.
+ * Tests the CLI entry point: command dispatch, help, unknown commands and exit statuses.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -11,7 +11,7 @@ import { endlessInput, runCommand } from './test-run.ts'
 
 const names = Object.keys(COMMANDS)
 
-test('hanse without words shows the commands with status 127, `help` and -h with 0', async () => {
+test('hanse without arguments lists the commands with status 127, `help` and -h with 0', async () => {
   const bare = await runCommand([])
   assert.equal(bare.status, 127)
   for (const name of names) assert.ok(bare.stdout.includes(`    ${name} `), name)
@@ -37,7 +37,7 @@ test('every command shows its help for -h, -help and `help <command>`, with each
   }
 })
 
-test('a terminal is given no command that stands in a name, and a file gets the name as it is', async () => {
+test('control characters in a name are escaped for a terminal, but not for a file', async () => {
   const name = 'web\u001b]0;owned\u0007\u009b2J'
   const answers = { 'GET /v1/catalog/services': { body: { [name]: [] } } }
   const shown = await runCommand(['catalog', 'services'], { answers, isTerminal: true })
@@ -48,7 +48,7 @@ test('a terminal is given no command that stands in a name, and a file gets the 
   assert.match(failed.stderr, /web\\u001b/)
 })
 
-test('a service that fails while it stops says why with status 1; what a signal stopped is silent, with status 130', async () => {
+test('a long-running command that fails during shutdown exits with status 1; an interrupted command silently with 130', async () => {
   const signal = AbortSignal.abort(new Error('stopped by SIGTERM'))
   const failed = await runCommand(['agent', '-config-file=/nowhere.hcl'], { signal })
   assert.equal(failed.status, 1)
@@ -57,7 +57,7 @@ test('a service that fails while it stops says why with status 1; what a signal 
   assert.deepEqual([stopped.status, stopped.both], [130, ''])
 })
 
-test('behind -- a word that looks like -h is an argument', async () => {
+test('after --, -h is an ordinary argument', async () => {
   const { stdout, asked } = await runCommand(['kv', 'put', '--', 'a', '-h'], {
     answers: { 'PUT /v1/kv/a': { body: 'true' } },
   })
@@ -65,7 +65,7 @@ test('behind -- a word that looks like -h is an argument', async () => {
   assert.equal(asked[0]?.body, '-h')
 })
 
-test('the first word of a group shows the group', async () => {
+test('the name of a command group lists its subcommands', async () => {
   const { status, stdout } = await runCommand(['catalog'])
   assert.equal(status, 1)
   assert.match(stdout, /^Usage: hanse catalog <subcommand> \[args\]\n\nCommands:\n {4}catalog datacenters/)
@@ -79,7 +79,7 @@ test('the first word of a group shows the group', async () => {
   }
 })
 
-test('a group within a group shows its commands with status 1, as every group does', async () => {
+test('a nested group lists its commands with status 1, like every group', async () => {
   const groups = names.flatMap((name) => {
     const words = name.split(' ')
     return words.slice(1).map((_, index) => words.slice(0, index + 1).join(' '))
@@ -93,7 +93,7 @@ test('a group within a group shows its commands with status 1, as every group do
   }
 })
 
-test('an unknown command is answered with the nearest and status 127', async () => {
+test('an unknown command suggests the closest match and exits with status 127', async () => {
   for (const [words, hint] of [
     [['membrs'], 'did you mean "members"?'],
     [['catalog', 'servces'], 'did you mean "catalog services"?'],
@@ -107,18 +107,16 @@ test('an unknown command is answered with the nearest and status 127', async () 
     assert.equal(status, 127)
     assert.equal(stdout, '')
     assert.ok(
-      stderr.startsWith(
-        `Run "${words.filter((word) => word !== 'help').join(' ')}": there is no such command\nhint: ${hint}`,
-      ),
+      stderr.startsWith(`Unknown command "${words.filter((word) => word !== 'help').join(' ')}"\nhint: ${hint}`),
       stderr,
     )
   }
 })
 
-test('an unknown flag is answered with the nearest, and words that a command does not take with its usage', async () => {
+test('an unknown flag suggests the closest match, and a wrong argument count shows the usage', async () => {
   const flag = await runCommand(['members', '-detaild'])
   assert.equal(flag.status, 1)
-  assert.equal(flag.stderr, 'Read flag "-detaild": there is no such flag\nhint: did you mean "-detailed"?\n')
+  assert.equal(flag.stderr, 'Unknown flag "-detaild"\nhint: did you mean "-detailed"?\n')
   const word = await runCommand(['kv', 'put'])
   assert.equal(word.status, 1)
   assert.equal(
@@ -145,7 +143,7 @@ test('keygen prints 32 random bytes in base64', async () => {
   assert.notEqual(one.stdout, other.stdout)
 })
 
-test('an agent that cannot be reached is named, with what to do', async () => {
+test('an unreachable agent is reported with its address and a hint', async () => {
   const { status, stderr } = await runCommand(['members', '-http-addr=127.0.0.1:1'])
   assert.equal(status, 1)
   assert.match(
@@ -155,7 +153,7 @@ test('an agent that cannot be reached is named, with what to do', async () => {
   assert.match(stderr, /hint: is the agent running there\? Set its address with -http-addr or CONSUL_HTTP_ADDR\n$/)
 })
 
-test('the environment of a script for Consul means the same: CA without TLS, proxy with a password, namespace', async (t) => {
+test("Consul's environment variables work the same: CA without TLS, basic auth, namespace", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'hanse-env-'))
   t.after(() => rmSync(folder, { recursive: true }))
   const ca = join(folder, 'ca.pem')
@@ -177,32 +175,32 @@ test('the environment of a script for Consul means the same: CA without TLS, pro
   assert.match(stderr, /400 \(Invalid query parameter: "ns"/)
 })
 
-test('who names a CA and the usual port for HTTPS, and no protocol, asks by HTTPS', async (t) => {
+test('an address without a scheme uses HTTPS if a CA is set and the port is the default HTTPS port', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'hanse-env-'))
   t.after(() => rmSync(folder, { recursive: true }))
   const ca = join(folder, 'ca.pem')
   writeFileSync(ca, '-----BEGIN CERTIFICATE-----\n-----END CERTIFICATE-----\n')
-  // Nobody listens at this address of loopback, and the error names what was asked.
+  // Nothing listens on this loopback address, and the error contains the requested URL.
   const addressed = (more: Record<string, string>) =>
     runCommand(['catalog', 'datacenters'], { env: { CONSUL_HTTP_ADDR: '127.8.5.1:8501', CONSUL_CACERT: ca, ...more } })
   assert.match((await addressed({})).stderr, /https:\/\/127\.8\.5\.1:8501/)
   assert.match((await addressed({ CONSUL_HTTP_SSL: 'false' })).stderr, /http:\/\/127\.8\.5\.1:8501/)
-  // The public authorities would count in its place.
+  // With an empty CA file, the public CAs would be trusted instead.
   writeFileSync(ca, '')
-  assert.match((await addressed({})).stderr, /it is empty, and must hold the certificate of a CA/)
+  assert.match((await addressed({})).stderr, /the file is empty, but must contain a CA certificate/)
 })
 
-test('an answer that is not JSON, or not of the right form, is refused', async () => {
+test('a response that is not JSON, or does not match the schema, is rejected', async () => {
   const line = 'GET /v1/agent/members?segment=_all'
   const html = await runCommand(['members'], { answers: { [line]: { body: '<html>' } } })
   assert.equal(html.status, 1)
-  assert.match(html.stderr, /^Error retrieving members: .*the answer is not JSON\n/)
+  assert.match(html.stderr, /^Error retrieving members: .*the response is not JSON\n/)
   const other = await runCommand(['members'], { answers: { [line]: { body: { a: 1 } } } })
   assert.equal(other.status, 1)
   assert.match(other.stderr, /^Error retrieving members: /)
 })
 
-test('Ctrl-C while waiting for standard input ends with status 130 and says nothing', async () => {
+test('Ctrl-C while waiting for standard input exits silently with status 130', async () => {
   const abort = new AbortController()
   const running = runCommand(['kv', 'put', 'a', '-'], { answers: {}, stdin: endlessInput(), signal: abort.signal })
   setImmediate(() => abort.abort(new Error('stopped by SIGINT')))
@@ -210,7 +208,7 @@ test('Ctrl-C while waiting for standard input ends with status 130 and says noth
   assert.deepEqual({ status, both, asked }, { status: 130, both: '', asked: [] })
 })
 
-test('token, datacenter and consistency travel as flags say, before the environment', async () => {
+test('flags set the token, datacenter and consistency mode, and override the environment', async () => {
   const answers = { 'GET /v1/catalog/datacenters?dc=dc2&stale': { body: ['dc1'] } }
   const words = ['catalog', 'datacenters', '-token=flag', '-datacenter=dc2', '-stale']
   const { status, asked } = await runCommand(words, { answers, env: { CONSUL_HTTP_TOKEN: 'environment' } })

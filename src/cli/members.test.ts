@@ -1,5 +1,5 @@
 /**
- * `hanse members`: order, what tags leave open, filters, exit statuses.
+ * Tests `hanse members`: sort order, missing tags, filters and exit statuses.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -64,7 +64,7 @@ test('members: every status by its name, IPv6 in brackets, a member without tags
   ])
 })
 
-test('members: -status takes a regular expression; no match is status 2 and silence', async () => {
+test('members: -status takes a regular expression; no match exits silently with status 2', async () => {
   const members = [client('a'), client('b', { Status: 4 })]
   assert.match((await ask(members, ['-status=failed|left'])).stdout, /^Node.*\nb .*\n$/)
   const none = await ask(members, ['-status=^leaving$'])
@@ -72,11 +72,11 @@ test('members: -status takes a regular expression; no match is status 2 and sile
   assert.equal((await ask([])).status, 2)
   const broken = await ask(members, ['-status=('])
   assert.equal(broken.status, 1)
-  assert.equal(broken.stderr, 'Read flag "-status": "(" is not a regular expression\n')
+  assert.equal(broken.stderr, 'Invalid flag "-status": "(" is not a regular expression\n')
   assert.equal(broken.asked.length, 0)
 })
 
-test('members: -wan, -segment and -filter are asked of the agent', async () => {
+test('members: -wan, -segment and -filter are passed to the agent', async () => {
   const line = 'GET /v1/agent/members?segment=east&wan=1&filter=Tags.dc%20%3D%3D%20%22dc1%22'
   const words = ['members', '-wan', '-segment=east', '-filter', 'Tags.dc == "dc1"']
   assert.equal((await runCommand(words, { answers: { [line]: { body: [server('s')] } } })).status, 0)

@@ -1,5 +1,5 @@
 /**
- * Commands that operate an agent: keyring, join, maint, monitor, rtt, services, catalog, beyond what was recorded.
+ * Tests keyring, join, maint, monitor, rtt, services, catalog and validate beyond the recordings.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -17,7 +17,7 @@ const pool = (Datacenter: string, more: object) => {
   return { WAN: false, Datacenter, Segment: '', Keys: {}, PrimaryKeys: {}, NumNodes: 0, ...more }
 }
 
-test('keyring -list shows the datacenters that can be reached, names the others, and ends with status 1', async () => {
+test('keyring -list shows reachable datacenters, reports the others, and exits with status 1', async () => {
   const body = [
     pool('dc1', { WAN: true, Keys: { 'b=': 1, 'a=': 2 }, NumNodes: 2 }),
     pool('dc1', { Keys: { 'a=': 1 }, NumNodes: 1 }),
@@ -36,7 +36,7 @@ test('keyring -list shows the datacenters that can be reached, names the others,
   )
 })
 
-test('keyring: the key is in the body, the relay factor in the query, the refusal as the server words it', async () => {
+test("keyring: sends the key in the body and the relay factor in the query, and prints the server's error verbatim", async () => {
   const line = 'PUT /v1/operator/keyring?relay-factor=3'
   const body = '1 error occurred:\n\t* WAN error: 2/2 nodes reported failure\n\n'
   const { status, both, asked } = await hanse('keyring -use k= -relay-factor 3', { [line]: { status: 500, body } })
@@ -48,7 +48,7 @@ test('keyring: the key is in the body, the relay factor in the query, the refusa
   assert.equal(asked[0]?.body, '{"Key":"k="}')
 })
 
-test('keyring refuses none and several actions, a relay factor out of range, -local-only without a list', async () => {
+test('keyring rejects zero or multiple actions, a relay factor out of range, and -local-only without a list', async () => {
   for (const words of ['', ' -list -use k', ' -install= ', ' -list -relay-factor=6', ' -use k -local-only']) {
     const { status, asked, stderr } = await hanse(`keyring${words}`.trim())
     assert.deepEqual([status, asked.length], [1, 0], words)
@@ -58,7 +58,7 @@ test('keyring refuses none and several actions, a relay factor out of range, -lo
   assert.equal((await hanse('keyring -list-primary -relay-factor=0 -local-only', { [query]: { body: [] } })).status, 0)
 })
 
-test('join counts the addresses that worked, and tells those that did not', async () => {
+test('join counts the addresses that succeeded, and reports those that failed', async () => {
   const { status, both } = await hanse('join 10.0.0.1 10.0.0.2', {
     'PUT /v1/agent/join/10.0.0.1': { status: 500, body: 'refused' },
     'PUT /v1/agent/join/10.0.0.2': {},
@@ -70,13 +70,13 @@ test('join counts the addresses that worked, and tells those that did not', asyn
   )
 })
 
-test('leave and force-leave -prune ask the agent', async () => {
+test('leave and force-leave -prune call the agent', async () => {
   assert.equal((await hanse('leave', { 'PUT /v1/agent/leave': {} })).both, 'Graceful leave complete\n')
   const { status, both } = await hanse('force-leave -prune n1', { 'PUT /v1/agent/force-leave/n1?prune=1': {} })
   assert.deepEqual([status, both], [0, ''])
 })
 
-test('maint of a service, shown and changed', async () => {
+test("maint shows, enables and disables a service's maintenance mode", async () => {
   const check = { Node: 's1', CheckID: '_service_maintenance:web1', ServiceID: 'web1', Notes: 'upgrade' }
   const other = { Node: 's1', CheckID: 'disk', ServiceID: '', Notes: '' }
   const body = { disk: other, '_service_maintenance:web1': check }
@@ -92,7 +92,7 @@ test('maint of a service, shown and changed', async () => {
   }
 })
 
-test('rtt takes the agent where only one node is named, and says which node has no coordinate', async () => {
+test('rtt defaults to the agent for the second node, and reports a node without a coordinate', async () => {
   const Coord = { Vec: [0, 0, 0, 0, 0, 0, 0, 0], Error: 1, Adjustment: 0, Height: 1e-5 }
   const answers = {
     'GET /v1/agent/self': { body: { Config: { NodeName: 's1', Datacenter: 'dc1' } } },
@@ -111,10 +111,10 @@ test('rtt takes the agent where only one node is named, and says which node has 
     (await hanse('rtt -wan s1.dc1', answers)).stdout,
     'Estimated s1.dc1 <-> s1.dc1 rtt: 0.020 ms (using WAN coordinates)\n',
   )
-  assert.match((await hanse('rtt -wan s1')).stderr, /^Node "s1": with -wan it is written node\.datacenter\n/)
+  assert.match((await hanse('rtt -wan s1')).stderr, /^Invalid node "s1": with -wan, use the form node\.datacenter\n/)
 })
 
-test('monitor shows lines as they come, until it is interrupted or the agent goes', async () => {
+test('monitor streams log lines until it is interrupted or the agent disconnects', async () => {
   const asked: (string | undefined)[] = []
   const abort = new AbortController()
   const server = http.createServer((request, response) => {
@@ -190,12 +190,12 @@ test('services register and deregister: files in HCL and JSON', async () => {
   writeFileSync(hcl, 'service {\n  nme = "web"\n}\n')
   const wrong = await hanse(`services register ${hcl}`)
   assert.deepEqual([wrong.status, wrong.asked.length], [1, 0])
-  assert.match(wrong.stderr, /services\.hcl:2: no such key, the nearest known one is "name"/)
+  assert.match(wrong.stderr, /Unknown key "service\.nme" at .*services\.hcl:2: did you mean "name"/)
   assert.equal((await hanse('services deregister')).status, 1)
   assert.equal((await hanse(`services deregister -id a ${json}`)).status, 1)
 })
 
-test('catalog nodes: flags become the query; a node with two instances is one row; none is said', async () => {
+test('catalog nodes: flags become the query; a node with two instances is one row; an empty result is reported', async () => {
   const node = { ID: 'abcdefghi', Node: 'n1', Address: '10.0.0.1', Datacenter: 'dc1', NodeMeta: null }
   const query = 'near=_agent&node-meta=a%3Ab&node-meta=c%3Ad&filter=x'
   const words = 'catalog nodes -near _agent -node-meta a=b -node-meta c=d -filter x'
@@ -203,10 +203,10 @@ test('catalog nodes: flags become the query; a node with two instances is one ro
   assert.equal(two.stdout, 'Node  ID        Address   DC\nn1    abcdefgh  10.0.0.1  dc1\n')
   const none = await hanse(words, { [`GET /v1/catalog/nodes?${query}`]: { body: [] } })
   const text = 'No nodes match the given query - try expanding your search.\n'
-  assert.deepEqual([none.status, none.stdout, none.stderr], [0, '', text], 'a script finds nothing on standard output')
+  assert.deepEqual([none.status, none.stdout, none.stderr], [0, '', text], 'standard output stays empty for scripts')
 })
 
-test('catalog services -node shows those of a node with all their tags, and says when there are none', async () => {
+test("catalog services -node shows a node's services with all their tags, and reports an empty result", async () => {
   const Services = {
     web2: { Service: 'web', Tags: ['b', 'a'] },
     web1: { Service: 'web', Tags: ['c', 'a'] },
@@ -221,7 +221,7 @@ test('catalog services -node shows those of a node with all their tags, and says
   assert.deepEqual([none.status, none.stdout, none.stderr], [0, '', text])
 })
 
-test('validate: says that a configuration is valid, or all that is wrong with it', async () => {
+test('validate: confirms a valid configuration, or reports all of its problems', async () => {
   const file = join(folder, 'server.hcl')
   writeFileSync(file, `server = true\nbootstrap = true\ndata_dir = "${folder}/data"\nnode_name = "s1"\n`)
   const good = await hanse(`validate ${file}`)
@@ -244,29 +244,32 @@ test('validate: says that a configuration is valid, or all that is wrong with it
   assert.equal((await hanse(`validate -config-format=xml ${file}`)).status, 1)
 })
 
-test('validate: takes the flags that complete a configuration, and finds what a start would find', async () => {
+test('validate: accepts agent flags that complete a configuration, and finds the errors that startup would', async () => {
   const file = join(folder, 'part.json')
   writeFileSync(file, JSON.stringify({ datacenter: 'dc1', log_level: 'INFO' }))
   assert.equal((await hanse(`validate ${file}`)).status, 1)
   const whole = await hanse(`validate -server -data-dir ${folder}/data ${file} -bootstrap-expect=1`)
   assert.deepEqual([whole.status, whole.stdout], [0, 'Configuration is valid!\n'], whole.stderr)
-  assert.match((await hanse(`validate -sever ${file}`)).stderr, /"-sever": no such flag/)
+  assert.match((await hanse(`validate -sever ${file}`)).stderr, /"-sever": unknown flag/)
 
   const etcd = `-hcl=store{etcd{binary="${folder}/no-etcd"}}`
   const three = await hanse(
     `validate -server -data-dir ${folder}/data -advertise=127.0.0.1 -bootstrap-expect=3 ${etcd}`,
   )
-  assert.match(three.stderr, /^Config validation failed: Cannot run etcd ".*no-etcd": there is no such program/)
+  assert.match(three.stderr, /^Config validation failed: Cannot run etcd ".*no-etcd": executable not found/)
 
   const services = join(folder, 'web.json')
   writeFileSync(services, JSON.stringify({ service: { name: 'web', check: { script: '/bin/x', interval: '10s' } } }))
   const { stderr } = await hanse(`validate ${services}`)
-  assert.match(stderr, /"check.script" at .*web.json:1: it is not supported any more: use args/)
-  assert.match(stderr, /hint: These files only have services and checks: register them with `hanse services register`/)
+  assert.match(stderr, /"check.script" at .*web.json:1: this key is no longer supported: use args/)
+  assert.match(
+    stderr,
+    /hint: These files contain only services and checks: register them with `hanse services register`/,
+  )
   assert.doesNotMatch(stderr, /TTL/)
 })
 
-test("services register takes the services of an agent's whole configuration, and says what it leaves out", async () => {
+test('services register reads the services from a full agent configuration, and reports ignored keys', async () => {
   const file = join(folder, 'client.json')
   const service = { name: 'web', port: 8080 }
   const settings = { datacenter: 'dc1', data_dir: '/var/lib/consul', retry_join: ['10.0.0.5'], acl: { enabled: true } }
@@ -275,13 +278,13 @@ test("services register takes the services of an agent's whole configuration, an
   const registered = await runCommand(['services', 'register', file], { answers })
   assert.deepEqual([registered.status, registered.stdout], [0, 'Registered service: web\n'], registered.stderr)
   assert.deepEqual(JSON.parse(registered.asked[0]?.body ?? ''), { Name: 'web', Port: 8080 })
-  assert.match(registered.stderr, /^Key "check" at .*client.json:1 is left out/)
+  assert.match(registered.stderr, /^Key "check" at .*client.json:1 is ignored/)
   writeFileSync(file, JSON.stringify({ ...settings, servise: service }))
-  assert.match((await runCommand(['services', 'register', file])).stderr, /"servise".*no such key/)
+  assert.match((await runCommand(['services', 'register', file])).stderr, /Unknown key "servise"/)
 })
 
-test('-ca-path reads all certificates of a directory, and says when it cannot', async () => {
+test('-ca-path reports a directory that cannot be read', async () => {
   const { status, stderr } = await hanse(`members -ca-path ${join(folder, 'nope')}`)
   assert.equal(status, 1)
-  assert.match(stderr, /^Read ".*nope": ENOENT/)
+  assert.match(stderr, /^Failed to read ".*nope": ENOENT/)
 })

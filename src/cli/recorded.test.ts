@@ -1,5 +1,6 @@
 /**
- * Commands against outputs recorded from Consul's program: same words, same answers of the API, same bytes and status.
+ * Tests commands against Consul's recorded CLI output: the same arguments and API responses must produce the same bytes
+ * and exit status.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
@@ -109,7 +110,7 @@ const autopilotState = {
   Servers: { [S1]: autopilotServer },
 }
 
-/** The blocks of the recorded `info`, in another order than it shows them. */
+/** Returns the sections of the recorded `info` output, in a different order than it prints them. */
 function recordedStats(): Record<string, Record<string, string>> {
   const blocks: [string, [string, string][]][] = []
   for (const line of recordings.find(({ words }) => words[0] === 'info')?.output.split('\n') ?? []) {
@@ -185,7 +186,7 @@ const ANSWERS: CannedResponses = {
   'GET /v1/connect/intentions/match?by=source&name=web': { body: { web: [intention] } },
 }
 
-/** The second request finds an intention of that name. */
+/** The second request fails because the intention already exists. */
 const created: CannedResponse[] = [
   { body: { ID: '005ca8fc-95d5-f80e-857a-95a340dabc34' } },
   { status: 500, body: 'Sources[1] defines "web" more than once' },
@@ -198,12 +199,12 @@ writeFileSync('pd.json', '{"Kind": "proxy-defaults", "Name": "global", "MeshGate
 writeFileSync('sd.json', '{"Kind": "service-defaults", "Name": "web", "Protocol": "http"}')
 writeFileSync('svc.json', '{"service": {"name": "web", "port": 80, "tags": ["v1"]}}')
 
-test('there are recordings of every kind', () => {
+test('all recordings are parsed', () => {
   assert.equal(recordings.length, 70)
 })
 
 for (const { words, output, status } of recordings) {
-  test(`hanse ${words.join(' ')}: the recorded bytes and status ${status}`, async () => {
+  test(`hanse ${words.join(' ')}: matches the recorded output and exit status ${status}`, async () => {
     const checks = words.join(' ') === 'maint' ? checksSeen.shift() : {}
     const create = words.join(' ') === 'intention create -allow web db' ? created.shift() : undefined
     const answers = {
@@ -217,7 +218,7 @@ for (const { words, output, status } of recordings) {
   })
 }
 
-test('tls: keys are for their owner alone, certificates for everyone, as recorded', () => {
+test('tls: only the owner can read keys, and everyone can read certificates, as recorded', () => {
   const files = ['consul-agent-ca', 'dc1-server-consul-0', 'dc1-client-consul-0', 'dc1-cli-consul-0']
   const mode = (path: string) => statSync(path).mode & 0o777
   for (const file of files) {

@@ -1,5 +1,5 @@
 /**
- * Registering again, replacing, deregistering: what changes and what must not.
+ * Tests re-registering, replacing and deregistering services: what changes and what must not.
  */
 import assert from 'node:assert/strict'
 import { readdirSync, rmSync, writeFileSync } from 'node:fs'
@@ -25,7 +25,7 @@ const WEB = {
   Checks: [{ CheckID: 'ttl', TTL: '60s', Status: 'passing' }],
 }
 
-test('registering the same again changes nothing: no index, no state, no file, no object', async (context) => {
+test('an identical re-registration changes no index, state, file or object', async (context) => {
   const at = await fixture(context)
   const agent = await at.start()
   await agent.registerService(serviceOf(WEB), keep)
@@ -38,7 +38,7 @@ test('registering the same again changes nothing: no index, no state, no file, n
   assert.equal(agent.check('ttl'), before.ttl)
 })
 
-test('a check that is registered again keeps its state; what it says of itself is new', async (context) => {
+test('a re-registered check keeps its status and output, and takes the new definition', async (context) => {
   const at = await fixture(context)
   const agent = await at.start()
   await agent.registerService(serviceOf(WEB), keep)
@@ -52,7 +52,7 @@ test('a check that is registered again keeps its state; what it says of itself i
   assert.deepEqual([Status, Output, Notes, ServiceName], ['warning', 'hm', 'new', 'renamed'])
 })
 
-test('replace-existing-checks decides about checks that a registration does not name; maintenance stays', async (context) => {
+test('replace-existing-checks controls whether unlisted checks are removed; maintenance is always kept', async (context) => {
   const at = await fixture(context)
   const agent = await at.start()
   await agent.registerService(serviceOf({ Name: 'web', Check: { CheckID: 'a', TTL: '1h' } }), keep)
@@ -64,7 +64,7 @@ test('replace-existing-checks decides about checks that a registration does not 
   assert.deepEqual([ids(agent.checks()), ids(held(at).checks)], [all, all])
   await agent.stop()
   const second = await at.start()
-  assert.deepEqual(ids(second.checks()), all, 'over a restart too')
+  assert.deepEqual(ids(second.checks()), all, 'also after a restart')
   await second.registerService(without, replaceAll)
   const left = ['_service_maintenance:web', 'c']
   assert.deepEqual([ids(second.checks()), ids(held(at).checks)], [left, left])
@@ -72,7 +72,7 @@ test('replace-existing-checks decides about checks that a registration does not 
   assert.deepEqual(ids((await at.start()).checks()), left)
 })
 
-test('deregistering takes checks, sidecar and files along, and a sidecar can go alone for good', async (context) => {
+test('deregistering a service removes its checks, sidecar and files; a sidecar can be permanently removed alone', async (context) => {
   const at = await fixture(context)
   const agent = await at.start()
   await agent.registerService(serviceOf(WEB), keep)
@@ -90,7 +90,7 @@ test('deregistering takes checks, sidecar and files along, and a sidecar can go 
   for (const kind of ['services', 'checks', 'check-state']) assert.deepEqual(readdirSync(join(at.dataDir, kind)), [])
 })
 
-test('a service that is registered again without its sidecar keeps it, also over a restart, until one of them goes', async (context) => {
+test('a service re-registered without its sidecar keeps it, also across a restart, until either is deregistered', async (context) => {
   const at = await fixture(context)
   const agent = await at.start()
   const ids = () => held(at).services.map(({ ID }) => ID)
@@ -111,7 +111,7 @@ test('a service that is registered again without its sidecar keeps it, also over
   assert.deepEqual(ids(), [])
 })
 
-test('a service of the configuration that asks for no sidecar any more has none', async (context) => {
+test('a configured service loses its sidecar when the configuration no longer defines one', async (context) => {
   const at = await fixture(context)
   const agent = await at.start()
   const web = { Name: 'web', Port: 80 }
@@ -134,7 +134,7 @@ test('a check moves to the service that registers its ID next', async (context) 
   assert.deepEqual(ids(held(at).checks), ['shared'])
 })
 
-test('a sidecar of a sidecar, and more sidecars than ports, are refused and change nothing', async (context) => {
+test('a nested sidecar, or a sidecar for which no port is free, is rejected and changes nothing', async (context) => {
   const at = await fixture(context)
   const agent = await at.start()
   const nested = { Name: 'web', Port: 1, Connect: { SidecarService: { Connect: { SidecarService: {} } } } }
@@ -151,11 +151,11 @@ test('a sidecar of a sidecar, and more sidecars than ports, are refused and chan
   assert.equal(agent.services().length, 256)
 })
 
-test('a data directory that takes no files refuses registrations whole; heartbeats still count', async (context) => {
+test('an unwritable data directory fails registrations atomically, but TTL updates still work', async (context) => {
   const at = await fixture(context)
   const agent = await at.start()
   await agent.registerCheck(checkOf({ Name: 'ttl', TTL: '1h' }))
-  // Permissions do not bind root: a file in the place of the directory binds everybody.
+  // Root ignores file permissions, so replace the directory with a file instead.
   for (const kind of ['services', 'checks', 'check-state']) {
     rmSync(join(at.dataDir, kind), { recursive: true })
     writeFileSync(join(at.dataDir, kind), '')
@@ -171,7 +171,7 @@ test('a data directory that takes no files refuses registrations whole; heartbea
   await assert.rejects(at.start(), { code: 'LOCAL_FILE_UNWRITABLE' })
 })
 
-test('listeners hear once of each change, after it, and may change things themselves', async (context) => {
+test('listeners are notified once after each change, and may make changes themselves', async (context) => {
   const agent = await (await fixture(context)).start()
   const seen: number[] = []
   let nested: Promise<void> | undefined
@@ -187,7 +187,7 @@ test('listeners hear once of each change, after it, and may change things themse
   assert.equal(seen.length, 2)
 })
 
-test('a service whose check is critical for too long is deregistered, a minute at the soonest', async (context) => {
+test('a service that stays critical for too long is deregistered, after at least a minute', async (context) => {
   const clock = new ManualClock()
   const at = await fixture(context, { clock })
   const agent = await at.start()
@@ -200,7 +200,7 @@ test('a service whose check is critical for too long is deregistered, a minute a
   await register({ Port: 1 })
   assert.equal(agent.services().length, 1)
   clock.advance(31_000)
-  assert.deepEqual(agent.services(), [], 'registering again is no sign of life')
+  assert.deepEqual(agent.services(), [], 're-registering does not reset the timer')
   await register()
   await pumped(agent.updateTtl('service:web', 'passing', ''), clock)
   clock.advance(3_600_000)
@@ -209,10 +209,10 @@ test('a service whose check is critical for too long is deregistered, a minute a
   assert.equal(agent.services().length, 1)
   clock.advance(60_000)
   assert.deepEqual(agent.services(), [])
-  await until('the catalog has none either', () => held(at).services.length === 0, clock)
+  await until('the service is gone from the catalog', () => held(at).services.length === 0, clock)
 })
 
-test('an output alone reaches the catalog only now and then', async (context) => {
+test('output-only changes reach the catalog at most once per update interval', async (context) => {
   const clock = new ManualClock()
   const at = await fixture(context, { clock })
   const agent = await at.start({ checkUpdateIntervalMs: 300_000 })
@@ -229,7 +229,7 @@ test('an output alone reaches the catalog only now and then', async (context) =>
   await until('the last output is in the catalog', () => held(at).checks[0]?.Output === '3', clock)
 })
 
-test('who follows a service with an alias needs the right to read it', async (context) => {
+test('registering an alias check requires read permission on its target', async (context) => {
   const at = await fixture(context, {}, { enabled: true, defaultPolicy: 'deny' })
   const ID = 'eeeeeeee-0000-4000-8000-00000000000e'
   const Rules = 'service "web" { policy = "write" } service "web-sidecar-proxy" { policy = "write" }'
@@ -251,10 +251,10 @@ test('who follows a service with an alias needs the right to read it', async (co
   assert.equal(agent.service('web'), undefined)
   const web = serviceOf({ Name: 'web', Port: 1, Connect: { SidecarService: {} } })
   await agent.registerService(web, { ...keep, judge })
-  assert.equal(agent.check('service:web-sidecar-proxy:2')?.Type, 'alias', 'its own sidecar follows it')
+  assert.equal(agent.check('service:web-sidecar-proxy:2')?.Type, 'alias', 'a sidecar may alias its own service')
 })
 
-test('a sidecar finds its service where that listens: at its port, or on its Unix socket', async (context) => {
+test("a sidecar defaults to its service's port or Unix socket", async (context) => {
   const agent = await (await fixture(context)).start()
   const appOf = async (definition: object) => {
     await agent.registerService(serviceOf({ Name: 'web', Connect: { SidecarService: {} }, ...definition }), keep)
@@ -271,7 +271,7 @@ test('a sidecar finds its service where that listens: at its port, or on its Uni
   assert.deepEqual(await appOf(sidecar({ LocalServiceSocketPath: '/x' })), ['', 0, '/x'])
 })
 
-test('empty tags and metadata of a sidecar mean those of its service', async (context) => {
+test('a sidecar with empty tags and metadata inherits them from its service', async (context) => {
   const agent = await (await fixture(context)).start()
   const SidecarService = { Tags: [], Meta: {} }
   const definition = { Name: 'web', Port: 80, Tags: ['x'], Meta: { m: '1' }, Connect: { SidecarService } }

@@ -1,5 +1,5 @@
 /**
- * Files over restarts, and what the configuration says beside them.
+ * Tests persisted services and checks across restarts, and their precedence relative to the configuration.
  */
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -15,7 +15,7 @@ import { checkOf, fixture, held, keep, NODE, pumped, serviceOf, until } from './
 
 const NO_SCRIPTS = { scripts: false }
 
-test('TTL checks get their whole time again after a restart, because nobody could report meanwhile', async (context) => {
+test('TTL checks get their full TTL after a short restart, because clients could not report meanwhile', async (context) => {
   const clock = new ManualClock()
   const at = await fixture(context, { clock })
   const first = await at.start()
@@ -28,12 +28,12 @@ test('TTL checks get their whole time again after a restart, because nobody coul
   clock.advance(9_999)
   assert.deepEqual([second.check('a')?.Status, second.check('a')?.Output, at.state.index], ['passing', 'well', index])
   clock.advance(1)
-  await until('the catalog knows that it is over', () => held(at).checks[0]?.Output === 'TTL expired', clock)
+  await until('the catalog shows the expiry', () => held(at).checks[0]?.Output === 'TTL expired', clock)
   await pumped(second.stop(), clock)
-  assert.equal((await at.start()).check('a')?.Status, 'critical', 'one that was over stays so')
+  assert.equal((await at.start()).check('a')?.Status, 'critical', 'an expired check stays critical')
 })
 
-test('TTL checks go on after a long absence with what is left of their time, and expire with it', async (context) => {
+test('after long downtime, TTL checks resume with their remaining time', async (context) => {
   const clock = new ManualClock()
   const at = await fixture(context, { clock })
   const first = await at.start()
@@ -59,7 +59,7 @@ test('TTL checks go on after a long absence with what is left of their time, and
   ])
 })
 
-test('a check keeps the state it had over a restart until its first probe has answered, unless that was long ago', async (context) => {
+test('a check keeps its status across a restart until its first probe completes, unless the downtime was long', async (context) => {
   const clock = new ManualClock()
   const at = await fixture(context, { clock })
   const server = createServer((socket) => socket.destroy())
@@ -78,7 +78,7 @@ test('a check keeps the state it had over a restart until its first probe has an
   const second = await at.start({ services })
   assert.deepEqual([status(), at.state.index], ['passing', index], 'nothing was written')
   clock.advance(100)
-  await until('its first probe counts', () => status() === 'critical', clock)
+  await until('the first probe sets the status', () => status() === 'critical', clock)
   await at.endpoints.call(
     catalog.register,
     RegisterRequest.of({ Node: NODE, SkipNodeUpdate: true, Check: { ...held(at).checks[0]!, Status: 'passing' } }),
@@ -89,7 +89,7 @@ test('a check keeps the state it had over a restart until its first probe has an
   assert.equal(status(), 'critical')
 })
 
-test('a state from the future gives no check more time than its TTL', async (context) => {
+test('a persisted expiry in the far future does not extend a check beyond its TTL', async (context) => {
   const clock = new ManualClock()
   const at = await fixture(context, { clock })
   const first = await at.start()
@@ -104,7 +104,7 @@ test('a state from the future gives no check more time than its TTL', async (con
   assert.equal(second.check('a')?.Status, 'critical')
 })
 
-test('the configuration wins over what users registered, at a start and at a reload, and forgets it', async (context) => {
+test('at startup and on reload, the configuration permanently replaces API registrations with the same ID', async (context) => {
   const at = await fixture(context)
   const configured = [{ Name: 'web', Port: 1, Check: { CheckID: 'theirs', TTL: '1h' } }]
   const first = await at.start({ services: configured, checks: [{ Name: 'disk', TTL: '1h', Notes: 'theirs' }] })
@@ -126,7 +126,7 @@ test('the configuration wins over what users registered, at a start and at a rel
   assert.deepEqual(held(at), { services: [], checks: [] })
 })
 
-test('a reload keeps the state of what is as before, and the maintenance and checks of users', async (context) => {
+test('a reload keeps the state of unchanged definitions, maintenance mode, and checks registered through the API', async (context) => {
   const at = await fixture(context)
   const services = [{ Name: 'web', Check: { TTL: '1h' }, Connect: { SidecarService: { Port: 0 } }, Port: 1 }]
   const checks = [{ Name: 'of-web', ServiceID: 'web', TTL: '1h' }]
@@ -145,10 +145,10 @@ test('a reload keeps the state of what is as before, and the maintenance and che
     held(at).checks.map(({ CheckID }) => CheckID),
     ['_service_maintenance:web', 'users'],
   )
-  assert.equal(held(at).services.length, 1, 'the sidecar is gone with the request for it')
+  assert.equal(held(at).services.length, 1, 'the sidecar is removed with its definition')
 })
 
-test('what a check or service needs and has lost puts its file aside, and the rest comes back', async (context) => {
+test('the file of a check whose service is gone is renamed, and the other files are restored', async (context) => {
   const at = await fixture(context)
   const services = [{ Name: 'web' }]
   const first = await at.start({ services })
@@ -165,7 +165,7 @@ test('what a check or service needs and has lost puts its file aside, and the re
   assert.deepEqual(readdirSync(join(at.dataDir, 'services')), [])
 })
 
-test('records read back as they were written; anything else is refused with an error that says why', async () => {
+test('records round-trip, and invalid records are rejected with a descriptive error', async () => {
   const definition = serviceOf({
     Name: 'web',
     Port: 1,
@@ -211,7 +211,7 @@ test('records read back as they were written; anything else is refused with an e
   }
 })
 
-test('each of many registrations at once has a file of its own, whole', async (context) => {
+test('concurrent registrations each write a separate, complete file', async (context) => {
   const at = await fixture(context)
   const agent = await at.start()
   await Promise.all(Array.from({ length: 50 }, (_, i) => agent.registerService(serviceOf({ Name: `s${i}` }), keep)))

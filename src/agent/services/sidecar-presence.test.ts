@@ -1,5 +1,5 @@
 /**
- * The check that says that a sidecar asks no more: it comes, it goes, and nobody sees it while all is well.
+ * Tests the check that reports a sidecar that stopped polling, and that is absent while the sidecar polls.
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
@@ -16,14 +16,14 @@ async function sidecar(context: TestContext) {
   const definition = { Kind: 'connect-proxy', Name: PROXY, Port: 21_000, Proxy: { DestinationServiceName: 'web' } }
   await pumped(board.registerService(serviceOf(definition), keep), clock)
   const presence = new SidecarPresence(NODE, { board, clock, log: silentLogger })
-  /** States of its checks in the catalog. */
+  /** Statuses of the sidecar's checks in the catalog. */
   const states = () => held(local).checks.flatMap(({ ServiceID, Status }) => (ServiceID === PROXY ? [Status] : []))
   const becomes = (...wanted: string[]) =>
     until(`its checks are ${wanted}`, () => states().join() === wanted.join(), clock)
   return { clock, presence, becomes, states, board }
 }
 
-test('SidecarPresence warns when a sidecar has not asked for a while, until it asks again', async (context) => {
+test('SidecarPresence warns when a sidecar has not polled for a while, until it polls again', async (context) => {
   const { clock, presence, becomes, states } = await sidecar(context)
   const over = presence.trackRequest(PROXY)
   clock.advance(600_000)
@@ -39,7 +39,7 @@ test('SidecarPresence warns when a sidecar has not asked for a while, until it a
   await becomes()
 })
 
-test('SidecarPresence shows a sidecar that stops as critical, until another one asks', async (context) => {
+test('SidecarPresence marks a stopping sidecar critical until its replacement polls', async (context) => {
   const { clock, presence, becomes, states } = await sidecar(context)
   const over = presence.trackRequest(PROXY)
   await pumped(presence.markStopping(PROXY), clock)
@@ -51,7 +51,7 @@ test('SidecarPresence shows a sidecar that stops as critical, until another one 
   await becomes()
 })
 
-test('SidecarPresence shows nothing of services that are not registered here, or not any more', async (context) => {
+test('SidecarPresence adds no check for unknown or deregistered services', async (context) => {
   const { clock, presence, board } = await sidecar(context)
   presence.trackRequest('stranger')()
   await presence.markStopping('stranger')

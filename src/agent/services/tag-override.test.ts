@@ -1,4 +1,6 @@
-/** Tags that others write into the catalog for a service that lets them. */
+/**
+ * Tests tags written directly to the catalog for a service with EnableTagOverride.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { NodeService, RegisterRequest } from '#codec'
@@ -8,14 +10,14 @@ import { type Fixture, fixture, held, keep, NODE, serviceOf, until } from './tes
 const body = { Name: 'db', Port: 1, Tags: ['starting'], EnableTagOverride: true, Check: { TTL: '1h' } }
 const inCatalog = (data: Fixture) => held(data).services.find(({ ID }) => ID === 'db')
 
-/** What a failover tool does: the catalog says who is primary. */
+/** Tags the service as primary in the catalog, as a failover tool would. */
 async function override(data: Fixture): Promise<void> {
   const Service = NodeService.of({ ...inCatalog(data), Tags: ['primary'] })
   const request = RegisterRequest.of({ Node: NODE, SkipNodeUpdate: true, Service })
   await data.endpoints.call(catalog.register, request, { internal: true })
 }
 
-test('tags that others wrote outlive a restart of the agent, until the service is registered again', async (context) => {
+test('overridden tags survive an agent restart, until the service is registered again', async (context) => {
   const data = await fixture(context)
   const first = await data.start()
   await first.registerService(serviceOf(body), keep)
@@ -27,13 +29,13 @@ test('tags that others wrote outlive a restart of the agent, until the service i
   assert.deepEqual(inCatalog(data)?.Tags, ['starting'])
 })
 
-test('tags that others wrote outlive a reload, unless it brings other ones', async (context) => {
+test('overridden tags survive a reload, unless the reload changes the tags', async (context) => {
   const data = await fixture(context)
   const agent = await data.start({ services: [body] })
   const reload = async (service: typeof body) => {
     await agent.prepareDefinitions({ services: [service], checks: [] })()
-    // Its port tells when the catalog has what the reload changed.
-    await until('the catalog has it', () => inCatalog(data)?.Port === service.Port)
+    // The port shows when the reload has reached the catalog.
+    await until('the catalog has the new port', () => inCatalog(data)?.Port === service.Port)
     return inCatalog(data)?.Tags
   }
   await override(data)

@@ -1,5 +1,5 @@
 /**
- * Data directories: made for a server, and taken back when its start fails.
+ * Tests creating a data directory, and rolling it back when startup fails.
  */
 import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
@@ -14,18 +14,18 @@ function scratch(context: TestContext): string {
   return path
 }
 
-test('openDataDirectory() makes what is missing, for its owner only, and takes all of it back', (context) => {
+test('openDataDirectory() creates missing directories with mode 0700, and rollBack() removes them all', (context) => {
   const root = scratch(context)
   const directory = openDataDirectory(join(root, 'a', 'b'))
   assert.equal(statSync(directory.path).mode & 0o777, 0o700)
   writeFileSync(join(directory.path, 'node-id'), 'x')
   directory.release()
-  assert.ok(existsSync(directory.path), 'it stays when the server stops')
+  assert.ok(existsSync(directory.path), 'the directory survives a normal shutdown')
   directory.rollBack()
   assert.deepEqual(readdirSync(root), [])
 })
 
-test('rollBack() leaves what others have put beside it since, such as the data of another server', (context) => {
+test("rollBack() keeps sibling directories created since, such as another server's data", (context) => {
   const root = scratch(context)
   const failing = openDataDirectory(join(root, 'servers', 'one'))
   writeFileSync(join(failing.path, 'node-id'), 'x')
@@ -50,7 +50,7 @@ test('rollBack() empties a directory that was empty, and leaves one with data as
   assert.deepEqual(readdirSync(used.path), ['kept', 'new'])
 })
 
-test('rollBack() removes nothing that other servers know of, or a member of etcd has begun with', (context) => {
+test('rollBack() keeps a directory once other servers know of it or an etcd member has used it', (context) => {
   const root = scratch(context)
   const known = openDataDirectory(join(root, 'known'))
   known.keep()
@@ -61,7 +61,7 @@ test('rollBack() removes nothing that other servers know of, or a member of etcd
   assert.deepEqual(readdirSync(root), ['known', 'member'])
 })
 
-test('openDataDirectory() makes a temporary one that is gone after the run', () => {
+test('openDataDirectory() creates a temporary directory that is removed on release', () => {
   const directory = openDataDirectory('')
   writeFileSync(join(directory.path, 'node-id'), 'x')
   directory.release()
@@ -69,7 +69,7 @@ test('openDataDirectory() makes a temporary one that is gone after the run', () 
   assert.ok(!existsSync(directory.path))
 })
 
-test('openDataDirectory() names a place that cannot be one', (context) => {
+test('openDataDirectory() rejects a path that cannot be a directory', (context) => {
   const root = scratch(context)
   writeFileSync(join(root, 'file'), '')
   assert.throws(() => openDataDirectory(join(root, 'file')), { code: 'DATA_DIR_UNWRITABLE' })

@@ -1,5 +1,5 @@
 /**
- * A server that has said that it shares the data may be restarted with others, under the same name, address and ID.
+ * Tests detecting a peer that restarts with a different data set but the same name, address and ID.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -13,7 +13,7 @@ const tags = { role: 'consul', dc: 'dc1', id: 'two', port: '8300', vsn: '2', bui
 const other = { name: 's2', address: '127.0.0.1', port: 8301, status: 'alive', tags } as unknown as Member
 
 for (const isTold of [true, false]) {
-  test(`older data of a server that was restarted are noticed ${isTold ? 'when gossip tells of it' : 'within a minute'}`, async () => {
+  test(`a restarted server's older data set is detected ${isTold ? 'on a gossip event' : 'within a minute'}`, async () => {
     const clock = new ManualClock()
     let theirs = DataSet.of({ ID: 'shared', SinceMs: 2_000 })
     let tell = (_: GossipEvent) => {}

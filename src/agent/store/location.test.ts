@@ -1,5 +1,5 @@
 /**
- * Which data directories with the Raft data of Consul a server may start on.
+ * Tests when a server may start on a data directory that contains Consul's Raft data.
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -26,7 +26,7 @@ function check(files: readonly string[], ...args: string[]): string | undefined 
 test("Consul's Raft data is accepted only where Hanse has run beside it", () => {
   const externalEtcd = '-hcl=store { etcd { endpoints = ["http://127.0.0.1:2379"] } }'
   assert.throws(() => check(['raft/raft.db', 'node-id']), { code: 'DATA_OF_CONSUL' })
-  assert.match(check(['raft/raft.db'], externalEtcd) ?? '', /starts only if etcd already has data/)
+  assert.match(check(['raft/raft.db'], externalEtcd) ?? '', /will start only if etcd already contains Hanse data/)
   check(['raft/raft.db', 'store/store.db'])
   check(['raft/raft.db', 'etcd.json'])
   assert.equal(check(['node-id'], externalEtcd), undefined)

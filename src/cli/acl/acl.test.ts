@@ -1,6 +1,6 @@
 /**
- * The ACL commands against outputs recorded from Consul's program: the same answers of the API, the same bytes and
- * status. Then what a login leaves behind.
+ * Tests the ACL commands against Consul's recorded CLI output: the same API responses must produce the same bytes and
+ * exit status. Also tests the files that login writes.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
@@ -130,7 +130,7 @@ const ANSWERS: CannedResponses = {
   'POST /v1/acl/logout': refused(403, "Permission denied: token wasn't created via login"),
 }
 
-/** Words with spaces in them, which the recordings do not mark. */
+/** Arguments that contain spaces, which the recordings do not quote. */
 const SPACED = ['d one', 'service "" { policy = "read" }', 'key "" { policy="read"}', '']
 
 function wordsOf(line: string): string[] {
@@ -148,7 +148,7 @@ writeFileSync('pub.pem', 'x')
 const methodsSeen: unknown[] = [[], [am1Stub]]
 
 for (const { line, output, status } of recordings) {
-  test(`hanse ${line}: the recorded bytes and status ${status}`, async () => {
+  test(`hanse ${line}: matches the recorded output and exit status ${status}`, async () => {
     const methods = line === 'acl auth-method list' ? methodsSeen.shift() : []
     const answers = { ...ANSWERS, 'GET /v1/acl/auth-methods': { body: methods } }
     const ran = await runCommand(wordsOf(line), { answers })
@@ -157,11 +157,11 @@ for (const { line, output, status } of recordings) {
   })
 }
 
-test('there are recordings of every kind', () => {
+test('all recordings are parsed', () => {
   assert.equal(recordings.length, 30)
 })
 
-test('hanse login writes the token for its owner alone and shows nothing', async () => {
+test('hanse login writes the token to a file that only its owner can read, and prints nothing', async () => {
   writeFileSync('bearer', ' jwt \n')
   writeFileSync('sink.new', 'left by somebody', { mode: 0o644 })
   const words = ['login', '-method', 'm', '-bearer-token-file', 'bearer', '-token-sink-file', 'sink', '-meta', 'a=b']
@@ -172,7 +172,7 @@ test('hanse login writes the token for its owner alone and shows nothing', async
   assert.deepEqual(JSON.parse(ran.asked[0]?.body ?? ''), { AuthMethod: 'm', BearerToken: 'jwt', Meta: { a: 'b' } })
 })
 
-test('hanse acl token read -expanded shows the rules of all policies that a Consul server says are in force', async () => {
+test('hanse acl token read -expanded shows the rules of all effective policies that a Consul server returns', async () => {
   const file = new URL('../../../test/vectors/http-acl.json', import.meta.url)
   const { exchanges } = JSON.parse(readFileSync(file, 'utf8')) as {
     exchanges: { request: { path: string }; response: { body: string } }[]
@@ -190,7 +190,7 @@ test('hanse acl token read -expanded shows the rules of all policies that a Cons
   }
 })
 
-test('hanse acl token update -append-policy-name adds to what is there; -policy-name replaces it', async () => {
+test('hanse acl token update -append-policy-name adds to the policies; -policy-name replaces them', async () => {
   const path = `/v1/acl/token/${tok.AccessorID}`
   const answers = { [`GET ${path}`]: { body: tok }, [`PUT ${path}?cas=38`]: { body: tok } }
   const update = async (flag: string) => {
@@ -204,7 +204,7 @@ test('hanse acl token update -append-policy-name adds to what is there; -policy-
   assert.deepEqual(replaced.Roles, tok.Roles)
 })
 
-test('hanse acl token update takes "anonymous" and the beginning of an ID, and -merge-policies adds', async () => {
+test('hanse acl token update accepts "anonymous" and an ID prefix, and -merge-policies appends', async () => {
   const answers = {
     'GET /v1/acl/tokens': { body: [initial, anonymous, tok] },
     'GET /v1/acl/policies': { body: [...builtins, p1Stub] },
@@ -223,11 +223,11 @@ test('hanse acl token update takes "anonymous" and the beginning of an ID, and -
   assert.deepEqual(await policies('-policy-id', P1.slice(0, 8)), [{ ID: P1 }])
   assert.match((await run('read', '-id', 'df5')).both, /^AccessorID: +df58883d-/)
   const unknown = await run('read', '-id', 'abc')
-  assert.deepEqual([unknown.status, unknown.both], [1, 'Find the token "abc": no ID begins so\n'])
-  assert.match((await run('create', '-policy-id', '0000')).both, /2 IDs begin so: 00000000-/)
+  assert.deepEqual([unknown.status, unknown.both], [1, 'Cannot find the token "abc": no ID has this prefix\n'])
+  assert.match((await run('create', '-policy-id', '0000')).both, /2 IDs have this prefix: 00000000-/)
 })
 
-test('an update reads what the primary has, and gives nothing back that somebody takes away in between', async () => {
+test('an update reads from the primary, and does not restore permissions that are removed concurrently', async () => {
   const role = `/v1/acl/role/${R1}`
   const without = { ...r1, ServiceIdentities: null, ...indexes(41) }
   const self = { Config: { Datacenter: 'dc2', PrimaryDatacenter: 'dc1', NodeName: 's1', Version: '1.21.0' } }
@@ -236,7 +236,7 @@ test('an update reads what the primary has, and gives nothing back that somebody
     [`PUT ${role}?cas=37`]: refused(409, 'Cannot write role "r1" over index 37: it has index 41'),
     [`PUT ${role}?cas=41`]: { body: without },
   }
-  // Without the right to read agents, the state of the replication says where the primary is.
+  // Without agent:read, the replication status identifies the primary.
   const places: readonly CannedResponses[] = [
     { 'GET /v1/agent/self': { body: self } },
     { 'GET /v1/agent/self': refused(403, ''), 'GET /v1/acl/replication': { body: { SourceDatacenter: 'dc1' } } },
@@ -254,7 +254,7 @@ test('an update reads what the primary has, and gives nothing back that somebody
   assert.match(ran.stderr, /it has index 41/)
 })
 
-test('hanse acl auth-method update with one flag for Kubernetes keeps the others', async () => {
+test('hanse acl auth-method update with one Kubernetes flag keeps the other settings', async () => {
   const path = '/v1/acl/auth-method/k8s'
   const Config = { Host: 'https://old', CACert: 'pem', ServiceAccountJWT: 'jwt' }
   const method = { Name: 'k8s', Type: 'kubernetes', Config, ...indexes(9) }
@@ -269,23 +269,23 @@ test('hanse acl auth-method update with one flag for Kubernetes keeps the others
   assert.deepEqual(await update('-no-merge'), { Host: 'https://new' })
 })
 
-test('hanse acl token create refuses an identity with one part too many, of which it would drop some', async () => {
+test('hanse acl token create rejects an identity with too many parts instead of dropping one', async () => {
   for (const flag of ['-service-identity=web:dc1:dc2', '-node-identity=n1:dc1:dc2']) {
     const ran = await runCommand(['acl', 'token', 'create', flag], { answers: ANSWERS })
     assert.equal(ran.status, 1)
-    assert.match(ran.both, /^Read flag "-(service|node)-identity": ".*" is not name/)
+    assert.match(ran.both, /^Invalid flag "-(service|node)-identity": ".*" is not name/)
     assert.deepEqual(ran.asked, [])
   }
 })
 
-test('hanse acl token create and role create refuse to make what may do nothing, and name the flags', async () => {
+test('hanse acl token create and role create reject an object without permissions, and list the flags', async () => {
   for (const words of [
     ['acl', 'token', 'create', '-description', 'x'],
     ['acl', 'role', 'create', '-name', 'r'],
   ]) {
     const ran = await runCommand(words, { answers: ANSWERS })
     assert.equal(ran.status, 1)
-    assert.match(ran.both, /without any rights: .*-policy-id, -policy-name, -service-identity, -node-identity/)
+    assert.match(ran.both, /without any permissions: .*-policy-id, -policy-name, -service-identity, -node-identity/)
     assert.deepEqual(ran.asked, [])
   }
 })

@@ -1,5 +1,5 @@
 /**
- * `hanse config explain` at a real server: each step of a chain, and the config entry that it comes from.
+ * Tests `hanse config explain` against a real server: each step of a discovery chain, and the config entry behind it.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -59,7 +59,7 @@ const TREE = `api is called by http  [proxy-defaults/global]
          └─ a request is given up after 30s  [service-resolver/api]
 `
 
-test('hanse config explain shows the way of calls as a tree, with the entry behind each step', async (context) => {
+test('hanse config explain prints the discovery chain as a tree, with the entry behind each step', async (context) => {
   const server = await (await testServers(context, { bootstrap_expect: 1 })).start('s1')
   const run = terminalOf(server)
   const plain = await run('config explain api')

@@ -1,5 +1,5 @@
 /**
- * `connect ca …`: the recorded output, what is sent, refusals.
+ * Tests `connect ca …`: recorded output, request bodies and errors.
  */
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
@@ -30,7 +30,7 @@ test('connect ca get-config shows the configuration as recorded', async () => {
   assert.equal(ran.both, `${lines.join('\n')}\n`)
 })
 
-test('connect ca set-config sends the file, and that it is forced', async () => {
+test('connect ca set-config sends the file and the force flag', async () => {
   const answers: CannedResponses = { [`PUT ${PATH}`]: { body: '' } }
   const hcl = 'Provider = "consul"\nConfig {\n  LeafCertTTL = "24h"\n}\n'
   const args = ['connect', 'ca', 'set-config', '-force-without-cross-signing', '-config-file', '-']
@@ -43,7 +43,7 @@ test('connect ca set-config sends the file, and that it is forced', async () => 
   })
 })
 
-test('connect ca set-config says that a file is needed, and frames what the server refuses', async () => {
+test('connect ca set-config requires a file, and prefixes server errors', async () => {
   const none = await runCommand(['connect', 'ca', 'set-config'])
   assert.equal(none.status, 1)
   assert.match(none.stderr, /^The -config-file flag is required/)

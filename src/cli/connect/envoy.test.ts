@@ -1,5 +1,5 @@
 /**
- * `hanse connect envoy` up to the start of Envoy: whom it asks, what it registers, what it refuses.
+ * Tests `hanse connect envoy` up to starting Envoy: its API requests, registrations and errors.
  */
 import assert from 'node:assert/strict'
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -34,7 +34,7 @@ interface Printed {
 }
 const printed = ({ stdout }: { readonly stdout: string }): Printed => JSON.parse(stdout)
 
-test('-bootstrap prints the settings of the registered sidecar, with the port that the agent names', async () => {
+test('-bootstrap prints the settings of the registered sidecar, with the xDS port that the agent reports', async () => {
   const ran = await bootstrap(['-sidecar-for', 'web', '-token', 'secret'])
   assert.equal(ran.stderr, '')
   const { node } = printed(ran)
@@ -59,19 +59,19 @@ test('a proxy on another node is read from the catalog', async () => {
   assert.match(none.stderr, /^No proxy "other" is registered on node "k8s-1"/)
 })
 
-test('nobody is asked where all is said', async () => {
+test('no API request is made if the flags specify everything', async () => {
   const ran = await bootstrap(['-proxy-id', 'p', '-no-central-config', '-grpc-addr', '10.0.0.1:9'])
   assert.deepEqual(ran.asked, [])
   assert.equal(printed(ran).node.id, 'p')
 })
 
-test('a token that may not read the agent leads to the usual port, and that is said', async () => {
+test('a token without agent:read falls back to the default port, with a warning', async () => {
   const ran = await bootstrap(['-sidecar-for', 'web'], { 'GET /v1/agent/self': { status: 403, body: 'no' } })
   assert.match(ran.stderr, /agent:read.*Using port 8502/)
   assert.ok(ran.stdout.includes('"port_value": 8502'))
 })
 
-test('TLS is spoken where only its port is open, with a CA or not at all', async () => {
+test('TLS is used if only the TLS port is open, and requires a CA', async () => {
   const Ports = { Plaintext: -1, TLS: 8503 }
   const answers = { 'GET /v1/agent/self': { body: { ...SELF, xDS: { Ports } } } }
   const refused = await bootstrap(['-sidecar-for', 'web'], answers)
@@ -90,7 +90,7 @@ test('TLS is spoken where only its port is open, with a CA or not at all', async
   assert.match((await bootstrap(['-sidecar-for', 'web'], closed)).stderr, /has no open gRPC port.*\nhint: .*ports.grpc/)
 })
 
-test('a gateway is registered with its addresses, and says where it is ready', async () => {
+test('a gateway is registered with its addresses, and gets a readiness listener', async () => {
   const gateway = {
     Kind: 'ingress-gateway',
     ID: 'in',
@@ -134,7 +134,7 @@ for (const [words, problem] of [
   [['-sidecar-for', 'web', '-envoy-ready-bind-port', '1'], /must be used together/],
   [['-sidecar-for', 'web', '-grpc-addr', 'a:b:c'], /"a:b:c" is not host:port/],
 ] as const) {
-  test(`refuses ${words.join(' ') || 'no proxy'}`, async () => {
+  test(`rejects ${words.join(' ') || 'no proxy'}`, async () => {
     const { status, stderr, stdout } = await bootstrap(words)
     assert.equal(status, 1)
     assert.equal(stdout, '')
@@ -142,7 +142,7 @@ for (const [words, problem] of [
   })
 }
 
-test('an Envoy that is not there, or too old, is named with the versions that work, before anybody is asked', async () => {
+test('a missing or outdated Envoy is reported with the supported versions, before any API request', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'hanse-envoy-'))
   const run = (...words: string[]) =>
     runCommand(['connect', 'envoy', '-sidecar-for', 'web', ...words], { answers: ANSWERS, env: { PATH: folder } })

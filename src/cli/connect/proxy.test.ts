@@ -1,9 +1,11 @@
-/** `hanse connect proxy` at a server that does not know the built-in proxies, as one of Consul. */
+/**
+ * Tests `hanse connect proxy` against a server without built-in proxy support, such as a Consul server.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { runCommand } from '../test-run.ts'
 
-/** What a Consul server answers to a path that it does not have, as recorded. */
+/** A Consul server's recorded response to an unknown path. */
 const UNKNOWN = { status: 404, body: 'Invalid URL path: not a recognized HTTP API endpoint\n' }
 const PATH = '/v1/internal/proxy-snapshot'
 const SIDECAR = { Kind: 'connect-proxy', Proxy: { DestinationServiceID: 'web' } }
@@ -20,10 +22,13 @@ for (const { what, words, answers } of [
     answers: { 'GET /v1/agent/services': { body: { 'web-proxy': SIDECAR } }, [`GET ${PATH}/web-proxy`]: UNKNOWN },
   },
 ]) {
-  test(`${what} ends at a Consul server with what to do, and has registered nothing there`, async () => {
+  test(`${what} exits with a hint against a Consul server, and registers nothing there`, async () => {
     const { status, stderr, asked } = await runCommand(['connect', 'proxy', ...words], { answers })
     assert.equal(status, 1)
-    assert.match(stderr, /^Run a proxy: the server does not know the built-in proxies of Hanse\nhint: .*connect envoy/)
+    assert.match(
+      stderr,
+      /^Start proxy: the server does not support the built-in proxies of Hanse\nhint: .*connect envoy/,
+    )
     assert.deepEqual(
       asked.map(({ line }) => line),
       Object.keys(answers),

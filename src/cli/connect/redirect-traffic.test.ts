@@ -1,5 +1,5 @@
 /**
- * `hanse connect redirect-traffic` up to the packet filter, in whose place a script keeps what it is told. What the rules do is
+ * Tests `hanse connect redirect-traffic` with a fake nft script that records the rules. The effect of the rules is
  * tested in network namespaces (test/netns/).
  */
 import assert from 'node:assert/strict'
@@ -28,7 +28,11 @@ const CHECKS = {
   other: { ServiceID: 'api', ExposedPort: 21_502 },
 }
 
-/** Runs the command with a filter that is no filter. @returns also the rules, where it got any */
+/**
+ * Runs the command with a fake nft.
+ *
+ * @returns the command's result and the recorded rules, if any
+ */
 async function redirect(
   words: readonly string[],
   { sidecar = SIDECAR as object, script = '/bin/cat > "$0.rules"' } = {},
@@ -49,7 +53,7 @@ async function redirect(
   }
 }
 
-test('the ports of a registered sidecar are taken from there, and those that are open to all stay so', async () => {
+test("the rules use a registered sidecar's ports, and exclude its exposed ports", async () => {
   const { stderr, rules } = await redirect(['-proxy-id', 'web-sidecar-proxy', '-proxy-uid', 'envoy'])
   assert.equal(stderr, '')
   const parts = [
@@ -71,14 +75,14 @@ for (const [words, problem] of [
   [[...OWN, '-exclude-outbound-cidr', '10.0.0.0/33'], /is not an IPv4 or IPv6 CIDR/],
   [[...OWN, '-consul-dns-ip', '::1'], /is not an IPv4 address/],
 ] as const) {
-  test(`refuses ${words.join(' ')}`, async () => {
+  test(`rejects ${words.join(' ')}`, async () => {
     const { status, stderr, rules } = await redirect(words)
     assert.deepEqual([status, rules], [1, ''])
     assert.match(stderr, problem)
   })
 }
 
-test('nothing is led to a sidecar that takes nothing, and what a filter says is shown', async () => {
+test('traffic is not redirected to a non-transparent sidecar, and packet filter errors are shown', async () => {
   const sidecar = { ...SIDECAR, Proxy: { Mode: 'direct' } }
   const direct = await redirect([...USER, '-proxy-id', 'web-sidecar-proxy'], { sidecar })
   assert.match(direct.stderr, /is not in transparent mode/)

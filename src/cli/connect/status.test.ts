@@ -1,5 +1,5 @@
 /**
- * What an Envoy refuses, as users see it: told to one server, asked of another.
+ * Tests how an Envoy NACK sent to one server is reported to a user who queries another.
  */
 import assert from 'node:assert/strict'
 import { connect } from 'node:net'
@@ -27,7 +27,7 @@ function message(fields: Fields): Uint8Array {
   return writer.finish()
 }
 
-/** The nonce of an answer, which a refusal names. */
+/** Returns the nonce of an xDS response, which the ACK or NACK must echo. */
 function nonceOf(answer: Uint8Array): string {
   const reader = new BinaryReader(answer)
   while (reader.pos < reader.len) {
@@ -38,7 +38,7 @@ function nonceOf(answer: Uint8Array): string {
   return ''
 }
 
-test('what an Envoy refuses is told by every server, and a server that is silent is named', async (context) => {
+test('every server reports an Envoy NACK, and an unresponsive server is named', async (context) => {
   const servers = await testServers(context, { bootstrap_expect: 1, ports: PORTS })
   const s1 = await servers.start('s1')
   const s2 = await servers.start('s2')
@@ -46,7 +46,7 @@ test('what an Envoy refuses is told by every server, and a server that is silent
   const Upstreams = [{ DestinationName: 'api', LocalBindPort: 9191 }]
   const Connect = { SidecarService: { Proxy: { Upstreams } } }
   await s1.client.expect('PUT', '/v1/agent/service/register', { body: { Name: 'web', Port: 80, Connect } })
-  assert.match((await run('connect status')).stdout, /^No proxy gets its configuration here/)
+  assert.match((await run('connect status')).stdout, /^No proxies are connected/)
 
   const { host = '', port = 0 } = parseHostPort(s2.agent.ports.grpc[0] ?? '') ?? {}
   const session = grpcSession(connect(port, host))
@@ -55,32 +55,32 @@ test('what an Envoy refuses is told by every server, and a server that is silent
   const nodeName = message({ 1: message({ 1: 'node_name', 2: message({ 3: 's1' }) }) })
   envoy.send(message({ 1: message({ 1: 'web-sidecar-proxy', 3: nodeName }), 2: LISTENERS }))
   const reason = 'Error adding/updating listener(s) api:127.0.0.1:9191: cannot bind: Address already in use'
-  // All three listeners come at once, then the first, both others, and each of these alone.
+  // The server sends all three listeners at once, then the first, then the other two, then each of those alone.
   for (const problem of [reason, undefined, reason, reason, undefined]) {
     const answer = { 2: LISTENERS, 6: nonceOf(await envoy.next()) }
     envoy.send(message(problem === undefined ? answer : { ...answer, 7: message({ 2: problem }) }))
   }
 
-  await eventually('the refusal is known', async () => {
+  await eventually('the NACK is reported', async () => {
     const { status, stdout } = await run('connect status -service web')
     assert.equal(status, 1)
     assert.match(stdout, /\nweb +web-sidecar-proxy +s1 +envoy +s2 .* refused\n/)
-    assert.match(stdout, /\nEnvoy "web-sidecar-proxy" on node s1 refuses its listeners .*Address already in use\n/)
+    assert.match(stdout, /\nEnvoy "web-sidecar-proxy" on node s1 rejected its listeners .*Address already in use\n/)
   })
   const call = await run('troubleshoot call web api')
   assert.equal(call.status, 1)
   assert.match(
     call.stdout,
-    /^web cannot call api: Envoy "web-sidecar-proxy" on node s1 refuses its listeners "api:127.0.0.1:9191": Error.*in use\n/,
+    /^web cannot call api: Envoy "web-sidecar-proxy" on node s1 rejected its listeners "api:127.0.0.1:9191" \(NACK\): Error.*in use\n/,
   )
 
   await s2.agent.shutdown()
   await eventually('the other server is named', async () => {
     const { status, stdout } = await run('connect status')
     assert.equal(status, 1)
-    assert.match(stdout, /Server s2 did not say which proxies follow it/)
+    assert.match(stdout, /Server s2 did not report its connected proxies/)
     const { stdout: lost, status: unknown } = await run('troubleshoot call web api')
-    assert.match(lost, /whether the sidecar of web runs is not known: s2 did not say/)
+    assert.match(lost, /cannot determine whether the sidecar of web is running: s2 did not report/)
     assert.notEqual(unknown, 0)
   })
 })

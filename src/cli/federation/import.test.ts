@@ -1,5 +1,5 @@
 /**
- * `hanse federation import`: a directory that a server starts with, files that are left alone, and secrets that are refused.
+ * Tests `hanse federation import`: the generated configuration directory, existing files and invalid secrets.
  */
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
@@ -25,7 +25,7 @@ const SECRET: FederationSecret = {
   replicationToken: '5c7e2e31-0d3a-4b8e-9f55-000000000000',
 }
 let count = 0
-/** Writes a secret and imports it into a directory of its own, or the one given. */
+/** Writes a secret and imports it into a new directory, or into `into`. */
 async function imports(change: Partial<FederationSecret> = {}, { into = String(count++), more = [] as string[] } = {}) {
   const file = join(base, 'secret.yaml')
   writeFileSync(file, renderFederationSecret({ ...SECRET, ...change }))
@@ -35,7 +35,7 @@ async function imports(change: Partial<FederationSecret> = {}, { into = String(c
 }
 const FILES = ['consul-agent-ca.pem', 'dc2-server-consul-0-key.pem', 'dc2-server-consul-0.pem', 'federation.json']
 
-test('federation import writes a directory that is valid configuration, with all that the secret holds but the CA key', async () => {
+test('federation import writes a valid configuration directory with everything in the secret except the CA key', async () => {
   const { status, stdout, both, directory } = await imports({}, { more: ['-additional-ipaddress', '10.2.0.5'] })
   assert.equal(status, 0, both)
   assert.deepEqual(readdirSync(directory).sort(), FILES)
@@ -60,7 +60,7 @@ test('federation import writes a directory that is valid configuration, with all
   assert.equal(validated.status, 0, validated.both)
 })
 
-test('federation import leaves files alone that are there already, names them, and replaces them with -force', async () => {
+test('federation import reports existing files without changing them, and replaces them with -force', async () => {
   const { directory } = await imports()
   const read = () => FILES.map((file) => readFileSync(join(directory, file), 'utf8'))
   const before = read()
@@ -80,27 +80,27 @@ test('federation import leaves files alone that are there already, names them, a
 const other = createCertificateAuthority({})
 const leaf = createCertificate({ ca: authority, commonName: 'x', dnsNames: ['x'], ipAddresses: [], days: 1 })
 const BAD: readonly (readonly [string, Partial<FederationSecret>, RegExp])[] = [
-  ['the key of another CA', { caKey: other.keyPem }, /key "caKey".*not the key of "caCert"/],
+  ['the key of another CA', { caKey: other.keyPem }, /key "caKey".*does not match "caCert"/],
   [
-    'no certificate authority',
+    'a certificate that is not a CA',
     { caCert: leaf.certPem, caKey: leaf.keyPem },
-    /key "caCert".*not a certificate authority/,
+    /key "caCert".*not a CA certificate/,
   ],
   [
     'no gateway',
     { serverConfig: { primaryDatacenter: 'dc1', primaryGateways: [] } },
     /"serverConfigJSON".*no mesh gate/,
   ],
-  ['a gossip key of a wrong size', { gossipEncryptionKey: 'c2hvcnQ=' }, /"gossipEncryptionKey".*16, 24 or 32 bytes/],
+  ['a gossip key of the wrong size', { gossipEncryptionKey: 'c2hvcnQ=' }, /"gossipEncryptionKey".*16, 24 or 32 bytes/],
   ['an empty replication token', { replicationToken: '' }, /"replicationToken".*not a SecretID/],
   [
-    'the name of the datacenter itself',
+    "a primary with the joining datacenter's name",
     { serverConfig: { primaryDatacenter: 'dc2', primaryGateways: ['a:1'] } },
-    /primary "dc2", and the datacenter that joins has the same name\nhint: .*-dc/,
+    /primary "dc2", and the joining datacenter has the same name\nhint: .*-dc/,
   ],
 ]
 for (const [what, change, message] of BAD) {
-  test(`federation import refuses a secret with ${what}, by name, and writes nothing`, async () => {
+  test(`federation import rejects a secret with ${what}, explains why, and writes nothing`, async () => {
     const { status, stderr, directory } = await imports(change)
     assert.equal(status, 1)
     assert.match(stderr, message)
@@ -109,13 +109,13 @@ for (const [what, change, message] of BAD) {
   })
 }
 
-test('federation import asks for the name of the datacenter', async () => {
+test('federation import requires the datacenter name', async () => {
   const { status, stderr } = await runCommand(['federation', 'import', 'x.yaml'])
   assert.equal(status, 1)
-  assert.match(stderr, /"-dc": a datacenter is missing/)
+  assert.match(stderr, /"-dc": a datacenter( name)? is required/)
 })
 
-test('federation import and validate say that a server with other gossip keys will not use that of the primary', async () => {
+test("federation import and validate warn that an existing keyring overrides the primary's gossip key", async () => {
   const data = join(base, 'data')
   mkdirSync(join(data, 'serf'), { recursive: true })
   const keyring = join(data, 'serf', 'local.keyring')
@@ -129,22 +129,22 @@ test('federation import and validate say that a server with other gossip keys wi
   const { status, both, directory } = await imports({}, { into })
   assert.equal(status, 0, both)
   const remedy =
-    /will not be used: the data directory ".*data" has others.*hanse keyring -install KEY, then hanse keyring -use KEY/
+    /will be ignored, because the data directory ".*data" has a keyring with different keys.*hanse keyring -install KEY` and then `hanse keyring -use KEY/
   assert.match(both, remedy)
   assert.match((await runCommand(['validate', directory])).both, remedy)
   writeFileSync(keyring, JSON.stringify([newGossipKey(), SECRET.gossipEncryptionKey]))
   assert.doesNotMatch((await runCommand(['validate', directory])).both, /gossip key/)
 })
 
-test('federation import says what becomes of the data of a datacenter that joins, and nothing of those of a secondary', async () => {
+test('federation import warns about the existing data of a joining datacenter, but not of an existing secondary', async () => {
   const data = join(base, 'data-of-its-own')
   const own = { data_dir: data, bind_addr: '127.0.0.1', server: true }
   const directory = join(base, 'joins')
   mkdirSync(directory)
   writeFileSync(join(directory, 'server.json'), JSON.stringify(own))
   const joins = () => imports({}, { into: 'joins', more: ['-force'] })
-  const note = /data-of-its-own" has data already\..* policies and roles .* stay/
-  assert.doesNotMatch((await joins()).both, note, 'there is none yet')
+  const note = /data-of-its-own" already contains data\..* policies and roles .* are kept/
+  assert.doesNotMatch((await joins()).both, note, 'there is no data yet')
   await (await openSqlite({ directory: join(data, 'store') })).close()
   assert.doesNotMatch((await joins()).both, note, 'it has joined before')
   rmSync(join(directory, 'federation.json'))

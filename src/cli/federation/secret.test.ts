@@ -1,4 +1,6 @@
-/** `hanse federation secret` at a primary of Consul, from what such a server answers (test/vectors/http.json). */
+/**
+ * Tests `hanse federation secret` against a Consul primary's recorded responses (test/vectors/http.json).
+ */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -33,7 +35,7 @@ const GATEWAY = {
   Checks: [],
 }
 
-test('federation secret takes gateways and gossip key from the servers of a Consul primary', async () => {
+test('federation secret reads the gateways and the gossip key from a Consul primary', async () => {
   const { certPem, keyPem } = createCertificateAuthority({})
   const [ca, key, out] = ['ca.pem', 'ca-key.pem', 'secret.yaml'].map((name) => join(folder, name)) as [
     string,

@@ -1,5 +1,5 @@
 /**
- * `hanse federation status`: what an operator reads, and the status that scripts act on.
+ * Tests the output and the exit status of `hanse federation status`.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -7,7 +7,7 @@ import type { FederationStatus as StatusAnswer } from '#client'
 import type { CertificateStatus, DatacenterStatus, FederationStatus } from '#federation'
 import { runCommand } from '../test-run.ts'
 
-/** Fails to compile when the federation tells its status in another form than is read here. */
+/** Fails to compile if the server's status type diverges from the type that the CLI reads. */
 const asRead = (status: FederationStatus): StatusAnswer => status
 
 const SINCE = '2026-11-23T08:37:43.000Z'
@@ -78,7 +78,7 @@ const status = (Datacenters: readonly DatacenterStatus[], more: Partial<Federati
 const ask = (body: unknown, words: readonly string[] = []) =>
   runCommand(['federation', 'status', ...words], { answers: { 'GET /v1/internal/federation-status': { body } } })
 
-test('federation status: all is well, status 0', async () => {
+test('federation status: a healthy federation exits with status 0', async () => {
   const { status: exit, stdout, stderr } = await ask(status([DC1, DC2]))
   assert.equal(stderr, '')
   assert.equal(
@@ -101,7 +101,7 @@ dc1              federation-states  running  12     2026-11-23T08:37:43.000Z  0 
   assert.equal(exit, 0)
 })
 
-test('federation status: what is broken, since when, and what to change; status 1', async () => {
+test('federation status: shows what is broken, since when, and a hint; status 1', async () => {
   const { status: exit, stdout } = await ask(status([DC1, DC2, DC3]))
   assert.equal(exit, 1)
   assert.match(
@@ -121,7 +121,7 @@ Problems:
   )
 })
 
-test('federation status: a degraded datacenter, a problem of one, and a problem of all are each status 1', async () => {
+test('federation status: a degraded datacenter, a datacenter problem and a global problem each give status 1', async () => {
   const problem = { Code: 'GOSSIP_KEY', Message: 'Gossip key (setting "encrypt"): on one side only', Hint: '' }
   assert.equal((await ask(status([{ ...DC1, State: 'degraded' }]))).status, 1)
   assert.equal((await ask(status([{ ...DC1, Problems: [problem] }]))).status, 1)
@@ -131,7 +131,7 @@ test('federation status: a degraded datacenter, a problem of one, and a problem 
   assert.ok(general.stdout.endsWith('\nProblems:\n  Gossip key (setting "encrypt"): on one side only (GOSSIP_KEY)\n'))
 })
 
-test('federation status: replication that lags or stopped says so', async () => {
+test('federation status: shows lagging or stopped replication', async () => {
   const types = DC1.Replication?.['federation-states']
   assert.ok(types)
   const failed = { ...types, LastError: 'no gateway answers' }
@@ -148,10 +148,10 @@ test('federation status: replication that lags or stopped says so', async () => 
 test('federation status: an RPC path that never worked, no gateways, missing lists', async () => {
   const RPC = { OK: false, LastSuccessSeconds: null, LastError: '', Since: '' }
   const { stdout } = await ask({ ...status([]), Datacenters: [{ Name: 'dc9', RPC }], Problems: null })
-  assert.match(stdout, /\ndc9 +secondary +- +0\/0 +0 alive +never worked +-\n\nNo mesh gateway is known\.\n$/)
+  assert.match(stdout, /\ndc9 +secondary +- +0\/0 +0 alive +never worked +-\n\nNo mesh gateways are known\.\n$/)
 })
 
-test('federation status: what goes through the gateways, and the last changes', async () => {
+test('federation status: shows gateway traffic and the latest changes', async () => {
   const change = (minute: number) => ({
     At: `2026-11-23T08:0${minute}:00.000Z`,
     Code: 'LINK_MADE',
@@ -168,7 +168,7 @@ test('federation status: what goes through the gateways, and the last changes', 
   assert.doesNotMatch(stdout, /change 1/)
 })
 
-test('federation status -format=json gives what the agent said, with the same exit status', async () => {
+test("federation status -format=json prints the agent's response, with the same exit status", async () => {
   const answer = status([DC1, DC3])
   const { status: exit, stdout } = await ask(answer, ['-format=json'])
   assert.equal(exit, 1)
@@ -177,7 +177,7 @@ test('federation status -format=json gives what the agent said, with the same ex
   assert.equal((await ask(status([DC1]), ['-format', 'json'])).status, 0)
 })
 
-test('federation status: when certificates end, and of many leafs those that end first', async () => {
+test('federation status: shows certificate expiry, limited to the leaf certificates that expire first', async () => {
   const leafs = ['a', 'b', 'c', 'd', 'e'].map((service, index) => ({
     ...SERVER,
     Kind: 'leaf' as const,
@@ -196,7 +196,7 @@ leaf               spiffe://x.consul/ns/default/dc/dc2/svc/b  61 minutes      20
 leaf               spiffe://x.consul/ns/default/dc/dc2/svc/c  2 hours         2026-12-23T08:37:43.000Z
 server             server.dc2.consul                          2 days (soon)   2026-12-23T08:37:43.000Z
 server             server.dc2.consul                          29 days         2026-12-23T08:37:43.000Z
-Leafs that end later: 2
+Leaf certificates that expire later: 2
 `),
     stdout,
   )

@@ -1,6 +1,6 @@
 /**
- * What prepares a pod, against a server with access control: each Envoy is started with a token that may speak for its service, and at
- * the ports where its container is asked.
+ * Tests `k8s pod-init` against a server with ACLs: each Envoy gets a token that is authorized for its service, and the
+ * ports that its container's probes use.
  */
 import assert from 'node:assert/strict'
 import { createSign, generateKeyPairSync } from 'node:crypto'
@@ -16,7 +16,7 @@ import { run } from '../program.ts'
 
 const MANAGEMENT = '11111111-2222-4333-8444-555555555555'
 
-/** Gives accounts tokens as Kubernetes does: signed, with the name of the account. */
+/** Issues signed service account tokens that contain the account name, as Kubernetes does. */
 function accounts() {
   const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
   const part = (value: object) => Buffer.from(JSON.stringify(value)).toString('base64url')
@@ -33,7 +33,7 @@ function accounts() {
   return { Config, tokenOf }
 }
 
-test('each service of a pod gets the token of its own account, and is waited for while there is none', async (context) => {
+test("each service of a pod logs in with its own service account's token, and pod-init waits for a missing token", async (context) => {
   const server = await (await testServers(context)).start('s1', {
     acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT } },
   })
@@ -78,7 +78,7 @@ test('each service of a pod gets the token of its own account, and is waited for
 
   for (const [index, service] of ['shop', 'shop-back'].entries()) {
     const text = readFileSync(file(`envoy-bootstrap-${service}.json`), 'utf8')
-    // Kubernetes starts the second Envoy once the first says at its own port that it is ready.
+    // Kubernetes starts the second Envoy once the first reports ready on its own port.
     assert.match(text, new RegExp(`"port_value": ${20_600 + index}\\b`))
     const [, token = ''] = /"x-consul-token",\s*"value": "([^"]+)"/.exec(text) ?? []
     const { ServiceIdentities } = await server.client.get(OWN_TOKEN, { token })
@@ -89,7 +89,7 @@ test('each service of a pod gets the token of its own account, and is waited for
   }
 })
 
-/** A registered pod with its folder, and a packet filter in whose place a script keeps what it is told. */
+/** Creates a registered pod with its directory, and a fake nft script that records the rules. */
 async function transparentPod(context: TestContext) {
   const server = await (await testServers(context)).start('s1', {})
   const Service = {
@@ -113,24 +113,24 @@ async function transparentPod(context: TestContext) {
   return { folder, prepare, timesRedirected }
 }
 
-test('in a new network of the same pod, its files are replaced and the rules are set again', async (context) => {
+test('when the pod gets a new network namespace, its files are replaced and the rules are applied again', async (context) => {
   const { folder, prepare, timesRedirected } = await transparentPod(context)
   const bootstrap = join(folder, 'envoy-bootstrap.json')
   assert.equal(await prepare(), 0)
   const first = statSync(bootstrap)
   writeFileSync(`${bootstrap}.new`, 'of a run that was killed', { mode: 0o440 })
   assert.equal(await prepare(), 0)
-  // Root, who may run this test, could write to the old file, and the user of a pod cannot.
+  // Checks the inode, because this test may run as root, who can overwrite the old file; a pod's user cannot.
   assert.notEqual(statSync(bootstrap).ino, first.ino)
   assert.equal(statSync(bootstrap).mode & 0o777, 0o440)
   assert.deepEqual(readdirSync(folder).sort(), ['envoy-bootstrap.json', 'nft', 'nft.rules'])
   assert.equal(timesRedirected(), 2)
 })
 
-test('where the rules of an earlier run keep the servers away, nothing is left to do', async (context) => {
+test('pod-init succeeds without changes if the rules of an earlier run make the servers unreachable', async (context) => {
   const { prepare, timesRedirected } = await transparentPod(context)
   assert.equal(await prepare(), 0)
-  // That is where the rules would lead a call to the servers.
+  // The rules would redirect a connection to the servers to this address.
   assert.equal(await prepare('127.0.0.1:15001'), 0)
   assert.equal(timesRedirected(), 1)
 })

@@ -1,5 +1,5 @@
 /**
- * `hanse kv`: values of any bytes, conditions, locks, exports that come back unchanged.
+ * Tests `hanse kv`: binary values, check-and-set, locks, and export/import round trips.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -26,7 +26,7 @@ const entry = (Key: string, text: string, more: object = {}) => ({
 const yes = { body: 'true' }
 const no = { body: 'false' }
 
-test('kv put: the value is a word, a file, or standard input; nothing is an empty value', async () => {
+test('kv put: the value is an argument, a file or standard input, and defaults to empty', async () => {
   const file = join(folder, 'value')
   writeFileSync(file, 'from a file\n')
   const answers = { 'PUT /v1/kv/a%20b/c': yes }
@@ -44,14 +44,17 @@ test('kv put: the value is a word, a file, or standard input; nothing is an empt
   assert.equal(await put([]), '')
 })
 
-test('kv put -base64 decodes the value, and refuses what is no base64', async () => {
+test('kv put -base64 decodes the value, and rejects invalid base64', async () => {
   const answers = { 'PUT /v1/kv/a': yes }
   assert.equal((await kv('put -base64 a aGk=', answers)).asked[0]?.body, 'hi')
   const bad = await kv('put -base64 a aGk', answers)
-  assert.deepEqual([bad.status, bad.stderr, bad.asked.length], [1, 'Put "a": the value is not base64\n', 0])
+  assert.deepEqual(
+    [bad.status, bad.stderr, bad.asked.length],
+    [1, 'Cannot write "a": the value is not valid base64\n', 0],
+  )
 })
 
-test('kv put: -cas, -acquire and -release say what was not done, with status 1', async () => {
+test('kv put: -cas, -acquire and -release report a failure with status 1', async () => {
   const cases = [
     ['put -cas a v', 'PUT /v1/kv/a?cas=0', 'Success! Data written to: a', 'Error! Did not write to a: CAS failed'],
     [
@@ -75,26 +78,26 @@ test('kv put: -cas, -acquire and -release say what was not done, with status 1',
   }
 })
 
-test('kv put: what the server answers to a session that it does not know is shown', async () => {
+test("kv put: shows the server's error for an unknown session", async () => {
   const body = 'raft apply failed: invalid session "s"'
   const { status, stderr } = await kv('put -acquire -session s a', { 'PUT /v1/kv/a?acquire=s': { status: 500, body } })
   assert.equal(status, 1)
   assert.equal(stderr, `Error! Failed writing data: Unexpected response code: 500 (${body})\n`)
 })
 
-test('kv put refuses keys and flags that cannot be, before it asks', async () => {
+test('kv put rejects invalid keys and flags before sending a request', async () => {
   for (const [line, message] of [
     ['put /a v', "Error! Failed writing data: Invalid key. Key must not begin with a '/': /a"],
     ['put  v', 'Error! Failed writing data: the key is empty'],
-    ['put -cas -acquire a v', 'Put "a": only one of -cas, -acquire'],
-    ['put -acquire a v', 'Put "a": -acquire needs a session: -session=<ID>'],
-    ['put -flags=-1 a v', 'Read flag "-flags": "-1" is not a whole number below 2^64'],
+    ['put -cas -acquire a v', 'Cannot write "a": -cas, -acquire are mutually exclusive'],
+    ['put -acquire a v', 'Cannot write "a": -acquire requires -session=<ID>'],
+    ['put -flags=-1 a v', 'Invalid flag "-flags": "-1" is not an unsigned 64-bit integer'],
     [
       'put -flags=18446744073709551616 a v',
-      'Read flag "-flags": "18446744073709551616" is not a whole number below 2^64',
+      'Invalid flag "-flags": "18446744073709551616" is not an unsigned 64-bit integer',
     ],
-    ['put -cas -modify-index=x a v', 'Read flag "-modify-index": "x" is not a whole number'],
-    ['put a @nope', 'Read "nope": ENOENT: no such file or directory, stat \'nope\''],
+    ['put -cas -modify-index=x a v', 'Invalid flag "-modify-index": "x" is not an integer'],
+    ['put a @nope', 'Failed to read "nope": ENOENT: no such file or directory, stat \'nope\''],
   ]) {
     const { status, stderr, asked } = await kv(line ?? '', {})
     assert.deepEqual([status, stderr, asked.length], [1, `${message}\n`, 0], line)
@@ -110,7 +113,7 @@ test('kv get shows bytes as they are, or in base64', async () => {
   assert.equal((await kv('get a', empty)).stdout, '\n')
 })
 
-test('kv get -detailed keeps flags of 64 bits, and parts entries with an empty line', async () => {
+test('kv get -detailed preserves 64-bit flags, and separates entries with an empty line', async () => {
   const big = '18446744073709551615'
   const body = JSON.stringify([entry('a', '1', { Session: 's' }), entry('b', '')]).replace(
     '"Flags":0',
@@ -138,7 +141,7 @@ Value
   )
 })
 
-test('kv get: nothing below a prefix is silence, no key an error', async () => {
+test('kv get: an empty prefix prints nothing, and a missing key argument is an error', async () => {
   const missing = { status: 404 }
   assert.deepEqual((await kv('get -recurse x', { 'GET /v1/kv/x?recurse': missing })).both, '')
   const keys = await kv('get -keys -separator=. x', { 'GET /v1/kv/x?keys&separator=.': missing })
@@ -152,7 +155,7 @@ test('kv get: nothing below a prefix is silence, no key an error', async () => {
   )
 })
 
-test('kv delete: -cas that fails is status 1; flags that do not go together are refused', async () => {
+test('kv delete: a failed -cas exits with status 1; conflicting flags are rejected', async () => {
   const path = 'DELETE /v1/kv/a?cas=7'
   const unmet = await kv('delete -cas -modify-index=7 a', { [path]: no })
   assert.deepEqual([unmet.status, unmet.stderr], [1, 'Error! Did not delete key a: CAS failed\n'])
@@ -165,7 +168,7 @@ test('kv delete: -cas that fails is status 1; flags that do not go together are 
   assert.equal(all.stdout, 'Success! Deleted keys with prefix: \n')
 })
 
-test('kv export and import: what is exported comes back, 64-bit flags and empty values too', async () => {
+test('kv export and import round-trip, including 64-bit flags and empty values', async () => {
   const big = '9223372036854775809'
   const body = JSON.stringify([entry('a<b', 'v', { Flags: 5 }), entry('c/', '')]).replace('"Flags":5', `"Flags":${big}`)
   const exported = await kv('export', { 'GET /v1/kv/?recurse': { body } })
@@ -183,7 +186,7 @@ test('kv export and import: what is exported comes back, 64-bit flags and empty 
   assert.equal((await kv('export x', { 'GET /v1/kv/x?recurse': { status: 404 } })).stdout, '[]\n')
 })
 
-test('kv import refuses what is no export, and stops at what the server refuses', async () => {
+test('kv import rejects invalid input, and stops at the first server error', async () => {
   for (const text of ['{', '{"key": 1}', '[{"key": 1}]', '[1]']) {
     const { status, stderr } = await runCommand(['kv', 'import', text], { answers: {} })
     assert.equal(status, 1)

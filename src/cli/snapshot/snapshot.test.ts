@@ -1,4 +1,6 @@
-/** `hanse snapshot`: output as recorded from Consul's program, files for their owner only, and refusals in words. */
+/**
+ * Tests `hanse snapshot`: output that matches Consul's recordings, file permissions and error messages.
+ */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
@@ -15,10 +17,10 @@ const folder = mkdtempSync(join(tmpdir(), 'hanse-cli-snapshot-'))
 after(() => rmSync(folder, { recursive: true }))
 const file = (name: string) => join(folder, name)
 
-/** Length of both lengths before a record. */
+/** Size of the two length prefixes of a record. */
 const FRAME_BYTES = 8
 
-/** A record that takes so many bytes in all. */
+/** Creates a record with a total encoded size of `bytes`. */
 function sized(key: string, bytes: number): SnapshotRecord {
   return { key, value: Buffer.alloc(bytes - FRAME_BYTES - Buffer.byteLength(key)) }
 }
@@ -80,7 +82,7 @@ const KEYS = `
  Total                    69B
 `
 
-test('snapshot inspect prints what the real program prints, by type and by key', async () => {
+test('snapshot inspect prints the same output as Consul, by type and by key', async () => {
   writeFileSync(file('s.snap'), await archiveOf(RECORDS))
   const inspect = async (...words: string[]) => {
     const { status, both } = await runCommand(['snapshot', 'inspect', ...words, file('s.snap')])
@@ -95,7 +97,7 @@ test('snapshot inspect prints what the real program prints, by type and by key',
   assert.deepEqual([json.StatsKV, json.TotalSize, json.TotalSizeKV], [[{ Name: 'z', Sum: 69, Count: 1 }], 11654, 69])
 })
 
-/** An archive as a Consul server's, whose records nothing here reads, packed by the machine's own tools. */
+/** Builds an archive in Consul's format with the system's tar. Its records are opaque to Hanse. */
 function archiveOfConsul(): Buffer {
   const cwd = mkdtempSync(join(folder, 'consul-'))
   const Configuration = {
@@ -116,7 +118,7 @@ function archiveOfConsul(): Buffer {
   return readFileSync(join(cwd, 'c.snap'))
 }
 
-test('a snapshot of a Consul server is saved, inspected and sent to be restored, and decoded by Consul alone', async () => {
+test('a Consul snapshot can be saved, inspected and sent for restore, but not decoded', async () => {
   const archive = archiveOfConsul()
   const answers = {
     'GET /v1/snapshot?dc=dc9': { body: archive, headers: { 'X-Consul-Index': '56' } },
@@ -128,11 +130,11 @@ test('a snapshot of a Consul server is saved, inspected and sent to be restored,
   const facts =
     ' ID           2-56-1795423163429\n Size         15030\n Index        56\n Term         2\n Version      1\n'
   assert.deepEqual([inspected.status, inspected.stdout], [0, facts])
-  assert.match(inspected.stderr, /records are those of a Consul server/)
+  assert.match(inspected.stderr, /snapshot was created by a Consul server/)
   const Meta = { ID: '2-56-1795423163429', Size: 15030, Index: 56, Term: 2, Version: 1 }
   assert.deepEqual(JSON.parse((await run('inspect', '-format=json')).stdout), { Meta })
   assert.equal((await run('restore', '-datacenter=dc9')).both, 'Restored snapshot\n')
-  assert.match((await run('decode')).stderr, /^Cannot read snapshot: it was not made by Hanse/)
+  assert.match((await run('decode')).stderr, /^Cannot read snapshot: it was not created by Hanse/)
   const altered = gunzipSync(archive)
   altered.write('other', altered.indexOf('recordrecord'))
   writeFileSync(file('altered.snap'), gzipSync(altered))
@@ -141,7 +143,7 @@ test('a snapshot of a Consul server is saved, inspected and sent to be restored,
   assert.match(stderr, /its contents do not match their checksums/)
 })
 
-test('snapshot inspect gathers keys by depth and prefix', async () => {
+test('snapshot inspect groups keys by depth and prefix', async () => {
   const keys = ['a/b/c', 'a/b/d', 'a/e', 'f', 'a/b/c/g']
   writeFileSync(file('kv.snap'), await archiveOf(keys.map((key) => sized(`kv/${key}`, 100))))
   const rows = async (...words: string[]) => {
@@ -160,7 +162,7 @@ test('snapshot inspect gathers keys by depth and prefix', async () => {
   ])
 })
 
-test('snapshot decode names what it cannot read, and prints nothing of a file that is damaged at its end', async () => {
+test('snapshot decode reports unreadable records, and prints nothing for a truncated file', async () => {
   writeFileSync(file('d.snap'), await archiveOf([sized('kv/z', 69), sized('later-table/x', 40)]))
   const { status, stdout, stderr } = await runCommand(['snapshot', 'decode', file('d.snap')])
   const lines = stdout
@@ -187,7 +189,7 @@ test('snapshot decode names what it cannot read, and prints nothing of a file th
   assert.match(cut.stderr, /it is damaged/)
 })
 
-test('snapshot save writes a checked file that only its owner may read, over an older one too', async () => {
+test('snapshot save writes a verified file that only its owner can read, also when overwriting', async () => {
   const archive = await archiveOf(RECORDS)
   writeFileSync(file('saved.snap'), 'an older one', { mode: 0o644 })
   const answers = { 'GET /v1/snapshot': { body: archive, headers: { 'X-Consul-Index': '56' } } }
@@ -214,7 +216,7 @@ test('snapshot save names the file by version, datacenter, node and role', async
   assert.match(wrong.stderr, /"color" is not version, dc, node, status/)
 })
 
-test('snapshot save leaves no file behind when there is none to have', async () => {
+test('a failed snapshot save leaves no file behind', async () => {
   const before = readdirSync(folder)
   const denied = "Permission denied: anonymous token lacks permission 'acl:write'."
   const whole = await archiveOf(RECORDS)
@@ -223,7 +225,7 @@ test('snapshot save leaves no file behind when there is none to have', async () 
       { status: 403, body: denied },
       /^Error saving snapshot: Unexpected response code: 403 \(Permission denied: .*'acl:write'/,
     ],
-    [{ body: whole.subarray(0, -30) }, /^Error saving snapshot: Cannot read snapshot: it is damaged, it is cut/],
+    [{ body: whole.subarray(0, -30) }, /^Error saving snapshot: Cannot read snapshot: it is damaged, it is truncated/],
     [{ body: 'hello' }, /^Error saving snapshot: failed to decompress snapshot: gzip: invalid header/],
   ] as const
   for (const [answer, message] of cases) {
@@ -236,11 +238,11 @@ test('snapshot save leaves no file behind when there is none to have', async () 
   const nowhere = await runCommand(['snapshot', 'save', join(folder, 'no', 'x.snap')], {
     answers: { 'GET /v1/snapshot': { body: whole } },
   })
-  assert.match(nowhere.stderr, /^Write ".*x\.snap": ENOENT/)
+  assert.match(nowhere.stderr, /^Failed to write ".*x\.snap": ENOENT/)
   assert.deepEqual(readdirSync(folder), before)
 })
 
-test('snapshot restore sends a whole file, and one that is none not at all', async () => {
+test('snapshot restore uploads a valid file, and never uploads an invalid one', async () => {
   writeFileSync(file('whole.snap'), await archiveOf(RECORDS))
   writeFileSync(file('none.snap'), 'not an archive')
   const answers = { 'PUT /v1/snapshot?dc=dc2': {} }
@@ -255,5 +257,5 @@ test('snapshot restore sends a whole file, and one that is none not at all', asy
   assert.match(refused.stderr, /failed to decompress snapshot: gzip: invalid header/)
   assert.equal(refused.asked.length, 0)
   const missing = await runCommand(['snapshot', 'inspect', file('missing.snap')])
-  assert.match(missing.stderr, /^Read ".*missing\.snap": ENOENT/)
+  assert.match(missing.stderr, /^Failed to read ".*missing\.snap": ENOENT/)
 })

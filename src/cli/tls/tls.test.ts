@@ -1,5 +1,5 @@
 /**
- * `hanse tls`: what is in the certificates, numbering, files that are never overwritten, and a real handshake with them.
+ * Tests `hanse tls`: certificate contents, file numbering, overwrite protection and a real handshake.
  */
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
@@ -28,7 +28,7 @@ const certificate = (path: string) => new X509Certificate(readFileSync(path))
 const days = ({ validFromDate, validToDate }: X509Certificate) =>
   Math.round((validToDate.getTime() - validFromDate.getTime()) / 86_400_000)
 
-test('tls ca create: a CA for five years, for other domains and times if wanted', async () => {
+test('tls ca create: a five-year CA by default, with a configurable domain and lifetime', async () => {
   await hanse('tls ca create')
   const plain = certificate('consul-agent-ca.pem')
   assert.equal(plain.ca, true)
@@ -50,7 +50,7 @@ test('tls ca create overwrites neither certificate nor key', async () => {
   assert.equal(existsSync('consul-agent-ca.pem'), false)
 })
 
-test('tls cert create: names that servers look for, further ones, and days', async () => {
+test('tls cert create: the SANs that servers verify, additional SANs, and the lifetime', async () => {
   await hanse('tls ca create')
   await hanse(
     'tls cert create -server -dc dc2 -node s1 -days 7 -additional-dnsname a.example -additional-ipaddress 10.0.0.1',
@@ -70,7 +70,7 @@ test('tls cert create: names that servers look for, further ones, and days', asy
   assert.equal(certificate('dc1-cli-consul-0.pem').subjectAltName, 'DNS:cli.dc1.consul, DNS:localhost')
 })
 
-test('tls cert create: the number grows past files that are there, keys included', async () => {
+test('tls cert create: the file number skips existing certificates and keys', async () => {
   await hanse('tls ca create')
   await hanse('tls cert create -client')
   writeFileSync('dc1-client-consul-1-key.pem', 'precious')
@@ -79,10 +79,13 @@ test('tls cert create: the number grows past files that are there, keys included
   assert.equal(readFileSync('dc1-client-consul-1-key.pem', 'utf8'), 'precious')
 })
 
-test('tls cert create refuses what cannot be, and writes nothing', async () => {
+test('tls cert create rejects invalid flags, and writes nothing', async () => {
   const missing = await hanse('tls cert create -server')
   assert.equal(missing.status, 1)
-  assert.match(missing.stderr, /^Read CA "consul-agent-ca\.pem": ENOENT.*\nhint: make a CA with `hanse tls ca create`/)
+  assert.match(
+    missing.stderr,
+    /^Failed to read CA "consul-agent-ca\.pem": ENOENT.*\nhint: create a CA with `hanse tls ca create`/,
+  )
   await hanse('tls ca create')
   await hanse('tls ca create -domain other')
   for (const line of [
@@ -104,7 +107,7 @@ test('tls cert create refuses what cannot be, and writes nothing', async () => {
   assert.equal((await hanse('tls ca create -domain ../x')).status, 1)
 })
 
-test('a command asks an agent over mutual TLS with the certificates made, by file and by directory of CAs', async () => {
+test('a command calls an agent over mTLS with the generated certificates, using -ca-file or -ca-path', async () => {
   await hanse('tls ca create')
   await hanse('tls cert create -server')
   await hanse('tls cert create -cli')

@@ -1,6 +1,6 @@
 /**
- * `hanse troubleshoot call` as a user has it: services on a real server, each hop of a call broken in turn, and the command that the
- * first lines name run as it stands there.
+ * Tests `hanse troubleshoot call` end to end on a real server: breaks each hop of a call in turn, and runs the
+ * suggested command verbatim.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -14,7 +14,7 @@ import { runSidecar, terminalOf } from './testing/mesh-fixture.ts'
 
 const TITLES = /^(.*)\n(?: {2}(?!\$)(.*)\n)?(?: {2}\$ hanse (.*)\n)?/
 
-test('each broken hop of a call stands in the first line, with the command that mends it', async (context) => {
+test('the first line names the broken hop of a call, followed by the command that fixes it', async (context) => {
   const server = await (await testServers(context, { bootstrap_expect: 1 })).start('s1')
   const run = terminalOf(server)
   const folder = mkdtempSync(join(tmpdir(), 'hanse-call-'))
@@ -27,7 +27,11 @@ test('each broken hop of a call stands in the first line, with the command that 
     const { status, both } = await run(`services register ${file}`)
     assert.equal(status, 0, both)
   }
-  /** Waits until the first line says this. @returns the command below it */
+  /**
+   * Waits until the first line matches.
+   *
+   * @returns the suggested command below it
+   */
   const says = async (
     wanted: string | RegExp,
     status: number,
@@ -44,7 +48,7 @@ test('each broken hop of a call stands in the first line, with the command that 
     })
     return command
   }
-  const mend = async (command: string) => {
+  const applyFix = async (command: string) => {
     const { status, both } = await run(command)
     assert.equal(status, 0, `${command}: ${both}`)
   }
@@ -57,7 +61,7 @@ test('each broken hop of a call stands in the first line, with the command that 
 
   await register({ ...web, connect: { sidecar_service: { port: webPort } } })
   const start = await says(
-    'web cannot call api: no proxy runs for the sidecar "web-sidecar-proxy" of web on node s1',
+    'web cannot call api: no proxy is running for the sidecar "web-sidecar-proxy" of web on node s1',
     1,
   )
   assert.equal(start, 'connect proxy -sidecar-for web')
@@ -81,20 +85,20 @@ test('each broken hop of a call stands in the first line, with the command that 
   runSidecar(context, server, 'api-sidecar-proxy')
   await says('web can call api', 0)
 
-  await mend('intention create -deny * api')
-  await mend(await says('web cannot call api: the intention from "*" to "api" denies it', 1))
+  await applyFix('intention create -deny * api')
+  await applyFix(await says('web cannot call api: the intention from "*" to "api" denies it', 1))
   await says('web can call api', 0)
 
-  await mend('intention create -replace -deny web api')
-  await mend(await says('web cannot call api: the intention from "web" to "api" denies it', 1))
+  await applyFix('intention create -replace -deny web api')
+  await applyFix(await says('web cannot call api: the intention from "web" to "api" denies it', 1))
   await says('web can call api', 0)
 
-  await mend('intention create -source-datacenter=dc1 -deny web api')
-  await mend(await says('web cannot call api: the intention from "web" of "dc1" to "api" denies it', 1))
+  await applyFix('intention create -source-datacenter=dc1 -deny web api')
+  await applyFix(await says('web cannot call api: the intention from "web" of "dc1" to "api" denies it', 1))
   await says('web can call api', 0)
 
-  await mend('maint -enable -service api')
-  await mend(
+  await applyFix('maint -enable -service api')
+  await applyFix(
     await says('web cannot call api: the only instance of api in dc1 is not healthy: "api" is in maintenance', 1),
   )
   await says('web can call api', 0)
@@ -102,7 +106,7 @@ test('each broken hop of a call stands in the first line, with the command that 
   const entry = async (text: object) => {
     const file = join(folder, 'entry.json')
     writeFileSync(file, JSON.stringify(text))
-    await mend(`config write ${file}`)
+    await applyFix(`config write ${file}`)
   }
   await entry({
     Kind: 'service-resolver',
@@ -110,9 +114,9 @@ test('each broken hop of a call stands in the first line, with the command that 
     DefaultSubset: 'v2',
     Subsets: { v2: { Filter: 'Service.Meta.version == 2' } },
   })
-  const subset = 'web cannot call api: no instance of api in dc1 is of subset "v2" (Service.Meta.version == 2)'
+  const subset = 'web cannot call api: no instance of api in dc1 matches subset "v2" (Service.Meta.version == 2)'
   assert.equal(await says(subset, 1), 'config read -kind service-resolver -name api')
-  await mend('config delete -kind service-resolver -name api')
+  await applyFix('config delete -kind service-resolver -name api')
 
   await entry({ Kind: 'service-defaults', Name: 'api', Protocol: 'http' })
   const Permissions = [

@@ -1,5 +1,5 @@
 /**
- * `hanse troubleshoot upstreams` and `proxy` with what an Envoy 1.40 answers at its admin interface, shortened.
+ * Tests `hanse troubleshoot upstreams` and `proxy` against abridged admin API responses of Envoy 1.40.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -44,7 +44,7 @@ const ANSWERS = {
   },
 }
 
-/** The prepared agent stands for the Envoy: the flag names its address. */
+/** Runs the command against a fake Envoy admin API. */
 async function run(...words: readonly string[]) {
   const { createServer } = await import('node:http')
   const envoy = createServer((request, response) => {
@@ -62,7 +62,7 @@ async function run(...words: readonly string[]) {
   }
 }
 
-test('hanse troubleshoot upstreams lists what hanse troubleshoot proxy takes', async () => {
+test('hanse troubleshoot upstreams lists the identifiers that hanse troubleshoot proxy accepts', async () => {
   const { status, both } = await run('upstreams')
   assert.deepEqual(
     [status, both],
@@ -79,7 +79,7 @@ shop
   )
 })
 
-test('hanse troubleshoot proxy says what an Envoy lacks', async () => {
+test('hanse troubleshoot proxy reports missing listeners, clusters and endpoints', async () => {
   const good = await run('proxy', '-upstream-envoy-id', 'api')
   assert.equal(good.status, 0, good.both)
   assert.match(good.stdout, /^==> Validation\n✓ Certificates are valid\n✓ Envoy has 0 rejected configurations\n/)
@@ -94,8 +94,8 @@ test('hanse troubleshoot proxy says what an Envoy lacks', async () => {
   }
 })
 
-test('an Envoy is asked only where its address is given', async () => {
+test('the Envoy admin address must be given explicitly', async () => {
   const { status, stderr } = await runCommand(['troubleshoot', 'upstreams'])
   assert.equal(status, 1)
-  assert.match(stderr, /-envoy-admin-endpoint is needed/)
+  assert.match(stderr, /-envoy-admin-endpoint flag is required/)
 })

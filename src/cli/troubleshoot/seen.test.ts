@@ -1,5 +1,5 @@
 /**
- * `hanse troubleshoot call` where access control hides something: from who asks, and from the sidecar.
+ * Tests `hanse troubleshoot call` when ACLs hide data from the user or from the sidecar.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -10,7 +10,7 @@ import { runSidecar, terminalOf } from './testing/mesh-fixture.ts'
 
 const MANAGEMENT = '11111111-2222-4333-8444-555555555555'
 
-test('what a token may not see is unknown, and a sidecar whose token sees too little is found', async (context) => {
+test('data hidden from the token is reported as unknown, and a sidecar token with too few permissions is detected', async (context) => {
   const acl = { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT } }
   const server = await (await testServers(context, { bootstrap_expect: 1, acl })).start('s1')
   const run = terminalOf(server, MANAGEMENT)
@@ -29,7 +29,7 @@ test('what a token may not see is unknown, and a sidecar whose token sees too li
     assert.equal(nobody.status, 2, nobody.both)
     assert.match(
       nobody.stdout,
-      /^whether web can call api is not known: no instance of web in dc1 can be seen with this token/,
+      /^cannot determine whether web can call api: no instance of web in dc1 is visible with this token/,
     )
   }
   const stranger = await terminalOf(server, 'ffffffff-0000-4000-8000-00000000000f')('troubleshoot call web api')
@@ -46,7 +46,7 @@ test('what a token may not see is unknown, and a sidecar whose token sees too li
   runSidecar(context, server, 'api-sidecar-proxy', await tokenWith('-service-identity api'))
 
   const says = (wanted: RegExp, status: number) =>
-    eventually(`it says ${wanted}`, async () => {
+    eventually(`the output matches ${wanted}`, async () => {
       const ran = await run('troubleshoot call web api')
       assert.match(ran.stdout, wanted, ran.both)
       assert.equal(ran.status, status)
@@ -57,7 +57,7 @@ test('what a token may not see is unknown, and a sidecar whose token sees too li
   )
   await run('intention create -allow web api')
   await says(
-    /^web cannot call api: the sidecar "web-sidecar-proxy" was told of no healthy endpoint of api.*\n.*service identity of web/,
+    /^web cannot call api: the sidecar "web-sidecar-proxy" has received no healthy endpoint of api.*\n.*service identity of web/,
     1,
   )
 })
