@@ -1,5 +1,6 @@
 /**
- * `hanse connect envoy` with the real Envoy, as a user starts it: a call goes through two sidecars, and intentions count.
+ * `hanse connect envoy` with a real Envoy, started as a user would: a call passes through two sidecars, and intentions
+ * are enforced.
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
@@ -14,7 +15,7 @@ import { TestBed } from '../support/federation.ts'
 import { HANSE, type Program } from '../support/programs.ts'
 
 const ENVOY = process.env.HANSE_ENVOY ?? 'envoy'
-/** The oldest that is supported calls, and is called by, the newest. */
+/** The oldest supported Envoy, to test that it interoperates with the newest. */
 const OLD_ENVOY = process.env.HANSE_ENVOY_OLD ?? ENVOY
 const TOKEN = '4f1c5a0e-0000-4000-8000-5ec2e75ec2e7'
 const STARTED = { timeoutMs: 90_000 }
@@ -26,7 +27,7 @@ let at: Readonly<
   Record<'web' | 'api' | 'upstream' | 'named' | 'webAdmin' | 'apiAdmin' | 'gateway' | 'gatewayAdmin', number>
 >
 
-/** The words of a user, but for where things are on this machine. */
+/** The arguments that a user would pass, plus this machine's paths and ports. */
 const words = (admin: number, ...more: readonly string[]) => [
   ...['connect', 'envoy', '-envoy-binary', ENVOY, '-admin-bind', `127.0.0.1:${admin}`, ...more],
   ...['-http-addr', `127.0.0.1:${datacenter.ports.http}`, '--', '--concurrency', '1', '--log-level', 'warning'],
@@ -36,7 +37,7 @@ const start = (name: string, admin: number, ...more: readonly string[]): Program
 
 const call = (port = at.upstream) => fetch(`http://127.0.0.1:${port}/`, { headers: { connection: 'close' } })
 
-/** An application that gives one answer. */
+/** Starts an application with a fixed response. */
 async function serve(text: string): Promise<{ server: Server; port: number }> {
   const server = createServer((_, response) => response.end(text)).listen(0, '127.0.0.1')
   await once(server, 'listening')
@@ -94,7 +95,7 @@ test('a call goes through the Envoys of both services until an intention denies 
   const deny = { Kind: 'service-intentions', Name: 'api', Sources: [{ Name: 'web', Action: 'deny' }] }
   await datacenter.client.expect('PUT', '/v1/config', { body: deny })
   await eventually('the call is refused', () => assert.rejects(call()), STARTED)
-  await eventually('so is one to a named port', () => assert.rejects(call(at.named)), STARTED)
+  await eventually('a call to a named port is refused too', () => assert.rejects(call(at.named)), STARTED)
   assert.deepEqual(await web.stop(), { code: 0, signal: null }, 'a signal reaches Envoy itself')
   assert.deepEqual(await api.stop(), { code: 0, signal: null })
 })
@@ -103,7 +104,7 @@ test('a mesh gateway is registered and started by one command', async () => {
   const own = `127.0.0.1:${at.gateway}`
   const gateway = start('gateway', at.gatewayAdmin, '-gateway=mesh', '-register', '-expose-servers', '-address', own)
   await eventually(
-    'it listens',
+    'the gateway passes its health check',
     async () => {
       assert.ok(gateway.running, gateway.output)
       const answer = await datacenter.client.json('GET', '/v1/health/service/mesh-gateway?passing')
@@ -114,7 +115,7 @@ test('a mesh gateway is registered and started by one command', async () => {
   await gateway.stop()
 })
 
-test('programs that tell the proxy to end are answered, and it goes on with their calls', async () => {
+test('graceful shutdown requests succeed, and the proxy keeps running', async () => {
   const bound = ['-envoy-ready-bind-address', '127.0.0.1', '-envoy-ready-bind-port', String(at.gateway)]
   const web = start('job', at.webAdmin, '-sidecar-for', 'web', ...bound, '-answer-lifecycle')
   const ask = async (path: string, method = 'GET') => {
@@ -128,11 +129,11 @@ test('programs that tell the proxy to end are answered, and it goes on with thei
   await web.stop()
 })
 
-test('Envoy ends with the standard input of who started it, where that is asked for', async () => {
+test('with HANSE_STOP_WITH_STDIN, Envoy exits when its standard input closes', async () => {
   const env = { ...process.env, HANSE_STOP_WITH_STDIN: '1' }
   const child = spawn(HANSE, words(at.webAdmin, '-sidecar-for', 'web'), { stdio: ['pipe', 'ignore', 'ignore'], env })
   const ready = () => fetch(`http://127.0.0.1:${at.webAdmin}/ready`)
-  await eventually('Envoy answers', ready, STARTED)
+  await eventually('Envoy responds', ready, STARTED)
   const ended = once(child, 'exit')
   child.stdin.end()
   assert.deepEqual(await ended, [0, null])

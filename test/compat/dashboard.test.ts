@@ -1,6 +1,6 @@
 /**
- * The dashboard for Grafana on a real federation: a real Prometheus scrapes its servers and Envoys, and every query of every panel
- * and variable must find series, with each label that the panel shows.
+ * The Grafana dashboard on a real federation: a real Prometheus scrapes the servers and Envoys, and every panel and
+ * variable query must return series with all the labels that the panel shows.
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -13,7 +13,7 @@ import { eventually } from '../support/eventually.ts'
 import { type Dashboard, readDashboard } from '../support/grafana.ts'
 import { HANSE, type Program, Programs } from '../support/programs.ts'
 
-/** What `hanse up` keeps of a datacenter. */
+/** A datacenter in the plan file of `hanse up`. */
 interface Planned {
   readonly name: string
   readonly ports: { readonly http: number; readonly upstream: number }
@@ -26,7 +26,7 @@ interface Found {
 }
 
 const LOOPBACK = '127.0.0.1'
-/** Several scrapes. */
+/** Covers several scrapes. */
 const RATE_INTERVAL = '20s'
 const STARTED = { timeoutMs: 180_000 }
 const root = mkdtempSync(join(tmpdir(), 'hanse-dashboard-'))
@@ -48,7 +48,7 @@ async function startPrometheus(): Promise<void> {
   const config = join(folder, 'prometheus.json')
   mkdirSync(folder)
   const servers = datacenters.map(({ ports }) => ports.http)
-  // The first two are those of the sidecar and the mesh gateway.
+  // The first two admin ports belong to the sidecar and the mesh gateway.
   const envoys = datacenters.flatMap(({ envoy }) => envoy.admin.slice(0, 2))
   const jobs = [scrape('servers', '/v1/agent/metrics', servers), scrape('envoys', '/stats/prometheus', envoys)]
   writeFileSync(
@@ -60,7 +60,7 @@ async function startPrometheus(): Promise<void> {
   prometheus = new HttpClient({ address: `${LOOPBACK}:${port}` })
 }
 
-/** With what Grafana puts in the place of its variables. */
+/** Substitutes the dashboard variables, as Grafana would. */
 const filledIn = (text: string) =>
   text.replaceAll('$__rate_interval', RATE_INTERVAL).replaceAll(/"\$(datacenter|service)"/g, '".*"')
 
@@ -74,7 +74,7 @@ async function query(expression: string): Promise<readonly Found[]> {
   return ((await ask('/api/v1/query', { query: filledIn(expression) })) as { result: readonly Found[] }).result
 }
 
-/** Calls each service from the other datacenter; whether it answers is not asked. */
+/** Calls each service from the other datacenter, ignoring failures. */
 const callAll = () =>
   Promise.all(
     datacenters.map(({ ports }) =>
@@ -93,11 +93,11 @@ before(async () => {
   await startPrometheus()
   const [primary] = datacenters
   const api = `${LOOPBACK}:${primary?.ports.http}`
-  // Built-in gateways report their traffic, which Envoy tells by itself.
+  // Add a built-in gateway, whose traffic the servers report. Envoy exports its own metrics.
   const [gateway] = await freePorts(1)
   const words = ['connect', 'proxy', '-gateway=mesh', '-register', '-expose-servers', '-proxy-id', 'built-in']
   programs.start('gateway', [HANSE, ...words, '-address', `${LOOPBACK}:${gateway}`, '-http-addr', api])
-  // The service of the other datacenter speaks TCP.
+  // The other datacenter's service stays TCP.
   const client = new HttpClient({ address: api })
   const entry = { Kind: 'service-defaults', Name: 'hello-dc2', Protocol: 'http' }
   await client.expect('PUT', '/v1/config', { body: entry })
@@ -115,10 +115,10 @@ after(async () => {
   assert.deepEqual(programs.running(), [])
 })
 
-test('every query finds series, which have the labels that their panel shows', async () => {
+test('every query returns series with the labels that its panel shows', async () => {
   let open = dashboard.panels.flatMap(({ title, targets = [] }) => targets.map((target) => ({ title, ...target })))
   assert.notEqual(open.length, 0)
-  await eventually('all queries find something', async () => {
+  await eventually('all queries return series', async () => {
     await callAll()
     const unanswered: typeof open = []
     for (const target of open) {
@@ -147,24 +147,24 @@ test('every variable has values', async () => {
   }
 })
 
-test('what an Envoy refuses is counted, and calls that fail for it are errors', async () => {
+test('the dashboard shows NACKs, and the calls that fail as a result', async () => {
   const client = new HttpClient({ address: `${LOOPBACK}:${datacenters[0]?.ports.http}` })
   const Arguments = { ProxyType: 'connect-proxy', Listener: 'inbound', Script: 'function (' }
   const EnvoyExtensions = [{ Name: 'builtin/lua', Required: true, Arguments }]
   const entry = { Kind: 'service-defaults', Name: 'hello-dc2', Protocol: 'http', EnvoyExtensions }
   await client.expect('PUT', '/v1/config', { body: entry })
   client.close()
-  /** The highest value that a panel shows. */
+  /** Returns the highest value that a panel shows. */
   const highest = async (title: string, row: string) => {
     const start = dashboard.panels.findIndex((panel) => panel.type === 'row' && panel.title === row)
     const [target] = dashboard.panels.slice(start).find((panel) => panel.title === title)?.targets ?? []
     assert.ok(target, title)
     return Math.max(...(await query(target.expr)).map(({ value: [, value] }) => Number(value) || 0))
   }
-  await eventually('the panels show it', async () => {
+  await eventually('the panels show the failure', async () => {
     await callAll()
-    assert.ok((await highest('What Envoys refuse', 'Proxies')) >= 1, 'nothing is refused')
-    assert.ok((await highest('Errors', 'Calls, by called service')) > 0, 'no errors of calls')
+    assert.ok((await highest('What Envoys refuse', 'Proxies')) >= 1, 'no NACKs')
+    assert.ok((await highest('Errors', 'Calls, by called service')) > 0, 'no call errors')
     assert.ok((await highest('Errors', 'Between datacenters')) > 0, 'no errors between datacenters')
   })
 })

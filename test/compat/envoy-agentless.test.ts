@@ -1,6 +1,6 @@
 /**
- * Real Envoys of services that no agent knows, as pods have them: they are in the catalog alone, on nodes that are no members. What
- * starts them asks the server who they are, as Consul's dataplane does.
+ * Real Envoys for agentless services, as in Kubernetes pods: the services exist only in the catalog, on nodes that are
+ * not gossip members. The launcher fetches the bootstrap parameters from the server, as Consul's dataplane does.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -27,7 +27,7 @@ let upstream = 0
 
 const register = (body: object) => datacenter.client.expect('PUT', '/v1/catalog/register', { body })
 
-/** Registers a service and its sidecar on a node of their own, and starts Envoy with what the server says of it. */
+/** Registers a service and its sidecar on their own node, and starts Envoy with the server's bootstrap parameters. */
 async function start(service: string, port: number, sidecar: number, Upstreams: readonly object[]): Promise<void> {
   const Node = `${service}-virtual`
   const ProxyID = `${service}-sidecar-proxy`
@@ -81,9 +81,9 @@ async function ask(): Promise<string> {
 }
 
 test('services without an agent call each other through their Envoys, until an intention denies it', async () => {
-  await eventually('api answers', async () => assert.equal(await ask(), 'hello'))
+  await eventually('api responds', async () => assert.equal(await ask(), 'hello'))
   const Sources = [{ Name: 'web', Action: 'deny' }]
   await datacenter.client.expect('PUT', '/v1/config', { body: { Kind: 'service-intentions', Name: 'api', Sources } })
-  await eventually('api is closed to web', () => assert.rejects(ask()))
+  await eventually('web is denied', () => assert.rejects(ask()))
   for (const { program } of envoys) assert.doesNotMatch(program.output, /deprecated|rejected/i, program.name)
 })

@@ -1,5 +1,6 @@
 /**
- * A real Envoy calls a service of another datacenter by the gateways there (`remote`), one of which is gone without a word.
+ * A real Envoy calls a service in another datacenter through that datacenter's gateways (mode `remote`), one of which
+ * has died without deregistering.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -74,7 +75,7 @@ before(async () => {
   const caller = { Name: 'web', Port: 1, Connect: { SidecarService: { Port: web, Proxy: { Upstreams } } } }
   await dc1.client.expect('PUT', '/v1/agent/service/register', { body: caller })
   const envoy = await start(dc1, 'web-sidecar-proxy')
-  await eventually('api answers', async () => assert.equal(await ask(), '200 from api'))
+  await eventually('api responds', async () => assert.equal(await ask(), '200 from api'))
   clusters = async () => String((await envoy.admin.request('GET', '/clusters')).body)
   knows = (address) =>
     eventually(`Envoy knows the gateway at ${address}`, async () => {
@@ -91,7 +92,10 @@ after(async () => {
   await bed.stop()
 })
 
-/** Many calls at once. @returns the answers that are others than they should be */
+/**
+ * Makes many concurrent calls.
+ * @returns the unexpected responses
+ */
 async function failures(): Promise<readonly string[]> {
   const caller = async () => {
     const wrong: string[] = []
@@ -111,7 +115,7 @@ test('no request fails while one of two gateways refuses connections', async () 
   await dc2.client.expect('PUT', '/v1/agent/service/deregister/refusing')
 })
 
-test('no request fails while nobody answers at one of two gateways', async () => {
+test('no request fails while one of two gateways is unresponsive', async () => {
   const speak = await silence(bed.programs, '127.0.0.4', gateway)
   await registerGateway(dc2, 'silent', '127.0.0.4', gateway)
   await knows('127.0.0.4')

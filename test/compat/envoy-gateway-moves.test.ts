@@ -1,6 +1,6 @@
 /**
- * Calls go on while the mesh gateway of the called datacenter moves: real Envoys, with a gateway that others know by a name. The name
- * has several addresses, and other ones later.
+ * Calls continue while the destination datacenter's mesh gateway moves. Uses real Envoys, and a gateway whose WAN
+ * address is a DNS name with several addresses that change over time.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -27,9 +27,9 @@ let names: Names
 let dc1: Datacenter
 let dc2: Datacenter
 let gatewayPort = 0
-/** The gateway that dc2 has first. */
+/** The initial gateway of dc2. */
 let first: Envoy
-/** Where web finds each service of dc2. */
+/** web's upstream port for each service in dc2. */
 const upstreams = new Map<string, number>()
 
 async function datacenterAt(name: string, primaryGateways?: readonly string[]): Promise<Datacenter> {
@@ -45,7 +45,10 @@ async function start(datacenter: Datacenter, id: string, body: object): Promise<
   return envoy
 }
 
-/** Starts a mesh gateway at an address of loopback. @param wan - the name or address by which others know it */
+/**
+ * Starts a mesh gateway on a loopback address.
+ * @param wan - its WAN host name or address
+ */
 function startGateway(datacenter: Datacenter, id: string, Address: string, Port: number, wan: string): Promise<Envoy> {
   return start(datacenter, id, {
     ...{ Kind: 'mesh-gateway', ID: id, Name: 'mesh-gateway', Address, Port },
@@ -54,7 +57,7 @@ function startGateway(datacenter: Datacenter, id: string, Address: string, Port:
   })
 }
 
-/** Starts a service of dc2 with its sidecar. */
+/** Starts a service in dc2 with its sidecar. */
 async function startService(Name: string, sidecar: number): Promise<void> {
   const server = createServer((_, answer) => answer.end(Name))
   servers.push(server)
@@ -70,15 +73,15 @@ async function ask(service: string): Promise<void> {
   assert.equal(await text(answer), service)
 }
 
-/** How long a service may fail until nobody waits for it any more. */
+/** How long a caller keeps retrying a failing service after it is stopped. */
 const PATIENCE_MS = 20_000
 
-/** Calls all services one call after the other, until it is stopped. */
+/** Calls each service in a loop until stopped. */
 class Callers {
   readonly #stop = new AbortController()
   readonly #ends: readonly Promise<void>[]
   readonly #answers = new Map<string, number>()
-  /** What failed, with the time from the first failure to the next answer. */
+  /** Outages, each with the time from the first failure to the next success. */
   readonly failures: { readonly service: string; readonly reason: string; ms: number }[] = []
 
   constructor(context: TestContext) {
@@ -103,11 +106,11 @@ class Callers {
     if (failing) this.failures.push({ service, reason: failing.reason, ms: performance.now() - failing.sinceMs })
   }
 
-  /** Waits until each service has answered so many times more. */
+  /** Waits for this many more successful calls to each service. */
   async answered(times: number): Promise<void> {
     const before = new Map(this.#answers)
     const more = (service: string) => (this.#answers.get(service) ?? 0) - (before.get(service) ?? 0)
-    await eventually(`all services have answered ${times} times`, () =>
+    await eventually(`all services have responded ${times} times`, () =>
       [...upstreams.keys()].every((service) => more(service) >= times),
     )
   }
@@ -142,7 +145,7 @@ before(async () => {
   await startService('requests', more[3] ?? 0)
   const SidecarService = { Port: more[4], Proxy: { Upstreams } }
   await start(dc1, 'web-sidecar-proxy', { Name: 'web', Port: 1, Connect: { SidecarService } })
-  for (const service of upstreams.keys()) await eventually(`${service} answers`, () => ask(service))
+  for (const service of upstreams.keys()) await eventually(`${service} responds`, () => ask(service))
 })
 
 after(async () => {
@@ -151,7 +154,7 @@ after(async () => {
   await bed.stop()
 })
 
-/** Connections that a gateway has got so far. */
+/** Returns the total number of connections that a gateway has accepted. */
 async function connectionsOf({ admin }: Envoy): Promise<number> {
   const answer = await admin.request('GET', '/stats', { query: { filter: '^listener.127.*downstream_cx_total$' } })
   const [, count] = /: (\d+)/.exec(String(answer.body)) ?? []
@@ -159,10 +162,10 @@ async function connectionsOf({ admin }: Envoy): Promise<number> {
   return Number(count)
 }
 
-/** Waits until a gateway gets no new connections any more. */
+/** Waits until a gateway receives no new connections. */
 const isLeft = (gateway: Envoy) =>
   eventually(
-    'the old gateway is left',
+    'the old gateway receives no new connections',
     async () => {
       const before = await connectionsOf(gateway)
       await delay(500)
@@ -171,13 +174,13 @@ const isLeft = (gateway: Envoy) =>
     { pollMs: 0 },
   )
 
-/** Waits until a gateway has got some connections. */
+/** Waits until a gateway has received some connections. */
 const isFound = (gateway: Envoy) =>
-  eventually('the new gateway is found', async () => assert.ok((await connectionsOf(gateway)) > 20))
+  eventually('the new gateway receives connections', async () => assert.ok((await connectionsOf(gateway)) > 20))
 
 const deregister = (id: string) => dc2.client.expect('PUT', `/v1/agent/service/deregister/${id}`)
 
-test('no call fails while a gateway has addresses where nobody answers', async (context) => {
+test("no call fails while a gateway's name has unreachable addresses", async (context) => {
   const callers = new Callers(context)
   const refusing = '127.0.0.3'
   const silent = '127.0.0.4'
@@ -191,7 +194,7 @@ test('no call fails while a gateway has addresses where nobody answers', async (
   await speak()
 })
 
-test('calls go on when a name leads to another gateway, and the first one ends', async (context) => {
+test('calls continue when the name resolves to another gateway and the first gateway stops', async (context) => {
   const callers = new Callers(context)
   const second = await startGateway(dc2, 'second', '127.0.0.5', gatewayPort, NAME)
   names.addresses.set(NAME, ['127.0.0.5'])
@@ -200,11 +203,11 @@ test('calls go on when a name leads to another gateway, and the first one ends',
   assert.deepEqual(callers.failures, [])
   await first.program.stop()
   await callers.answered(100)
-  // What was under way in the first one ends with it.
+  // Requests in flight through the first gateway fail when it stops.
   for (const { ms, reason } of await callers.stop()) assert.ok(ms < 1_000, `${reason} for ${ms} ms`)
 })
 
-test('a gateway that crashed is replaced: calls fail until the other one can be found, and not longer', async (context) => {
+test('after a gateway crashes, calls fail only until its replacement is resolvable', async (context) => {
   const callers = new Callers(context)
   const startedMs = performance.now()
   await envoys.at(-1)?.program.stop('SIGKILL')
@@ -216,7 +219,7 @@ test('a gateway that crashed is replaced: calls fail until the other one can be 
   await deregister('second')
 })
 
-test('calls go on when a gateway is registered at another address, without a name', async (context) => {
+test('calls continue when a gateway is registered at another IP address, without a name', async (context) => {
   const callers = new Callers(context)
   const third = envoys.at(-1)!
   const fourth = await startGateway(dc2, 'fourth', '127.0.0.7', gatewayPort, '127.0.0.7')
@@ -229,6 +232,6 @@ test('calls go on when a gateway is registered at another address, without a nam
   for (const { ms, reason } of await callers.stop()) assert.ok(ms < 1_000, `${reason} for ${ms} ms`)
 })
 
-test('no Envoy refuses what it is told, or warns of it', () => {
+test('no Envoy rejects its configuration or logs a deprecation warning', () => {
   for (const { program } of envoys) assert.doesNotMatch(program.output, /deprecated|rejected/i, program.name)
 })

@@ -1,6 +1,7 @@
 /**
- * Real Envoys at the edge of the mesh: a service is called from outside through an ingress and an API gateway, and calls one that is
- * outside through a terminating gateway. An intention ends each of these. The same service calls what a prepared query finds.
+ * Real Envoys at the edge of the mesh: a service is called through an ingress gateway and an API gateway, calls an
+ * external service through a terminating gateway, and calls a prepared query upstream. An intention denies each of
+ * these calls.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -17,18 +18,18 @@ import { TestBed } from '../support/federation.ts'
 const LOOPBACK = '127.0.0.1'
 const bed = new TestBed()
 const servers: Server[] = []
-/** Speaks first, and answers nothing. */
+/** A TCP server that sends a greeting and ignores its input. */
 const storage = createTcpServer((socket) => void socket.on('error', () => undefined).write('hello'))
 const envoys: Envoy[] = []
 let datacenter: Datacenter
-/** Where callers outside of the mesh find the gateways, and where the service finds what is outside. */
+/** Listener ports of the gateways, and upstream ports of the service. */
 let ingress = 0
 let api = 0
 let outside = 0
 let queried = 0
 let stored = 0
 
-/** An application that says its name and the host that it was asked for. */
+/** Starts an application that responds with its name and the Host header. */
 async function application(name: string): Promise<number> {
   const server = createServer((asked, answer) => answer.end(`${name} at ${asked.headers.host}`))
   servers.push(server.listen(0, LOOPBACK))
@@ -43,7 +44,10 @@ async function startProxy(service: object, id: string): Promise<void> {
   envoys.push(await startEnvoy(bed.programs, { folder: bed.root, datacenter, id }))
 }
 
-/** One request. @returns the status and the text */
+/**
+ * Sends one request.
+ * @returns the status and the body
+ */
 async function ask(port: number, host: string): Promise<string> {
   const asked = request({ host: LOOPBACK, port, headers: { host }, agent: false }).end()
   const [answer] = await once(asked, 'response')
@@ -51,9 +55,11 @@ async function ask(port: number, host: string): Promise<string> {
 }
 
 const answers = (port: number, host: string, expected: RegExp) =>
-  eventually(`${host} at port ${port} answers ${expected}`, async () => assert.match(await ask(port, host), expected))
+  eventually(`${host} on port ${port} responds with ${expected}`, async () =>
+    assert.match(await ask(port, host), expected),
+  )
 
-/** Says whether one service may call another. */
+/** Writes an intention from one service to another. */
 const intend = (Name: string, source: string, Action: string) =>
   write({ Kind: 'service-intentions', Name, Sources: [{ Name: source, Action }] })
 
@@ -111,7 +117,7 @@ test('a service is called from outside through an ingress gateway, until an inte
   await answers(ingress, 'in.example.com', /^403 /)
 })
 
-test('an API gateway has the extensions that are for it', async () => {
+test('an API gateway applies the Envoy extensions for its proxy type', async () => {
   const judge = createServer((asked, answer) => {
     answer.statusCode = asked.headers['x-key'] === 'right' ? 200 : 401
     answer.end()
@@ -139,13 +145,13 @@ test('a service is called from outside by both hosts of an API gateway, until an
   await answers(api, 'one.example.com', /^403 /)
 })
 
-test('a service calls one outside of the mesh through a terminating gateway, until an intention denies it', async () => {
+test('a service calls an external service through a terminating gateway, until an intention denies it', async () => {
   await answers(outside, 'mail', /^200 mail at /)
   await intend('mail', 'web', 'deny')
   await answers(outside, 'mail', /^403 /)
 })
 
-/** What storage says first to web. */
+/** Returns the greeting that web receives from storage. */
 async function greeting(): Promise<string> {
   const socket = connect({ host: LOOPBACK, port: stored }).on('error', () => undefined)
   const [heard] = await Promise.race([once(socket, 'data'), once(socket, 'close')])
@@ -153,20 +159,20 @@ async function greeting(): Promise<string> {
   return String(heard)
 }
 
-test('a terminating gateway calls no instance that has left the catalog', { timeout: 60_000 }, async () => {
+test('a terminating gateway stops using a deregistered instance', { timeout: 60_000 }, async () => {
   const second = createTcpServer((socket) => void socket.on('error', () => undefined).write('second'))
   await once(second.listen(0, LOOPBACK), 'listening')
   const Service = { ID: 'second', Service: 'storage', Port: (second.address() as AddressInfo).port }
   await datacenter.client.expect('PUT', '/v1/catalog/register', { body: { Node: 'far', Address: LOOPBACK, Service } })
   await eventually('the second instance is called', async () => assert.equal(await greeting(), 'second'))
   await datacenter.client.expect('PUT', '/v1/catalog/deregister', { body: { Node: 'far', ServiceID: 'second' } })
-  await eventually('it is called no more', async () => {
+  await eventually('the second instance is no longer called', async () => {
     for (let call = 0; call < 10; call++) assert.equal(await greeting(), 'hello')
   })
   second.close()
 })
 
-test('a TCP connection through a terminating gateway ends when an intention denies its caller', {
+test('a TCP connection through a terminating gateway is closed when an intention denies its caller', {
   timeout: 60_000,
 }, async () => {
   let kept: Socket | undefined
@@ -180,12 +186,12 @@ test('a TCP connection through a terminating gateway ends when an intention deni
   await closed
 })
 
-test('a service calls what a prepared query finds, until an intention denies it', async () => {
+test('a service calls a prepared query upstream, until an intention denies it', async () => {
   await answers(queried, 'found', /^200 web at found$/)
   await intend('web', 'web', 'deny')
   await answers(queried, 'found', /^403 /)
 })
 
-test('no Envoy refuses what it is told, or warns of it', () => {
+test('no Envoy rejects its configuration or logs a deprecation warning', () => {
   for (const { program } of envoys) assert.doesNotMatch(program.output, /deprecated|rejected/i, program.name)
 })

@@ -1,6 +1,7 @@
 /**
- * A real Envoy rejects one service's part of a shared listener: only that service is closed, it is reported, and it comes back when
- * its fault is gone. Intentions take effect meanwhile, and while a cluster warms.
+ * A real Envoy rejects (NACKs) one service's part of a shared listener: only that service is closed, the NACK is
+ * reported, and the service recovers once the fault is fixed. Intentions still take effect in the meantime, and while a
+ * cluster is warming.
  */
 import assert from 'node:assert/strict'
 import { generateKeyPairSync } from 'node:crypto'
@@ -53,7 +54,7 @@ function newAgent(): Agent {
   return agents.at(-1)!
 }
 
-/** The status of a request through the gateway. */
+/** Returns the status of a request through the gateway. */
 async function call(service: string, agent = newAgent()): Promise<number | 'closed'> {
   const servername = `${service}.default.dc1.internal.${trustDomain}`
   try {
@@ -98,7 +99,7 @@ after(async () => {
   await bed.stop()
 })
 
-test('a service whose keys are missing at a terminating gateway is closed alone, until they are there', async () => {
+test('a missing JWKS file at a terminating gateway closes only the affected service, until the file exists', async () => {
   const kept = newAgent()
   await gets('wiki', 200)
   assert.equal(await call('wiki', kept), 200)
@@ -112,7 +113,7 @@ test('a service whose keys are missing at a terminating gateway is closed alone,
     assert.equal(status, 'closed')
   })
   assert.deepEqual([...others], [200])
-  await eventually('old connections get nothing', async () => assert.notEqual(await call('wiki', kept), 200))
+  await eventually('requests on existing connections fail', async () => assert.notEqual(await call('wiki', kept), 200))
   assert.match((await refusals()).join('\n'), /^filter chain "wiki\.\S+" is closed: Invalid path: \S+keys\.json$/)
 
   await intend('ledger', 'deny')
@@ -130,11 +131,11 @@ test('a service whose keys are missing at a terminating gateway is closed alone,
 
   const { publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
   writeFileSync(Filename, JSON.stringify({ keys: [publicKey.export({ format: 'jwk' })] }))
-  await eventually('wiki asks for a token', async () => assert.match(String(await call('wiki')), /^40[13]$/))
+  await eventually('wiki requires a JWT', async () => assert.match(String(await call('wiki')), /^40[13]$/))
   await eventually('nothing is rejected', async () => assert.deepEqual(await refusals(), []))
 })
 
-test('a deny takes effect while a cluster waits for a silent name server', async () => {
+test('a deny takes effect while a cluster waits for an unresponsive DNS server', async () => {
   await register('far', 'far.example.test')
   await eventually('a cluster warms', async () => assert.equal(await stat('cluster_manager.warming_clusters'), 1))
   await intend('billing', 'deny')

@@ -1,6 +1,6 @@
 /**
- * Callers that keep their connection to a real Envoy: as soon as an intention denies them, their requests are refused on it as on a new one, and
- * connections whose requests nobody looks at end.
+ * Revocation on open connections to a real Envoy: once an intention denies a caller, its HTTP requests are denied on
+ * existing connections too, and its TCP (L4) connections are closed.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -22,7 +22,7 @@ const GREETING = 'hello'
 const bed = new TestBed()
 let datacenter: Datacenter
 const application = createServer((_, answer) => answer.end('from api'))
-/** Speaks first, as databases do, and then says again what it hears. */
+/** Sends a greeting first, as databases do, and then echoes its input. */
 const database = createTcpServer((socket) => {
   socket.on('error', () => undefined).write(GREETING)
   socket.pipe(socket)
@@ -47,7 +47,7 @@ after(async () => {
 const intend = (Name: string, ...Sources: readonly object[]) =>
   datacenter.client.expect('PUT', '/v1/config', { body: { Kind: 'service-intentions', Name, Sources } })
 
-test('an intention that denies a caller holds on connections from before', async () => {
+test('a deny intention applies to existing connections', async () => {
   const { client } = datacenter
   await client.expect('PUT', '/v1/config', { body: { Kind: 'service-defaults', Name: 'api', Protocol: 'http' } })
   const { sidecar } = await startService(bed, datacenter, { name: 'api', program: application })
@@ -65,13 +65,15 @@ test('an intention that denies a caller holds on connections from before', async
   }
 
   const kept = newAgent()
-  await eventually('the call is answered', async () => assert.equal((await ask(kept)).status, 200))
+  await eventually('the call succeeds', async () => assert.equal((await ask(kept)).status, 200))
   await intend('api', { Name: 'web', Action: 'deny' })
-  await eventually('new connections are refused', async () => assert.equal((await ask(newAgent())).status, 403))
+  await eventually('requests on new connections are denied', async () =>
+    assert.equal((await ask(newAgent())).status, 403),
+  )
   assert.deepEqual(await ask(kept), { status: 403, isKept: true })
 })
 
-test('connections from before a service speaks HTTP end, since nobody looks at their requests', async () => {
+test("TCP connections opened before a service's protocol changed to HTTP are closed, so that they cannot bypass L7 intentions", async () => {
   const { client } = datacenter
   const { sidecar } = await startService(bed, datacenter, { name: 'shop', program: application })
   const agent = new Agent({ keepAlive: true, maxSockets: 1, ...(await identityOf(datacenter, 'web')) })
@@ -82,24 +84,24 @@ test('connections from before a service speaks HTTP end, since nobody looks at t
     await once(answer.resume(), 'end')
     return answer.statusCode
   }
-  await eventually('the call is answered', async () => assert.equal(await ask('/admin'), 200))
+  await eventually('the call succeeds', async () => assert.equal(await ask('/admin'), 200))
   await client.expect('PUT', '/v1/config', { body: { Kind: 'service-defaults', Name: 'shop', Protocol: 'http' } })
   const Permissions = [{ Action: 'deny', HTTP: { PathPrefix: '/admin' } }]
   await intend('shop', { Name: 'web', Permissions })
-  await eventually('the kept connection is judged', async () => assert.equal(await ask('/admin'), 403), {
+  await eventually('L7 intentions apply to the keep-alive client', async () => assert.equal(await ask('/admin'), 403), {
     timeoutMs: 8_000,
   })
   assert.equal(await ask('/'), 200)
 })
 
-/** Connects, and keeps what is heard. */
+/** Connects, and records the received data. */
 function dial(port: number, identity: Awaited<ReturnType<typeof identityOf>> & { readonly servername?: string }) {
   const socket = connect({ host: LOOPBACK, port, ...identity })
   sockets.push(socket)
   const heard: string[] = []
   socket.on('data', (data) => void heard.push(String(data))).on('error', () => undefined)
   const closed = new Promise<void>((resolve) => socket.once('close', () => resolve()))
-  const hears = (text: string) => eventually(`"${text}" is heard`, () => assert.equal(heard.join(''), text))
+  const hears = (text: string) => eventually(`"${text}" is received`, () => assert.equal(heard.join(''), text))
   return { socket, heard, closed, hears }
 }
 
@@ -107,7 +109,7 @@ for (const [name, binary] of [
   ['the newest Envoy', undefined],
   ['the oldest Envoy', OLD_ENVOY],
 ] as const) {
-  test(`a TCP connection ends when its caller may not connect any more, and others come back at once: ${name}`, {
+  test(`a TCP connection is closed when its caller is denied, and other callers reconnect immediately: ${name}`, {
     timeout: 60_000,
   }, async () => {
     const service = binary ? 'old-database' : 'database'
@@ -115,22 +117,23 @@ for (const [name, binary] of [
     const [web, job] = [await identityOf(datacenter, 'web'), await identityOf(datacenter, 'job')]
     const [ofWeb, ofJob] = [dial(sidecar, web), dial(sidecar, job)]
     await Promise.all([ofWeb.hears(GREETING), ofJob.hears(GREETING)])
-    // People and tools ask this of an Envoy that serves, and there are things that it crashes of when it says them.
+    // Operators and tools request this dump from a serving Envoy, and some configurations crash Envoy when it dumps
+    // them.
     assert.equal((await envoy.admin.request('GET', '/config_dump?include_eds')).status, 200)
 
-    // Who was allowed by default still is.
+    // The caller was allowed by default, and is still allowed.
     await intend(service, { Name: 'web', Action: 'allow' })
     await intend(service, { Name: 'web', Action: 'deny' })
     const deniedMs = performance.now()
     await ofWeb.closed
     const lastedMs = performance.now() - deniedMs
-    assert.ok(lastedMs < 5_000, `it went on for ${lastedMs} ms`)
+    assert.ok(lastedMs < 5_000, `the connection stayed open for ${lastedMs} ms`)
 
     const back = dial(sidecar, job)
     await back.hears(GREETING)
     back.socket.write('!')
     await back.hears(`${GREETING}!`)
-    // An application that speaks first tells nothing to those who may not call.
+    // A server-first application sends nothing to a denied caller.
     const refused = dial(sidecar, web)
     await refused.closed
     assert.deepEqual(refused.heard, [])
@@ -139,7 +142,7 @@ for (const [name, binary] of [
 
 const write = (body: object) => datacenter.client.expect('PUT', '/v1/config', { body })
 
-/** A terminating gateway before services that are all the same database. */
+/** Starts a terminating gateway for services that all point to the same database. */
 async function startExit(Name: string, services: readonly string[]) {
   const { client } = datacenter
   if (!database.listening) await once(database.listen(0, LOOPBACK), 'listening')
@@ -161,7 +164,7 @@ async function startExit(Name: string, services: readonly string[]) {
   }
 }
 
-test('connections from before end for all services of a gateway that begin to speak HTTP one after the other', async () => {
+test("existing connections are closed for all of a gateway's services when they change to HTTP in quick succession", async () => {
   const services = ['first', 'second', 'third', 'fourth']
   const exit = await startExit('exit-of-four', services)
   const kept = services.map(exit.call)
@@ -169,13 +172,15 @@ test('connections from before end for all services of a gateway that begin to sp
   for (const Name of services) {
     await write({ Kind: 'service-defaults', Name, Protocol: 'http' })
     const beside = new RegExp(`^${Name}\\.\\S*next::`, 'm')
-    await eventually('Envoy has a cluster for its requests', async () => assert.match(await exit.clusters(), beside))
+    await eventually('Envoy has an HTTP cluster for the service', async () =>
+      assert.match(await exit.clusters(), beside),
+    )
   }
   const open = () => services.filter((_, index) => !kept[index]?.socket.closed)
-  await eventually('all have ended', () => assert.deepEqual(open(), []), { timeoutMs: 15_000 })
+  await eventually('all connections are closed', () => assert.deepEqual(open(), []), { timeoutMs: 15_000 })
 })
 
-test('a TCP connection goes on when a subset of its service is taken away that it does not lead to', async () => {
+test('a TCP connection stays open when an unrelated subset of its service is removed', async () => {
   const resolver = { Kind: 'service-resolver', Name: 'ledger' }
   await write({ ...resolver, Subsets: { old: { Filter: 'Service.Meta.version == old' } } })
   const exit = await startExit('exit-of-ledger', ['ledger'])
@@ -189,7 +194,7 @@ test('a TCP connection goes on when a subset of its service is taken away that i
   await kept.hears(`${GREETING}!`)
 })
 
-test('a TCP connection outlasts a restart of the server, unless its caller was denied meanwhile', {
+test('a TCP connection survives a server restart, unless its caller was denied in the meantime', {
   timeout: 60_000,
 }, async () => {
   const { sidecar, envoy } = await startService(bed, datacenter, { name: 'archive', program: database })
@@ -201,7 +206,7 @@ test('a TCP connection outlasts a restart of the server, unless its caller was d
     await datacenter.ready()
   }
   const connected = () =>
-    eventually('Envoy follows the server', async () => {
+    eventually('Envoy is connected to the server', async () => {
       const { body } = await envoy.admin.request('GET', '/stats?filter=control_plane.connected_state')
       assert.match(String(body), /: 1/)
     })

@@ -1,5 +1,5 @@
 /**
- * Real Envoys as the only way between the servers of two datacenters.
+ * Real Envoy mesh gateways as the only path between the servers of two datacenters.
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
@@ -17,26 +17,26 @@ async function datacenterAt(name: string, primaryGateways?: readonly string[]): 
   return bed.make({ name, ports, ...(primaryGateways ? { primaryGateways } : {}) })
 }
 
-/** Registers a mesh gateway that carries servers' calls, and starts it. */
+/** Registers and starts a mesh gateway that carries server traffic. */
 async function startGateway(datacenter: Datacenter, port: number): Promise<Envoy> {
   const address = { Address: '127.0.0.1', Port: port }
   const body = {
     ...{ Kind: 'mesh-gateway', ID: 'gateway', Name: 'mesh-gateway', ...address },
     Meta: { 'consul-wan-federation': '1' },
-    // A name, as load balancers have one.
+    // A host name, as load balancers have.
     TaggedAddresses: { lan: address, wan: { Address: 'localhost', Port: port } },
   }
   await datacenter.client.expect('PUT', '/v1/agent/service/register', { body })
   return startEnvoy(bed.programs, { folder: bed.root, datacenter, id: 'gateway' })
 }
 
-test('servers join through Envoys, which are told what to do before there is a federation', async () => {
+test('servers federate through Envoy gateways, which get their configuration before the federation exists', async () => {
   const [first = 0, second = 0] = await freePorts(2)
   const dc1 = await datacenterAt('dc1')
   const dc2 = await datacenterAt('dc2', [`127.0.0.1:${first}`])
   for (const datacenter of [dc1, dc2]) datacenter.startServer()
   await Promise.all([dc1.ready(), dc2.ready()])
-  // The second datacenter has no authority yet, and cannot have one before its servers reach the first.
+  // The secondary has no CA yet, and cannot initialize it until its servers reach the primary.
   const envoys = [await startGateway(dc2, second), await startGateway(dc1, first)]
   await readEachOther([dc1, dc2])
   await dc1.put('greeting', 'hello')

@@ -1,5 +1,6 @@
 /**
- * What a real Envoy shows without the mesh: health checks of an application that speaks TLS alone, and its metrics with Envoy's own.
+ * Ports that a real Envoy exposes without mTLS: health checks of a TLS-only application, and the application's metrics
+ * merged with Envoy's.
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
@@ -73,7 +74,7 @@ before(async () => {
   const shows = ['-prometheus-scrape-path', '/all', '-prometheus-service-metrics-url', url]
   const log = ['--', '--concurrency', '1', '--log-level', 'warning']
   const envoy = bed.programs.start('Envoy', [HANSE, ...words, ...at, ...probed, ...shows, ...log])
-  await eventually('Envoy shows its metrics', async () => {
+  await eventually('Envoy serves its metrics', async () => {
     assert.ok(envoy.running, envoy.output)
     assert.match(await ask(shown, '/all'), /^200 /)
   })
@@ -85,12 +86,12 @@ after(async () => {
   rmSync(folder, { recursive: true })
 })
 
-test('an exposed path of an application that speaks TLS alone is asked without it', async () => {
-  await eventually('the path is answered', async () => assert.equal(await ask(exposed, '/live'), '200 /live'))
+test('an exposed path of a TLS-only application is served over plain HTTP', async () => {
+  await eventually('the path responds', async () => assert.equal(await ask(exposed, '/live'), '200 /live'))
   assert.match(await ask(exposed, '/admin'), /^404/)
 })
 
-test("the application's metrics are shown with those of Envoy, which go on without them", async () => {
+test("the application's metrics are merged with Envoy's, which are still served when the application is down", async () => {
   const both = await ask(shown, '/all?name=x')
   assert.match(both, /^envoy_server_uptime\{/m)
   assert.match(both, /^requests_total 7$/m)
@@ -102,7 +103,7 @@ test("the application's metrics are shown with those of Envoy, which go on witho
   assert.match(own, /^# the application answers 503 to the question for its metrics$/m)
 })
 
-test("an admin interface on a Unix socket is for Envoy's user alone, and serves the probe and the troubleshoot commands", async () => {
+test("an admin interface on a Unix socket is accessible only to Envoy's user, and serves the probe and the troubleshoot commands", async () => {
   assert.equal(statSync(adminSocket).mode & 0o777, 0o600)
   await eventually('Envoy is ready', async () => assert.equal(await ask(ready, '/ready'), '200 LIVE\n'))
   assert.match(await ask(ready, '/config_dump'), /^404/)

@@ -1,7 +1,8 @@
 /**
- * Invalid routes, virtual hosts and filter chains, as stored or replicated entries can make them: a real Envoy serves all others.
+ * Invalid routes, virtual hosts and filter chains, which stored or replicated entries can produce: a real Envoy still
+ * serves all the valid parts.
  *
- * The stream is fed directly, since a server rejects such entries when they are written.
+ * The test feeds the xDS stream directly, because a server rejects such entries on write.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -36,7 +37,7 @@ const route = (match: Route['match'] | string, status: number, more: Route = {})
 })
 const SETS_HOST = { request_headers_to_add: [{ header: { key: 'host', value: 'other' } }] }
 
-/** Takes the connections to one address. */
+/** A filter chain that matches connections to one address. */
 const chain = (address_prefix: string, statPrefix: string, only: Route): FilterChain => ({
   filter_chain_match: { prefix_ranges: [{ address_prefix, prefix_len: 32 }] },
   filters: [
@@ -52,7 +53,7 @@ for (const [name, binary] of [
   ['newest', ENVOY],
   ['oldest', OLD_ENVOY],
 ] as const) {
-  test(`only the parts at fault are closed, from the start and later: the ${name} Envoy`, async (context) => {
+  test(`only the invalid parts are closed, at startup and on updates: the ${name} Envoy`, async (context) => {
     const [port = 0] = await freePorts(1)
     const fed = await FedStream.load()
     const tell = (virtual_hosts: Hosts, chains: readonly FilterChain[], fields: RouteConfiguration = {}) => {
@@ -132,7 +133,7 @@ for (const [name, binary] of [
       tell([host], [], fields)
     }
     enforcing(SETS_HOST)
-    await eventually('outdated intentions are gone', async () => assert.equal(await status('/shop'), 503))
+    await eventually('stale intentions are removed', async () => assert.equal(await status('/shop'), 503))
     assert.match(fed.stream.nacks[0]?.reason ?? '', /the route table/)
     enforcing({})
     await eventually('the table is fixed', async () => assert.equal(await status('/shop'), 200))

@@ -1,6 +1,6 @@
 /**
- * What people configure for Envoy alone, in real Envoys: the newest calls the oldest. What Envoy refuses must take nothing else away,
- * and intentions count whatever is wrong.
+ * Envoy-specific settings on real Envoys, where the newest version calls the oldest. A setting that Envoy rejects
+ * (NACK) must not affect anything else, and intentions are always enforced.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -34,16 +34,19 @@ const lua = (Script: string, Required = false) => ({
 const intend = (Action: string) =>
   write({ Kind: 'service-intentions', Name: 'api', Sources: [{ Name: 'web', Action }] })
 
-/** One request of web to api. @returns the status, the text, and a header that scripts set */
+/**
+ * Sends one request from web to api.
+ * @returns the status, the body, and a header that scripts set
+ */
 async function ask(headers: Readonly<Record<string, string>> = {}): Promise<string> {
   const asked = request({ host: LOOPBACK, port: upstream, headers, agent: false }).end()
   const [answer] = await once(asked, 'response')
   return `${answer.statusCode} ${await text(answer)} ${answer.headers['x-script'] ?? ''}`.trim()
 }
 const answers = (expected: RegExp, headers?: Readonly<Record<string, string>>) =>
-  eventually(`api answers ${expected}`, async () => assert.match(await ask(headers), expected))
+  eventually(`api responds with ${expected}`, async () => assert.match(await ask(headers), expected))
 const logged = (expected: RegExp) =>
-  eventually(`the server tells ${expected}`, () => assert.match(datacenter.server?.output ?? '', expected))
+  eventually(`the server logs ${expected}`, () => assert.match(datacenter.server?.output ?? '', expected))
 
 before(async () => {
   const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, webPort = 0, ...more] = await freePorts(9)
@@ -67,7 +70,7 @@ before(async () => {
   }
   const common = { folder: bed.root, datacenter }
   api = await startEnvoy(bed.programs, { ...common, id: 'api-sidecar-proxy', binary: OLD_ENVOY })
-  // It looks up the names of AWS, and is to learn nothing.
+  // This Envoy resolves AWS host names, and the lookups must return nothing.
   web = await startEnvoy(bed.programs, { ...common, id: 'web-sidecar-proxy', dnsPort: dns })
   await answers(/^200 from api$/)
 })
@@ -77,17 +80,17 @@ after(async () => {
   await bed.stop()
 })
 
-test('both agree on a hybrid key exchange', async () => {
+test('both Envoys negotiate a hybrid key exchange', async () => {
   const { body } = await api.admin.request('GET', '/stats?filter=ssl.curves')
   assert.match(String(body), /ssl\.curves\.X25519MLKEM768: [1-9]/)
 })
 
-test('a script of Lua sees requests', async () => {
+test('a Lua script runs for requests', async () => {
   await extend(lua('function envoy_on_response(handle) handle:headers():add("x-script", "seen") end'))
   await answers(/^200 from api seen$/)
 })
 
-test('a script that Envoy refuses is left out with its cause, and intentions go on to count', async () => {
+test('a script that Envoy rejects is omitted and its error is logged, and intentions still apply', async () => {
   await extend(lua('function ('))
   await answers(/^200 from api$/)
   await logged(/public_listener.*script load error/)
@@ -97,14 +100,14 @@ test('a script that Envoy refuses is left out with its cause, and intentions go 
   await answers(/^200 /)
 })
 
-test('a required one closes the service, until it is right', async () => {
+test('a rejected required script closes the service until it is fixed', async () => {
   await extend(lua('function (', true))
   await answers(/^503 /)
   await extend()
   await answers(/^200 /)
 })
 
-test('access logs in a format that Envoy refuses leave all proxies as they are', async () => {
+test('an access log format that Envoy rejects leaves all proxies working', async () => {
   const logs = (JSONFormat: string) =>
     write({ Kind: 'proxy-defaults', Name: 'global', AccessLogs: { Enabled: true, JSONFormat } })
   await assert.rejects(logs('{"path": "%NONSENSE%"}'), /unknown Envoy variable/)
@@ -122,7 +125,7 @@ test('access logs in a format that Envoy refuses leave all proxies as they are',
   })
 })
 
-test('requests over the limit of a path are refused, and others are not', async () => {
+test("requests above a path's rate limit are rejected, and other requests are not", async () => {
   const Routes = [{ PathExact: '/', RequestsPerSecond: 1 }]
   await write({ Kind: 'service-defaults', Name: 'api', Protocol: 'http', RateLimits: { InstanceLevel: { Routes } } })
   await answers(/^429 /)
@@ -130,7 +133,7 @@ test('requests over the limit of a path are refused, and others are not', async 
   await answers(/^200 /)
 })
 
-/** An own listener that sends all requests to the application, and looks at nobody. */
+/** An escape-hatch listener that forwards all requests to the application, without authorization. */
 const ownListener = (change: object = {}) => ({
   name: 'own',
   address: { socket_address: { address: LOOPBACK, port_value: inbound } },
@@ -160,7 +163,7 @@ const ownListener = (change: object = {}) => ({
 })
 const FILTERS = 'envoy.extensions.filters'
 
-test('an own listener takes the place of the usual one, under intentions', async () => {
+test('an escape-hatch listener replaces the public listener, and intentions still apply', async () => {
   const listen = (listener: object | undefined) => {
     const Config = listener ? { envoy_public_listener_json: JSON.stringify(listener) } : {}
     const proxy = { DestinationServiceName: 'api', LocalServicePort: applicationPort, Config }
@@ -171,12 +174,12 @@ test('an own listener takes the place of the usual one, under intentions', async
   }
   await listen(ownListener())
   await answers(/^200 from api own$/)
-  // Whom nobody lets in is not let in to the first filter, either.
+  // A denied caller does not reach even the first filter.
   await intend('deny')
   await answers(/^503 .*connection termination/)
   await intend('allow')
   await answers(/^200 from api own$/)
-  // Envoy takes no listener without an address, whose intentions could not be followed any more.
+  // Envoy rejects a listener without an address. The old listener would get no more intention updates, so it is closed.
   await listen(ownListener({ address: {} }))
   await answers(/^503 /)
   await logged(/listeners.*own/)
@@ -194,9 +197,9 @@ const kinds: readonly (readonly [name: string, filter: string, Arguments: object
   ['aws/lambda', 'aws_lambda', { ARN: 'arn:aws:lambda:eu-west-1:123456789012:function:api' }, true],
 ]
 for (const [name, filter, Arguments, isOfCallers = false] of kinds) {
-  test(`Envoy takes what extension builtin/${name} is made into: ${filter}`, async () => {
+  test(`Envoy ACKs the configuration for extension builtin/${name}: ${filter}`, async () => {
     await extend({ Name: `builtin/${name}`, Arguments: { ProxyType: 'connect-proxy', ...Arguments } })
-    await eventually('it is in the configuration', async () => {
+    await eventually('the filter is in the configuration', async () => {
       const { body } = await (isOfCallers ? web : api).admin.request('GET', '/config_dump')
       assert.ok(String(body).includes(filter))
     })
@@ -206,6 +209,6 @@ for (const [name, filter, Arguments, isOfCallers = false] of kinds) {
   })
 }
 
-test('no Envoy warns of what it is told', () => {
+test('no Envoy logs a deprecation warning', () => {
   for (const { program } of [web, api]) assert.doesNotMatch(program.output, /deprecated/i, program.name)
 })

@@ -1,6 +1,7 @@
 /**
- * Outbound traffic through real Envoys: an explicit upstream, a transparent one, an ingress gateway and an API gateway all route to one
- * service. Its settings hold at each of them, changes to its chain fail no request, and outlier detection causes no outage.
+ * Outbound traffic through real Envoys: an explicit upstream, a transparent upstream, an ingress gateway and an API
+ * gateway all route to one service. Its settings apply at each of them, changes to its discovery chain fail no request,
+ * and outlier detection causes no outage.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -166,7 +167,7 @@ after(async () => {
 const Subsets = { v1: { Filter: 'Service.Meta.version == v1' }, v2: { Filter: 'Service.Meta.version == v2' } }
 const resolver = (body: object) => write('service-resolver', 'api', body)
 
-test('no request fails on kept connections while resolvers, redirects, failovers and overrides come and go', async () => {
+test('no request fails on keep-alive connections while resolvers, redirects, failovers and overrides are added and removed', async () => {
   const failures: string[] = []
   const agent = new Agent({ keepAlive: true })
   const idle = new Agent({ keepAlive: true })
@@ -184,7 +185,7 @@ test('no request fails on kept connections while resolvers, redirects, failovers
     (...names: string[]) =>
     () =>
       resolver({ Failover: { '*': { Targets: names.map((Service) => ({ Service })) } } })
-  // Each change, and the clusters that are gone or there once Envoy has applied it.
+  // Each change, with the clusters that are present and absent once Envoy has applied it.
   const plain = { has: /^api\./m, lacks: /^(v1\.api|failover-target~\d~api)\./m }
   const steps = [
     {
@@ -284,7 +285,7 @@ async function reset(): Promise<void> {
   await remove('service-resolver', 'spare')
 }
 
-test("a resolver's RequestTimeout holds after redirects and behind splitters and routers, and can be turned off", async (context) => {
+test("a resolver's RequestTimeout applies after redirects and behind splitters and routers, and can be turned off", async (context) => {
   context.after(reset)
   await write('service-resolver', 'spare', { RequestTimeout: '40s' })
   await resolver({ Redirect: { Service: 'spare' } })
@@ -336,7 +337,7 @@ test('splits with different timeouts keep their weights', async (context) => {
   }
 })
 
-test('hash policies and header modifiers hold behind splitters and routers', async (context) => {
+test('hash policies and header modifiers apply behind splitters and routers', async (context) => {
   context.after(reset)
   const LoadBalancer = { Policy: 'maglev', HashPolicies: [{ Field: 'header', FieldValue: 'x-user' }] }
   await resolver({ Subsets, LoadBalancer })
@@ -370,7 +371,7 @@ test('hash policies and header modifiers hold behind splitters and routers', asy
   }
 })
 
-test('retries hold behind a splitter', async (context) => {
+test('retries apply behind a splitter', async (context) => {
   context.after(reset)
   await write('service-resolver', 'spare', { RequestTimeout: '40s' })
   await startInstance('flaky', 'flaky-good')
@@ -398,11 +399,11 @@ test("each service of an API gateway's rule keeps its own filters", async (conte
   assert.deepEqual(await distinct(30, async () => (await call('gateway', '/old')).url ?? ''), ['/new', '/old'])
 })
 
-test('a terminating gateway keeps timeouts and hash policies and ejects a broken instance, beside services on its port', async () => {
+test('a terminating gateway applies timeouts and hash policies and ejects a broken instance, when other services share its port', async () => {
   const [Port] = await freePorts(1)
   await startInstance('legacy', 'legacy-a', 'external')
   await startInstance('legacy', 'legacy-b', 'external')
-  // Envoy sees this port as the original one of every connection to the transparent listener.
+  // Envoy sees this port as the original destination port of every connection to the transparent listener.
   const Destination = { Addresses: ['192.0.2.1'], Port: ports.get('transparent') }
   await write('service-defaults', 'vendor', { Protocol: 'tcp', Destination })
   await write('service-intentions', 'vendor', { Sources: [{ Name: 'web', Action: 'allow' }] })
@@ -450,7 +451,7 @@ async function failOver(service: string, Service: string): Promise<void> {
   )
 }
 
-test('a broken instance is ejected, also one of two, and none of its requests fail over', async () => {
+test('a broken instance is ejected even if there are only two, and no request fails over', async () => {
   await failOver('pair', 'spare')
   await startInstances('pair', 'good', 'broken')
   await eventually('only the good instance is called', async () =>
@@ -471,7 +472,7 @@ test('instances that share an address, as behind a load balancer, count as one a
   await startInstance('twice', 'twice-a')
   instances.set('twice-again', instances.get('twice-a')!)
   await register('twice', 'twice-again', 'passing')
-  // Once Envoy has this one, it has those before it.
+  // Once Envoy has this instance, it also has the earlier instances.
   await startInstances('twice', 'critical')
   await register('twice', 'twice-critical', 'critical')
   await hasEndpoint('twice-critical', '/failed_eds_health')

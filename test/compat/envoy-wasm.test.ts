@@ -1,5 +1,5 @@
 /**
- * Modules of WebAssembly in real Envoys, from a file and from a server; and what people see of one that cannot run.
+ * WebAssembly modules in real Envoys, loaded from a file or over HTTP, and how a module that cannot run is reported.
  */
 import assert from 'node:assert/strict'
 import { hash } from 'node:crypto'
@@ -43,14 +43,14 @@ after(async () => {
   await bed.stop()
 })
 
-/** A module from the server of this test. */
+/** A module served by this test's HTTP server. */
 const remote = (path: string, SHA256: string) => ({
   Remote: { HttpURI: { URI: `http://${LOOPBACK}:${(store.address() as AddressInfo).port}${path}` }, SHA256 },
 })
 
 const IDENTITY = 'web'
 
-/** A service whose requests pass a module, if it has one. */
+/** Starts a service whose requests pass through a module, once one is configured. */
 async function extendable(name: string, binary?: string) {
   const extend = (Code?: object, more: object = {}) => {
     const PluginConfig = { Name: 'marking', VmConfig: { Code } }
@@ -67,20 +67,20 @@ async function extendable(name: string, binary?: string) {
     return `${answer.statusCode} ${await text(answer)} ${answer.headers['x-module'] ?? ''}`.trim()
   }
   const answers = (expected: string) =>
-    eventually(`${name} answers ${expected}`, async () => assert.equal(await ask(), expected))
+    eventually(`${name} responds with ${expected}`, async () => assert.equal(await ask(), expected))
   await answers('200 from api')
   return { extend, ask, answers, envoy }
 }
 
-/** What `hanse connect status` tells of all Envoys. */
+/** Returns the output of `hanse connect status`. */
 const status = async () => {
   const address = `http://${LOOPBACK}:${datacenter.ports.http}`
   return (await bed.programs.hanse(['connect', 'status', '-http-addr', address])).output
 }
 const tells = (expected: RegExp) =>
-  eventually(`users are told ${expected}`, async () => assert.match(await status(), expected))
+  eventually(`the status reports ${expected}`, async () => assert.match(await status(), expected))
 
-test('requests pass a module from a file, and one from a server', async () => {
+test('requests pass through a local module and a remote module', async () => {
   const { extend, answers, envoy } = await extendable('api')
   const Filename = join(bed.root, 'first.wasm')
   writeFileSync(Filename, modules.get('/first')!)
@@ -91,7 +91,7 @@ test('requests pass a module from a file, and one from a server', async () => {
   assert.doesNotMatch(envoy.program.output, /deprecated/i)
 })
 
-test('a module that is not there is told, and closes the service where it is required', async () => {
+test('a missing module is reported, and closes the service if it is required', async () => {
   const { extend, ask, answers } = await extendable('files')
   const missing = { Local: { Filename: join(bed.root, 'missing.wasm') } }
   await extend(missing)
@@ -101,17 +101,17 @@ test('a module that is not there is told, and closes the service where it is req
   await eventually('the service is closed', () => assert.rejects(ask()))
 })
 
-test('a module from a server that is not the one that was meant does not run', async () => {
+test('a remote module with the wrong checksum does not run', async () => {
   const { extend, answers, envoy } = await extendable('remote')
   const wrong = remote('/first', hash('sha256', modules.get('/second')!))
   await extend(wrong)
-  await eventually('Envoy tells it', () => assert.match(envoy.program.output, /Plugin marking failed to load/))
+  await eventually('Envoy logs the failure', () => assert.match(envoy.program.output, /Plugin marking failed to load/))
   await answers('200 from api')
   await extend(wrong, { Required: true })
   await answers('503')
 })
 
-test('an Envoy that could crash gets no module', async () => {
+test('an Envoy version that could crash gets no module', async () => {
   const { extend, answers } = await extendable('old', OLD_ENVOY)
   const Filename = join(bed.root, 'old.wasm')
   writeFileSync(Filename, modules.get('/first')!)

@@ -1,5 +1,6 @@
 /**
- * The real Envoy with certificates of ours: a static listener that shows a leaf and admits by the roots and by identity.
+ * A real Envoy with certificates from Hanse's CA: a static mTLS listener presents a leaf certificate, and verifies
+ * clients by CA root and SPIFFE ID.
  */
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
@@ -24,7 +25,7 @@ let roots: readonly string[] = []
 const leafOf = (service: string) =>
   datacenter.client.get({ path: `/v1/agent/connect/ca/leaf/${service}`, kind: IssuedCert })
 
-/** What Envoy is told: only `spiffeId` may call, and is answered with a fixed text. */
+/** Static Envoy configuration: only `spiffeId` may connect, and gets a fixed response. */
 function staticConfig(files: { cert: string; key: string; roots: string }, spiffeId: string): object {
   const certificate = { certificate_chain: { filename: files.cert }, private_key: { filename: files.key } }
   const tls = {
@@ -64,7 +65,7 @@ before(async () => {
   datacenter = await bed.make({ name: 'dc1' })
   datacenter.startServer()
   await datacenter.ready()
-  await eventually('there is an authority', () => leafOf('web'), STARTED)
+  await eventually('the CA is initialized', () => leafOf('web'), STARTED)
   const { Roots } = await datacenter.client.get(ROOTS)
   roots = (Roots ?? []).map((root) => root.RootCert)
   const [web, api] = [await leafOf('web'), await leafOf('api')]
@@ -86,7 +87,7 @@ before(async () => {
   const args = ['-c', config, '--concurrency', '1', '--use-dynamic-base-id', '--log-level', 'warning']
   const envoy = bed.programs.start('envoy', [ENVOY, ...args])
   await eventually(
-    'Envoy answers',
+    'Envoy responds',
     async () => {
       assert.ok(envoy.running, envoy.output)
       await ask(web)
@@ -96,11 +97,11 @@ before(async () => {
 })
 after(() => bed.stop())
 
-/** One request as a service; resolves to the status line and the identity that Envoy showed. */
+/** Sends one request as a service. Resolves to the status line and the identity that Envoy presented. */
 function ask(as: Pick<IssuedCert, 'CertPEM' | 'PrivateKeyPEM'> | undefined): Promise<{ line: string; shown: string }> {
   return new Promise((resolve, reject) => {
     const own = as === undefined ? {} : { cert: as.CertPEM, key: as.PrivateKeyPEM }
-    // The name is the URI in the certificate, which is looked at by the caller.
+    // The identity is the certificate's URI SAN, which the test checks itself.
     const options = { host: '127.0.0.1', port, ca: [...roots], ...own, checkServerIdentity: () => undefined }
     const socket = connect(options, () => {
       socket.write('GET / HTTP/1.1\r\nHost: api\r\nConnection: close\r\n\r\n')
@@ -117,7 +118,7 @@ function ask(as: Pick<IssuedCert, 'CertPEM' | 'PrivateKeyPEM'> | undefined): Pro
   })
 }
 
-test('Envoy shows a leaf of ours, and admits the service that it is told to', async () => {
+test('Envoy presents a Hanse leaf certificate, and accepts the configured service', async () => {
   const { line, shown } = await ask(await leafOf('web'))
   assert.equal(line, 'HTTP/1.1 200 OK')
   const api = new X509Certificate((await leafOf('api')).CertPEM)
@@ -125,7 +126,7 @@ test('Envoy shows a leaf of ours, and admits the service that it is told to', as
   assert.match(shown, /^URI:spiffe:\/\/.*\/ns\/default\/dc\/dc1\/svc\/api$/)
 })
 
-test('Envoy refuses another service of ours, and whoever shows no certificate', async () => {
+test('Envoy rejects another service, and a client without a certificate', async () => {
   const other = await leafOf('other')
   await assert.rejects(ask(other), /alert|closed|ECONNRESET/)
   await assert.rejects(ask(undefined), /alert|closed|ECONNRESET/)

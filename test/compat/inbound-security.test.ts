@@ -1,6 +1,7 @@
 /**
- * The promises of docs/security.md about sidecars, and the HTTP settings of `mesh`, at every inbound listener: real Envoys as sidecars and
- * as terminating, ingress and API gateways, and the built-in sidecar. Calls are allowed by default, where a gap does most harm.
+ * The guarantees of docs/security.md for sidecars, and the HTTP settings of `mesh`, at every inbound listener: real
+ * Envoys as sidecars and as terminating, ingress and API gateways, and the built-in sidecar. The default policy is
+ * allow, where a gap does the most harm.
  */
 import assert from 'node:assert/strict'
 import { createHmac, randomBytes } from 'node:crypto'
@@ -62,7 +63,7 @@ before(async () => {
 })
 after(() => world.stop())
 
-test('a deny of a path holds for all its spellings, and other paths reach the application unchanged', async () => {
+test('a path deny applies to all spellings of the path, and other paths reach the application unchanged', async () => {
   await permit(deny({ PathPrefix: '/admin' }), deny({ PathRegex: '/keys/.*' }), allow({ PathPrefix: '/' }))
   const spellings = [
     '/admin',
@@ -108,7 +109,7 @@ test('a deny that is written with escapes matches that text, and the decoded pat
   }
 })
 
-test('a deny holds for the longest paths and headers that Envoy accepts', async () => {
+test('a deny applies to the longest paths and headers that Envoy accepts', async () => {
   await permit(deny({ PathPrefix: '/admin' }), deny({ Header: [{ Name: 'x-role', Exact: 'admin' }] }))
   const envoys = [world.envoy, world.oldEnvoy, world.gateway]
   for (const path of [`${'/'.repeat(50_000)}admin`, `/${'a%2f..%2f'.repeat(6_000)}admin`])
@@ -146,7 +147,7 @@ test('services with any name and of any datacenter pass the handshake', async ()
     await assertStatus(200, { path: '/' }, as)
 })
 
-test('leaving a header out or repeating it passes no deny and gains no allow', async () => {
+test('omitting or repeating a header neither bypasses a deny nor gains an allow', async () => {
   await permit(
     deny({ PathPrefix: '/reports', Header: [{ Name: 'x-role', Exact: 'auditor', Invert: true }] }),
     deny({ Header: [{ Name: 'User-Agent', Exact: 'crawler' }] }),
@@ -164,12 +165,12 @@ test('leaving a header out or repeating it passes no deny and gains no allow', a
   await assertStatus(403, { path: '/team', headers: { 'x-team': ['shop-1', 'bank'] } })
 })
 
-test('the first intention about paths holds for all spellings on connections that are already open', async () => {
+test('the first path intention applies to all spellings on connections that are already open', async () => {
   for (const Name of ['api', 'wiki'])
     await world.write({ Kind: 'service-intentions', Name, Sources: [{ Name: 'web', Action: 'allow' }] })
   for (const to of world.inbound) await responds(to, { path: '/' }, world.leaf('probe'), 200)
   const agent = new Agent({ keepAlive: true })
-  await eventually('the connections are kept', async () => {
+  await eventually('the connections stay open', async () => {
     for (const to of world.inbound) assert.equal((await send(to, { path: '//admin' }, web, agent)).status, 200)
     assert.equal(Object.values(agent.freeSockets).flat().length, world.inbound.length)
   })
@@ -188,7 +189,7 @@ async function exchange(to: Listener, bytes: string): Promise<void> {
   await new Promise((resolve) => socket.once('close', resolve))
 }
 
-test('no framing carries a denied request to the application', async () => {
+test('no request smuggling gets a denied request to the application', async () => {
   await permit(deny({ PathPrefix: '/hidden' }))
   const hidden = 'GET /hidden HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n'
   const head = (...lines: string[]) => ['POST /open HTTP/1.1', 'Host: x', ...lines, '', ''].join('\r\n')
@@ -208,7 +209,7 @@ test('no framing carries a denied request to the application', async () => {
   )
 })
 
-test('a deny of a service holds for all spellings of its name', async () => {
+test('a deny of a service applies to all spellings of its name', async () => {
   await world.intend([{ Name: 'web', Action: 'deny' }])
   for (const as of [web, world.leaf('WEB')]) {
     await assertStatus(403, { path: '/' }, as, [world.envoy, world.oldEnvoy, world.gateway])
@@ -216,7 +217,7 @@ test('a deny of a service holds for all spellings of its name', async () => {
   }
 })
 
-test("an upstream port calls as the sidecar's service, and the application learns that from Envoy alone", async () => {
+test("an upstream port calls with the sidecar's identity, and only Envoy passes that identity to the application", async () => {
   await world.intend([])
   const lastCaller = (header: unknown) => /URI=([^;,]*)$/.exec(String(header))?.[1]
   for (const { upstream } of world.sidecars) {
@@ -239,7 +240,7 @@ test("an upstream port calls as the sidecar's service, and the application learn
   }
 })
 
-test('an exposed path opens no other path, and passes on no claim of an identity', async () => {
+test('an exposed path exposes no other path, and forwards no XFCC header', async () => {
   for (const { exposed } of world.sidecars) {
     const { status, received } = await send(exposed, { path: '/health', headers: FORGED })
     assert.deepEqual([status, received?.headers[XFCC]], [200, undefined], exposed.name)
@@ -262,7 +263,7 @@ test('a terminating gateway has keys only for the services that its token may wr
   await assertStatus(0, { path: '/' }, web, others)
 })
 
-test('request normalisation and XFCC sanitising of `mesh` hold at sidecars and at all gateways', async () => {
+test('request normalisation and XFCC sanitising of `mesh` apply at sidecars and at all gateways', async () => {
   const configure = (RequestNormalization: object) =>
     world.write({ Kind: 'mesh', HTTP: { SanitizeXForwardedClientCert: true, Incoming: { RequestNormalization } } })
   const everywhere = async (path: string, headers: object, expected: object) => {
@@ -344,7 +345,7 @@ test("a terminating gateway applies the resolver's timeout and load balancer, to
   agent.destroy()
 })
 
-test("Envoy calls no instance that shows another service's certificate, and keeps its last configuration without a token", async () => {
+test("Envoy rejects an instance that presents another service's certificate, and keeps its last configuration without a token", async () => {
   const [Port = 0, toBank = 0, toApi = 0] = await freePorts(3)
   await world.write({ Kind: 'service-defaults', Name: 'bank', Protocol: 'http' })
   await world.registerExternal({
@@ -380,7 +381,7 @@ test("Envoy calls no instance that shows another service's certificate, and keep
   await assertStatus(200, { path: '/' }, web, [{ name: 'shop', port: Port }])
 })
 
-test('only services of the trust domain get in: HTTP and TCP, with and without intentions', async () => {
+test('only services in the trust domain are accepted: HTTP and TCP, with and without intentions', async () => {
   const ofMesh = ['agent/client/dc/dc1/id/box', 'agent/server/dc/dc1', 'gateway/mesh/dc/dc1', 'ns/other/dc/dc1/svc/web']
   const strangers = [
     {},

@@ -31,7 +31,10 @@ export interface Listener {
   readonly servername?: string
 }
 
-/** A sidecar of `api`: its public listener, its listener for the upstream `wiki`, and the one that exposes `/health`. */
+/**
+ * A sidecar of `api`: its public listener, its listener for the upstream `wiki`, and the listener that exposes
+ * `/health`.
+ */
 export interface Sidecar extends Listener {
   readonly upstream: Listener
   readonly exposed: Listener

@@ -75,7 +75,7 @@ class Cases {
     return Array.from({ length: least + this.#random.int(most - least + 1) }, (_, index) => make(index))
   }
 
-  /** @param names - the headers that it may have */
+  /** @param names - the headers that the request may have */
   request(names: readonly string[]): Request {
     const parts = this.some(1, 3, (index) => {
       const separator = index > 0 && this.oneIn(3) ? this.pick(SEPARATORS) : '/'
@@ -122,8 +122,8 @@ const INTENTION_MATCHERS = [
 ]
 
 /**
- * Envoy resolves dot segments and backslashes and repairs some escapes before intentions see a path, and forwards the result. The built-in
- * sidecar forwards such a path as it was sent, so it has more readings to consider.
+ * Envoy resolves dot segments and backslashes and repairs some escapes before intentions see a path, and forwards the
+ * result. The built-in sidecar forwards such a path unchanged, so it must consider more interpretations.
  */
 const isRewritten = (target: string): boolean =>
   /\\|\/(\.|%2e){1,2}([/;]|$)|%(?![0-9a-f]{2})/i.test(target.split('?')[0]!)
@@ -245,7 +245,7 @@ async function compareHttp2(world: ParityWorld, cases: Cases): Promise<void> {
   }
   const requests = cases.some(40, 40, () => cases.request(['x-role'])).filter(({ path }) => !isRewritten(path))
   let results: boolean[][] = []
-  // A listener from before the protocol changed ends a connection with GOAWAY.
+  // A listener from before the protocol change closes connections with GOAWAY.
   await eventually('all requests get a response', async () => {
     results = await Promise.all(world.sidecars.map((to) => deniedOverHttp2(to, as, requests)))
   })
@@ -272,9 +272,9 @@ for (const policy of ['deny', 'allow'] as const) {
       assert.ok(chosen.size > 3, 'the requests match several routes')
     })
 
-    test('they deny the same requests over HTTP/2', () => compareHttp2(world, cases))
+    test('all sidecars deny the same requests over HTTP/2', () => compareHttp2(world, cases))
 
-    test('no Envoy rejects its configuration or warns of it', () => {
+    test('no Envoy rejects its configuration or logs a warning about it', () => {
       for (const { program } of world.envoys.values()) {
         assert.doesNotMatch(program.output, /deprecated|rejected|\[lua\]/i, program.name)
       }

@@ -1,8 +1,9 @@
 /**
- * Random config entries and registrations for accepted-entries.test.ts. Most values are ordinary. The others are on or
- * beyond the limits of Envoy, and the generator does not know which of them are valid.
+ * Random config entries and registrations for accepted-entries.test.ts. Most values are ordinary. The rest are at or
+ * beyond Envoy's limits, and the generator does not know which are valid.
  *
- * Nothing names a file, since only Envoy can check those. Ports that Envoy listens on or calls belong to the test.
+ * No value names a file, because only Envoy can check files. All ports that Envoy listens on or connects to belong to
+ * the test.
  */
 import { generateKeyPairSync } from 'node:crypto'
 import { type Random, systemClock, systemRandom } from '#base'
@@ -10,7 +11,7 @@ import { createCertificateAuthority } from '#codec'
 
 /** HTTP services. The first two have the sidecars that the test runs. */
 export const SERVICES = ['web', 'client', 'wiki', 'shop', 'blog', 'mail']
-/** Services that get a `Destination`, or speak TCP. */
+/** Services that get a `Destination` or use TCP. */
 const EXTERNAL = ['pay', 'bank', 'post']
 const ODD_NAMES = [
   'Wiki',
@@ -75,14 +76,14 @@ export interface TestPorts {
   readonly upstreams: readonly number[]
   readonly exposed: number
   readonly outbound: number
-  /** Answers HTTP, and stands for every application. */
+  /** An HTTP server that acts as every application. */
   readonly application: number
 }
 
-/** One value in this many is an odd one. */
+/** One in this many values is an edge case. */
 const ODD_ONE_IN = 10
 
-/** Makes the bodies of writes. */
+/** Generates request bodies for writes. */
 export class RandomEntries {
   readonly #random: Random
   readonly #ports: TestPorts
@@ -92,7 +93,7 @@ export class RandomEntries {
     this.#ports = ports
   }
 
-  /** A config entry of any kind that proxies are configured by. */
+  /** A config entry of any kind that configures proxies. */
   entry(): { readonly Kind: string } {
     const Name = this.#pick(SERVICES)
     const makers: Readonly<Record<string, () => object>> = {
@@ -125,7 +126,7 @@ export class RandomEntries {
     }))
   }
 
-  /** An instance, or its sidecar, that no Envoy runs for. Proxies that call it get its name and its addresses. */
+  /** An instance or sidecar without a running Envoy. Its name and addresses reach the proxies that call it. */
   instance(): object {
     const name = this.#pick([...SERVICES.slice(2), ...ODD_NAMES, 'http.port.wiki', 'destination.a-test.pay'])
     const common = {
@@ -139,7 +140,7 @@ export class RandomEntries {
     return { ...common, Kind: 'connect-proxy', Service: `${name}-proxy`, Proxy: { DestinationServiceName: name } }
   }
 
-  /** The settings of a sidecar that has an Envoy, with one more upstream. */
+  /** The proxy settings of a sidecar that has a running Envoy, with additional upstreams. */
   proxy(): { readonly Upstreams: readonly object[] } & Readonly<Record<string, unknown>> {
     const upstream = (port: number) => ({
       DestinationName: this.#name(),
@@ -236,7 +237,7 @@ export class RandomEntries {
     const Field = this.#pick(['header', 'cookie', 'query_parameter'])
     const CookieConfig = Field === 'cookie' ? { TTL: this.#duration(), Path: this.#odd('/', TEXTS) } : undefined
     const HashPolicies = [{ Field, FieldValue: this.#header(), CookieConfig }]
-    // Rings of millions of entries are valid, and would take the memory of the test's machine.
+    // Rings with millions of entries are valid, but would exhaust the test machine's memory.
     const size = (ordinary: number) => this.#odd(ordinary, [0, 1, 1023, 8_388_609, 2 ** 32])
     const Filter = this.#odd('Service.Port != 1', ['Nope == 1', 'Service.ID matches "("', 'Service.Port == a'])
     const elsewhere = { Service: this.#name(), Datacenter: this.#odd('', ['a*', 'x'.repeat(250)]) }

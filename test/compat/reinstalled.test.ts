@@ -1,6 +1,6 @@
 /**
- * A machine whose agent is installed anew, as containers are, and dies later: the catalog of a real server says so. The real
- * serf agent plays the machine.
+ * A node whose agent is reinstalled with a new ID, as in containers, and later dies: the catalog of a real server marks
+ * it critical. A real serf agent acts as the node.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -11,7 +11,7 @@ import { SerfAgent } from './serf-agent.ts'
 const idOf = (digit: number) => `0000000${digit}-0000-4000-8000-000000000000`
 const tags = (digit: number) => ({ dc: 'dc1', role: 'node', segment: '', id: idOf(digit), vsn: '2', build: '1.21.0:' })
 
-test('a machine that was installed anew and dies is critical, and its services leave DNS and ?passing', async (context) => {
+test('a reinstalled node that dies becomes critical, and its services leave DNS and ?passing', async (context) => {
   const quick = { gossip_interval: '100ms', probe_interval: '100ms', probe_timeout: '100ms', suspicion_mult: 3 }
   const server = await ServerProcess.start({ gossip_lan: quick })
   context.after(() => server.stop())

@@ -1,12 +1,12 @@
 /**
- * Starts and asks the real serf agent (Debian package `serf`) for interop tests.
+ * Starts and queries the real serf agent (Debian package `serf`) for interoperability tests.
  */
 import { type ChildProcess, execFile, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { eventually } from '../support/eventually.ts'
 
-/** Fails with what to do when the program is not there; the suite command installs it. */
+/** Throws with installation instructions if serf is missing. The suite command installs it. */
 export function requireSerf(): void {
   if (spawnSync('serf', ['version']).error) {
     throw new Error('this test needs the real serf agent: apt-get install -y serf')
@@ -66,7 +66,7 @@ export class SerfAgent {
     )
   }
 
-  /** One command of the serf CLI against this agent; its standard output. */
+  /** Runs a serf CLI command against this agent, and returns its standard output. */
   run(command: string, ...args: string[]): Promise<string> {
     return new Promise((resolve, reject) => {
       execFile('serf', [command, `-rpc-addr=127.0.0.1:${this.#rpcPort}`, ...args], (error, stdout, stderr) => {

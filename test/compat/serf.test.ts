@@ -1,5 +1,5 @@
 /**
- * The real serf agent of Debian in a Hanse LAN pool, with encryption, both ways round.
+ * Interoperability of Debian's serf agent with a Hanse LAN pool, with encryption, in both directions.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -51,7 +51,7 @@ after(async () => {
   await server?.shutdown()
 })
 
-test('serf joins us, we join serf: all see all, with addresses and tags', async () => {
+test('joins work in both directions, and all members see each other with addresses and tags', async () => {
   await alpha.run('join', `127.0.0.1:${server.lan.port}`)
   const joined = await server.lan.join([`127.0.0.1:${beta.port}`])
   assert.deepEqual(joined, { joined: 1, errors: [] })
@@ -80,7 +80,7 @@ test('user events arrive once, both ways', async () => {
   )
 })
 
-test('tags that change are seen by the other side', async () => {
+test('tag changes reach the other side', async () => {
   await alpha.run('tags', '-set', 'color=blue')
   await eventually('the tag of alpha', () =>
     server.lan.members().some((member) => member.name === 'alpha' && member.tags['color'] === 'blue'),
@@ -107,12 +107,12 @@ test('queries are acknowledged and answered, both ways, also relayed', async () 
     filterTags: { role: '^no.e$' },
   })
   assert.deepEqual([...ours.acks].sort(), ['alpha', 'beta'])
-  // Serf agents answer the library's own query with nothing but an acknowledgement.
+  // Serf agents only acknowledge this built-in query, and send no response.
   const ping = await server.lan.query('_serf_ping', Buffer.alloc(0), { wantAck: true, timeoutMs: 1500 })
   assert.deepEqual([...ping.acks].sort(), ['alpha', 'beta', 's1'])
 })
 
-test('a key rotation begun by serf reaches us', async () => {
+test('a key rotation started by serf reaches Hanse', async () => {
   const list = await alpha.run('keys', '-list')
   assert.match(list, /\[3\/3\]/)
   await alpha.run('keys', '-install', SECOND_KEY)
@@ -124,7 +124,7 @@ test('a key rotation begun by serf reaches us', async () => {
   assert.equal(ours.error, undefined)
 })
 
-test('a key rotation begun by us reaches serf', async () => {
+test('a key rotation started by Hanse reaches serf', async () => {
   assert.equal((await server.lan.keys.install(FIRST_KEY)).error, undefined)
   assert.equal((await server.lan.keys.use(FIRST_KEY)).error, undefined)
   const removed = await server.lan.keys.remove(SECOND_KEY)
@@ -137,7 +137,7 @@ test('a key rotation begun by us reaches serf', async () => {
   assert.match(again.messages['alpha'] ?? '', /primary key is not allowed/)
 })
 
-test('a killed serf agent is found failed by us and by serf; pruned, it is forgotten by both', async () => {
+test('Hanse and serf both detect a killed serf agent, and both forget it when it is pruned', async () => {
   const gamma = await SerfAgent.start('gamma', { tags: agentTags('id-of-gamma'), key: FIRST_KEY })
   try {
     await gamma.run('join', `127.0.0.1:${server.lan.port}`)
@@ -145,7 +145,7 @@ test('a killed serf agent is found failed by us and by serf; pruned, it is forgo
   } finally {
     await gamma.stop()
   }
-  await eventually('gamma failed here and there', async () => {
+  await eventually('gamma failed in Hanse and in serf', async () => {
     assert.deepEqual([status(server, 'gamma'), await alpha.statusOf('gamma')], ['failed', 'failed'])
   })
   await server.lan.forceLeave('gamma', { prune: true })
@@ -154,7 +154,7 @@ test('a killed serf agent is found failed by us and by serf; pruned, it is forgo
   })
 })
 
-test('a serf agent that leaves is left, not failed', async () => {
+test('a serf agent that leaves gets the status left, not failed', async () => {
   const delta = await SerfAgent.start('delta', { tags: agentTags('id-of-delta'), key: FIRST_KEY })
   try {
     await server.lan.join([`127.0.0.1:${delta.port}`])
@@ -167,7 +167,7 @@ test('a serf agent that leaves is left, not failed', async () => {
   assert.ok(!events.some((e) => e.type === 'member-failed' && e.members.some((member) => member.name === 'delta')))
 })
 
-test('our own death is found by serf, our leaving is understood', async () => {
+test('serf detects the failure of a Hanse member, and recognizes a graceful leave', async () => {
   const second = await hanse('s2', [FIRST_KEY])
   await second.lan.join([`127.0.0.1:${alpha.port}`])
   await eventually('s2 at beta', async () => (await beta.statusOf('s2')) === 'alive')
@@ -178,11 +178,11 @@ test('our own death is found by serf, our leaving is understood', async () => {
   await eventually('s3 at beta', async () => (await beta.statusOf('s3')) === 'alive')
   await third.lan.leave()
   assert.equal(await beta.statusOf('s3'), 'left')
-  assert.ok(!beta.output.includes('EventMemberFailed: s3'), 'never taken for a failure')
+  assert.ok(!beta.output.includes('EventMemberFailed: s3'), 'the leave was reported as a failure')
   await third.shutdown()
 })
 
-test('encryption on one side only, or with another key, is named', async () => {
+test('encryption on only one side, or with a different key, is reported as a mismatch', async () => {
   const plain = await hanse('plain')
   const other = await hanse('other', [SECOND_KEY])
   const [plainEvents, otherEvents] = [collect(plain), collect(other)]
@@ -198,7 +198,7 @@ test('encryption on one side only, or with another key, is named', async () => {
   await other.shutdown()
 })
 
-test('a serf agent of another datacenter is refused by name', async () => {
+test('a serf agent from another datacenter is rejected with an error that names it', async () => {
   const stranger = await SerfAgent.start('stranger', { tags: { dc: 'dc9', role: 'node' }, key: FIRST_KEY })
   try {
     const joined = await server.lan.join([`127.0.0.1:${stranger.port}`])
@@ -210,7 +210,7 @@ test('a serf agent of another datacenter is refused by name', async () => {
   }
 })
 
-test('without encryption it is the same pool: members and events both ways', async () => {
+test('members and events also propagate in both directions without encryption', async () => {
   const open = await hanse('open')
   const seen = collect(open)
   const plain = await SerfAgent.start('plain', { tags: agentTags('id-of-plain') })

@@ -1,11 +1,11 @@
 /**
- * The main job with Envoy in every place: `hanse up -envoy`, two datacenters that call each other through four of them.
+ * End-to-end test of `hanse up -envoy`: two datacenters call each other through four Envoys.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HANSE, Programs } from '../support/programs.ts'
 
-test('hanse up -envoy -check calls through sidecars and mesh gateways that are Envoys, and an intention stops it', async (t) => {
+test('hanse up -envoy -check calls through Envoy sidecars and mesh gateways, and an intention denies the call', async (t) => {
   const programs = new Programs()
   t.after(() => programs.stop())
   const program = programs.start('hanse up', [HANSE, 'up', '-envoy', '-check'], { group: true })

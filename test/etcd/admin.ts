@@ -1,14 +1,14 @@
 /**
- * What an operator does to etcd and Hanse does not: ask members who leads, compact, disarm alarms.
+ * etcd administration for tests: find the leader, compact, disarm alarms.
  *
- * Through etcd's JSON gateway, so that nothing of what is tested takes part.
+ * Uses etcd's JSON gateway, so that none of the code under test is involved.
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import type { EtcdCluster, EtcdProcess } from '../support/etcd.ts'
 import { eventually } from '../support/eventually.ts'
 
 const CALL_MS = 20_000
-/** A member that is frozen does not answer at all. */
+/** A frozen member never responds. */
 const STATUS_MS = 1_500
 const LEADER_WAIT_MS = 20_000
 
@@ -18,7 +18,10 @@ interface Status {
   readonly dbSize?: string
 }
 
-/** @throws where the member does not answer, or refuses */
+/**
+ * Calls the JSON gateway of a member.
+ * @throws if the member does not respond or returns an error
+ */
 export async function ask<T>(
   member: EtcdProcess,
   path: string,
@@ -31,14 +34,14 @@ export async function ask<T>(
     signal: AbortSignal.timeout(timeoutMs),
   })
   const text = await response.text()
-  if (!response.ok) throw new Error(`etcd answers ${response.status}: ${text}`)
+  if (!response.ok) throw new Error(`etcd returned ${response.status}: ${text}`)
   return JSON.parse(text)
 }
 
 export const statusOf = (member: EtcdProcess): Promise<Status> =>
   ask<Status>(member, 'maintenance/status', {}, STATUS_MS)
 
-/** The member that leads, and the others. `among`: who is asked; default all. */
+/** Waits for a leader, and returns it with the followers. `among` limits the members to query. */
 export async function leaderOf(
   cluster: EtcdCluster,
   among: readonly EtcdProcess[] = cluster.members,
@@ -55,7 +58,7 @@ export async function leaderOf(
   throw new Error(`etcd elected no leader: ${cluster.members.map(({ output }) => output.slice(-500)).join('\n')}`)
 }
 
-/** Forgets all history before now; tried again where etcd is too busy with an election to answer. */
+/** Compacts all history up to the current revision. Retries while an election keeps etcd from responding. */
 export async function compact(member: EtcdProcess): Promise<void> {
   await eventually('etcd compacts', async () => {
     const { header } = await ask<Status>(member, 'maintenance/status')
@@ -63,7 +66,7 @@ export async function compact(member: EtcdProcess): Promise<void> {
   })
 }
 
-/** Makes room after the quota was reached: history goes, the file shrinks, the alarm is disarmed. */
+/** Recovers from an exceeded quota: compacts, defragments and disarms the alarm. */
 export async function makeRoom(cluster: EtcdCluster): Promise<void> {
   const [first] = cluster.members
   if (first === undefined) return
@@ -77,7 +80,7 @@ export async function makeRoom(cluster: EtcdCluster): Promise<void> {
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64')
 
-/** How many keys begin with a prefix. */
+/** Counts the keys with a prefix. */
 export async function countKeys(member: EtcdProcess, prefix: string): Promise<number> {
   const end = prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1)
   const question = { key: base64(prefix), range_end: base64(end), count_only: true }
@@ -85,7 +88,7 @@ export async function countKeys(member: EtcdProcess, prefix: string): Promise<nu
   return Number(count ?? 0)
 }
 
-/** The leases of the keys that begin with a prefix. */
+/** Returns the leases of the keys with a prefix. */
 export async function leasesBelow(member: EtcdProcess, prefix: string): Promise<readonly string[]> {
   const end = prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1)
   const { kvs } = await ask<{ kvs?: { lease?: string }[] }>(member, 'kv/range', {

@@ -1,8 +1,8 @@
 /**
- * A way to etcd that breaks at the worst moment: the answer to one chosen call still comes through, what the watch would
- * tell of it does not, and then nobody is there any more.
+ * A proxy to etcd that fails at the worst moment: it delivers the response to one chosen call, drops the matching watch
+ * event, and then stops listening.
  *
- * It reads the frames of HTTP/2 (RFC 9113, section 4.1) and changes none.
+ * It parses HTTP/2 frames (RFC 9113, section 4.1) without modifying them.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net'
 
@@ -18,7 +18,7 @@ interface Frame {
   readonly bytes: Buffer
 }
 
-/** Hands over whole frames, after what comes before the first. */
+/** Splits a byte stream into complete frames, after a preface of `skip` bytes. */
 function frames(skip: number, onFrame: (frame: Frame) => void, onSkipped: (bytes: Buffer) => void = () => {}) {
   let left = skip
   let kept: Buffer = Buffer.alloc(0)
@@ -48,7 +48,7 @@ export class FatalWay {
   #port = 0
   #armed = true
 
-  /** @param marker - what the chosen call has in it */
+  /** @param marker - text that identifies the chosen call */
   constructor(endpoint: string, marker: string) {
     this.#target = new URL(endpoint)
     this.#marker = Buffer.from(marker)
@@ -58,7 +58,7 @@ export class FatalWay {
     return `http://127.0.0.1:${this.#port}`
   }
 
-  /** Opens it; again, at the same place, after it broke. */
+  /** Starts listening. After a failure, listens again on the same port. */
   open(): Promise<void> {
     return new Promise((resolve) => {
       this.#server = createServer((client) => this.#pass(client)).listen(this.#port, '127.0.0.1', () => {
@@ -99,13 +99,13 @@ export class FatalWay {
       (preface) => void etcd.write(preface),
     )
     const down = frames(0, ({ type, flags, stream, bytes }) => {
-      // From the call on, streams other than its own are silent.
+      // After the chosen call, drop the frames of all other streams.
       if (chosen !== 0 && stream !== 0 && stream !== chosen) return
       client.write(bytes)
       if (chosen === 0 || stream !== chosen || type !== TYPE.headers || (flags & END_STREAM) === 0) return
       this.#armed = false
       this.#server?.close()
-      // What was written goes out first.
+      // Flush pending writes before closing.
       for (const socket of this.#sockets) socket.destroySoon()
     })
     client.on('data', up)

@@ -1,4 +1,6 @@
-/** A server that is slow, or stood still: what it loads is whole, whatever the others write or restore meanwhile. */
+/**
+ * A slow or paused server loads a complete state, whatever other servers write or restore in the meantime.
+ */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { after, before, test } from 'node:test'
@@ -11,9 +13,9 @@ import { openEngine } from './storm.ts'
 const COUNTER = fileURLToPath(new URL('./counter.ts', import.meta.url))
 const REPLACER = fileURLToPath(new URL('./replacer.ts', import.meta.url))
 const PREFIX = 'behind/'
-/** More than are kept for who comes late. */
+/** More batches than the engine retains for late subscribers. */
 const COUNT = 1_500
-/** So large that a page has few of them. */
+/** Large enough that a page holds only a few values. */
 const LARGE = 'x'.repeat(262_144)
 const RECORDS = 160
 
@@ -24,7 +26,7 @@ before(async () => {
 })
 after(() => cluster.stop())
 
-test('what is written during a load is there for who follows from it', async () => {
+test("a subscription from a load's revision receives the writes made during the load", async () => {
   const engine = await openEngine(cluster.endpoints, PREFIX, 's1')
   for (let at = 0; at < RECORDS; at++) await committed(engine, { writes: [put(`k/${at}`, LARGE)] })
   const follower = new StreamMirror()
@@ -34,14 +36,14 @@ test('what is written during a load is there for who follows from it', async () 
     isFirst = false
   })
   engine.subscribe(revision, follower.onBatch, follower.onLost)
-  await eventually('all is there', () => {
+  await eventually('the subscriber has all writes', () => {
     assert.equal(follower.lost, undefined)
     assert.equal(textOf(follower.records.get('count')?.value ?? null), String(COUNT))
   })
   await engine.close()
 })
 
-test('a load by who has not heard of a restore shows what was restored, and not an empty store', async () => {
+test('an engine that has not yet seen a restore loads the restored data, not an empty store', async () => {
   const engine = await openEngine(cluster.endpoints, 'replaced/', 's1')
   await committed(engine, { writes: [put('old', '1')] })
   const before = await loaded(engine)

@@ -1,4 +1,6 @@
-/** Servers that bootstrap an etcd together, in whatever order they come, and those that come later. */
+/**
+ * Servers bootstrap an etcd cluster together in any start order, and later servers join it.
+ */
 import assert from 'node:assert/strict'
 import { readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
@@ -6,7 +8,7 @@ import { test } from 'node:test'
 import { EtcdDatacenter } from '../support/etcd-datacenter.ts'
 import { eventually, seconds } from '../support/eventually.ts'
 
-test('three servers that start at once bootstrap it together, and each serves what another wrote', async (context) => {
+test("three servers that start together bootstrap etcd, and each serves the others' writes", async (context) => {
   const dc = await EtcdDatacenter.make(context, ['s1', 's2', 's3'])
   context.diagnostic(`serving after ${seconds(await dc.start())}`)
   await dc.assertVoters(['s1', 's2', 's3'])
@@ -23,7 +25,7 @@ test('three servers that start at once bootstrap it together, and each serves wh
   }
 })
 
-test('servers that come one after the other, the last first, bootstrap it when enough are there', async (context) => {
+test('servers that start in reverse order bootstrap etcd once enough of them are running', async (context) => {
   const dc = await EtcdDatacenter.make(context, ['s1', 's2', 's3', 's4'])
   const [s1, s2, s3, s4] = ['s1', 's2', 's3', 's4'].map((name) => dc.server(name))
   s3?.start()
@@ -40,7 +42,7 @@ test('servers that come one after the other, the last first, bootstrap it when e
 })
 
 for (const expect of [2, 5]) {
-  test(`bootstrap_expect ${expect} with one server more: it joins`, async (context) => {
+  test(`with bootstrap_expect ${expect}, one additional server joins`, async (context) => {
     const names = Array.from({ length: expect + 1 }, (_, at) => `s${at + 1}`)
     const dc = await EtcdDatacenter.make(context, names, { bootstrap_expect: expect })
     context.diagnostic(`serving after ${seconds(await dc.start())}`)
@@ -50,7 +52,7 @@ for (const expect of [2, 5]) {
   })
 }
 
-test('SIGTERM while it waits for others ends it at once, with status 0 and nothing left', async (context) => {
+test('SIGTERM stops a server that waits for others immediately, with status 0 and no leftover processes', async (context) => {
   const dc = await EtcdDatacenter.make(context, ['s1', 's2', 's3'])
   const [s1, s2] = [dc.server('s1'), dc.server('s2')]
   s1.start()

@@ -1,5 +1,5 @@
 /**
- * A process that counts up one key, for behind.test.ts: it writes while that one stands still.
+ * A process that increments one key while behind.test.ts is blocked.
  *
  * Arguments: PREFIX COUNT ENDPOINT….
  */

@@ -1,4 +1,7 @@
-/** kill -9 of servers, and of servers with their etcd: what was answered is there, nothing by half, nothing left over. */
+/**
+ * kill -9 of servers, with and without their etcd: acknowledged writes survive, nothing is partially written, and no
+ * garbage remains.
+ */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { seededRandom } from '#base'
@@ -16,7 +19,7 @@ import { rounds } from '../support/long.ts'
 import { ask, countKeys, leaderOf, leasesBelow } from './admin.ts'
 import { openEngine } from './storm.ts'
 
-/** Each kills two servers; every other one all members of etcd as well. */
+/** Each storm kills two servers. Every second storm also kills all etcd members. */
 const STORMS = rounds(4, 100)
 const REPLACEMENTS = rounds(4, 50)
 const MAX_STORM_MS = 400
@@ -34,7 +37,7 @@ async function killEtcd(): Promise<void> {
   await Promise.all(cluster.members.map((member) => member.signal('SIGKILL')))
 }
 
-test(`servers on etcd lose nothing that was answered in ${STORMS} storms with two kills -9 each`, async (t) => {
+test(`servers on etcd lose no acknowledged write in ${STORMS} storms with two kills -9 each`, async (t) => {
   const prefix = 'storm/'
   const random = seededRandom(22)
   const judge = await openEngine(cluster.endpoints, prefix, 'judge')
@@ -42,7 +45,7 @@ test(`servers on etcd lose nothing that was answered in ${STORMS} storms with tw
   let lines = 0
   for (let round = 0; round < STORMS; round++) {
     const harm = round % 2 === 1
-    // Etcd goes when both have answered something: one that starts without etcd ends by itself.
+    // Kill etcd only after both writers have acknowledged a write: a writer that starts without etcd exits.
     const { promise: gone, resolve } = Promise.withResolvers<void>()
     let storming = 0
     const together = async () => {
@@ -59,18 +62,18 @@ test(`servers on etcd lose nothing that was answered in ${STORMS} storms with tw
     )
     if (harm) for (const member of cluster.members) member.start()
     const answered = parseAcknowledged(outputs.join(''))
-    assert.ok(answered.revision > last, `revisions began again after ${last}`)
-    await eventually('etcd answers again', () => judge.barrier())
+    assert.ok(answered.revision > last, `revisions restarted after ${last}`)
+    await eventually('etcd responds again', () => judge.barrier())
     await verifyWrites(judge, answered)
     last = answered.revision
     lines += answered.lines
   }
-  t.diagnostic(`${lines} answered transactions`)
+  t.diagnostic(`${lines} acknowledged transactions`)
   assert.ok(lines > STORMS * 16)
   await judge.close()
 })
 
-test(`replaceAll() on etcd leaves the old or the new whole in ${REPLACEMENTS} kills -9, and its leftovers are swept`, async () => {
+test(`replaceAll() on etcd is atomic in ${REPLACEMENTS} kills -9, and its leftovers are garbage-collected`, async () => {
   const prefix = 'replaced/'
   const random = seededRandom(23)
   let cut = 0
@@ -90,11 +93,11 @@ test(`replaceAll() on etcd leaves the old or the new whole in ${REPLACEMENTS} ki
     if (await verifyReplacement(judge, output)) cut++
     await judge.close()
   }
-  assert.ok(cut > 0, 'no kill came before the end of a replacement')
+  assert.ok(cut > 0, 'no kill interrupted a replacement')
 
   const [member] = cluster.members
   assert.ok(member)
-  // What was being written is named under a lease, which ends a minute after its writer; here at once.
+  // Unfinished generations are registered under a lease that expires a minute after the writer dies. Revoke it now.
   for (const lease of await leasesBelow(member, `${prefix}draft/`)) await ask(member, 'lease/revoke', { ID: lease })
   const judge = await openEngine(cluster.endpoints, prefix, 'judge')
   const { revision } = await judge.replaceAll(
@@ -102,7 +105,7 @@ test(`replaceAll() on etcd leaves the old or the new whole in ${REPLACEMENTS} ki
       yield [{ key: 'only', value: Buffer.from('1') }]
     })(),
   )
-  await eventually('all that is left is one record and one mark', async () =>
+  await eventually('only one record and one marker remain', async () =>
     assert.equal(await countKeys(member, `${prefix}g/`), 2),
   )
   assert.ok(revision > 0)

@@ -1,4 +1,7 @@
-/** A duty whose holder is killed: another server has it within five seconds, and never two at a time. */
+/**
+ * Lease failover: when the holder is killed, another server acquires the lease within five seconds, and there are never
+ * two holders.
+ */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { execPath } from 'node:process'
@@ -14,11 +17,11 @@ const HOLDER = fileURLToPath(new URL('./holder.ts', import.meta.url))
 const KILLS = rounds(3, 50)
 const MAX_GAP_MS = 5_000
 
-/** One process that wants the duty. */
+/** A process that competes for the lease. */
 class Candidate {
   readonly name: string
   readonly #child: ChildProcess
-  /** When it said that it has the duty. */
+  /** The times at which the process reported holding the lease. */
   readonly held: number[] = []
   waits = 0
 
@@ -49,7 +52,7 @@ class Candidate {
   }
 }
 
-test(`a duty goes on within ${MAX_GAP_MS} ms in each of ${KILLS} kills -9 of its holder, and is nobody else's before`, async (t) => {
+test(`a lease fails over within ${MAX_GAP_MS} ms in each of ${KILLS} kills -9 of its holder, and never earlier`, async (t) => {
   const cluster = await EtcdCluster.start(3)
   const all: Candidate[] = []
   let names = 0
@@ -62,25 +65,29 @@ test(`a duty goes on within ${MAX_GAP_MS} ms in each of ${KILLS} kills -9 of its
   try {
     await leaderOf(cluster)
     alive = [add(), add(), add()]
-    await eventually('all want the duty', () => assert.ok(alive.every(({ waits }) => waits > 0)))
+    await eventually('all candidates wait for the lease', () => assert.ok(alive.every(({ waits }) => waits > 0)))
     const gaps: number[] = []
     for (let round = 0; round < KILLS; round++) {
-      await eventually('somebody has it', () => assert.ok(alive.some(({ last }) => machineMs() - last < 200)))
+      await eventually('a candidate holds the lease', () =>
+        assert.ok(alive.some(({ last }) => machineMs() - last < 200)),
+      )
       const [holder] = alive.sort((a, b) => b.last - a.last)
       assert.ok(holder)
       await holder.kill()
       const killedMs = machineMs()
       alive = alive.filter((candidate) => candidate !== holder)
-      await eventually('another has it', () => assert.ok(alive.some(({ last }) => last > holder.last)))
+      await eventually('another candidate holds the lease', () =>
+        assert.ok(alive.some(({ last }) => last > holder.last)),
+      )
       const next = Math.min(...alive.flatMap(({ held }) => held.filter((time) => time > holder.last)))
       gaps.push(next - killedMs)
       alive.push(add())
     }
-    t.diagnostic(`nobody had it for ${gaps.join(', ')} ms`)
-    for (const gap of gaps) assert.ok(gap <= MAX_GAP_MS, `nobody had the duty for ${gap} ms`)
+    t.diagnostic(`the lease had no holder for ${gaps.join(', ')} ms`)
+    for (const gap of gaps) assert.ok(gap <= MAX_GAP_MS, `the lease had no holder for ${gap} ms`)
     const said = all.flatMap(({ name, held }) => held.map((time) => ({ name, time }))).sort((a, b) => a.time - b.time)
     const changes = said.filter(({ name }, at) => name !== said[at - 1]?.name)
-    assert.equal(changes.length, KILLS + 1, `it went to and fro: ${JSON.stringify(changes)}`)
+    assert.equal(changes.length, KILLS + 1, `the holder flapped: ${JSON.stringify(changes)}`)
   } finally {
     await Promise.all(alive.map((candidate) => candidate.kill()))
     await cluster.stop()

@@ -1,4 +1,7 @@
-/** Endpoints at which nothing answers, or a member that nobody leads: others are asked, and a lack of all is named. */
+/**
+ * Unresponsive endpoints and members without a leader: the engine tries other endpoints, and reports a specific error
+ * if none works.
+ */
 import assert from 'node:assert/strict'
 import { createServer, type Server, type Socket } from 'node:net'
 import { after, before, test } from 'node:test'
@@ -36,7 +39,7 @@ function silentEndpoint(): string {
 }
 
 for (const first of ['refused', 'silent', 'both'] as const) {
-  test(`an engine opens and writes where its first endpoints are ${first}`, async () => {
+  test(`an engine opens and writes when its first endpoints are ${first}`, async () => {
     const broken = { refused: [refused], silent: [silentEndpoint()], both: [refused, silentEndpoint()] }[first]
     const engine = await openEngine([...broken, ...cluster.endpoints], `first/${first}/`, 's1')
     const { follower } = follow(engine, (await loaded(engine)).revision)
@@ -46,7 +49,7 @@ for (const first of ['refused', 'silent', 'both'] as const) {
   })
 }
 
-test('an engine whose member answers without a leader refuses writes by name, grows stale, and goes on afterwards', async () => {
+test('an engine whose member has no leader fails writes with STORE_UNREACHABLE, becomes stale, and recovers', async () => {
   const [first, ...others] = cluster.members
   assert.ok(first)
   const engine = await openEngine([first.endpoint], 'leaderless/', 's1')
@@ -55,10 +58,10 @@ test('an engine whose member answers without a leader refuses writes by name, gr
   for (const member of others) await member.signal('SIGKILL')
   await assert.rejects(engine.commit({ writes: [put('a', '2')] }), hasErrorCode('STORE_UNREACHABLE'))
   await assert.rejects(engine.barrier(), hasErrorCode('STORE_UNREACHABLE'))
-  assert.ok(engine.staleMs() > 5_000, `it says that it is ${engine.staleMs()} ms old`)
+  assert.ok(engine.staleMs() > 5_000, `the engine reports a staleness of ${engine.staleMs()} ms`)
   assert.equal(follower.lost, undefined)
   for (const member of others) member.start()
-  await eventually('it goes on', () => engine.barrier())
+  await eventually('the engine recovers', () => engine.barrier())
   await committed(engine, { writes: [put('b', '3')] })
   assert.deepEqual(follower.sorted(), (await loaded(engine)).records)
   await engine.close()

@@ -1,4 +1,7 @@
-/** Faults of etcd under a write storm of three engines: nothing answered is lost, nothing goes back, nothing twice. */
+/**
+ * etcd faults under a write storm from three engines: no acknowledged write is lost or duplicated, and no value goes
+ * backwards.
+ */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -14,7 +17,7 @@ before(async () => {
 })
 after(() => cluster.stop())
 
-/** What is done to etcd, and undone. */
+/** Faults to inject. Each undoes its own damage. */
 const FAULTS: Readonly<Record<string, (storm: Storm) => Promise<void>>> = {
   'etcd loses its leader': async (storm) => {
     const { leader } = await leaderOf(cluster)
@@ -29,12 +32,12 @@ const FAULTS: Readonly<Record<string, (storm: Storm) => Promise<void>>> = {
     await storm.progress('without a follower')
     follower?.start()
   },
-  'all members of etcd are killed and come back': async () => {
+  'all etcd members are killed and restarted': async () => {
     await Promise.all(cluster.members.map((member) => member.signal('SIGKILL')))
     await delay(1_000)
     for (const member of cluster.members) member.start()
   },
-  'the leader of etcd is frozen, and wakes up when there is another': async (storm) => {
+  'the etcd leader is frozen, and resumes after a new election': async (storm) => {
     const { leader } = await leaderOf(cluster)
     await leader.signal('SIGSTOP')
     await storm.progress('while the old leader is frozen')
@@ -48,7 +51,7 @@ const FAULTS: Readonly<Record<string, (storm: Storm) => Promise<void>>> = {
     await delay(3_000)
     for (const member of followers) await member.signal('SIGCONT')
   },
-  'members stumble as on a slow disk': async () => {
+  'members stall as on a slow disk': async () => {
     for (let pulse = 0; pulse < 12; pulse++) {
       const member = cluster.members[pulse % 3]
       await member?.signal('SIGSTOP')
@@ -57,7 +60,7 @@ const FAULTS: Readonly<Record<string, (storm: Storm) => Promise<void>>> = {
       await delay(50)
     }
   },
-  'history is compacted away at once, over and over': async (storm) => {
+  'history is repeatedly compacted up to the current revision': async (storm) => {
     for (let times = 0; times < 10; times++) {
       await compact((await leaderOf(cluster)).leader)
       await delay(100)
@@ -66,11 +69,11 @@ const FAULTS: Readonly<Record<string, (storm: Storm) => Promise<void>>> = {
   },
 }
 
-test('an engine whose member was overtaken by a compaction loads anew, and lacks nothing', async () => {
+test('an engine whose member fell behind a compaction reloads, and misses nothing', async () => {
   const { followers } = await leaderOf(cluster)
   const [slow, quick] = followers
   assert.ok(slow && quick)
-  // One side asks only the slow member, the others the other two.
+  // One engine uses only the slow member; the other engines use the other two.
   const others = cluster.members.filter((member) => member !== slow).map(({ endpoint }) => endpoint)
   const storm = await Storm.start({
     endpoints: others,
@@ -88,7 +91,7 @@ test('an engine whose member was overtaken by a compaction loads anew, and lacks
   } finally {
     await storm.stop()
   }
-  assert.ok((storm.sides[0]?.loads ?? 0) > 1, 'compaction overtook nobody')
+  assert.ok((storm.sides[0]?.loads ?? 0) > 1, 'the compaction caused no reload')
 })
 
 for (const [what, harm] of Object.entries(FAULTS)) {
@@ -102,7 +105,7 @@ for (const [what, harm] of Object.entries(FAULTS)) {
       await storm.progress('before')
       await delay(500)
       await harm(storm)
-      t.diagnostic(`got on ${Math.round(await storm.progress('afterwards'))} ms after it was over; ${storm.said()}`)
+      t.diagnostic(`resumed ${Math.round(await storm.progress('afterwards'))} ms after the fault; ${storm.said()}`)
     } finally {
       for (const member of cluster.members) await member.signal('SIGCONT')
       await storm.stop()

@@ -1,12 +1,14 @@
-/** A server that died for good can be replaced, also where the others have begun anew since and never met it. */
+/**
+ * A permanently dead server can be replaced, even if the other servers have restarted since and never saw it in gossip.
+ */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { EtcdDatacenter } from '../support/etcd-datacenter.ts'
 
-/** More than a member of etcd may be without its server. */
+/** Longer than an etcd member may exist without its server. */
 const REPLACED_MS = 240_000
 
-/** Two of three servers that were restarted since the third died, its member of etcd with it. */
+/** Starts three servers, kills the third with its etcd member, and restarts the other two. */
 async function withoutThird(context: TestContext): Promise<EtcdDatacenter> {
   const dc = await EtcdDatacenter.make(context, ['s1', 's2', 's3', 's4'])
   await dc.start(['s1', 's2', 's3'])
@@ -19,16 +21,16 @@ async function withoutThird(context: TestContext): Promise<EtcdDatacenter> {
   return dc
 }
 
-test('another server takes the place of one that died while all were restarted', async (context) => {
+test('a new server replaces a server that died before the others restarted', async (context) => {
   const dc = await withoutThird(context)
-  // etcd takes nobody in while one of its members is silent.
+  // etcd accepts no new member while a member is unresponsive.
   const s4 = dc.server('s4')
   s4.start()
   await s4.program.says(/serving: /, { timeoutMs: REPLACED_MS })
   await dc.assertVoters(['s1', 's2', 's4'])
 })
 
-test('an operator sees a server that the others have never met, and takes it out', async (context) => {
+test('an operator can list and remove a server that the others have not seen since their restart', async (context) => {
   const dc = await withoutThird(context)
   const s1 = dc.server('s1')
   const peers = async () => JSON.parse(String((await s1.ask('GET', '/v1/operator/raft/configuration')).body)).Servers

@@ -1,8 +1,8 @@
 /**
- * Histories of concurrent calls, and the judge that says whether they are linearizable: Porcupine, in porcupine/.
+ * Histories of concurrent calls, and their linearizability check with Porcupine (see porcupine/).
  *
- * A call is a list of steps on keys of one object, done all or none. Every value is written once, so comparing values is
- * the same as comparing revisions. What is not known to have happened is said so, and may have happened or not.
+ * A call is an atomic list of steps on the keys of one object. Every value is written once, so comparing values is
+ * equivalent to comparing revisions. A call with an unknown outcome is marked, and may or may not have taken effect.
  */
 import { spawn } from 'node:child_process'
 import { env } from 'node:process'
@@ -11,12 +11,12 @@ import { text } from 'node:stream/consumers'
 export type Step =
   | { readonly verb: 'get' | 'delete'; readonly key: string }
   | { readonly verb: 'set'; readonly key: string; readonly value: string }
-  /** `from` is '' for a key that is not there. */
+  /** `from` is '' for a key that does not exist. */
   | { readonly verb: 'cas'; readonly key: string; readonly from: string; readonly value: string }
   | { readonly verb: 'lock' | 'unlock'; readonly key: string; readonly value: string; readonly session: string }
   | { readonly verb: 'end'; readonly key: string; readonly session: string }
 
-/** `nothing`: it is known that nothing happened and nothing was looked at. */
+/** `nothing`: the call is known to have neither written nor read anything. */
 export type Outcome =
   | { readonly ok: true; readonly reads?: readonly string[] }
   | { readonly ok: false }
@@ -26,7 +26,7 @@ export type Outcome =
 export interface Call {
   readonly object: string
   readonly client: number
-  /** In any unit, of one clock. */
+  /** In any unit, from a single clock. */
   readonly call: number
   readonly return: number
   readonly steps: readonly Step[]
@@ -44,7 +44,7 @@ export class History {
     const end = Math.round(performance.now() * 1_000)
     if (outcome === 'nothing') return outcome
     const known = outcome !== 'unknown'
-    // A read that was not answered says nothing.
+    // A read without a response carries no information.
     if (!known && steps.every(({ verb }) => verb === 'get')) return outcome
     const reads = known && outcome.ok ? (outcome.reads ?? []) : []
     this.calls.push({ object, client, call, return: end, steps, ok: known ? outcome.ok : null, reads })
@@ -53,20 +53,20 @@ export class History {
 
   said(): string {
     const count = (ok: boolean | null) => this.calls.filter((call) => call.ok === ok).length
-    return `${this.calls.length} calls: ${count(true)} done, ${count(false)} refused, ${count(null)} unknown`
+    return `${this.calls.length} calls: ${count(true)} succeeded, ${count(false)} rejected, ${count(null)} unknown`
   }
 }
 
-/** Object → 'ok', 'illegal', or 'unknown' where the search took too long. */
+/** Returns the verdict for each object: 'ok', 'illegal', or 'unknown' if the search timed out. */
 export async function judge(calls: readonly Call[]): Promise<Readonly<Record<string, string>>> {
   const judgeProgram = env['HANSE_PORCUPINE']
-  if (!judgeProgram) throw new Error('this test needs its judge: run "npm run test:etcd", or set HANSE_PORCUPINE')
+  if (!judgeProgram) throw new Error('this test needs Porcupine: run "npm run test:etcd", or set HANSE_PORCUPINE')
   const child = spawn(judgeProgram, { stdio: ['pipe', 'pipe', 'inherit'] })
   child.stdin.end(JSON.stringify(calls))
   return JSON.parse(await text(child.stdout))
 }
 
-/** Objects that are not linearizable, with what happened to them, short enough to read. */
+/** Returns the objects that are not linearizable, each with the end of its history. */
 export async function violations(calls: readonly Call[]): Promise<readonly string[]> {
   const verdicts = Object.entries(await judge(calls))
   return verdicts

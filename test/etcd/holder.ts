@@ -1,8 +1,8 @@
 /**
- * A process that wants a duty, for duty.test.ts: says on its standard output every few milliseconds that it has it, with
- * the machine's monotonic time in milliseconds, which all processes share.
+ * A process that competes for a lease in a failover test. While it holds the lease, it prints the machine's monotonic
+ * time in milliseconds, which all processes share.
  *
- * Arguments: PREFIX SERVER ENDPOINT…. Lines: `held TIME`, again and again, and `wait TIME`.
+ * Arguments: PREFIX SERVER ENDPOINT…. Output lines: `held TIME` every few milliseconds, and `wait TIME`.
  */
 import { writeSync } from 'node:fs'
 import { argv, hrtime } from 'node:process'

@@ -1,4 +1,7 @@
-/** A call that reaches etcd long after it was given up and sent elsewhere: what was answered since stays. */
+/**
+ * A request that reaches etcd long after it timed out and was retried elsewhere does not undo later acknowledged
+ * writes.
+ */
 import assert from 'node:assert/strict'
 import { connect, createServer, type Socket } from 'node:net'
 import { after, before, test } from 'node:test'
@@ -9,7 +12,7 @@ import { eventually } from '../support/eventually.ts'
 import { leaderOf } from './admin.ts'
 import { openEngine } from './storm.ts'
 
-/** Commits after the late call has arrived: it had its turn by then. */
+/** Number of commits after the late request arrives, to be sure that etcd has processed it. */
 const LATER_COMMITS = 20
 
 let cluster: EtcdCluster
@@ -19,7 +22,7 @@ before(async () => {
 })
 after(() => cluster.stop())
 
-/** A way to a member on which what is sent can be held up. */
+/** Starts a proxy to a member that can delay requests. */
 async function slowWay(endpoint: string) {
   const port = Number(new URL(endpoint).port)
   const callers = new Set<Socket>()
@@ -57,7 +60,7 @@ async function textAt(engine: EtcdEngine, key: string): Promise<string | undefin
   return found && Buffer.from(found.value).toString()
 }
 
-test('a restore whose last batch arrives late undoes no write that was answered after it', async () => {
+test('a restore whose last batch arrives late undoes no write acknowledged after the restore', async () => {
   const { leader, followers } = await leaderOf(cluster)
   const way = await slowWay(leader.endpoint)
   const other = await openEngine(cluster.endpoints, 'late/', 's1')
@@ -75,7 +78,7 @@ test('a restore whose last batch arrives late undoes no write that was answered 
   await eventually('the other server writes again', () => committed(other, { writes: [put('k', 'after')] }))
   const before = way.received()
   way.hold(false)
-  await eventually('the leader has what was held up', () => assert.ok(way.received() > before))
+  await eventually('the leader has received the delayed batch', () => assert.ok(way.received() > before))
   for (let at = 0; at < LATER_COMMITS; at++) await committed(other, { writes: [put('later', String(at))] })
   assert.equal(await textAt(other, 'k'), 'after')
   await Promise.all([other.close(), restorer.close()])

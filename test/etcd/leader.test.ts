@@ -1,6 +1,6 @@
 /**
- * Three servers as processes over an etcd that they run themselves: the leader is killed, another one leads within
- * seconds, and what is said of the servers is true.
+ * Three server processes on managed etcd: when the leader is killed, another server takes over within seconds, and the
+ * operator API reports the servers correctly.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -73,7 +73,7 @@ after(async () => {
   rmSync(root, { recursive: true, force: true, maxRetries: 5 })
 })
 
-test('a leader that is killed is replaced, and every server says the same of it', async () => {
+test('a killed leader is replaced, and all servers report the new leader', async () => {
   const [first] = servers
   assert.ok(first)
   const before = (await peers(first)).find(({ Leader }) => Leader)?.Node
@@ -81,28 +81,28 @@ test('a leader that is killed is replaced, and every server says the same of it'
   assert.ok(leader)
   const rest = servers.filter((server) => server !== leader)
   await leader.program.stop('SIGKILL')
-  const took = await eventually('another one leads', async () => {
+  const took = await eventually('there is a new leader', async () => {
     for (const server of rest) {
       const address = await server.client.json('GET', '/v1/status/leader')
       assert.notEqual(address, '')
       const next = (await peers(server)).find(({ Leader }) => Leader)?.Node
-      assert.ok(next !== undefined && next !== before, `${server.name} says ${next}`)
+      assert.ok(next !== undefined && next !== before, `${server.name} reports ${next}`)
     }
   })
-  process.stdout.write(`another server led ${seconds(took)} after the leader was killed\n`)
+  process.stdout.write(`new leader ${seconds(took)} after the leader was killed\n`)
   for (const server of rest) {
     assert.equal(await server.client.json('PUT', `/v1/kv/${server.name}`, { body: 'after' }), true)
     assert.match(JSON.stringify(await server.client.json('GET', '/v1/agent/connect/ca/leaf/web')), /BEGIN CERTIFICATE/)
   }
   leader.program = start(leader)
-  await eventually('it is back, and all are well', async () => {
+  await eventually('the server is back, and all are healthy', async () => {
     for (const server of servers) {
       assert.equal((await server.client.request('GET', '/v1/operator/autopilot/health')).status, 200)
     }
   })
 })
 
-test('the lead is handed to the server that is named', async () => {
+test('leadership is transferred to the specified server', async () => {
   for (const target of ['s2', 's3']) {
     const [any] = servers
     assert.ok(any)

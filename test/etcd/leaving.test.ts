@@ -1,4 +1,6 @@
-/** Servers that leave, are taken out, or come back to their datacenter's etcd. */
+/**
+ * Servers that leave, are removed from, or rejoin their datacenter's etcd.
+ */
 import assert from 'node:assert/strict'
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -6,14 +8,14 @@ import { test } from 'node:test'
 import { EtcdDatacenter } from '../support/etcd-datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 
-test('a server that leaves takes its member out, cleans up and can come back; the last one keeps its data', async (context) => {
+test('a leaving server removes its member, cleans up and can rejoin; the last server retains its data', async (context) => {
   const dc = await EtcdDatacenter.make(context, ['s1', 's2', 's3'])
   await dc.start()
   const [s1, s2, s3] = [dc.server('s1'), dc.server('s2'), dc.server('s3')]
   await s1.put('a', '1')
   await s3.leave()
   await dc.assertVoters(['s1', 's2'])
-  assert.ok(!existsSync(join(s3.dataDir, 'etcd')), 'its data is gone')
+  assert.ok(!existsSync(join(s3.dataDir, 'etcd')), 'its data is deleted')
   assert.ok(!existsSync(join(s3.dataDir, 'etcd.json')))
   s3.start()
   await s3.serves()
@@ -25,13 +27,13 @@ test('a server that leaves takes its member out, cleans up and can come back; th
   await dc.assertVoters(['s1'])
   await s1.put('a', '2')
   await s1.leave()
-  assert.ok(existsSync(join(s1.dataDir, 'etcd', 'member')), 'the last one keeps its data')
+  assert.ok(existsSync(join(s1.dataDir, 'etcd', 'member')), 'the last server retains its data')
   s1.start()
   await s1.serves()
   await s1.has('a', '2')
 })
 
-test('a server that cannot be spared keeps its member, and says so', async (context) => {
+test('a server that is needed for quorum remains a member when it leaves, and logs that', async (context) => {
   const dc = await EtcdDatacenter.make(context, ['s1', 's2', 's3'])
   await dc.start()
   const [s1, s2, s3] = [dc.server('s1'), dc.server('s2'), dc.server('s3')]
@@ -40,7 +42,7 @@ test('a server that cannot be spared keeps its member, and says so', async (cont
   process.kill(etcd, 'SIGKILL')
   await s1.put('a', '1')
   await s2.leave()
-  assert.match(s2.program.output, /etcd keeps this server as its member/)
+  assert.match(s2.program.output, /failed to remove this server from etcd, so it remains a member/)
   assert.ok(existsSync(join(s2.dataDir, 'etcd', 'member')))
   s2.start()
   await s2.serves()
@@ -50,7 +52,7 @@ test('a server that cannot be spared keeps its member, and says so', async (cont
   await dc.assertVoters(['s1', 's2', 's3'])
 })
 
-test('a server that was removed, while it was down or while it runs, puts its data aside and joins anew', async (context) => {
+test('a server that was removed while down or running moves its data aside and rejoins', async (context) => {
   const dc = await EtcdDatacenter.make(context, ['s1', 's2', 's3'])
   await dc.start()
   const [s1, s3] = [dc.server('s1'), dc.server('s3')]
@@ -73,11 +75,11 @@ test('a server that was removed, while it was down or while it runs, puts its da
   const aside = () => readdirSync(s3.dataDir).filter((name) => name.startsWith('etcd.removed-')).length
   assert.equal(aside(), 1)
 
-  // Now while it runs: it stops, and says why.
+  // Remove it while it is running: it exits and logs the reason.
   const member = (await dc.members(['s1'])).find(({ name }) => name === 's3')
   await dc.remove('s1', member?.id ?? '')
   assert.equal((await s3.program.ended).code, 1)
-  assert.match(s3.program.output, /the other servers have removed this one from etcd/)
+  assert.match(s3.program.output, /this server was removed from etcd by the other servers/)
   await s1.put('a', '2')
   s3.start()
   await s3.serves()

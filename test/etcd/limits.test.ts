@@ -1,4 +1,6 @@
-/** An etcd without space: writes are refused by name, reads go on, and writes again as soon as there is space. */
+/**
+ * etcd at its quota: writes fail with STORE_FULL, reads continue, and writes resume once there is space.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { codeOf } from '#base'
@@ -21,11 +23,11 @@ const KEYS = 4
 const SMALL_RECORDS = 20
 const LARGE_RECORDS = 100
 const LARGE_BYTES = 10_000
-/** Holds 16 large records, and not all. */
+/** Fits 16 large records, but not all of them. */
 const REPLY_BYTES = 200_000
 const MAX_WRITES = 200
 
-test('an engine loads large records behind small ones, though they are together more than one answer holds', async () => {
+test('an engine loads large records after small ones, even if together they exceed the response size limit', async () => {
   const cluster = await EtcdCluster.start(1)
   try {
     const engine = await openEngine(cluster.endpoints, 'large/', 's1', { maxReplyBytes: REPLY_BYTES })
@@ -47,7 +49,7 @@ test('an engine loads large records behind small ones, though they are together 
   }
 })
 
-test('an engine refuses writes with STORE_FULL at the quota of etcd, reads on, and writes again when there is room', async () => {
+test("at etcd's quota an engine rejects writes with STORE_FULL, still reads, and resumes writes when there is space", async () => {
   const cluster = await EtcdCluster.start(3, { args: ['--quota-backend-bytes', String(QUOTA_BYTES)] })
   try {
     await leaderOf(cluster)
@@ -61,7 +63,7 @@ test('an engine refuses writes with STORE_FULL at the quota of etcd, reads on, a
     const fill = async (): Promise<unknown> => {
       for (let at = 0; at < MAX_WRITES; at++) {
         const value = Buffer.alloc(VALUE_BYTES, at)
-        // The same keys over and over: what fills etcd is history.
+        // Reuse the same keys, so that history fills etcd.
         const tried = await one.commit({ writes: [{ key: `k/${at % KEYS}`, value }] }).catch((error: unknown) => error)
         if (codeOf(tried) !== undefined) return tried
       }

@@ -1,6 +1,6 @@
 /**
- * Concurrent clients of three engines, while harm is done to etcd: there is one order of all they did in which every
- * answer is right. Judged by Porcupine; first it is seen that the judge refuses what is wrong.
+ * Concurrent clients of three engines are linearizable under etcd faults, as checked by Porcupine. The first tests
+ * verify that the checker rejects invalid histories.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -51,7 +51,7 @@ const HISTORIES: Readonly<Record<string, { calls: readonly Call[]; verdict: stri
     ],
     verdict: 'illegal',
   },
-  'a read that goes back in time while a write is under way': {
+  'a read that goes back in time while a write is in flight': {
     calls: [
       made(0, 1, { steps: set('1'), ok: true }),
       made(2, 20, { steps: set('2'), ok: true }),
@@ -68,7 +68,7 @@ const HISTORIES: Readonly<Record<string, { calls: readonly Call[]; verdict: stri
     ],
     verdict: 'illegal',
   },
-  'a write of which nothing is known and that happens later': {
+  'a write with an unknown outcome that takes effect later': {
     calls: [
       made(0, 1, { steps: set('1'), ok: null }),
       made(2, 3, { steps: get, ok: true, reads: [''] }),
@@ -83,7 +83,7 @@ const HISTORIES: Readonly<Record<string, { calls: readonly Call[]; verdict: stri
     ],
     verdict: 'illegal',
   },
-  'a lock that two have': {
+  'a lock with two holders': {
     calls: [
       made(0, 1, { steps: [{ verb: 'lock', key: 'k', value: 'a', session: 'a' }], ok: true }),
       made(2, 3, { steps: [{ verb: 'lock', key: 'k', value: 'b', session: 'b' }], ok: true }),
@@ -93,19 +93,19 @@ const HISTORIES: Readonly<Record<string, { calls: readonly Call[]; verdict: stri
 }
 
 for (const [what, { calls, verdict }] of Object.entries(HISTORIES)) {
-  test(`the judge finds ${what} ${verdict}`, async () => {
+  test(`Porcupine reports ${what} as ${verdict}`, async () => {
     assert.deepEqual(await judge(calls), { k: verdict })
   })
 }
 
-/** What an error says about whether it happened. */
+/** Maps an error to the outcome of the call. */
 function outcomeOf(error: unknown): Outcome {
   const code = codeOf(error)
   if (code === 'STORE_UNREACHABLE') return 'unknown'
   throw error
 }
 
-/** One client of one engine: does this and that until it is over. */
+/** A client of one engine, which runs random operations until the test ends. */
 async function client(number: number, mirror: Mirror, history: History, over: () => boolean): Promise<void> {
   const random = seededRandom(number)
   const { engine } = mirror
@@ -179,7 +179,7 @@ async function client(number: number, mirror: Mirror, history: History, over: ()
   }
 }
 
-/** Harm for some seconds; every run begins with another one. */
+/** Faults that last a few seconds. Each run starts with a different fault. */
 const HARM: readonly (() => Promise<void>)[] = [
   async () => {
     const { leader } = await leaderOf(cluster)
@@ -207,7 +207,7 @@ const HARM: readonly (() => Promise<void>)[] = [
   },
 ]
 
-test(`engines are linearizable in ${RUNS} histories under faults of etcd`, async (t) => {
+test(`engines are linearizable in ${RUNS} histories under etcd faults`, async (t) => {
   for (let run = 0; run < RUNS; run++) {
     const history = new History()
     const names = ['s1', 's2', 's3']

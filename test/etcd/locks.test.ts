@@ -1,5 +1,6 @@
 /**
- * Locks on servers that share an etcd, while its leader is killed: never two holders, and every acquisition counts.
+ * Locks on servers that share an etcd whose leader is killed: there are never two holders, and LockIndex counts every
+ * acquisition.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -29,7 +30,7 @@ async function openServer(
   }
 }
 
-/** Repeats a write that may or may not have been done: all of these may be done twice. */
+/** Retries a write with an unknown outcome. All writes in this test are idempotent. */
 async function insist<T>(state: State, work: (tx: WriteTx) => T): Promise<T> {
   for (;;) {
     try {
@@ -57,7 +58,7 @@ test('servers that share an etcd race for a lock while its leader dies: there is
     let holder = ''
     let turns = 0
     const compete = async (state: State, id: string) => {
-      // Made here and used at once at the next server: that one need not have heard of it.
+      // The session is created here and used immediately on the next server, which may not have seen it yet.
       await insist(state, (tx) => tx.putSession(session(id)))
       const { state: next } = servers[(servers.findIndex((each) => each.state === state) + 1) % SERVERS] ?? { state }
       for (let mine = 0; mine < TURNS; ) {

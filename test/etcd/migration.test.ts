@@ -1,4 +1,6 @@
-/** Data of an earlier release in etcd, which several servers of this one open at the same time: all see all of it. */
+/**
+ * Several servers concurrently open and migrate etcd data from an earlier release, and all of them see all the data.
+ */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { Metrics, silentLogger, systemClock } from '#base'
@@ -9,7 +11,7 @@ import { EtcdCluster } from '../support/etcd.ts'
 import { leaderOf } from './admin.ts'
 import { openEngine } from './storm.ts'
 
-/** Each is two records, of which each is removed and put: far more than etcd does in one transaction. */
+/** Each service has two records, each deleted and rewritten: far more operations than fit in one etcd transaction. */
 const SERVICES = 600
 const PREFIX = 'migration/'
 
@@ -23,19 +25,19 @@ after(() => cluster.stop())
 
 const base64 = (text: string) => Buffer.from(text).toString('base64')
 
-/** Calls etcd's own HTTP interface, past the engine. */
+/** Calls etcd's HTTP API directly, bypassing the engine. */
 async function ask(call: string, body: object): Promise<{ kvs?: { value: string }[] }> {
   const reply = await fetch(`${cluster.endpoints[0]}/v3/kv/${call}`, { method: 'POST', body: JSON.stringify(body) })
   assert.ok(reply.ok, String(reply.status))
   return (await reply.json()) as { kvs?: { value: string }[] }
 }
 
-/** What a snapshot of the earlier release has. */
+/** Yields records as a snapshot from the earlier release would. */
 async function* snapshotOf(records: readonly KeyValueRecord[]): AsyncGenerator<readonly KeyValueRecord[]> {
   yield records.toSorted((one, other) => Buffer.compare(Buffer.from(one.key), Buffer.from(other.key)))
 }
 
-test('three servers have all data of an earlier release: what they start on at once, and what one of them restores', async () => {
+test('three servers see all data from an earlier release, after a concurrent start and after a restore', async () => {
   const services = Array.from({ length: SERVICES }, (_, number) => `s${number}`)
   const id = { layout: 1, datacenter: 'dc1', name: 'made by the release before' }
   await ask('put', { key: base64(`${PREFIX}generation`), value: base64('1') })
@@ -64,7 +66,7 @@ test('three servers have all data of an earlier release: what they start on at o
     for (const state of states) await state.close()
     const { kvs } = await ask('range', { key: base64(`${PREFIX}id`) })
     const raised = JSON.parse(Buffer.from(kvs?.[0]?.value ?? '', 'base64').toString())
-    assert.deepEqual(raised, { ...id, layout: STORE_VERSION }, 'the release before refuses it')
+    assert.deepEqual(raised, { ...id, layout: STORE_VERSION }, 'the previous release rejects this layout')
   } finally {
     await Promise.all(engines.map((engine) => engine.close()))
   }

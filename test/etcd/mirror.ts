@@ -1,4 +1,6 @@
-/** What one engine has in memory: follows its stream, and loads again where that is lost. */
+/**
+ * In-memory replica of one engine's data: subscribes to the change stream, and reloads if the stream is lost.
+ */
 import { setTimeout as delay } from 'node:timers/promises'
 import { codeOf } from '#base'
 import type { EtcdEngine } from '#store'
@@ -52,12 +54,12 @@ export class Mirror {
     }
   }
 
-  /** What is known here of a key, however old. */
+  /** Returns the local, possibly stale, state of a key. */
   get(key: string): { text: string; modRevision: number } {
     return this.#records.get(key) ?? { text: '', modRevision: 0 }
   }
 
-  /** Waits until everything that was answered before is here. */
+  /** Waits until the replica has all previously acknowledged writes. */
   async fresh(): Promise<void> {
     const revision = await this.engine.barrier()
     while (this.#revision < revision) await delay(RETRY_MS)

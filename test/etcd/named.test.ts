@@ -1,4 +1,6 @@
-/** Servers on an etcd that the user runs: with TLS, out of reach, and with data that is not theirs. */
+/**
+ * Servers on an external etcd: with TLS, during an outage, and with foreign data under the prefix.
+ */
 import assert from 'node:assert/strict'
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,7 +10,7 @@ import { etcdBinary } from '../support/etcd.ts'
 import { EtcdDatacenter, makeCa, makeCertificate } from '../support/etcd-datacenter.ts'
 import { eventually } from '../support/eventually.ts'
 
-test('servers share a named etcd with TLS, live through its absence, and leave alone what is not theirs', async (context) => {
+test('servers share an external etcd with TLS, survive its outage, and do not touch foreign data', async (context) => {
   const dc = await EtcdDatacenter.make(context, ['s1', 's2', 's3', 's4', 's5', 's6'])
   const [client = 0, admin = 0, peer = 0, nobody = 0] = await freePorts(4)
   const endpoint = `https://127.0.0.1:${client}`
@@ -29,7 +31,7 @@ test('servers share a named etcd with TLS, live through its absence, and leave a
   })
   const [s1, s2, s3, s4, s5, s6] = dc.servers
   assert.ok(s1 && s2 && s3 && s4 && s5 && s6)
-  // Those that get no answer take the longest.
+  // Start these first, because servers that get no response take the longest to fail.
   const elsewhere = join(dc.root, 'elsewhere')
   mkdirSync(elsewhere)
   const wrong = { ca_file: makeCertificate(elsewhere, makeCa(), 'other.example.com').ca }
@@ -66,17 +68,17 @@ test('servers share a named etcd with TLS, live through its absence, and leave a
   await put('newer/id', JSON.stringify({ layout: 99, datacenter: 'dc1', name: 'n' }))
   assert.match(
     await s6.refuses(named({ prefix: 'theirs/' })),
-    /the keys below "theirs\/" are not Hanse's; nothing was changed/,
+    /the keys under "theirs\/" were not written by Hanse; nothing was changed/,
   )
-  assert.match(await s6.refuses(named({ prefix: 'newer/' })), /its layout is 99/)
+  assert.match(await s6.refuses(named({ prefix: 'newer/' })), /its layout version is 99/)
   const dc2 = { ...named({ prefix: 'hanse/dc1/' }), datacenter: 'dc2', retry_join: [] }
   const foreign = await s6.refuses(dc2)
-  assert.match(foreign, /its keys belong to datacenter "dc1", this one is "dc2"; nothing was changed/)
+  assert.match(foreign, /its keys belong to datacenter "dc1", not "dc2"; nothing was changed/)
   assert.match(foreign, /^hint: .*store\.etcd\.prefix/m)
 
   await etcd.stop('SIGKILL')
   await eventually(
-    'a write fails by name',
+    'a write fails with "No cluster leader"',
     async () => {
       const { status, body } = await s1.ask('PUT', '/v1/kv/b', '2')
       assert.deepEqual([status, /No cluster leader/.test(String(body))], [500, true], String(body))
@@ -86,15 +88,15 @@ test('servers share a named etcd with TLS, live through its absence, and leave a
   for (const mode of ['&stale', '']) {
     const read = await s2.ask('GET', `/v1/kv/a?raw${mode}`)
     assert.deepEqual([read.status, String(read.body)], [200, '1'], mode)
-    assert.equal(read.headers['x-consul-knownleader'], 'false', 'it says that it may be old')
-    assert.ok(Number(read.headers['x-consul-lastcontact']) > 2_000, 'and how old')
+    assert.equal(read.headers['x-consul-knownleader'], 'false', 'the response is marked as possibly stale')
+    assert.ok(Number(read.headers['x-consul-lastcontact']) > 2_000, 'the response reports its age')
   }
   for (const mode of ['&consistent', '&stale&max_stale=1s']) {
     const { status, body } = await s2.ask('GET', `/v1/kv/a?raw${mode}`)
     assert.deepEqual([status, /No cluster leader/.test(String(body))], [500, true], mode)
   }
   run()
-  await eventually('writes go on', () => s1.put('b', '3'), { timeoutMs: 60_000 })
+  await eventually('writes resume', () => s1.put('b', '3'), { timeoutMs: 60_000 })
   await s2.has('b', '3')
-  for (const said of await unanswered) assert.match(said, /No cluster leader: etcd "https:.*" does not answer/)
+  for (const said of await unanswered) assert.match(said, /No cluster leader: etcd "https:.*" is not responding/)
 })

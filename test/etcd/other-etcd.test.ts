@@ -1,4 +1,7 @@
-/** Behind the endpoint is another etcd than before: it is refused by name, and never taken for the truth. */
+/**
+ * A different etcd appears behind the same endpoint: the engine rejects it with STORE_OTHER_ETCD and never trusts its
+ * data.
+ */
 import assert from 'node:assert/strict'
 import { cpSync, rmSync } from 'node:fs'
 import { test } from 'node:test'
@@ -13,27 +16,27 @@ import { openEngine } from './storm.ts'
 
 const PREFIX = 'other/'
 
-/** Puts keys of nobody's until the revision is above what the engine has seen. */
+/** Writes unrelated keys until the revision exceeds the revision that the engine has seen. */
 async function overtake(member: EtcdProcess, revision: number): Promise<void> {
   for (let at = 0; at <= revision + 20; at++) await ask(member, 'kv/put', { key: 'eA==', value: 'eA==' })
 }
 
-/** What stands in the place of the etcd that was killed. `copy` is the folder of an older state of it. */
+/** Replacements for the killed etcd. `copy` is a directory with an older state of the original. */
 const OTHERS: Readonly<Record<string, (member: EtcdProcess, copy: string, revision: number) => Promise<void>>> = {
-  'an empty one': async (member) => member.start(),
-  'an empty one that is ahead in revisions': async (member, _, revision) => {
+  'an empty etcd': async (member) => member.start(),
+  'an empty etcd with a higher revision': async (member, _, revision) => {
     member.start()
-    await eventually('etcd answers', () => overtake(member, revision))
+    await eventually('etcd responds', () => overtake(member, revision))
   },
-  'one in which another server has begun anew': async (member, _, revision) => {
+  'an etcd that another server has initialized': async (member, _, revision) => {
     member.start()
-    await eventually('etcd answers', () => overtake(member, revision))
+    await eventually('etcd responds', () => overtake(member, revision))
     const other = await openEngine([member.endpoint], PREFIX, 's2')
     await committed(other, { writes: [put('a', 'of another'), put('b', 'of another')] })
     await other.close()
   },
   'another cluster': async (member) => member.start(['--initial-cluster-token', 'another']),
-  'an older state of itself': async (member, copy) => {
+  'an older copy of the data': async (member, copy) => {
     cpSync(copy, member.dataDir, { recursive: true })
     member.start()
   },
@@ -44,7 +47,7 @@ async function stop(member: EtcdProcess): Promise<void> {
 }
 
 for (const [what, replace] of Object.entries(OTHERS)) {
-  test(`an engine refuses ${what} in the place of its etcd, serves on, and goes on where its own is back`, async () => {
+  test(`an engine rejects ${what} in place of its etcd, keeps serving, and resumes when the original is back`, async () => {
     const cluster = await EtcdCluster.start(1)
     let engine: EtcdEngine | undefined
     try {
@@ -74,15 +77,15 @@ for (const [what, replace] of Object.entries(OTHERS)) {
       )
       await delay(2_500)
       await assert.rejects(engine.barrier(), hasErrorCode('STORE_OTHER_ETCD'))
-      assert.ok(engine.staleMs() > 2_000, `it says that it is ${engine.staleMs()} ms old`)
-      assert.equal(codeOf(follower.lost), undefined, 'its followers were told to load what is not there')
-      assert.equal(follower.batches.length, 1, 'its followers were handed what is not theirs')
+      assert.ok(engine.staleMs() > 2_000, `the engine reports a staleness of ${engine.staleMs()} ms`)
+      assert.equal(codeOf(follower.lost), undefined, 'subscribers were told to reload from the wrong etcd')
+      assert.equal(follower.batches.length, 1, 'subscribers received foreign data')
 
       await member.signal('SIGKILL')
       rmSync(member.dataDir, { recursive: true })
       cpSync(own, member.dataDir, { recursive: true })
       member.start()
-      await eventually('the engine goes on', () => held.barrier())
+      await eventually('the engine resumes', () => held.barrier())
       assert.ok((await committed(engine, { writes: [put('c', 'new')] })) > revision)
       assert.deepEqual(
         follower.batches.flatMap(({ changes }) => changes.map(({ key, value }) => [key, textOf(value)])),
@@ -99,7 +102,7 @@ for (const [what, replace] of Object.entries(OTHERS)) {
   })
 }
 
-test('an engine passes over a member of another etcd among its endpoints', async () => {
+test('an engine skips an endpoint that belongs to another etcd cluster', async () => {
   const [cluster, foreign] = [await EtcdCluster.start(1), await EtcdCluster.start(1)]
   try {
     await Promise.all([leaderOf(cluster), leaderOf(foreign)])
@@ -110,7 +113,7 @@ test('an engine passes over a member of another etcd among its endpoints', async
       ['STORE_OTHER_ETCD', 'STORE_UNREACHABLE'].includes(codeOf(error) ?? ''),
     )
     cluster.members[0]?.start()
-    await eventually('it goes on', () => committed(engine, { writes: [put('a', '2')] }))
+    await eventually('the engine resumes', () => committed(engine, { writes: [put('a', '2')] }))
     await engine.close()
   } finally {
     await Promise.all([cluster.stop(), foreign.stop()])

@@ -1,6 +1,6 @@
 /**
- * Debian's Patroni, configured for Consul, elects a leader of PostgreSQL through our sessions and keys, and another one
- * when that is lost.
+ * Debian's Patroni, configured for Consul, uses Hanse's sessions and KV store to elect a PostgreSQL leader and to fail
+ * over.
  */
 import assert from 'node:assert/strict'
 import { chmodSync, mkdtempSync, rmSync } from 'node:fs'
@@ -17,7 +17,7 @@ import { Servers } from './servers.ts'
 const START_MS = 90_000
 const FAILOVER_MS = 90_000
 
-test('Patroni elects a leader of PostgreSQL through us, and another one when machine and server are lost', async (t) => {
+test('Patroni elects a PostgreSQL leader through Hanse, and fails over when the leader and its Hanse server are lost', async (t) => {
   const cluster = await EtcdCluster.start(3)
   const root = mkdtempSync(join(tmpdir(), 'hanse-patroni-'))
   chmodSync(root, 0o755)
@@ -48,7 +48,7 @@ test('Patroni elects a leader of PostgreSQL through us, and another one when mac
     first.sql('CREATE TABLE kept (number int)')
     first.sql('INSERT INTO kept VALUES (1)')
     await eventually(
-      'the second node follows',
+      'the second node replicates',
       () => assert.equal(second.sql('SELECT number FROM kept'), '1', said()),
       {
         timeoutMs: START_MS,
@@ -61,7 +61,7 @@ test('Patroni elects a leader of PostgreSQL through us, and another one when mac
     assert.ok(leaderEntry?.Session, 'the leader key is not locked')
     assert.equal(Buffer.from(leaderEntry.Value, 'base64').toString(), 'p1')
 
-    // Its machine, and the server that it asked.
+    // Kill the leader and the Hanse server that it uses.
     await Promise.all([first.kill(), servers.kill('s1')])
     const took = await eventually('the second node leads', () => assert.ok(second.leads, said()), {
       timeoutMs: FAILOVER_MS,

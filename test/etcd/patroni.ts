@@ -1,4 +1,6 @@
-/** One node of a PostgreSQL cluster that Debian's Patroni runs: configured for Consul, and told nothing of Hanse. */
+/**
+ * One node of a PostgreSQL cluster run by Debian's Patroni, configured for Consul with no Hanse-specific settings.
+ */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { chownSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -10,15 +12,15 @@ const STOP_MS = 10_000
 export interface PatroniOptions {
   readonly name: string
   readonly folder: string
-  /** Port of the HTTP API of the Consul agent that it asks. */
+  /** HTTP API port of the Consul agent that Patroni uses. */
   readonly consulPort: number
   readonly restPort: number
   readonly postgresPort: number
-  /** Folder of PostgreSQL's programs. */
+  /** Directory of the PostgreSQL binaries. */
   readonly programs: string
 }
 
-/** The user that PostgreSQL runs as: it refuses to be root. */
+/** The user to run PostgreSQL as, because it does not run as root. */
 function account(): { uid: number; gid: number } | undefined {
   if (process.getuid?.() !== 0) return undefined
   const [uid, gid] = ['-u', '-g'].map((what) =>
@@ -27,7 +29,7 @@ function account(): { uid: number; gid: number } | undefined {
   return { uid: uid ?? 0, gid: gid ?? 0 }
 }
 
-/** Where Debian has put PostgreSQL's programs. */
+/** Returns the directory of Debian's PostgreSQL binaries. */
 export function postgresPrograms(): string {
   const { stdout } = spawnSync('ls', [POSTGRES], { encoding: 'utf8' })
   const version = stdout.trim().split('\n').sort().at(-1)
@@ -57,7 +59,7 @@ export class Patroni {
     const user = account()
     mkdirSync(folder, { recursive: true, mode: 0o700 })
     const file = join(folder, 'patroni.yml')
-    // YAML reads JSON.
+    // JSON is valid YAML.
     writeFileSync(file, JSON.stringify(this.#configuration()))
     if (user) for (const path of [folder, file]) chownSync(path, user.uid, user.gid)
     const child = spawn('patroni', [file], {
@@ -102,7 +104,10 @@ export class Patroni {
     }
   }
 
-  /** Runs SQL here. @throws with what psql says */
+  /**
+   * Runs SQL on this node.
+   * @throws with psql's error output
+   */
   sql(text: string): string {
     const { programs, postgresPort } = this.#options
     const args = ['-h', '127.0.0.1', '-p', String(postgresPort), '-U', 'postgres', '-d', 'postgres', '-Atc', text]
@@ -114,7 +119,7 @@ export class Patroni {
     return stdout.trim()
   }
 
-  /** Whether PostgreSQL here takes writes. */
+  /** Whether this node accepts writes. */
   get leads(): boolean {
     try {
       return this.sql('SELECT pg_is_in_recovery()') === 'f'
@@ -123,20 +128,20 @@ export class Patroni {
     }
   }
 
-  /** Ends Patroni and PostgreSQL, as a machine that loses its power does. */
+  /** Kills Patroni and PostgreSQL, as in a power failure. */
   async kill(): Promise<void> {
     const child = this.#child
     if (child === undefined || child.exitCode !== null || child.signalCode !== null) return
     const gone = new Promise<void>((resolve) => child.once('close', () => resolve()))
     child.kill('SIGKILL')
-    // PostgreSQL is a session of its own, found by its own lock file.
+    // PostgreSQL runs in its own session, so read its PID from its lock file.
     const { stdout } = spawnSync('head', ['-1', join(this.#data, 'postmaster.pid')], { encoding: 'utf8' })
     const postmaster = Number(stdout)
     if (postmaster > 1) {
       try {
         process.kill(postmaster, 'SIGKILL')
       } catch {
-        // It is gone already.
+        // The process has already exited.
       }
     }
     await Promise.race([gone, new Promise((resolve) => setTimeout(resolve, STOP_MS).unref())])

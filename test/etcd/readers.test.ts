@@ -1,6 +1,6 @@
 /**
- * A server whose reads several threads answer. For concurrent clients there is one order of all they did in which every answer is
- * right, judged by Porcupine; and where the store does not answer, all threads say how old the data is.
+ * A server that serves reads from several worker threads: concurrent clients are linearizable, as checked by Porcupine,
+ * and all threads report the age of their data when the store stops responding.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -15,7 +15,7 @@ const CLIENTS = 12
 const KEYS = 3
 const CALLS_EACH = rounds(250, 10_000)
 
-test('whichever thread answers, no read is older than one that was answered before it was asked', async () => {
+test('reads are linearizable, whichever thread serves them', async () => {
   const server = await ServerProcess.start({ performance: { reader_threads: 3 } })
   try {
     const history = new History()
@@ -46,7 +46,7 @@ test('whichever thread answers, no read is older than one that was answered befo
   }
 })
 
-test('once the store is silent every thread says how old its data is', async () => {
+test('every thread reports the age of its data once the store stops responding', async () => {
   const etcd = await EtcdCluster.start(1)
   const store = { engine: 'etcd', etcd: { endpoints: etcd.endpoints } }
   const server = await ServerProcess.start({ store, performance: { reader_threads: 3 } })
@@ -61,7 +61,7 @@ test('once the store is silent every thread says how old its data is', async () 
     await etcd.members[0]?.signal('SIGSTOP')
     for (let lastMs = 0; lastMs < 4_000; ) {
       const passedMs = performance.now() - silentMs
-      // An answer of the store may have been under way.
+      // A response from the store may still have been in flight.
       const ages = await oldest()
       assert.ok(
         ages.every((ageMs) => ageMs >= passedMs - 500),

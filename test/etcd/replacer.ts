@@ -1,5 +1,5 @@
 /**
- * A process that replaces everything by one record, for behind.test.ts: that one stands still meanwhile.
+ * A process that replaces all data with one record while behind.test.ts is blocked.
  *
  * Arguments: PREFIX KEY ENDPOINT….
  */

@@ -1,4 +1,7 @@
-/** A restore while other servers write and read: old or new, never a mixture, and nobody reads from before it afterwards. */
+/**
+ * A restore is atomic for servers that write and read concurrently, and no later read returns data from before the
+ * restore.
+ */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { codeOf } from '#base'
@@ -30,7 +33,7 @@ async function* restored(number: number): AsyncGenerator<readonly KeyValueRecord
   }
 }
 
-/** What a load shows of restores: one number, in all of its records. */
+/** Loads all records, asserts that they come from a single restore, and returns its number. */
 async function numberIn(engine: EtcdEngine): Promise<number> {
   const numbers = new Set<string>()
   let count = 0
@@ -46,7 +49,7 @@ async function numberIn(engine: EtcdEngine): Promise<number> {
   return Number([...numbers][0])
 }
 
-test(`${RESTORES} restores are all or nothing for servers that write and read meanwhile`, async () => {
+test(`${RESTORES} restores are atomic for servers that write and read concurrently`, async () => {
   const engines = [
     await openEngine(cluster.endpoints, PREFIX, 's1'),
     await openEngine(cluster.endpoints, PREFIX, 's2'),
@@ -63,7 +66,7 @@ test(`${RESTORES} restores are all or nothing for servers that write and read me
     for (let at = 0; running; at++) {
       try {
         const result = await engine.commit({ writes: [{ key: `w/${name}/${at}`, value: Buffer.from('1'), expect: 0 }] })
-        assert.ok(result.ok, 'a write met its own double')
+        assert.ok(result.ok, 'a write conflicted with its own retry')
         writes++
       } catch (error) {
         assert.equal(codeOf(error), 'STORE_REPLACED')
@@ -78,11 +81,11 @@ test(`${RESTORES} restores are all or nothing for servers that write and read me
       await engine.barrier()
       try {
         const number = await numberIn(engine)
-        assert.ok(number >= before, `restore ${number} was read when ${before} had been answered`)
+        assert.ok(number >= before, `restore ${number} was read after ${before} was acknowledged`)
         assert.ok(number >= last, `restore ${number} was read after ${last}`)
         last = number
       } catch (error) {
-        // What a load was reading may be swept away.
+        // The data that a load is reading may be garbage-collected.
         if (codeOf(error) === undefined) throw error
         assert.ok(['STORE_REPLACED', 'STORE_HISTORY_GONE'].includes(codeOf(error) ?? ''), String(error))
       }
@@ -98,7 +101,7 @@ test(`${RESTORES} restores are all or nothing for servers that write and read me
     answered = number
     for (const engine of engines) {
       const seen = await engine.barrier()
-      assert.ok(seen >= (revisions.at(-1) ?? 0), `a read after the restore was answered from before it: ${seen}`)
+      assert.ok(seen >= (revisions.at(-1) ?? 0), `a read after the restore returned an earlier revision: ${seen}`)
     }
   }
   running = false
@@ -107,7 +110,7 @@ test(`${RESTORES} restores are all or nothing for servers that write and read me
     revisions,
     [...revisions].sort((a, b) => a - b),
   )
-  assert.ok(writes > 0, `${writes} writes, ${refusals} refused`)
+  assert.ok(writes > 0, `${writes} writes, ${refusals} rejected`)
   assert.equal(await numberIn(restorer), RESTORES)
   await Promise.all(engines.map((engine) => engine.close()))
 })

@@ -1,5 +1,6 @@
 /**
- * Restores on a real etcd through its servers: by another one than saved it, and from a datacenter that was on SQLite.
+ * Snapshot restores through servers on a real etcd: of another server's snapshot, and of a snapshot from a SQLite
+ * datacenter.
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
@@ -25,7 +26,7 @@ const on = (prefix: string) => (writer: string) =>
     log: silentLogger,
   })
 
-test('a snapshot that one server saved is restored by another, in all of them', async (context) => {
+test('a snapshot saved by one server and restored by another takes effect on all servers', async (context) => {
   await restoreByAnotherServer(await testServers(context, {}, on('saved/')))
 })
 

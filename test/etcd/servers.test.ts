@@ -1,6 +1,6 @@
 /**
- * Three real servers over one etcd, asked over HTTP while servers and members of etcd are killed: keys with `?cas`, locks
- * and transactions are linearizable with `?consistent`, as Porcupine judges.
+ * Three real servers on one etcd, queried over HTTP while servers and etcd members are killed: `?cas` writes, locks and
+ * transactions are linearizable with `?consistent`, as checked by Porcupine.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -27,7 +27,7 @@ interface Entry {
 
 const textOf = (entry: Entry | undefined): string => Buffer.from(entry?.Value ?? '', 'base64').toString()
 
-/** A client of one server: what it last read decides what it compares with. */
+/** A client of one server. Its check-and-set writes compare against the values that it last read. */
 class Client {
   readonly #number: number
   readonly #server: string
@@ -54,7 +54,7 @@ class Client {
     this.#session = JSON.parse(text).ID
   }
 
-  /** @returns undefined where nothing was answered; whether it can have happened then */
+  /** @returns the response; 'nothing' if the connection was refused; 'unknown' if the request may have taken effect */
   async #ask(method: string, path: string, body?: string) {
     try {
       const asked = this.#servers.ask(this.#server, method, path, body)
@@ -133,7 +133,7 @@ class Client {
     await delay(random.int(PAUSE_MS))
   }
 
-  /** Two keys that are only written together, and must only be read together. */
+  /** Writes or reads two keys that are always written together, and must always be seen together. */
   async #pair(value: string): Promise<void> {
     const keys = ['pair/left', 'pair/right']
     const Value = Buffer.from(value).toString('base64')
@@ -149,13 +149,13 @@ class Client {
     const reads = keys.map((key) => ({ verb: 'get', key }) as const)
     await this.#history.record(this.#number, 'pair', reads, async () => {
       const outcome = await this.#transact(keys.map((Key) => ({ KV: { Verb: 'get', Key } })))
-      // Refused: not there yet.
+      // A rejected read means that the keys do not exist yet.
       return typeof outcome !== 'string' && !outcome.ok ? 'nothing' : outcome
     })
   }
 }
 
-test(`servers are linearizable over HTTP in ${RUNS} histories in which servers and members of etcd are killed`, async (t) => {
+test(`servers are linearizable over HTTP in ${RUNS} histories in which servers and etcd members are killed`, async (t) => {
   const cluster = await EtcdCluster.start(3)
   await leaderOf(cluster)
   const servers = await Servers.start(NAMES, cluster.endpoints)

@@ -1,4 +1,6 @@
-/** Real servers of one datacenter, each a process, over one etcd that a test has started. */
+/**
+ * Real server processes of one datacenter, on an etcd that the test has started.
+ */
 import assert from 'node:assert/strict'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -18,7 +20,7 @@ export class Servers {
     this.names = names
   }
 
-  /** Starts one for each name, and waits until they have a leader. */
+  /** Starts a server for each name, and waits until they have a leader. */
   static async start(names: readonly string[], endpoints: readonly string[], more: Settings = {}): Promise<Servers> {
     const servers = new Servers(names)
     const ports = await freePorts(names.length * 2)
@@ -45,7 +47,7 @@ export class Servers {
     }
   }
 
-  /** Every server knows a leader, and the catalog has all of them. */
+  /** Waits until every server knows a leader and the catalog lists all servers. */
   async ready(): Promise<void> {
     await eventually(
       'the servers have a leader',
@@ -60,14 +62,14 @@ export class Servers {
     )
   }
 
-  /** Starts one that does not run. */
+  /** Starts a server that is not running. */
   async run(name: string): Promise<void> {
     this.#running.set(name, await ServerProcess.start(this.#settings.get(name) ?? {}))
   }
 
   process(name: string): ServerProcess {
     const running = this.#running.get(name)
-    assert.ok(running, `server "${name}" does not run`)
+    assert.ok(running, `server "${name}" is not running`)
     return running
   }
 

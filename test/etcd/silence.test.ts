@@ -1,4 +1,6 @@
-/** An etcd that answers a write and dies before it tells of it: who wrote is not kept waiting until it comes back. */
+/**
+ * etcd acknowledges a write and dies before it sends the watch event: the writer does not block until etcd is back.
+ */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { hasErrorCode, loaded } from '../../src/store/testing/contract-fixture.ts'
@@ -14,7 +16,7 @@ before(async () => {
 })
 after(() => cluster.stop())
 
-test('a write that was answered, and of which no news comes, fails by name after a while, and is there later', async () => {
+test('an acknowledged write without a watch event times out with STORE_UNREACHABLE, and is visible later', async () => {
   const { leader } = await leaderOf(cluster)
   const way = new FatalWay(leader.endpoint, 'the last words')
   await way.open()
@@ -23,9 +25,9 @@ test('a write that was answered, and of which no news comes, fails by name after
     const write = (key: string, text: string) => engine.commit({ writes: [{ key, value: Buffer.from(text) }] })
     await write('kv/a', 'one')
     await assert.rejects(write('kv/a', 'the last words'), hasErrorCode('STORE_UNREACHABLE'))
-    assert.ok(way.broken, 'etcd has answered it')
+    assert.ok(way.broken, 'etcd has acknowledged the write')
     await way.open()
-    await eventually('writes go on', () => write('kv/b', 'two'), { timeoutMs: 30_000 })
+    await eventually('writes resume', () => write('kv/b', 'two'), { timeoutMs: 30_000 })
     const { records } = await loaded(engine)
     assert.deepEqual(
       records.map(({ key, value }) => [key, Buffer.from(value).toString()]),

@@ -1,14 +1,15 @@
 /**
- * A write storm over several engines on one etcd, that judges what they answer while a test does harm to etcd:
+ * A write storm from several engines on one etcd, which checks these invariants while a test injects faults:
  *
- * - what was answered is there, once; what was refused as not written is not; what is unknown is there once or not
- * - every engine hands over the same batches in the same order, and no value or revision goes back
- * - a read behind `barrier()` sees everything that any engine had answered before it was asked
- * - a duty has one holder at a time
+ * - an acknowledged write is stored once, a rejected write is not stored, and a write with an unknown outcome is stored
+ *   at most once
+ * - every engine delivers the same batches in the same order, and no value or revision goes backwards
+ * - a read after `barrier()` sees every write that any engine acknowledged before the call
+ * - a lease has one holder at a time
  *
- * A writer counts up a key of its own by compare-and-set, and adds a key for each round that must not be there yet; all
- * writers of all engines fight for one key in between. One writer of each engine counts up many keys at once, more than
- * etcd compares in one transaction: every batch has all of them or none.
+ * Each writer increments its own key with compare-and-set, and creates a new key for each round. All engines also
+ * contend for one shared key. One writer per engine increments more keys at once than etcd can compare in one
+ * transaction: every batch must contain all of those keys or none.
  */
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -16,16 +17,16 @@ import { type Clock, codeOf, type Logger, messageOf, silentLogger, systemClock, 
 import { type ChangeBatch, type EtcdEngine, openEtcd } from '#store'
 import { eventually } from '../support/eventually.ts'
 
-/** Codes after which a write may have happened or not. */
+/** Error codes after which the outcome of a write is unknown. */
 const UNKNOWN = new Set(['STORE_UNREACHABLE', 'STORE_OTHER_ETCD'])
-/** Codes that a storm lives with, besides those that its test allows. */
+/** Error codes that every storm tolerates, in addition to the codes that its test allows. */
 const ALLOWED = new Set(['STORE_UNREACHABLE', 'STORE_CONTENDED'])
 const WRITERS = 4
 const RETRY_MS = 50
 const DUTY_MS = 3_000
 const PROGRESS_MS = 40_000
 const SHARED = 'shared'
-/** Keys of a writer of many. */
+/** Number of keys in a large transaction. */
 const LARGE = 150
 const LARGE_PAUSE_MS = 100
 const largeKey = (server: string, at: number): string => `large/${server}/${at}`
@@ -33,11 +34,11 @@ const largeKey = (server: string, at: number): string => `large/${server}/${at}`
 export interface StormOptions {
   readonly endpoints: readonly string[]
   readonly prefix: string
-  /** One engine for each. */
+  /** Each server gets one engine. */
   readonly servers: readonly string[]
-  /** Servers that have other endpoints. The others have them in an order of their own each. */
+  /** Endpoint overrides by server. Every other server gets all endpoints, each in a different order. */
   readonly only?: Readonly<Record<string, readonly string[]>>
-  /** Further codes of errors that writes and reads may have. */
+  /** Additional error codes to tolerate in writes and reads. */
   readonly allow?: readonly string[]
   readonly log?: Logger
 }
@@ -71,16 +72,16 @@ interface Held {
   to: number
 }
 
-/** One engine with what follows it. */
+/** One engine with its subscriber. */
 class Side {
   readonly name: string
   readonly engine: EtcdEngine
   readonly values = new Map<string, { round: number; modRevision: number }>()
-  /** Keys of rounds → how often the stream brought them. */
+  /** How often the stream delivered each round's key. */
   readonly rounds = new Map<string, number>()
   revision = 0
   loads = 0
-  /** Resolves when it follows again, where it had lost the stream: until then it says nothing about its engine. */
+  /** Resolves once a lost stream is resubscribed. Until then, the values here do not reflect the engine. */
   following: Promise<void> = Promise.resolve()
   readonly faults: string[] = []
 
@@ -89,7 +90,7 @@ class Side {
     this.engine = engine
   }
 
-  /** Loads, and follows from there; again where the stream is lost. */
+  /** Loads and subscribes, and repeats both if the stream is lost. */
   async follow(): Promise<void> {
     const there = new Set<string>()
     const { revision } = await this.engine.load((records) => {
@@ -123,11 +124,10 @@ class Side {
   }
 
   #apply({ revision, changes }: ChangeBatch): void {
-    if (revision <= this.revision)
-      this.faults.push(`${this.name} was handed revision ${revision} after ${this.revision}`)
+    if (revision <= this.revision) this.faults.push(`${this.name} received revision ${revision} after ${this.revision}`)
     this.revision = revision
     const many = changes.filter(({ key }) => key.startsWith('large/')).length
-    if (many % LARGE !== 0) this.faults.push(`${this.name} was handed ${many} of ${LARGE} keys in revision ${revision}`)
+    if (many % LARGE !== 0) this.faults.push(`${this.name} received ${many} of ${LARGE} keys in revision ${revision}`)
     for (const { key, value, modRevision } of changes) {
       this.#take(key, value, modRevision)
       if (key.startsWith('round/')) this.rounds.set(key, (this.rounds.get(key) ?? 0) + 1)
@@ -152,7 +152,7 @@ export class Storm {
   readonly sides: readonly Side[]
   readonly #options: StormOptions
   readonly #allowed: ReadonlySet<string>
-  /** Key of a writer → its last round that was answered. */
+  /** The last acknowledged round of each writer's key. */
   readonly #answered = new Map<string, number>()
   /** Rounds that are known not to have happened. */
   readonly #refused = new Set<string>()
@@ -193,7 +193,10 @@ export class Storm {
     return storm
   }
 
-  /** Runs a call, and counts what it fails with. @returns undefined when it failed */
+  /**
+   * Runs a call, and counts failures by error code.
+   * @returns the value or the error code
+   */
   async #try<T>(what: string, call: () => Promise<T>): Promise<{ value: T } | { code: string }> {
     try {
       return { value: await call() }
@@ -223,18 +226,18 @@ export class Storm {
         this.#answered.set(key, round)
         this.writes++
         await side.following
-        if (side.roundOf(key) !== round) this.#faults.push(`${own} was answered before the stream had brought it`)
+        if (side.roundOf(key) !== round) this.#faults.push(`${own} was acknowledged before the stream delivered it`)
         continue
       }
       if ('value' in tried) {
-        // Nobody else writes here: only a write of ours whose answer never came may be in the way.
-        if (!this.#unknown.has(`round/${key}/${side.roundOf(key)}`)) this.#faults.push(`${own} met a conflict`)
+        // This key has one writer, so only its own write with an unknown outcome can cause a conflict.
+        if (!this.#unknown.has(`round/${key}/${side.roundOf(key)}`)) this.#faults.push(`${own} had a conflict`)
         this.#refused.add(own)
       } else if (UNKNOWN.has(tried.code)) this.#unknown.add(own)
       else this.#refused.add(own)
       const known = await this.#known(side, key)
       expect = known.modRevision
-      // A round that may have happened is not tried again under the same name, nor is one that was refused.
+      // Never reuse the number of a rejected round or a round with an unknown outcome.
       round = Math.max(round, known.round)
     }
   }
@@ -254,7 +257,7 @@ export class Storm {
     }
   }
 
-  /** What a key holds, behind a barrier. */
+  /** Returns the state of a key after a barrier. */
   async #known(side: Side, key: string): Promise<{ round: number; modRevision: number }> {
     for (;;) {
       const tried = await this.#try('a barrier', () => side.engine.barrier())
@@ -263,7 +266,7 @@ export class Storm {
     }
   }
 
-  /** Counts up the key that all fight for. */
+  /** Increments the key that all engines contend for. */
   async #fight(side: Side): Promise<void> {
     while (this.#running) {
       const { round, modRevision } = side.values.get(SHARED) ?? { round: 0, modRevision: 0 }
@@ -285,7 +288,7 @@ export class Storm {
         this.reads++
         for (const [key, round] of before) {
           if (side.roundOf(key) < round) {
-            this.#faults.push(`${side.name} read ${side.roundOf(key)} in "${key}" when ${round} had been answered`)
+            this.#faults.push(`${side.name} read ${side.roundOf(key)} in "${key}" after ${round} was acknowledged`)
           }
         }
       }
@@ -309,15 +312,18 @@ export class Storm {
     }
   }
 
-  /** Waits until every writer, or those of some servers, has got on from here. */
+  /** Waits until every writer, or every writer of the given servers, has made progress. */
   async progress(what: string, { servers = this.#options.servers, timeoutMs = PROGRESS_MS } = {}): Promise<number> {
     const keys = servers.flatMap((name) => Array.from({ length: WRITERS }, (_, writer) => `w/${name}/${writer}`))
     const before = new Map(this.#answered)
     return await eventually(
-      `all writers get on ${what}`,
+      `all writers make progress ${what}`,
       () => {
         for (const key of keys) {
-          assert.ok((this.#answered.get(key) ?? 0) > (before.get(key) ?? 0), `"${key}" does not get on: ${this.said()}`)
+          assert.ok(
+            (this.#answered.get(key) ?? 0) > (before.get(key) ?? 0),
+            `"${key}" makes no progress: ${this.said()}`,
+          )
         }
       },
       { timeoutMs },
@@ -333,7 +339,7 @@ export class Storm {
     return this.#errors.get(code) ?? 0
   }
 
-  /** Ends the storm, and judges. */
+  /** Stops the storm and checks the invariants. */
   async stop(): Promise<void> {
     try {
       this.#running = false
@@ -355,20 +361,24 @@ export class Storm {
       for (const { key, value } of records) stored.set(key, Number(Buffer.from(value).toString()))
     })
     for (const [key, round] of this.#answered) {
-      assert.ok((stored.get(key) ?? 0) >= round, `"${key}" has ${stored.get(key)} and ${round} was answered`)
+      assert.ok((stored.get(key) ?? 0) >= round, `"${key}" has ${stored.get(key)}, but ${round} was acknowledged`)
     }
-    for (const own of this.#refused) assert.ok(!stored.has(own), `${own} was refused and is there`)
+    for (const own of this.#refused) assert.ok(!stored.has(own), `${own} was rejected but is stored`)
     for (const side of this.sides) {
-      for (const [key, round] of stored) assert.equal(side.roundOf(key), round, `${side.name} has another "${key}"`)
-      for (const [own, times] of side.rounds) assert.equal(times, 1, `${side.name} was handed ${own} ${times} times`)
+      for (const [key, round] of stored)
+        assert.equal(side.roundOf(key), round, `${side.name} has a different value for "${key}"`)
+      for (const [own, times] of side.rounds) assert.equal(times, 1, `${side.name} received ${own} ${times} times`)
     }
     const held = this.#held.sort((a, b) => a.from - b.from)
     for (const [at, holder] of held.entries()) {
       const next = held[at + 1]
       if (next === undefined) continue
-      assert.ok(holder.to <= next.from, `${holder.by} and ${next.by} had one duty for ${holder.to - next.from} ms`)
+      assert.ok(
+        holder.to <= next.from,
+        `${holder.by} and ${next.by} both held the lease for ${holder.to - next.from} ms`,
+      )
     }
     const { prefix } = this.#options
-    assert.ok(this.writes > 0 && this.large > 0 && this.reads > 0, `nothing happened below ${prefix}`)
+    assert.ok(this.writes > 0 && this.large > 0 && this.reads > 0, `nothing happened under ${prefix}`)
   }
 }

@@ -1,4 +1,6 @@
-/** Who is kept out of a datacenter's etcd, and who does not even start; each by name. */
+/**
+ * Unauthorized clients cannot reach a datacenter's etcd, and misconfigured servers fail to start with a specific error.
+ */
 import assert from 'node:assert/strict'
 import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { request } from 'node:https'
@@ -19,7 +21,7 @@ import { eventually } from '../support/eventually.ts'
 
 const tlsOf = (paths: TlsPaths): Settings => ({ tls: { internal_rpc: tlsSettings(paths) } })
 
-/** What a stranger with this certificate learns from a member's port for clients. */
+/** Lists the members through a member's client port, with this certificate. */
 async function listThrough(endpoint: string, paths: TlsPaths | undefined): Promise<unknown> {
   const identity = paths && identityOf(paths)
   const membership = new EtcdMembership({
@@ -35,7 +37,7 @@ async function listThrough(endpoint: string, paths: TlsPaths | undefined): Promi
   }
 }
 
-/** What a stranger with this certificate learns from a member's port for members. */
+/** Returns the status of a request to a member's peer port, with this certificate. */
 function askPeer(port: number, paths: TlsPaths): Promise<number> {
   const { ca, cert, key } = identityOf(paths)
   return new Promise((resolve, reject) => {
@@ -48,7 +50,7 @@ function askPeer(port: number, paths: TlsPaths): Promise<number> {
   })
 }
 
-test('only servers of the datacenter reach its etcd or come into it', async (context) => {
+test("only the datacenter's servers can access or join its etcd", async (context) => {
   const dc = await EtcdDatacenter.make(context, ['s1', 's2', 's3', 's4'])
   await dc.start(['s1', 's2', 's3'])
   const [s1, s4] = [dc.server('s1'), dc.server('s4')]
@@ -66,27 +68,27 @@ test('only servers of the datacenter reach its etcd or come into it', async (con
   ]
   await Promise.all(
     strangers.map(async (paths) => {
-      await assert.rejects(listThrough(client, paths), /does not answer/, paths.cert)
+      await assert.rejects(listThrough(client, paths), /is not responding/, paths.cert)
       await assert.rejects(askPeer(s1.place.peer, paths), paths.cert)
     }),
   )
-  await assert.rejects(listThrough(client.replace('https', 'http'), undefined), /does not answer/)
+  await assert.rejects(listThrough(client.replace('https', 'http'), undefined), /is not responding/)
 
   const otherKey = Buffer.alloc(32, 9).toString('base64')
   const dc2 = tlsOf(makeCertificate(dc.root, dc.ca, 'server.dc2.consul'))
   for (const settings of [{ encrypt: otherKey }, { datacenter: 'dc2', ...dc2 }]) {
     const before = s4.settings
     const program = s4.start(settings)
-    await program.says(/no LAN member could be joined/)
-    await program.says(/waiting for other servers, to bootstrap etcd with them: present=1/)
+    await program.says(/failed to join any LAN member/)
+    await program.says(/waiting for other servers to bootstrap etcd: present=1/)
     assert.deepEqual(await program.stop('SIGTERM'), { code: 0, signal: null })
     s4.settings = before
-    assert.ok(!existsSync(s4.dataDir), 'a start that does not come to its end leaves nothing')
+    assert.ok(!existsSync(s4.dataDir), 'an aborted start leaves no files')
   }
   const { etcd } = s4.settings.store as { etcd: object }
   const taken = { ...etcd, client_port: s1.place.client, peer_port: s1.place.peer }
   const said = await s4.refuses({ store: { etcd: taken } })
-  assert.match(said, /Join etcd at ".*": that is the address of server "s1", which is alive/)
+  assert.match(said, /Cannot join etcd at ".*": the address is in use by live server "s1"/)
   await dc.assertVoters(['s1', 's2', 's3'])
   assert.deepEqual(
     dc.programs.running().filter((line) => line.includes(s4.dataDir)),
@@ -94,22 +96,22 @@ test('only servers of the datacenter reach its etcd or come into it', async (con
   )
 })
 
-test('a server with the name of another one does not start, and takes nothing from it', async (context) => {
+test('a server with a duplicate name fails to start, and does not displace the existing server', async (context) => {
   const dc = await EtcdDatacenter.make(context, ['s1', 's2', 's3', 's4'])
   await dc.start(['s1', 's2', 's3'])
   const before = await dc.members(['s2'])
   const said = await dc.server('s4').refuses({ node_name: 's1' })
-  assert.match(said, /Join etcd as "s1": another server of that name is alive, at "/)
+  assert.match(said, /Cannot join etcd as "s1": a live server at ".*" has the same name/)
   assert.deepEqual(await dc.members(['s2']), before)
 
-  // A copy of the machine: it would vote as s1, too.
+  // A clone of the machine would also vote as s1.
   cpSync(dc.server('s1').dataDir, dc.server('s4').dataDir, { recursive: true })
-  assert.match(await dc.server('s4').refuses(), /Join etcd as "s1": another server of that name is alive, at "/)
+  assert.match(await dc.server('s4').refuses(), /Cannot join etcd as "s1": a live server at ".*" has the same name/)
   assert.deepEqual(await dc.members(['s2']), before)
   assert.ok(dc.server('s1').program.running)
 })
 
-test('a server that was replaced under its name takes nothing from its successor when it comes back', async (context) => {
+test('a server that was replaced under the same name does not displace its successor when it returns', async (context) => {
   const dc = await EtcdDatacenter.make(context, ['s1', 's2', 's3', 's4'])
   await dc.start(['s1', 's2', 's3'])
   const [replaced, successor] = [dc.server('s3'), dc.server('s4')]
@@ -117,12 +119,12 @@ test('a server that was replaced under its name takes nothing from its successor
   successor.start({ node_name: 's3' })
   await successor.serves()
   const before = await dc.members(['s1'])
-  assert.match(await replaced.refuses(), /Join etcd as "s3": another server of that name is alive, at "/)
+  assert.match(await replaced.refuses(), /Cannot join etcd as "s3": a live server at ".*" has the same name/)
   assert.deepEqual(await dc.members(['s1']), before)
   assert.ok(successor.program.running)
 })
 
-test('what the other members would not accept does not start', async (context) => {
+test('a server that the other members would reject fails to start', async (context) => {
   const dc = await EtcdDatacenter.make(context, ['s1'])
   const s1 = dc.server('s1')
   const { settings } = s1
@@ -130,19 +132,19 @@ test('what the other members would not accept does not start', async (context) =
   const refused: readonly { settings: Settings; says: RegExp }[] = [
     {
       settings: { store: { etcd: { ...etcd, advertise_host: '127.0.0.2' } } },
-      says: /reach at "127\.0\.0\.2": the certificate .* is not valid for it/,
+      says: /advertised at "127\.0\.0\.2": the certificate .* is not valid for that address/,
     },
     {
       settings: tlsOf(makeCertificate(dc.root, dc.ca, 'server.dc2.consul')),
-      says: /is not that of "server\.dc1\.consul"/,
+      says: /is not valid for "server\.dc1\.consul"/,
     },
     {
       settings: { tls: {}, store: { etcd: { ...etcd, advertise_host: 's1.example.com' } } },
-      says: /"s1\.example\.com": tls\.internal_rpc has no ca_file/,
+      says: /"s1\.example\.com": tls\.internal_rpc must set ca_file/,
     },
     {
       settings: { store: { etcd: { ...etcd, binary: '/bin/true' } } },
-      says: /Cannot run etcd "\/bin\/true": its --version is not that of etcd/,
+      says: /Cannot run etcd "\/bin\/true": its --version output is not etcd's/,
     },
   ]
   for (const { settings: wrong, says } of refused) {
@@ -157,14 +159,14 @@ test('what the other members would not accept does not start', async (context) =
   writeFileSync(file, JSON.stringify(record))
   assert.match(
     await s1.refuses(),
-    /Use the data of etcd in .*: it is of server "s9".* of datacenter "dc1"; nothing was changed/,
+    /Cannot use the etcd data in .*: it belongs to server "s9".* in datacenter "dc1"; nothing was changed/,
   )
   assert.equal(readFileSync(file, 'utf8'), JSON.stringify(record))
   assert.ok(!existsSync(join(s1.dataDir, 'etcd')))
   assert.deepEqual(dc.programs.running(), [])
 })
 
-test('an etcd that cannot listen is given up by name, and nothing is left running', async (context) => {
+test('an etcd that cannot listen fails with a specific error, and leaves no process running', async (context) => {
   const dc = await EtcdDatacenter.make(context, ['s1', 's2'], { store: undefined })
   const [s1, s2] = [dc.server('s1'), dc.server('s2')]
   const etcd = { binary: process.env['HANSE_ETCD'], client_port: s1.place.client, peer_port: s1.place.peer }
@@ -172,8 +174,8 @@ test('an etcd that cannot listen is given up by name, and nothing is left runnin
   s1.start(alone)
   await s1.serves()
   const said = await s2.refuses(alone)
-  assert.match(said, /Cannot run etcd ".*": it has ended 5 times, and never worked: .*address already in use/)
-  await eventually('nothing is left', () => {
+  assert.match(said, /Cannot run etcd ".*": it exited 5 times without becoming ready: .*address already in use/)
+  await eventually('no process is left', () => {
     assert.deepEqual(
       dc.programs.running().filter((line) => line.includes(s2.dataDir)),
       [],
