@@ -163,8 +163,8 @@ test('the dashboard shows NACKs, and the calls that fail as a result', async () 
   }
   await eventually('the panels show the failure', async () => {
     await callAll()
-    assert.ok((await highest('What Envoys refuse', 'Proxies')) >= 1, 'no NACKs')
-    assert.ok((await highest('Errors', 'Calls, by called service')) > 0, 'no call errors')
+    assert.ok((await highest('Rejected xDS resources (NACK)', 'Proxies')) >= 1, 'no NACKs')
+    assert.ok((await highest('Errors', 'Outbound traffic, by upstream service')) > 0, 'no call errors')
     assert.ok((await highest('Errors', 'Between datacenters')) > 0, 'no errors between datacenters')
   })
 })
