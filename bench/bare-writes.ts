@@ -1,6 +1,7 @@
 /**
- * The least that a durable HTTP write can cost: bare node:http takes bodies, and bare SQLite commits all that came during the
- * last sync at once, each body as one row under its path. Run as a child process; says its port when it listens.
+ * Baseline for durable HTTP writes: plain node:http receives the bodies, and plain SQLite group-commits all that
+ * arrived during the previous sync, one row per body, keyed by path. Runs as a child process and reports its port once
+ * it listens.
  */
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { DatabaseSync } from 'node:sqlite'
@@ -11,7 +12,7 @@ interface Write {
   readonly response: ServerResponse
 }
 
-/** Connections are idle while other servers are asked. */
+/** Connections stay idle while the other servers are under load. */
 const KEPT_MS = 120_000
 
 const [, , file = ''] = process.argv

@@ -1,8 +1,8 @@
 /**
- * The server side of bench/http.ts and bench/dns.ts, run as a child process: the API and DNS over a catalog of 1,000 nodes,
- * 5,500 instances and 200 services, and beside them the bare servers that they are compared with.
+ * Server side of bench/http.ts and bench/dns.ts, run as a child process: the HTTP API and DNS over a catalog of 1,000
+ * nodes, 5,500 instances and 200 services, plus the baseline servers that they are compared with.
  *
- * Told what to do by messages from the parent; answers with the CPU time this process has used.
+ * The parent sends commands over IPC; the child replies, for example with the CPU time it has used.
  */
 import { createSocket } from 'node:dgram'
 import { mkdtempSync } from 'node:fs'
@@ -19,30 +19,30 @@ import { openMemory } from '#store'
 export const NODES = 1000
 export const INSTANCES = 5500
 export const SERVICES = 200
-/** One service has this many; the others share the rest, 25 each. */
+/** Instances of the one large service; the other services have 25 each. */
 const LARGE = 500
 const SMALL = 25
 
 export type Command =
   | { readonly kind: 'cpu' }
-  /** How many requests wait, at all three HTTP servers. */
+  /** Reports the number of blocked requests on all three HTTP servers. */
   | { readonly kind: 'waiting' }
-  /** What the bare HTTP server is to send. */
+  /** Sets the response of the baseline HTTP server. */
   | { readonly kind: 'canned'; readonly headers: readonly string[]; readonly body: string }
   /** Changes one instance of a service, so that its watchers wake. */
   | { readonly kind: 'change'; readonly service: string; readonly port: number }
-  /** Sends the canned answer to everyone who is parked at the bare server. */
+  /** Sends the canned response to every request that is parked on the baseline server. */
   | { readonly kind: 'release' }
-  /** Opens the API and DNS once more, with so many threads that answer beside the main one. */
+  /** Starts another HTTP API and DNS server with this many worker threads. */
   | { readonly kind: 'share'; readonly readers: number }
-  /** What the bare UDP server is to send, but for the ID. */
+  /** Sets the response of the baseline UDP server; only the ID varies. */
   | { readonly kind: 'datagram'; readonly hex: string }
 
 export type Report =
   | {
       readonly kind: 'ready'
       readonly api: number
-      /** The same API with access control, where everybody may read. */
+      /** Port of the same API with ACLs enabled and a default policy that allows reads. */
       readonly guarded: number
       readonly bare: number
       readonly dns: number
@@ -57,7 +57,7 @@ function tell(report: Report): void {
   process.send?.(report)
 }
 
-/** Two servers of one datacenter, without access control and with it. */
+/** Starts two servers on the same state, one without ACLs and one with ACLs. */
 async function startEndpoints(): Promise<{ readonly open: Endpoints; readonly guarded: Endpoints }> {
   const engine = await openMemory()
   const base = { clock: systemClock, log: silentLogger, metrics: new Metrics() }
@@ -66,10 +66,10 @@ async function startEndpoints(): Promise<{ readonly open: Endpoints; readonly gu
     datacenter: 'dc1',
     primaryDatacenter: 'dc1',
     forward: async () => {
-      throw new Error('there is one datacenter')
+      throw new Error('the benchmark has only one datacenter')
     },
     open: async () => {
-      throw new Error('there is one datacenter')
+      throw new Error('the benchmark has only one datacenter')
     },
     aliveServers: () => [],
     datacenters: () => ['dc1'],
@@ -133,7 +133,7 @@ async function fill(endpoints: Endpoints): Promise<void> {
   await endpoints.call(kvs.apply, KVSRequest.of({ Op: 'set', DirEnt }))
 }
 
-/** A server without an agent: its part of the API is not asked. */
+/** Stub agent: the benchmarks do not call the agent endpoints. */
 function noAgent(): AgentPort {
   const absent = (): never => {
     throw new Error('no agent')
@@ -181,7 +181,9 @@ function noAgent(): AgentPort {
 
 const WAKE_CHUNK = 128
 
-/** node:http with a flat header list and a ready buffer; `/park` waits for `release`. */
+/**
+ * Baseline server: node:http with a flat header list and a prebuilt body. Requests for `/park` block until `release`.
+ */
 class BareServer {
   headers: string[] = []
   body = Buffer.alloc(0)
@@ -206,7 +208,7 @@ class BareServer {
   }
 }
 
-/** A datagram socket that answers each message with the same bytes, under the message's ID. */
+/** Starts a UDP server that replies to every message with the same bytes and the message's ID. */
 async function startEcho(answer: () => Buffer): Promise<number> {
   const socket = createSocket('udp4')
   socket.on('message', (message, from) => {
@@ -225,7 +227,7 @@ async function main(): Promise<void> {
   const { open: endpoints, guarded } = await startEndpoints()
   await fill(endpoints)
   const base = { clock: systemClock, random: systemRandom, log: silentLogger, metrics: new Metrics(), endpoints }
-  // The load opens all connections before it asks anything.
+  // The load generator opens all connections before it sends any request.
   const limits = { pendingConnections: 10_000, headersTimeoutMs: 300_000 }
   const api = httpApi({ ...base, agent: noAgent(), maxConnectionsPerClient: 0, limits })
   const guardedApi = httpApi({ ...base, endpoints: guarded, agent: noAgent(), maxConnectionsPerClient: 0, limits })
@@ -293,5 +295,5 @@ async function main(): Promise<void> {
   })
 }
 
-// Only as a child process: whoever imports this file wants its types.
+// Runs only as a child process: other files import this one for its types.
 if (process.send !== undefined) await main()

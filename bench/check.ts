@@ -1,9 +1,9 @@
 /**
- * `npm run test:bench`: the short benchmarks, whose ratios to yardsticks of the same run are compared with those that were kept, and with
- * their goals. One that has fallen behind both by half, three times in a row, fails.
+ * `npm run test:bench`: runs the short benchmarks and compares their ratios to the baselines with the recorded ratios
+ * and with the goals. A benchmark fails if it is more than twice as bad as both, three times in a row.
  */
-import { askRelease } from './release.ts'
-import { asText, keptResults } from './report.ts'
+import { useReleaseBuild } from './release.ts'
+import { asText, recordedResults } from './report.ts'
 import type { BenchResult } from './result.ts'
 
 const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<readonly BenchResult[]> }>>> = {
@@ -15,8 +15,8 @@ const TRIES = 3
 const BEHIND = 2
 
 /**
- * How many times worse a result is than the one that was kept, or than its goal where that is easier; undefined where there is
- * nothing to compare.
+ * Returns how many times worse a result is than the recorded result or its goal, whichever is more lenient; undefined
+ * if there is nothing to compare with.
  */
 function timesWorse({ question, ratio, goal }: BenchResult, kept: readonly BenchResult[]): number | undefined {
   const before = kept.find((result) => result.question === question)?.ratio
@@ -25,8 +25,8 @@ function timesWorse({ question, ratio, goal }: BenchResult, kept: readonly Bench
   return 'ratioAtLeast' in goal ? Math.min(before, goal.ratioAtLeast) / ratio : undefined
 }
 
-await askRelease()
-const all = keptResults()
+await useReleaseBuild()
+const all = recordedResults()
 let [passed, failed] = [0, 0]
 for (const [name, load] of Object.entries(BENCHMARKS)) {
   const kept = all[name]?.results ?? []
@@ -40,9 +40,7 @@ for (const [name, load] of Object.entries(BENCHMARKS)) {
     behind = results.filter((result) => still(result) && (timesWorse(result, kept) ?? 0) > BEHIND)
   }
   for (const result of behind) {
-    process.stdout.write(
-      `✖ ${result.question}: ${timesWorse(result, kept)?.toFixed(1)} times worse than it has to be\n`,
-    )
+    process.stdout.write(`✖ ${result.question}: ${timesWorse(result, kept)?.toFixed(1)} times worse than expected\n`)
   }
   failed += behind.length
   passed += results.filter((result) => timesWorse(result, kept) !== undefined).length - behind.length

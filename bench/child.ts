@@ -1,5 +1,5 @@
 /**
- * Starts bench/catalog-server.ts and talks with it: ports, commands, and the CPU time it used for a piece of work.
+ * Starts and controls bench/catalog-server.ts: its ports, its commands, and the CPU time that it uses for a workload.
  */
 import { type ChildProcess, fork } from 'node:child_process'
 import type { Command, Report } from './catalog-server.ts'
@@ -70,7 +70,7 @@ function next(child: ChildProcess): Promise<Report> {
     }
     const onExit = (code: number | null) => {
       child.off('message', onMessage)
-      reject(new Error(`the server ended with ${code}`))
+      reject(new Error(`the server exited with ${code}`))
     }
     child.once('message', onMessage)
     child.once('exit', onExit)

@@ -1,8 +1,8 @@
 /**
- * What a DNS answer costs: CPU of the server per A and per SRV answer of a service with 25 instances.
+ * DNS benchmark: server CPU time per A response and per SRV response for a service with 25 instances.
  *
- * Yardstick: a bare UDP socket in the same process that sends the same bytes back. Ours and bare are loaded in turn,
- * three times, and the medians compared.
+ * Baseline: a plain UDP socket in the same process that replies with the same bytes. Hanse and the baseline are loaded
+ * alternately, three times each, and the medians are compared.
  */
 import { createSocket, type Socket } from 'node:dgram'
 import { Child, median } from './child.ts'
@@ -11,13 +11,13 @@ import { type BenchResult, benchResult } from './result.ts'
 const IN_FLIGHT = 64
 const RUN_MS = 700
 const ROUNDS = 3
-/** A lost datagram is asked again after this. */
+/** Timeout after which lost queries are sent again. */
 const LOST_MS = 250
 
 const TYPE_A = 1
 const TYPE_SRV = 33
 
-/** A question with EDNS of 1232 bytes, as resolvers send it. */
+/** Builds a query with an EDNS buffer size of 1232 bytes, as resolvers send it. */
 export function query(name: string, type: number): Buffer {
   const labels = name.split('.').map((label) => Buffer.concat([Buffer.from([label.length]), Buffer.from(label)]))
   const tail = Buffer.from([0, 0, type, 0, 1, 0, 0, 41, 0x04, 0xd0, 0, 0, 0, 0, 0, 0])
@@ -40,7 +40,10 @@ async function one(port: number, message: Buffer): Promise<Buffer> {
   return bytes
 }
 
-/** Keeps some questions under way until the time is over. @returns how many answers came */
+/**
+ * Keeps `inFlight` queries outstanding for `runMs`.
+ * @returns the number of responses
+ */
 export async function load(port: number, message: Buffer, runMs: number, inFlight = IN_FLIGHT): Promise<number> {
   const socket = await bound()
   let answers = 0

@@ -1,9 +1,10 @@
 /**
- * What a call pays for Hanse's configuration of Envoy: web calls api of another datacenter by HTTP through four Envoys, from sidecar
- * to gateway to gateway to sidecar, under intentions.
+ * Overhead of Hanse's Envoy configuration: web calls api in another datacenter over HTTP through four Envoys (sidecar,
+ * gateway, gateway, sidecar), with intentions enforced.
  *
- * Yardstick: four more of the same Envoys that a file tells the least that does the same (static-envoys.ts), with certificates of the
- * same kind. Both are asked in turn for short times, since machines change their mind. Needs HANSE_ENVOY, the path of an Envoy.
+ * Baseline: four more Envoys of the same build with a minimal static configuration (static-envoys.ts) and the same kind
+ * of certificates. The two chains are loaded alternately in short rounds, because machine speed drifts. Requires
+ * HANSE_ENVOY, the path of an Envoy binary.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -23,13 +24,13 @@ const WARM_MS = 5_000
 const RUN_MS = 2_000
 const ROUNDS = 15
 
-/** What one round of requests found. */
+/** Result of one round of requests. */
 interface Round {
   readonly perSecond: number
   readonly p99Ms: number
 }
 
-/** Asks on all connections for a time, one request after the other on each. */
+/** Sends requests on all connections for `runMs`, one at a time per connection. */
 async function ask(connections: readonly Connection[], runMs: number): Promise<Round> {
   const beginMs = performance.now()
   const tookMs: number[] = []
@@ -59,7 +60,7 @@ export async function run(): Promise<readonly BenchResult[]> {
     const words = ['-c', file, '--concurrency', '1', '--disable-hot-restart', '--log-level', 'warning']
     const program = programs.start(name, [ENVOY, ...words])
     await eventually(`${name} listens`, async () => {
-      if (!program.running) throw new Error(`it ended:\n${program.output.slice(-2_000)}`)
+      if (!program.running) throw new Error(`the process exited:\n${program.output.slice(-2_000)}`)
       for (const connection of await open(port, '/', 1)) connection.close()
     })
   }

@@ -1,8 +1,8 @@
 /**
- * Writers that put directly into etcd, in batches, in a process of their own as the writers of a server are: each message
- * says how many of them and for how long, and is answered with how many puts were done.
+ * Baseline writers that send batched puts directly to etcd from a separate process, as a server does. Each IPC message
+ * specifies the number of writers and the duration; the reply is the number of completed puts.
  *
- * Arguments: the endpoints, separated by commas, and a name that no other such process has.
+ * Arguments: the comma-separated endpoints, and a name that is unique among these processes.
  */
 import { BareWriter, bareClient } from '../src/store/etcd/testing/bare-fixture.ts'
 
@@ -12,7 +12,7 @@ export interface Order {
   readonly valueBytes: number
 }
 
-/** @returns how many puts were done */
+/** @returns the number of completed puts */
 export async function putThrough(client: BareWriter, { writers, runMs, valueBytes }: Order): Promise<number> {
   const end = performance.now() + runMs
   let count = 0
@@ -26,7 +26,7 @@ export async function putThrough(client: BareWriter, { writers, runMs, valueByte
   return count
 }
 
-// Only as a child process: whoever imports this file wants what is above.
+// Runs only as a child process: other files import this one for its exports.
 if (process.send !== undefined && process.argv[1] === import.meta.filename) {
   const [endpoints = '', name = ''] = process.argv.slice(2)
   const client = new BareWriter(bareClient(endpoints.split(',')), name)

@@ -1,13 +1,15 @@
 /**
- * Three servers over an etcd of three members, all on this machine: durable `PUT /v1/kv` with 64 connections, and with
- * so few that the cores are not the limit; and how long after its answer another server has a write.
+ * Three servers on a three-member etcd cluster, all on this machine. Measures the throughput of durable `PUT /v1/kv`
+ * with 64 connections and with so few that CPU is not the limit, and the delay until an acknowledged write is visible
+ * on another server.
  *
- * Yardstick of the writes: puts of the same size by the same client, batched as the servers batch them: by three processes,
- * each with a third of the writers. Beside it the same in one process, where all three batch in step, so that etcd has three
- * batches at a time to agree on, which servers cannot do. All are measured in turn, several times: machines change their mind.
+ * Write baseline: puts of the same size through the same etcd client, batched as the servers batch them, from three
+ * processes with a third of the writers each. A second baseline runs all three in one process, where they batch in
+ * lockstep, so that etcd commits three batches at once, which separate servers cannot achieve. All variants are
+ * measured alternately, several times, because machine speed drifts.
  *
- * Yardstick of the waiting: a watch of the same client at another member. Needs etcd: HANSE_ETCD, as for the tests in
- * test/etcd/.
+ * Delay baseline: a watch through the same client on another etcd member. Requires etcd in HANSE_ETCD, like the tests
+ * in test/etcd/.
  */
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
@@ -25,8 +27,8 @@ const NAMES = ['s1', 's2', 's3']
 const WRITERS = 64
 const FEW_WRITERS = [3, 12]
 /**
- * Servers are measured as they are in operation: with their code compiled. With seven processes on two cores that takes
- * so long; after half of it writes are still a fifth slower.
+ * Warm-up, so that the servers are measured with JIT-compiled code, as in production. Seven processes on two cores need
+ * this long; after half the time, writes are still a fifth slower.
  */
 const SERVERS_WARM_MS = 40_000
 const WARM_MS = 5_000
@@ -37,10 +39,10 @@ const PAUSE_MS = 10
 
 const from = (endpoints: readonly string[], at: number) => [...endpoints.slice(at), ...endpoints.slice(0, at)]
 
-/** How many of the writers each of the three has. */
+/** Distributes the writers among the three servers. */
 const shares = (writers: number) => NAMES.map((_, at) => Math.floor((writers + NAMES.length - 1 - at) / NAMES.length))
 
-/** Puts per second, by whatever does its share of an order at each of the three places. */
+/** Runs the writers, distributed among three clients, and returns the puts per second. */
 type Putting = (writers: number, runMs: number) => Promise<number>
 
 function byPlaces(place: (at: number, order: Order) => Promise<number>): Putting {
@@ -93,7 +95,10 @@ async function throughServers(servers: Servers, writers: number, runMs: number):
   return perSecond
 }
 
-/** How long after a write was answered by the first server the second one tells it. */
+/**
+ * Measures the delay from the first server's acknowledgement of a write until a blocking query on the second server
+ * returns it.
+ */
 async function sightings(servers: Servers): Promise<readonly number[]> {
   const [writer = '', reader = ''] = NAMES
   const path = '/v1/kv/seen'
@@ -137,7 +142,10 @@ function quantile(values: readonly number[], share: number): number {
   return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? Number.NaN
 }
 
-/** Each of them in turn, so often. @returns the median of each */
+/**
+ * Runs the measurements alternately for `rounds` rounds.
+ * @returns the median of each measurement
+ */
 async function measured(rounds: number, each: readonly (() => Promise<number>)[]): Promise<readonly number[]> {
   const all = each.map(() => [] as number[])
   for (let round = 0; round < rounds; round++) {
@@ -180,7 +188,7 @@ export async function run(): Promise<BenchResult[]> {
       const puts = await writes(servers, cluster.endpoints)
       const seen = await sightings(servers)
       const bare = await bareSightings(cluster.endpoints)
-      // What is not measurable is not better than this.
+      // Shorter delays are not measurable, so they count as 0.1 ms.
       const bareMs = (share: number) => Math.max(0.1, quantile(bare, share))
       const sight =
         'time from a write’s response until it is visible on another server; baseline: a watch at another member'

@@ -6,7 +6,7 @@ import { Agent, request } from 'node:http'
 const NODES = 1000
 const INSTANCES = 5500
 const SERVICES = 200
-/** service-000 has this many, the others share the rest. */
+/** Instances of service-000; the other services share the rest. */
 const LARGE = 500
 const SMALL = 25
 const WRITERS = 32
@@ -21,7 +21,9 @@ function put(agent: Agent, port: number, path: string, body: string): Promise<vo
     out.on('response', (response) => {
       response.resume()
       response.on('end', () =>
-        response.statusCode === 200 ? resolve() : reject(new Error(`PUT ${path} was answered ${response.statusCode}`)),
+        response.statusCode === 200
+          ? resolve()
+          : reject(new Error(`PUT ${path} returned status ${response.statusCode}`)),
       )
     })
     out.end(body)

@@ -1,8 +1,9 @@
 /**
- * The two ends of connections through a gateway, each a process of its own, so that nothing but the gateway counts: `server` answers
- * a ClientHello as a TLS server would, in length, and then sends back all that it gets; `client` is told by messages what to send.
+ * Client and server for connections through a gateway, each in a separate process so that only the gateway is measured.
+ * `server` replies to a ClientHello with as many bytes as a TLS server would, and then echoes all input; `client` takes
+ * its commands over IPC.
  *
- * Behind the ClientHello bytes only look like TLS: gateways do not read them.
+ * Only the ClientHello is real TLS: gateways do not read the bytes that follow it.
  */
 import { randomFillSync } from 'node:crypto'
 import { once } from 'node:events'
@@ -10,37 +11,42 @@ import { connect, createServer, type Socket } from 'node:net'
 import { duplexPair } from 'node:stream'
 import { connect as connectTls } from 'node:tls'
 
-/** What a client is to do; it answers with how many connections it made, or how many bytes went through, there and back together. */
+/**
+ * Command for the client. The reply is the number of connections made, or the bytes transferred in both directions
+ * together.
+ */
 export type Order = { readonly port: number; readonly servername: string } & (
   | { readonly kind: 'connections'; readonly count: number }
   | { readonly kind: 'bytes'; readonly count: number }
 )
 
 const LOOPBACK = '127.0.0.1'
-/** The first flight of a server with a chain of two certificates, and what a client with a certificate answers. */
+/**
+ * Sizes of the first flight of a server with a two-certificate chain, and of the reply of a client with a certificate.
+ */
 const SERVER_FLIGHT = Buffer.alloc(2_500, 's')
 const CLIENT_FLIGHT = Buffer.alloc(1_500, 'c')
-/** Where the random bytes of a hello begin: after the headers of record and message, and the version. */
+/** Offset of the random bytes in a ClientHello: after the record header, the message header and the version. */
 const RANDOM_AT = 5 + 4 + 2
 const RANDOM_BYTES = 32
-/** Clients that connect at a time, and connections that carry bytes. */
+/** Number of concurrent connection attempts, and of connections that transfer data. */
 const CONNECTING = 16
 const CARRYING = 8
 const CHUNK = Buffer.alloc(64 * 1024, 'b')
-/** What one connection has under way at most. */
+/** Maximum bytes in flight per connection. */
 const WINDOW_BYTES = 16 * CHUNK.length
 
-/** What a TLS client says first. */
+/** Captures the ClientHello of a real TLS client. */
 async function recordedHello(servername: string): Promise<Buffer> {
   const [inside, outside] = duplexPair()
   const client = connectTls({ socket: inside, servername })
   const [hello]: Buffer[] = await once(outside, 'data')
   client.destroy()
-  if (!hello) throw new Error('the client said nothing')
+  if (!hello) throw new Error('the TLS client sent no ClientHello')
   return hello
 }
 
-/** Connects and shakes hands. */
+/** Connects and performs the simulated handshake. */
 async function shaken(port: number, hello: Buffer): Promise<Socket> {
   const own = Buffer.from(hello)
   randomFillSync(own, RANDOM_AT, RANDOM_BYTES)

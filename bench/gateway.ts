@@ -1,9 +1,9 @@
 /**
- * What the mesh gateway costs: CPU for each GB that it passes on, and for each new connection, from the client's hello to the end.
+ * Mesh gateway benchmark: CPU time per forwarded GB, and per new connection from the ClientHello to the close.
  *
- * Yardstick: HAProxy, which reads the server name and passes bytes on as the gateway does, with one thread and else as it is: it does
- * not have the kernel splice connections. Both lead to the same server and are loaded in turn. Needs HANSE_HAPROXY, the path of an
- * HAProxy.
+ * Baseline: HAProxy, which routes by SNI and forwards bytes as the gateway does, with one thread and otherwise default
+ * settings (no kernel splicing). Both forward to the same server and are loaded alternately. Requires HANSE_HAPROXY,
+ * the path of an HAProxy binary.
  */
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
@@ -24,7 +24,7 @@ const HAPROXY = process.env.HANSE_HAPROXY
 const LOOPBACK = '127.0.0.1'
 const ROUNDS = 9
 const GB = 1e9
-/** Of one round; and before all of them, since a gateway that has run for a while has its code compiled. */
+/** Load per round, and warm-up load so that the gateway is measured with JIT-compiled code. */
 const LOADS = { bytes: GB / 2, connections: 2_000 } as const
 const WARM = { bytes: GB / 2, connections: 15_000 } as const
 
@@ -46,14 +46,20 @@ backend service
   server one ${LOOPBACK}:${to}
 `
 
-/** Starts one of the ends. @returns it with its first message */
+/**
+ * Starts the client or the server of gateway-ends.ts.
+ * @returns the process and its first message
+ */
 async function end(role: string): Promise<{ readonly child: ChildProcess; readonly said: number }> {
   const child = fork(new URL('./gateway-ends.ts', import.meta.url), [role])
   const [said] = await once(child, 'message')
   return { child, said }
 }
 
-/** Registers what the server end is for the mesh: a sidecar of a service. @returns the name by which gateways know it */
+/**
+ * Registers the test server as the sidecar of a service.
+ * @returns the SNI by which gateways route to it
+ */
 async function register(server: ServerProcess, port: number): Promise<string> {
   const Service = {
     ...{ Kind: 'connect-proxy', Service: 'api-sidecar-proxy', Port: port },
@@ -66,14 +72,14 @@ async function register(server: ServerProcess, port: number): Promise<string> {
 }
 
 export async function run(): Promise<readonly BenchResult[]> {
-  if (!HAPROXY) throw new Error('HANSE_HAPROXY has to be the path of an HAProxy')
+  if (!HAPROXY) throw new Error('HANSE_HAPROXY must be the path of an HAProxy binary')
   const folder = mkdtempSync(join(tmpdir(), 'hanse-bench-'))
   const programs = new Programs()
   const server = await ServerProcess.start({ connect: { enabled: true } })
   const [ours = 0, bare = 0] = await freePorts(2)
   const ends = [await end('server'), await end('client')] as const
   const [{ said: to }, { child: client }] = ends
-  const isGone = once(client, 'exit').then(() => Promise.reject(new Error('the client has ended')))
+  const isGone = once(client, 'exit').then(() => Promise.reject(new Error('the client exited')))
   isGone.catch(() => undefined)
   try {
     const servername = await register(server, to)
@@ -90,7 +96,7 @@ export async function run(): Promise<readonly BenchResult[]> {
       { port: bare, program: programs.start('haproxy', [HAPROXY, '-db', '-f', config]) },
     ]
     for (const { program, port } of proxies) await listening(program, port)
-    /** CPU for one piece of what is asked for. */
+    /** Measures the proxy's CPU time per byte or per connection. */
     const cost = async (
       { program, port }: (typeof proxies)[number],
       kind: Order['kind'],
@@ -132,7 +138,7 @@ export async function run(): Promise<readonly BenchResult[]> {
 
 async function listening(program: Program, port: number): Promise<void> {
   await eventually(`${program.name} listens`, async () => {
-    if (!program.running) throw new Error(`it ended:\n${program.output.slice(-2_000)}`)
+    if (!program.running) throw new Error(`the process exited:\n${program.output.slice(-2_000)}`)
     const socket = connect(port, LOOPBACK)
     await once(socket, 'connect')
     socket.destroy()

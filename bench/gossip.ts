@@ -1,9 +1,9 @@
 /**
- * Whether a server still answers the probes of its LAN while its HTTP API is saturated: share answered within memberlist's
- * 500 ms, and the slowest answer.
+ * Checks that a server still acknowledges LAN gossip probes while its HTTP API is saturated: the share acknowledged
+ * within memberlist's 500 ms timeout, and the slowest ack.
  *
- * Yardstick: the same server, idle, in the same run. Probes are pings in memberlist's own bytes over UDP, from here; the
- * load comes from a process of its own (http-loader.ts).
+ * Baseline: the same server, idle, in the same run. This process sends the probes as memberlist pings over UDP; a
+ * separate process generates the load (http-loader.ts).
  */
 import { type ChildProcess, fork } from 'node:child_process'
 import { createSocket, type Socket } from 'node:dgram'
@@ -17,7 +17,7 @@ const PROBES = 400
 const PROBE_EVERY_MS = 20
 /** memberlist's LAN probe timeout. */
 const ANSWER_WITHIN_MS = 500
-/** After the last probe, for answers that are late. */
+/** Time to wait for late acks after the last probe. */
 const LATE_MS = 2_000
 const LOAD_WARM_UP_MS = 1_000
 const SHARE_GOAL_PERCENT = 100
@@ -38,7 +38,7 @@ interface Probed {
   readonly worstMs: number
 }
 
-/** The messages of a packet: an answer may be compressed, and share its packet with gossip. */
+/** Extracts the messages of a packet: an ack may be compressed and may share its packet with gossip. */
 function unfold(packet: Buffer): readonly Buffer[] {
   switch (packet[0]) {
     case HAS_CRC:
@@ -61,7 +61,7 @@ function unfold(packet: Buffer): readonly Buffer[] {
   }
 }
 
-/** Numbers of the pings that a packet answers. */
+/** Returns the sequence numbers of the pings that a packet acknowledges. */
 function answered(packet: Buffer): readonly number[] {
   const acks = unfold(packet).filter((message) => message[0] === ACK)
   return acks.map((message) => decode(Ack, message.subarray(1)).SeqNo)
@@ -74,7 +74,7 @@ async function udpSocket(): Promise<Socket> {
   return socket
 }
 
-/** Sends probes at a steady pace. One without an answer counts as answered when we stop waiting. */
+/** Sends probes at a steady rate. An unacknowledged probe is counted with a latency of `LATE_MS`. */
 async function probe(port: number): Promise<Probed> {
   const socket = await udpSocket()
   const sentMs: number[] = []
@@ -106,7 +106,10 @@ async function startLoad(port: number): Promise<ChildProcess> {
   return child
 }
 
-/** Asks the loader to stop. @returns the HTTP answers it got per second */
+/**
+ * Stops the load generator.
+ * @returns the HTTP responses it received per second
+ */
 async function stopLoad(child: ChildProcess): Promise<number> {
   const report = once(child, 'message')
   child.send('stop')
@@ -117,7 +120,7 @@ async function stopLoad(child: ChildProcess): Promise<number> {
 }
 
 export async function run(): Promise<readonly BenchResult[]> {
-  // Further threads would take the load off the main one, and end the connections that they are to get.
+  // Worker threads would take load off the main thread, and would close connections in order to take them over.
   const server = await ServerProcess.start({ performance: { reader_threads: 0 } })
   try {
     await fillServer(server.httpPort)

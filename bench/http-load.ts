@@ -1,20 +1,20 @@
 /**
- * Load for HTTP servers: keep-alive connections on bare sockets, one request at a time on each.
+ * HTTP load generator: keep-alive connections on raw sockets, with one request at a time per connection.
  *
- * Reads just enough of an answer to know where it ends, so that the client's work does not hide the server's.
+ * Parses only enough of a response to find its end, so that the client's work does not mask the server's.
  */
 import { connect, type Socket } from 'node:net'
 
 const HEAD_END = Buffer.from('\r\n\r\n')
 const LENGTH = Buffer.from('\r\nContent-Length: ')
-/** As Envoy writes it. */
+/** Envoy writes header names in lower case. */
 const LENGTH_SMALL = Buffer.from('\r\ncontent-length: ')
 const [ZERO = 0, NINE = 0] = Buffer.from('09')
 
-/** What is asked: the same each time, or another thing each time. */
+/** A fixed request, or a function that returns a new request each time. */
 export type Question = Buffer | (() => Buffer)
 
-const ended = () => new Error('the server has ended a connection that is still asked on')
+const ended = () => new Error('the server closed a connection that is still in use')
 
 export class Connection {
   readonly #socket: Socket
@@ -31,7 +31,7 @@ export class Connection {
     socket.once('end', () => this.#fail?.(ended()))
   }
 
-  /** Sends the request; resolves when its answer is complete, and rejects when the server ends the connection before. */
+  /** Sends the request. Resolves when the response is complete; rejects if the server closes the connection first. */
   ask(): Promise<void> {
     return new Promise((resolve, reject) => {
       if (this.#socket.readableEnded) throw ended()
@@ -62,11 +62,11 @@ export class Connection {
   }
 }
 
-/** The length of the body, as the head says it. */
+/** Parses the Content-Length header. */
 function lengthIn(received: Buffer): number {
   let at = received.indexOf(LENGTH)
   if (at === -1) at = received.indexOf(LENGTH_SMALL)
-  if (at === -1) throw new Error(`an answer without its length: ${received.toString('latin1', 0, 200)}`)
+  if (at === -1) throw new Error(`response without Content-Length: ${received.toString('latin1', 0, 200)}`)
   let length = 0
   for (at += LENGTH.length; ; at++) {
     const digit = received[at] ?? 0
@@ -75,7 +75,7 @@ function lengthIn(received: Buffer): number {
   }
 }
 
-/** The bytes of a request without a body, or with one. */
+/** Serializes a request with an optional body. */
 export function requestBytes(method: string, path: string, body: Buffer = Buffer.alloc(0)): Buffer {
   const length = body.length === 0 ? '' : `Content-Length: ${body.length}\r\n`
   const head = `${method} ${path} HTTP/1.1\r\nHost: 127.0.0.1\r\nUser-Agent: bench\r\n${length}\r\n`
@@ -85,7 +85,7 @@ export function requestBytes(method: string, path: string, body: Buffer = Buffer
 /** The size of the values that writers put. */
 export const PUT_BYTES = 300
 
-/** Puts of a writer to its own key, each of another value: what is there already would not be written. */
+/** Generates PUTs to a writer's own key. Each has a new value, because the server skips writes that change nothing. */
 export function putOf(writer: number): () => Buffer {
   const request = requestBytes('PUT', `/v1/kv/key/${writer}`, Buffer.alloc(PUT_BYTES, 'x'))
   const at = request.length - PUT_BYTES
@@ -96,7 +96,7 @@ export function putOf(writer: number): () => Buffer {
   }
 }
 
-/** Opens connections to a port on loopback that all get a path. */
+/** Opens loopback connections that all send GET requests for `path`. */
 export function open(port: number, path: string, count: number): Promise<Connection[]> {
   const request = requestBytes('GET', path)
   return openFor(
@@ -105,7 +105,7 @@ export function open(port: number, path: string, count: number): Promise<Connect
   )
 }
 
-/** Opens a connection for each question, some at a time. */
+/** Opens one connection per request, in batches. */
 export async function openFor(port: number, requests: readonly Question[]): Promise<Connection[]> {
   const connections: Connection[] = []
   while (connections.length < requests.length) {
@@ -122,7 +122,10 @@ export async function openFor(port: number, requests: readonly Question[]): Prom
   return connections
 }
 
-/** Asks on every connection until the time is over. @returns how many answers came */
+/**
+ * Sends requests on every connection for `runMs`.
+ * @returns the number of responses
+ */
 export async function load(connections: readonly Connection[], runMs: number): Promise<number> {
   const end = performance.now() + runMs
   let answers = 0

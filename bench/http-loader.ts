@@ -1,8 +1,9 @@
 /**
- * Saturates a server's HTTP API from a process of its own, until told to stop: the port is its argument. Says `ready`,
- * and at the end how many answers came per second.
+ * Saturates a server's HTTP API from a separate process until the parent stops it. Takes the port as its argument,
+ * reports `ready`, and finally reports the responses per second.
  *
- * Half of the connections ask for a list of 500 instances, half for one that has to be filtered anew each time.
+ * Half of the connections request a list of 500 instances; the other half request a list that must be filtered again
+ * each time.
  */
 import { LARGE_SERVICE } from './fill-server.ts'
 import { type Connection, load, open } from './http-load.ts'

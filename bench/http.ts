@@ -1,9 +1,9 @@
 /**
- * What HTTP answers cost: CPU of the server per answer, for instances of a service, the list of services, a key, and for
- * waking 5,000 watchers of one service by one change; 1,000 nodes, 5,500 instances, 200 services.
+ * HTTP benchmark: server CPU time per response for a service's instances, the service list and a key, and for waking
+ * 5,000 blocking queries on one service with one change. The catalog has 1,000 nodes, 5,500 instances and 200 services.
  *
- * Yardstick: bare node:http in the same process sending the same bytes under the same headers. Ours and bare are loaded
- * in turn, three times, and the medians compared.
+ * Baseline: plain node:http in the same process, sending the same headers and body. Hanse and the baseline are loaded
+ * alternately, three times each, and the medians are compared.
  */
 import { request } from 'node:http'
 import { Child, median } from './child.ts'
@@ -71,7 +71,7 @@ async function question(child: Child, { name, path, ratioAtMost }: (typeof QUEST
   return benchResult(what, 'µs', median(costs.ours), median(costs.bare), { ratioAtMost })
 }
 
-/** Parks all connections, wakes them, and waits for the last answer. */
+/** Sends a blocking request on every connection, wakes them all, and waits for the last response. */
 async function wake(child: Child, connections: readonly Connection[], trigger: () => Promise<unknown>) {
   const answers = connections.map((connection) => connection.ask())
   await parked(child, connections.length)
@@ -85,7 +85,7 @@ async function wake(child: Child, connections: readonly Connection[], trigger: (
   return { cpuUsEach: cpuUs / connections.length, tookMs }
 }
 
-/** Waits until the server has read so many requests, and none is left of those before. */
+/** Waits until exactly `count` requests are blocked on the server, so that none is left from an earlier round. */
 async function parked(child: Child, count: number): Promise<void> {
   for (;;) {
     const report = await child.command({ kind: 'waiting' })

@@ -1,8 +1,8 @@
 /**
- * What three servers cost that nobody asks anything, each with a member of etcd beside it, as the chart runs them: CPU and
- * anonymous memory, once the start is over and its garbage is collected.
+ * Idle cost of three servers, each with a managed etcd member, as the chart runs them: CPU and anonymous memory after
+ * startup has finished and its garbage has been collected.
  *
- * Yardstick: three members of etcd alone, at the same time. Needs etcd: HANSE_ETCD, as for the tests in test/etcd/.
+ * Baseline: three etcd members alone, at the same time. Requires etcd in HANSE_ETCD, like the tests in test/etcd/.
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { EtcdCluster } from '../test/support/etcd.ts'
@@ -16,7 +16,7 @@ const CPU_GOAL_PERCENT = 4
 const MEMORY_GOAL_MIB = 200
 const BYTES_PER_MIB = 2 ** 20
 
-/** As the chart sets them, but for what needs other clusters. */
+/** The chart's settings, except those that need other clusters. */
 const SETTINGS = {
   log_level: 'info',
   connect: { enabled: true },
@@ -54,7 +54,7 @@ export async function run(): Promise<readonly BenchResult[]> {
   }
 }
 
-/** CPU that each of these groups of processes takes in the same minute. */
+/** Measures the CPU usage of each process group during the same minute. */
 async function percentsOf(groups: readonly (readonly number[])[]): Promise<readonly number[]> {
   const used = () => groups.map((pids) => sumOf(pids, cpuUsOf))
   const [before, startedMs] = [used(), performance.now()]

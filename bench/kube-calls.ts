@@ -1,6 +1,6 @@
 /**
- * Runs in a pod: calls a URL again and again, each time by a new connection, and prints when calls begin to end otherwise, with the
- * time.
+ * Runs in a pod and calls a URL repeatedly, each time on a new connection. Prints a timestamp and the outcome whenever
+ * the outcome changes.
  */
 import { get } from 'node:http'
 

@@ -1,6 +1,6 @@
 /**
- * A datacenter in a Kubernetes cluster as its benchmark asks it: through one `kubectl proxy`, so that a question costs neither a
- * process nor a login, and what is measured is the cluster's time and not that of tools.
+ * Benchmark access to a datacenter on Kubernetes. All requests go through one `kubectl proxy`, so that they need
+ * neither a new process nor a login, and the measurements reflect the cluster and not the tools.
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,10 +8,10 @@ import type { Clusters } from '../test/kube/clusters.ts'
 import { Installation } from '../test/kube/installation.ts'
 import { eventually } from '../test/support/eventually.ts'
 
-/** Who waits longer for an answer asks again. */
+/** Timeout after which a request fails and the caller retries. */
 const ANSWER_MS = 2_000
 const MERGE = 'application/merge-patch+json'
-/** CPU time in ns or µs, then anonymous memory, with control groups of version 1 or 2. */
+/** Prints the CPU time in ns, then the anonymous memory, under cgroup v1 or v2. */
 const USAGE = `cd /sys/fs/cgroup; if [ -d cpuacct ]; then cat cpuacct/cpuacct.usage; sed -n "s/^total_rss //p" memory/memory.stat
   else sed -n "s/^usage_usec \\(.*\\)/\\1000/p" cpu.stat; sed -n "s/^anon //p" memory.stat; fi`
 
@@ -25,7 +25,7 @@ export interface Pod {
   readonly status: { readonly conditions?: readonly { readonly type: string; readonly status: string }[] }
 }
 
-/** Of all pods, by their UID. */
+/** Resource usage of the pods; CPU time is keyed by pod UID. */
 export interface Usage {
   readonly cpuSeconds: ReadonlyMap<string, number>
   readonly anonymousMib: number
@@ -37,7 +37,7 @@ export const isReady = ({ metadata, status }: Pod): boolean =>
 
 export const componentOf = ({ metadata }: Pod): string => metadata.labels.component ?? ''
 
-/** CPU time that pods took between two looks; one that is new began at nothing. */
+/** CPU time that the pods used between two samples. A new pod starts at zero. */
 export function cpuBetween(before: Usage, after: Usage): number {
   return [...after.cpuSeconds].reduce((sum, [uid, used]) => sum + used - (before.cpuSeconds.get(uid) ?? 0), 0)
 }
@@ -61,7 +61,7 @@ export class KubeDatacenter {
     let origin = ''
     await eventually('kubectl proxy listens', () => {
       const [, address] = /on (127\.0\.0\.1:\d+)/.exec(readFileSync(join(clusters.folder, said), 'utf8')) ?? []
-      if (address === undefined) throw new Error('it has not said where')
+      if (address === undefined) throw new Error('kubectl proxy has not printed its address')
       origin = `http://${address}`
     })
     return new KubeDatacenter(clusters, new Installation(clusters, context), proxy, origin)
@@ -71,7 +71,10 @@ export class KubeDatacenter {
     process.kill(this.#proxy)
   }
 
-  /** An object or a list of the cluster's API, by its path. @throws for any other answer than a good one */
+  /**
+   * Sends a request to the Kubernetes API.
+   * @throws unless the status is 2xx
+   */
   async kube<T>(method: string, path: string, body?: object): Promise<T> {
     const headers = { 'Content-Type': method === 'PATCH' ? MERGE : 'application/json' }
     const response = await fetch(`${this.#origin}${path}`, {
@@ -84,7 +87,10 @@ export class KubeDatacenter {
     return JSON.parse(text)
   }
 
-  /** What its first server answers. @throws for any other answer than a good one, and for none in time */
+  /**
+   * Sends a GET request to the datacenter's first server.
+   * @throws on a timeout, or unless the status is 2xx
+   */
   async consul(path: string, token = ''): Promise<Buffer> {
     const server = `/api/v1/namespaces/consul/pods/https:consul-server-0:8501/proxy/v1/${path}`
     const options = { headers: { 'X-Consul-Token': token }, signal: AbortSignal.timeout(ANSWER_MS) }
@@ -98,7 +104,7 @@ export class KubeDatacenter {
     return (await this.kube<{ readonly items: readonly Pod[] }>('GET', '/api/v1/namespaces/consul/pods')).items
   }
 
-  /** @returns the UIDs of those that end now */
+  /** @returns the UIDs of the deleted pods */
   async deletePods(component: string, atMost = Number.POSITIVE_INFINITY): Promise<readonly string[]> {
     const found = (await this.pods()).filter((pod) => componentOf(pod) === component).slice(0, atMost)
     await Promise.all(
@@ -107,7 +113,7 @@ export class KubeDatacenter {
     return found.map(({ metadata }) => metadata.uid)
   }
 
-  /** @param component - only its pods count */
+  /** @param component - restricts the result to this component's pods */
   async usage(component?: string): Promise<Usage> {
     const pods = (await this.pods()).filter((pod) => component === undefined || componentOf(pod) === component)
     const used = pods.map(({ metadata }) => {

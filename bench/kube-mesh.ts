@@ -1,9 +1,9 @@
 /**
- * Pods of two real Kubernetes clusters that call each other: how soon a new one is called, how soon an intention is in force, and what a
- * sidecar takes.
+ * Mesh benchmark on two real Kubernetes clusters: the time until a new pod receives calls, the time until an intention
+ * is enforced, and the memory of a sidecar.
  *
- * Yardstick of the times: Consul 1.21 with its chart 0.49.8 on such clusters; of the memory: the same Envoy with the least
- * configuration, in a pod beside. Needs clusters: run by `npm run bench:kube -- kube-mesh`.
+ * Baseline for the times: Consul 1.21 with its chart 0.49.8 on such clusters. Baseline for the memory: the same Envoy
+ * with a minimal configuration in another pod. Requires clusters: run it with `npm run bench:kube -- kube-mesh`.
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -26,7 +26,7 @@ const PODS = '/api/v1/namespaces/default/pods?labelSelector=app%3Dapi'
 const CONSUL = { newPodS: 7.7, intentionS: 0.6 }
 const BARE_ENVOY = 'bare-envoy'
 
-/** The calls of a pod, which go on until it is stopped. */
+/** Calls that a pod makes continuously until it is stopped. */
 class Calls {
   readonly #file: string
 
@@ -38,14 +38,17 @@ class Calls {
     this.#file = join(clusters.folder, 'calls.txt')
   }
 
-  /** When calls began to end like this, if they do so now. @returns milliseconds since 1970 */
+  /**
+   * Waits until the calls have this outcome.
+   * @returns the time of the first such call, in milliseconds since the epoch
+   */
   async since(end: 'answered' | 'refused'): Promise<number> {
     let sinceMs = 0
     await eventually(
       `calls are ${end}`,
       () => {
         const [time = '', found] = readFileSync(this.#file, 'utf8').trim().split('\n').at(-1)?.split(' ') ?? []
-        if (found !== end) throw new Error(`they are ${found}`)
+        if (found !== end) throw new Error(`calls are still ${found}`)
         sinceMs = Number(time)
       },
       WAIT,
@@ -55,8 +58,8 @@ class Calls {
 }
 
 /**
- * From the moment that Kubernetes says a new pod is ready until the other cluster calls it, in seconds. The controller may know it a
- * few milliseconds before the one who asks here.
+ * Seconds from Kubernetes reporting a new pod as ready until the pod receives a call from the other cluster. The
+ * controller may see the readiness a few milliseconds before this function does.
  */
 async function newPodSeconds(calls: Calls, dc2: KubeDatacenter): Promise<number> {
   const scale = (replicas: number) => dc2.kube('PATCH', API, { spec: { replicas } })
@@ -65,16 +68,16 @@ async function newPodSeconds(calls: Calls, dc2: KubeDatacenter): Promise<number>
   while (took.length < ROUNDS) {
     await scale(0)
     await calls.since('refused')
-    await eventually('the old one is gone', async () => (await pods()).length === 0, WAIT)
+    await eventually('the old pod is gone', async () => (await pods()).length === 0, WAIT)
     await scale(1)
-    await eventually('the new one is ready', async () => (await pods()).some(isReady), WAIT)
+    await eventually('the new pod is ready', async () => (await pods()).some(isReady), WAIT)
     const readyMs = Date.now()
     took.push(((await calls.since('answered')) - readyMs) / 1_000)
   }
   return median(took)
 }
 
-/** From the answer of Kubernetes about a changed intention until calls end as it says, in seconds. */
+/** Seconds from Kubernetes acknowledging a changed intention until it is enforced on calls. */
 async function intentionSeconds(calls: Calls, dc1: KubeDatacenter): Promise<number> {
   const took: number[] = []
   for (let round = 0; round < ROUNDS; round++) {
@@ -109,7 +112,7 @@ async function measure(clusters: Clusters, dc1: KubeDatacenter, dc2: KubeDatacen
   const values = '-primary-values small.json -secondary-values small.json'
   clusters.sh(`hanse k8s federate -primary-context dc1 -secondary-context dc2 ${values}`)
   deploy(clusters, 'dc2', 'api')
-  // It could answer long before it is ready.
+  // The pod can serve requests long before it is ready.
   const container = { name: 'main', readinessProbe: { initialDelaySeconds: 5 } }
   clusters.write('patch.json', { spec: { template: { spec: { containers: [container] } } } })
   clusters.sh('kubectl --context dc2 patch deployment api --patch-file patch.json')

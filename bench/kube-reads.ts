@@ -1,26 +1,27 @@
 /**
- * Reads of one datacenter from another that go on while something is done to the way between them, each over a connection of its
- * own: what callers notice.
+ * Continuous cross-datacenter reads, each on its own connection, that measure how a disruption between the datacenters
+ * affects clients.
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import type { KubeDatacenter } from './kube-datacenter.ts'
 
 const PAUSE_MS = 50
-/** All is well when nothing has failed for so long. */
+/** The system counts as recovered after this long without a failure. */
 const QUIET_MS = 5_000
 
 export interface Noticed {
   readonly failures: number
-  /** From the disturbance until reads were answered for good; 0 where none failed. */
+  /** Time from the disruption until reads succeeded again permanently; 0 if none failed. */
   readonly healedMs: number
-  /** Longest time that somebody waited who asked until there was an answer. */
+  /** Longest wait of a client that retried until it succeeded. */
   readonly longestMs: number
 }
 
 /**
- * Reads both ways, disturbs, and goes on until `isOver` and nothing has failed for a while.
+ * Reads in both directions, calls `disturb`, and continues until `isOver` is true and no read has failed for
+ * `QUIET_MS`.
  *
- * @param token - may save snapshots, which are carried over a connection of their own
+ * @param token - must be allowed to save snapshots, because each snapshot uses its own connection
  */
 export async function readsWhile(
   [one, other]: readonly [KubeDatacenter, KubeDatacenter],

@@ -1,9 +1,9 @@
 /**
- * Two datacenters in real Kubernetes clusters, with one server and with three: how long it takes until they are there and read
- * each other, what callers notice of faults, and what an installation costs.
+ * Two datacenters on real Kubernetes clusters, with one server and with three: the time until they are ready and can
+ * read from each other, the effect of faults on clients, and the resource usage of an installation.
  *
- * Yardstick: Consul 1.21 with its chart 0.49.8 (Kubernetes 1.33, clusters of one node on two cores, images loaded), one to
- * three runs each; the middle where they differed. Needs clusters: run by `npm run bench:kube`.
+ * Baseline: Consul 1.21 with its chart 0.49.8 (Kubernetes 1.33, single-node clusters on two cores, images preloaded),
+ * one to three runs each; the middle value where they differed. Requires clusters: run it with `npm run bench:kube`.
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { Clusters } from '../test/kube/clusters.ts'
@@ -17,7 +17,7 @@ import { type BenchResult, benchResult } from './result.ts'
 const WAIT = { timeoutMs: 300_000, pollMs: 50 }
 const ENTRIES = 7
 const IDLE_MS = 30_000
-/** As long as idle.ts lets three servers settle, and then counts. */
+/** Settling time and measuring time for three servers, the same as in idle.ts. */
 const REST_MS = 60_000
 const GROUP = '/apis/consul.hashicorp.com/v1alpha1/namespaces/consul/servicedefaults'
 const GATEWAY = '/apis/apps/v1/namespaces/consul/deployments/consul-mesh-gateway'
@@ -25,7 +25,7 @@ const NOTHING: Usage = { cpuSeconds: new Map(), anonymousMib: 0 }
 
 type Both = readonly [KubeDatacenter, KubeDatacenter]
 
-/** What is to be reached, and what Consul did, with one server and with three. */
+/** Goals and Consul's measured times, for one server and for three. */
 const FIGURES = {
   1: { readyS: 15, consulReadyS: 46.8, federatedS: 15, consulFederatedS: 76.6, consulDeletedS: 71.1 },
   3: { readyS: 25, consulReadyS: 72.3, federatedS: 25, consulFederatedS: 69, consulDeletedS: 113 },
@@ -37,7 +37,7 @@ const secondsOf = async (work: () => Promise<unknown>): Promise<number> => {
   return (performance.now() - startedMs) / 1_000
 }
 
-/** Until all pods are ready: servers, gateways and a controller. */
+/** Waits until all pods are ready: servers, gateways and a controller. */
 const ready = (datacenter: KubeDatacenter, pods: number) =>
   eventually(
     'all pods are ready',
@@ -48,7 +48,7 @@ const ready = (datacenter: KubeDatacenter, pods: number) =>
     WAIT,
   )
 
-/** Until each reads the services of the other. */
+/** Waits until each datacenter can read the other's services. */
 const federated = ([one, other]: Both) => {
   const reads = (from: KubeDatacenter, of: KubeDatacenter) =>
     eventually(
@@ -62,12 +62,12 @@ const federated = ([one, other]: Both) => {
   return Promise.all([reads(one, other), reads(other, one)])
 }
 
-/** Until both see all servers alive, and no others. */
+/** Waits until both datacenters see all servers as alive, and no stale members. */
 const allAlive = (both: Both, servers: number) =>
   Promise.all(
     both.map((datacenter) =>
       eventually(
-        'all servers are alive, and no others are there',
+        'all servers are alive and there are no stale members',
         async () => {
           const members: readonly { readonly Status: number }[] = JSON.parse(
             (await datacenter.consul('agent/members?wan=1')).toString('utf8'),
@@ -86,7 +86,7 @@ const allAlive = (both: Both, servers: number) =>
     ),
   )
 
-/** From the time that Kubernetes has taken a custom resource until it says that the config entry is in the primary. */
+/** Time from creating a custom resource until its status reports that the config entry is in the primary. */
 async function syncedSeconds(datacenter: KubeDatacenter): Promise<number> {
   interface Synced {
     readonly status?: { readonly conditions?: readonly { readonly status: string }[] }
@@ -102,14 +102,14 @@ async function syncedSeconds(datacenter: KubeDatacenter): Promise<number> {
     took.push(
       await secondsOf(async () => {
         await datacenter.kube('POST', GROUP, { ...object, spec: { protocol: 'http' } })
-        await eventually('it is synced', isSynced, { ...WAIT, pollMs: 5 })
+        await eventually('the resource is synced', isSynced, { ...WAIT, pollMs: 5 })
       }),
     )
   }
   return median(took)
 }
 
-/** What the pods of three servers take, with their members of etcd, once their start is over. Consul's figures are of all pods. */
+/** Idle resource usage of three server pods, including their etcd members. Consul's figures cover all pods. */
 async function serversAtRest(datacenter: KubeDatacenter): Promise<readonly BenchResult[]> {
   await delay(REST_MS - IDLE_MS)
   const before = await datacenter.usage('server')
@@ -172,12 +172,12 @@ async function measure(clusters: Clusters, [dc1, dc2]: Both, servers: 1 | 3): Pr
 
   const deletedS = await secondsOf(async () => {
     const ending = await dc2.deletePods('server')
-    // Until they have ended they answer.
+    // The deleted pods keep responding until they have terminated.
     const areGone = async () => {
       const left = (await dc2.pods()).filter(({ metadata }) => ending.includes(metadata.uid))
-      if (left.length > 0) throw new Error(`${left.length} are there`)
+      if (left.length > 0) throw new Error(`${left.length} pods remain`)
     }
-    await eventually('the deleted ones are gone', areGone, WAIT)
+    await eventually('the deleted pods are gone', areGone, WAIT)
     await federated(both)
     await allAlive(both, servers)
   })

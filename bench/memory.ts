@@ -1,11 +1,11 @@
 /**
- * What a server weighs: resident memory of `hanse agent` and all its children, idle and with the catalog of 5,500
- * instances; and idle after the first start ever, when nothing of the program has been compiled yet and the compiler stays
- * in memory. Likewise a mesh gateway and a sidecar, idle. And what is the server's own of it, once the runtime has given
- * back what only the start needed.
+ * Memory benchmark: resident memory of `hanse agent` and its child processes when idle, with a catalog of 5,500
+ * instances, and when idle after the very first start (the compile cache is empty, so the compiler stays in memory).
+ * Also measures an idle mesh gateway and sidecar, and the server's anonymous memory after the runtime has released what
+ * only startup needed.
  *
- * Yardstick: an empty Node process. With the first HTTP request that it sends it weighs 50 MB, which is the goal for a whole
- * proxy: most of that is the part of Node's own program that it uses, and all processes of a machine share it.
+ * Baseline: an empty Node process. It reaches 50 MB with the first HTTP request that it sends, and 50 MB is the goal
+ * for a whole proxy: most of it is pages of the Node binary, which all processes on a machine share.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -18,9 +18,9 @@ import { fillServer } from './fill-server.ts'
 import { memoryOf, residentOf } from './process-use.ts'
 import { type BenchResult, benchResult } from './result.ts'
 
-/** Long enough for the timers of the first seconds, and for what the start left to be collected. */
+/** Long enough for the startup timers to fire and for startup garbage to be collected. */
 const SETTLE_MS = 5_000
-/** Until the garbage of the start is collected. */
+/** Time until all startup garbage has been collected. */
 const REST_MS = 35_000
 const IDLE_GOAL_MB = 110
 const OWN_GOAL_MB = 45
@@ -39,7 +39,7 @@ async function bareNode(): Promise<ChildProcess> {
   return child
 }
 
-/** Of a mesh gateway and of a sidecar, each the second one of its kind that runs. */
+/** Resident memory of a mesh gateway and of a sidecar, each measured on its second start. */
 async function proxiesMb(): Promise<{ readonly gateway: number; readonly sidecar: number }> {
   const service = { name: 'web', port: 1, connect: { sidecar_service: { port: await freePort() } } }
   const server = await ServerProcess.start({ connect: { enabled: true }, service })
@@ -66,7 +66,7 @@ async function proxiesMb(): Promise<{ readonly gateway: number; readonly sidecar
   }
 }
 
-/** Idle, with a compile cache that is empty at the first start and full at the second. */
+/** Memory of an idle server. The compile cache is empty on the first start and warm on the second. */
 async function idleMb(cache: string, settleMs = SETTLE_MS, mbOf = residentMb): Promise<number> {
   const server = await ServerProcess.start({}, { XDG_CACHE_HOME: cache })
   try {

@@ -1,10 +1,10 @@
 /**
- * For bench/pods.ts: what the controller does about pods, in a process of its own.
+ * Runs the controller's pod tasks in a separate process, for bench/pods.ts.
  */
 import { readFileSync } from 'node:fs'
 import { type PodTasksOptions, startPodTasks } from '../src/kubernetes/testing/pod-duties-fixture.ts'
 
-/** What it has used so far; told for each message. */
+/** Resource usage so far, sent in reply to each message. */
 export interface Used {
   readonly cpuUs: number
   readonly anonymousMib: number

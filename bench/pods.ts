@@ -1,9 +1,9 @@
 /**
- * What injected pods cost the controller: 500 that become ready at the same moment, until the catalog has all of them as healthy; and
- * the answer to Kubernetes about a new pod.
+ * Controller cost of injected pods: the time until the catalog shows 500 pods that became ready simultaneously as
+ * healthy, and the CPU time per admission request.
  *
- * Kubernetes is a stand-in in this process (test/support/kube-api.ts), since no machine for tests runs 500 pods; the server is a real
- * one.
+ * The Kubernetes API is a fake in this process (test/support/kube-api.ts), because no test machine can run 500 pods.
+ * The Hanse server is real.
  */
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
@@ -30,7 +30,7 @@ const containers = [
   },
 ]
 
-/** A pod of the cluster, injected. */
+/** Builds an injected pod. */
 function podOf(number: number, isReady: boolean): object {
   const app = `shop-${number % SERVICES}`
   const marks = { 'consul.hashicorp.com/connect-inject-status': 'injected' }
@@ -53,7 +53,7 @@ async function usageOf(controller: ChildProcess): Promise<Used> {
   return (await answer)[0]
 }
 
-/** Asks about a new pod, as Kubernetes does. */
+/** Sends an admission review for a new pod, as the API server does. */
 async function review(port: number, uid: string): Promise<void> {
   const object = { metadata: { generateName: 'shop-', annotations: ANNOTATIONS }, spec: { containers } }
   const body = JSON.stringify({ apiVersion: 'admission.k8s.io/v1', request: { uid, namespace: 'shop', object } })
@@ -102,7 +102,7 @@ export async function run(): Promise<readonly BenchResult[]> {
     const all = (state: string) =>
       eventually(`all pods are ${state}`, async () => {
         const there = await count(state)
-        if (there !== PODS) throw new Error(`${there} are`)
+        if (there !== PODS) throw new Error(`only ${there} are`)
       })
     await all('critical')
 

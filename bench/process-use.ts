@@ -1,5 +1,5 @@
 /**
- * What a process and all below it use, as the kernel counts it.
+ * CPU and memory usage of a process and its descendants, read from /proc.
  */
 import { execFileSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
@@ -20,7 +20,7 @@ const sum = (values: readonly number[]) => values.reduce((total, value) => total
 /** CPU time of all threads since the start, in microseconds. */
 export function cpuUsOf(pid: number): number {
   const ticks = withChildren(pid).map((each) => {
-    // The name of the program may have spaces; it ends with the last bracket.
+    // The process name may contain spaces; it ends at the last parenthesis.
     const fields = readFileSync(`/proc/${each}/stat`, 'latin1')
       .replace(/^.*\) /s, '')
       .split(' ')
@@ -29,12 +29,12 @@ export function cpuUsOf(pid: number): number {
   return sum(ticks) * TICK_US
 }
 
-/** Memory that is its own: neither of files nor shared. In bytes. */
+/** Anonymous memory (neither file-backed nor shared), in bytes. */
 export function memoryOf(pid: number): number {
   return bytesOf(pid, 'smaps_rollup', /^Anonymous:\s+(\d+) kB$/m)
 }
 
-/** All memory that is resident, that of files too. In bytes. */
+/** Resident memory, including file-backed pages, in bytes. */
 export function residentOf(pid: number): number {
   return bytesOf(pid, 'status', /^VmRSS:\s+(\d+) kB$/m)
 }

@@ -1,8 +1,8 @@
 /**
- * What threads are good for that answer reads beside the main one. Every thread that answers gets a tenth of a core, so that the
- * load is never what is short, and a machine with two cores can tell what more would do.
+ * Read throughput with worker threads. Each serving thread is limited to a tenth of a core, so that the load generator
+ * is never the bottleneck and a two-core machine can show how more cores would scale.
  *
- * Yardstick: the main thread alone, with its tenth.
+ * Baseline: the main thread alone, with the same limit.
  */
 import { Child, median } from './child.ts'
 import { load as loadDns, query } from './dns.ts'
@@ -20,7 +20,7 @@ const PATH = '/v1/health/service/service-100'
 const NAME = 'service-100.service.consul'
 const TYPE_A = 1
 
-/** Answers per second. */
+/** Median responses per second. */
 async function rateOf(ask: () => Promise<number>): Promise<number> {
   const rates: number[] = []
   await ask()

@@ -1,9 +1,12 @@
 /**
- * Benchmarks ask what users run, not the source.
+ * Makes the benchmarks run the release build instead of the source.
  */
 
-/** Builds the release, unless a program is named. To be called before what starts programs is loaded, which reads the name. */
-export async function askRelease(): Promise<void> {
+/**
+ * Builds the release unless HANSE_PROGRAM is set. Call it before importing any module that starts processes, because
+ * those read the variable on load.
+ */
+export async function useReleaseBuild(): Promise<void> {
   // Scripts are plain JavaScript without types.
   const { buildRelease }: { buildRelease(): Promise<string> } = await import(
     new URL('../scripts/build.mjs', import.meta.url).href

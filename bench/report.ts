@@ -1,19 +1,19 @@
 /**
- * What benchmarks answered, as text for a terminal and as Markdown to keep.
+ * Formats benchmark results as text for a terminal and as Markdown for the repository.
  */
 import { readFileSync } from 'node:fs'
 import { type BenchResult, type Goal, isReached } from './result.ts'
 
-/** Where results are kept. */
+/** Directory of the recorded results. */
 export const FOLDER = new URL('./results/', import.meta.url)
 
-/** By name of the benchmark. `machine` says what measured it, without its name. */
+/** Results by benchmark name. `machine` describes the hardware, without the host name. */
 export type Results = Readonly<
   Record<string, { readonly machine: string; readonly day: string; readonly results: readonly BenchResult[] }>
 >
 
-/** What earlier runs left; nothing where there is no file yet. */
-export function keptResults(): Results {
+/** Reads the results of earlier runs; empty if the file does not exist yet. */
+export function recordedResults(): Results {
   try {
     return JSON.parse(readFileSync(new URL('latest.json', FOLDER), 'utf8'))
   } catch {
@@ -41,7 +41,7 @@ function cells(result: BenchResult): readonly string[] {
   return [question, `${value} ${unit}`, ...beside, goalText(goal, unit), verdict(result)]
 }
 
-/** A table with aligned columns, two spaces in. */
+/** Formats a table with aligned columns, indented by two spaces. */
 export function asText(results: readonly BenchResult[]): string {
   const rows = [HEAD, ...results.map(cells)]
   const widths = HEAD.map((_, at) => Math.max(...rows.map((row) => row[at]?.length ?? 0)))

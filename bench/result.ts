@@ -1,10 +1,10 @@
 /**
- * What a benchmark answers: one number per question, beside a yardstick measured in the same run on the same machine.
+ * Benchmark results: one number per measurement, with a baseline measured in the same run on the same machine.
  *
- * Machines differ and are shared; a ratio to something bare and well known can still be compared tomorrow.
+ * Machines differ and are shared, but a ratio to a simple, well-known baseline stays comparable between runs.
  */
 
-/** What is to be reached: a ratio to the yardstick, or a value in the question's unit. */
+/** Target of a measurement: a ratio to the baseline, or a value in the measurement's unit. */
 export type Goal =
   | { readonly ratioAtMost: number }
   | { readonly ratioAtLeast: number }
@@ -12,13 +12,13 @@ export type Goal =
   | { readonly valueAtLeast: number }
 
 export interface BenchResult {
-  /** What was asked, for a reader who has not seen the code. */
+  /** Label of the measurement, understandable without the code. Also identifies it in the recorded results. */
   readonly question: string
   readonly unit: string
   readonly value: number
-  /** The same work done by the bare means that the question names; undefined where they cannot do it. */
+  /** Value of the baseline that the label names; undefined if no baseline can do the same work. */
   readonly yardstick?: number
-  /** `value / yardstick`; whether more is better follows from the unit. */
+  /** Value divided by baseline. The unit determines whether higher is better. */
   readonly ratio?: number
   readonly goal?: Goal
 }
@@ -40,7 +40,7 @@ export function benchResult(
   }
 }
 
-/** Undefined where there is no goal. */
+/** Whether the result meets its goal; undefined if it has none. */
 export function isReached({ value, ratio, goal }: BenchResult): boolean | undefined {
   if (goal === undefined) return undefined
   if ('ratioAtMost' in goal) return ratio !== undefined && ratio <= goal.ratioAtMost

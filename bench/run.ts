@@ -1,13 +1,14 @@
 /**
- * `npm run bench`: asks all benchmarks but those in clusters, or those named (`npm run bench -- http dns`), prints what they
- * answered, and keeps it in bench/results/: latest.json to compare with, README.md to read.
+ * `npm run bench`: runs the named benchmarks (`npm run bench -- http dns`), or all that need no Kubernetes cluster.
+ * Prints the results and records them in bench/results/: latest.json for comparisons, README.md for readers.
  *
- * One that is not reached is marked and fails nothing: the machine may be busy. One that throws fails the run.
+ * A missed goal is marked but does not fail the run, because the machine may be busy. A benchmark that throws fails the
+ * run.
  */
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { arch, cpus, loadavg, platform, release, totalmem } from 'node:os'
-import { askRelease } from './release.ts'
-import { asMarkdown, asText, FOLDER, keptResults, type Results } from './report.ts'
+import { useReleaseBuild } from './release.ts'
+import { asMarkdown, asText, FOLDER, recordedResults, type Results } from './report.ts'
 import type { BenchResult } from './result.ts'
 
 const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<readonly BenchResult[]> }>>> = {
@@ -32,10 +33,10 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<readonl
   'kube-3': async () => ({ run: (await import('./kube.ts')).runWithThreeServers }),
   'kube-mesh': () => import('./kube-mesh.ts'),
 }
-/** These need clusters, which `npm run bench:kube` makes. */
+/** Benchmarks that need the clusters that `npm run bench:kube` creates. */
 const IN_CLUSTERS = ['kube-1', 'kube-3', 'kube-mesh']
 
-/** What measures, and its load average just before. */
+/** Describes the machine and its load average just before the run. */
 function machine(): string {
   const model = cpus()[0]?.model.trim() ?? 'unknown'
   const memoryGb = Math.round(totalmem() / 2 ** 30)
@@ -46,10 +47,12 @@ function machine(): string {
 async function main(names: readonly string[]): Promise<number> {
   const unknown = names.filter((name) => !Object.hasOwn(BENCHMARKS, name))
   if (unknown.length > 0) {
-    process.stderr.write(`no benchmark "${unknown.join('", "')}": there are ${Object.keys(BENCHMARKS).join(', ')}\n`)
+    process.stderr.write(
+      `unknown benchmark "${unknown.join('", "')}"; available: ${Object.keys(BENCHMARKS).join(', ')}\n`,
+    )
     return 2
   }
-  await askRelease()
+  await useReleaseBuild()
   const fresh: Record<string, Results[string]> = {}
   let failures = 0
   for (const [name, load] of Object.entries(BENCHMARKS)) {
@@ -65,12 +68,12 @@ async function main(names: readonly string[]): Promise<number> {
       process.stdout.write(`  FAILED: ${error instanceof Error ? error.stack : String(error)}\n`)
     }
   }
-  const all = { ...keptResults(), ...fresh }
+  const all = { ...recordedResults(), ...fresh }
   const inOrder = Object.fromEntries(Object.keys(BENCHMARKS).flatMap((name) => (all[name] ? [[name, all[name]]] : [])))
   mkdirSync(FOLDER, { recursive: true })
   writeFileSync(new URL('latest.json', FOLDER), `${JSON.stringify(inOrder, undefined, 2)}\n`)
   writeFileSync(new URL('README.md', FOLDER), asMarkdown(inOrder))
-  process.stdout.write('\nkept in bench/results/\n')
+  process.stdout.write('\nresults written to bench/results/\n')
   return failures === 0 ? 0 : 1
 }
 

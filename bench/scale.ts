@@ -1,9 +1,9 @@
 /**
- * What grows with the catalog: a server with 1,000, 10,000 and 100,000 instances, 25 of each service and ten on each node, each with a
- * check. Memory of an instance, CPU of a registration and of a read with a filter of its own, the time of a restart, and how long a
- * list of all checks holds up a write.
+ * Scaling with catalog size: a server with 1,000, 10,000 and 100,000 instances (25 per service, ten per node, each with
+ * a check). Measures memory per instance, CPU per registration and per read with a unique filter, restart time, and how
+ * long listing all checks delays a write.
  *
- * Yardstick: the same work on the smallest catalog; for the write, the time of the list.
+ * Baseline: the same work on the smallest catalog; for the delayed write, the duration of the listing.
  */
 import { rmSync } from 'node:fs'
 import { Agent, request } from 'node:http'
@@ -21,14 +21,14 @@ const SIZES = [1_000, 10_000, 100_000] as const
 const OF_SERVICE = 25
 const OF_NODE = 10
 const WRITERS = 32
-/** How many registrations and reads a round has. */
+/** Registrations or reads per round. */
 const MEASURED = 1_000
-/** Of which the median counts: in the first ones a server compiles its code. */
+/** The median of the rounds is reported, because the server JIT-compiles its code during the first rounds. */
 const ROUNDS = 9
-/** As many as the smallest catalog has, so that each is read equally often in all. */
+/** Number of services in the smallest catalog, so that each service is read equally often at every size. */
 const READ_SERVICES = SIZES[0] / OF_SERVICE
 const LISTS = 3
-/** Long enough for what a load has left to be collected. */
+/** Long enough for the garbage from loading the data to be collected. */
 const SETTLE_MS = 10_000
 
 const sleep = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms))
@@ -47,14 +47,14 @@ class Client {
       out.on('error', reject)
       out.on('response', (response) => {
         response.resume()
-        const said = new Error(`${method} ${path} was answered ${response.statusCode}`)
+        const said = new Error(`${method} ${path} returned status ${response.statusCode}`)
         response.on('end', () => (response.statusCode === 200 ? resolve() : reject(said)))
       })
       out.end(body)
     })
   }
 
-  /** Does the work for all numbers from one up to another, some at a time. */
+  /** Runs `work` for each number in [from, to), with limited concurrency. */
   async all(from: number, to: number, work: (at: number) => Promise<void>): Promise<void> {
     let next = from
     const worker = async () => {
@@ -87,7 +87,7 @@ function register(client: Client, at: number): Promise<void> {
   return client.ask('PUT', '/v1/catalog/register', JSON.stringify({ ...node, Service: service, Check: check }))
 }
 
-/** Writes instances into the data of a server that does not run: asked one by one, a server takes minutes for them. */
+/** Writes instances directly into the store of a stopped server; registering them one by one would take minutes. */
 async function fill(dataDir: string, from: number, to: number): Promise<void> {
   const base = { clock: systemClock, log: silentLogger, metrics: new Metrics() }
   const engine = await openSqlite({ directory: join(dataDir, 'store') })
@@ -120,7 +120,10 @@ interface Measured {
   readonly heldUpMs: number
 }
 
-/** Asks for all checks anew, and writes one key after the other meanwhile. @returns the time of the list, and of the slowest write */
+/**
+ * Lists all checks, bypassing the cache, while writing a key repeatedly.
+ * @returns the duration of the listing and of the slowest write
+ */
 async function listBesideWrites(client: Client, round: number): Promise<{ listMs: number; heldUpMs: number }> {
   const startedMs = performance.now()
   let [listMs, heldUpMs] = [0, 0]
@@ -162,7 +165,7 @@ async function measure(dataDir: string, size: number): Promise<Measured> {
     )
   }
   for (let round = 0; round < ROUNDS; round++) {
-    // Each filter is a question of its own, so that its answer is not there yet.
+    // Each filter is unique, so that the response is not cached.
     const path = (at: number) =>
       `/v1/health/service/${serviceOf(((at % READ_SERVICES) * size) / READ_SERVICES)}?filter=Service.ID!=id${round}x${at}`
     readsUs.push(await cpuOfEach((at) => client.ask('GET', path(at))))

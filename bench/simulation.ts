@@ -1,9 +1,10 @@
 /**
- * What a member costs in a pool of thousands, and how long a federation of a thousand datacenters takes to agree: simulated, in one
- * process, on simulated time (test/simulation/).
+ * Per-member cost in a gossip pool of thousands, and the convergence time of a federation of a thousand datacenters.
+ * Both are simulated in one process on a simulated clock (test/simulation/).
  *
- * Yardstick of a member's cost: members of the same pool that know a tenth of it, in the same seconds. They send and get as much, so
- * what is more is what grows with the list. Push/pulls carry the whole list by their nature and are left out.
+ * Baseline for the per-member cost: members of the same pool that know only a tenth of it, during the same period. They
+ * send and receive the same traffic, so any difference is due to the size of the member list. Push/pull inherently
+ * carries the whole list and is excluded.
  */
 import { FederationNetwork } from '../test/simulation/federation-network.ts'
 import { GossipNetwork } from '../test/simulation/gossip-network.ts'
@@ -11,15 +12,15 @@ import { type BenchResult, benchResult } from './result.ts'
 
 const MEMBERS = 5_000
 const KNOWN_BY_MOST = 500
-/** One of so many members knows all. */
+/** One in this many members knows the whole pool. */
 const ONE_IN = 20
 const SETTLED_MS = 10_000
 const MEASURED_MS = 30_000
-/** A step that took longer was interrupted by the machine. */
+/** A longer step is assumed to have been preempted, and is ignored. */
 const INTERRUPTED_MS = 1
 
 const DATACENTERS = 1_000
-/** So many start at once, with such a pause after them. */
+/** Datacenters start in batches of this size, `START_MS` apart. */
 const TOGETHER = 10
 const START_MS = 100
 const MAX_AGREE_MS = 600_000
@@ -54,14 +55,17 @@ function memberCost(): BenchResult {
   )
 }
 
-/** All start within seconds, then one gateway moves: simulated time until every datacenter knows all others and their gateways. */
+/**
+ * Starts all datacenters within seconds, then moves one gateway. Measures the simulated time until every datacenter
+ * knows all the others and their gateways.
+ */
 async function agreement(): Promise<readonly BenchResult[]> {
   const network = new FederationNetwork({ seed: 1 })
   const { clock } = network.pool
   const untilAgreed = async (): Promise<number> => {
     const sinceMs = clock.nowMs()
     const hasAgreed = await network.runUntil(() => network.missing().length === 0, MAX_AGREE_MS)
-    if (!hasAgreed) throw new Error(`${DATACENTERS} datacenters do not agree`)
+    if (!hasAgreed) throw new Error(`${DATACENTERS} datacenters did not converge`)
     return (clock.nowMs() - sinceMs) / 1_000
   }
   for (let index = 1; index <= DATACENTERS; index++) {

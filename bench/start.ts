@@ -1,13 +1,13 @@
 /**
- * What it costs to start the release: CPU of commands, and of a server until it answers. Each program ran before, so that its
- * code is compiled.
+ * Startup cost of the release: CPU time of commands, and of a server until its first response. Each command has run
+ * before, so the compile cache is warm.
  *
- * Yardstick: an empty Node process.
+ * Baseline: an empty Node process.
  *
- * What was loaded for nothing, and is not any more: the WebSocket client and `fetch` that an import of `node:http` brings
- * along (the release is CommonJS for that); all of a folder for one function of it, as its index.ts names all (the bundler
- * follows each name); TLS by commands that speak plain HTTP; the wire form of some 300 types that a program declares and does
- * not send; a gRPC client by servers without etcd; the whole server by `hanse validate`.
+ * Startup avoids loading these: the WebSocket client and `fetch`, which an ES import of `node:http` pulls in (hence the
+ * release is CommonJS); a whole folder for one function that its index.ts re-exports (the bundler resolves each name);
+ * TLS in commands that use plain HTTP; the codecs of some 300 types that a command declares but does not send; the gRPC
+ * client in servers without etcd; the whole server in `hanse validate`.
  */
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -23,10 +23,10 @@ const SERVER_STARTS = 5
 const COMMAND_GOAL_S = 0.12
 const VALIDATE_GOAL_S = 0.25
 const SERVER_GOAL_S = 0.6
-/** Of the times in /proc. */
+/** Unit of the CPU times in /proc. */
 const TICKS_PER_S = 100
 
-/** CPU time of one run of a command with all that it starts, in seconds: the mean of many, as the shell counts them. */
+/** Mean CPU time of a command and its child processes over many runs, in seconds, as reported by the shell. */
 function cpuOf(...command: readonly string[]): number {
   const loop = `i=0; while [ $i -lt ${RUNS} ]; do "$@" > /dev/null 2>&1 < /dev/null; i=$((i + 1)); done; times`
   const { stdout } = spawnSync('sh', ['-c', loop, 'sh', ...command], { encoding: 'utf8' })
@@ -35,7 +35,7 @@ function cpuOf(...command: readonly string[]): number {
   return times.reduce((sum, [, minutes, seconds]) => sum + Number(minutes) * 60 + Number(seconds), 0) / RUNS
 }
 
-/** CPU time that a server has used when it answers, in seconds. */
+/** CPU time that a server has used by its first response, in seconds. */
 async function cpuUntilServing(): Promise<number> {
   const server = await ServerProcess.start()
   try {
@@ -47,7 +47,7 @@ async function cpuUntilServing(): Promise<number> {
   }
 }
 
-/** Asks all of it. */
+/** Runs all startup measurements. */
 export async function run(): Promise<readonly BenchResult[]> {
   const directory = mkdtempSync(join(tmpdir(), 'hanse-bench-'))
   const server = await ServerProcess.start()

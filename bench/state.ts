@@ -1,9 +1,10 @@
 /**
- * What the tables cost on top of bare containers: a write, a read of 25 and of 500 instances, 5,000 watches, a load.
+ * Overhead of the state tables over plain containers: a write, reads of 25 and of 500 instances, 5,000 watches, and the
+ * initial load.
  *
- * Catalog of the size that the reference was measured with: 1,000 nodes, 5,500 instances, 200 services. Yardsticks of
- * the same run: the engine's commit of the same bytes for a write, the copy of an array for a read, a Set of callbacks
- * for watches, a Map that is filled with the same number of objects for a load.
+ * The catalog has the size that the reference was measured with: 1,000 nodes, 5,500 instances, 200 services. Baselines
+ * from the same run: the engine's commit of the same bytes for a write, an array copy for a read, a Set of callbacks
+ * for watches, and a Map filled with the same number of objects for the load.
  */
 import { Metrics, silentLogger, systemClock } from '#base'
 import { encode, HealthCheck, Node, NodeService } from '#codec'
@@ -16,7 +17,7 @@ const WATCHERS = 5_000
 const WRITERS = 64
 const RUN_MS = 700
 
-/** Instances per service: one with 500, 100 with 25, the rest with what is left of 5,500. */
+/** Instances per service: one service has 500, 100 services have 25, and the rest share the remainder of 5,500. */
 function instancesOf(service: number): number {
   if (service === 0) return 500
   return service <= 100 ? 25 : 25 + (service % 2)
@@ -46,7 +47,7 @@ function fill(state: State): Promise<unknown> {
   return Promise.all(writes)
 }
 
-/** CPU of the process, all threads, per piece of work, in microseconds. */
+/** CPU time of the process (all threads) per operation, in microseconds. */
 async function cpuUs(run: () => number | Promise<number>): Promise<number> {
   const begin = process.cpuUsage()
   const count = await run()
@@ -65,7 +66,7 @@ function repeat(work: (turn: number) => unknown): Promise<number> {
   })
 }
 
-/** Keeps as many writes under way as WRITERS. */
+/** Keeps `WRITERS` writes in flight. */
 function writing(write: (turn: number) => Promise<unknown>): Promise<number> {
   return cpuUs(async () => {
     const until = performance.now() + RUN_MS

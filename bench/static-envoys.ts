@@ -1,6 +1,6 @@
 /**
- * The shortest way between two services through two gateways that Envoy can be told by a file: mutual TLS from sidecar to sidecar,
- * gateways that pass it on by its server name, and nothing else.
+ * Minimal static Envoy configurations for a path between two services through two gateways: mTLS from sidecar to
+ * sidecar, gateways that route by SNI, and nothing else.
  */
 import type { ChaosWorld } from '../test/compat/chaos-world.ts'
 
@@ -29,7 +29,7 @@ const listener = (port: number, chain: object, more: object = {}) => ({
   ...more,
 })
 
-/** A filter that reads requests, and does one thing with all of them. */
+/** HTTP connection manager that applies one route action to all requests. */
 const requests = (action: object) => ({
   name: 'http',
   typed_config: typed('filters.network.http_connection_manager.v3.HttpConnectionManager', {
@@ -48,7 +48,7 @@ const configured = (listeners: readonly object[], clusters: readonly object[] = 
   static_resources: { listeners, clusters },
 })
 
-/** Answers all requests with one word. */
+/** Stand-in application that responds to every request with one word. */
 export const application = (port: number) =>
   configured([
     listener(port, { filters: [requests({ direct_response: { status: 200, body: { inline_string: 'hello' } } })] }),
@@ -56,7 +56,7 @@ export const application = (port: number) =>
 
 export const callingSidecar = (port: number, gatewayPort: number, identity: Identity) => {
   const context = typed('transport_sockets.tls.v3.UpstreamTlsContext', {
-    // Callers of Envoy speak 1.2 unless they are told otherwise.
+    // Envoy's upstream TLS defaults to a maximum of version 1.2.
     common_tls_context: { ...tls(identity), tls_params: { tls_maximum_protocol_version: 'TLSv1_3' } },
     sni: SERVER_NAME,
   })
@@ -66,7 +66,7 @@ export const callingSidecar = (port: number, gatewayPort: number, identity: Iden
   )
 }
 
-/** Passes on what is meant for the called service, without reading more than its server name. */
+/** Gateway that forwards connections for the called service by SNI, without terminating TLS. */
 export function gateway(port: number, nextPort: number): object {
   const pass = typed('filters.network.tcp_proxy.v3.TcpProxy', { stat_prefix: 'pass', cluster: 'next' })
   const chain = {

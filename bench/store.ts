@@ -1,8 +1,8 @@
 /**
- * Durable commits of the embedded store: how many per second and how much CPU each, with 1, 16 and 64 writers.
+ * Durable commits of the embedded store: throughput and CPU time per commit, with 1, 16 and 64 writers.
  *
- * Yardstick: bare SQLite in the same process and on the same disk, one synced transaction after the other, one row each.
- * Syncs bound both; batching is what makes many writers cheaper than many single commits.
+ * Baseline: plain SQLite in the same process and on the same disk, with sequential synced transactions of one row each.
+ * Both are limited by fsync; batching makes many writers cheaper than many single commits.
  */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

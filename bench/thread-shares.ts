@@ -1,13 +1,13 @@
 /**
- * Gives threads of a process a share of one core each, so that a machine with few cores can tell what many would do. It needs the
- * right to make control groups (`cpu`, version 1), which root has on this kind of machine.
+ * Limits each thread of a process to a share of one core, so that a machine with few cores can show how more would
+ * scale. Requires the privilege to create cgroups (v1, `cpu` controller), which usually means root.
  */
 import { mkdirSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs'
 
 const CONTROLLER = '/sys/fs/cgroup/cpu'
 const PERIOD_US = 20_000
 
-/** @returns gives the threads their freedom back */
+/** @returns a function that removes the limits */
 export function shareOut(pid: number, names: readonly string[], shareOfCore: number): () => void {
   const nameOf = (id: string) => readFileSync(`/proc/${pid}/task/${id}/comm`, 'latin1').trim()
   const threads = readdirSync(`/proc/${pid}/task`).filter((id) => names.includes(nameOf(id)))

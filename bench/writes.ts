@@ -1,10 +1,10 @@
 /**
- * What durable writes cost over HTTP with 64 connections, on one server with its own store: CPU of the whole process for each,
- * and how many there are per second. Keys, and registrations of an instance with a check: a new one, the same once more, one
- * whose check says something else.
+ * Durable HTTP writes with 64 connections on one server with the embedded store: CPU time of the whole process per
+ * write, and throughput. Covers KV writes and registrations of an instance with a check: a new instance, an unchanged
+ * instance, and an instance with new check output.
  *
- * Yardstick: bare node:http that commits the same bodies to bare SQLite, all that have come at once (bare-writes.ts). With
- * HANSE_CONSUL, the path of a Consul, its server is asked the same. All are loaded in turn, several times.
+ * Baseline: plain node:http that group-commits the same bodies to plain SQLite (bare-writes.ts). If HANSE_CONSUL is the
+ * path of a Consul binary, a Consul server gets the same load. The servers are loaded alternately, several times.
  */
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
@@ -21,13 +21,13 @@ import { type BenchResult, benchResult, type Goal } from './result.ts'
 
 const CONNECTIONS = 64
 const SERVICES = 200
-/** By then a server's code is compiled, however long it takes on a busy machine. */
+/** Warm-up as a count and not a duration, so that the code is JIT-compiled even on a busy machine. */
 const WARM_WRITES = 20_000
-/** Many short rounds, so that all servers get the same moods of a machine that is shared. */
+/** Many short rounds, so that the noise of a shared machine affects all servers equally. */
 const RUN_MS = 500
 const ROUNDS = 15
 
-/** A server that is asked. */
+/** A server under test. */
 interface Asked {
   readonly pid: number
   readonly port: number
@@ -39,7 +39,7 @@ interface Figures {
   readonly perSecond: number
 }
 
-/** An instance on a node of its own, with a check. */
+/** Builds the registration of an instance with a check, on its own node. */
 function registration(writer: number, instance: number, output = ''): Buffer {
   const Node = `node-${writer}-${instance}`
   const ID = `web-${writer}-${instance}`
@@ -54,7 +54,7 @@ function registration(writer: number, instance: number, output = ''): Buffer {
 
 interface Write {
   readonly name: string
-  /** What a writer sends. */
+  /** Returns the request that a writer sends. */
   readonly of: (writer: number) => Question
   readonly goal: Goal
 }
@@ -110,9 +110,9 @@ async function startConsul(program: string, directory: string): Promise<Asked> {
   const data = `-data-dir=${join(directory, 'consul')}`
   const stop = () => programs.stop()
   const consul = programs.start('Consul', [program, 'agent', '-server', '-bootstrap-expect=1', data, ...at])
-  await eventually('Consul takes writes', async () => {
+  await eventually('Consul accepts writes', async () => {
     const { status } = await ask(port, 'PUT', '/v1/kv/x', { body: 'x' })
-    if (status !== 200) throw new Error(`it answers ${status}`)
+    if (status !== 200) throw new Error(`Consul returned status ${status}`)
   }).catch(async (error: unknown) => {
     await stop()
     throw error
@@ -120,14 +120,20 @@ async function startConsul(program: string, directory: string): Promise<Asked> {
   return { pid: consul.pid, port, stop }
 }
 
-/** On connections of its own: servers close those on which nothing is asked while others warm up. */
+/**
+ * Warms up a server on separate connections, because servers close connections that stay idle while the other servers
+ * warm up.
+ */
 async function warm(port: number, questions: readonly Question[]): Promise<void> {
   const connections = await openFor(port, questions)
   for (let count = 0; count < WARM_WRITES; ) count += await load(connections, RUN_MS)
   for (const connection of connections) connection.close()
 }
 
-/** A server from its first round on. All CPU counts that it takes until the last, also what it puts off while others are asked. */
+/**
+ * Starts measuring a server. All CPU time until the last round counts, including work that it defers while the other
+ * servers are under load.
+ */
 async function begin({ pid, port }: Asked, questions: readonly Question[]) {
   const connections = await openFor(port, questions)
   const beforeUs = cpuUsOf(pid)
@@ -148,7 +154,7 @@ async function begin({ pid, port }: Asked, questions: readonly Question[]) {
   }
 }
 
-/** Loads all servers in turn with one kind of write. */
+/** Loads the servers alternately with one kind of write. */
 async function measured(write: Write, servers: readonly Asked[]): Promise<readonly Figures[]> {
   const all = servers.map((server) => ({
     server,

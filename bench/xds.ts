@@ -1,9 +1,10 @@
 /**
- * What it costs to tell Envoys of a change: 1,000 sidecars that all call one service, of which an instance comes and goes; one that
- * calls a service with 10,000 instances; 500 that call one another, each with a router, a splitter and a resolver.
+ * Cost of pushing xDS updates: 1,000 sidecars that all call one service whose instances change; one sidecar that calls
+ * a service with 10,000 instances; and 500 sidecars that call one another, each with a router, a splitter and a
+ * resolver.
  *
- * The streams are those that Envoy opens, from the request to the bytes of the answer, without the sockets. Envoy's side is in the
- * numbers.
+ * Measures Envoy's xDS streams from the request to the encoded response, without sockets. The numbers include the
+ * simulated Envoy.
  */
 import { setTimeout } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
@@ -23,7 +24,7 @@ const PROXIES = 1_000
 const ENDPOINTS = 10_000
 const SERVICES = 500
 const UPSTREAMS = 10
-/** Changes that are measured, after as many that are not. */
+/** Number of measured changes, which follow as many warm-up changes. */
 const CHANGES = 20
 
 const sidecarOf = (service: string, ID: string, port: number, upstreams: readonly string[] = []) =>
@@ -35,7 +36,7 @@ const sidecarOf = (service: string, ID: string, port: number, upstreams: readonl
     }),
   })
 
-/** A datacenter with instances, and the Envoys that follow it. */
+/** Runs `use` with a datacenter to which simulated Envoys can connect. */
 async function world<T>(use: (world: World) => Promise<T>): Promise<T> {
   const datacenters = await federation(['dc1'], { clock: systemClock })
   const datacenter = datacenters.of('dc1')
@@ -67,11 +68,11 @@ async function world<T>(use: (world: World) => Promise<T>): Promise<T> {
 
 interface World {
   readonly datacenter: Datacenter
-  /** Connects the sidecars of these names, and resolves when they have all. */
+  /** Connects the sidecars with these IDs, and resolves when they have their full configuration. */
   readonly connect: (ids: readonly string[], extensions?: Uint8Array) => Promise<readonly EnvoyStream[]>
 }
 
-/** Registers instances, some in each write. */
+/** Registers instances in batches. */
 async function register({ state }: Datacenter, instances: readonly NodeService[]): Promise<void> {
   for (let at = 0; at < instances.length; at += 100) {
     await state.write((tx) => {
@@ -91,14 +92,14 @@ async function cpuMs(change: (at: number) => Promise<unknown>): Promise<number> 
   return (user + system) / 1_000 / CHANGES
 }
 
-/** About as long as changes are gathered before a ruleset is made. */
+/** Approximately the debounce delay before a proxy config is rebuilt. */
 const PAUSE_MS = 12
 
 /**
- * The same without that of the write.
+ * CPU time of pushing one change, excluding the write itself.
  *
- * @param unheard - such a write that nobody hears of. It is done at the same pace, since all that a processor has not done just before
- *   takes it longer
+ * @param unheard - an equivalent write that affects no proxy. It runs at the same pace, because work takes longer when
+ *   the CPU's caches are cold
  */
 async function tellingMs(
   streams: readonly EnvoyStream[],
@@ -191,7 +192,7 @@ const memory = () =>
       ...names.map((name, at) => sidecarOf(name, name, 20_000 + at)),
       ...['first', ...callers].map((id, at) => sidecarOf('web', id, 21_000 + at, names)),
     ])
-    // Envoys say that much in each request, which must not stay.
+    // Envoy sends this much data in each request, and the server must not retain it.
     const extensions = extensionsOf(50_000)
     await connect(['first'], extensions)
     const before = await heapBytes()
@@ -212,7 +213,7 @@ setFlagsFromString('--expose_gc')
 const collectGarbage: () => void = runInNewContext('gc')
 
 async function heapBytes(): Promise<number> {
-  // What is outside of the heap is given back after a collection, by another thread.
+  // Another thread frees off-heap memory after a collection.
   for (let times = 0; times < 3; times++) {
     collectGarbage()
     await setTimeout(100)
@@ -222,7 +223,7 @@ async function heapBytes(): Promise<number> {
 }
 
 export async function run(): Promise<readonly BenchResult[]> {
-  // Memory comes first: what another question leaves behind would be given back meanwhile, and make it look like less.
+  // Measures memory first: garbage from another measurement would be freed meanwhile and lower the result.
   const ofMemory = await memory()
   const results: BenchResult[] = []
   for (const question of [manyProxies, manyEndpoints, manyEntries]) results.push(await question())

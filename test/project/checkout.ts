@@ -1,19 +1,19 @@
 /**
- * The checkout as the rules of this folder see it: paths from its root and the text of files.
+ * Reads the repository's files for the project checks, with paths relative to the root.
  */
 import { execFileSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-/** A tree of text files: path from the root, with slashes, to contents. Made-up ones test the rules themselves. */
+/** Text files, keyed by their slash-separated path from the root. Synthetic trees test the checks themselves. */
 export type Tree = ReadonlyMap<string, string>
 
 export const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))))
 
 const GIT_OUTPUT_BYTES = 64 * 1024 * 1024
 
-/** All files in a folder whose name ends in one of `endings`; none when the folder is not there. */
+/** Reads all files in a folder whose names end in one of `endings`; empty if the folder does not exist. */
 export function readTree(folder: string, endings: readonly string[]): Map<string, string> {
   const tree = new Map<string, string>()
   if (!existsSync(join(root, folder))) return tree
@@ -25,7 +25,7 @@ export function readTree(folder: string, endings: readonly string[]): Map<string
   return tree
 }
 
-/** Paths of all files that are part of the project: tracked, or about to be. */
+/** Paths of all project files: tracked, or untracked and not ignored. */
 export function projectFiles(): string[] {
   const output = execFileSync('git', ['ls-files', '-z', '--cached', '--others', '--exclude-standard'], {
     cwd: root,

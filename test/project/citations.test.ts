@@ -1,5 +1,6 @@
 /**
- * Holds all files to citing what the repository has, and proves on made-up files that the rule can fail.
+ * Checks that every citation refers to something in the repository, and shows on synthetic files that the check can
+ * fail.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -9,7 +10,7 @@ import { citationViolations } from './citations.ts'
 const SELF = /^test\/project\/citations(\.test)?\.ts$/
 const FOLDERS = ['src', 'ui', 'test', 'docs', 'bench', 'scripts']
 
-test('every citation names a document and a section, recorded bytes, or a source file that the repository has', () => {
+test('every citation names a document section, test vector or source file that exists in the repository', () => {
   const files = FOLDERS.flatMap((folder) => [...readTree(folder, ['.ts', '.tsx', '.mjs', '.md'])])
   const tree = new Map(files.filter(([path]) => !SELF.test(path)))
   assert.deepEqual(citationViolations(tree, readTree('test/vectors', ['.json', '.txt'])), [])
@@ -26,14 +27,14 @@ const violations = (text: string, path = 'src/a.ts') =>
     vectors,
   )
 
-test('citationViolations() accepts sections, headings in them, and areas of recorded bytes', () => {
+test('citationViolations() accepts sections, their headings, and areas of test vectors', () => {
   assert.deepEqual(violations(' * Source: docs/protocol/rpc.md §1 (bytes), §10 "ACL" and §11; RFC 5280 §4.'), [])
   assert.deepEqual(violations(' * Source: test/vectors/http.json "acl role".'), [])
   assert.deepEqual(violations('See rpc.md §10, and ../kubernetes.md. [All](rpc.md)', 'docs/protocol/gossip.md'), [])
   assert.deepEqual(violations('[The protocols](docs/protocol/rpc.md)', 'docs/kubernetes.md'), [])
 })
 
-test('citationViolations() finds documents, sections, headings, recordings and areas that are not there', () => {
+test('citationViolations() reports missing documents, sections, headings, test vectors and areas', () => {
   assert.deepEqual(violations('\n * Source: docs/protocol/dns.md §1.'), [
     'src/a.ts:2: there is no docs/protocol/dns.md',
   ])
@@ -50,7 +51,7 @@ test('citationViolations() finds documents, sections, headings, recordings and a
   ])
 })
 
-test('citationViolations() finds names of source files in comments that no file has', () => {
+test('citationViolations() reports comments that name a missing source file', () => {
   assert.deepEqual(violations('// a.ts and src/a.ts, see ./a.ts; the tables are keys*.ts'), [])
   assert.deepEqual(violations("import './gone.ts'"), [])
   assert.deepEqual(violations('/**\n * The rules are in gone.ts.\n */'), ['src/a.ts:2: there is no gone.ts'])
@@ -58,7 +59,9 @@ test('citationViolations() finds names of source files in comments that no file 
   assert.deepEqual(violations('`src/gone.ts` does it.', 'docs/a.md'), ['docs/a.md:1: there is no src/gone.ts'])
 })
 
-test('citationViolations() finds sources that only their author has', () => {
-  assert.deepEqual(violations(' * Source: RPC wire notes §4.'), ['src/a.ts:1: "wire notes" are in no file'])
-  assert.deepEqual(violations(' * Source: HTTP recordings "kv".'), ['src/a.ts:1: "HTTP recordings" are in no file'])
+test('citationViolations() reports sources that are not in the repository', () => {
+  assert.deepEqual(violations(' * Source: RPC wire notes §4.'), ['src/a.ts:1: "wire notes" are not in the repository'])
+  assert.deepEqual(violations(' * Source: HTTP recordings "kv".'), [
+    'src/a.ts:1: "HTTP recordings" are not in the repository',
+  ])
 })

@@ -1,25 +1,25 @@
 /**
- * Citations: where a file says what it goes by, a reader of the repository can look there.
+ * Citation check: every source that a file cites must exist in the repository.
  *
- * `docs/protocol/rpc.md §10 "ACL"` names a document, a section and a heading in it; `test/vectors/http-acl.json "acl role"`
- * names a file and an area in it. Inside docs/protocol/, `rpc.md §10` is enough, and `§10` alone is of the same document.
- * A comment that names a source file, `watcher.ts` or `../engine.ts`, names one that there is.
+ * `docs/protocol/rpc.md §10 "ACL"` names a document, a section and a heading in it; `test/vectors/http-acl.json "acl
+ * role"` names a file and an area in it. Inside docs/protocol/, `rpc.md §10` is enough, and `§10` alone refers to the
+ * same document. A source file that a comment names, such as `watcher.ts` or `../engine.ts`, must exist.
  */
 import { posix } from 'node:path'
 import type { Tree } from './checkout.ts'
 import { commentsOnly, lineAt } from './source-text.ts'
 
 const SPECIFICATION = 'docs/protocol'
-/** `§2 (names), §9 and §11 "ACL"`, as it follows a document's name. */
+/** Matches the sections after a document's name: `§2 (names), §9 and §11 "ACL"`. */
 const SECTIONS = /(?:(?:,| and| to)? +§\d+(?: +"[^"]+"| +\([^)]*\))?)+/.source
 const DOCUMENT = `([\\w-]+\\.md)(${SECTIONS})?`
 const FROM_OUTSIDE = new RegExp(`docs/protocol/${DOCUMENT}`, 'g')
 const FROM_INSIDE = new RegExp(`(?<![\\w./-])(?:docs/protocol/)?${DOCUMENT}`, 'g')
 const SECTION = /§(\d+)(?: +"([^"]+)")?/g
 const VECTORS = /test\/vectors\/([\w-]+\.\w+)((?:,? +"[^"]+")*)/g
-/** `engine.ts`, `../engine.ts`, `store/etcd/watcher.ts`; no pattern such as `keys*.ts`. */
+/** Matches `engine.ts`, `../engine.ts` and `store/etcd/watcher.ts`, but not a glob such as `keys*.ts`. */
 const SOURCE_FILE = /(?<![\w./*<>-])(?:\.\.?\/)*((?:[\w-]+\/)*[\w][\w.-]*\.(?:tsx?|mjs))\b/g
-/** Words for a source that only its author has. */
+/** Phrases that refer to private sources outside the repository. */
 const ELSEWHERE = /\b(?:wire|RPC|gossip|federation) notes\b|\b(?:HTTP|RPC|CLI) recordings\b/gi
 
 interface Citation {
@@ -28,14 +28,14 @@ interface Citation {
 }
 
 /**
- * What is cited and is not there, as `path:line: what`.
+ * Lists the broken citations, as `path:line: problem`.
  *
- * @param tree - files that cite, and the documents themselves
- * @param vectors - the files of test/vectors, by their path
+ * @param tree - the citing files and the cited documents
+ * @param vectors - the files in test/vectors, by path
  */
 export function citationViolations(tree: Tree, vectors: Tree): string[] {
   return [...tree].flatMap(([path, source]) => {
-    // A citation may go on in the next line of a comment; blanks keep the places.
+    // A citation may continue on the next comment line. Replacing the gap with spaces preserves the offsets.
     const text = source.replaceAll(/\n[ \t]*(?:\*(?!\/)|\/\/)?/g, (gap) => ' '.repeat(gap.length))
     const found = [
       ...documentsIn(path, text, tree),
@@ -66,7 +66,7 @@ function documentsIn(path: string, text: string, tree: Tree): Citation[] {
   })
 }
 
-/** Whether a document has `## 10. …`, and in it the heading `### …`. */
+/** Whether a document has the section `## 10. …` and, within it, the heading `### …`. */
 function hasSection(document: string, number: string, heading: string | undefined): boolean {
   const section = document.split(/^(?=## )/m).find((part) => part.startsWith(`## ${number}. `))
   return section !== undefined && (heading === undefined || section.split('\n').includes(`### ${heading}`))
@@ -90,4 +90,7 @@ function sourceFilesIn(text: string, tree: Tree): Citation[] {
 }
 
 const elsewhereIn = (text: string): Citation[] =>
-  [...text.matchAll(ELSEWHERE)].map(({ index, 0: words }) => ({ at: index, wrong: `"${words}" are in no file` }))
+  [...text.matchAll(ELSEWHERE)].map(({ index, 0: words }) => ({
+    at: index,
+    wrong: `"${words}" are not in the repository`,
+  }))

@@ -1,27 +1,28 @@
 /**
- * Holds src/ to comments on what its folders show to others, and proves on made-up files that the rule can fail.
+ * Checks that the public exports of each folder in src/ have doc comments, and shows on synthetic files that the check
+ * can fail.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { readTree } from './checkout.ts'
 import { commentViolations } from './comments.ts'
 
-const violations = (source: string, face = "export * from './a.ts'") =>
+const violations = (source: string, indexFile = "export * from './a.ts'") =>
   commentViolations(
     new Map([
-      ['x/index.ts', face],
+      ['x/index.ts', indexFile],
       ['x/a.ts', source],
     ]),
   )
-const missing = (line: number, name: string) => [`x/a.ts:${line}: "${name}" has no comment that says what it is`]
+const missing = (line: number, name: string) => [`x/a.ts:${line}: "${name}" has no doc comment`]
 
-test('every class, function, interface and type that a folder of src/ shows to others has a comment', () => {
+test('every class, function, interface and type that an index.ts in src/ exports has a doc comment', () => {
   const tree = readTree('src', ['.ts'])
   assert.notEqual(tree.size, 0)
   assert.deepEqual(commentViolations(tree), [])
 })
 
-test('commentViolations() asks for none on what a folder keeps to itself', () => {
+test('commentViolations() requires no comment on exports that are internal to a folder', () => {
   const source = 'export class A {}\nexport type B = string'
   assert.deepEqual(violations(source, "export { type B, c } from './a.ts'"), missing(2, 'B'))
   assert.deepEqual(
@@ -31,7 +32,7 @@ test('commentViolations() asks for none on what a folder keeps to itself', () =>
   assert.deepEqual(violations(source, "export { A } from './b.ts'"), [])
 })
 
-test('commentViolations() names each kind of export that has no comment, and its line', () => {
+test('commentViolations() reports each kind of uncommented export, with its line', () => {
   const exports = [
     'class A {}',
     'abstract class A {}',
@@ -49,7 +50,7 @@ test('commentViolations() names each kind of export that has no comment, and its
   }
 })
 
-test('commentViolations() takes only a doc comment right above that says more than tags', () => {
+test('commentViolations() accepts only a doc comment directly above the export that has more than tags', () => {
   assert.deepEqual(violations('/** The header of the file. */\n\nexport class A {}'), missing(3, 'A'))
   assert.deepEqual(violations('// Says what it is.\nexport class A {}'), missing(2, 'A'))
   assert.deepEqual(violations('/* Says what it is. */\nexport class A {}'), missing(2, 'A'))
@@ -58,7 +59,7 @@ test('commentViolations() takes only a doc comment right above that says more th
   assert.deepEqual(violations('/**\n * Says what it is.\n *\n * @throws A_CODE\n */\nexport function a() {}'), [])
 })
 
-test('commentViolations() asks for one comment for a constant and its type, and for none on other constants', () => {
+test('commentViolations() requires one comment for a constant and its type, and none for other constants', () => {
   assert.deepEqual(violations('export const A = struct({})\nexport type A = Infer<typeof A>'), missing(1, 'A'))
   assert.deepEqual(violations('/** Says it. */\nexport const A = struct({})\nexport type A = Infer<typeof A>'), [])
   assert.deepEqual(violations('export const LIMIT = 5'), [])

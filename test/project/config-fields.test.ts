@@ -1,6 +1,5 @@
 /**
- * Holds every setting that is said to do something to being read by the program, and proves on made-up sources that the
- * rule can fail.
+ * Checks that the code reads every supported setting, and shows on synthetic sources that the check can fail.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -9,22 +8,23 @@ import { ControllerSettings } from '#kubernetes'
 import { readTree, type Tree } from './checkout.ts'
 import { fieldsOf, unreadFields } from './config-fields.ts'
 
-/** Fields that are read by nothing but the rules of the configuration, each with the reason. */
+/** Fields that only the configuration's validation reads, each with the reason. */
 const RULES_ONLY: Readonly<Record<string, string>> = {
-  'RuntimeConfig.bootstrap': 'a server that expects no others begins alone anyway; it excludes bootstrap_expect',
+  'RuntimeConfig.bootstrap':
+    'a server that expects no peers bootstraps alone anyway; the setting only conflicts with bootstrap_expect',
   'TlsInterfaceConfig.verifyOutgoing':
-    'a server called over TLS is always verified; federation refuses a configuration without',
+    'outgoing TLS connections always verify the server; federation rejects a configuration without this setting',
 }
 
 const HOLDERS = { RuntimeConfig: { variable: 'config', type: 'RuntimeConfig\\b' } }
 
 const SOURCES = readTree('src', ['.ts'])
-/** Where the configuration is used, and what is handed a part of it as it is. */
+/** Files that use the configuration, or receive a part of it unchanged. */
 const READERS = /^src\/(?:agent\/(?!config\/|reload)|cli\/(?:agent|log-file)\.ts|gossip\/|api\/dns\/)(?!.*\.test\.ts$)/
-/** The controller, without the file that declares its settings, and what reads the values of the chart themselves. */
+/** The controller's files, except those that declare its settings or read the chart's values directly. */
 const CONTROLLER = /^src\/(?:kubernetes\/(?!settings|preflight)|cli\/k8s\/controller)(?!.*\.test\.ts$)/
 
-test('every field of the configuration is read outside of what builds and checks it', () => {
+test('every configuration field is read outside the code that builds and validates the configuration', () => {
   const fields = fieldsOf(SOURCES.get('src/agent/config/runtime.ts') ?? '')
   const names = fields.map(({ owner, name }) => `${owner}.${name}`)
   for (const known of ['RuntimeConfig.datacenter', 'LimitsConfig.kvMaxValueBytes', 'DnsConfig.….retrySeconds']) {
@@ -35,11 +35,11 @@ test('every field of the configuration is read outside of what builds and checks
   assert.deepEqual(
     unread.sort(),
     Object.keys(RULES_ONLY),
-    'to be used, or known to have no effect: config/keys-known.ts',
+    'use the field, or list it as having no effect in config/keys-known.ts',
   )
 })
 
-test('every setting that the chart writes for the controller is read by it', () => {
+test('the controller reads every setting that the chart writes for it', () => {
   const fields = Object.entries<Kind<unknown>>(ControllerSettings.fields).flatMap(([name, { inside }]) => [
     { owner: 'settings', name },
     ...(inside !== undefined && 'fields' in inside ? Object.keys(inside.fields) : []).map((field) => ({
@@ -58,7 +58,7 @@ test('every setting that the chart writes for the controller is read by it', () 
   assert.deepEqual(unreadFields(fields, holders, readers), [])
 })
 
-test('unreadFields() takes an access and a pattern as reading, and neither a comment nor the same name elsewhere', () => {
+test('unreadFields() counts property access and destructuring as reads, but not a comment or the same name on another object', () => {
   const types = 'export interface Whole { readonly a: number; readonly part: Part }\ntype Part = { readonly b: string }'
   const fields = fieldsOf(types)
   assert.deepEqual(fields, [

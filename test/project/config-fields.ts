@@ -1,8 +1,8 @@
 /**
- * Settings that do something: each field of the configuration is read by the program, not only built and checked.
+ * Unused setting check: the code must read each configuration field, not only build and validate it.
  *
- * A key that Hanse takes in and ignores would tell nobody that it has no effect; such keys belong to those that are known
- * (config/keys-known.ts), for which users are warned.
+ * If Hanse accepted a key and silently ignored it, users could not tell that it has no effect. Such keys belong in
+ * config/keys-known.ts, which produces a warning.
  */
 import type { Tree } from './checkout.ts'
 import { codeOnly } from './source-text.ts'
@@ -12,7 +12,7 @@ export interface Field {
   readonly name: string
 }
 
-/** The fields of the interfaces and types of a module, those of objects inside them too. */
+/** Lists the fields of a module's interfaces and types, including those of nested objects. */
 export function fieldsOf(source: string): Field[] {
   const fields: Field[] = []
   let owner = ''
@@ -25,16 +25,18 @@ export function fieldsOf(source: string): Field[] {
   return fields
 }
 
-/** How code has an object whose fields are named like those of others: the name of its variable, and its type as a pattern. */
+/**
+ * Identifies an object whose field names also occur on other objects: its variable name, and a pattern for its type.
+ */
 export interface Holder {
   readonly variable: string
   readonly type: string
 }
 
 /**
- * Fields that nothing reads: neither `.field`, nor a pattern that takes it out of an object.
+ * Lists the fields that are never read, by either `.field` or destructuring.
  *
- * @param holders - by owner; of the fields of these only what is taken from their holder counts
+ * @param holders - keyed by owner; for the fields of these owners, only reads from the holder count
  */
 export function unreadFields(
   fields: readonly Field[],

@@ -1,5 +1,5 @@
 /**
- * The form of the dashboard for Grafana; what its queries find is tested by `test/compat/dashboard.test.ts`.
+ * Checks the structure of the Grafana dashboard. `test/compat/dashboard.test.ts` tests the results of its queries.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -10,8 +10,8 @@ const shown = panels.filter(({ type }) => type !== 'row')
 const CHOSEN = { type: 'prometheus', uid: '$' + '{datasource}' }
 const COLUMNS = 24
 
-test('the dashboard asks whichever Prometheus is chosen', () => {
-  assert.ok(schemaVersion >= 36, 'older ones name datasources in another way')
+test('the dashboard queries the selected Prometheus data source', () => {
+  assert.ok(schemaVersion >= 36, 'older schema versions reference data sources differently')
   assert.ok(templating.list.some(({ type, name }) => type === 'datasource' && name === 'datasource'))
   const asked = [...templating.list.filter(({ type }) => type === 'query'), ...shown]
   for (const { datasource } of [...asked, ...shown.flatMap(({ targets = [] }) => targets)]) {
@@ -19,7 +19,7 @@ test('the dashboard asks whichever Prometheus is chosen', () => {
   }
 })
 
-test('queries use only variables that there are', () => {
+test('queries use only defined variables', () => {
   const known = new Set([...templating.list.map(({ name }) => name), '__rate_interval'])
   const texts = [...templating.list.map(({ definition = '' }) => definition), ...shown.flatMap(queriesOf)]
   const used = texts.flatMap((text) => [...text.matchAll(/\$([a-z_]\w*)/g)].map(([, name = '']) => name))
@@ -29,7 +29,7 @@ test('queries use only variables that there are', () => {
   )
 })
 
-test('every panel has a unit, says what it shows, and asks something', () => {
+test('every panel has a unit, a description and a query', () => {
   assert.equal(new Set(panels.map(({ id }) => id)).size, panels.length)
   for (const panel of shown) {
     assert.ok(panel.fieldConfig?.defaults.unit && panel.description, panel.title)
@@ -38,13 +38,13 @@ test('every panel has a unit, says what it shows, and asks something', () => {
   }
 })
 
-test('no panel covers another', () => {
+test('panels do not overlap', () => {
   const taken = new Map<string, string>()
   for (const { title, gridPos } of panels) {
     assert.ok(gridPos.x + gridPos.w <= COLUMNS, title)
     for (let x = gridPos.x; x < gridPos.x + gridPos.w; x++) {
       for (let y = gridPos.y; y < gridPos.y + gridPos.h; y++) {
-        assert.equal(taken.get(`${x} ${y}`), undefined, `"${title}" covers "${taken.get(`${x} ${y}`)}"`)
+        assert.equal(taken.get(`${x} ${y}`), undefined, `"${title}" overlaps "${taken.get(`${x} ${y}`)}"`)
         taken.set(`${x} ${y}`, title)
       }
     }

@@ -1,5 +1,5 @@
 /**
- * Holds every source file to having a header, and proves on made-up files that the rule can fail.
+ * Checks that every source file has a header comment, and shows on synthetic files that the check can fail.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -15,7 +15,7 @@ test('every file of src/, ui/, bench/, scripts/ and test/ begins with a header',
   }
 })
 
-test('headerViolations() accepts a header before imports, re-exports, a blank line, or behind #!', () => {
+test('headerViolations() accepts a header before imports, re-exports or a blank line, and after a shebang', () => {
   const header = '/**\n * Clock: where time comes from in here.\n */\n'
   assert.equal(violations(`${header}import a from 'a'`), 0)
   assert.equal(violations(`${header}export { a } from './a.ts'`), 0)
@@ -24,7 +24,7 @@ test('headerViolations() accepts a header before imports, re-exports, a blank li
   assert.equal(violations(header), 0)
 })
 
-test('headerViolations() refuses none, another kind of comment, a title, and the comment of a declaration', () => {
+test('headerViolations() rejects a missing header, another kind of comment, a bare title, and the comment of a declaration', () => {
   assert.equal(violations(''), 1)
   assert.equal(violations('export const a = 1'), 1)
   assert.equal(violations('// Clock: where time comes from in here.\n\nexport const a = 1'), 1)

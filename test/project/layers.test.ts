@@ -1,15 +1,15 @@
 /**
- * Holds src/, test/ and bench/ to the order of the folders, and proves on made-up trees that the rule can fail.
+ * Checks the layering of src/, test/ and bench/, and shows on synthetic trees that the check can fail.
  */
 import assert from 'node:assert/strict'
 import { existsSync, readFileSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { test } from 'node:test'
 import { readTree, root } from './checkout.ts'
-import { faceViolations, GLOBAL_EXCEPTIONS, LAYERS, layerViolations, uiViolations } from './layers.ts'
+import { aliasViolations, GLOBAL_EXCEPTIONS, LAYERS, layerViolations, uiViolations } from './layers.ts'
 
 const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-/** Packages that the program may use: bundled into the release, they are needed for building only. */
+/** The decision record that lists the packages that production code may import. */
 const decided = readFileSync(join(root, 'docs/decisions/0001-runtime-and-dependencies.md'), 'utf8')
 const packagesAt = (place: string) =>
   [...decided.matchAll(new RegExp(`^\\| (\`.+\`) \\| ${place} \\|`, 'gm'))].flatMap(([, names = '']) =>
@@ -19,12 +19,12 @@ const runtimePackages = packagesAt('run')
 
 const of = (files: Record<string, string>) => layerViolations(new Map(Object.entries(files)), ['yaml'])
 
-test('the folders of src/ import only from those above them, through their faces, without cycles', () => {
+test('the folders of src/ import only from the layers above them, through index.ts, without cycles', () => {
   const tree = new Map([...readTree('src', ['.ts']), ...readTree('test', ['.ts']), ...readTree('bench', ['.ts'])])
   assert.deepEqual(layerViolations(tree, runtimePackages), [])
 })
 
-test('ui/ imports what browsers have, and of src/ only types of the client', () => {
+test('ui/ imports only browser packages and, from src/, only client types', () => {
   assert.deepEqual(uiViolations(readTree('ui', ['.ts', '.tsx']), packagesAt('browser')), [])
   const found = (source: string) => uiViolations(new Map([['ui/a.tsx', source]]), ['preact']).length
   assert.equal(found("import { h } from 'preact/hooks'\nimport type { A } from '#client'"), 0)
@@ -43,7 +43,7 @@ test('ui/ imports what browsers have, and of src/ only types of the client', () 
   )
 })
 
-test('the folders of ui/ import only from those above them', () => {
+test('the folders of ui/ import only from the layers above them', () => {
   const found = (from: string, to: string) =>
     uiViolations(
       new Map([
@@ -59,16 +59,16 @@ test('the folders of ui/ import only from those above them', () => {
   assert.equal(found('main.tsx', 'elsewhere/page.tsx'), 1)
 })
 
-test('package.json#imports names every face of src/ and nothing else', () => {
-  const faces = LAYERS.filter((name) => existsSync(join(root, 'src', name, 'index.ts')))
-  assert.deepEqual(faceViolations(manifest.imports, faces), [])
+test('package.json#imports lists exactly the index.ts files of src/', () => {
+  const folders = LAYERS.filter((name) => existsSync(join(root, 'src', name, 'index.ts')))
+  assert.deepEqual(aliasViolations(manifest.imports, folders), [])
 })
 
-test('every exception to the rule about globals says why', () => {
+test('every exception to the rule about globals has a reason', () => {
   for (const { path, reason } of GLOBAL_EXCEPTIONS) assert.ok(reason.length > 10, path)
 })
 
-test('layerViolations() accepts an import of a folder above, of Node, and of a file beside', () => {
+test('layerViolations() accepts imports of a layer above, of a Node module, and of a sibling file', () => {
   const found = of({
     'src/net/tls.ts':
       "import { a } from '#base'\nimport net from 'node:net'\nimport yaml from 'yaml'\nimport { b } from './alpn.ts'\nnew Date(5)\nBuffer.from('msgpack')",
@@ -82,13 +82,13 @@ test('layerViolations() accepts an import of a folder above, of Node, and of a f
   assert.deepEqual(found, [])
 })
 
-test('layerViolations() refuses an import of a folder below', () => {
+test('layerViolations() rejects an import of a layer below', () => {
   assert.deepEqual(of({ 'src/net/tls.ts': "\nimport { a } from '#gossip'" }), [
     'src/net/tls.ts:2: imports "#gossip": "gossip" is below "net"',
   ])
 })
 
-test('layerViolations() refuses every way around a face', () => {
+test('layerViolations() rejects every import that bypasses an index.ts', () => {
   const refused = (source: string) => of({ 'src/net/tls.ts': source }).length
   assert.equal(refused("import { a } from '../base/clock.ts'"), 1)
   assert.equal(refused("export { a } from '../base/clock.ts'"), 1)
@@ -101,7 +101,31 @@ test('layerViolations() refuses every way around a face', () => {
   assert.equal(of({ 'test/compat/serf.test.ts': "import { a } from '../../src/gossip/core.ts'" }).length, 1)
 })
 
-test('layerViolations() finds an import cycle inside a folder, of types too, and tells it once', () => {
+test('layerViolations() lets only tests and fixtures import from a testing/ folder', () => {
+  const importing = (path: string, specifier: string) =>
+    of({ 'src/net/testing/tls-fixture.ts': '', [path]: `import { a } from '${specifier}'` })
+  for (const [path, specifier] of [
+    ['src/net/tls.ts', './testing/tls-fixture.ts'],
+    ['src/gossip/core.ts', '../net/testing/tls-fixture.ts'],
+  ] as const) {
+    assert.deepEqual(importing(path, specifier), [
+      `${path}:1: imports "${specifier}": only tests and fixtures may import a fixture`,
+    ])
+  }
+  assert.deepEqual(importing('src/net/tls.test.ts', './testing/tls-fixture.ts'), [])
+  assert.deepEqual(importing('src/gossip/core.test.ts', '../net/testing/tls-fixture.ts'), [])
+  assert.deepEqual(importing('src/gossip/testing/fixture.ts', '../../net/testing/tls-fixture.ts'), [])
+  assert.deepEqual(importing('bench/gossip.ts', '../src/net/testing/tls-fixture.ts'), [])
+})
+
+test('layerViolations() rejects a fixture outside a testing/ folder', () => {
+  for (const name of ['fixture.ts', 'tls-fixture.ts']) {
+    assert.deepEqual(of({ [`src/net/${name}`]: '' }), [`src/net/${name}: a fixture belongs in a testing/ folder`])
+    assert.deepEqual(of({ [`src/net/testing/${name}`]: '' }), [])
+  }
+})
+
+test('layerViolations() reports an import cycle inside a folder once, including type-only imports', () => {
   const found = of({
     'src/net/a.ts': "import { b } from './b.ts'",
     'src/net/b.ts': "import type { C } from './deep/c.ts'",
@@ -111,7 +135,7 @@ test('layerViolations() finds an import cycle inside a folder, of types too, and
   assert.deepEqual(found, ['src/net/a.ts: import cycle: a.ts → b.ts → c.ts → a.ts'])
 })
 
-test('layerViolations() refuses what the process shares outside of base/, in code and not in prose', () => {
+test('layerViolations() rejects process globals outside base/, but not in comments or strings', () => {
   const shared = [
     'Date.now()',
     'new Date()',
@@ -140,7 +164,7 @@ test('layerViolations() refuses what the process shares outside of base/, in cod
   assert.equal(of({ 'src/cli/main.ts': 'Date.now()' }).length, 1)
 })
 
-test('layerViolations() refuses unknown folders, inner faces and names that say nothing', () => {
+test('layerViolations() rejects unknown folders, nested index.ts files and meaningless names', () => {
   for (const path of [
     'src/misc/a.ts',
     'src/a.ts',
@@ -156,7 +180,7 @@ test('layerViolations() refuses unknown folders, inner faces and names that say 
   assert.equal(of({ 'src/net/utils/a.ts': '' }).length, 1)
 })
 
-test('faceViolations() refuses a name without folder, a wrong target and a face without name', () => {
+test('aliasViolations() rejects an alias without a folder, a wrong target and an index.ts without an alias', () => {
   const imports = { '#base': './src/base/index.ts', '#net': './src/net.ts', '#misc': './src/misc/index.ts' }
-  assert.equal(faceViolations(imports, ['base', 'net', 'store']).length, 3)
+  assert.equal(aliasViolations(imports, ['base', 'net', 'store']).length, 3)
 })

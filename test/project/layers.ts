@@ -1,14 +1,15 @@
 /**
- * Layers: which folder may import from which, and who may touch what the process shares.
+ * Layering check: which folders may import which, and which may use process globals (time, randomness, environment).
  *
- * The order of `LAYERS` is the rule: a folder imports from those above it, through their face (`#folder`), and nothing
- * of the project else. So there is no cycle between folders; within one, relative imports must have none either.
+ * The order of `LAYERS` is the rule: a folder may import only from the folders above it, and only through their
+ * index.ts (`#folder`). This rules out cycles between folders; relative imports within a folder must not form cycles
+ * either.
  */
 import { posix } from 'node:path'
 import type { Tree } from './checkout.ts'
 import { codeOnly, importsOf, lineAt, withoutComments } from './source-text.ts'
 
-/** Top to bottom; a folder that is not here cannot exist in src/. */
+/** The layers, top to bottom. Every folder in src/ must be listed. */
 export const LAYERS = [
   'base',
   'codec',
@@ -37,7 +38,7 @@ export const LAYERS = [
   'cli',
 ] as const
 
-/** The same order for the folders of ui/, where the files beside them put all together. */
+/** The layers of ui/. Files directly in ui/ may import from all of them. */
 export const UI_LAYERS = [
   'server',
   'parts',
@@ -50,7 +51,7 @@ export const UI_LAYERS = [
   'access',
 ] as const
 
-/** Time, chance and environment come from base/, so that a test can put its own in their place. */
+/** Time, randomness and the environment come from base/, so that tests can replace them. */
 const PROCESS_GLOBALS: readonly { readonly name: string; readonly pattern: RegExp }[] = [
   { name: 'Date.now', pattern: /\bDate\s*\.\s*now\b/g },
   { name: 'new Date()', pattern: /\bnew\s+Date\s*(?:\(\s*\)|(?![\w\s(]))/g },
@@ -59,28 +60,32 @@ const PROCESS_GLOBALS: readonly { readonly name: string; readonly pattern: RegEx
   { name: 'process.hrtime', pattern: /\bprocess\s*\.\s*hrtime\b/g },
   { name: 'process.env', pattern: /\bprocess\s*\.\s*env\b/g },
 ]
-/** The same under other names: by destructuring, from an import or from the object. */
+/** Matches the same globals when they are destructured from an import or from the global object. */
 const DESTRUCTURED =
   /\{[^{}]*\b(env|hrtime|now|random)\b[^{}]*\}\s*(?:from\s*['"]node:(?:process|perf_hooks)['"]|=\s*(?:process|performance|Date|Math)\b)/g
 
 export interface GlobalException {
-  /** A file, or a folder with a slash at its end. */
+  /** A file, or a folder with a trailing slash. */
   readonly path: string
   readonly globals: readonly string[]
   readonly reason: string
 }
 
 export const GLOBAL_EXCEPTIONS: readonly GlobalException[] = [
-  { path: 'src/base/', globals: PROCESS_GLOBALS.map(({ name }) => name), reason: 'it is the place for them' },
+  {
+    path: 'src/base/',
+    globals: PROCESS_GLOBALS.map(({ name }) => name),
+    reason: 'provides the wrappers that other folders use',
+  },
   { path: 'src/cli/', globals: ['process.env'], reason: 'the environment is part of the command line' },
-  { path: 'src/local/', globals: ['process.env'], reason: 'hands the environment on to the processes it starts' },
+  { path: 'src/local/', globals: ['process.env'], reason: 'passes the environment to the processes that it starts' },
 ]
 
 /**
- * Every breach of the rules, as `path:line: what`.
+ * Lists all violations, as `path:line: problem`.
  *
  * @param tree - the sources of src/, test/ and bench/
- * @param dependencies - names of the packages that the program itself may import
+ * @param dependencies - the packages that production code may import
  */
 export function layerViolations(tree: Tree, dependencies: readonly string[]): string[] {
   return [
@@ -94,10 +99,10 @@ export function layerViolations(tree: Tree, dependencies: readonly string[]): st
 }
 
 /**
- * What is wrong with imports of ui/: it runs in a browser and talks HTTP, so that of src/ it knows only types of `#client`;
- * its folders import from those above them in `UI_LAYERS`.
+ * Lists the import violations in ui/. The UI runs in a browser and uses the HTTP API, so from src/ it may import only
+ * types of `#client`. Its folders may import only from the folders above them in `UI_LAYERS`.
  *
- * @param packages - names of the packages that the web interface may import
+ * @param packages - the packages that the web interface may import
  */
 export function uiViolations(tree: Tree, packages: readonly string[]): string[] {
   const wrong = [...tree].flatMap(([path, source]) => {
@@ -112,7 +117,10 @@ export function uiViolations(tree: Tree, packages: readonly string[]): string[] 
         if (specifier === '#client') return !types.has(line)
         return !packages.some((name) => specifier === name || specifier.startsWith(`${name}/`))
       })
-      .map(({ specifier, line }) => `${path}:${line}: imports "${specifier}": ui/ is for browsers and stands alone`)
+      .map(
+        ({ specifier, line }) =>
+          `${path}:${line}: imports "${specifier}": ui/ may import only its own files, browser packages and types of #client`,
+      )
   })
   return [...wrong, ...[...tree].flatMap(([path, source]) => uiLayerViolations(path, source)), ...cycles(tree)]
 }
@@ -126,14 +134,14 @@ function uiLayerViolations(path: string, source: string): string[] {
     .map(({ specifier, line }) => `${path}:${line}: imports "${specifier}", which is below it in UI_LAYERS`)
 }
 
-/** The place of a file's folder in `UI_LAYERS`, from 0; behind all for files of ui/ itself, and -1 for a folder that is not there. */
+/** Index of a file's folder in `UI_LAYERS`: past the end for files directly in ui/, and -1 for an unlisted folder. */
 function uiLayerOf(path: string): number {
   const folder = posix.dirname(path).slice('ui/'.length)
   return folder === '' ? UI_LAYERS.length : (UI_LAYERS as readonly string[]).indexOf(folder)
 }
 
-/** What package.json says about faces: each folder with a face has its `#name`, and each name is in LAYERS. */
-export function faceViolations(imports: Readonly<Record<string, unknown>>, folders: readonly string[]): string[] {
+/** Checks `imports` in package.json: each folder with an index.ts has a `#name` alias, and each alias is in LAYERS. */
+export function aliasViolations(imports: Readonly<Record<string, unknown>>, folders: readonly string[]): string[] {
   const names = Object.keys(imports).map((key) => key.slice(1))
   return [
     ...names.filter((name) => !isLayer(name)).map((name) => `package.json: "#${name}" is not a folder of LAYERS`),
@@ -157,9 +165,11 @@ function nameViolations(path: string): string[] {
   const found: string[] = []
   if (path.split('/').length < 3) found.push(`${path}: a source file belongs in a folder of src/`)
   else if (!isLayer(folder)) found.push(`${path}: the folder "${folder}" is not in LAYERS`)
-  if (/(^|\/)(utils?|helpers?)\b[^/]*(\/|$)/.test(path)) found.push(`${path}: name it for what it does`)
+  if (/(^|\/)(utils?|helpers?)\b[^/]*(\/|$)/.test(path))
+    found.push(`${path}: use a specific name instead of "utils" or "helpers"`)
   if (path.endsWith('fixture.ts') && !isShared(path)) found.push(`${path}: a fixture belongs in a testing/ folder`)
-  if (/^src\/[^/]+\/.+\/index\.ts$/.test(path)) found.push(`${path}: one face per folder, none inside`)
+  if (/^src\/[^/]+\/.+\/index\.ts$/.test(path))
+    found.push(`${path}: only top-level folders of src/ may have an index.ts`)
   return found
 }
 
@@ -177,7 +187,7 @@ function importViolation(
   dependencies: readonly string[],
 ): string | undefined {
   if (specifier.startsWith('.')) return relativeViolation(path, specifier, tree)
-  if (specifier.startsWith('#')) return faceViolation(path, specifier.slice(1))
+  if (specifier.startsWith('#')) return aliasViolation(path, specifier.slice(1))
   if (specifier.startsWith('node:') || isTest(path)) return undefined
   const isDependency = dependencies.some((name) => specifier === name || specifier.startsWith(`${name}/`))
   return isDependency ? undefined : 'it is not among the dependencies of package.json'
@@ -187,19 +197,19 @@ function relativeViolation(path: string, specifier: string, tree: Tree): string 
   const target = posix.join(posix.dirname(path), specifier)
   if (path === 'src/base/version.ts' && target === 'package.json') return undefined
   if ((isTest(path) || isShared(path)) && isShared(target))
-    return tree.has(target) ? undefined : 'there is no such file (write the ending)'
+    return tree.has(target) ? undefined : 'no such file (include the extension)'
   if (isShared(target)) return 'only tests and fixtures may import a fixture'
-  if (folderOf(target) !== folderOf(path)) return 'another folder is reached through its face, "#folder"'
-  if (!isTest(path) && /^src\/[^/]+\/index\.ts$/.test(target)) return 'the face is for other folders'
-  if (folderOf(target) !== undefined && !tree.has(target)) return 'there is no such file (write the ending)'
+  if (folderOf(target) !== folderOf(path)) return 'import another folder through its index.ts, as "#folder"'
+  if (!isTest(path) && /^src\/[^/]+\/index\.ts$/.test(target)) return 'a folder must not import its own index.ts'
+  if (folderOf(target) !== undefined && !tree.has(target)) return 'no such file (include the extension)'
   return undefined
 }
 
-function faceViolation(path: string, name: string): string | undefined {
+function aliasViolation(path: string, name: string): string | undefined {
   if (!isLayer(name)) return 'is not a folder of LAYERS'
   const own = folderOf(path)
   if (own === undefined) return undefined
-  if (own === name) return isTest(path) ? undefined : 'the face is for other folders'
+  if (own === name) return isTest(path) ? undefined : 'a folder must not import its own index.ts'
   return layerOf(name) < layerOf(own) ? undefined : `"${name}" is below "${own}"`
 }
 
@@ -218,10 +228,13 @@ function globalViolations(path: string, source: string): string[] {
   }))
   return [...uses, ...destructured]
     .filter(({ name }) => !allowed.includes(name))
-    .map(({ name, at }) => `${path}:${lineAt(source, at)}: uses ${name}: only base/ may, take its clock or random`)
+    .map(
+      ({ name, at }) =>
+        `${path}:${lineAt(source, at)}: uses ${name}, which only base/ may use; use the clock or random source of base/`,
+    )
 }
 
-/** Import cycles between files of one folder, each told once, types included: a cycle of types is a knot as well. */
+/** Lists the import cycles between the files of a folder, each once. Type-only imports count too. */
 function cycles(tree: Tree): string[] {
   const done = new Set<string>()
   const found: string[] = []

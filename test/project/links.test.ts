@@ -1,5 +1,5 @@
 /**
- * Holds the documentation to links that lead somewhere, and proves on made-up pages that the rule can fail.
+ * Checks that the documentation has no broken links, and shows on synthetic pages that the check can fail.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -8,7 +8,7 @@ import { test } from 'node:test'
 import { projectFiles, root } from './checkout.ts'
 import { linkViolations } from './links.ts'
 
-test('every link of the documentation leads to a file, and to a heading where it names one', () => {
+test('every link in the documentation points to an existing file and heading', () => {
   const files = projectFiles()
   const pages = files.filter((path) => path.endsWith('.md'))
   assert.notEqual(pages.length, 0)
@@ -18,7 +18,7 @@ test('every link of the documentation leads to a file, and to a heading where it
   )
 })
 
-test('linkViolations() accepts files, folders, headings and other sites, and finds links that lead nowhere', () => {
+test('linkViolations() accepts files, folders, headings and external sites, and reports broken links', () => {
   const files = ['docs/a.md', 'docs/b.md', 'src/main.ts']
   const violations = (text: string) =>
     linkViolations(
@@ -36,7 +36,7 @@ test('linkViolations() accepts files, folders, headings and other sites, and fin
     violations('## Here\n[here](#here) [step](b.md#the-first-step-at-last)\n```sh\n[x](gone.md)\n```\n'),
     [],
   )
-  assert.deepEqual(violations('\n[c](c.md)'), ['docs/a.md:2: "c.md" leads nowhere'])
-  assert.deepEqual(violations('[b](b.md#second)'), ['docs/a.md:1: "b.md#second" leads nowhere'])
-  assert.deepEqual(violations('[there](#there)'), ['docs/a.md:1: "#there" leads nowhere'])
+  assert.deepEqual(violations('\n[c](c.md)'), ['docs/a.md:2: broken link "c.md"'])
+  assert.deepEqual(violations('[b](b.md#second)'), ['docs/a.md:1: broken link "b.md#second"'])
+  assert.deepEqual(violations('[there](#there)'), ['docs/a.md:1: broken link "#there"'])
 })

@@ -1,5 +1,5 @@
 /**
- * Links: what a page of the documentation links to in the repository is there, and so is the heading that it names.
+ * Link check: every file and heading that the documentation links to within the repository must exist.
  */
 import { posix } from 'node:path'
 import type { Tree } from './checkout.ts'
@@ -9,22 +9,22 @@ const LINK = /\]\(([^\s)]+)(?: "[^"]*")?\)/g
 const HEADING = /^#+ (.+)$/gm
 
 /**
- * Links that lead nowhere, as `path:line: "target" leads nowhere`.
+ * Lists the broken links, as `path:line: broken link "target"`.
  *
- * @param pages - Markdown by its path
- * @param files - paths of all files of the repository
+ * @param pages - Markdown text by path
+ * @param files - paths of all files in the repository
  */
 export function linkViolations(pages: Tree, files: readonly string[]): string[] {
   const there = new Set(files.flatMap((path) => [path, ...foldersOf(path)]))
   return [...pages].flatMap(([page, source]) => {
     const text = withoutBlocks(source)
     return [...text.matchAll(LINK)]
-      .filter(([, link = '']) => !/^[a-z]+:/.test(link) && !leadsSomewhere(page, link, pages, there))
-      .map(({ index, 1: link }) => `${page}:${lineAt(text, index)}: "${link}" leads nowhere`)
+      .filter(([, link = '']) => !/^[a-z]+:/.test(link) && !targetExists(page, link, pages, there))
+      .map(({ index, 1: link }) => `${page}:${lineAt(text, index)}: broken link "${link}"`)
   })
 }
 
-function leadsSomewhere(page: string, link: string, pages: Tree, there: ReadonlySet<string>): boolean {
+function targetExists(page: string, link: string, pages: Tree, there: ReadonlySet<string>): boolean {
   const [path = '', anchor] = link.split('#')
   const target = path === '' ? page : posix.join(posix.dirname(page), path).replace(/\/$/, '')
   if (!there.has(target)) return false
@@ -38,11 +38,11 @@ function foldersOf(path: string): string[] {
   return folder === '.' ? [] : [folder, ...foldersOf(folder)]
 }
 
-/** Code blocks may show anything; their lines stay, so that places are right. */
+/** Blanks code blocks, which may contain anything. Line breaks stay, so that line numbers are correct. */
 const withoutBlocks = (text: string): string =>
   text.replaceAll(/^```[\s\S]*?^```$/gm, (block) => block.replaceAll(/[^\n]/g, ''))
 
-/** The name by which GitHub links to a heading. */
+/** Returns the anchor that GitHub generates for a heading. */
 const anchorOf = (heading: string): string =>
   heading
     .toLowerCase()

@@ -1,13 +1,16 @@
 /**
- * Host paths: nothing in the project may only be true on the machine where it was written.
+ * Host path check: project files must not depend on the machine where they were written.
  *
- * Absolute paths of a developer's folders, and hosts of package registries (the lock file carries integrities, and
- * everyone's own registry setting says where from).
+ * Rejects absolute paths of a developer's directories, and hosts of package registries (the lock file has integrity
+ * hashes, and each user's own registry setting determines the source).
  */
 import type { Tree } from './checkout.ts'
 import { lineAt } from './source-text.ts'
 
-/** Folders that people and build machines work in; after a letter or dot it is part of a longer path or a URL. */
+/**
+ * Working directories of developers and build machines. After a letter or a dot, the name is part of a longer path or a
+ * URL.
+ */
 const WORK_FOLDERS = ['work', 'root', 'home', 'Users', 'workspace', 'builds']
 const REGISTRY_HOSTS = [
   'registry.npmjs.org',
@@ -23,12 +26,12 @@ const PATTERNS = [
   new RegExp(REGISTRY_HOSTS.map((host) => host.replaceAll('.', '\\.')).join('|'), 'g'),
 ]
 
-/** What this file lists and its test makes up would fire on itself. */
+/** This file and its test contain the patterns themselves. */
 const SELF = /^test\/project\/no-host-paths(\.test)?\.ts$/
 
 /**
- * @param tree - text files of the project
- * @param own - absolute paths of this machine that must not appear, such as the checkout's
+ * @param tree - the project's text files
+ * @param own - absolute paths on this machine that must not appear, such as the checkout's
  */
 export function hostPathViolations(tree: Tree, own: readonly string[]): string[] {
   return [...tree]
@@ -39,6 +42,6 @@ export function hostPathViolations(tree: Tree, own: readonly string[]): string[]
           [...text.matchAll(pattern)].map((match) => ({ at: match.index, what: match[0] })),
         ),
         ...own.filter((folder) => text.includes(folder)).map((folder) => ({ at: text.indexOf(folder), what: folder })),
-      ].map(({ at, what }) => `${path}:${lineAt(text, at)}: "${what}" is of one machine or registry`),
+      ].map(({ at, what }) => `${path}:${lineAt(text, at)}: "${what}" is specific to one machine or registry`),
     )
 }

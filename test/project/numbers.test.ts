@@ -1,6 +1,6 @@
 /**
- * Holds numbers in the pages for operators to the constants that folders show of themselves. Those that they keep to themselves
- * are held beside them: `src/agent/numbers.test.ts`, `src/endpoints/numbers.test.ts`.
+ * Checks the numbers in the operator documentation against exported constants. Constants that are internal to a folder
+ * are checked there: `src/agent/numbers.test.ts`, `src/endpoints/numbers.test.ts`.
  */
 import { test } from 'node:test'
 import { DEFAULT_MAX_CONNECTIONS_PER_CLIENT, DEFAULT_TXN_MAX_BYTES } from '#api'
@@ -14,7 +14,7 @@ import { assertSays } from '../support/pages.ts'
 const MINUTE_MS = 60_000
 const count = (value: number) => value.toLocaleString('en')
 
-test('the page of limits has those of connections, waits, transactions and certificates', () => {
+test('the limits page has the current limits for connections, blocking queries, transactions and certificates', () => {
   assertSays('docs/operating/limits.md', [
     ['| HTTP connections per client', count(DEFAULT_MAX_CONNECTIONS_PER_CLIENT)],
     ['| Connections that have not sent a request', count(MAX_PENDING_CONNECTIONS)],
@@ -24,7 +24,7 @@ test('the page of limits has those of connections, waits, transactions and certi
   ])
 })
 
-test('the page of the mesh says for how long a sidecar goes on without new rules', () => {
+test('the service mesh page states how long a sidecar keeps running without a new proxy config', () => {
   assertSays('docs/operating/service-mesh.md', [
     ['| The agent denies', `${GRACE_MS.refused / MINUTE_MS} minute`],
     ['| The agent is unreachable', `${GRACE_MS.unreachable / MINUTE_MS / 60} hours`],

@@ -1,5 +1,5 @@
 /**
- * The release that `npm run build` writes: complete in itself, and a package that npm takes.
+ * The release that `npm run build` writes is self-contained and is a valid npm package.
  */
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
@@ -11,7 +11,7 @@ import { after, test } from 'node:test'
 import { parse } from 'yaml'
 import { root } from './checkout.ts'
 
-/** What the script exports; scripts are plain JavaScript without types. */
+/** The script's exports, declared here because scripts are plain JavaScript without types. */
 interface BuildScript {
   buildRelease(out: string): Promise<string>
 }
@@ -24,7 +24,7 @@ const program = await buildRelease(folder)
 const dependencies = join(folder, 'lib/hanse')
 const texts = readdirSync(dependencies).map((file) => readFileSync(join(dependencies, file), 'utf8'))
 
-test('the release needs no other package, and has every file that its program starts or loads', () => {
+test('the release needs no other package, and contains every file that it starts or loads', () => {
   const loaded = texts.flatMap((text) => [...text.matchAll(/\brequire\("([^"]+)"\)/g)])
   const started = texts.flatMap((text) => [...text.matchAll(/new URL\("([^"]+)", require\("url"\)/g)])
   assert.ok(loaded.length > 100 && started.length >= 3, `${loaded.length} loaded, ${started.length} started`)
@@ -36,7 +36,7 @@ test('the release needs no other package, and has every file that its program st
   }
 })
 
-test('the release is a package whose command is there, and names the packages whose code it has', () => {
+test('the release is a package that contains its command and lists the bundled packages', () => {
   const { name, version, bin, dependencies } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
   assert.deepEqual([name, typeof version, dependencies], ['hanse', 'string', undefined])
   assert.equal(join(folder, bin.hanse), program)
@@ -74,7 +74,7 @@ test('the release, its command, the lock file, the chart and its default image h
   for (const [name, found] of Object.entries(versions)) assert.equal(found, version, name)
 })
 
-test('the command runs where npm has put the pinned Node beside the package, as for a dependency of a project', () => {
+test('the command runs when npm has installed the pinned Node next to the package, as for a project dependency', () => {
   const project = join(folder, 'project/node_modules')
   mkdirSync(project, { recursive: true })
   for (const part of ['bin', 'lib', 'scripts'])
@@ -86,7 +86,7 @@ test('the command runs where npm has put the pinned Node beside the package, as 
   assert.match(stdout, /^Hanse v\d/m, stderr)
 })
 
-test('npm pack takes the release and nothing else, with units of systemd that start commands which exist', async () => {
+test('npm pack includes only the release, whose systemd units start existing commands', async () => {
   const { files } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
   assert.deepEqual(files, ['dist'])
   for (const unit of ['hanse.service', 'hanse-mesh-gateway.service']) {
@@ -96,7 +96,7 @@ test('npm pack takes the release and nothing else, with units of systemd that st
   }
 })
 
-test('a release that is built over another one leaves nothing of it', async () => {
+test('building a release over an earlier build leaves no stale files', async () => {
   const before = readdirSync(dependencies).sort()
   await buildRelease(folder)
   assert.deepEqual(readdirSync(dependencies).sort(), before)

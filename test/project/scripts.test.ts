@@ -1,7 +1,9 @@
 /**
- * The scripts behind `npm start`, `npm test` and bin/hanse: what they install, count, find and hand on.
+ * Tests the scripts behind `npm start`, `npm test` and bin/hanse: package installation, test counts, locating Node, and
+ * signal forwarding.
  *
- * They are plain JavaScript for any Node; these tests load them as they are and run them as processes.
+ * The scripts are plain JavaScript that runs on any Node version. These tests import them unchanged or run them as
+ * processes.
  */
 import assert from 'node:assert/strict'
 import { type SpawnSyncReturns, spawn, spawnSync } from 'node:child_process'
@@ -61,11 +63,11 @@ const installed: Lock = {
 }
 const there = () => true
 
-test('stalePackage() is content with what the lock says, without packages of other platforms', () => {
+test('stalePackage() accepts an installation that matches the lock file, without packages for other platforms', () => {
   assert.equal(stalePackage(lock, installed, there), undefined)
 })
 
-test('stalePackage() names what is missing, of another version or content, or gone from disk', () => {
+test('stalePackage() names a package that is missing, differs in version or content, or was deleted from disk', () => {
   const with_ = (path: string, entry: LockedPackage): Lock => ({ packages: { ...installed.packages, [path]: entry } })
   assert.equal(stalePackage(lock, undefined, there), 'none are installed yet')
   assert.equal(stalePackage(lock, { packages: {} }, there), 'a is missing')
@@ -81,7 +83,7 @@ test('stalePackage() names what is missing, of another version or content, or go
   )
 })
 
-test('countsOf() counts what did not pass as failed, and a file that did not end too', () => {
+test('countsOf() counts tests that did not pass and files that did not finish as failed', () => {
   const good = '{"isPassed":true,"ms":2}\n'
   const bad = '{"isPassed":false,"ms":1}\n'
   const end = (suite: string, isPassed: boolean) => `${JSON.stringify({ suite, isPassed, ms: 0 })}\n`
@@ -91,7 +93,7 @@ test('countsOf() counts what did not pass as failed, and a file that did not end
   assert.deepEqual(counts(good + good, ['a'], 0), [[2, 0]])
   assert.deepEqual(counts(good + bad, ['a'], 1), [[1, 1]])
   assert.deepEqual(counts(good, ['a'], 7), [[1, 1]], 'a crash')
-  assert.deepEqual(counts('{"isPass', ['a'], 137), [[0, 1]], 'killed while it wrote')
+  assert.deepEqual(counts('{"isPass', ['a'], 137), [[0, 1]], 'killed while writing')
 
   const two = good + end('a', true) + good + bad + end('b', false)
   assert.deepEqual(counts(two, ['a', 'b'], 1), [
@@ -104,7 +106,7 @@ test('countsOf() counts what did not pass as failed, and a file that did not end
   ])
 })
 
-test('files of one folder share a process; what fails there and passes alone is told as flaky', (t) => {
+test('the files of a folder share a process; a file that fails there but passes alone is reported as flaky', (t) => {
   const folder = mkdtempSync(join(root, '.made-up-'))
   t.after(() => rmSync(folder, { recursive: true, force: true }))
   const write = (name: string, text: string) =>
@@ -131,7 +133,7 @@ test('files of one folder share a process; what fails there and passes alone is 
   assert.equal(run.status, 1)
 })
 
-test('a test file that leaves something open ends, all of its tests are counted, and a failure or an early end fails the run', (t) => {
+test('a test file with open handles exits and all its tests are counted; a failure or an early exit fails the run', (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'hanse-open-'))
   t.after(() => rmSync(folder, { recursive: true, force: true }))
   const run = (name: string, last: string) => {
@@ -152,14 +154,14 @@ test('a test file that leaves something open ends, all of its tests are counted,
   assert.equal(run('early', `test('ends', () => process.exit(0))\ntest('is not reached', () => {})`).status, 1)
 })
 
-test('testFiles() finds test files, in depth only when asked, and none where there is no folder', () => {
+test('testFiles() finds test files, recursively only on request, and none in a missing folder', () => {
   assert.ok(testFiles('test/project').includes('test/project/scripts.test.ts'))
   assert.ok(testFiles('test', { deep: true }).includes('test/project/scripts.test.ts'))
   assert.ok(!testFiles('test').includes('test/project/scripts.test.ts'))
   assert.deepEqual(testFiles('test/nowhere'), [])
 })
 
-test('the lock file pins one Node version for all platforms, and says nothing about where packages come from', () => {
+test('the lock file pins one Node version for all platforms and has no registry URLs', () => {
   const locked = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8'))
   const nodes = Object.entries<LockedPackage>(locked.packages).filter(([path]) => /\/node-[a-z]+-[a-z0-9]+$/.test(path))
   assert.ok(nodes.length >= 2)
@@ -167,7 +169,7 @@ test('the lock file pins one Node version for all platforms, and says nothing ab
   assert.ok(!JSON.stringify(locked).includes('"resolved"'))
 })
 
-/** Runs `.ci/run` with an npm that does nothing but tell of two tests, of which one fails in the suite that is named. */
+/** Runs `.ci/run` with a fake npm that reports two tests per suite; one test fails in the suite `failing`. */
 function runCi(t: TestContext, failing = 'none', script = '.ci/run') {
   const folder = mkdtempSync(join(tmpdir(), 'hanse-ci-'))
   t.after(() => rmSync(folder, { recursive: true, force: true }))
@@ -181,7 +183,7 @@ function runCi(t: TestContext, failing = 'none', script = '.ci/run') {
   return { status, calls, last: stdout.trim().split('\n').at(-1) }
 }
 
-test('.ci/run runs npm test and then every other suite, and counts also those that run beside another', (t) => {
+test('.ci/run runs npm test and then every other suite, and also counts suites that run in parallel', (t) => {
   const { scripts } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
   const suites = Object.keys(scripts).filter((name) => name.startsWith('test:'))
   const others = [...suites, 'build', 'check'].map((name) => `run ${name}`).concat('start -- --check')
@@ -195,7 +197,7 @@ test('.ci/run runs npm test and then every other suite, and counts also those th
   }
 })
 
-test('.ci/long runs the same suites in their long form, and the files that are left to it exist', async (t) => {
+test('.ci/long runs the same suites in their long form, and the files that only it runs exist', async (t) => {
   const { status, calls } = runCi(t, 'none', '.ci/long')
   assert.equal(status, 0)
   assert.deepEqual(
@@ -212,7 +214,7 @@ test('.ci/long runs the same suites in their long form, and the files that are l
   )
 })
 
-test('.ci/run gives a suite its budget, and what is left of less than 75 minutes where that is less', () => {
+test('.ci/run gives a suite its time budget, capped by the remainder of a total below 75 minutes', () => {
   const text = readFileSync(join(root, '.ci/run'), 'utf8')
   const [total] = /^TOTAL_MINUTES=\d+$/m.exec(text) ?? []
   const [budgetOf] = /^budget_of\(\) \{$[\s\S]*?^\}$/m.exec(text) ?? []
@@ -227,7 +229,7 @@ test('.ci/run gives a suite its budget, and what is left of less than 75 minutes
   assert.ok(none !== undefined && none > 0 && none < 1)
 })
 
-/** A checkout of its own: the starters, a CLI that does what `main` says, and a Node in PATH when one is given. */
+/** Creates a minimal checkout: the launcher scripts, a CLI whose source is `main`, and optionally a Node in PATH. */
 function madeUpCheckout(t: TestContext, { main = '', pinned = true, systemNode = '' } = {}) {
   const folder = realpathSync(mkdtempSync(join(tmpdir(), 'hanse-scripts-')))
   t.after(() => rmSync(folder, { recursive: true, force: true }))
@@ -249,7 +251,7 @@ function madeUpCheckout(t: TestContext, { main = '', pinned = true, systemNode =
   return { folder, env, hanse }
 }
 
-/** A program that answers what node.sh asks of a Node, and then tells how it was run. */
+/** Fake Node that responds to the version query of node.sh, and otherwise prints its arguments. */
 const fakeNode = (version: string) => `#!/bin/sh\nif [ "$1" = -p ]; then echo ${version}; else echo "fake $*"; fi\n`
 
 test('bin/hanse runs the CLI in the pinned Node through symlinks, with its arguments and its exit code', (t) => {
@@ -266,14 +268,14 @@ test('bin/hanse runs the CLI in the pinned Node through symlinks, with its argum
   assert.equal(status, 3)
 })
 
-test('bin/hanse keeps its compile cache in a folder of this user alone', (t) => {
+test('bin/hanse keeps its compile cache in a directory that only the user can access', (t) => {
   const main = 'console.log(process.env.NODE_COMPILE_CACHE)'
   const { folder, env, hanse } = madeUpCheckout(t, { main })
   assert.equal(hanse(join(folder, 'bin/hanse')).stdout.trim(), join(env.HOME, '.cache/hanse/compile'))
   assert.equal(statSync(join(env.HOME, '.cache/hanse/compile')).mode & 0o777, 0o700)
 })
 
-test('bin/hanse starts only a server with the options that save memory, and only in a Node that is known to have them', (t) => {
+test('bin/hanse passes the memory-saving options only to a server, and only on a Node version known to support them', (t) => {
   const { folder, hanse } = madeUpCheckout(t, { main: 'console.log(process.execArgv.join(), process.argv[2])' })
   assert.match(
     hanse(join(folder, 'bin/hanse'), ['agent']).stdout,
@@ -289,21 +291,21 @@ test('bin/hanse starts only a server with the options that save memory, and only
   }
 })
 
-test('servers and commands do not write over what the other has compiled', (t) => {
+test('servers and other commands use separate compile caches', (t) => {
   const { folder, hanse } = madeUpCheckout(t, { main: "console.log(require('node:module').getCompileCacheDir())" })
   const cacheOf = (command: string) => hanse(join(folder, 'bin/hanse'), [command]).stdout
   assert.match(cacheOf('agent'), /hanse\/compile\//)
   assert.notEqual(cacheOf('agent'), cacheOf('members'))
 })
 
-test('bin/hanse falls back to a Node of the system that is new enough', (t) => {
+test('bin/hanse falls back to the system Node if it is new enough', (t) => {
   const { folder, hanse } = madeUpCheckout(t, { pinned: false, systemNode: fakeNode('24.1.0') })
   const { stdout, status } = hanse(join(folder, 'bin/hanse'), ['version'])
   assert.equal(stdout, `fake --disable-warning=ExperimentalWarning ${join(folder, 'src/cli/main.ts')} version\n`)
   assert.equal(status, 0)
 })
 
-test('bin/hanse says which Node it found and what to do when none is new enough', (t) => {
+test('bin/hanse reports the Node version that it found, with a hint, when none is new enough', (t) => {
   const old = madeUpCheckout(t, { pinned: false, systemNode: fakeNode('20.20.2') })
   const answer = old.hanse(join(old.folder, 'bin/hanse'))
   assert.equal(answer.status, 1)
@@ -316,7 +318,7 @@ test('bin/hanse says which Node it found and what to do when none is new enough'
   assert.match(none.hanse(join(none.folder, 'bin/hanse')).stderr, /Node found: none in PATH/)
 })
 
-test('bin/hanse says on a platform without a pinned Node that the one of the system counts', (t) => {
+test('on a platform without a pinned Node, bin/hanse reports that the system Node must be new enough', (t) => {
   const { folder, hanse } = madeUpCheckout(t, { systemNode: fakeNode('22.0.0') })
   rmSync(join(folder, 'path/uname'))
   writeFileSync(join(folder, 'path/uname'), '#!/bin/sh\nif [ "$1" = -s ]; then echo Darwin; else echo arm64; fi\n', {
@@ -330,7 +332,7 @@ test('bin/hanse says on a platform without a pinned Node that the one of the sys
   )
 })
 
-/** Starts a program that reports its signals under runPinnedNode(), as `npm start` does. */
+/** Starts a process that reports the signals it receives, under runPinnedNode() as `npm start` does. */
 async function underSupervision(t: TestContext) {
   const main = `
     let signals = 0
@@ -358,7 +360,7 @@ async function underSupervision(t: TestContext) {
   }
 }
 
-test('runPinnedNode() hands one key stroke on once though it arrives twice, waits, and returns the exit code', async (t) => {
+test('runPinnedNode() forwards a Ctrl-C once even if it arrives twice, waits, and returns the exit code', async (t) => {
   const { child, ended, drained, output } = await underSupervision(t)
   child.kill('SIGINT')
   setTimeout(() => child.kill('SIGINT'), 50)

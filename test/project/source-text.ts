@@ -1,8 +1,8 @@
 /**
- * Source text: looks at TypeScript as the rules of this folder need it, without a compiler.
+ * Minimal TypeScript scanner for the project checks, which run without a compiler.
  *
- * Comments, strings and regular expressions are blanked (line breaks stay), so that a rule about code never fires on
- * prose. Imports are read from what is left. It knows as much of the grammar as that takes and no more.
+ * Comments, strings and regular expressions are blanked (line breaks stay), so that a rule about code never matches
+ * prose. Imports are read from the remaining text. The scanner implements only as much of the grammar as this needs.
  */
 
 export interface Import {
@@ -18,7 +18,7 @@ export const withoutComments = (source: string): string => blank(source, new Set
 /** The same text with comments, strings and regular expressions blanked; expressions inside templates stay. */
 export const codeOnly = (source: string): string => blank(source, new Set<Region>(['comment', 'string']))
 
-/** The comments of a text, each where it stands; all else is blanked. */
+/** The same text with everything but the comments blanked. */
 export function commentsOnly(source: string): string {
   let text = ''
   for (const { region, start, end } of regionsOf(source)) {
@@ -29,13 +29,13 @@ export function commentsOnly(source: string): string {
 
 const blanks = (text: string): string => text.replaceAll(/[^\n]+/g, (line) => ' '.repeat(line.length))
 
-/** What a module imports or exports from elsewhere, types and dynamic imports of a literal included. */
+/** Lists a module's imports and re-exports, including type-only imports and dynamic imports of a literal. */
 export function importsOf(source: string): Import[] {
   const text = withoutComments(source)
   const code = codeOnly(source)
   const found: Import[] = []
   for (const match of text.matchAll(/(?<!\.)\b(?:from|import)\s*\(?\s*(['"])([^'"\n]+)\1/g)) {
-    // The word has to be code: inside a string it was blanked.
+    // The keyword must be code; inside a string it has been blanked.
     if (code[match.index] !== text[match.index]) continue
     found.push({ specifier: match[2] ?? '', line: lineAt(text, match.index) })
   }
@@ -64,7 +64,7 @@ interface Span {
 /** All comments and strings, in order. Text between them is code. */
 function regionsOf(source: string): Span[] {
   const spans: Span[] = []
-  // One entry per template expression that is open: how many braces are open inside it.
+  // Number of open braces in each open template expression.
   const templates: number[] = []
   let lastCode = ''
   let i = 0
@@ -100,7 +100,7 @@ function regionsOf(source: string): Span[] {
   return spans
 }
 
-/** Whether a slash after this word or sign begins a regular expression; after a value it divides. */
+/** Whether a slash after this token starts a regular expression; after a value it is a division. */
 function startsRegExp(lastCode: string): boolean {
   return lastCode === '' || /^(return|typeof|case|of|in|=|[([{,;:!&|?+\-*%<>~^])$/.test(lastCode)
 }
@@ -116,7 +116,7 @@ function quoted(source: string, start: number, quote: string): number {
   return Math.min(source.length, i + 1)
 }
 
-/** From inside a template to behind its closing backtick, or behind the next `${`. */
+/** Returns the offset after a template's closing backtick or its next `${`, whichever comes first. */
 function templatePart(source: string, start: number): number {
   let i = start
   while (i < source.length) {

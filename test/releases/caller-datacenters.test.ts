@@ -17,7 +17,7 @@ const sources = (action: string) => [
 ]
 
 for (const release of RELEASES.filter((each) => !supportsEnvoy(each))) {
-  test(`a datacenter of ${release} that joins denies such callers, and from then on no new one can be written`, async (context) => {
+  test(`a ${release} datacenter that joins denies callers matched by datacenter, and new such intentions are then rejected`, async (context) => {
     const serverProgram = unpackRelease(release, bed.root)
     const gateway = await bed.address()
     const label = (name: string) => `${release}-${name}`
@@ -42,7 +42,7 @@ for (const release of RELEASES.filter((each) => !supportsEnvoy(each))) {
       const { Sources } = (await dc2.client.json('GET', '/v1/config/service-intentions/api')) as { Sources: object[] }
       return Sources
     }
-    await eventually('the entry is copied', async () => {
+    await eventually('the entry is replicated', async () => {
       assert.deepEqual(await copied(), [{ Name: 'web', Action: 'deny', Precedence: 9, Type: 'consul' }])
     })
     const query = { source: 'web', destination: 'api', dc: 'dc1' }

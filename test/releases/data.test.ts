@@ -21,7 +21,7 @@ after(async () => {
 /** Polls, because the agent syncs its own services to the catalog shortly after it starts serving. */
 const isWhole = (place: Place, release: Release, before: ReadonlyMap<string, unknown>) =>
   eventually(
-    'everything is there',
+    'all data is present',
     async () => assert.deepEqual(missing(before, await shown(place.client, release)), []),
     {
       timeoutMs: 15_000,
@@ -30,7 +30,7 @@ const isWhole = (place: Place, release: Release, before: ReadonlyMap<string, unk
   )
 
 for (const release of RELEASES) {
-  test(`everything that a server of ${release} holds is there in this release, and restored from its snapshot`, async () => {
+  test(`all data of a ${release} server survives an upgrade to this release, and a restore from its snapshot`, async () => {
     const place = await Place.make(join(folder, `data-${release}`))
     const earlier = await place.start(programs, `a server of ${release}`, unpackRelease(release, folder))
     await fill(place.client, release)

@@ -26,7 +26,7 @@ async function activeRoot({ client }: Datacenter): Promise<string> {
   return ActiveRootID
 }
 
-test('a new token is good at once in secondaries, through an upgrade of the primary, and back', async () => {
+test('a new token is valid in the secondaries immediately, across an upgrade and a rollback of the primary', async () => {
   const serverProgram = unpackRelease('dcb3d7b', bed.root)
   const gateway = await bed.address()
   const options = { name: 'dc1', token: MANAGEMENT, settings: { acl } }
@@ -77,22 +77,22 @@ test('a new token is good at once in secondaries, through an upgrade of the prim
 
   await areGood('at first')
   await changeRoot(384)
-  await areGood('with another root')
+  await areGood('after a root rotation')
   const { body: snapshot } = await dc1.client.expect('GET', '/v1/snapshot')
 
   await restart({})
   await isBack()
   await areGood('after the upgrade')
   await changeRoot(256)
-  await areGood('with another root after it')
+  await areGood('after the upgrade and a root rotation')
 
   // Roll back as described in docs/upgrading.md.
   await restart({ label: 'back', serverProgram })
   await dc1.client.expect('PUT', '/v1/snapshot', { body: snapshot })
   await isBack()
-  await areGood('in the earlier release again')
+  await areGood('after the rollback')
   await changeRoot(521)
-  await areGood('with another root there')
+  await areGood('after the rollback and a root rotation')
   // Secondaries recognize the primary again by its CA root (see docs/upgrading.md).
   for (const each of secondaries) {
     await eventually(`${each.name} has the root`, async () =>

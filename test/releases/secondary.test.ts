@@ -17,7 +17,7 @@ const write = (datacenter: Datacenter, Name: string) =>
 
 /** Waits until the datacenter has exactly these service-defaults entries. */
 async function holds(datacenter: Datacenter, names: readonly string[]): Promise<void> {
-  await eventually(`${datacenter.name} holds ${names}`, async () => {
+  await eventually(`${datacenter.name} has ${names}`, async () => {
     const entries = (await datacenter.client.json('GET', '/v1/config/service-defaults')) as { Name: string }[]
     assert.deepEqual(
       entries.map(({ Name }) => Name),
@@ -28,7 +28,7 @@ async function holds(datacenter: Datacenter, names: readonly string[]): Promise<
 }
 
 for (const release of RELEASES) {
-  test(`a secondary with data of ${release} goes on copying in this release, also from a snapshot`, async (context) => {
+  test(`a secondary with data from ${release} keeps replicating in this release, also after a snapshot restore`, async (context) => {
     const serverProgram = unpackRelease(release, bed.root)
     const primaryGateway = await bed.address()
     const dc1 = await bed.make({ name: 'dc1', label: `${release}-dc1`, serverProgram })

@@ -51,12 +51,12 @@ export class Place {
   /** Starts a server with the given `hanse` command, and waits until it serves requests. */
   async start(programs: Programs, name: string, hanse: string): Promise<Program> {
     const program = programs.start(name, [hanse, 'agent', '-config-file', this.#file])
-    await eventually(`${name} leads`, async () => {
+    await eventually(`${name} has a leader`, async () => {
       if (!program.running) return
       assert.notEqual(await this.client.json('GET', '/v1/status/leader'), '')
       await this.client.expect('GET', '/v1/connect/ca/roots')
     })
-    if (!program.running) throw new Error(`${name} ended:\n${program.output.slice(-3_000)}`)
+    if (!program.running) throw new Error(`${name} exited:\n${program.output.slice(-3_000)}`)
     return program
   }
 }

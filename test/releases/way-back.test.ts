@@ -20,7 +20,7 @@ async function names({ client }: Datacenter): Promise<readonly string[]> {
   return entries.map(({ Name }) => Name)
 }
 
-test('a primary is followed back to an earlier release, into which its snapshot is restored, and up again', async () => {
+test('a secondary keeps replicating while its primary is rolled back from a snapshot and upgraded again', async () => {
   const serverProgram = unpackRelease('dcb3d7b', bed.root)
   const gateway = await bed.address()
   const dc2 = await bed.make({ name: 'dc2', primaryGateways: [gateway] })
