@@ -97,18 +97,18 @@ export async function run(): Promise<readonly BenchResult[]> {
     const ownMb = await idleMb(cache, REST_MS, anonymousMb)
     const bareMb = residentMb(bare.pid ?? 0)
     const what = 'resident memory of a server'
-    const yardstick = 'baseline: an empty Node process'
+    const baseline = 'baseline: an empty Node process'
     const proxies = await proxiesMb()
     const proxyGoal = { valueAtMost: PROXY_GOAL_MB }
     return [
-      benchResult(`${what}, idle; ${yardstick}`, 'MB', laterMb, bareMb, { valueAtMost: IDLE_GOAL_MB }),
-      benchResult(`${what}, idle after the first start ever; ${yardstick}`, 'MB', firstMb, bareMb),
-      benchResult(`anonymous memory of an idle server; ${yardstick}`, 'MB', ownMb, anonymousMb(bare.pid ?? 0), {
+      benchResult(`${what}, idle; ${baseline}`, 'MB', laterMb, bareMb, { valueAtMost: IDLE_GOAL_MB }),
+      benchResult(`${what}, idle after the first start ever; ${baseline}`, 'MB', firstMb, bareMb),
+      benchResult(`anonymous memory of an idle server; ${baseline}`, 'MB', ownMb, anonymousMb(bare.pid ?? 0), {
         valueAtMost: OWN_GOAL_MB,
       }),
-      benchResult(`resident memory of a mesh gateway, idle; ${yardstick}`, 'MB', proxies.gateway, bareMb, proxyGoal),
-      benchResult(`resident memory of a sidecar, idle; ${yardstick}`, 'MB', proxies.sidecar, bareMb, proxyGoal),
-      benchResult(`${what}, 5,500 instances; ${yardstick}`, 'MB', await filledMb(), bareMb),
+      benchResult(`resident memory of a mesh gateway, idle; ${baseline}`, 'MB', proxies.gateway, bareMb, proxyGoal),
+      benchResult(`resident memory of a sidecar, idle; ${baseline}`, 'MB', proxies.sidecar, bareMb, proxyGoal),
+      benchResult(`${what}, 5,500 instances; ${baseline}`, 'MB', await filledMb(), bareMb),
     ]
   } finally {
     bare.kill()

@@ -36,8 +36,8 @@ function verdict(result: BenchResult): string {
 const HEAD = ['measurement', 'value', 'baseline', 'ratio', 'goal', ''] as const
 
 function cells(result: BenchResult): readonly string[] {
-  const { question, unit, value, yardstick, ratio, goal } = result
-  const beside = yardstick === undefined ? ['', ''] : [`${yardstick} ${unit}`, `${ratio} ×`]
+  const { question, unit, value, baseline, ratio, goal } = result
+  const beside = baseline === undefined ? ['', ''] : [`${baseline} ${unit}`, `${ratio} ×`]
   return [question, `${value} ${unit}`, ...beside, goalText(goal, unit), verdict(result)]
 }
 

@@ -17,7 +17,7 @@ export interface BenchResult {
   readonly unit: string
   readonly value: number
   /** Value of the baseline that the label names; undefined if no baseline can do the same work. */
-  readonly yardstick?: number
+  readonly baseline?: number
   /** Value divided by baseline. The unit determines whether higher is better. */
   readonly ratio?: number
   readonly goal?: Goal
@@ -27,7 +27,7 @@ export function benchResult(
   question: string,
   unit: string,
   value: number,
-  yardstick: number | undefined,
+  baseline: number | undefined,
   goal?: Goal,
 ): BenchResult {
   const rounded = (number: number) => Number(number.toPrecision(4))
@@ -35,7 +35,7 @@ export function benchResult(
     question,
     unit,
     value: rounded(value),
-    ...(yardstick !== undefined && { yardstick: rounded(yardstick), ratio: rounded(value / yardstick) }),
+    ...(baseline !== undefined && { baseline: rounded(baseline), ratio: rounded(value / baseline) }),
     ...(goal && { goal }),
   }
 }

@@ -204,7 +204,7 @@ export async function run(): Promise<readonly BenchResult[]> {
   const [few, some, many] = SIZES
   return [
     benchResult(
-      `anonymous memory of an instance with its check, from ${some} to ${many}; from ${few} to ${some}`,
+      `anonymous memory of an instance with its check, from ${some} to ${many}; baseline: from ${few} to ${some}`,
       'kB',
       kb(large, middle, many - some),
       kb(middle, small, some - few),
@@ -218,15 +218,21 @@ export async function run(): Promise<readonly BenchResult[]> {
       flat,
     ),
     benchResult(
-      `CPU of a read of ${OF_SERVICE} instances among ${many}; among ${few}`,
+      `CPU of a read of ${OF_SERVICE} instances among ${many}; baseline: among ${few}`,
       'µs',
       large.readUs,
       small.readUs,
       flat,
     ),
-    benchResult(`slowest write while all ${many} checks are listed; the list`, 'ms', large.heldUpMs, large.listMs, {
-      ratioAtMost: 0.2,
-    }),
+    benchResult(
+      `slowest write while all ${many} checks are listed; baseline: the listing`,
+      'ms',
+      large.heldUpMs,
+      large.listMs,
+      {
+        ratioAtMost: 0.2,
+      },
+    ),
     benchResult(`restart with ${many} instances until it serves`, 's', large.startMs / 1_000, undefined, {
       valueAtMost: 5,
     }),

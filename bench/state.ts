@@ -85,25 +85,25 @@ async function writes(state: State, engine: Engine): Promise<BenchResult> {
     engine.commit({ writes: [{ key: `bench/${turn % 1000}`, value: encode(NodeService, record(turn)) }] })
   const put = (turn: number) => state.write((tx) => tx.putService(`node-${turn % NODES}`, record(turn)))
   for (let turn = 0; turn < 1000; turn++) await Promise.all([put(turn), commit(turn)])
-  const yardstick = await writing(commit)
+  const baseline = await writing(commit)
   const value = await writing(put)
   return benchResult(
     `a service changed, ${WRITERS} writers; baseline: the engine's commit of its bytes`,
     'us',
     value,
-    yardstick,
+    baseline,
   )
 }
 
 async function reads(state: State, service: string): Promise<BenchResult> {
   const { value: list } = state.read((tx) => tx.instances(service))
-  const yardstick = await repeat(() => list.slice())
+  const baseline = await repeat(() => list.slice())
   const value = await repeat(() => state.read((tx) => tx.instances(service)))
   return benchResult(
     `a read of ${list.length} instances; baseline: the copy of an array of them`,
     'us',
     value,
-    yardstick,
+    baseline,
   )
 }
 
@@ -111,11 +111,11 @@ async function watches(state: State): Promise<readonly BenchResult[]> {
   let called = 0
   const callback = () => called++
   const bare = new Set<() => number>()
-  const yardArm = await cpuUs(() => {
+  const baselineArm = await cpuUs(() => {
     for (let i = 0; i < WATCHERS; i++) bare.add(() => callback())
     return WATCHERS
   })
-  const yardFire = await cpuUs(() => {
+  const baselineFire = await cpuUs(() => {
     for (const each of bare) each()
     return WATCHERS
   })
@@ -133,13 +133,13 @@ async function watches(state: State): Promise<readonly BenchResult[]> {
       `each of ${WATCHERS} watches armed, its read included; baseline: a Set of callbacks`,
       'us',
       arm,
-      yardArm,
+      baselineArm,
     ),
     benchResult(
       `each of ${WATCHERS} watches fired, the write included; baseline: a Set of callbacks`,
       'us',
       fire,
-      yardFire,
+      baselineFire,
     ),
   ]
 }
@@ -147,7 +147,7 @@ async function watches(state: State): Promise<readonly BenchResult[]> {
 async function load(engine: Engine): Promise<BenchResult> {
   let records = 0
   const bare = new Map<string, object>()
-  const yardstick = await cpuUs(async () => {
+  const baseline = await cpuUs(async () => {
     await engine.load((batch) => {
       for (const record of batch) bare.set(record.key, { ...record })
       records += batch.length
@@ -158,7 +158,7 @@ async function load(engine: Engine): Promise<BenchResult> {
     await (await openState(engine)).close()
     return 1000
   })
-  return benchResult(`${records} records loaded into tables; baseline: a Map of their bytes`, 'ms', value, yardstick)
+  return benchResult(`${records} records loaded into tables; baseline: a Map of their bytes`, 'ms', value, baseline)
 }
 
 function openState(engine: Engine): Promise<State> {

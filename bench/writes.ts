@@ -174,8 +174,8 @@ function results({ name, goal }: Write, [ours, bare, consul]: readonly Figures[]
   const rateGoal: Goal | undefined = name === 'PUT kv' ? { ratioAtLeast: 2.5 } : undefined
   return [
     besideBare,
-    benchResult(`${cpu}; Consul`, 'µs', ours.cpuUs, consul.cpuUs),
-    benchResult(`durable ${name}; Consul`, 'writes/s', ours.perSecond, consul.perSecond, rateGoal),
+    benchResult(`${cpu}; baseline: Consul`, 'µs', ours.cpuUs, consul.cpuUs),
+    benchResult(`durable ${name}; baseline: Consul`, 'writes/s', ours.perSecond, consul.perSecond, rateGoal),
   ]
 }
 
