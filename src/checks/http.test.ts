@@ -24,7 +24,7 @@ async function secureWeb(context: TestContext): Promise<string> {
   return listening(context, server)
 }
 
-test('probeHttp() takes 2xx as passing, 429 as warning, all else as critical, with the body in the output', async (context) => {
+test('probeHttp() treats 2xx as passing, 429 as warning and anything else as critical, with the body in the output', async (context) => {
   const at = await web(context, ({ url = '' }, response) => response.writeHead(Number(url.slice(1))).end('body'))
   for (const [code, reason, status] of [
     [200, 'OK', 'passing'],
@@ -39,7 +39,7 @@ test('probeHttp() takes 2xx as passing, 429 as warning, all else as critical, wi
   }
 })
 
-test('probeHttp() sends method, body, headers and who it is', async (context) => {
+test('probeHttp() sends the method, body, headers and User-Agent', async (context) => {
   const seen: unknown[] = []
   const at = await web(context, (request, response) => {
     request.setEncoding('utf8')
@@ -58,7 +58,7 @@ test('probeHttp() sends method, body, headers and who it is', async (context) =>
   assert.deepEqual(seen, [['PUT', 'web.example', '1, 2', 'Consul Health Check', 'hello']])
 })
 
-test('probeHttp() sends a body with any method so that its reader knows where it ends', async (context) => {
+test('probeHttp() sends a body with the correct Content-Length for any method', async (context) => {
   const requests: string[] = []
   const at = await web(context, async (request, response) => {
     const body = Buffer.concat(await request.toArray()).toString()
@@ -95,7 +95,7 @@ test('probeHttp() follows redirects without carrying secrets to another host, an
   assert.match(still.output, /302 Found/)
 })
 
-test('probeHttp() ends after its timeout, whether nothing or half an answer came', async (context) => {
+test('probeHttp() times out on a missing or partial response', async (context) => {
   const at = await web(context, ({ url }, response) => {
     if (url === '/half') response.write('half')
   })
@@ -105,7 +105,7 @@ test('probeHttp() ends after its timeout, whether nothing or half an answer came
   }
 })
 
-test('probeHttp() keeps a bounded part of an answer without end', async (context) => {
+test('probeHttp() keeps only a bounded part of an endless response', async (context) => {
   const at = await web(context, (_, response) => {
     const more = () => {
       while (response.writable && !response.destroyed && response.write('x'.repeat(65_536)));
@@ -125,7 +125,7 @@ test('probeHttp() keeps a bounded part of an answer without end', async (context
   assert.equal(await kept(1e9, 1e9), MAX_OUTPUT_BYTES)
 })
 
-test('probeHttp() is critical for what is no HTTP URL, no header, no method, and shows no password', async (context) => {
+test('probeHttp() is critical for an invalid URL, header or method, and never reveals a password', async (context) => {
   const at = await web(context, ({ headers }, response) => response.end(headers.authorization))
   const outputOf = async (given: Partial<AgentCheckType>) => (await ask(given)).output
   assert.equal(await outputOf({ HTTP: 'nowhere' }), 'parse "nowhere": invalid URL')
@@ -143,14 +143,14 @@ test('probeHttp() is critical for what is no HTTP URL, no header, no method, and
   )
 })
 
-test('probeHttp() verifies certificates unless it is told not to', async (context) => {
+test('probeHttp() verifies certificates unless TLSSkipVerify is set', async (context) => {
   const at = await secureWeb(context)
   assert.equal((await ask({ HTTP: `https://${at}/` })).status, 'critical')
   const skipped = await ask({ HTTP: `https://${at}/`, TLSSkipVerify: true, TLSServerName: 'web.test' })
   assert.deepEqual(skipped, { status: 'passing', output: `HTTP GET https://${at}/: 200 OK Output: tls` })
 })
 
-test('probeHttp() shows the agent to servers that want to see who asks, where it is told to', async (context) => {
+test("probeHttp() presents the agent's client certificate if one is configured", async (context) => {
   const own = identity()
   const options = { cert: own.certPem, key: own.keyPem, ca: own.caPem, requestCert: true }
   const at = await listening(
@@ -162,7 +162,7 @@ test('probeHttp() shows the agent to servers that want to see who asks, where it
   assert.equal((await runProbe(probeHttp, { ...given, TLSSkipVerify: true })).status, 'critical')
 })
 
-test('probeTcp() passes when the port takes a connection, with TLS where it is asked for', async (context) => {
+test('probeTcp() passes when the port accepts a connection, with TLS if configured', async (context) => {
   const plain = await listening(context, net.createServer())
   assert.deepEqual(await dial({ TCP: plain }), { status: 'passing', output: `TCP connect ${plain}: Success` })
   const secure = await secureWeb(context)
@@ -178,7 +178,7 @@ test('probeTcp() passes when the port takes a connection, with TLS where it is a
   }
 })
 
-test('a probe ends when its check is removed', async (context) => {
+test('a probe is cancelled when its check is removed', async (context) => {
   const at = await web(context, () => {})
   const removed = new AbortController()
   const probes = [
@@ -189,7 +189,7 @@ test('a probe ends when its check is removed', async (context) => {
   for (const { status } of await Promise.all(probes)) assert.equal(status, 'critical')
 })
 
-test('probeTimeoutMs() takes the timeout, else ten seconds or a shorter interval, and no more than ten minutes', () => {
+test('probeTimeoutMs() uses the timeout, or else ten seconds or a shorter interval, capped at ten minutes', () => {
   assert.equal(probeTimeoutMs(check({ Timeout: 500_000 })), 1)
   assert.equal(probeTimeoutMs(check({ Timeout: 1e18 })), 600_000)
   assert.equal(probeTimeoutMs(check({ Interval: 60 * SECOND })), 10_000)
@@ -198,7 +198,7 @@ test('probeTimeoutMs() takes the timeout, else ten seconds or a shorter interval
   assert.equal(probeTimeoutMs(check({ Interval: 1 })), 1_000)
 })
 
-test('truncateOutput() says what it left out and cuts no character in two', () => {
+test('truncateOutput() reports the truncation and never splits a character', () => {
   assert.equal(truncateOutput('äää', 6), 'äää')
   assert.equal(truncateOutput('äää', 5), 'ää ... (captured 5 of 6 bytes)')
   assert.equal(truncateOutput('', 0), '')

@@ -1,4 +1,6 @@
-/** Probes over HTTP/2 and UDP against real servers: gRPC's own, Node's HTTP/2, sockets. */
+/**
+ * Tests gRPC, HTTP/2 PING and UDP probes against real servers.
+ */
 import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
@@ -14,7 +16,7 @@ import { probeUdp } from './udp.ts'
 
 const HALF_A_SECOND = 500_000_000
 
-/** A server whose service "" is serving and "down" is not; it knows no others. */
+/** Starts a gRPC health server where "" is serving, "down" is not, and other services are unknown. */
 async function grpcServer(context: TestContext, tls?: ReturnType<typeof identity>): Promise<string> {
   const server = new Server()
   const method = {
@@ -59,8 +61,8 @@ test('probeGrpc() passes when the server, or the service after the slash, is ser
   ])
 })
 
-test('a host name that there cannot be is critical, and ends nothing else', async () => {
-  // A label of more than 63 characters is refused without a DNS query.
+test('an invalid host name makes the check critical without crashing the process', async () => {
+  // A label of more than 63 characters is rejected without a DNS query.
   const at = `no host ${'x'.repeat(64)}:80`
   const wanted = { status: 'critical', output: `dial tcp: address ${at}: invalid host name` }
   assert.deepEqual(await runProbe(probeGrpc, { GRPC: at }), wanted)
@@ -68,11 +70,11 @@ test('a host name that there cannot be is critical, and ends nothing else', asyn
   assert.equal((await runProbe(probeUdp, { UDP: at })).status, 'critical')
 })
 
-test('probeGrpc() speaks TLS where the check says so, and shows the agent where it is given one', async (context) => {
+test("probeGrpc() uses TLS if configured, and presents the agent's client certificate if there is one", async (context) => {
   const own = identity()
   const at = await grpcServer(context, own)
   const secure = { GRPC: at, GRPCUseTLS: true, TLSServerName: 'web.test' }
-  assert.equal((await runProbe(probeGrpc, secure)).status, 'critical', 'a CA that nobody knows')
+  assert.equal((await runProbe(probeGrpc, secure)).status, 'critical', 'an untrusted CA')
   assert.equal((await runProbe(probeGrpc, secure, { identity: own })).status, 'passing')
   assert.equal(
     (await runProbe(probeGrpc, { ...secure, TLSServerName: 'other.test' }, { identity: own })).status,
@@ -81,7 +83,7 @@ test('probeGrpc() speaks TLS where the check says so, and shows the agent where 
   assert.equal((await runProbe(probeGrpc, { GRPC: at, Timeout: HALF_A_SECOND })).status, 'critical', 'without TLS')
 })
 
-test('probeH2Ping() passes when the PING is answered, over TLS unless the check says otherwise', async (context) => {
+test('probeH2Ping() passes when the PING is acknowledged, and uses TLS by default', async (context) => {
   const { certPem, keyPem } = identity()
   const secure = await listening(context, http2.createSecureServer({ cert: certPem, key: keyPem }))
   const plain = await listening(context, http2.createServer())
@@ -98,7 +100,7 @@ test('probeH2Ping() passes when the PING is answered, over TLS unless the check 
   assert.equal(await status(old, true), 'critical')
 })
 
-test('healthProblem() takes bytes of any kind for an answer that cannot be read', () => {
+test('healthProblem() fuzz: any bytes are a healthy response or a described problem', () => {
   const random = seededRandom(4)
   const answer = Buffer.from([0, 0, 0, 0, 2, 8, 1])
   assert.equal(healthProblem({ 'grpc-status': '0' }, answer), undefined)
@@ -110,14 +112,17 @@ test('healthProblem() takes bytes of any kind for an answer that cannot be read'
   }
 })
 
-test('probeUdp() passes when there is an answer or silence, and is critical when the port is closed', async (context) => {
+test('probeUdp() passes on a response or on silence, and is critical when the port is closed', async (context) => {
   const socket = createSocket('udp4')
   socket.bind(0, '127.0.0.1')
   await once(socket, 'listening')
   context.after(() => socket.close())
   const UDP = `127.0.0.1:${socket.address().port}`
   const silent = await runProbe(probeUdp, { UDP, Timeout: 100_000_000 })
-  assert.deepEqual(silent, { status: 'passing', output: `UDP connect ${UDP}: no answer within 100 ms, and no refusal` })
+  assert.deepEqual(silent, {
+    status: 'passing',
+    output: `UDP connect ${UDP}: no response within 100 ms, but the port was not refused`,
+  })
   socket.on('message', (_, from) => socket.send('here', from.port, from.address))
   assert.deepEqual(await runProbe(probeUdp, { UDP }), { status: 'passing', output: `UDP connect ${UDP}: Success` })
   const closed = await runProbe(probeUdp, { UDP: '127.0.0.1:1' })

@@ -1,4 +1,6 @@
-/** Probes that run programs: real processes, and the API of Docker on a Unix socket. */
+/**
+ * Tests script, OS service and Docker probes, with real processes and a fake Docker API on a Unix socket.
+ */
 import assert from 'node:assert/strict'
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
@@ -19,7 +21,7 @@ function directory(context: TestContext): string {
   return path
 }
 
-/** Whether a `sleep` has ended: its process ID may be another's by now, and a zombie has an empty command line. */
+/** Whether a `sleep` process has exited. Its PID may have been reused, and a zombie has an empty command line. */
 function hasEnded(pid: number): boolean {
   try {
     return !readFileSync(`/proc/${pid}/cmdline`, 'utf8').startsWith('sleep')
@@ -28,7 +30,7 @@ function hasEnded(pid: number): boolean {
   }
 }
 
-test('probeScript() takes the exit status as state and what is printed as output, without a shell', async () => {
+test('probeScript() maps the exit status to the check status and captures the output, without a shell', async () => {
   const run = (...Args: string[]) => runProbe(probeScript, { Args }, { env })
   assert.deepEqual(await run('echo', '$HOME; ok'), { status: 'passing', output: '$HOME; ok' })
   assert.deepEqual(await run('sh', '-c', 'echo hot >&2; exit 1'), { status: 'warning', output: 'hot' })
@@ -45,37 +47,34 @@ test('probeScript() keeps a bounded part of an endless output', async () => {
   assert.equal(output, 'y\ny\n ... (captured 4 of 1000000 bytes)')
 })
 
-test('probeScript() kills a program and what it started when its time is over, and the log has it', async (context) => {
+test('probeScript() kills a command and its children on timeout, and logs it', async (context) => {
   const file = join(directory(context), 'pid')
   const lines: string[] = []
   const warn = (message: string) => void lines.push(message)
   const clock = new ManualClock()
   const Args = ['sh', '-c', `trap "" TERM; echo begun; sleep 300 & echo $! > ${file}; wait`]
   const probe = runProbe(probeScript, { Args, Timeout: 1e9 }, { env, warn, clock })
-  await eventually('the program runs', () => existsSync(file) && readFileSync(file, 'utf8') !== '')
+  await eventually('the command is running', () => existsSync(file) && readFileSync(file, 'utf8') !== '')
   clock.advance(1_000)
   assert.deepEqual(await probe, { status: 'critical', output: 'Timed out (1000 ms) running check: begun' })
-  await eventually('the program has ended', () => hasEnded(Number(readFileSync(file, 'utf8'))))
+  await eventually('the command has exited', () => hasEnded(Number(readFileSync(file, 'utf8'))))
   const killed = await runProbe(probeScript, { Args: ['sh', '-c', 'kill -9 $$'] }, { env, warn })
-  assert.deepEqual(killed, { status: 'critical', output: 'The program was killed by SIGKILL' })
-  assert.deepEqual(lines, [
-    'the program of a check was killed, its time was over',
-    'the program of a check was killed by somebody else',
-  ])
+  assert.deepEqual(killed, { status: 'critical', output: 'The command was killed by SIGKILL' })
+  assert.deepEqual(lines, ['script check timed out and was killed', 'script check was killed by another process'])
 })
 
-test('probeScript() neither waits for what its program leaves running, nor hurts it', async (context) => {
+test('probeScript() neither waits for nor kills a daemon that the command leaves running', async (context) => {
   const file = join(directory(context), 'said')
   const daemon = `while sleep 0.1; do echo alive; echo $$ > ${file}; done`
   const result = await runProbe(probeScript, { Args: ['sh', '-c', `sh -c '${daemon}' & echo done`] }, { env })
   assert.equal(result.status, 'passing')
   rmSync(file, { force: true })
-  // It has printed since then, and lives.
-  await eventually('the program runs', () => existsSync(file) && readFileSync(file, 'utf8') !== '')
+  // Wait until the daemon has printed again and is still alive.
+  await eventually('the daemon is running', () => existsSync(file) && readFileSync(file, 'utf8') !== '')
   process.kill(Number(readFileSync(file, 'utf8')), 'SIGKILL')
 })
 
-test('the program of a check does not get the secrets of the agent', async () => {
+test("a script check does not inherit the agent's secrets", async () => {
   const secrets = { CONSUL_HTTP_TOKEN: 'a', HANSE_REPLICATION_TOKEN: 'b', CONSUL_HTTP_AUTH: 'c' }
   const { output } = await runProbe(
     probeScript,
@@ -86,8 +85,8 @@ test('the program of a check does not get the secrets of the agent', async () =>
   assert.doesNotMatch(output, /TOKEN|AUTH/)
 })
 
-test('probeOsService() says what systemd says, and warns when it says nothing', async (context) => {
-  // Tests run in containers without systemd, so a script stands in for its program.
+test("probeOsService() reports the systemd unit's state, and warns if systemd cannot be queried", async (context) => {
+  // Tests run in containers without systemd, so a script replaces systemctl.
   const folder = directory(context)
   const systemctl = `#!/bin/sh
 case "$4" in
@@ -102,19 +101,19 @@ esac`
     { status: 'passing', output: 'The service "up" is active' },
     { status: 'critical', output: 'The service "down" is failed' },
     { status: 'critical', output: 'The service "none" does not exist' },
-    { status: 'warning', output: 'Cannot ask systemd for the service "x": Failed to connect to bus' },
+    { status: 'warning', output: 'Failed to query systemd for the service "x": Failed to connect to bus' },
   ])
   const missing = await runProbe(probeOsService, { OSService: 'up' }, { env: { PATH: '/nowhere' } })
-  assert.match(missing.output, /^Cannot ask systemd for the service "up": .*ENOENT/)
+  assert.match(missing.output, /^Failed to query systemd for the service "up": .*ENOENT/)
 })
 
-/** Docker 1.12, which does not say which API it speaks, and Docker 29. */
+/** Docker 1.12, which does not report its API version, and Docker 29. */
 const ENGINES = [
   { says: undefined, oldest: 24, newest: 24 },
   { says: '1.52', oldest: 44, newest: 52 },
 ]
 
-/** The part of Docker's API that runs a program in a container: the command says how the program ends. */
+/** Fakes Docker's exec API. The command's arguments determine how it exits. */
 async function docker(
   context: TestContext,
   { says, oldest, newest }: (typeof ENGINES)[number],
@@ -152,7 +151,7 @@ async function docker(
   return { DOCKER_HOST: `unix://${path}`, commands }
 }
 
-test('probeDocker() runs a program in a container, in a shell only where the check names one', async (context) => {
+test('probeDocker() runs a command in a container, using a shell only if the check specifies one', async (context) => {
   for (const engine of ENGINES) await runsPrograms(context, engine)
 })
 
@@ -171,11 +170,11 @@ async function runsPrograms(context: TestContext, engine: (typeof ENGINES)[numbe
   assert.deepEqual(late, { status: 'critical', output: 'Timed out (200 ms) running check' })
   const without = { env: { DOCKER_HOST: 'unix:///nowhere/docker.sock' } }
   const { output } = await runProbe(probeDocker, { DockerContainerID: 'web', Args: ['x'] }, without)
-  assert.equal(output, 'Docker, container "web": there is no Docker on this machine')
+  assert.equal(output, 'Docker, container "web": the Docker socket does not exist on this host')
   assert.equal(existsSync('/nowhere'), false)
 }
 
-test('DockerStreamDecoder gives what is in the pieces, wherever the stream is cut, and takes any bytes', () => {
+test('DockerStreamDecoder returns the frame payloads however the stream is split, and accepts any bytes', () => {
   const random = seededRandom(5)
   const stream = Buffer.from([1, 0, 0, 0, 0, 0, 0, 2, 65, 66, 2, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 1, 67])
   for (let round = 0; round < 500; round++) {

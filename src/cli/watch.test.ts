@@ -1,4 +1,6 @@
-/** `hanse watch` and `hanse event`: as recorded without a handler; with one, a run for each answer that differs. */
+/**
+ * Tests `hanse watch` and `hanse event`: recorded output without a handler, and one handler run per changed result.
+ */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
@@ -27,13 +29,13 @@ test('event fires and prints the ID, as recorded', async () => {
   assert.match(refused.stderr, /^Error firing event: Unexpected response code: 403 \(Permission denied\)/)
 })
 
-test('watch without a program prints what is there once, as recorded', async () => {
+test('watch without a handler prints the current result once, as recorded', async () => {
   const answers = { 'GET /v1/catalog/services': indexed({ consul: [] }, '5') }
   const { status, both } = await runCommand(['watch', '-type', 'services'], { answers })
   assert.deepEqual([status, both], [0, '{\n    "consul": []\n}\n'])
 })
 
-test('watch asks what each type stands for', async () => {
+test('watch queries the right endpoint for each type', async () => {
   const pair = { Key: 'a/b', Value: 'MQ==' }
   const cases: [words: string[], line: string, body: unknown, shown: unknown][] = [
     [['key', '-key', 'a/b'], '/v1/kv/a/b', [pair], pair],
@@ -62,11 +64,11 @@ test('watch asks what each type stands for', async () => {
   assert.deepEqual([missing.status, missing.stdout], [0, 'null\n'])
 })
 
-test('watch names what is missing or wrong', async () => {
+test('watch reports missing or invalid flags', async () => {
   const cases: [string[], RegExp][] = [
     [[], /Watch type must be specified/],
-    [['-type', 'color'], /type "color" is not known; there are key, keyprefix, services/],
-    [['-type', 'toString'], /"toString" is not known/],
+    [['-type', 'color'], /Unknown watch type "color"; supported types: key, keyprefix, services/],
+    [['-type', 'toString'], /Unknown watch type "toString"/],
     [['-type', 'key'], /A watch of type "key" needs "key"/],
     [['-type', 'service'], /needs "service"/],
   ]
@@ -80,7 +82,7 @@ test('watch names what is missing or wrong', async () => {
   assert.match(failed.stderr, /^Error querying Consul agent: Unexpected response code: 500 \(No cluster leader\)/)
 })
 
-test('a handler runs for each answer that differs, with its JSON and index, until the signal', async () => {
+test('a handler runs for each changed result, with its JSON and index, until interrupted', async () => {
   const out = join(folder, 'runs')
   const stop = new AbortController()
   const big = '7412515306198788971'
@@ -97,7 +99,7 @@ test('a handler runs for each answer that differs, with its JSON and index, unti
     env: { PATH: process.env.PATH },
     signal: stop.signal,
   })
-  await eventually('the handler has seen the last answer', () => existsSync(`${out}.end`))
+  await eventually('the handler has seen the last result', () => existsSync(`${out}.end`))
   setTimeout(() => stop.abort(), 1_500)
   const { status, stderr } = await running
   assert.equal(status, 0)
@@ -105,14 +107,14 @@ test('a handler runs for each answer that differs, with its JSON and index, unti
   assert.match(stderr, /No cluster leader.*retry in [45]s/)
 })
 
-test('a handler gets each event once, and none from before the watch; when it fails, the command ends with status 1', async () => {
+test('a handler gets each new event once; when it fails, the command exits with status 1', async () => {
   const out = join(folder, 'events')
   const event = (ID: string) => ({ ID, Name: 'deploy' })
   const answers = {
     'GET /v1/event/list': indexed([event('old')], '1'),
     'GET /v1/event/list?index=1&wait=300s': indexed([event('old'), event('v1')], '2'),
     'GET /v1/event/list?index=2&wait=300s': indexed([event('v1')], '3'),
-    // The agent has started again.
+    // The agent has restarted.
     'GET /v1/event/list?index=3&wait=300s': indexed([], '4'),
     'GET /v1/event/list?index=4&wait=300s': indexed([event('v1'), event('v2'), event('v3')], '5'),
   }
@@ -129,7 +131,7 @@ test('a handler gets each event once, and none from before the watch; when it fa
   )
 })
 
-test('a handler that fails ends the command while the next question still waits', async () => {
+test('a failing handler stops the command even while the next blocking query is pending', async () => {
   const server = createServer((request, response) => {
     if (!request.url?.includes('index=')) response.writeHead(200, { 'X-Consul-Index': '5' }).end('[]')
   })
@@ -143,7 +145,7 @@ test('a handler that fails ends the command while the next question still waits'
   assert.deepEqual([status, stderr], [1, 'Error executing handler: exit status 2\n'])
 })
 
-test('a handler without a shell gets its words as they are, and a signal ends it', async () => {
+test('with -shell=false a handler gets its arguments verbatim, and a signal terminates it', async () => {
   const stop = new AbortController()
   const answers = {
     'GET /v1/catalog/nodes': indexed([], '5'),

@@ -1,5 +1,5 @@
 /**
- * Somebody decides to follow a primary while a round of copying is under way: what was kept there is never away here.
+ * Tests `follow-primary -keep` during a replication round: kept data must never disappear from the secondary.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -18,7 +18,7 @@ const denial = storedEntry(
   entryFromValue({ Kind: 'service-intentions', Name: 'db', Sources: [{ Name: 'web', Action: 'deny' }] }),
 )
 
-test('a denial that is kept is in force all the time, though an older list of the primary arrives after the decision', async () => {
+test('a kept deny intention stays in effect even if a stale list from the primary arrives after follow-primary', async () => {
   const both = await federation(['dc1', 'dc2'])
   const [dc1, dc2] = [both.of('dc1'), both.of('dc2')]
   const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, metrics: new Metrics() }
@@ -26,7 +26,7 @@ test('a denial that is kept is in force all the time, though an older list of th
   const isThere = () => dc2.state.read((tx) => tx.configEntries.get('service-intentions', 'db')).value !== undefined
   const identity = new PrimaryIdentity('dc1', { ...dependencies, state: dc2.state })
   const copies = createReplicators(dc2.state, dependencies)
-  // The primary gets the data of another cluster, and the answer to one list is held back until somebody has decided.
+  // The primary gets another cluster's data, and one list response is delayed until after follow-primary.
   let isOther = false
   const decided = Promise.withResolvers<void>()
   const held = Promise.withResolvers<void>()
@@ -40,7 +40,7 @@ test('a denial that is kept is in force all the time, though an older list of th
   }
   copies.start(dc2.endpoints)
   try {
-    await eventually('the denial is copied', isThere)
+    await eventually('the deny intention is replicated', isThere)
     isOther = true
     await dc1.state.write((tx) => {
       tx.deleteConfigEntry('service-intentions', 'db')
@@ -58,7 +58,7 @@ test('a denial that is kept is in force all the time, though an older list of th
     }
     watch()
     decided.resolve()
-    await eventually('the primary is copied', () => {
+    await eventually('the primary is replicated', () => {
       assert.ok((copies.status['config-entries']?.lastSuccessWallMs ?? 0) > copiedMs)
     })
     assert.ok(isThere() && !wasAway)

@@ -1,6 +1,7 @@
 /**
- * A primary whose settings name its cluster loses its data, and begins anew under the same cluster ID: a secondary keeps its copies until
- * the data are back, or somebody decides. Primaries that do not say where their data began are followed as before.
+ * Tests a primary with a configured cluster ID that loses its data and reinitializes under the same ID. The secondary
+ * keeps its replicated data until the primary is restored or an operator runs follow-primary. Primaries that report no
+ * data origin are replicated as before.
  */
 import assert from 'node:assert/strict'
 import { createPrivateKey, createPublicKey, generateKeyPairSync } from 'node:crypto'
@@ -35,7 +36,7 @@ beforeEach(async () => {
 })
 afterEach(() => close())
 
-/** A server begins with no data but a certificate authority. Without an ID, it is of a release that has no data sets. */
+/** Reinitializes the primary with nothing but a CA. An empty data set ID simulates a release without data sets. */
 const begin = (dataSet: string, root: string) =>
   dc1.state.write((tx) => {
     for (const entry of tx.configEntries.all()) tx.deleteConfigEntry(entry.Kind, 'Name' in entry ? entry.Name : '')
@@ -46,15 +47,15 @@ const begin = (dataSet: string, root: string) =>
 const write = (Name: string) =>
   dc1.state.write((tx) => void tx.putConfigEntry(ServiceDefaults.of({ Name, Protocol: 'http' })))
 const held = () => dc2.state.read((tx) => tx.configEntries.ofKind('service-defaults').map(({ Name }) => Name)).value
-const holds = (...names: string[]) => eventually(`it holds ${names}`, () => assert.deepEqual(held(), names))
+const holds = (...names: string[]) => eventually(`the secondary has ${names}`, () => assert.deepEqual(held(), names))
 const followed = () => dc2.state.read((tx) => tx.followedPrimary()).value
 const isRefused = () =>
-  eventually('it is refused', () => {
+  eventually('replication is blocked', () => {
     const { lastError = '', failingSinceWallMs } = copies.status['config-entries'] ?? {}
-    assert.match(lastError, /data that began anew, and what is here is of those before$/)
+    assert.match(lastError, /a reinitialized data store, and the local data was replicated before that$/)
     assert.notEqual(failingSinceWallMs, undefined)
   })
-/** The secondary has the roots of the primary, as its certificate authority takes care. */
+/** Gives the secondary the primary's roots, as its CA would. */
 const trust = (root: string) =>
   dc2.state.write((tx) => tx.putCaRoots(StoredRoots.of({ ClusterID: CLUSTER, Roots: [authorityOf(root).root] })))
 
@@ -72,7 +73,7 @@ const restore = ({ records, index }: Awaited<ReturnType<typeof dump>>) =>
     index,
   )
 
-test('copies stay while the primary has begun anew, and copying goes on once its snapshot is restored', async () => {
+test('replicated data is kept while the primary is reinitialized, and replication resumes once its snapshot is restored', async () => {
   await begin('first', 'old')
   await write('web')
   copies.start(dc2.endpoints)
@@ -90,7 +91,7 @@ test('copies stay while the primary has begun anew, and copying goes on once its
   await holds('since', 'web')
   assert.equal(followed()?.Offered, '')
 
-  // What it has got from one snapshot is in the next one, too.
+  // The origin that was restored from one snapshot is also in the next one.
   const next = await dump()
   await begin('third', 'other')
   await isRefused()
@@ -100,7 +101,7 @@ test('copies stay while the primary has begun anew, and copying goes on once its
   await holds('since', 'then', 'web')
 })
 
-test('the empty primary is followed once somebody has decided, and no other one that comes after it', async () => {
+test('follow-primary accepts the reinitialized primary, but not a later reinitialization', async () => {
   await begin('first', 'old')
   await write('web')
   copies.start(dc2.endpoints)
@@ -115,7 +116,7 @@ test('the empty primary is followed once somebody has decided, and no other one 
   await isRefused()
   assert.deepEqual(held(), ['new'])
 
-  // It loses them once more, while it gets what is here.
+  // The primary loses its data again while it receives the kept data.
   const handle = dc1.endpoints.handle.bind(dc1.endpoints)
   dc1.endpoints.handle = async (method, ...rest) => {
     const fourth = { ...followed(), OfferedDataOrigin: 'fourth' }
@@ -128,7 +129,7 @@ test('the empty primary is followed once somebody has decided, and no other one 
   assert.equal(followed()?.Offered, CLUSTER)
 })
 
-test('a primary is followed through an upgrade to a release that says where its data began, and back', async () => {
+test('replication continues across an upgrade to a release that reports its data origin, and across a rollback', async () => {
   await begin('', 'old')
   await write('web')
   copies.start(dc2.endpoints)
@@ -143,16 +144,20 @@ test('a primary is followed through an upgrade to a release that says where its 
   await write('back')
   await holds('back', 'upgraded', 'web')
 
-  // Its root is changed there, and is not here yet when somebody asks.
+  // The primary's root is rotated, and is not replicated yet when the identity is confirmed.
   const rotated = [{ ...authorityOf('old').root, Active: false }, authorityOf('next').root]
   await dc1.state.write((tx) => tx.putCaRoots(StoredRoots.of({ ClusterID: CLUSTER, Roots: rotated })))
   await identity.confirm(dc2.endpoints, new AbortController().signal)
 
   await begin('', 'new')
   await isRefused()
-  assert.deepEqual(held(), ['back', 'upgraded', 'web'], 'it began anew while it was of the earlier release')
+  assert.deepEqual(
+    held(),
+    ['back', 'upgraded', 'web'],
+    'the primary was reinitialized while it ran the earlier release',
+  )
 
-  // Its snapshot was restored into another data set, as is the way back to an earlier release.
+  // The snapshot is restored into another data set, which is how a rollback to an earlier release works.
   await begin('second', 'old')
   await write('again')
   copies.wake()
@@ -160,7 +165,7 @@ test('a primary is followed through an upgrade to a release that says where its 
   assert.equal(followed()?.DataOrigin, 'second')
 })
 
-test('what fails is not tried without a pause while servers of two releases answer in the primary', async () => {
+test('failing replication keeps its backoff while the primary runs servers of two releases', async () => {
   await begin('first', 'old')
   await trust('old')
   const patient = createReplicators(dc2.state, { ...dependencies, clock: new ManualClock() })
@@ -179,7 +184,7 @@ test('what fails is not tried without a pause while servers of two releases answ
   assert.equal(dc2.sent.length, asked + 2)
 })
 
-test('a snapshot of a release that had no data sets is of the same primary, on whichever server', async () => {
+test('a snapshot from a release without data sets identifies the same primary, on any server', async () => {
   await begin('first', 'old')
   await write('web')
   const { records, index } = await dump()
@@ -194,19 +199,19 @@ test('a snapshot of a release that had no data sets is of the same primary, on w
   await holds('since', 'web')
 })
 
-test('a snapshot with the roots of the primary, which everybody may read, does not pass for its data without their key', async () => {
+test("a snapshot with the primary's public roots is not accepted as its data without their private key", async () => {
   await begin('first', 'old')
   await write('web')
   copies.start(dc2.endpoints)
   await holds('web')
   await trust('old')
   copies.stop()
-  // Whoever has the first token of the empty server can restore anything there.
+  // Anyone with the empty server's bootstrap token can restore arbitrary data there.
   const { root } = authorityOf('old')
   const { authority } = authorityOf('other')
   const own = authorityOf('other').root
   for (const Roots of [[root], [own], [own, { ...root, Active: false }], [own, root]]) {
-    // The ID of the data set is no secret either.
+    // The data set ID is not secret either.
     await begin('first', 'new')
     await dc1.state.write((tx) => {
       tx.putCaRoots(StoredRoots.of({ ClusterID: CLUSTER, Roots }))
@@ -222,7 +227,7 @@ test('a snapshot with the roots of the primary, which everybody may read, does n
   assert.deepEqual(held(), ['web'])
 })
 
-test('once it has got a snapshot that does not say where its data began, a primary that begins anew is another one all the same', async () => {
+test('after restoring a snapshot without a data origin, a reinitialized primary is still detected', async () => {
   await begin('', 'old')
   await write('web')
   const { records, index } = await dump()
@@ -233,13 +238,13 @@ test('once it has got a snapshot that does not say where its data began, a prima
   await trust('old')
   await write('since')
   await holds('since', 'web')
-  // Settings can give it the root of before, too.
+  // The configuration can also give it the previous root.
   await begin('third', 'old')
   await isRefused()
   assert.deepEqual(held(), ['since', 'web'])
 })
 
-test('nor with a key that only states the public half of theirs', async () => {
+test("a snapshot is not accepted with a private key that only embeds the root's public key", async () => {
   await begin('first', 'old')
   await identity.confirm(dc2.endpoints, new AbortController().signal)
   await trust('old')
@@ -255,7 +260,7 @@ test('nor with a key that only states the public half of theirs', async () => {
   await assert.rejects(identity.confirm(dc2.endpoints, new AbortController().signal), { code: 'PRIMARY_REPLACED' })
 })
 
-test('nor do they when one snapshot brings them, and the next one the origin', async (context) => {
+test('public roots are not accepted when one snapshot restores them and the next restores the origin', async (context) => {
   await begin('first', 'old')
   await identity.confirm(dc2.endpoints, new AbortController().signal)
   await trust('old')
@@ -271,18 +276,18 @@ test('nor do they when one snapshot brings them, and the next one the origin', a
   await driver.start()
   await driver.lead()
   await restore(withRoots)
-  await eventually('they are taken up', () =>
+  await eventually('the CA has loaded the roots', () =>
     assert.deepEqual(
       driver.ca.roots.map(({ ID }) => ID),
       [authorityOf('old').root.ID],
     ),
   )
   await restore({ ...withRoots, records: withRoots.records.filter(({ key }) => !key.startsWith('connect-ca-')) })
-  await eventually('they are stored again', () => assert.ok(dc1.state.read((tx) => tx.caRoots()).value))
+  await eventually('the roots are stored again', () => assert.ok(dc1.state.read((tx) => tx.caRoots()).value))
   await assert.rejects(identity.confirm(dc2.endpoints, new AbortController().signal), { code: 'PRIMARY_REPLACED' })
 })
 
-test('a restored primary without an authority is followed, whatever roots the secondary has made itself', async () => {
+test("a restored primary without a CA is accepted, regardless of the secondary's own roots", async () => {
   await trust('own')
   await dc1.state.write((tx) => tx.putDataSet(DataSet.of({ ID: 'first' })))
   await identity.confirm(dc2.endpoints, new AbortController().signal)
@@ -293,7 +298,7 @@ test('a restored primary without an authority is followed, whatever roots the se
   assert.equal(followed()?.DataSet, 'second')
 })
 
-test('a primary that was restored with a root that is not known here is followed once somebody has decided', async () => {
+test('a primary restored with an unknown root is accepted after follow-primary', async () => {
   await begin('first', 'old')
   await write('web')
   copies.start(dc2.endpoints)
@@ -311,7 +316,7 @@ test('a primary that was restored with a root that is not known here is followed
   await holds('api', 'since')
 })
 
-test('whichever snapshot a primary gets, it is followed', async () => {
+test('a primary is replicated whichever snapshot it restores', async () => {
   await begin('first', 'old')
   await write('web')
   const ofAnother = await dump()
@@ -326,7 +331,7 @@ test('whichever snapshot a primary gets, it is followed', async () => {
   await holds('new')
 })
 
-test('copies stay while a primary without an authority has begun anew, until its data are back', async () => {
+test('replicated data is kept while a primary without a CA is reinitialized, until its data is restored', async () => {
   const beginAnew = (ID: string) =>
     dc1.state.write((tx) => {
       tx.deleteConfigEntry('service-defaults', 'web')
@@ -341,7 +346,7 @@ test('copies stay while a primary without an authority has begun anew, until its
   await beginAnew('second')
   await isRefused()
   await begin('second', 'new')
-  await eventually('it can be decided', () => assert.equal(followed()?.Offered, CLUSTER))
+  await eventually('the primary is offered', () => assert.equal(followed()?.Offered, CLUSTER))
   assert.deepEqual(held(), ['web'])
 
   await restore(snapshot)
@@ -351,7 +356,7 @@ test('copies stay while a primary without an authority has begun anew, until its
   assert.equal(followed()?.Offered, '')
 })
 
-test('a secondary that becomes the primary has other data, and is followed', async () => {
+test('a secondary that is promoted to primary is accepted although it has a different data origin', async () => {
   const former = { Datacenter: 'dc0', ClusterID: CLUSTER, DataOrigin: 'former', EndIsNoted: true }
   await dc2.state.write((tx) => void tx.putFollowedPrimary(FollowedPrimary.of(former)))
   await begin('first', 'old')
@@ -361,7 +366,7 @@ test('a secondary that becomes the primary has other data, and is followed', asy
   assert.deepEqual([followed()?.Datacenter, followed()?.DataOrigin], ['dc1', 'first'])
 })
 
-test('what an empty primary listed deletes nothing, though its snapshot is restored a moment later', async () => {
+test("an empty primary's list deletes nothing, even if its snapshot is restored a moment later", async () => {
   await begin('first', 'old')
   await write('web')
   copies.start(dc2.endpoints)
@@ -388,7 +393,9 @@ test('what an empty primary listed deletes nothing, though its snapshot is resto
   }
   watch()
   copies.start(dc2.endpoints)
-  await eventually('it has answered', () => assert.ok(restored !== undefined || followed()?.Offered === CLUSTER))
+  await eventually('the primary has responded', () =>
+    assert.ok(restored !== undefined || followed()?.Offered === CLUSTER),
+  )
   await comeBack()
   copies.wake()
   await holds('since', 'web')

@@ -1,6 +1,5 @@
 /**
- * Whatever a datacenter and its new primary have: what a token of this datacenter alone was denied by a rule, it is denied once the
- * primary is followed, or the token is gone.
+ * Property test with random ACL data: after follow-primary, a local token keeps every deny rule or is deleted.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -20,12 +19,18 @@ const TOKENS = 24
 const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, metrics: new Metrics() }
 
 for (const { how, Token, Keep, defaultPolicy, seeds } of [
-  { how: 'with a token of both', Token: SHARED, Keep: false, defaultPolicy: 'deny', seeds: [1, 2, 3] },
-  { how: 'with a token of its own', Token: OWN, Keep: false, defaultPolicy: 'deny', seeds: [5, 6, 7] },
+  { how: 'with a shared management token', Token: SHARED, Keep: false, defaultPolicy: 'deny', seeds: [1, 2, 3] },
+  {
+    how: "with the secondary's own management token",
+    Token: OWN,
+    Keep: false,
+    defaultPolicy: 'deny',
+    seeds: [5, 6, 7],
+  },
   { how: 'after -keep', Token: SHARED, Keep: true, defaultPolicy: 'deny', seeds: [9, 10, 11] },
-  { how: 'that allows by default', Token: SHARED, Keep: false, defaultPolicy: 'allow', seeds: [13, 14, 15] },
+  { how: 'with a default allow policy', Token: SHARED, Keep: false, defaultPolicy: 'allow', seeds: [13, 14, 15] },
 ] as const) {
-  test(`no token loses a denial when a primary is followed ${how}`, async () => {
+  test(`no token loses a deny rule when a primary is followed ${how}`, async () => {
     for (const seed of seeds) {
       const acl = {
         enabled: true,
@@ -61,7 +66,7 @@ for (const { how, Token, Keep, defaultPolicy, seeds } of [
         const before = dc2.state.read((tx) => tokens.map((token) => rulesOf(tx, token))).value
         const compiled = (rules: ReturnType<typeof rulesOf>) => allowed(compileAuthorizer(rules, acl))
         const isHere = (tx: ReadTx, { AccessorID }: ACLToken) => tx.aclTokens.get(AccessorID) !== undefined
-        /** What a token may do now and could not before, because a rule of then was against it. */
+        /** Returns the permissions that a token has now and that a rule used to deny. */
         const lostBy = (tx: ReadTx, token: ACLToken, n: number): string => {
           const [old, now] = [before[n] ?? [], rulesOf(tx, tx.aclTokens.get(token.AccessorID) ?? token)]
           const [could, undenied] = [compiled(old), compiled([...old, ...now])]
@@ -78,14 +83,16 @@ for (const { how, Token, Keep, defaultPolicy, seeds } of [
         }
         look()
         copies.start(dc2.endpoints)
-        await eventually('the primary is met', () => /"dc1" yet/.test(copies.status['acl-policies']?.lastError ?? ''))
+        await eventually('the primary is contacted', () =>
+          /"dc1" yet/.test(copies.status['acl-policies']?.lastError ?? ''),
+        )
         const follow = (keep: boolean) =>
           dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: CLUSTER, Keep: keep, Token }))
         await follow(Keep).catch((error: unknown) => {
-          assert.match(messageOf(error), /has something else under the same name/)
+          assert.match(messageOf(error), /has different objects with the same names/)
           return follow(false)
         })
-        await eventually('the primary is copied', () =>
+        await eventually('the primary is replicated', () =>
           ['acl-policies', 'acl-roles'].every((type) => copies.status[type]?.lastSuccessWallMs !== undefined),
         )
         assert.deepEqual([...everLost], [])
@@ -93,7 +100,7 @@ for (const { how, Token, Keep, defaultPolicy, seeds } of [
         const lost = dc2.state.read((tx) =>
           tokens.map((token, n) => (isHere(tx, token) ? 'here' : lostBy(tx, token, n))),
         ).value
-        for (const [n, rights] of lost.entries()) assert.notEqual(rights, '', `token ${n} is gone for nothing`)
+        for (const [n, rights] of lost.entries()) assert.notEqual(rights, '', `token ${n} was deleted unnecessarily`)
       } catch (error) {
         throw new Error(`seed ${seed}: ${messageOf(error)}`, { cause: error })
       } finally {
@@ -104,7 +111,7 @@ for (const { how, Token, Keep, defaultPolicy, seeds } of [
   })
 }
 
-test('with -keep, every token keeps its rights where the primary has other objects of the same names, and gets none there', async () => {
+test('with -keep, tokens keep their permissions despite name conflicts with the primary, and gain none there', async () => {
   for (const seed of [21, 22, 24]) {
     const acl = {
       enabled: true,
@@ -139,16 +146,18 @@ test('with -keep, every token keeps its rights where the primary has other objec
         dc2.state.read((tx) =>
           tokens.map(({ AccessorID }) => {
             const token = tx.aclTokens.get(AccessorID)
-            // One that links to nothing is not taken along.
+            // A token without links is not migrated.
             return token === undefined ? [] : [...allowed(compileAuthorizer(rulesOf(tx, token), acl))]
           }),
         ).value
       const before = rights()
       copies.start(dc2.endpoints)
-      await eventually('the primary is met', () => /"dc1" yet/.test(copies.status['acl-policies']?.lastError ?? ''))
+      await eventually('the primary is contacted', () =>
+        /"dc1" yet/.test(copies.status['acl-policies']?.lastError ?? ''),
+      )
       const decision = FollowPrimaryRequest.of({ ClusterID: CLUSTER, Keep: true, Token: SHARED })
       await dc2.endpoints.call(followPrimary, decision)
-      await eventually('the primary is copied', () =>
+      await eventually('the primary is replicated', () =>
         ['acl-policies', 'acl-roles', 'acl-tokens'].every(
           (type) => copies.status[type]?.lastSuccessWallMs !== undefined,
         ),

@@ -1,6 +1,6 @@
 /**
- * A former primary follows its successor: what it wrote since stays until an operator decides, and records that both have are no
- * conflict.
+ * Tests a former primary that follows its successor: its newer writes are kept until an operator runs follow-primary,
+ * and identical records do not conflict.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -70,13 +70,13 @@ after(() => close())
 const noteFollowed = (followed: Partial<FollowedPrimary>) =>
   dc1.state.write((tx) => void tx.putFollowedPrimary(FollowedPrimary.of(followed)))
 
-test('nothing is copied over data of its own from a primary that has no authority yet', async () => {
+test('local data is not overwritten from a primary that has no CA yet', async () => {
   await dc1.state.write((tx) => putAuthority(tx, root))
   await assert.rejects(identity.check(rootsOf('')), { code: 'OWN_DATA', hint: /connect\.enabled/ })
-  assert.equal(identity.unacceptedPrimary, undefined, 'there is nothing to decide for')
+  assert.equal(identity.unacceptedPrimary, undefined, 'no primary is offered')
 })
 
-test('a datacenter that signed with the root has data of its own, though it has the cluster ID of the primary', async () => {
+test("a datacenter that signed with the root has local data, even with the primary's cluster ID", async () => {
   await dc1.state.write((tx) => putAuthority(tx, root))
   await assert.rejects(identity.check(rootsOf(TRUST_DOMAIN)), {
     code: 'OWN_DATA',
@@ -85,7 +85,7 @@ test('a datacenter that signed with the root has data of its own, though it has 
   assert.equal(identity.unacceptedPrimary?.Offered, CLUSTER)
 })
 
-test('what it wrote since goes to the primary, and what both have is no obstacle', async () => {
+test('newer writes are migrated to the primary, and identical records do not conflict', async () => {
   await dc1.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: CLUSTER, Keep: true, Token }))
   const policies = dc2.state.read((tx) => tx.aclPolicies.all()).value
   assert.deepEqual(policies.find(({ Name }) => Name === 'since')?.Datacenters, ['dc1'])
@@ -94,7 +94,7 @@ test('what it wrote since goes to the primary, and what both have is no obstacle
   assert.equal(identity.unacceptedPrimary, undefined)
 })
 
-test('of two clusters that two servers meet at the same time, one alone is copied', async () => {
+test('if two servers see two different clusters at the same time, only one is accepted', async () => {
   const other = await replicatingPair()
   const checks = await Promise.allSettled(
     ['a.consul', 'b.consul'].map((domain) => other.identity.check(rootsOf(domain))),
@@ -103,7 +103,7 @@ test('of two clusters that two servers meet at the same time, one alone is copie
   assert.deepEqual(checks.map(({ status }) => status).sort(), ['fulfilled', 'rejected'])
 })
 
-test('a secondary that became the primary for a while has data of its own when it is one again', async () => {
+test('a secondary that was temporarily the primary has local data when it is demoted', async () => {
   await dc1.state.write((tx) => putAuthority(tx, intermediate))
   await noteFollowed({ Datacenter: 'dc2', ClusterID: CLUSTER })
   await identity.check(rootsOf(TRUST_DOMAIN))
@@ -111,7 +111,7 @@ test('a secondary that became the primary for a while has data of its own when i
   await assert.rejects(identity.check(rootsOf(TRUST_DOMAIN)), { code: 'OWN_DATA' })
 })
 
-test('a secondary that an earlier release made the primary for a while has data of its own, until somebody decides', async () => {
+test('a secondary that was temporarily the primary under an earlier release has local data until follow-primary', async () => {
   await dc1.state.write((tx) => putAuthority(tx, root))
   await noteFollowed({ Datacenter: 'dc2', ClusterID: CLUSTER })
   await assert.rejects(identity.check(rootsOf(TRUST_DOMAIN)), { code: 'OWN_DATA' })
@@ -121,7 +121,7 @@ test('a secondary that an earlier release made the primary for a while has data 
   await identity.check(rootsOf(TRUST_DOMAIN))
 })
 
-test('a primary that gets back a snapshot of its time as a secondary still has data of its own', async () => {
+test('a primary that restores a snapshot from its time as a secondary still has local data', async () => {
   await noteFollowed({ Datacenter: 'dc2', ClusterID: CLUSTER, EndIsNoted: true })
   const records: KeyValueRecord[] = []
   const { index } = await dc1.state.dump((some) => void records.push(...some))
@@ -132,7 +132,7 @@ test('a primary that gets back a snapshot of its time as a secondary still has d
     })(),
     index,
   )
-  await eventually('it is noted again', () => {
+  await eventually('the promotion is recorded again', () => {
     assert.equal(dc1.state.read((tx) => tx.followedPrimary()?.Datacenter).value, '')
   })
   end()

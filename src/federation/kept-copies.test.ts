@@ -1,5 +1,6 @@
 /**
- * A datacenter joins a primary in several attempts: tokens have what its policies and roles say in the primary, no more and no less.
+ * Tests a datacenter that joins a primary in several attempts: tokens get exactly the permissions that their policies
+ * and roles have in the primary.
  */
 import assert from 'node:assert/strict'
 import { createSign, generateKeyPairSync } from 'node:crypto'
@@ -57,13 +58,13 @@ const follow = (Keep: boolean) =>
 const mayRead = async (secret: string, key: string) => (await dc2.endpoints.permissionsOf(secret)).allows.keyRead(key)
 const mayWrite = async (secret: string, key: string) => (await dc2.endpoints.permissionsOf(secret)).allows.keyWrite(key)
 const isCopied = () =>
-  eventually('the primary is copied', () =>
+  eventually('the primary is replicated', () =>
     ['acl-policies', 'acl-roles', 'acl-tokens'].every((type) => {
       const status = copies.status[type]
       return status?.lastSuccessWallMs !== undefined && status.failingSinceWallMs === undefined
     }),
   )
-/** Something that the primary has otherwise, so that the first attempt is refused at its end. */
+/** Writes a conflicting config entry, so that the first attempt fails at its last step. */
 const conflict = (Protocol: string) => (where: Datacenter) =>
   where.state.write(
     (tx) => void tx.putConfigEntry(ServiceDefaults.of({ Name: 'web', Protocol, Hash: Protocol.length })),
@@ -89,10 +90,10 @@ afterEach(async () => {
 })
 const meet = async () => {
   copies.start(dc2.endpoints)
-  await eventually('the primary is met', () => /"dc1" yet/.test(copies.status['acl-policies']?.lastError ?? ''))
+  await eventually('the primary is contacted', () => /"dc1" yet/.test(copies.status['acl-policies']?.lastError ?? ''))
 }
 
-test('a copy that was changed in the primary before the decision still stands for its policy', async () => {
+test('a migrated policy that is edited in the primary before the final follow-primary still replaces the original', async () => {
   await conflict('http')(dc1)
   await conflict('grpc1')(dc2)
   await meet()
@@ -106,7 +107,7 @@ test('a copy that was changed in the primary before the decision still stands fo
   assert.deepEqual(may, [true, false, false])
 })
 
-test('a policy that the primary has renamed and narrowed gives nobody what it allowed before', async () => {
+test('a policy that the primary has renamed and narrowed no longer grants its old permissions', async () => {
   await dc1.state.write((tx) => void tx.putAclPolicy(policy(ALLOWING, 'apps-a', 'key_prefix "a" { policy = "write" }')))
   await meet()
   await assert.rejects(follow(true), { code: 'PRIMARY_HAS_OTHERS', message: /policy "apps"/ })
@@ -115,7 +116,7 @@ test('a policy that the primary has renamed and narrowed gives nobody what it al
   assert.deepEqual([await mayWrite(LOCAL, 'a'), await mayWrite(LOCAL, 'b')], [true, false])
 })
 
-test('an attempt that ended midway gives no token a right without its denial', async () => {
+test('an interrupted attempt never leaves a token with an allow rule but without its deny rule', async () => {
   const handle = dc1.endpoints.handle.bind(dc1.endpoints)
   let written = 0
   dc1.endpoints.handle = async (method, ...rest) => {
@@ -132,7 +133,7 @@ test('an attempt that ended midway gives no token a right without its denial', a
   assert.deepEqual([await mayWrite(LOCAL, 'a'), await mayWrite(LOCAL, 'secret/x')], [false, false])
 })
 
-/** From the decision on, the answer to `method` does not arrive before end(). */
+/** After follow-primary, delays responses to `method` until `end()` is called. */
 function holdBack(method: string): { readonly asked: Promise<void>; readonly end: () => void } {
   const handle = dc1.endpoints.handle.bind(dc1.endpoints)
   const [asked, end] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
@@ -147,7 +148,7 @@ function holdBack(method: string): { readonly asked: Promise<void>; readonly end
   return { asked: asked.promise, end: end.resolve }
 }
 
-test('a global token keeps its denial when the primary goes before the token itself is copied', async () => {
+test('a global token keeps its deny rule if the primary fails before the token is replicated', async () => {
   await dc2.state.write((tx) => void tx.putAclToken(token(GLOBAL, false, [READ_ONLY, DENYING])))
   const { asked, end } = holdBack(acl.tokenList.name)
   await meet()
@@ -159,7 +160,7 @@ test('a global token keeps its denial when the primary goes before the token its
   end()
 })
 
-test('a role that both have keeps its denial until it is copied', async () => {
+test('a role that exists in both datacenters keeps its deny rule until it is replicated', async () => {
   await dc1.state.write((tx) => void tx.putAclRole(role(ROLE, 'readers', [READ_ONLY])))
   await dc2.state.write((tx) => {
     tx.putAclRole(role(ROLE, 'readers', [READ_ONLY, DENYING]))
@@ -177,7 +178,7 @@ test('a role that both have keeps its denial until it is copied', async () => {
   end()
 })
 
-test('a role gets what it allows anew only with what it denies', async () => {
+test("a role's new allow rules are replicated only together with its deny rules", async () => {
   await dc1.state.write((tx) => void tx.putAclRole(role(ROLE, 'readers', [])))
   await meet()
   await follow(true)
@@ -191,11 +192,11 @@ test('a role gets what it allows anew only with what it denies', async () => {
   await eventually('the role waits', () => /not now/.test(copies.status['acl-roles']?.lastError ?? ''))
   assert.equal(await mayRead(GLOBAL, 'secret/x'), false)
   both.failing.clear()
-  await eventually('the role is copied', () => mayRead(GLOBAL, 'a'))
+  await eventually('the role is replicated', () => mayRead(GLOBAL, 'a'))
   assert.equal(await mayRead(GLOBAL, 'secret/x'), false)
 })
 
-test('a global token gets what it allows anew only with what it denies, also when the primary goes then', async () => {
+test("a global token's new allow rules are replicated only together with its deny rules, even if the primary fails", async () => {
   await dc1.state.write((tx) => void tx.putAclToken(token(GLOBAL, false, [])))
   await meet()
   await follow(true)
@@ -210,11 +211,11 @@ test('a global token gets what it allows anew only with what it denies, also whe
   assert.equal(await mayRead(GLOBAL, 'secret/x'), false)
   both.silent.clear()
   both.failing.clear()
-  await eventually('the token is copied', () => mayRead(GLOBAL, 'a'))
+  await eventually('the token is replicated', () => mayRead(GLOBAL, 'a'))
   assert.equal(await mayRead(GLOBAL, 'secret/x'), false)
 })
 
-test('what one role denied is denied at every moment when another one takes that over', async () => {
+test('a deny rule that moves from one role to another is in effect at every moment', async () => {
   const [emptied, deleted, taking] = [id(6), id(7), id(8)]
   const deny = (prefix: string) => `key_prefix "${prefix}/" { policy = "deny" }`
   await dc1.state.write((tx) => {
@@ -241,7 +242,7 @@ test('what one role denied is denied at every moment when another one takes that
     tx.putAclRole(role(emptied, emptied, []))
     tx.deleteAclRole(deleted)
   })
-  await eventually('the roles are copied', () => {
+  await eventually('the roles are replicated', () => {
     const roles = dc2.state.read((tx) => tx.aclRoles.all().map(({ Policies }) => Policies?.length ?? 0)).value
     assert.deepEqual(roles, [0, 2])
   })
@@ -249,7 +250,7 @@ test('what one role denied is denied at every moment when another one takes that
   for (const may of seen) assert.deepEqual(may, [false, false, true])
 })
 
-test('a role that logins are bound to is named where it lacks a denial in the primary', async () => {
+test('a role used by a binding rule is reported if it lacks a deny rule in the primary', async () => {
   await dc1.state.write((tx) => {
     tx.putAclPolicy(policy(id(7), 'apps', 'key_prefix "" { policy = "write" }'))
     tx.putAclRole(role(id(8), 'writers', [id(7)]))
@@ -262,7 +263,7 @@ test('a role that logins are bound to is named where it lacks a denial in the pr
   await assert.rejects(follow(true), { code: 'PRIMARY_HAS_OTHERS', message: /: role "writers"$/ })
 })
 
-test('what the primary has is named where logins are bound to a name that nothing has here', async () => {
+test("the primary's roles are reported if a local binding rule would newly match them", async () => {
   await dc1.state.write((tx) => {
     for (const [n, name] of ['admins', 'team-a', 'others'].entries()) tx.putAclRole(role(id(n + 6), name, [READ_ONLY]))
   })
@@ -276,7 +277,7 @@ test('what the primary has is named where logins are bound to a name that nothin
   await assert.rejects(follow(true), { code: 'PRIMARY_HAS_OTHERS', message: /: role "admins", role "team-a"$/ })
 })
 
-test('a token that would be lost is named, however much else there is', async () => {
+test('a token that would be lost is always listed, however many other conflicts there are', async () => {
   const entries = (Protocol: string) =>
     Array.from({ length: 20 }, (_, n) => ServiceDefaults.of({ Name: `web-${n}`, Protocol, Hash: Protocol.length }))
   await dc1.state.write((tx) => {
@@ -295,7 +296,7 @@ test('a token that would be lost is named, however much else there is', async ()
   await assert.rejects(follow(true), { code: 'PRIMARY_HAS_OTHERS', message })
 })
 
-test('a name that a copy gets may be that of another policy here', async () => {
+test("a migrated policy's new name may equal the name of another local policy", async () => {
   await dc1.state.write((tx) => void tx.putAclPolicy(policy(id(7), 'apps', 'key_prefix "" { policy = "read" }')))
   await dc2.state.write((tx) => {
     tx.putAclPolicy(policy(id(8), 'apps-dc2', 'key_prefix "b" { policy = "write" }'))
@@ -308,7 +309,7 @@ test('a name that a copy gets may be that of another policy here', async () => {
   assert.deepEqual([await mayWrite(GLOBAL, 'a'), await mayWrite(GLOBAL, 'b')], [false, true])
 })
 
-test('a join that an earlier release began is ended with -keep, and an overtaken decision takes nothing away', async () => {
+test('a join started by an earlier release is completed with -keep, and a superseded attempt removes no permissions', async () => {
   await conflict('http')(dc1)
   await conflict('grpc1')(dc2)
   await meet()
@@ -319,7 +320,7 @@ test('a join that an earlier release began is ended with -keep, and an overtaken
   await assert.rejects(follow(false), { code: 'KEEP_UNFINISHED' })
   await conflict('http')(dc2)
 
-  // Another cluster is offered when all is ready.
+  // Another cluster is offered just before the attempt would finish.
   copies.stop()
   const handle = dc1.endpoints.handle.bind(dc1.endpoints)
   dc1.endpoints.handle = async (method, ...rest) => {
@@ -340,7 +341,7 @@ test('a join that an earlier release began is ended with -keep, and an overtaken
   assert.deepEqual(names.filter((name) => /apps|secrets/.test(name)).sort(), ['apps', 'no-secrets'])
 })
 
-test('what is taken from the anonymous token of the primary meanwhile stays taken, and what is added stays', async () => {
+test("concurrent removals from and additions to the primary's anonymous token are preserved", async () => {
   const anonymous = (links: readonly string[]) => {
     const made = { ...token(ANONYMOUS_ACCESSOR, false, links), SecretID: ANONYMOUS_SECRET }
     return { ...made, Hash: tokenHash(made) }
@@ -372,7 +373,11 @@ test('what is taken from the anonymous token of the primary meanwhile stays take
   assert.deepEqual(links, [id(7), copy?.ID])
 })
 
-/** Makes the auth method "pods" in the secondary. @returns logs in with it */
+/**
+ * Creates the auth method "pods" in the secondary.
+ *
+ * @returns a function that logs in with it
+ */
 async function podsLogin(): Promise<() => Promise<ACLToken>> {
   const keys = generateKeyPairSync('ec', { namedCurve: 'P-256' })
   const Config = { JWTValidationPubKeys: [keys.publicKey.export({ type: 'spki', format: 'pem' }).toString()] }
@@ -386,8 +391,8 @@ async function podsLogin(): Promise<() => Promise<ACLToken>> {
 }
 
 for (const BindType of ['policy', 'role']) {
-  test(`a login between the decision and the first copying keeps what a ${BindType} denies`, async () => {
-    // By their IDs, what allows comes after its copy, and what denies before.
+  test(`a login between follow-primary and the first replication keeps the deny rule of a ${BindType}`, async () => {
+    // By ID, the allowing object sorts after its migrated copy, and the denying object before.
     const bound = [
       [id(1).replace(/^1+/, 'ffffffff'), 'all', 'key_prefix "" { policy = "write" }'],
       [id(1).replace(/^1+/, '00000000'), 'not-private', 'key_prefix "private/" { policy = "deny" }'],
@@ -412,7 +417,7 @@ for (const BindType of ['policy', 'role']) {
   })
 }
 
-test('a token that is made between the decision and the first copying keeps a denial that it names by its ID', async () => {
+test('a token created between follow-primary and the first replication keeps a deny rule that it links by ID', async () => {
   await dc2.state.write((tx) => void tx.putAclRole(role(ROLE, 'careful', [DENYING])))
   const { asked, end } = holdBack(acl.roleList.name)
   await meet()
@@ -424,14 +429,14 @@ test('a token that is made between the decision and the first copying keeps a de
     await dc2.endpoints.call(acl.tokenSet, ACLTokenSetRequest.of({ Create: true, ACLToken, Token }))
   }
   end()
-  await eventually('the own policy is gone', () => !dc2.state.read((tx) => tx.aclPolicies.get(DENYING)).value)
+  await eventually('the local policy is gone', () => !dc2.state.read((tx) => tx.aclPolicies.get(DENYING)).value)
   for (const { SecretID } of made) {
     const may = await Promise.all(['a', 'secret/x'].map((key) => mayRead(SecretID.replace('4111', '4222'), key)))
     assert.deepEqual(may, [true, false])
   }
 })
 
-test('a login before the first copying keeps a denial whose copy has another name', async () => {
+test('a login before the first replication keeps a deny policy that was renamed during migration', async () => {
   const denial = 'key_prefix "secret/" { policy = "deny" }'
   await dc1.state.write((tx) => void tx.putAclPolicy(policy(id(7), 'no-secrets', denial)))
   await dc2.state.write((tx) => {

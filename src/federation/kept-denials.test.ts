@@ -1,5 +1,5 @@
 /**
- * What a token of one datacenter alone is denied stays denied at every moment while its datacenter joins a primary.
+ * Tests that a local token's deny rules stay in effect at every moment while its datacenter joins a primary.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -25,12 +25,12 @@ function policy(ID: string, Name: string, Rules: string): ACLPolicy {
 }
 const link = (ID: string) => ({ ID, Name: '' })
 
-// More policies than one transaction copies, or a role, which is copied beside them.
+// Either more policies than one transaction replicates, or a role, which is replicated separately.
 for (const { how, others, byRole } of [
-  { how: 'by a policy of many', others: 40, byRole: false },
-  { how: 'by a role', others: 5, byRole: true },
+  { how: 'from one of many policies', others: 40, byRole: false },
+  { how: 'from a role', others: 5, byRole: true },
 ]) {
-  test(`a token keeps its rights, and what it is denied ${how}, all the time`, async () => {
+  test(`a token keeps its permissions, and a deny rule ${how}, at every moment`, async () => {
     const both = await federation(['dc1', 'dc2'], { acl: rules })
     const [dc1, dc2] = [both.of('dc1'), both.of('dc2')]
     for (const { state } of [dc1, dc2]) await seedAcls(state, dependencies, { primary: true, initialManagement: Token })
@@ -39,7 +39,7 @@ for (const { how, others, byRole } of [
       tx.putCaRoots(StoredRoots.of({ ClusterID: id(9) }))
       tx.putAclPolicy(policy(ALLOWING, 'apps', 'key_prefix "" { policy = "write" }'))
       tx.putAclPolicy(policy(DENYING, 'no-secrets', 'key_prefix "secret/" { policy = "deny" }'))
-      // Says the same under a name that the other one could get in the primary.
+      // The same rules, under a name that the other policy could get in the primary.
       tx.putAclPolicy(policy(id(7), 'no-secrets-dc2', 'key_prefix "secret/" { policy = "deny" }'))
       for (let n = 0; n < others; n++) tx.putAclPolicy(policy(id(100 + n), `m${n}`, `key "k${n}" { policy = "read" }`))
       const role = ACLRole.of({ ID: ROLE, Name: 'careful', Policies: [link(DENYING)] })
@@ -51,19 +51,21 @@ for (const { how, others, byRole } of [
     const copies = createReplicators(dc2.state, dependencies)
     copies.start(dc2.endpoints)
     try {
-      await eventually('the primary is met', () => /"dc1" yet/.test(copies.status['acl-policies']?.lastError ?? ''))
+      await eventually('the primary is contacted', () =>
+        /"dc1" yet/.test(copies.status['acl-policies']?.lastError ?? ''),
+      )
       const seen = new Set<string>()
       const look = () => {
         const { watch } = dc2.state.read((tx) => [tx.aclPolicies.all(), tx.aclRoles.all()])
         const { allows } = dc2.endpoints.permissionsOf(LOCAL) as AclPermissions
         seen.add(
-          `${allows.keyWrite('a') ? 'writes' : 'lost its rights'}${allows.keyWrite('secret/x') ? ', also secrets' : ''}`,
+          `${allows.keyWrite('a') ? 'writes' : 'lost its permissions'}${allows.keyWrite('secret/x') ? ', also secrets' : ''}`,
         )
         watch.onFire(look)
       }
       look()
       await dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: id(1), Keep: true, Token }))
-      await eventually('the primary is copied', () =>
+      await eventually('the primary is replicated', () =>
         ['acl-policies', 'acl-roles'].every((type) => copies.status[type]?.lastSuccessWallMs !== undefined),
       )
       assert.deepEqual([...seen], ['writes'])
@@ -75,10 +77,10 @@ for (const { how, others, byRole } of [
 }
 
 for (const { what, isRefused } of [
-  { what: 'others keep what the primary has', isRefused: false },
-  { what: 'nothing counts as there that the primary does not show', isRefused: true },
+  { what: 'other tokens keep the policies that the primary has', isRefused: false },
+  { what: 'a policy that the primary does not return counts as missing', isRefused: true },
 ]) {
-  test(`without -keep, a token that would lose a denial goes, and ${what}`, async () => {
+  test(`without -keep, a token that would lose a deny rule is deleted, and ${what}`, async () => {
     const both = await federation(['dc1', 'dc2'], { acl: rules })
     const [dc1, dc2] = [both.of('dc1'), both.of('dc2')]
     for (const { state } of [dc1, dc2]) await seedAcls(state, dependencies, { primary: true, initialManagement: Token })
@@ -106,10 +108,10 @@ for (const { what, isRefused } of [
         )
       put(LOCAL, [DENYING])
       put(BY_ROLE, [], [ROLE])
-      // The primary has this role without the denial.
+      // The primary has this role without the deny policy.
       tx.putAclRole(ACLRole.of({ ID: SHARED_ROLE, Name: 'readers', Policies: [link(READ_ONLY), link(DENYING)] }))
       put(BY_SHARED, [], [SHARED_ROLE])
-      // The primary has the denial without this role.
+      // The primary has the deny policy but not this role.
       tx.putAclRole(ACLRole.of({ ID: OWN_ROLE, Name: 'cautious', Policies: [link(shared.ID)] }))
       put(BY_OWN, [], [OWN_ROLE])
       put(KEPT, [shared.ID])
@@ -118,7 +120,9 @@ for (const { what, isRefused } of [
     const copies = createReplicators(dc2.state, dependencies)
     copies.start(dc2.endpoints)
     try {
-      await eventually('the primary is met', () => /"dc1" yet/.test(copies.status['acl-policies']?.lastError ?? ''))
+      await eventually('the primary is contacted', () =>
+        /"dc1" yet/.test(copies.status['acl-policies']?.lastError ?? ''),
+      )
       const seen = new Set<boolean>()
       const look = () => {
         const { watch } = dc2.state.read((tx) => [tx.aclPolicies.all(), tx.aclRoles.all(), tx.aclTokens.all()])
@@ -132,7 +136,7 @@ for (const { what, isRefused } of [
       if (isRefused) both.failing.set(acl.policyBatchRead.name, 'ACL not found')
       await dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: id(1), Token }))
       both.failing.clear()
-      await eventually('what was made here is gone', () => {
+      await eventually('the local policy is gone', () => {
         assert.equal(dc2.state.read((tx) => tx.aclPolicies.get(DENYING)).value, undefined)
       })
       const here = dc2.state.read((tx) =>
@@ -149,7 +153,7 @@ for (const { what, isRefused } of [
   })
 }
 
-test('a token that would lose a denial with a role goes also after an attempt with -keep', async () => {
+test("a token that would lose a role's deny rule is deleted, even after an attempt with -keep", async () => {
   const both = await federation(['dc1', 'dc2'], { acl: rules })
   const [dc1, dc2] = [both.of('dc1'), both.of('dc2')]
   for (const { state } of [dc1, dc2]) await seedAcls(state, dependencies, { primary: true, initialManagement: Token })
@@ -173,7 +177,7 @@ test('a token that would lose a denial with a role goes also after an attempt wi
   const copies = createReplicators(dc2.state, dependencies)
   copies.start(dc2.endpoints)
   try {
-    await eventually('the primary is met', () => /"dc1" yet/.test(copies.status['acl-policies']?.lastError ?? ''))
+    await eventually('the primary is contacted', () => /"dc1" yet/.test(copies.status['acl-policies']?.lastError ?? ''))
     const follow = (Keep: boolean) =>
       dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: id(1), Keep, Token }))
     await assert.rejects(follow(true), /role "readers"/)
@@ -185,7 +189,7 @@ test('a token that would lose a denial with a role goes also after an attempt wi
   }
 })
 
-test('what an intention allows to all is in the primary only after its exceptions', async () => {
+test('a wildcard allow intention is written to the primary only after its exceptions', async () => {
   const both = await federation(['dc1', 'dc2'])
   const [dc1, dc2] = [both.of('dc1'), both.of('dc2')]
   const intention = (Name: string, Source: string, Action: string) =>
@@ -199,7 +203,9 @@ test('what an intention allows to all is in the primary only after its exception
   const copies = createReplicators(dc2.state, dependencies)
   copies.start(dc2.endpoints)
   try {
-    await eventually('the primary is met', () => /"dc1" yet/.test(copies.status['config-entries']?.lastError ?? ''))
+    await eventually('the primary is contacted', () =>
+      /"dc1" yet/.test(copies.status['config-entries']?.lastError ?? ''),
+    )
     const seen: string[] = []
     const look = () => {
       const { value, watch } = dc1.state.read((tx) => tx.configEntries.ofKind('service-intentions'))
@@ -215,7 +221,7 @@ test('what an intention allows to all is in the primary only after its exception
   }
 })
 
-test('what is denied to all is taken along, though the primary has other exceptions', async () => {
+test('a wildcard deny intention is migrated even if the primary has different exceptions', async () => {
   const both = await federation(['dc1', 'dc2'])
   const [dc1, dc2] = [both.of('dc1'), both.of('dc2')]
   const intention = (Name: string, Source: string, Action: string) =>
@@ -223,7 +229,7 @@ test('what is denied to all is taken along, though the primary has other excepti
   await dc1.state.write((tx) => {
     tx.putCaRoots(StoredRoots.of({ ClusterID: id(1) }))
     tx.putConfigEntry(intention('web', 'shop', 'allow'))
-    // As servers write it that know no hashes.
+    // As written by servers that do not compute hashes.
     tx.putConfigEntry({ ...intention('api', 'shop', 'allow'), Hash: 0 })
   })
   await dc2.state.write((tx) => {
@@ -235,7 +241,9 @@ test('what is denied to all is taken along, though the primary has other excepti
   const copies = createReplicators(dc2.state, dependencies)
   copies.start(dc2.endpoints)
   try {
-    await eventually('the primary is met', () => /"dc1" yet/.test(copies.status['config-entries']?.lastError ?? ''))
+    await eventually('the primary is contacted', () =>
+      /"dc1" yet/.test(copies.status['config-entries']?.lastError ?? ''),
+    )
     await assert.rejects(
       dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: id(1), Keep: true })),
       /: service-intentions "api", service-intentions "web"$/,

@@ -1,6 +1,6 @@
 /**
- * A datacenter that had the primary's policies and tokens, and changed some since, is joined to it with what it has: nobody gets
- * rights that they did not have, and nobody loses theirs without a word.
+ * Tests `follow-primary -keep` in a datacenter whose policies and tokens have diverged from the primary's: no token
+ * gains permissions, and none loses them silently.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -19,7 +19,7 @@ const [OWN, PRIMARY] = ['11111111-1111-1111-1111-111111111111', '22222222-2222-2
 const [SHARED, READING] = ['44444444-4444-4444-4444-444444444444', '77777777-7777-7777-7777-777777777777']
 /** A policy that the primary has renamed since, and that allows more there. */
 const RENAMED = '88888888-8888-8888-8888-888888888888'
-/** A token that was made here since, and one that both have and that lost a right here. */
+/** A token that was created locally since, and a shared token that lost a permission locally. */
 const [NEW, LESS] = ['55555555-5555-5555-5555-555555555555', '66666666-6666-6666-6666-666666666666']
 const rules = { enabled: true, defaultPolicy: 'deny', replicatesTokens: true, replicationToken: () => Token } as const
 const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, metrics: new Metrics() }
@@ -78,18 +78,18 @@ after(async () => {
   await both.close()
 })
 
-test('what is kept gives nobody more than they had, here or in the primary, and names what has changed', async () => {
-  await eventually('the primary is met', () => /"dc1" yet/.test(copies.status['acl-tokens']?.lastError ?? ''))
+test('-keep grants no new permissions in either datacenter, and reports the objects that diverged', async () => {
+  await eventually('the primary is contacted', () => /"dc1" yet/.test(copies.status['acl-tokens']?.lastError ?? ''))
   const keep = () =>
     dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: PRIMARY, Keep: true, Token }))
   await assert.rejects(keep(), { code: 'PRIMARY_HAS_OTHERS', message: new RegExp(`policy "apps", token "${LESS}"`) })
   assert.equal(await may(dc2, LESS, (allows) => allows.keyWrite('a')), false)
-  assert.equal(await may(dc1, NEW, (allows) => allows.keyWrite('a')), false, 'its policy was in force here alone')
+  assert.equal(await may(dc1, NEW, (allows) => allows.keyWrite('a')), false, 'its policy applied only in the secondary')
 
   await dc1.state.write((tx) => [tx.deleteAclToken(LESS), tx.deleteAclPolicy(RENAMED)])
   await dc2.state.write((tx) => void tx.deleteAclToken(LESS))
   await keep()
-  await eventually('the copies are those of the primary', () =>
+  await eventually('the primary is replicated', () =>
     ['acl-tokens', 'acl-policies'].every((type) => copies.status[type]?.lastSuccessWallMs !== undefined),
   )
   assert.equal(await may(dc2, NEW, (allows) => allows.keyWrite('a')), true)

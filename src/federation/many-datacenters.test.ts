@@ -1,5 +1,5 @@
 /**
- * A federation of a thousand datacenters with three servers each: all of them are reachable, and stay so.
+ * Tests that all datacenters stay reachable in a federation of a thousand, with three servers each.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -39,7 +39,7 @@ const member = (datacenter: string, node: string): Member => ({
   delegateCur: 4,
 })
 
-test('every one of a thousand datacenters answers, also once load has gone to its other servers', async () => {
+test('each of a thousand datacenters responds, also after rebalancing to its other servers', async () => {
   const clock = new ManualClock()
   const dependencies = { clock, random: seededRandom(1), log: silentLogger, metrics: new Metrics() }
   const pool = new RpcConnectionPool({

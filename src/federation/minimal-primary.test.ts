@@ -1,5 +1,5 @@
 /**
- * A secondary replicates from a primary that only plays back recorded replies: those of a minimal one that a real Consul
+ * Tests replication from a fake primary that replays the recorded replies of a minimal primary, which a real Consul
  * secondary accepted.
  */
 import assert from 'node:assert/strict'
@@ -37,7 +37,7 @@ const TRUST_DOMAIN = '55555555-aaaa-bbbb-cccc-555555555555.consul'
 /** The field that makes a request a blocking query. */
 const Asked = struct('Asked', { MinQueryIndex: uint })
 
-/** Plays back recorded replies; blocking queries are never answered. */
+/** Replays recorded replies. Blocking queries never return. */
 function recordedPrimary() {
   const asked: ForwardRequest[] = []
   const router: Router = {
@@ -61,7 +61,7 @@ function recordedPrimary() {
 
 const nowhere = async () => assert.fail('no gossip here')
 
-test('a secondary copies all that the smallest primary has, and its tokens are good', async (context) => {
+test('a secondary replicates everything from the minimal primary, and the tokens are valid', async (context) => {
   const base = { ...dependencies, random: seededRandom(1) }
   const engine = await openMemory()
   const state = await State.open({ ...base, engine, datacenter: 'dc2' })
@@ -89,7 +89,7 @@ test('a secondary copies all that the smallest primary has, and its tokens are g
     await state.close()
     await engine.close()
   })
-  await eventually('all kinds are copied, or one has failed', () => copied.worked >= 5 || copied.failed > 0)
+  await eventually('all types are replicated, or one has failed', () => copied.worked >= 5 || copied.failed > 0)
   assert.deepEqual(copied, { worked: 5, failed: 0 }, JSON.stringify(copies.status))
 
   const held = state.read((tx) => ({
@@ -110,7 +110,7 @@ test('a secondary copies all that the smallest primary has, and its tokens are g
   assert.ok(held.global?.Kind === 'proxy-defaults' && held.global.MeshGateway.Mode === 'local')
   const rights = await endpoints.permissionsOf(MANAGEMENT)
   assert.ok(rights.allows.keyWrite('any') && rights.allows.operatorWrite())
-  // The token was replicated: nobody is asked about it.
+  // The token was replicated, so the primary is not queried for it.
   assert.ok(!asked.some(({ method }) => method === 'ACL.TokenRead'))
 
   const inPrimary = { Datacenter: 'dcp', Token: MANAGEMENT }

@@ -1,6 +1,7 @@
 /**
- * A secondary is given another datacenter as its primary: of the same cluster it copies that at once, of another one only when somebody
- * has decided. What it has may be the last copy of what its former primary had.
+ * Tests pointing a secondary at a different primary datacenter. A primary of the same cluster is replicated
+ * immediately. Any other needs follow-primary, because the secondary may hold the last copy of the former primary's
+ * data.
  */
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, test } from 'node:test'
@@ -31,29 +32,32 @@ afterEach(() => close())
 const become = (ClusterID: string) => dc1.state.write((tx) => void tx.putCaRoots(StoredRoots.of({ ClusterID })))
 const entriesOf = ({ state }: ReplicatingPair['dc1']) => state.read((tx) => tx.configEntries.all().length).value
 const isCopied = () =>
-  eventually('it is copied', () => copies.status['config-entries']?.lastSuccessWallMs !== undefined)
+  eventually('the primary is replicated', () => copies.status['config-entries']?.lastSuccessWallMs !== undefined)
 
-test('a primary of the same cluster is copied at once', async () => {
+test('a primary of the same cluster is replicated immediately', async () => {
   await become(FORMER)
   copies.start(dc2.endpoints)
   await isCopied()
   assert.equal(entriesOf(dc2), 0)
 })
 
-test('what was copied from another cluster stays until somebody has decided, and can be kept', async () => {
+test('data replicated from another cluster stays until follow-primary, and can be kept', async () => {
   await become(OTHER)
   copies.start(dc2.endpoints)
-  await eventually('it is refused', () => {
+  await eventually('replication is blocked', () => {
     const { lastError = '' } = copies.status['config-entries'] ?? {}
-    assert.match(lastError, new RegExp(`it is cluster "${OTHER}", and what is here is of cluster "${FORMER}"`))
+    assert.match(
+      lastError,
+      new RegExp(`it is cluster "${OTHER}", but the local data was replicated from cluster "${FORMER}"`),
+    )
   })
   assert.equal(entriesOf(dc2), 1)
-  // Back to the former one, nothing has to be decided.
+  // Returning to the former primary needs no confirmation.
   await new PrimaryIdentity('dc0', { ...dependencies, state: dc2.state }).check(
     IndexedCARoots.of({ TrustDomain: `${FORMER}.consul` }),
   )
   copies.wake()
-  await eventually('it is offered again', () => {
+  await eventually('the primary is offered again', () => {
     assert.equal(dc2.state.read((tx) => tx.followedPrimary()?.Offered).value, OTHER)
   })
   await dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: OTHER, Keep: true }))

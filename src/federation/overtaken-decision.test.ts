@@ -1,6 +1,6 @@
 /**
- * The primary changes while a datacenter has its policies beside their copies: between `follow-primary -keep` and the first copying.
- * No token of that datacenter loses a denial by it.
+ * Tests a primary that changes between `follow-primary -keep` and the first replication, while the secondary has both
+ * its policies and their migrated copies. No token may lose a deny rule.
  */
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, test } from 'node:test'
@@ -26,7 +26,7 @@ const link = (ID: string) => ({ ID, Name: '' })
 let pair: ReplicatingPair
 let secrets: string[]
 
-/** The primary has lost its policies and roles, and begins in another data set. */
+/** Reinitializes the primary with a new data set, without its policies and roles. */
 const begin = (ClusterID: string, ID: string) =>
   pair.dc1.state.write((tx) => {
     for (const policy of tx.aclPolicies.all()) if (policy.Name.startsWith('no-')) tx.deleteAclPolicy(policy.ID)
@@ -41,7 +41,11 @@ const putDenial = ({ state }: ReplicatingPair['dc1']) =>
     tx.putAclPolicy({ ...policy, Hash: policyHash(policy) })
     tx.putAclRole({ ...role, Hash: roleHash(role) })
   })
-/** Saves the primary. @returns restores it */
+/**
+ * Takes a snapshot of the primary.
+ *
+ * @returns a function that restores it
+ */
 async function save(): Promise<() => Promise<unknown>> {
   const records: KeyValueRecord[] = []
   const { index } = await pair.dc1.state.dump((some) => void records.push(...some))
@@ -50,7 +54,11 @@ async function save(): Promise<() => Promise<unknown>> {
   }
   return () => pair.dc1.state.restore(saved(), index)
 }
-/** The secondary asks who the primary is. @returns whether it would copy that one */
+/**
+ * Makes the secondary check the primary's identity.
+ *
+ * @returns whether it would replicate from that primary
+ */
 const look = () =>
   pair.identity.confirm(pair.dc2.endpoints, new AbortController().signal).then(
     () => true,
@@ -62,7 +70,7 @@ const look = () =>
 const keep = (ClusterID: string) =>
   pair.dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID, Keep: true, Token }))
 
-/** Makes local tokens that may read all but secrets, in each way of naming the denial. */
+/** Creates local tokens that may read everything but secrets, one for each way of linking the deny policy. */
 async function makeTokens(): Promise<void> {
   const all = link(READ_ONLY)
   for (const links of [
@@ -76,14 +84,14 @@ async function makeTokens(): Promise<void> {
   }
 }
 
-/** Lets the secondary copy, after a decision if it asks for one, and sees that all tokens may do what they did. */
+/** Replicates, after follow-primary if necessary, and asserts that all tokens have their original permissions. */
 async function copyAndCompare(ClusterID: string): Promise<void> {
   const { dc1, dc2, copies } = pair
   if (!(await look())) await keep(ClusterID)
   copies.start(dc2.endpoints)
   const ids = ({ state }: typeof dc1) =>
     state.read((tx) => [...tx.aclPolicies.all(), ...tx.aclRoles.all()].map(({ ID }) => ID)).value
-  await eventually('the primary is copied', () => assert.deepEqual(ids(dc2), ids(dc1)))
+  await eventually('the primary is replicated', () => assert.deepEqual(ids(dc2), ids(dc1)))
   const may = await Promise.all(
     secrets.map(async (secret) => {
       const { allows } = await dc2.endpoints.permissionsOf(secret)
@@ -107,7 +115,7 @@ beforeEach(async () => {
 })
 afterEach(() => pair.close())
 
-test('tokens keep their denials when yet another primary is followed', async () => {
+test('tokens keep their deny rules when yet another primary is followed', async () => {
   await keep(CLUSTER)
   await makeTokens()
   await begin(OTHER, 'second')
@@ -120,7 +128,7 @@ for (const [which, cluster] of [
   ['another', OTHER],
   ['the same', CLUSTER],
 ] as const) {
-  test(`tokens keep their denials when the primary is restored on an empty server with ${which} cluster ID`, async () => {
+  test(`tokens keep their deny rules when the primary is restored on an empty server with ${which} cluster ID`, async () => {
     await keep(CLUSTER)
     const restore = await save()
     await begin(cluster, 'second')
@@ -133,7 +141,7 @@ for (const [which, cluster] of [
   })
 }
 
-test('a primary that was copied since the decision is copied again without one once it is restored', async () => {
+test('a primary that was replicated after follow-primary needs no confirmation once it is restored', async () => {
   await keep(CLUSTER)
   await copyAndCompare(CLUSTER)
   pair.copies.stop()
@@ -144,7 +152,11 @@ test('a primary that was copied since the decision is copied again without one o
   assert.equal(await look(), true)
 })
 
-/** The secondary copies a primary that has the denial, and that one loses its data. @returns restores them */
+/**
+ * Replicates from a primary that has the deny policy, then wipes that primary.
+ *
+ * @returns a function that restores its data
+ */
 async function loseCopiedPrimary(next: string): Promise<() => Promise<unknown>> {
   await putDenial(pair.dc1)
   await copyAndCompare(CLUSTER)
@@ -155,19 +167,19 @@ async function loseCopiedPrimary(next: string): Promise<() => Promise<unknown>> 
   return restore
 }
 
-test('tokens keep their denials when the new primary gets a snapshot of the one before', async () => {
+test("tokens keep their deny rules when the new primary restores the previous primary's snapshot", async () => {
   const restore = await loseCopiedPrimary(CLUSTER)
   await keep(CLUSTER)
   await makeTokens()
   await restore()
   assert.equal(await look(), false)
-  // The role here is linked to the copy of its policy by now, and the one in the snapshot is not.
+  // The local role now links to the migrated copy of its policy, and the role in the snapshot does not.
   await assert.rejects(keep(CLUSTER), { code: 'PRIMARY_HAS_OTHERS', message: /: role "careful"$/ })
   await pair.dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: CLUSTER, Token }))
   await copyAndCompare(CLUSTER)
 })
 
-test('tokens keep their denials when the primary is back after a decision for another one has failed midway', async () => {
+test('tokens keep their deny rules when the primary returns after follow-primary for another one failed midway', async () => {
   const restore = await loseCopiedPrimary(OTHER)
   const { state } = pair.dc2
   const write = state.write.bind(state)
@@ -180,10 +192,10 @@ test('tokens keep their denials when the primary is back after a decision for an
   await copyAndCompare(CLUSTER)
 })
 
-/** A decision for OTHER fails when tokens link to the copies already. */
+/** Makes follow-primary for OTHER fail after tokens already link to the migrated copies. */
 async function failMidway(): Promise<void> {
   const { state } = pair.dc2
-  // More than the transaction of the decision links, so that some are linked before it.
+  // More tokens than the final transaction relinks, so that some are relinked before it.
   for (let times = 0; times < 2; times++) await makeTokens()
   const write = state.write.bind(state)
   const isKept = ({ ID }: { readonly ID: string }) => [READ_ONLY, DENYING].includes(ID)
@@ -194,7 +206,7 @@ async function failMidway(): Promise<void> {
   state.write = write
 }
 
-/** A decision for OTHER fails at its first question to that primary. */
+/** Makes follow-primary for OTHER fail at its first request to that primary. */
 function failAtStart(): Promise<void> {
   const mistyped = FollowPrimaryRequest.of({ ClusterID: OTHER, Keep: true, Token, PrimaryToken: id(5) })
   return assert.rejects(pair.dc2.endpoints.call(followPrimary, mistyped), { code: 'PRIMARY_REFUSES' })
@@ -205,7 +217,7 @@ const twoFailures = {
     await failMidway()
     await failAtStart()
   },
-  async 'while another one was about to begin'() {
+  async 'while another one was about to start'() {
     const { state } = pair.dc2
     const write = state.write.bind(state)
     state.write = async (...args) => {
@@ -217,7 +229,7 @@ const twoFailures = {
   },
 }
 for (const [when, fail] of Object.entries(twoFailures)) {
-  test(`tokens keep their denials when the primary is back after one attempt has failed midway ${when}`, async () => {
+  test(`tokens keep their deny rules when the primary returns after one attempt failed midway ${when}`, async () => {
     const restore = await loseCopiedPrimary(OTHER)
     await fail()
     await restore()
@@ -228,14 +240,14 @@ for (const [when, fail] of Object.entries(twoFailures)) {
   })
 }
 
-test('a primary is copied again without a decision where attempts for another one have changed nothing here', async () => {
+test('the original primary needs no confirmation if attempts to follow another one changed nothing locally', async () => {
   const restore = await loseCopiedPrimary(OTHER)
   await failAtStart()
   await restore()
   assert.equal(await look(), true)
 })
 
-test('tokens keep their denials when another primary is noticed while the first copying is about to write', async () => {
+test('tokens keep their deny rules if another primary is detected just before the first replication writes', async () => {
   await keep(CLUSTER)
   const { state } = pair.dc2
   const write = state.write.bind(state)
@@ -270,7 +282,7 @@ test('tokens keep their denials when another primary is noticed while the first 
   await copyAndCompare(OTHER)
 })
 
-/** `-keep` takes all but a global token, which the primary has with another secret. */
+/** `-keep` migrates everything but one global token, which the primary has with a different secret. */
 async function keepAllButOne(): Promise<void> {
   for (const [n, { state }] of [pair.dc1, pair.dc2].entries()) {
     const token = ACLToken.of({ AccessorID: id(8), SecretID: id(6 + n), Policies: [link(READ_ONLY)] })
@@ -286,7 +298,7 @@ const weakenings: Record<string, (tx: WriteTx, copy: ACLPolicy) => unknown> = {
   'moved to another datacenter': (tx, copy) => tx.putAclPolicy({ ...copy, Datacenters: ['dc1'] }),
 }
 for (const [how, weaken] of Object.entries(weakenings)) {
-  test(`tokens go whose denial was ${how} in the primary before the decision, also where a role names it`, async () => {
+  test(`tokens are deleted if their deny policy was ${how} in the primary before follow-primary, even via a role`, async () => {
     await keepAllButOne()
     await pair.dc1.state.write((tx) => weaken(tx, tx.aclPolicies.byName('no-secrets') ?? assert.fail()))
     await follow()
@@ -295,7 +307,7 @@ for (const [how, weaken] of Object.entries(weakenings)) {
   })
 }
 
-test('no token goes for what a primary lacks that has replaced the offered one unnoticed', async () => {
+test('no token is deleted because of a primary that silently replaced the offered one', async () => {
   await keepAllButOne()
   const restore = await save()
   await begin(OTHER, 'second')
@@ -305,13 +317,17 @@ test('no token goes for what a primary lacks that has replaced the offered one u
   await copyAndCompare(CLUSTER)
 })
 
-test('nothing is kept in a primary that has replaced the offered one unnoticed', async () => {
+test('nothing is migrated to a primary that silently replaced the offered one', async () => {
   await begin(CLUSTER, 'second')
   await assert.rejects(keep(CLUSTER), { code: 'PRIMARY_CHANGED' })
   assert.equal(pair.dc1.state.read((tx) => tx.aclPolicies.byName('no-secrets')).value, undefined)
 })
 
-/** An attempt gets the copy of the denial while it is empty, and fails; then the copy is repaired. @returns its ID */
+/**
+ * A failing attempt fetches the migrated deny policy while it has no rules; then the policy is repaired.
+ *
+ * @returns the policy's ID
+ */
 async function getWeakCopy(): Promise<string> {
   await keepAllButOne()
   const { dc1, dc2 } = pair
@@ -326,14 +342,14 @@ async function getWeakCopy(): Promise<string> {
   return copy.ID
 }
 
-test('tokens are not linked to a weak copy that an attempt has got before it was repaired', async () => {
+test('tokens are not linked to a weakened policy that an attempt fetched before it was repaired', async () => {
   await getWeakCopy()
   await follow()
   for (const secret of secrets)
     assert.equal((await pair.dc2.endpoints.permissionsOf(secret)).allows.keyRead('secret/x'), false)
 })
 
-test('where another token links to that copy, so that it stays until the decision, they go, and new ones get the repaired one', async () => {
+test('if another token pins the weakened policy, the affected tokens are deleted and new tokens get the repaired one', async () => {
   const Policies = [link(await getWeakCopy())]
   const { state } = pair.dc2
   await state.write((tx) => tx.putAclToken(ACLToken.of({ AccessorID: id(5), SecretID: id(5), Local: true, Policies })))
@@ -349,12 +365,12 @@ test('where another token links to that copy, so that it stays until the decisio
     assert.equal((await pair.dc2.endpoints.permissionsOf(secret)).allows.keyRead('secret/x'), false)
 })
 
-test('a token goes whose role stays, and would name only a copy that the decision makes weaker', async () => {
+test('a token is deleted if its role survives but links only to a policy that follow-primary weakens', async () => {
   await keepAllButOne()
   const { dc1, dc2 } = pair
   const copy = dc1.state.read((tx) => tx.aclPolicies.byName('no-secrets')).value ?? assert.fail()
   const shared = (policy: string) => ACLRole.of({ ID: id(6), Name: 'shared', Policies: [link(policy)] })
-  // As a failed attempt leaves it; since then the primary has moved the denial to another policy.
+  // The state after a failed attempt. The primary has since moved the deny rule to another policy.
   await dc2.state.write((tx) => {
     tx.putAclPolicy({ ...copy, CreateIndex: 0 })
     tx.putAclRole(shared(copy.ID))

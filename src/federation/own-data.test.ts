@@ -1,6 +1,6 @@
 /**
- * A standalone datacenter joins a federation: its own data stays until an operator decides, and can be taken to the primary with
- * the same rights.
+ * Tests a standalone datacenter that joins a federation: its data stays until an operator runs follow-primary, and can
+ * be migrated to the primary with the same permissions.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -31,7 +31,7 @@ import { Replicators } from './replication/replicators.ts'
 const Token = '00000000-0000-0000-0000-00000000bbbb'
 const [OWN, PRIMARY] = ['11111111-1111-1111-1111-111111111111', '22222222-2222-2222-2222-222222222222']
 const ENDED = '33333333-3333-3333-3333-333333333333'
-/** The policy that is built in. */
+/** A built-in policy. */
 const READ_ONLY = '00000000-0000-0000-0000-000000000002'
 const KEYS = 'key_prefix "" { policy = "write" }'
 let alone: Federation
@@ -57,7 +57,7 @@ const policyOf = ({ endpoints }: Datacenter, Name: string, Rules: string): Promi
 
 const link = (ID: string) => ({ ID, Name: '' })
 
-/** Fills a datacenter as if it had run by itself for a while. */
+/** Fills a datacenter as if it had run standalone for a while. */
 async function live(where: Datacenter): Promise<void> {
   const { endpoints } = where
   const keys = await policyOf(where, 'keys', KEYS)
@@ -111,7 +111,7 @@ before(async () => {
     for (const policy of held.policies) tx.putAclPolicy(policy)
     for (const role of held.roles) tx.putAclRole(role)
     for (const token of held.tokens) tx.putAclToken(token)
-    // Expired, and removed by nobody: global tokens are the primary's to remove.
+    // Expired but never reaped, because only the primary reaps global tokens.
     tx.putAclToken({ ...globalToken, AccessorID: ENDED, SecretID: ENDED, ExpirationTime: '2020-01-01T00:00:00Z' })
   })
   identity = new PrimaryIdentity('dc1', { ...dependencies, state: dc2.state })
@@ -135,8 +135,8 @@ const entriesOf = ({ state }: Datacenter) =>
 const follow = (Keep: boolean) =>
   dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: PRIMARY, Keep, Token }))
 
-test('nothing that was made here is deleted before somebody has decided, and it is said what it is', async () => {
-  await eventually('what would delete something is refused', () => {
+test('local data is not deleted before follow-primary, and the error summarizes it', async () => {
+  await eventually('destructive replication is blocked', () => {
     const said = /"dc1" yet: .*: 2 other config entries, 2 policies, 1 role, 2 tokens$/
     for (const type of ['config-entries', 'acl-policies', 'acl-roles', 'acl-tokens']) {
       assert.match(copies.status[type]?.lastError ?? '', said)
@@ -144,12 +144,12 @@ test('nothing that was made here is deleted before somebody has decided, and it 
   })
   assert.deepEqual(entriesOf(dc2), ['service-defaults/web', 'service-splitter/web'])
   assert.equal(identity.unacceptedPrimary?.Offered, PRIMARY)
-  assert.equal(wayFailures, 0, 'the way to the primary is not to blame')
+  assert.equal(wayFailures, 0, 'this is not a connectivity failure')
 })
 
-test('what the primary has otherwise is named, and nothing is followed', async () => {
+test('objects that conflict with the primary are reported, and the primary is not followed', async () => {
   await write(dc1, ServiceDefaults.of({ Name: 'web', Protocol: 'http2' }))
-  // Bound by name, logins would get the rights of the primary's policy.
+  // Binding rules match by name, so logins would get the permissions of the primary's policy.
   const rules = ['keys', 'sessions'].map((BindName, at) => {
     return ACLBindingRule.of({ ID: `${at}${OWN.slice(1)}`, AuthMethod: 'm', BindType: 'policy', BindName })
   })
@@ -159,13 +159,16 @@ test('what the primary has otherwise is named, and nothing is followed', async (
   await dc2.state.write((tx) => void rules.map(({ ID }) => tx.deleteAclBindingRule(ID)))
   assert.equal(identity.unacceptedPrimary?.Offered, PRIMARY)
   const { AccessorID } = globalToken
-  assert.ok(dc1.state.read((tx) => tx.aclTokens.get(AccessorID)).value, 'all else is there, for who gives up the rest')
+  assert.ok(
+    dc1.state.read((tx) => tx.aclTokens.get(AccessorID)).value,
+    'everything else is migrated, in case the operator gives up the rest',
+  )
   await write(dc1, ServiceDefaults.of({ Name: 'web', Protocol: 'http' }))
 })
 
-test('what is kept is in the primary, with the rights that it had: those of this datacenter', async () => {
+test('kept objects are migrated to the primary, with their permissions scoped to the original datacenter', async () => {
   await follow(true)
-  await eventually('the primary is copied', () => {
+  await eventually('the primary is replicated', () => {
     for (const { lastSuccessWallMs, failingSinceWallMs } of Object.values(copies.status)) {
       assert.ok(lastSuccessWallMs !== undefined && failingSinceWallMs === undefined)
     }
@@ -176,9 +179,9 @@ test('what is kept is in the primary, with the rights that it had: those of this
     assert.equal(rights.allows.keyWrite('any'), each === dc2, `keys in ${each.name}`)
     assert.equal(rights.allows.sessionWrite('any'), each === dc2, `sessions in ${each.name}`)
     assert.equal(rights.allows.nodeWrite('n'), each === dc2, `a node in ${each.name}`)
-    assert.equal(rights.allows.operatorRead(), each === dc2, `what is built in, in ${each.name}`)
+    assert.equal(rights.allows.operatorRead(), each === dc2, `the built-in policy in ${each.name}`)
   }
   const local = await dc2.endpoints.permissionsOf(localToken.SecretID)
   const isAllowed = local.allows.keyWrite('any') && local.allows.sessionWrite('any')
-  assert.ok(isAllowed, 'tokens of this datacenter alone link to the copies')
+  assert.ok(isAllowed, 'local tokens link to the migrated policies')
 })

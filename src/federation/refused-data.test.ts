@@ -1,6 +1,6 @@
 /**
- * A datacenter joins with data of which the primary does not take some: that is named, the rest is taken, and nobody loses rights
- * that were not named, neither before the decision nor after it.
+ * Tests joining with data that the primary partly rejects: the rejected objects are reported, the rest is migrated, and
+ * no unreported permission is lost before or after follow-primary.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -37,7 +37,7 @@ const token = (n: number, ids: readonly number[], more: Partial<ACLToken> = {}) 
     Policies: ids.map((each) => ({ ID: id(each), Name: '' })),
     ...more,
   })
-/** As a setup makes it that names the accessor and leaves the secret to each datacenter. */
+/** A token from a setup that fixes the accessor ID and lets each datacenter generate the secret. */
 const agents = (SecretID: string) => {
   const made = token(2, [], { SecretID, NodeIdentities: [{ NodeName: 'n', Datacenter: 'dc2' }] })
   return { ...made, Hash: tokenHash(made) }
@@ -67,7 +67,7 @@ before(async () => {
     const role = ACLRole.of({ ID: id(8), Name: 'devs', Policies: [{ ID: id(6), Name: 'dev' }] })
     tx.putAclRole({ ...role, Hash: roleHash(role) })
     tx.putAclBindingRule(ACLBindingRule.of({ ID: id(8), AuthMethod: 'm', BindType: 'role', BindName: 'devs' }))
-    // Its secret is that of another token in the primary.
+    // Another token in the primary has the same secret.
     tx.putAclToken(token(5, [7]))
     tx.putAclToken(agents(id(2)))
     // One of its policies was deleted.
@@ -75,18 +75,18 @@ before(async () => {
   })
   copies = createReplicators(dc2.state, dependencies)
   copies.start(dc2.endpoints)
-  await eventually('the primary is met', () => /"dc1" yet/.test(copies.status['acl-tokens']?.lastError ?? ''))
+  await eventually('the primary is contacted', () => /"dc1" yet/.test(copies.status['acl-tokens']?.lastError ?? ''))
 })
 after(async () => {
   copies.stop()
   await both.close()
 })
 
-test('nobody loses rights before somebody has decided, whatever their token links to', async () => {
+test('no token loses permissions before follow-primary, whatever it links to', async () => {
   assert.equal(await mayWriteKeys(9), true)
 })
 
-test('what the primary does not take is named with the reason, and all else is there', async () => {
+test('objects that the primary rejects are reported with the reason, and everything else is migrated', async () => {
   const message = (error: Error) => {
     for (const each of [
       'proxy-defaults "global"',
@@ -106,13 +106,13 @@ test('what the primary does not take is named with the reason, and all else is t
   assert.ok([there[1]].flat().includes('writers'))
 })
 
-test('a token of this datacenter alone keeps its rights when the primary is followed, also one that was made since', async () => {
+test('a local token keeps its permissions when the primary is followed, even if created after the attempt', async () => {
   await dc2.state.write((tx) => void tx.putAclToken(token(3, [7], { Local: true })))
   both.silent.add('dc1')
-  await assert.rejects(follow(false), 'what was kept for this token is not known')
+  await assert.rejects(follow(false), 'the migrated policies for this token cannot be determined')
   both.silent.delete('dc1')
   await follow(false)
-  await eventually('the primary is copied', () => copies.status['acl-policies']?.lastSuccessWallMs !== undefined)
+  await eventually('the primary is replicated', () => copies.status['acl-policies']?.lastSuccessWallMs !== undefined)
   assert.equal(dc2.state.read((tx) => tx.aclPolicies.get(id(7))).value, undefined)
   assert.equal(await mayWriteKeys(3), true)
 })

@@ -1,5 +1,6 @@
 /**
- * A primary that lost its data and came back under its name: a secondary keeps its copies until somebody decides.
+ * Tests a primary that loses its data and returns under the same name: the secondary keeps its replicated data until
+ * follow-primary.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -27,7 +28,7 @@ let close: ReplicatingPair['close']
 
 const become = (cluster: string) => dc1.state.write((tx) => void tx.putCaRoots(StoredRoots.of({ ClusterID: cluster })))
 
-/** One record of each type that is copied, by name. */
+/** Writes one record of each replicated type. */
 async function fill(state: State, name: string): Promise<void> {
   const ID = `00000000-0000-0000-0000-${Buffer.from(name.padEnd(6)).toString('hex')}`
   await state.write((tx) => {
@@ -51,7 +52,7 @@ async function empty(state: State): Promise<void> {
   })
 }
 
-/** Names of what the secondary holds, by type. */
+/** Names of the secondary's records, by type. */
 const held = () =>
   dc2.state.read((tx) => ({
     entries: tx.configEntries.all().map((entry) => ('Name' in entry ? entry.Name : '')),
@@ -72,11 +73,11 @@ before(async () => {
 })
 after(() => close())
 
-test('an emptied primary of another cluster takes nothing away, and says who it is', async () => {
-  await eventually('all is copied', () => assert.deepEqual(held(), allOf('old')))
+test('an emptied primary with another cluster ID deletes nothing, and the error names that ID', async () => {
+  await eventually('everything is replicated', () => assert.deepEqual(held(), allOf('old')))
   await become(NEW)
   await empty(dc1.state)
-  await eventually('every type has seen it', () => {
+  await eventually('every replicator has seen the new primary', () => {
     for (const error of errors()) assert.match(error, new RegExp(`primary "dc1": it is cluster "${NEW}".*"${OLD}"`))
   })
   assert.deepEqual(held(), allOf('old'))
@@ -90,24 +91,24 @@ test('an emptied primary of another cluster takes nothing away, and says who it 
   await assert.rejects(authority.roots(0, new AbortController().signal), { code: 'PRIMARY_REPLACED' })
 })
 
-test('the old primary is copied again by itself when it is back', async () => {
+test('replication resumes automatically when the old primary returns', async () => {
   await fill(dc1.state, 'old')
   await become(OLD)
   await dc1.state.write((tx) => void tx.putConfigEntry(ServiceDefaults.of({ Name: 'since', Protocol: 'http' })))
   copies.wake()
-  await eventually('what is new is copied', () => assert.deepEqual(held().entries.sort(), ['old', 'since']))
+  await eventually('the new entry is replicated', () => assert.deepEqual(held().entries.sort(), ['old', 'since']))
   assert.equal(identity.unacceptedPrimary, undefined)
 })
 
-test('a new primary is copied once it is decided for, by its own ID and with the right to operate', async () => {
+test('a new primary is replicated after follow-primary with its cluster ID and operator permission', async () => {
   await become(NEW)
   await empty(dc1.state)
   await fill(dc1.state, 'new')
-  await eventually('it is seen', () => assert.equal(identity.unacceptedPrimary?.Offered, NEW))
+  await eventually('the new primary is offered', () => assert.equal(identity.unacceptedPrimary?.Offered, NEW))
   const follow = (ClusterID: string, Token: string) =>
     dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID, Token }))
   await assert.rejects(follow(NEW, ''), /Permission denied/)
   await assert.rejects(follow(OLD, REPLICATION), { code: 'PRIMARY_NOT_OFFERED' })
   await follow(NEW, REPLICATION)
-  await eventually('the copies are of the new one', () => assert.deepEqual(held(), allOf('new')))
+  await eventually('the new primary is replicated', () => assert.deepEqual(held(), allOf('new')))
 })

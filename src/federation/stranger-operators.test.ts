@@ -1,6 +1,7 @@
 /**
- * A primary has lost its data, and somebody else has its first token, or an old one: that gives them no rights in a secondary, and no
- * say in whom it follows. What the secondary knows goes on, and its own operators decide.
+ * Tests a primary that loses its data and is bootstrapped by an untrusted party, who may also hold an old token. That
+ * party gains no permissions in a secondary and cannot run follow-primary there. Known tokens keep working, and only
+ * the secondary's operators decide.
  */
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, describe, test } from 'node:test'
@@ -33,7 +34,7 @@ import { authorityOf } from './testing/authority-fixture.ts'
 const id = (digit: number) => `aaaaaaaa-0000-4000-8000-00000000000${digit}`
 const CLUSTER = '11111111-1111-1111-1111-111111111111'
 const [REPLICATION, OPERATOR, SERVICE, POLICY] = [id(1), id(2), id(3), id(4)]
-/** Of who comes first to the empty primary. */
+/** Token of the untrusted party that bootstraps the empty primary. */
 const STRANGER = id(9)
 const MANAGEMENT = [{ ID: GLOBAL_MANAGEMENT_ID, Name: '' }]
 
@@ -56,7 +57,7 @@ const isTold = async () => {
   return sent.slice(before).map(({ method }) => method)
 }
 
-/** A primary with its data, which the secondary has copied. */
+/** Starts a primary with data, and a secondary that has replicated it. */
 async function begin(access: Partial<AclPort>): Promise<void> {
   pair = await replicatingPair({ acl: { ...access, tokenTtlMs: 0 } })
   const { dc1, dc2, copies } = pair
@@ -73,14 +74,14 @@ async function begin(access: Partial<AclPort>): Promise<void> {
     tx.putConfigEntry(ServiceDefaults.of({ Name: 'web', Protocol: 'http' }))
   })
   copies.start(dc2.endpoints)
-  await eventually('all is copied', () => {
+  await eventually('everything is replicated', () => {
     const all = Object.values(copies.status)
     assert.ok(all.length > 3 && all.every(({ lastSuccessWallMs }) => lastSuccessWallMs !== undefined))
   })
   for (const token of [OPERATOR, SERVICE]) await rightsOf(token)
 }
 
-/** The primary begins with no data, and somebody has its first token. */
+/** Wipes the primary and gives its bootstrap token to the untrusted party. */
 async function loseData(): Promise<void> {
   await pair.dc1.state.write((tx) => {
     for (const { AccessorID } of tx.aclTokens.all()) tx.deleteAclToken(AccessorID)
@@ -89,7 +90,7 @@ async function loseData(): Promise<void> {
     tx.putDataSet(DataSet.of({ ID: 'second' }))
     tx.putCaRoots(StoredRoots.of({ ClusterID: CLUSTER, Roots: [CARoot.of({ ID: 'new' })] }))
     put(tx, STRANGER, MANAGEMENT)
-    // Whoever has a token of a service can give it more there.
+    // A holder of a service token can recreate it there with more permissions.
     put(tx, SERVICE, MANAGEMENT)
   })
 }
@@ -107,30 +108,30 @@ async function dump() {
 }
 
 for (const { kind, access } of [
-  { kind: 'copies tokens', access: tokenReplicationAcl(REPLICATION) },
-  { kind: 'asks about tokens', access: { ...tokenReplicationAcl(REPLICATION), replicatesTokens: false } },
+  { kind: 'replicates tokens', access: tokenReplicationAcl(REPLICATION) },
+  { kind: 'resolves tokens in the primary', access: { ...tokenReplicationAcl(REPLICATION), replicatesTokens: false } },
 ]) {
   describe(`a secondary that ${kind}`, () => {
     beforeEach(() => begin(access))
 
-    test('knows nobody whom only the new primary knows, from the first moment', async () => {
+    test('never accepts a token that only the new primary knows', async () => {
       const restore = await dump()
       await loseData()
-      await isNobody(STRANGER, /^Primary "dc1" is not the one that this datacenter copies/)
+      await isNobody(STRANGER, /^Primary "dc1" is not the cluster that this datacenter replicates from/)
       await isOffered()
       await isNobody(STRANGER)
-      await isNobody(id(8), /^Primary "dc1" is not the one that this datacenter copies/)
+      await isNobody(id(8), /^Primary "dc1" is not the cluster that this datacenter replicates from/)
       await assert.rejects(follow(STRANGER), { code: 'ACL_NOT_FOUND' })
-      assert.ok((await rightsOf(SERVICE)).keyRead('k'), 'what it knows goes on')
-      assert.ok(!(await rightsOf(SERVICE)).operatorWrite(), 'and is no more than before')
+      assert.ok((await rightsOf(SERVICE)).keyRead('k'), 'known tokens keep working')
+      assert.ok(!(await rightsOf(SERVICE)).operatorWrite(), 'known tokens gain no permissions')
 
       await restore()
       await pair.dc1.state.write((tx) => void put(tx, id(7), MANAGEMENT))
-      assert.ok((await rightsOf(id(7))).operatorWrite(), 'the primary has its data, and is heard again')
+      assert.ok((await rightsOf(id(7))).operatorWrite(), 'the restored primary is trusted again')
       await isNobody(STRANGER)
     })
 
-    test('lets its own operator decide, who names a token of the primary for what is written there', async () => {
+    test('lets its own operator run follow-primary, with a token of the primary for writes there', async () => {
       await loseData()
       await isOffered()
       await assert.rejects(follow(OPERATOR, { Keep: true }), {
@@ -139,17 +140,17 @@ for (const { kind, access } of [
       })
       await pair.dc1.state.write((tx) => tx.putConfigEntry(ServiceDefaults.of({ Name: 'web', Protocol: 'tcp' })))
       await assert.rejects(follow(OPERATOR, { Keep: true, PrimaryToken: STRANGER }), { code: 'PRIMARY_HAS_OTHERS' })
-      // What is there by now is read for the decision.
+      // follow-primary must read the objects that were already migrated.
       await assert.rejects(follow(OPERATOR), { code: 'PRIMARY_REFUSES', message: /-primary-token-file/ })
       await pair.dc1.state.write((tx) => tx.deleteConfigEntry('service-defaults', 'web'))
       await pair.dc1.state.write((tx) => void tx.deleteAclToken(SERVICE))
       await follow(OPERATOR, { Keep: true, PrimaryToken: STRANGER })
       const kept = pair.dc1.state.read((tx) => tx.configEntries.get('service-defaults', 'web')).value
       assert.ok(kept)
-      await eventually('the new primary is heard', async () => assert.ok((await rightsOf(STRANGER)).operatorWrite()))
+      await eventually('the new primary is trusted', async () => assert.ok((await rightsOf(STRANGER)).operatorWrite()))
     })
 
-    test('asks the primary once about a token that nobody has', async () => {
+    test('queries the primary once for an unknown token', async () => {
       assert.deepEqual(await isTold(), ['ACL.TokenRead'])
       await loseData()
       await isOffered()
@@ -161,9 +162,9 @@ for (const { kind, access } of [
 
 for (const { who, saysWhose } of [
   { who: 'a primary', saysWhose: true },
-  { who: 'one that does not say whose it is', saysWhose: false },
+  { who: 'a primary that does not identify itself', saysWhose: false },
 ]) {
-  test(`an answer of ${who} does not count, though it gets its data back right after it`, async () => {
+  test(`a response from ${who} is not trusted, even if its data is restored right afterwards`, async () => {
     await begin({ ...tokenReplicationAcl(REPLICATION), replicatesTokens: false })
     pair.copies.stop()
     const { dc1 } = pair
@@ -185,7 +186,7 @@ for (const { who, saysWhose } of [
   })
 }
 
-test('client agents are not told that a token has gone, or is good, by a primary that has lost its data', async () => {
+test('a primary that lost its data can neither revoke nor validate tokens for client agents', async () => {
   await begin({ ...tokenReplicationAcl(REPLICATION), replicatesTokens: false })
   const { endpoints } = pair.dc2
   const read = (TokenID: string) =>
@@ -197,7 +198,7 @@ test('client agents are not told that a token has gone, or is good, by a primary
   await assert.rejects(read(id(8)), { code: 'REMOTE_REFUSED' })
 })
 
-test('client agents learn the policies of a token that is not copied, from the primary that is', async () => {
+test('client agents resolve the policies of a non-replicated token only from the trusted primary', async () => {
   await begin({ ...tokenReplicationAcl(REPLICATION), replicatesTokens: false })
   const resolve = (Token: string) =>
     pair.dc2.endpoints.call(
@@ -211,7 +212,7 @@ test('client agents learn the policies of a token that is not copied, from the p
   await assert.rejects(resolve(STRANGER), { code: 'TOKEN_NOT_CHECKED' })
 })
 
-test('of questions about tokens, only those about known ones take the places of the server itself', async () => {
+test("only lookups of known tokens use the slots reserved for the server's own requests", async () => {
   await begin({ ...tokenReplicationAcl(REPLICATION), replicatesTokens: false })
   const { endpoints, sent } = pair.dc2
   const isOwn = async (ask: () => unknown) => {
@@ -225,7 +226,7 @@ test('of questions about tokens, only those about known ones take the places of 
   assert.deepEqual(await isOwn(() => endpoints.call(acl.tokenRead, read)), [false])
 })
 
-test('who waits for a change of a token waits once, though a primary that does not say whose answer it is is asked twice', async () => {
+test('a blocking token read blocks only once, although a primary that does not identify itself is queried twice', async () => {
   await begin({ ...tokenReplicationAcl(REPLICATION), replicatesTokens: false })
   pair.copies.stop()
   const { dc1, dc2 } = pair

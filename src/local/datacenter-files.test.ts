@@ -1,4 +1,6 @@
-/** The files of a local datacenter: what is made anew when it is resumed. */
+/**
+ * Tests which files of a local datacenter are regenerated when it is resumed.
+ */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -11,7 +13,7 @@ import { makePlan } from './plan.ts'
 
 const DAY_MS = 86_400_000
 
-test('renewCertificate() replaces a certificate that ends soon, by the same authority, and leaves a fresh one alone', async (t) => {
+test('renewCertificate() reissues an expiring certificate from the same CA, and keeps a fresh one', async (t) => {
   const root = mkdtempSync(join(tmpdir(), 'hanse-files-'))
   t.after(() => rmSync(root, { recursive: true }))
   const safeguards = { acls: true, gossipEncryption: true }

@@ -1,4 +1,6 @@
-/** When a local federation that was seeded begins anew. */
+/**
+ * Tests when a seeded local federation is seeded again.
+ */
 import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -8,7 +10,7 @@ import { filesOf } from './datacenter-files.ts'
 import { makePlan } from './plan.ts'
 import { markSeeded, seededAmong } from './seeding.ts'
 
-test('only where all its data are gone at that moment', async (t) => {
+test('a federation is seeded again only if all of its data is currently gone', async (t) => {
   const root = mkdtempSync(join(tmpdir(), 'hanse-seeding-'))
   t.after(() => rmSync(root, { recursive: true }))
   const safeguards = { acls: true, gossipEncryption: true }
@@ -30,5 +32,5 @@ test('only where all its data are gone at that moment', async (t) => {
   assert.deepEqual(seeded(), [])
 
   mkdirSync(first)
-  assert.deepEqual(seeded(), ['dc1', 'dc2'], 'these may be the old data')
+  assert.deepEqual(seeded(), ['dc1', 'dc2'], 'this may be the old data')
 })

@@ -1,4 +1,6 @@
-/** The verification of a call, against an agent that fails: the user's own intention must outlast it. */
+/**
+ * Tests that verifying a call against a failing agent never deletes the user's own intention.
+ */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { existsSync, mkdtempSync, rmSync } from 'node:fs'

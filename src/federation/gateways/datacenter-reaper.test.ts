@@ -1,5 +1,5 @@
 /**
- * Which datacenters the primary takes for gone, and which only for not found yet.
+ * Tests how the primary distinguishes departed datacenters from datacenters that it has not seen yet.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -9,7 +9,7 @@ import { State } from '#state'
 import { openMemory } from '#store'
 import { DATACENTER_RETENTION_MS, POOL_POLL_INTERVAL_MS, startDatacenterReaper } from './datacenter-reaper.ts'
 
-test('a datacenter that left is forgotten, one that was not found since the start only after days', async (context) => {
+test('a datacenter that left is removed, but one not seen since startup is removed only after days', async (context) => {
   const clock = new ManualClock()
   const engine = await openMemory()
   const state = await State.open({ clock, log: silentLogger, metrics: new Metrics(), engine, datacenter: 'dc1' })

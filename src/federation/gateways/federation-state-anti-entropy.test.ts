@@ -1,5 +1,5 @@
 /**
- * Telling the primary of our gateways, over real tables: once per change, and repeated until it succeeds.
+ * Tests publishing the federation state to the primary: once per change, with retries until it succeeds.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -41,7 +41,7 @@ function registerSidecar(state: State, DestinationServiceName: string) {
   return state.write((tx) => tx.putService('s2', NodeService.of({ ...service, Proxy: sidecar })))
 }
 
-test('anti-entropy tells the primary of each change of our gateways and services, and nothing twice', async () => {
+test('anti-entropy publishes each change to the local gateways and services exactly once', async () => {
   const { state, close } = await openState()
   const told: FederationState[] = []
   const antiEntropy = new FederationStateAntiEntropy('dc2', {
@@ -58,27 +58,27 @@ test('anti-entropy tells the primary of each change of our gateways and services
     },
   })
   antiEntropy.start()
-  await eventually('the primary is told', () => told.length === 1)
+  await eventually('the state is published', () => told.length === 1)
   assert.equal(told[0]?.MeshGateways, null)
   await registerGateway(state, 8443)
-  await eventually('the gateway is told', () => told.length === 2)
+  await eventually('the gateway is published', () => told.length === 2)
   assert.deepEqual(
     told[1]?.MeshGateways?.map((entry) => entry.Service?.Port),
     [8443],
   )
   await registerGateway(state, 9443)
-  await eventually('its new port is told', () => told.length === 3)
+  await eventually('its new port is published', () => told.length === 3)
   await state.write((tx) => tx.putNode(Node.of({ Node: 'other', Address: '127.0.0.2', Datacenter: 'dc2' })))
   await sleep(systemClock, 100)
   assert.equal(told.length, 3)
   await registerSidecar(state, 'web')
-  await eventually('the service is told', () => told.length === 4)
+  await eventually('the service is published', () => told.length === 4)
   assert.deepEqual(told[3]?.Services, ['web'])
   antiEntropy.stop()
   await close()
 })
 
-test('anti-entropy tries again after a failure, at once when the primary is back', async () => {
+test('anti-entropy retries after a failure, immediately when the primary is back', async () => {
   const { state, close } = await openState()
   let attempts = 0
   const antiEntropy = new FederationStateAntiEntropy('dc2', {
@@ -93,16 +93,16 @@ test('anti-entropy tries again after a failure, at once when the primary is back
     },
   })
   antiEntropy.start()
-  await eventually('it is tried', () => attempts === 1)
+  await eventually('the first attempt', () => attempts === 1)
   antiEntropy.wake()
-  await eventually('it is tried again at once', () => attempts === 2)
+  await eventually('the first retry', () => attempts === 2)
   antiEntropy.wake()
-  await eventually('it is tried once more at once', () => attempts === 3)
+  await eventually('the second retry', () => attempts === 3)
   antiEntropy.stop()
   await close()
 })
 
-test('a primary that does not keep the services is told of them once', async () => {
+test('services are published only once to a primary that does not store them', async () => {
   const { state, close } = await openState()
   await registerGateway(state, 8443)
   await registerSidecar(state, 'web')
@@ -120,7 +120,7 @@ test('a primary that does not keep the services is told of them once', async () 
     },
   })
   antiEntropy.start()
-  await eventually('the primary is told', () => told === 1)
+  await eventually('the state is published', () => told === 1)
   await sleep(systemClock, 150)
   assert.equal(told, 1)
   antiEntropy.stop()

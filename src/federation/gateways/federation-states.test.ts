@@ -1,5 +1,5 @@
 /**
- * What a secondary writes and deletes after comparing federation states, and when it tells its own again.
+ * Tests how a secondary diffs federation states, and when it republishes its own.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -15,7 +15,7 @@ const copy = (datacenter: string, primaryIndex: number) =>
 
 const names = (states: readonly FederationState[]) => states.map((state) => state.Datacenter)
 
-test('compareFederationStates() writes what is new or changed and deletes what is gone', () => {
+test('compareFederationStates() upserts new and changed states, and deletes removed ones', () => {
   const local = [copy('dc1', 10), copy('dc2', 11), copy('dc4', 5)]
   const { deletions, upserts } = compareFederationStates(local, [
     remote('dc1', 10),
@@ -26,12 +26,12 @@ test('compareFederationStates() writes what is new or changed and deletes what i
   assert.deepEqual(names(upserts), ['dc2', 'dc3'])
 })
 
-test('compareFederationStates() of a primary that began anew writes its lower indexes too', () => {
+test('compareFederationStates() also upserts the lower indexes of a reinitialized primary', () => {
   const { upserts } = compareFederationStates([copy('dc1', 500)], [remote('dc1', 3)])
   assert.deepEqual(names(upserts), ['dc1'])
 })
 
-test('a primary is told again when no copy follows of what it was told, and no more once there is one', async (t) => {
+test('the federation state is republished until it comes back through replication', async (t) => {
   const dependencies = { clock: new ManualClock(), log: silentLogger, random: systemRandom }
   const engine = await openMemory()
   const state = await State.open({ ...dependencies, engine, metrics: new Metrics(), datacenter: 'dc2' })
@@ -71,7 +71,7 @@ test('a primary is told again when no copy follows of what it was told, and no m
     told.slice(2).map((each) => each?.Services),
     [['web'], ['web']],
   )
-  // As a primary of Consul keeps it.
+  // A Consul primary stores the state without the services.
   await state.write((tx) => tx.putFederationState({ ...again, UpdatedAt: '2030-01-01T00:00:00Z' }))
   await minutesPass(5)
   assert.equal(told.length, 4)

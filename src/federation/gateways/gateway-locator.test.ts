@@ -1,5 +1,5 @@
 /**
- * Which gateways are tried for which datacenter, and in which order.
+ * Tests which mesh gateways are tried for each datacenter, and in which order.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -61,11 +61,11 @@ function locator(datacenter: string): GatewayLocator {
 const show = (gateways: readonly Gateway[]) => gateways.map(({ host, port, source }) => `${source} ${host}:${port}`)
 const random = () => seededRandom(1)
 
-test('candidates() of the primary for a secondary are its own gateways by LAN address', () => {
+test('candidates() from the primary to a secondary are the local gateways, by LAN address', () => {
   assert.deepEqual(show(locator('dc1').candidates('dc2', random())), ['local 10.1.0.1:8443'])
 })
 
-test('candidates() of a secondary for the primary begin with its own gateways and go on with the primary’s', () => {
+test('candidates() from a secondary to the primary are the local gateways, then the primary’s', () => {
   assert.deepEqual(show(locator('dc2').candidates('dc1', random())), [
     'local 10.2.0.1:8443',
     'federation-state 198.51.100.1:443',
@@ -73,13 +73,13 @@ test('candidates() of a secondary for the primary begin with its own gateways an
   ])
 })
 
-test('a gateway of our own that is replaced while the primary cannot be told leads to other datacenters at its new address', () => {
+test('a local gateway that is replaced while the primary is unreachable is dialed at its new address', () => {
   const secondary = locator('dc2')
   secondary.setOwn([gateway({ lan: '10.2.0.7:8443' })])
   assert.deepEqual(show(secondary.candidates('dc3', random())), ['local 10.2.0.7:8443'])
 })
 
-test('candidates() of a secondary for another secondary are its own gateways only', () => {
+test('candidates() between secondaries are only the local gateways', () => {
   assert.deepEqual(show(locator('dc2').candidates('dc3', random())), ['local 10.2.0.1:8443'])
 })
 
@@ -105,7 +105,7 @@ test('a secondary whose replication failed three times dials the primary’s gat
   assert.equal(show(secondary.candidates('dc1', random()))[0], 'local 10.2.0.1:8443')
 })
 
-test('a gateway that the primary pushed is tried before what replication knew', () => {
+test('a gateway that the primary pushed is tried before replicated gateways', () => {
   const secondary = locator('dc2')
   secondary.setPushed([gateway({ wan: '203.0.113.7:443' })])
   assert.deepEqual(show(secondary.of('dc1')), [
@@ -115,7 +115,7 @@ test('a gateway that the primary pushed is tried before what replication knew', 
   ])
 })
 
-test('false addresses, however many are pushed, never displace a way that works, nor keep the configured one from its turn', () => {
+test('any number of bogus pushed addresses never displaces a working gateway or starves the configured one', () => {
   const secondary = new GatewayLocator({
     datacenter: 'dc2',
     primaryDatacenter: 'dc1',
@@ -139,19 +139,19 @@ test('false addresses, however many are pushed, never displace a way that works,
   assert.match(first(1)[0] ?? '', /^pushed /)
 })
 
-test('gateways with a critical check or without the federation mark are not used', () => {
+test('gateways with a critical check or without the WAN federation service meta are not used', () => {
   const made = new GatewayLocator({ datacenter: 'dc1', primaryDatacenter: 'dc1', configured: [] })
   made.setOwn([gateway({ lan: '10.1.0.1:1', critical: true }), gateway({ lan: '10.1.0.2:2', federation: false })])
   assert.deepEqual(made.candidates('dc2', random()), [])
 })
 
-test('an address falls back from the tag to the service and to the node', () => {
+test('an address falls back from the tagged address to the service address, then to the node address', () => {
   const made = new GatewayLocator({ datacenter: 'dc1', primaryDatacenter: 'dc1', configured: [] })
   made.setOwn([gateway({ service: '10.1.0.5:9000' }), gateway({})])
   assert.deepEqual(new Set(show(made.local())), new Set(['local 10.1.0.5:9000', 'local 10.0.0.1:8443']))
 })
 
-test('setConfigured() replaces the gateways that the configuration named, and nothing else', () => {
+test('setConfigured() replaces only the configured gateways', () => {
   const configured = [{ host: '192.0.2.1', port: 443 }]
   const locator = new GatewayLocator({ datacenter: 'dc2', primaryDatacenter: 'dc1', configured })
   locator.setConfigured([{ host: '192.0.2.2', port: 8443 }])

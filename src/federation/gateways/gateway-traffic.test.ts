@@ -1,5 +1,5 @@
 /**
- * Reports of gateways: rates, restarts, silence, and who is left out.
+ * Tests gateway traffic reports: rates, restarts, expiry and unknown datacenters.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -16,7 +16,7 @@ function report(Address: string, [Connections, BytesSent, BytesReceived]: readon
   traffic.report(GatewayTrafficRequest.of({ Service: 'mesh-gateway', Address, Passed: { dc2, nobody: dc2 } }))
 }
 
-test('rates are of what came since the last report, of all gateways together, and of known datacenters alone', async () => {
+test('rates cover the time since the last report, sum all gateways, and ignore unknown datacenters', async () => {
   report('10.0.0.1:8443', [2, 1_000_000, 5_000_000])
   const none = { Connections: 0, SentPerSecond: 0, ReceivedPerSecond: 0 }
   assert.deepEqual(traffic.status, { dc2: { ...none, Connections: 2 }, constructor: none })
@@ -26,12 +26,12 @@ test('rates are of what came since the last report, of all gateways together, an
   assert.deepEqual(traffic.status.dc2, { Connections: 4, SentPerSecond: 2_000, ReceivedPerSecond: 100 })
   assert.equal(metrics.counters.get('hanse.federation.bytes_sent;datacenter=dc2')?.sum, 10_000)
 
-  // A gateway that was started anew counts from 0.
+  // A restarted gateway counts from 0.
   await clock.advance(5_000)
   report('10.0.0.1:8443', [1, 5_000, 0])
   assert.equal(traffic.status.dc2?.SentPerSecond, 1_000)
   await clock.advance(REPORT_TTL_MS - 1_000)
-  assert.equal(traffic.status.dc2?.Connections, 1, 'the other gateway is silent')
+  assert.equal(traffic.status.dc2?.Connections, 1, "the other gateway's report has expired")
   await clock.advance(2_000)
   assert.deepEqual(traffic.status, {})
   traffic.measure()

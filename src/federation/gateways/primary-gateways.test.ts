@@ -1,5 +1,5 @@
 /**
- * The primary tells the servers of Hanse where its gateways are, and asks servers of Consul nothing that they do not know.
+ * Tests that the primary pushes its gateway addresses to Hanse servers, and not to Consul servers, which lack that RPC.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -22,7 +22,7 @@ function server(datacenter: string, node: string, tags: Readonly<Record<string, 
   return found
 }
 
-test('gateways are pushed to servers of Hanse, of all datacenters, and to none of Consul', async (context) => {
+test('gateways are pushed to Hanse servers in all datacenters, and never to Consul servers', async (context) => {
   const engine = await openMemory()
   const base = { clock: systemClock, log: silentLogger }
   const state = await State.open({ ...base, engine, metrics: new Metrics(), datacenter: 'dc1' })
@@ -48,6 +48,6 @@ test('gateways are pushed to servers of Hanse, of all datacenters, and to none o
     await engine.close()
   })
   pusher.start()
-  await eventually('all are told', () => told.length >= 2)
+  await eventually('all pushes are sent', () => told.length >= 2)
   assert.deepEqual(told.toSorted(), ['h1', 'h2'])
 })

@@ -1,5 +1,5 @@
 /**
- * When other datacenters are pinged: soon after a call has failed, and at once when other gateways lead there.
+ * Tests when other datacenters are pinged: soon after a failed call, and immediately when their gateways change.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -7,7 +7,7 @@ import { ManualClock, seededRandom } from '#base'
 import { DatacenterProbe } from './probe.ts'
 import { Reachability } from './reachability.ts'
 
-/** A probe of one datacenter, whose answers the test chooses. */
+/** Probes one datacenter, whose responses the test controls. */
 function probed() {
   const clock = new ManualClock()
   const reachability = new Reachability(clock)
@@ -30,7 +30,7 @@ function probed() {
     retryFailed: async () => {},
   })
   probe.start()
-  /** Moves the clock in small steps, so that what each ping starts has happened before the next is due. */
+  /** Advances the clock in small steps, so that each ping completes before the next is due. */
   const advance = async (ms: number) => {
     for (let at = 0; at < ms; at += 10) {
       clock.advance(10)
@@ -40,14 +40,14 @@ function probed() {
   return { clock, reachability, state, probe, advance }
 }
 
-test('Probe pings a datacenter that answers every five seconds', async () => {
+test('Probe pings a responsive datacenter every five seconds', async () => {
   const { state, probe, advance } = probed()
   await advance(15_600)
   assert.ok(state.pings >= 3 && state.pings <= 4, `${state.pings} pings`)
   probe.stop()
 })
 
-test('Probe pings soon after a call has found a datacenter silent, not when one that answers would be due', async () => {
+test('Probe pings soon after a failed call, without waiting for the regular interval', async () => {
   const { reachability, state, probe, advance } = probed()
   await advance(1_000)
   reachability.failed('dc2', new Error('connection reset'))
@@ -57,7 +57,7 @@ test('Probe pings soon after a call has found a datacenter silent, not when one 
   probe.stop()
 })
 
-test('Probe pauses longer after each failure, at most a second, and begins anew when told that something changed', async () => {
+test('Probe backs off after each failure, up to a second, and pingNow() resets the backoff', async () => {
   const { reachability, state, probe, advance } = probed()
   await advance(10)
   state.answers = false
@@ -71,7 +71,7 @@ test('Probe pauses longer after each failure, at most a second, and begins anew 
   probe.stop()
 })
 
-test('resetCircuit() lets calls try again at once, and leaves the datacenter unreachable until one has worked', () => {
+test('resetCircuit() allows calls immediately, and leaves the datacenter unreachable until one succeeds', () => {
   const clock = new ManualClock()
   const reachability = new Reachability(clock)
   reachability.failed('dc2', new Error('connection refused'))

@@ -1,5 +1,5 @@
 /**
- * Copies of the primary's policies, roles and tokens: what differs, what is never touched, and when copying stops.
+ * Tests diffing replicated ACL objects, and the ACL replication status.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -14,27 +14,27 @@ const compare = (local: ReturnType<typeof item>[], remote: ReturnType<typeof ite
   return { deletions: deletions.map(idOf), upserts: upserts.map(idOf) }
 }
 
-test('compareByHash() deletes what is only here, writes what is only there or newer and different', () => {
+test('compareByHash() deletes local-only items, and upserts remote-only items and newer items that differ', () => {
   const local = [item('same', 'a', 1), item('old', 'a', 1), item('gone', 'a', 1), item('touched', 'a', 1)]
   const remote = [item('same', 'a', 5), item('old', 'b', 12), item('new', 'c', 3), item('touched', 'a', 13)]
   assert.deepEqual(compare(local, remote, 10), { deletions: ['gone'], upserts: ['old', 'new'] })
 })
 
-test('compareByHash() leaves alone what is not newer than the last round, unless all is compared', () => {
+test('compareByHash() skips items that are not newer than the last round, except in a full comparison', () => {
   const local = [item('x', 'a', 1)]
   const remote = [item('x', 'b', 5)]
   assert.deepEqual(compare(local, remote, 5), { deletions: [], upserts: [] })
   assert.deepEqual(compare(local, remote, 0), { deletions: [], upserts: ['x'] })
 })
 
-test('samePolicy() tells texts apart that moved to another field, and no empty lists from absent ones', () => {
+test('samePolicy() detects text that moved to another field, and treats empty lists as absent', () => {
   const policy = { ID: 'x', Name: 'a', Description: 'b', Datacenters: null, Hash: Buffer.from('same') }
   assert.equal(samePolicy(policy, { ...policy, Datacenters: [] }), true)
   assert.equal(samePolicy(policy, { ...policy, Name: 'ab', Description: '' }), false)
   assert.equal(samePolicy(policy, { ...policy, Description: '', Datacenters: ['b'] }), false)
 })
 
-test('aclReplicationStatus() says the indexes, the last success and the last error, to the second', () => {
+test('aclReplicationStatus() reports the indexes, the last success and the last error, rounded to the second', () => {
   const running = {
     running: true,
     lastSuccessWallMs: undefined,

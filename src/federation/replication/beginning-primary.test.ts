@@ -1,6 +1,6 @@
 /**
- * A primary that answers before it has a certificate authority, by which it is known: what a datacenter has made by itself stays,
- * also where it never had an authority either, and a new datacenter follows it from the first moment on.
+ * Tests a primary that responds before it has the CA that identifies it. A secondary's local data stays, even if it
+ * never had a CA either, and a new datacenter replicates immediately.
  */
 import assert from 'node:assert/strict'
 import { afterEach, beforeEach, test } from 'node:test'
@@ -46,33 +46,37 @@ const entries = () =>
   ).value
 const error = () => copies.status['config-entries']?.lastError ?? ''
 
-test('own data of a datacenter without connect stays until somebody has decided', async () => {
+test('local data of a datacenter without connect stays until follow-primary', async () => {
   await write(dc2, 'own')
   copies.start(dc2.endpoints)
-  await eventually('it is refused', () => assert.match(error(), /made by itself: 1 other config entry$/))
-  assert.equal(identity.unacceptedPrimary, undefined, 'there is nothing to decide for')
+  await eventually('replication is blocked', () =>
+    assert.match(error(), /created in this datacenter: 1 other config entry$/),
+  )
+  assert.equal(identity.unacceptedPrimary, undefined, 'no primary is offered')
   await getAuthority()
   copies.wake()
-  await eventually('it can be decided', () => assert.equal(identity.unacceptedPrimary?.Offered, CLUSTER))
+  await eventually('the primary is offered', () => assert.equal(identity.unacceptedPrimary?.Offered, CLUSTER))
   assert.deepEqual(entries(), ['own'])
 })
 
-test('a new datacenter copies at once, and needs no decision when the authority is there', async () => {
+test('a new datacenter replicates immediately, and needs no confirmation once the CA exists', async () => {
   copies.start(dc2.endpoints)
-  await eventually('it is copied', () => assert.deepEqual(entries(), ['of-primary']))
+  await eventually('the entry is replicated', () => assert.deepEqual(entries(), ['of-primary']))
   await write(dc1, 'second')
-  await eventually('it goes on', () => assert.deepEqual(entries(), ['of-primary', 'second']))
+  await eventually('the second entry is replicated', () => assert.deepEqual(entries(), ['of-primary', 'second']))
   await getAuthority()
   await write(dc1, 'third')
-  await eventually('it goes on', () => assert.deepEqual(entries(), ['of-primary', 'second', 'third']))
+  await eventually('the third entry is replicated', () =>
+    assert.deepEqual(entries(), ['of-primary', 'second', 'third']),
+  )
   assert.equal(dc2.state.read((tx) => tx.followedPrimary()?.ClusterID).value, CLUSTER)
   assert.equal(error(), '')
 })
 
-test('a datacenter that an earlier release has copied from a primary without connect goes on', async () => {
+test('a datacenter that replicated from a primary without connect under an earlier release keeps replicating', async () => {
   await write(dc2, 'copied')
   const told = FederationState.of({ Datacenter: 'dc2' })
   for (const { state } of [dc1, dc2]) await state.write((tx) => void tx.putFederationState(told))
   copies.start(dc2.endpoints)
-  await eventually('it is copied', () => assert.deepEqual(entries(), ['of-primary']))
+  await eventually('the entry is replicated', () => assert.deepEqual(entries(), ['of-primary']))
 })

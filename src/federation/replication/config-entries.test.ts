@@ -1,5 +1,5 @@
 /**
- * Config entries of a secondary: what is copied, what is left alone, in as many commits as it takes.
+ * Tests config entry replication: which entries are replicated or skipped, and how they are batched into commits.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -14,7 +14,7 @@ const defaults = (Name: string, Hash: number | bigint, ModifyIndex: number): Con
 const names = (entries: readonly ConfigEntry[]) =>
   entries.map((entry) => (entry.Kind === 'mesh' ? 'mesh' : `${entry.Kind}/${entry.Name}`))
 
-test('compareConfigEntries() copies what is new or newer with another hash, and deletes what the primary has not', () => {
+test('compareConfigEntries() upserts new entries and newer entries with a different hash, and deletes removed ones', () => {
   const local = [defaults('same', 7, 1), defaults('changed', 8, 1), defaults('gone', 9, 1), Mesh.of({ Hash: 1 })]
   const remote = [defaults('same', 7n, 90), defaults('changed', 11, 91), defaults('new', 12, 92), Mesh.of({ Hash: 1 })]
   const { deletions, upserts } = compareConfigEntries(local, remote, 50)
@@ -22,23 +22,23 @@ test('compareConfigEntries() copies what is new or newer with another hash, and 
   assert.deepEqual(names(upserts), ['service-defaults/changed', 'service-defaults/new'])
 })
 
-test('compareConfigEntries() takes an entry that is no newer than the last round as copied', () => {
+test('compareConfigEntries() skips an entry that is not newer than the last round', () => {
   const { upserts } = compareConfigEntries([defaults('web', 1, 1)], [defaults('web', 2, 50)], 50)
   assert.deepEqual(upserts, [])
 })
 
-test('compareConfigEntries() copies a newer entry whose hash is not known', () => {
+test('compareConfigEntries() upserts a newer entry whose hash is unknown', () => {
   const { upserts } = compareConfigEntries([defaults('web', 0, 1)], [defaults('web', 0, 51)], 50)
   assert.deepEqual(names(upserts), ['service-defaults/web'])
 })
 
-test('compareConfigEntries() tells hashes apart that differ only beyond 53 bits', () => {
+test('compareConfigEntries() distinguishes hashes that differ only beyond 53 bits', () => {
   const [ours, theirs] = [2n ** 63n + 1n, 2n ** 63n + 2n]
   const { upserts } = compareConfigEntries([defaults('web', ours, 1)], [defaults('web', theirs, 9)], 0)
   assert.deepEqual(names(upserts), ['service-defaults/web'])
 })
 
-test('compareConfigEntries() copies an entry again that an earlier release has copied without datacenters of callers', () => {
+test('compareConfigEntries() upserts an entry that an earlier release replicated without source datacenters', () => {
   const entry = (Datacenter: string, Action: string) =>
     ServiceIntentions.of({
       Name: 'api',
@@ -51,7 +51,7 @@ test('compareConfigEntries() copies an entry again that an earlier release has c
   assert.deepEqual(compareConfigEntries([whole], [whole], 0).upserts, [])
 })
 
-test('compareConfigEntries() leaves what is exported to peers to each datacenter', () => {
+test('compareConfigEntries() does not replicate exported-services entries', () => {
   const entry = ExportedServices.of({ Name: 'default' })
   assert.deepEqual(compareConfigEntries([entry], [], 0), { deletions: [], upserts: [] })
   assert.deepEqual(compareConfigEntries([], [entry], 0), { deletions: [], upserts: [] })
@@ -68,14 +68,14 @@ test('replicatedConfigEntries() writes and deletes more entries than one transac
     internal: true as const,
     since: 0,
     confirmPrimary: async () => {},
-    onUnreadable: () => assert.fail('all can be written'),
+    onUnreadable: () => assert.fail('every entry is writable'),
   })
   await type.apply({ deletions: [], upserts: many }, round())
   assert.equal(type.local().length, many.length)
   assert.deepEqual(compareConfigEntries(type.local(), many, 0), { deletions: [], upserts: [] })
   assert.ok(
     type.local().every(({ ModifyIndex }) => ModifyIndex < 1000),
-    'indexes are our own',
+    'indexes are local',
   )
   await type.apply({ deletions: type.local(), upserts: [] }, round())
   assert.deepEqual(type.local(), [])
@@ -83,7 +83,7 @@ test('replicatedConfigEntries() writes and deletes more entries than one transac
   await engine.close()
 })
 
-test('replicatedConfigEntries() changes all intentions at one moment, however many there are', async () => {
+test('replicatedConfigEntries() applies all intention changes atomically, however many there are', async () => {
   const engine = await openMemory()
   const base = { clock: systemClock, log: silentLogger, metrics: new Metrics() }
   const state = await State.open({ ...base, engine, datacenter: 'dc2' })
@@ -101,14 +101,14 @@ test('replicatedConfigEntries() changes all intentions at one moment, however ma
     watch.onFire(look)
   }
   look()
-  // What is allowed to all now is denied to some services by their own.
+  // The wildcard now allows everything, and some services deny it with their own intentions.
   const own = Array.from({ length: 2 * ENTRIES_PER_COMMIT }, (_, at) => intentions(`s${at}`, 'deny'))
   const round = {
     signal: new AbortController().signal,
     internal: true as const,
     since: 0,
     confirmPrimary: async () => {},
-    onUnreadable: () => assert.fail('all can be written'),
+    onUnreadable: () => assert.fail('every entry is writable'),
   }
   await type.apply({ deletions: [], upserts: [intentions('*', 'allow'), ...own] }, round)
   assert.deepEqual(seen, ['deny, 1', `allow, ${own.length + 1}`])

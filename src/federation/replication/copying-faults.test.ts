@@ -1,6 +1,6 @@
 /**
- * A secondary's copies never go back to older data: neither when a server of the primary is cut off from its store, nor when a
- * former leader of the secondary still writes.
+ * Tests that replicated data never regresses, even if a primary server is partitioned from its store or a deposed
+ * leader of the secondary still writes.
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
@@ -32,9 +32,9 @@ const MANAGEMENT = '00000000-0000-0000-0000-00000000aaaa'
 const LEAVER = '11111111-1111-1111-1111-111111111111'
 const NEWCOMER = '22222222-2222-2222-2222-222222222222'
 const base = () => ({ clock: systemClock, random: seededRandom(1), log: silentLogger, metrics: new Metrics() })
-const nowhere = async () => assert.fail('not asked here')
+const nowhere = async () => assert.fail('unexpected call')
 
-/** The primary's store as seen by a server that can be cut off from it. */
+/** Wraps the primary's store for a server that the test can partition from it. */
 function behind(engine: Engine) {
   let isCutOff = false
   const seen = new Proxy(engine, {
@@ -66,7 +66,7 @@ const ACL = {
   downPolicy: 'extend-cache',
 } as const
 
-/** Two datacenters, of which the second copies the first once that is started. */
+/** Creates a primary and a secondary whose replicators are not started yet. */
 async function primaryAndCopies(context: TestContext, replicationToken = ACL.replicationToken) {
   const both = await federation(['dc1', 'dc2'], { acl: { ...ACL, replicationToken } })
   const [dc1, dc2] = [both.of('dc1'), both.of('dc2')]
@@ -86,7 +86,7 @@ function endpointsOf(state: State, router: Router, freshness?: ReturnType<typeof
     state,
     router,
     acl: ACL,
-    // Blocking queries end soon, so that the next one reaches the other server.
+    // Blocking queries time out quickly, so that the next one reaches the other server.
     waits: { defaultMs: 100, maxMs: 100, callMs: 5_000 },
     ports: {
       keyring: { lan: { list: nowhere, install: nowhere, use: nowhere, remove: nowhere } },
@@ -97,7 +97,7 @@ function endpointsOf(state: State, router: Router, freshness?: ReturnType<typeof
   })
 }
 
-test('a token that was deleted stays deleted where a server answers that is cut off from its store', async (context) => {
+test('a deleted token stays deleted when a server that is partitioned from its store responds', async (context) => {
   const engine = await openMemory()
   const far = behind(engine)
   const open = (of: Engine, datacenter: string) => State.open({ ...base(), engine: of, datacenter })
@@ -128,15 +128,15 @@ test('a token that was deleted stays deleted where a server answers that is cut 
   await cut.consistent()
   copies.start(secondary)
   const isHere = (secret: string) => copy.read((tx) => tx.aclTokens.bySecret(secret)).value !== undefined
-  await eventually('the token is copied', () => isHere(LEAVER))
+  await eventually('the token is replicated', () => isHere(LEAVER))
   // Without the primary, known tokens stay valid for a time, but not deleted ones.
   assert.ok(await secondary.permissionsOf(LEAVER))
 
   far.cutOff()
   await near.write((tx) => [tx.deleteAclToken(LEAVER), tx.putAclToken(tokenOf(NEWCOMER))])
-  await eventually('both changes are copied', () => !isHere(LEAVER) && isHere(NEWCOMER))
+  await eventually('both changes are replicated', () => !isHere(LEAVER) && isHere(NEWCOMER))
   answering = servers.cut
-  await eventually('all have asked the other server', () =>
+  await eventually('all replicators have queried the other server', () =>
     Object.values(copies.status).every(({ lastError }) => /cluster leader/.test(lastError)),
   )
   assert.deepEqual([isHere(LEAVER), isHere(NEWCOMER)], [false, true])
@@ -147,7 +147,7 @@ test('a token that was deleted stays deleted where a server answers that is cut 
   await assert.rejects(async () => secondary.permissionsOf(LEAVER), { code: 'ACL_NOT_FOUND' })
 })
 
-test('a token of the secondary alone keeps no others from being copied, whatever its accessor is', async (context) => {
+test('a local token with a conflicting accessor ID does not block the replication of other tokens', async (context) => {
   const { dc1, dc2, copies } = await primaryAndCopies(context)
   await seedAcls(dc1.state, base(), { primary: true, initialManagement: MANAGEMENT })
   await dc2.state.write((tx) => tx.putAclToken(ACLToken.of({ AccessorID: LEAVER, SecretID: LEAVER, Local: true })))
@@ -156,13 +156,16 @@ test('a token of the secondary alone keeps no others from being copied, whatever
   })
   copies.start(dc2.endpoints)
   const here = (accessor: string) => dc2.state.read((tx) => tx.aclTokens.get(accessor)).value
-  await eventually('the other token is copied', () => here(NEWCOMER) !== undefined)
-  await eventually('it is said which is not', () => copies.status['acl-tokens']?.unreadable.length === 1)
-  assert.match(copies.status['acl-tokens']?.unreadable[0] ?? '', new RegExp(`^"${LEAVER}": .* of its own`))
+  await eventually('the other token is replicated', () => here(NEWCOMER) !== undefined)
+  await eventually('the conflict is reported', () => copies.status['acl-tokens']?.unreadable.length === 1)
+  assert.match(
+    copies.status['acl-tokens']?.unreadable[0] ?? '',
+    new RegExp(`^"${LEAVER}": .* a local token has the same accessor ID`),
+  )
   assert.equal(here(LEAVER)?.Local, true)
 })
 
-test('a token that was made anew with another secret is copied, and the old secret is none any more', async (context) => {
+test('a token that is recreated with another secret is replicated, and the old secret becomes invalid', async (context) => {
   const { dc1, dc2, copies } = await primaryAndCopies(context)
   const make = (SecretID: string) => {
     const given = ACLToken.of({ AccessorID: LEAVER, SecretID })
@@ -172,25 +175,25 @@ test('a token that was made anew with another secret is copied, and the old secr
   await seedAcls(dc1.state, base(), { primary: true, initialManagement: MANAGEMENT })
   await make(LEAVER)
   copies.start(dc2.endpoints)
-  await eventually('the token is copied', () => here()?.SecretID === LEAVER)
+  await eventually('the token is replicated', () => here()?.SecretID === LEAVER)
   assert.ok(await dc2.endpoints.permissionsOf(LEAVER))
 
   copies.stop()
   await dc1.endpoints.call(acl.tokenDelete, ACLTokenDeleteRequest.of({ TokenID: LEAVER, Token: MANAGEMENT }))
   await make(NEWCOMER)
   copies.start(dc2.endpoints)
-  await eventually('its new secret is copied', () => here()?.SecretID === NEWCOMER)
+  await eventually('its new secret is replicated', () => here()?.SecretID === NEWCOMER)
   await assert.rejects(async () => dc2.endpoints.permissionsOf(LEAVER), { code: 'ACL_NOT_FOUND' })
 
   const index = here()?.ModifyIndex
   assert.equal(await copies.replicateNow('acl-tokens'), true)
-  assert.equal(here()?.ModifyIndex, index, 'what is the same is not written again')
+  assert.equal(here()?.ModifyIndex, index, 'an unchanged token is not rewritten')
 })
 
 const protocol = (Protocol: string, ModifyIndex: number): ConfigEntry =>
   ServiceDefaults.of({ Name: 'web', Protocol, Hash: ModifyIndex, ModifyIndex })
 
-/** Copies config entries from a list that the test sets. */
+/** Replicates config entries from a list that the test controls. */
 function copier(state: State, primary: { index: number; readonly items: readonly ConfigEntry[] }) {
   const type = replicatedConfigEntries(state, async (minIndex, { signal }) => {
     if (primary.index > minIndex) return { ...primary, isCurrent: true }
@@ -200,7 +203,7 @@ function copier(state: State, primary: { index: number; readonly items: readonly
   return new Replicator(type, { ...base(), confirmPrimary: async () => {}, term, onRound: () => {} })
 }
 
-test('an entry takes the place of another at one moment', async (context) => {
+test('one entry replaces another atomically', async (context) => {
   const engine = await openMemory()
   const state = await State.open({ ...base(), engine, datacenter: 'dc2' })
   const copies = copier(state, { index: 5, items: [protocol('http', 5)] })
@@ -218,11 +221,11 @@ test('an entry takes the place of another at one moment', async (context) => {
   }
   look()
   copies.start()
-  await eventually('all is copied', () => copies.status.index === 5)
+  await eventually('everything is replicated', () => copies.status.index === 5)
   assert.deepEqual(seen, ['former', 'web'])
 })
 
-/** Two servers of a secondary. Config entries that the first one writes reach the store only when the test lets them go. */
+/** Creates two servers of a secondary. The first server's config entry writes are held until the test releases them. */
 async function twoServers(context: TestContext) {
   const engine = await openMemory()
   const [writing, held] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
@@ -251,7 +254,7 @@ async function twoServers(context: TestContext) {
   return { one, two, writing: writing.promise, letGo: held.resolve }
 }
 
-test('a server that leads no more writes no copy over what the next leader has copied', async (context) => {
+test("a deposed leader does not overwrite the new leader's replicated data", async (context) => {
   const { one, two, writing, letGo } = await twoServers(context)
   const here = () => two.read((tx) => tx.configEntries.get('service-defaults', 'web')?.Protocol).value
   const former = copier(one, { index: 100, items: [protocol('http', 100)] })
@@ -259,16 +262,16 @@ test('a server that leads no more writes no copy over what the next leader has c
   await writing
   const next = copier(two, { index: 105, items: [protocol('grpc', 105)] })
   next.start()
-  await eventually('the next leader has copied', () => here() === 'grpc')
+  await eventually('the new leader has replicated', () => here() === 'grpc')
   // The former leader has not noticed yet that it was replaced.
   letGo()
-  await eventually('it sees that the copy has changed', () => /another server/.test(former.status.lastError))
+  await eventually('the former leader detects the conflict', () => /another server/.test(former.status.lastError))
   assert.equal(here(), 'grpc')
   former.stop()
   next.stop()
 })
 
-test('a server that leads no more brings nothing back that was deleted since', async (context) => {
+test('a deposed leader does not resurrect deleted entries', async (context) => {
   const { one, two, writing, letGo } = await twoServers(context)
   const here = () => two.read((tx) => tx.configEntries.get('service-defaults', 'web')?.Protocol).value
   const former = copier(one, { index: 100, items: [protocol('http', 100)] })
@@ -277,13 +280,13 @@ test('a server that leads no more brings nothing back that was deleted since', a
   const primary = { index: 100, items: [protocol('http', 100)] }
   const next = copier(two, primary)
   next.start()
-  await eventually('the next leader has copied', () => here() === 'http')
+  await eventually('the new leader has replicated', () => here() === 'http')
   Object.assign(primary, { index: 105, items: [] })
   next.resync()
-  await eventually('it was deleted', () => here() === undefined)
+  await eventually('the entry is deleted', () => here() === undefined)
   letGo()
   await eventually(
-    'the former leader has written, or not',
+    "the former leader's write has finished or failed",
     () => former.status.lastError !== '' || here() !== undefined,
   )
   assert.equal(here(), undefined)
@@ -291,7 +294,7 @@ test('a server that leads no more brings nothing back that was deleted since', a
   next.stop()
 })
 
-test('policies are copied with a replication token that may not see the secrets of tokens', async (context) => {
+test('policies are replicated with a replication token that cannot read token secrets', async (context) => {
   const { dc1, dc2, copies } = await primaryAndCopies(context, () => NEWCOMER)
   await seedAcls(dc1.state, base(), { primary: true, initialManagement: MANAGEMENT })
   await dc1.state.write((tx) => {
@@ -300,16 +303,16 @@ test('policies are copied with a replication token that may not see the secrets 
     tx.putAclToken(ACLToken.of({ AccessorID: NEWCOMER, SecretID: NEWCOMER, Policies }))
   })
   copies.start(dc2.endpoints)
-  await eventually('the policy is copied', () => {
+  await eventually('the policy is replicated', () => {
     return dc2.state.read((tx) => tx.aclPolicies.get(NEWCOMER)).value !== undefined
   })
-  await eventually('it is said why tokens are not', () => {
-    assert.match(copies.status['acl-tokens']?.lastError ?? '', /hides their secrets/)
+  await eventually('the token replication error is reported', () => {
+    assert.match(copies.status['acl-tokens']?.lastError ?? '', /redacts their secret IDs/)
   })
   assert.equal(dc2.state.read((tx) => tx.aclTokens.get(NEWCOMER)).value, undefined)
 })
 
-test('a token is revoked here though the replication token may no longer see the secrets of new ones', async (context) => {
+test('token deletions are replicated even if the replication token can no longer read new secrets', async (context) => {
   let replicationToken = MANAGEMENT
   const { dc1, dc2, copies } = await primaryAndCopies(context, () => replicationToken)
   const READER = '33333333-3333-3333-3333-333333333333'
@@ -321,24 +324,24 @@ test('a token is revoked here though the replication token may no longer see the
     tx.putAclToken(ACLToken.of({ AccessorID: LEAVER, SecretID: LEAVER }))
   })
   copies.start(dc2.endpoints)
-  await eventually('the token is copied', isHere)
+  await eventually('the token is replicated', isHere)
   replicationToken = READER
   await dc1.state.write((tx) => {
     tx.deleteAclToken(LEAVER)
     tx.putAclToken(ACLToken.of({ AccessorID: NEWCOMER, SecretID: NEWCOMER }))
   })
-  await eventually('it is said why new ones are not copied', () => {
-    assert.match(copies.status['acl-tokens']?.lastError ?? '', /hides their secrets/)
+  await eventually('the token replication error is reported', () => {
+    assert.match(copies.status['acl-tokens']?.lastError ?? '', /redacts their secret IDs/)
   })
   assert.equal(isHere(), false)
 })
 
-test('what a server asks the primary for itself gets through, whatever its clients ask for', async (context) => {
+test("a server's own requests to the primary are marked so that client load cannot crowd them out", async (context) => {
   const { dc1, dc2, copies } = await primaryAndCopies(context)
   await seedAcls(dc1.state, base(), { primary: true, initialManagement: MANAGEMENT })
   await dc1.state.write((tx) => tx.putConfigEntry(protocol('http', 1)))
   copies.start(dc2.endpoints)
-  await eventually('the entry is copied', () => dc2.state.read((tx) => tx.configEntries.all()).value.length === 1)
+  await eventually('the entry is replicated', () => dc2.state.read((tx) => tx.configEntries.all()).value.length === 1)
   const identity = new PrimaryIdentity('dc1', { ...base(), state: dc2.state })
   const authority = primaryAuthority(
     () => dc2.endpoints,
@@ -352,7 +355,7 @@ test('what a server asks the primary for itself gets through, whatever its clien
   assert.deepEqual([...new Set(crowdedOut)], [])
 })
 
-test('a term of the leader that ends late does not end the copying of the next one', async (context) => {
+test("a leader term that ends late does not stop the next term's replication", async (context) => {
   const both = await federation(['dc1', 'dc2'])
   const { state, endpoints } = both.of('dc2')
   const copies = new Replicators('dc1', {
@@ -370,7 +373,7 @@ test('a term of the leader that ends late does not end the copying of the next o
   const endSecond = copies.start(endpoints)
   endFirst()
   await both.of('dc1').state.write((tx) => tx.putConfigEntry(protocol('http', 1)))
-  await eventually('it is copied', () => state.read((tx) => tx.configEntries.all()).value.length === 1)
+  await eventually('the entry is replicated', () => state.read((tx) => tx.configEntries.all()).value.length === 1)
   assert.deepEqual(Object.keys(copies.status).sort(), ['config-entries', 'federation-state'])
   endSecond()
   assert.deepEqual(copies.status, {})

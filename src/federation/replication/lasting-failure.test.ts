@@ -1,10 +1,12 @@
-/** Warnings come once for each failure that lasts, and for none that a start explains. */
+/**
+ * Tests that a persistent failure logs one warning, and that a transient startup failure logs none.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from '#base'
 import { LastingFailure, WARN_AFTER_MS } from './lasting-failure.ts'
 
-test('LastingFailure warns once a failure has lasted, and again only after a success', () => {
+test('LastingFailure warns once when a failure persists, and again only after a success', () => {
   const clock = new ManualClock()
   const failure = new LastingFailure(clock)
   const after = (ms: number) => {

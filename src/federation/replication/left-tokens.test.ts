@@ -1,6 +1,6 @@
 /**
- * A secondary without token replication that still has global tokens from before: they are valid only if the primary has them.
- * The rights of the anonymous token are the primary's, too.
+ * Tests leftover global tokens in a secondary without token replication: they are valid only if the primary has them.
+ * The anonymous token's permissions also come from the primary.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -20,7 +20,7 @@ const CLUSTER = '22222222-2222-2222-2222-222222222222'
 const KNOWN = 'aaaaaaaa-0000-4000-8000-000000000001'
 const GONE = 'aaaaaaaa-0000-4000-8000-000000000002'
 const LOCAL = 'aaaaaaaa-0000-4000-8000-000000000003'
-/** A token of the secondary alone that may decide. */
+/** A local token that may run follow-primary. */
 const OPERATOR = 'aaaaaaaa-0000-4000-8000-000000000004'
 const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, metrics: new Metrics() }
 
@@ -38,7 +38,7 @@ function put({ state }: Datacenter, ...tokens: Partial<ACLToken>[]) {
 }
 
 before(async () => {
-  // Without a replication token nothing else is copied.
+  // Without a replication token, nothing else is replicated.
   all = await federation(['dc1', 'dc2'], { acl: { enabled: true, defaultPolicy: 'deny', tokenTtlMs: 0 } })
   dc1 = all.of('dc1')
   dc2 = all.of('dc2')
@@ -57,39 +57,39 @@ after(async () => {
 const reads = async (token: string) => (await dc2.endpoints.permissionsOf(token)).allows.keyRead('k')
 const tokensHere = () => dc2.state.read((tx) => tx.aclTokens.all().map(({ AccessorID }) => AccessorID)).value
 
-test('they stay good while the primary has not been reached, and until somebody has decided for it', async () => {
+test('leftover global tokens stay valid while the primary is unreachable, and until follow-primary', async () => {
   all.silent.add('dc1')
   copies.start(dc2.endpoints)
-  await eventually('the primary was asked', () => copies.status['acl-anonymous']?.failingSinceWallMs !== undefined)
+  await eventually('the primary was queried', () => copies.status['acl-anonymous']?.failingSinceWallMs !== undefined)
   assert.deepEqual([await reads(KNOWN), await reads(GONE), await reads(LOCAL)], [true, true, true])
   all.silent.delete('dc1')
-  await eventually('it waits for a decision', () => {
-    assert.match(copies.status['acl-anonymous']?.lastError ?? '', /made by itself: 1 policy, 2 tokens$/)
+  await eventually('replication waits for follow-primary', () => {
+    assert.match(copies.status['acl-anonymous']?.lastError ?? '', /created in this datacenter: 1 policy, 2 tokens$/)
   })
   assert.equal(await reads(GONE), true)
 })
 
-test('then only those are good that the primary has, and local ones', async () => {
+test('after follow-primary, only local tokens and tokens that the primary has are valid', async () => {
   const Policies = [{ ID: GLOBAL_MANAGEMENT_ID, Name: '' }]
   await put(dc2, { AccessorID: OPERATOR, Local: true, Policies })
   await dc2.endpoints.call(followPrimary, FollowPrimaryRequest.of({ ClusterID: CLUSTER, Token: OPERATOR }))
   await dc2.state.write((tx) => tx.deleteAclToken(OPERATOR))
-  await eventually('the others are gone', () => {
+  await eventually('the other tokens are gone', () => {
     assert.deepEqual(tokensHere().sort(), [ANONYMOUS_ACCESSOR, LOCAL].sort())
   })
   await assert.rejects(async () => reads(GONE), { code: 'ACL_NOT_FOUND' })
   assert.deepEqual([await reads(KNOWN), await reads(LOCAL)], [true, true])
   all.silent.add('dc1')
-  assert.equal(await reads(KNOWN), true, 'it is known to be good')
-  assert.equal(await reads(GONE), false, 'nothing is known of it')
+  assert.equal(await reads(KNOWN), true, 'the token is cached as valid')
+  assert.equal(await reads(GONE), false, 'the token is unknown')
   all.silent.delete('dc1')
   const args = ACLTokenDeleteRequest.of({ TokenID: KNOWN, Token: MANAGEMENT })
   await dc2.endpoints.call(acl.tokenDelete, args)
   await assert.rejects(async () => reads(KNOWN), { code: 'ACL_NOT_FOUND' })
 })
 
-test('who shows no token may do here what the primary allows them', async () => {
+test('anonymous requests get the permissions that the primary grants them', async () => {
   assert.equal(await reads(''), false)
   await put(dc1, { AccessorID: ANONYMOUS_ACCESSOR, SecretID: 'anonymous' })
-  await eventually('it is copied', async () => assert.equal(await reads(''), true))
+  await eventually('the anonymous token is replicated', async () => assert.equal(await reads(''), true))
 })

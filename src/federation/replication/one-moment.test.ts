@@ -1,6 +1,6 @@
 /**
- * Whatever changes in the primary: at every moment, a token has rights in a secondary that it had in the primary at some moment, and in
- * the end the same.
+ * Property test: at every moment, a token's permissions in a secondary equal its permissions in the primary at some
+ * earlier moment, and the two eventually converge.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -27,7 +27,7 @@ const [TOKENS, LOCAL, STEPS] = [8, 4, 40]
 const NO_TOKEN = 'no token'
 
 for (const seed of [1, 2, 3]) {
-  test(`rights are copied as of one moment, seed ${seed}`, async () => {
+  test(`permissions are replicated as consistent snapshots, seed ${seed}`, async () => {
     const both = await federation(['dc1', 'dc2'], { acl })
     const [dc1, dc2] = [both.of('dc1'), both.of('dc2')]
     const copies = createReplicators(dc2.state, dependencies)
@@ -49,7 +49,7 @@ for (const seed of [1, 2, 3]) {
       for (const [n, now] of value.entries()) if (!had[n]?.has(now)) wrong.push(`token ${n}: ${now}`)
       watch.onFire(look)
     }
-    // What was deleted does not come back under its ID.
+    // Deleted IDs are never reused.
     const gone = new Set<string>()
     const change = (tx: WriteTx) => {
       const [policy, role, token] = [
@@ -78,12 +78,12 @@ for (const seed of [1, 2, 3]) {
       for (let step = 0; step < STEPS; step++) {
         await dc1.state.write((tx) => {
           for (let changes = 0; changes <= make.below(4); changes++) change(tx)
-          // Before it can be copied.
+          // Record the state before it can be replicated.
           note(tx)
         })
         await delay(make.below(3) * 40)
       }
-      await eventually('all is copied', () =>
+      await eventually('everything is replicated', () =>
         assert.deepEqual(dc2.state.read(rights).value, dc1.state.read(rights).value),
       )
       assert.deepEqual(wrong, [])

@@ -1,6 +1,6 @@
 /**
- * What a token is denied in the primary before and after a change, it is denied in a secondary at every moment between, though what
- * denies it is another policy or role by then, and though the primary goes in the middle.
+ * Tests that an access denied in the primary both before and after a change is always denied in a secondary, even if
+ * the deny rule moves to another policy or role and the primary fails midway.
  */
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
@@ -33,7 +33,7 @@ let both: Federation
 let dc1: Datacenter
 let dc2: Datacenter
 let copies: Replicators
-/** Answers of the primary that do not arrive before the end. */
+/** Responses from the primary that are held until `end` resolves. */
 let held = { method: '', answers: 0, end: Promise.withResolvers<void>() }
 
 const linksTo = (ids: readonly string[]) => ids.map((ID) => ({ ID, Name: '' }))
@@ -78,15 +78,15 @@ afterEach(async () => {
 const mayRead = async (secret: string, key: string) => (await dc2.endpoints.permissionsOf(secret)).allows.keyRead(key)
 const isCopied = async () => {
   for (const type of Object.keys(copies.status)) {
-    await eventually(`${type} is copied`, () => copies.replicateNow(type))
+    await eventually(`${type} is replicated`, () => copies.replicateNow(type))
   }
 }
-/** The primary goes when the secondary has asked for everything, and was answered everything but `method`. */
+/** Makes the primary unreachable once the secondary has received every response except the one to `method`. */
 async function loseThePrimary(method: string, change: (tx: WriteTx) => void): Promise<() => Promise<void>> {
   held = { method, answers: 0, end: Promise.withResolvers() }
   await dc1.state.write(change)
   const { index } = dc1.state.read((tx) => tx.aclPolicies.all())
-  await eventually('the other answers are copied, or wait for this one, too', () => {
+  await eventually('the other responses are replicated, or are waiting for this one', () => {
     return held.answers > 1 || (held.answers > 0 && (copies.status['acl-policies']?.index ?? 0) >= index)
   })
   both.silent.add('dc1')
@@ -98,7 +98,7 @@ async function loseThePrimary(method: string, change: (tx: WriteTx) => void): Pr
   }
 }
 
-test('a token keeps its denial when the policy that denies is replaced, and the primary goes then', async () => {
+test('a token keeps its deny rule if the deny policy is replaced and the primary then fails', async () => {
   await dc1.state.write((tx) => {
     putPolicy(tx, ALLOWING, ALL)
     putPolicy(tx, DENYING, NO_SECRETS)
@@ -118,7 +118,7 @@ test('a token keeps its denial when the policy that denies is replaced, and the 
   assert.equal(dc2.state.read((tx) => tx.aclPolicies.get(DENYING)).value, undefined)
 })
 
-test('a token gets what its policy allows anew only with the denial that it got before', async () => {
+test("a policy's new allow rule is replicated only together with the token's earlier deny rule", async () => {
   await dc1.state.write((tx) => {
     putPolicy(tx, ALLOWING, 'key_prefix "a" { policy = "read" }')
     putToken(tx, GLOBAL, [ALLOWING])
@@ -135,7 +135,7 @@ test('a token gets what its policy allows anew only with the denial that it got 
   assert.deepEqual([await mayRead(GLOBAL, 'b'), await mayRead(GLOBAL, 'secret/x')], [true, false])
 })
 
-test('a denial that moves from a policy to a role is in force all the time, also for tokens of the secondary alone', async () => {
+test('a deny rule that moves from a policy to a role is always in effect, also for local tokens', async () => {
   await dc1.state.write((tx) => {
     putPolicy(tx, ALLOWING, ALL)
     putPolicy(tx, DENYING, NO_SECRETS)
@@ -155,7 +155,7 @@ test('a denial that moves from a policy to a role is in force all the time, also
   assert.deepEqual([await mayRead(LOCAL, 'a'), await mayRead(LOCAL, 'secret/x')], [true, false])
 })
 
-test('what only changes between description and rules is copied', async () => {
+test('text that only moves between the description and the rules is replicated', async () => {
   await dc1.state.write((tx) => putPolicy(tx, ALLOWING, ALL))
   await dc1.state.write((tx) => putToken(tx, GLOBAL, [ALLOWING]))
   copies.start(dc2.endpoints)
@@ -169,7 +169,7 @@ test('what only changes between description and rules is copied', async () => {
   assert.equal(await mayRead(GLOBAL, 'a'), false)
 })
 
-test('what becomes the right of a service instead of a node of the same name is copied', async () => {
+test('a node identity that becomes a service identity with the same name is replicated', async () => {
   const put = (more: Partial<ACLRole>) =>
     dc1.state.write((tx) => {
       const made = ACLRole.of({ ID: ROLE, Name: ROLE, ...more })
@@ -186,7 +186,7 @@ test('what becomes the right of a service instead of a node of the same name is 
   assert.equal(dc2.state.read((tx) => tx.aclRoles.get(ROLE)?.NodeIdentities).value, null)
 })
 
-test('a token gets the denial that comes back to it with a snapshot of the primary', async () => {
+test("a token regains a deny rule that the primary's snapshot restores", async () => {
   await dc1.state.write((tx) => {
     putPolicy(tx, ALLOWING, ALL)
     putPolicy(tx, DENYING, NO_SECRETS)
@@ -206,7 +206,7 @@ test('a token gets the denial that comes back to it with a snapshot of the prima
   assert.deepEqual(seen, [false, false])
 })
 
-test('who shows no token keeps a denial that is replaced, where tokens are not copied', async () => {
+test('without token replication, the anonymous token keeps a deny rule that is replaced', async () => {
   copies.stop()
   await both.close()
   await begin({ ...rules, replicatesTokens: false })
@@ -230,7 +230,7 @@ test('who shows no token keeps a denial that is replaced, where tokens are not c
   assert.deepEqual([await mayRead('', 'a'), await mayRead('', 'secret/x')], [true, false])
 })
 
-test('who shows no token is allowed nothing in part, where no policies are copied and the primary is gone', async () => {
+test('without policy replication, the anonymous token gets no partial permissions while the primary is unreachable', async () => {
   copies.stop()
   await both.close()
   await begin({ ...rules, replicatesTokens: false, replicationToken: () => '', tokenTtlMs: 0 })
@@ -240,15 +240,15 @@ test('who shows no token is allowed nothing in part, where no policies are copie
     putToken(tx, ANONYMOUS_ACCESSOR, [READ_ONLY, DENYING], { SecretID: ANONYMOUS_SECRET })
   })
   copies.start(dc2.endpoints)
-  await eventually('it is copied', () => copies.replicateNow('acl-anonymous'))
+  await eventually('the anonymous token is replicated', () => copies.replicateNow('acl-anonymous'))
   both.silent.add('dc1')
   assert.deepEqual([await mayRead('', 'a'), await mayRead('', 'secret/x')], [false, false])
   both.silent.clear()
-  await eventually('the primary is asked again', () => mayRead('', 'a'))
+  await eventually('the primary is queried again', () => mayRead('', 'a'))
   assert.equal(await mayRead('', 'secret/x'), false)
 })
 
-test('of more policies than can go at one moment, those go first that deny nothing', async () => {
+test('if policies cannot all be deleted in one transaction, those without deny rules are deleted first', async () => {
   const others = Array.from({ length: 1000 }, (_, n) => id(1000 + n))
   for (let from = 0; from < others.length; from += 250) {
     await dc1.state.write((tx) => {
@@ -282,7 +282,7 @@ test('of more policies than can go at one moment, those go first that deny nothi
   assert.deepEqual([...seen], ['true,false', 'false,false'])
 })
 
-test('a right that was taken back does not come here with a slower copy of another list', async () => {
+test('a revoked permission is not restored by the slower replication of another list', async () => {
   await dc1.state.write((tx) => {
     putPolicy(tx, ALLOWING, '')
     putToken(tx, GLOBAL, [ALLOWING])
@@ -299,14 +299,14 @@ test('a right that was taken back does not come here with a slower copy of anoth
   const handle = dc1.endpoints.handle
   dc1.endpoints.handle = async (method, body, ...rest) => {
     const isFollowing = method === acl.policyList.name && decode(ACLPolicyListRequest, body).MinQueryIndex > 0
-    // The question for the next change of policies is on its way for long.
+    // Delay the blocking query for the next policy change.
     if (isFollowing) {
       following.resolve()
       await changed.promise
     }
     const answer = await handle(method, body, ...rest)
     if (isFollowing) listed.resolve()
-    // Who the primary is is asked before all is looked at, and again before it is written.
+    // The primary's identity is checked before the lists are read, and again before they are written.
     if (method === connectCa.roots.name && ++confirmed === 2) {
       looked.resolve()
       await written.promise
@@ -325,6 +325,6 @@ test('a right that was taken back does not come here with a slower copy of anoth
   changed.resolve()
   await listed.promise
   written.resolve()
-  await eventually('the role is copied', () => dc2.state.read((tx) => tx.aclRoles.get(ROLE)).value !== undefined)
-  await eventually('the right is gone', async () => assert.equal(await mayRead(GLOBAL, 'a'), false))
+  await eventually('the role is replicated', () => dc2.state.read((tx) => tx.aclRoles.get(ROLE)).value !== undefined)
+  await eventually('the permission is gone', async () => assert.equal(await mayRead(GLOBAL, 'a'), false))
 })

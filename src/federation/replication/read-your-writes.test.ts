@@ -1,6 +1,6 @@
 /**
- * Writes to the primary through a secondary can be read there once they are answered, and are answered in time even if
- * replication is stuck.
+ * Tests read-your-writes: a write forwarded through a secondary is readable there once it returns, and returns in time
+ * even if replication is stuck.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -43,14 +43,14 @@ before(async () => {
   })
   copies.start(dc2.endpoints)
   const worked = () => Object.values(copies.status).every(({ lastSuccessWallMs }) => lastSuccessWallMs !== undefined)
-  await eventually('all is copied', worked)
+  await eventually('everything is replicated', worked)
 })
 after(async () => {
   copies.stop()
   await both.close()
 })
 
-/** Waits as the answer to a write does; `replicateNow` stands for the leader's reply. */
+/** Waits for replication as a forwarded write does. `copyNow` replaces the leader's response. */
 async function arrived(method: string, copyNow = (type: string) => copies.replicateNow(type)): Promise<void> {
   const { endpoints, state } = dc2
   const operation = replicateNowOperation(copyNow)
@@ -59,7 +59,7 @@ async function arrived(method: string, copyNow = (type: string) => copies.replic
 
 const here = <T>(query: (tx: ReadTx) => T): T => dc2.state.read(query).value
 
-test('a policy, a token and a config entry are there once they are written, changed once changed, gone once deleted', async () => {
+test('creating, updating and deleting a policy, a token or a config entry is immediately visible in the secondary', async () => {
   const { endpoints } = dc2
   const setPolicy = async (policy: Partial<ACLPolicy>) => {
     const written = await endpoints.call(acl.policySet, ACLPolicySetRequest.of({ Policy: ACLPolicy.of(policy), Token }))
@@ -112,11 +112,11 @@ test('a policy, a token and a config entry are there once they are written, chan
   )
 })
 
-test('a copy that does not come keeps no answer waiting for long', async () => {
+test('stuck replication does not delay a response for long', async () => {
   const startedMs = performance.now()
   await arrived('ConfigEntry.Apply', () => new Promise(() => {}))
   const tookMs = performance.now() - startedMs
   assert.ok(tookMs >= REPLICATION_WAIT_MS - 50, `${tookMs} ms`)
   await arrived('ConfigEntry.Apply', () => Promise.reject(new Error('no leader')))
-  await arrived('KVS.Apply', () => assert.fail('it is not written in the primary'))
+  await arrived('KVS.Apply', () => assert.fail('this method is not forwarded to the primary'))
 })

@@ -1,5 +1,5 @@
 /**
- * The replication loop: what it asks for, what it writes, and how it goes on after failures.
+ * Tests the replication loop: its queries, its writes, and its recovery from failures.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -13,14 +13,14 @@ interface Thing extends ReplicatedRecord {
 interface Answer {
   readonly index: number
   readonly items: readonly string[]
-  /** Whether the server has lost the way to its store. */
+  /** Whether the server has lost its connection to the store. */
   readonly cutOff?: boolean
 }
 
 const thing = (name: string): Thing => ({ name, ModifyIndex: 1 })
 const nameOf = (record: unknown) => (typeof record === 'string' ? record : (record as Thing).name)
 
-/** A primary with scripted answers, and its copy; each request and each write is a line. */
+/** A primary with scripted responses, and its replica. Each request and each write is recorded as a line. */
 class Fixture {
   readonly lines: string[] = []
   readonly clock = new ManualClock()
@@ -28,12 +28,12 @@ class Fixture {
   answers: (() => Answer)[] = []
   #waiting: (() => void) | undefined
 
-  /** What the primary says when it is asked who it is. */
+  /** Result of the primary identity check. */
   confirm: () => Promise<void> = async () => {}
-  /** Records of the next answer that cannot be read. */
+  /** Unreadable records in the next response. */
   unreadable: readonly string[] = []
 
-  /** Names of records that the store here refuses. */
+  /** Names of records that the local store rejects. */
   refused: readonly string[] = []
 
   readonly type: ReplicatedType<Thing> = {
@@ -81,7 +81,7 @@ class Fixture {
     onRound: (error) => this.lines.push(error === undefined ? 'worked' : 'failed'),
   })
 
-  /** The primary answers the question that waits, or the next one. */
+  /** Responds to the pending query, or to the next one. */
   async answer(answer: () => Answer): Promise<void> {
     this.answers.push(answer)
     this.#waiting?.()
@@ -97,7 +97,7 @@ class Fixture {
   }
 }
 
-test('a replicator copies, then asks for what is newer than it has', async () => {
+test('a replicator replicates, then blocks on the last index', async () => {
   const fixture = new Fixture()
   fixture.replicator.start()
   await fixture.answer(() => ({ index: 7, items: ['a', 'b'] }))
@@ -125,26 +125,26 @@ test('a replicator compares everything after a failure', async () => {
   fixture.replicator.stop()
 })
 
-test('an index that went back is believed only once the store of the primary confirms it', async () => {
+test('a lower index is accepted only after a consistent read confirms it', async () => {
   const fixture = new Fixture()
   fixture.replicator.start()
   await fixture.answer(() => ({ index: 50, items: ['a'] }))
   fixture.clock.advance(ROUND_INTERVAL_MS)
   fixture.take()
   await fixture.answer(() => ({ index: 3, items: ['a', 'revoked'] }))
-  assert.deepEqual(fixture.take(), ['list above 50', 'list above 0'], 'nothing is compared with it')
+  assert.deepEqual(fixture.take(), ['list above 50', 'list above 0'], 'the stale list is not compared')
   await fixture.answer(() => ({ index: 4, items: ['restored'] }))
   assert.deepEqual(fixture.take(), ['compare from 0', 'apply -[a] +[restored]', 'worked'])
   fixture.replicator.stop()
 })
 
-test('a server that is cut off from its store and has nothing new does not pass for one that has nothing new', async () => {
+test('an unchanged index from a server that is partitioned from its store counts as a failure', async () => {
   const fixture = new Fixture()
   fixture.replicator.start()
   await fixture.answer(() => ({ index: 50, items: ['a'] }))
   fixture.clock.advance(ROUND_INTERVAL_MS)
   await fixture.answer(() => ({ index: 50, items: ['a'], cutOff: true }))
-  assert.match(fixture.replicator.status.lastError, /lost the way to its store/)
+  assert.match(fixture.replicator.status.lastError, /lost its connection to the store/)
   assert.equal(fixture.replicator.status.failingSinceWallMs, fixture.clock.wallMs())
   fixture.clock.advance(RETRY.minMs)
   await fixture.answer(() => ({ index: 51, items: ['b'] }))
@@ -153,7 +153,7 @@ test('a server that is cut off from its store and has nothing new does not pass 
   fixture.replicator.stop()
 })
 
-test('a replicator changes nothing for a primary that is not the one it copies', async () => {
+test("a replicator changes nothing if the primary's identity check fails", async () => {
   const fixture = new Fixture()
   fixture.replicator.start()
   await fixture.answer(() => ({ index: 50, items: ['a', 'b'] }))
@@ -169,7 +169,7 @@ test('a replicator changes nothing for a primary that is not the one it copies',
   fixture.replicator.stop()
 })
 
-test('a record that cannot be read is named and its copy stays, while the others are copied', async () => {
+test('an unreadable record is reported and its local copy is kept, while other records are replicated', async () => {
   const fixture = new Fixture()
   fixture.replicator.start()
   await fixture.answer(() => ({ index: 1, items: ['a', 'b', 'odd'] }))
@@ -186,7 +186,7 @@ test('a record that cannot be read is named and its copy stays, while the others
   fixture.replicator.stop()
 })
 
-test('a record that is refused here is named until it is written, or deleted in the primary', async () => {
+test('a locally rejected record is reported until it is written, or deleted in the primary', async () => {
   const fixture = new Fixture()
   fixture.refused = ['large']
   fixture.replicator.start()
@@ -204,7 +204,7 @@ test('a record that is refused here is named until it is written, or deleted in 
   fixture.replicator.stop()
 })
 
-test('replicateNow() ends the wait for a change, and tells all who ask whether the next round worked', async () => {
+test('replicateNow() interrupts the blocking query, and tells every caller whether the next round succeeded', async () => {
   const fixture = new Fixture()
   fixture.replicator.start()
   await fixture.answer(() => ({ index: 1, items: ['a'] }))
@@ -222,11 +222,11 @@ test('replicateNow() ends the wait for a change, and tells all who ask whether t
     throw new Error('ACL not found')
   })
   assert.equal(await failing, false)
-  assert.equal(await fixture.replicator.replicateNow(), false, 'nobody waits for what fails anyway')
+  assert.equal(await fixture.replicator.replicateNow(), false, 'a failing replicator returns immediately')
   fixture.replicator.stop()
 })
 
-test('wake() ends the wait after failures at once', async () => {
+test('wake() cuts the backoff short', async () => {
   const fixture = new Fixture()
   fixture.replicator.start()
   for (let failure = 0; failure < 6; failure++) {
@@ -240,7 +240,7 @@ test('wake() ends the wait after failures at once', async () => {
   }
   fixture.take()
   await fixture.settle()
-  assert.deepEqual(fixture.take(), [], 'it waits')
+  assert.deepEqual(fixture.take(), [], 'the replicator is backing off')
   fixture.replicator.wake()
   await fixture.answer(() => ({ index: 1, items: [] }))
   assert.deepEqual(fixture.take(), ['list above 0', 'compare from 0', 'worked'])

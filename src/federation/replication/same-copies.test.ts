@@ -1,5 +1,6 @@
 /**
- * A copy counts as the same only where it says the same, though hashes are made of joined texts, which many objects share.
+ * Tests that ACL objects compare equal only if their fields are equal, although their hashes of concatenated fields can
+ * collide.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -11,7 +12,7 @@ import { samePolicy, sameRole, sameToken } from './acl-replica-writer.ts'
 
 const PAIRS = 8_000
 const random = seededRandom(6)
-/** So short that joined texts are often equal. */
+/** Short enough that concatenated texts often collide. */
 const text = () => ['', 'a', 'aa'][random.int(3)] ?? ''
 const list = <T>(make: () => T): T[] => (random.int(2) === 0 ? [] : [make()])
 const links = () => list(() => ({ ID: text(), Name: '' }))
@@ -35,7 +36,7 @@ function check<T extends object>(make: () => T, isSame: (one: T, other: T) => bo
   assert.ok(equal > 0)
 }
 
-test('policies are the same that say the same', () => {
+test('samePolicy() is true exactly for equal policies', () => {
   const make = () => {
     const policy = ACLPolicy.of({ Name: text(), Description: text(), Rules: text(), Datacenters: list(text) })
     return { ...policy, Hash: policyHash(policy) }
@@ -43,7 +44,7 @@ test('policies are the same that say the same', () => {
   check(make, samePolicy)
 })
 
-test('roles are the same that say the same', () => {
+test('sameRole() is true exactly for equal roles', () => {
   const make = () => {
     const role = ACLRole.of({ Name: text(), Description: text(), Policies: links(), ...identities() })
     return { ...role, Hash: roleHash(role) }
@@ -51,7 +52,7 @@ test('roles are the same that say the same', () => {
   check(make, sameRole)
 })
 
-test('tokens are the same that say the same', () => {
+test('sameToken() is true exactly for equal tokens', () => {
   const make = () => {
     const token = ACLToken.of({ Description: text(), Policies: links(), Roles: links(), ...identities() })
     return { ...token, Hash: tokenHash(token) }

@@ -1,5 +1,5 @@
 /**
- * The federation secret as a manifest, both ways, and what bad ones are told.
+ * Tests rendering and parsing the federation secret's manifest, and the errors for invalid manifests.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -44,14 +44,14 @@ type: Opaque
 })
 
 const BAD: readonly (readonly [string, (text: string) => string, string, RegExp])[] = [
-  ['not YAML', () => 'a: [', 'SECRET_NOT_A_MANIFEST', /"x.yaml": not a Secret manifest: syntax error/],
+  ['invalid YAML', () => 'a: [', 'SECRET_NOT_A_MANIFEST', /"x.yaml": not a Secret manifest: syntax error/],
   ['another kind', (text) => text.replace('kind: Secret', 'kind: ConfigMap'), 'SECRET_NOT_A_MANIFEST', /kind is not/],
   ['no data', () => 'kind: Secret\n', 'SECRET_NOT_A_MANIFEST', /no "data"/],
   ['no CA', (text) => text.replace(/ {2}caCert: .*\n/, ''), 'SECRET_KEY_MISSING', /"caCert" is missing/],
-  ['no base64', (text) => text.replace(/caKey: .*/, 'caKey: "%%"'), 'SECRET_KEY_INVALID', /"caKey".*not base64/],
-  ['no PEM', (text) => text.replace(/caCert: .*/, 'caCert: eA=='), 'SECRET_KEY_INVALID', /"caCert".*not PEM/],
+  ['invalid base64', (text) => text.replace(/caKey: .*/, 'caKey: "%%"'), 'SECRET_KEY_INVALID', /"caKey".*not base64/],
+  ['invalid PEM', (text) => text.replace(/caCert: .*/, 'caCert: eA=='), 'SECRET_KEY_INVALID', /"caCert".*not PEM/],
   [
-    'no JSON',
+    'invalid JSON',
     (text) => text.replace(/serverConfigJSON: .*/, 'serverConfigJSON: eA=='),
     'SECRET_KEY_INVALID',
     /not JSON/,
@@ -69,7 +69,7 @@ const BAD: readonly (readonly [string, (text: string) => string, string, RegExp]
 ]
 
 for (const [what, spoil, code, message] of BAD) {
-  test(`parseFederationSecret() refuses a manifest with ${what}, and quotes no secret`, () => {
+  test(`parseFederationSecret() rejects a manifest with ${what}, without revealing a secret`, () => {
     const text = spoil(renderFederationSecret(SECRET).replace(/: >-\n\s+/g, ': '))
     assert.throws(
       () => parseFederationSecret(text, 'x.yaml'),
@@ -84,7 +84,7 @@ for (const [what, spoil, code, message] of BAD) {
   })
 }
 
-test('parseFederationSecret() of damaged manifests throws its own errors only', () => {
+test('parseFederationSecret() fuzz: corrupt manifests only produce coded errors', () => {
   const random = seededRandom(11)
   const good = Buffer.from(renderFederationSecret(SECRET))
   for (let round = 0; round < 300; round++) {

@@ -1,4 +1,6 @@
-/** Intentions that some servers of the federation cannot enforce are named in its status. */
+/**
+ * Tests that the federation status reports intentions that some servers cannot enforce.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Metrics, silentLogger, systemClock } from '#base'
@@ -7,7 +9,7 @@ import { State } from '#state'
 import { openMemory } from '#store'
 import { callerProblems } from './callers.ts'
 
-test('callerProblems() names the servers once an intention is about callers of one datacenter', async () => {
+test('callerProblems() lists the servers once an intention has a source datacenter', async () => {
   const engine = await openMemory()
   const base = { clock: systemClock, log: silentLogger, metrics: new Metrics() }
   const state = await State.open({ ...base, engine, datacenter: 'dc1' })

@@ -1,5 +1,5 @@
 /**
- * When certificates end, as the status tells it, and which of them somebody has to do something about.
+ * Tests certificate expiry in the federation status, and which certificates need operator action.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -25,7 +25,7 @@ function certificate(days: number, more: Partial<CertificateExpiry> = {}): Certi
   }
 }
 
-test('certificateStatus() tells times as RFC 3339 and what is left in seconds, negative after the end', () => {
+test('certificateStatus() reports RFC 3339 times and the remaining seconds, negative after expiry', () => {
   assert.deepEqual(certificateStatus(certificate(-1)), {
     Kind: 'server',
     Name: 'server.dc2.consul',
@@ -38,39 +38,39 @@ test('certificateStatus() tells times as RFC 3339 and what is left in seconds, n
   })
 })
 
-test('certificateProblems() has none while every certificate has time', () => {
+test('certificateProblems() is empty while no certificate expires soon', () => {
   assert.deepEqual(certificateProblems([certificate(20), certificate(3000, { kind: 'root' })], CONTEXT), [])
 })
 
-test('certificateProblems() names the certificate, when it ends and the command that makes a new one', () => {
+test('certificateProblems() names the certificate, its expiry and the command that replaces it', () => {
   assert.deepEqual(certificateProblems([certificate(2)], CONTEXT), [
     {
       Code: 'CERTIFICATE_ENDS',
-      Message: 'Server certificate (setting "cert_file"): "server.dc2.consul" ends 2026-11-25T00:00:00.000Z',
-      Hint: "make a new one, replace the files, then hanse reload: hanse tls cert create -server -dc dc2 -node '*'",
+      Message: 'Server certificate (setting "cert_file"): "server.dc2.consul" expires 2026-11-25T00:00:00.000Z',
+      Hint: "create a new certificate, replace the files, then run hanse reload: hanse tls cert create -server -dc dc2 -node '*'",
     },
   ])
   const https = certificate(2, { kind: 'https', name: 'api.dc2' })
   const [api] = certificateProblems([https], CONTEXT)
-  assert.match(api?.Message ?? '', /^Certificate of the HTTPS port \(setting "tls.https.cert_file"\): "api.dc2" ends /)
+  assert.match(api?.Message ?? '', /^HTTPS certificate \(setting "tls.https.cert_file"\): "api.dc2" expires /)
   assert.match(api?.Hint ?? '', /hanse reload: hanse tls cert create -server -dc dc2 -additional-dnsname NAME$/)
   const root = certificate(-2, { kind: 'root', name: 'pri-1.consul.ca' })
   const [problem] = certificateProblems([root], CONTEXT)
-  assert.match(problem?.Message ?? '', /^Root certificate of the mesh: "pri-1\.consul\.ca" ended 2026-11-21T/)
+  assert.match(problem?.Message ?? '', /^Mesh root certificate: "pri-1\.consul\.ca" expired 2026-11-21T/)
   assert.match(problem?.Hint ?? '', /in datacenter "dc1".*: hanse connect ca set-config /)
 })
 
-test('certificateProblems() is silent about a root that was replaced and one that was cross-signed', () => {
+test('certificateProblems() ignores a replaced root and a cross-signed root', () => {
   const replaced = certificate(1, { kind: 'root', active: false })
   assert.deepEqual(certificateProblems([replaced, certificate(1, { kind: 'cross-signed root' })], CONTEXT), [])
 })
 
-test('certificateProblems() makes one problem of many leafs, and the same one while time goes by', () => {
+test('certificateProblems() groups many leaf certificates into one problem that is stable over time', () => {
   const leafs = ['a', 'b', 'c', 'd', 'e'].map((name) => certificate(1, { kind: 'leaf', name }))
   const problems = certificateProblems([...leafs, certificate(2, { kind: 'intermediate', name: 'i' })], CONTEXT)
   assert.deepEqual(
-    problems.map(({ Message }) => Message.replaceAll(/ ends [^,]+/g, '')),
-    ['Certificate of a service: "a", "b", "c", and 2 more', 'Intermediate certificate of the mesh: "i"'],
+    problems.map(({ Message }) => Message.replaceAll(/ expires [^,]+/g, '')),
+    ['Service certificate: "a", "b", "c", and 2 more', 'Mesh intermediate certificate: "i"'],
   )
   const later = leafs.map((leaf) => ({ ...leaf, remainingMs: leaf.remainingMs - 5_000 }))
   assert.deepEqual(certificateProblems(later, CONTEXT), problems.slice(0, 1))

@@ -1,5 +1,5 @@
 /**
- * What two views of the federation differ in, in words; and how much of it is kept.
+ * Tests the change events between two views of the federation, and the size limit of their history.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -8,7 +8,7 @@ import { changesBetween } from './changes.ts'
 import { FederationHistory, MAX_CHANGES } from './history.ts'
 import type { CertificateStatus, DatacenterStatus, FederationView } from './status.ts'
 
-/** The error of a datacenter that has never answered. */
+/** The error of a datacenter that has never responded. */
 const NEVER = 'closed during the TLS handshake'
 const AT = Date.parse('2026-12-21T10:00:00.000Z')
 
@@ -44,7 +44,7 @@ const view = (
 const told = (before: FederationView | undefined, after: FederationView) =>
   changesBetween(before, after, AT).map(({ At, Code, Message }) => `${At.slice(11, 19)} ${Code} ${Message}`)
 
-test('a way is told of when it is made, breaks and heals, with the time at which it did', () => {
+test('a link is reported when it is established, breaks and recovers, with the time of each change', () => {
   const unknown = view([datacenter('dc1', '2026-12-21T08:00:00.000Z', NEVER)])
   const made = view([datacenter('dc1', '2026-12-21T09:00:00.000Z')])
   const broken = view([datacenter('dc1', '2026-12-21T09:30:00.000Z', 'connection refused')])
@@ -54,13 +54,13 @@ test('a way is told of when it is made, breaks and heals, with the time at which
   assert.deepEqual(told(unknown, made), ['09:00:00 LINK_MADE The primary "dc1" is reached'])
   assert.deepEqual(told(made, made), [])
   assert.deepEqual(told(made, broken), [
-    '09:30:00 LINK_BROKEN The primary "dc1" is not reached any more: connection refused',
+    '09:30:00 LINK_BROKEN The primary "dc1" is no longer reachable: connection refused',
   ])
   assert.deepEqual(told(healed, view([])), ['10:00:00 DATACENTER_LEFT The datacenter "dc1" has left'])
-  assert.deepEqual(told(broken, healed), ['09:31:00 LINK_HEALED The primary "dc1" is reached again'])
+  assert.deepEqual(told(broken, healed), ['09:31:00 LINK_HEALED The primary "dc1" is reachable again'])
 })
 
-test('a datacenter tells of its own gateways and certificates, and the primary of the root', () => {
+test('a datacenter reports its own gateways and certificates, and only the primary reports root rotation', () => {
   const since = '2026-12-21T09:00:00.000Z'
   const before = view(
     [datacenter('dc1', since, '', ['a:1']), datacenter('dc2', since, '', ['b:1'])],
@@ -81,12 +81,12 @@ test('a datacenter tells of its own gateways and certificates, and the primary o
   ])
   const rooted = (name: string, by: string) => view([], [certificate('root', name, name)], by)
   assert.deepEqual(told(rooted('one', 'dc1'), rooted('two', 'dc1')), [
-    '10:00:00 ROOT_ROTATED The mesh has another root certificate',
+    '10:00:00 ROOT_ROTATED The mesh root certificate was rotated',
   ])
   assert.deepEqual(told(rooted('one', 'dc2'), rooted('two', 'dc2')), [])
 })
 
-test('a bounded number of changes is kept, renewed certificates for the shortest time', () => {
+test('the history is bounded, and evicts certificate renewals first', () => {
   const dependencies = { clock: new ManualClock(), metrics: new Metrics(), log: silentLogger, datacenters: () => [] }
   const history = new FederationHistory(dependencies)
   history.record(view([datacenter('dc1', '', NEVER)]))

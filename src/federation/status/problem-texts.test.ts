@@ -1,5 +1,5 @@
 /**
- * Each symptom is named by its setting, with both datacenters and what to change.
+ * Tests that each diagnosis names the setting, both datacenters and the fix.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -22,14 +22,17 @@ const mismatch = (kind: MismatchKind, node?: string): MismatchEvent => ({
   detail: 'what was seen',
 })
 
-test('diagnoseMismatch() of different gossip keys names the setting and both datacenters', () => {
+test('diagnoseMismatch() for different gossip keys names the setting and both datacenters', () => {
   const problem = diagnoseMismatch(mismatch('encryption-key', 's1.dc1'), SECONDARY)
   assert.equal(problem.Code, 'GOSSIP_KEY_DIFFERS')
   assert.match(problem.Message, /"encrypt".*"dc2".*"dc1"/)
-  assert.match(problem.Hint, /"dc2" the key of the primary .*: hanse keyring -install KEY, then hanse keyring -use KEY/)
+  assert.match(
+    problem.Hint,
+    /install the primary's key .* in datacenter "dc2" .*: hanse keyring -install KEY, then hanse keyring -use KEY/,
+  )
 })
 
-test('diagnoseMismatch() says on which side the gossip key is missing', () => {
+test('diagnoseMismatch() reports which side has no gossip key', () => {
   assert.match(
     diagnoseMismatch(mismatch('encryption-missing-here'), SECONDARY).Message,
     /"dc1" has one, datacenter "dc2" has none/,
@@ -40,12 +43,12 @@ test('diagnoseMismatch() says on which side the gossip key is missing', () => {
   )
 })
 
-test('diagnoseMismatch() of one name for two datacenters names the setting', () => {
+test('diagnoseMismatch() for a duplicate datacenter name names the setting', () => {
   const problem = diagnoseMismatch(mismatch('datacenter-name', 's1.dc2'), SECONDARY)
   assert.match(problem.Message, /setting "datacenter".*"dc2"/)
 })
 
-test('diagnoseDial() tells another CA, an expired and a wrongly named certificate, a dead and a wrong gateway', () => {
+test('diagnoseDial() distinguishes a different CA, an expired or misnamed certificate, and a dead or wrong gateway', () => {
   const codes = ['DIAL_UNKNOWN_CA', 'DIAL_EXPIRED', 'DIAL_NAME_MISMATCH', 'DIAL_REFUSED', 'DIAL_CLOSED']
   const problems = codes.map((code) => diagnoseDial(code, 'the text', 'dc1', SECONDARY))
   assert.deepEqual(
@@ -53,35 +56,38 @@ test('diagnoseDial() tells another CA, an expired and a wrongly named certificat
     ['CA_DIFFERS', 'CERTIFICATE_EXPIRED', 'CERTIFICATE_NAME', 'GATEWAY_UNREACHABLE', 'GATEWAY_WRONG'],
   )
   for (const problem of problems) assert.match(problem?.Message ?? '', /dc1.*the text/)
-  assert.match(problems[3]?.Hint ?? '', /"primary_gateways" of datacenter "dc2"/)
+  assert.match(problems[3]?.Hint ?? '', /"primary_gateways" in datacenter "dc2"/)
 })
 
-test('diagnoseDial() of calls that get no answer names the datacenter and the gateways', () => {
+test('diagnoseDial() for RPC timeouts names the datacenter and the gateways', () => {
   const problem = diagnoseDial('RPC_TIMEOUT', 'no reply after 3 s', 'dc1', SECONDARY)
   assert.equal(problem.Code, 'DATACENTER_SILENT')
   assert.match(problem.Message, /^Servers of datacenter "dc1": .*no reply after 3 s$/)
-  assert.match(problem.Hint, /"primary_gateways" of datacenter "dc2"/)
+  assert.match(problem.Hint, /"primary_gateways" in datacenter "dc2"/)
 })
 
-test('diagnoseDial() does not blame our own gateway for a datacenter that is silent behind it', () => {
+test('diagnoseDial() does not blame the local gateway for an unresponsive datacenter behind it', () => {
   const primary = { ...SECONDARY, datacenter: 'dc1' }
   for (const code of ['DIAL_CLOSED', 'DIAL_TIMEOUT']) {
     const problem = diagnoseDial(code, 'the text', 'dc2', primary, '10.1.0.1:8443')
     assert.equal(problem.Code, 'DATACENTER_SILENT')
-    assert.match(problem.Message, /servers of datacenter "dc2".* behind our mesh gateway at "10.1.0.1:8443": the text$/)
-    assert.match(problem.Hint, /gateway and a server of "dc2" run/)
+    assert.match(
+      problem.Message,
+      /servers of datacenter "dc2".* through the local mesh gateway at "10.1.0.1:8443": the text$/,
+    )
+    assert.match(problem.Hint, /gateway and a server are running in "dc2"/)
   }
   assert.equal(diagnoseDial('DIAL_REFUSED', 'the text', 'dc2', primary).Code, 'GATEWAY_UNREACHABLE')
 })
 
-test('diagnoseDial() without any gateway to dial says how to start one', () => {
+test('diagnoseDial() without a known gateway explains how to start one', () => {
   const problem = diagnoseDial('REMOTE_DC_UNREACHABLE', 'no mesh gateway known', 'dc3', SECONDARY)
   assert.equal(problem.Code, 'GATEWAY_MISSING')
-  assert.match(problem.Message, /datacenter "dc3": datacenter "dc2" knows none: no mesh gateway known$/)
+  assert.match(problem.Message, /datacenter "dc3": datacenter "dc2" knows of no gateway: no mesh gateway known$/)
   assert.match(problem.Hint, /-gateway=mesh -register -expose-servers/)
 })
 
-test('diagnoseReplicationFailure() says each reason once, and that the replication token is to be changed where it is refused', () => {
+test('diagnoseReplicationFailure() lists each reason once, and suggests replacing a rejected replication token', () => {
   const refused = { 'acl-policies': 'ACL not found', 'acl-roles': 'ACL not found', 'config-entries': 'EOF' }
   const { Message, Hint } = diagnoseReplicationFailure(refused, SECONDARY)
   assert.match(Message, /"dc1".*"dc2": acl-policies, acl-roles: ACL not found; config-entries: EOF$/)
@@ -91,16 +97,17 @@ test('diagnoseReplicationFailure() says each reason once, and that the replicati
 
 test('diagnoseReplicationFailure() warns about revocations where ACLs or intentions are not replicated', () => {
   const messageOf = (type: string) => diagnoseReplicationFailure({ [type]: 'EOF' }, SECONDARY).Message
-  for (const type of ['acl-tokens', 'config-entries']) assert.match(messageOf(type), /revocations do not arrive/)
+  for (const type of ['acl-tokens', 'config-entries'])
+    assert.match(messageOf(type), /revocations of \w+ are not applied/)
   assert.doesNotMatch(messageOf('federation-states'), /revocations/)
   const both = diagnoseReplicationFailure(
     { 'acl-tokens': 'ACL not found', 'config-entries': 'ACL not found' },
     SECONDARY,
   )
-  assert.match(both.Message, /revocations do not arrive for intentions and ACLs/)
+  assert.match(both.Message, /revocations of intentions and ACLs are not applied/)
 })
 
-test('diagnoseReplaced() names the cluster that was copied, where it had an ID and is another one', () => {
+test('diagnoseReplaced() names the previously replicated cluster, if it had a different ID', () => {
   const copied = (ClusterID: string) =>
     diagnoseReplaced(FollowedPrimary.of({ ClusterID, Offered: 'b' }), SECONDARY).Message
   assert.match(copied('a'), /it is cluster "b"; datacenter "dc2" copied cluster "a"/)

@@ -1,5 +1,5 @@
 /**
- * Sidecars that ask for no rules are named, from whichever node of the datacenter they are.
+ * Tests that the federation status reports sidecars that stopped polling for their proxy config, on any node.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -10,7 +10,7 @@ import { State } from '#state'
 import { openMemory } from '#store'
 import { sidecarProblems } from './sidecars.ts'
 
-test('sidecarProblems() names sidecars in state warning, not those that stop, and of many only some', async () => {
+test('sidecarProblems() lists sidecars in the warning state, omits stopping ones, and truncates long lists', async () => {
   const engine = await openMemory()
   const state = await State.open({
     engine,

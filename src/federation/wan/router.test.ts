@@ -1,5 +1,5 @@
 /**
- * Calls to another datacenter over real TLS: which gateway, which error, and what happens while the circuit breaker is open.
+ * Tests cross-datacenter RPC over real TLS: gateway selection, errors and the circuit breaker.
  */
 import assert from 'node:assert/strict'
 import { EventEmitter, once } from 'node:events'
@@ -30,7 +30,7 @@ function identityOf(authority: PemPair, datacenter: string, trusted: PemPair = a
   return { caPem: trusted.certPem, certPem, keyPem }
 }
 
-/** A server of dc1 that answers calls; what a gateway passes on ends here, so it stands for the gateway too. */
+/** Starts an RPC server of dc1. Gateways only pass bytes through, so it also acts as the gateway. */
 async function serverOfDc1(identity: TlsIdentity): Promise<ServerPort> {
   const port = new ServerPort({
     host: '127.0.0.1',
@@ -59,11 +59,11 @@ async function serverOfDc1(identity: TlsIdentity): Promise<ServerPort> {
   return port
 }
 
-/** So many calls are refused before they are read, as by a starting server. */
+/** Number of upcoming calls to reject unread, as a starting server does. */
 let refusals = 0
-/** Tells of each call of Test.Wait, which is never answered. */
+/** Emits an event for each call of Test.Wait, which never returns. */
 const waiting = new EventEmitter()
-/** Calls of Test.Cut so far; every other one loses its connection. */
+/** Number of Test.Cut calls so far. Every other call loses its connection. */
 let cuts = 0
 
 let server: ServerPort
@@ -99,7 +99,7 @@ function member(status: Member['status']): Member {
 
 type WanMembers = Pick<GossipPool, 'members' | 'coordinate' | 'coordinateOf'>
 
-/** dc2's way to dc1, by the gateways given. */
+/** Creates dc2's router to dc1 through the given gateways. */
 function wayToDc1(options: {
   readonly gateways: readonly number[]
   readonly members?: readonly Member[]
@@ -147,14 +147,14 @@ function wayToDc1(options: {
 
 const closedPort = 9
 
-test('forward() reaches a server of the other datacenter through the gateway that answers', async () => {
+test('forward() reaches a server of the other datacenter through the gateway that responds', async () => {
   const way = wayToDc1({ gateways: [closedPort, server.address.port] })
   assert.deepEqual(await way.call('Test.Ask'), encode(string, 'answer to Test.Ask'))
   assert.equal(way.link.reachability.path('dc1')?.reachable, true)
   way.close()
 })
 
-test('forward() hands on the error of the other datacenter as it came', async () => {
+test('forward() passes on a remote error unchanged', async () => {
   const way = wayToDc1({ gateways: [server.address.port] })
   await assert.rejects(
     way.call('Test.Fail'),
@@ -164,7 +164,7 @@ test('forward() hands on the error of the other datacenter as it came', async ()
   way.close()
 })
 
-test('forward() asks once more when a connection breaks in a read, and never sends a write twice', async () => {
+test('forward() retries a read once when the connection breaks, and never sends a write twice', async () => {
   const way = wayToDc1({ gateways: [server.address.port] })
   cuts = 0
   assert.deepEqual(await way.call('Test.Cut', 'dc1', false, true), encode(string, 'answer to Test.Cut'))
@@ -174,7 +174,7 @@ test('forward() asks once more when a connection breaks in a read, and never sen
   way.close()
 })
 
-test('forward() at a limit of its own says so, and pings and other calls find the datacenter as reachable as before', async () => {
+test('forward() reports a local limit as such, and does not mark the datacenter unreachable', async () => {
   const limits = { connectionsPerTarget: 1, callsPerConnection: 1 }
   const way = wayToDc1({ gateways: [server.address.port], limits })
   const gone = new AbortController()
@@ -192,7 +192,7 @@ test('forward() at a limit of its own says so, and pings and other calls find th
   way.close()
 })
 
-test('forward() of a call that takes too long says nothing of a datacenter that answers others meanwhile', async () => {
+test('a timeout in forward() does not mark the datacenter unreachable if other calls succeed meanwhile', async () => {
   const clock = new ManualClock()
   const way = wayToDc1({ gateways: [server.address.port], clock })
   const slow = async (meanwhile: () => Promise<unknown>) => {
@@ -211,13 +211,13 @@ test('forward() of a call that takes too long says nothing of a datacenter that 
   await slow(() => way.call('Test.Ask'))
   assert.equal(way.link.reachability.path('dc1')?.reachable, true)
   await slow(async () => {})
-  assert.equal(way.link.reachability.path('dc1')?.reachable, false, 'nothing else has been answered')
+  assert.equal(way.link.reachability.path('dc1')?.reachable, false, 'no other call has succeeded')
   way.close()
 })
 
 const two = [member('alive'), { ...member('alive'), name: 's2.dc1' }]
 
-test('forward() of a write whose server goes away fails that write, and not the datacenter of several servers', async () => {
+test('a write that loses its server fails, without opening the circuit of a multi-server datacenter', async () => {
   const way = wayToDc1({ gateways: [server.address.port], members: two })
   await way.call('Test.Ask')
   cuts = 0
@@ -227,7 +227,7 @@ test('forward() of a write whose server goes away fails that write, and not the 
   way.close()
 })
 
-test('forward() of a write that a server has not taken goes to another one', async () => {
+test('forward() sends a write to another server if the first did not accept it', async () => {
   const way = wayToDc1({ gateways: [server.address.port], members: two })
   refusals = 1
   assert.deepEqual(await way.call('Test.Ask'), encode(string, 'answer to Test.Ask'))
@@ -236,7 +236,7 @@ test('forward() of a write that a server has not taken goes to another one', asy
   way.close()
 })
 
-test('forward() to one server that gossip has lost says nothing of its datacenter', async () => {
+test('losing one server in gossip does not mark its datacenter unreachable', async () => {
   const clock = new ManualClock()
   const lost = [{ ...member('failed'), name: 's3.dc1' }]
   const way = wayToDc1({ gateways: [closedPort], members: lost, clock, isOnly: false })
@@ -246,7 +246,7 @@ test('forward() to one server that gossip has lost says nothing of its datacente
   way.close()
 })
 
-test('forward() keeps to the server that answered, for as long as load may lie on one', async () => {
+test('forward() sticks to the server that responded until the rebalance interval has passed', async () => {
   const clock = new ManualClock()
   const way = wayToDc1({ gateways: [server.address.port], members: two, clock })
   const asked: string[] = []
@@ -255,23 +255,23 @@ test('forward() keeps to the server that answered, for as long as load may lie o
     asked.push(way.dialled.at(-1) ?? '')
   }
   for (let turn = 0; turn < 8; turn++) await ask()
-  assert.equal(way.dialled.length, 1, 'one connection serves all')
+  assert.equal(way.dialled.length, 1, 'all calls share one connection')
   for (let turn = 0; turn < 12 && way.dialled.length === 1; turn++) {
     clock.advance(REBALANCE_MS)
     await ask()
   }
-  assert.equal(way.dialled.length, 2, 'the other one has had its turn')
+  assert.equal(way.dialled.length, 2, 'the other server was used')
   way.close()
 })
 
-test('a datacenter without gateways stays reachable for as long as a connection for calls is open', async () => {
+test('a datacenter without gateways stays reachable while an RPC connection is open', async () => {
   const way = wayToDc1({ gateways: [server.address.port] })
   await way.call('Test.Ask')
   const changes: string[] = []
   way.link.reachability.onChange((datacenter, reachable) => changes.push(`${datacenter} ${reachable}`))
   way.link.locator.setConfigured([])
   const unreachable = { code: 'REMOTE_DC_UNREACHABLE' }
-  await assert.rejects(way.link.carrier.exchange('s1', 'dc1'), unreachable, 'gossip finds no way')
+  await assert.rejects(way.link.carrier.exchange('s1', 'dc1'), unreachable, 'gossip has no route')
   await assert.rejects(way.router.open({ datacenter: 'dc1', protocol: 'consul/rpc-snapshot' }), unreachable)
   assert.deepEqual(await way.call('Test.Ask'), encode(string, 'answer to Test.Ask'))
   assert.deepEqual(changes, [])
@@ -280,13 +280,13 @@ test('a datacenter without gateways stays reachable for as long as a connection 
   assert.deepEqual(changes, ['dc1 false'], 'without the connection it is not reachable')
 })
 
-test('forward() to a datacenter that nobody knows says that there is no path', async () => {
+test('forward() to an unknown datacenter fails with "No path to datacenter"', async () => {
   const way = wayToDc1({ gateways: [server.address.port] })
   await assert.rejects(way.call('Test.Ask', 'dc9'), { message: 'No path to datacenter' })
   way.close()
 })
 
-test('forward() with no gateway that answers names the primary, the gateways and the silence', async () => {
+test('forward() with no responding gateway names the primary, the gateways tried and the last contact', async () => {
   const way = wayToDc1({ gateways: [closedPort] })
   await assert.rejects(way.call('Test.Ask'), {
     message:
@@ -295,12 +295,12 @@ test('forward() with no gateway that answers names the primary, the gateways and
   way.close()
 })
 
-test('forward() fails at once while the circuit breaker is open, and a probe still tries', async () => {
+test('forward() fails fast while the circuit breaker is open, but a probe is still sent', async () => {
   const clock = new ManualClock()
   const gateways = [closedPort]
   const way = wayToDc1({ gateways, clock })
   await assert.rejects(way.call('Test.Ask'), (error) => codeOf(error) === 'REMOTE_DC_UNREACHABLE')
-  // The gateway is there now, but users' calls are not sent until the way has been seen open.
+  // The gateway is available now, but ordinary calls are not sent until a probe has succeeded.
   way.link.locator.setPushed([
     CheckServiceNode.of({
       Service: NodeService.of({
@@ -324,7 +324,7 @@ test('forward() with a certificate of another CA is diagnosed as such', async ()
   way.close()
 })
 
-test('datacenters() lists our own first, and none whose servers all left', () => {
+test('datacenters() lists the local datacenter first, and omits datacenters whose servers all left', () => {
   const left = wayToDc1({ gateways: [], members: [member('left')] })
   assert.deepEqual(left.router.datacenters(), ['dc2'])
   const failed = wayToDc1({ gateways: [], members: [member('failed')] })
@@ -333,7 +333,7 @@ test('datacenters() lists our own first, and none whose servers all left', () =>
   failed.close()
 })
 
-test('a gateway of the federation state is used once the store holds it', async () => {
+test('a gateway from the federation state is used once it is stored', async () => {
   const way = wayToDc1({ gateways: [] })
   await assert.rejects(way.call('Test.Ask'), /no mesh gateway known/)
   const gateway = CheckServiceNode.of({

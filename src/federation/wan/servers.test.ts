@@ -1,11 +1,11 @@
 /**
- * How servers are told from others that have certificates of the same CA.
+ * Tests distinguishing server certificates from other certificates of the same CA.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isServerCertificate } from './servers.ts'
 
-test('isServerCertificate() knows a server by the name of its datacenter, and nobody else', () => {
+test('isServerCertificate() accepts only the name server.<datacenter>.<domain>', () => {
   const server = ['s1.server.dc1.consul', 'server.dc1.consul', 'localhost']
   assert.ok(isServerCertificate(server, 'consul'))
   assert.ok(isServerCertificate(server, 'consul', 'dc1'))

@@ -1,5 +1,5 @@
 /**
- * WAN gossip bytes over real TLS: datagrams arrive whole and in order, streams both ways, and nothing queues without end.
+ * Tests the WAN gossip transport over real TLS: ordered datagrams, bidirectional streams and bounded queues.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -68,7 +68,7 @@ test('sendPacket() delivers datagrams whole and in order over one connection per
   carrier.close()
 })
 
-test('exchange() gives a stream to the server, which may answer', async () => {
+test('exchange() opens a bidirectional stream to the server', async () => {
   const { carrier } = carrierTo(server.address.port)
   const stream = await carrier.exchange('*', 'dc1')
   stream.write('join')
@@ -78,17 +78,17 @@ test('exchange() gives a stream to the server, which may answer', async () => {
   carrier.close()
 })
 
-test('sendPacket() to a node that cannot be reached drops and counts, and keeps no more than its limit', async () => {
+test('sendPacket() to an unreachable node drops and counts packets beyond the queue limit', async () => {
   const { carrier, dropped } = carrierTo(9)
   const sent = MAX_QUEUED_PACKETS * 3
   for (let index = 0; index < sent; index++) carrier.sendPacket('s1', 'dc1', Buffer.from('lost'))
   assert.ok(dropped() >= sent - MAX_QUEUED_PACKETS)
-  await eventually('what does not fit is dropped', () => dropped() > sent - MAX_QUEUED_PACKETS)
+  await eventually('the queued packets are dropped', () => dropped() > sent - MAX_QUEUED_PACKETS)
   await assert.rejects(carrier.exchange('s1', 'dc1'), /Remote DC has no server currently reachable/)
   carrier.close()
 })
 
-test('drop() leaves the connections to a datacenter, and the next datagram goes over a new one', async () => {
+test('drop() closes the connections to a datacenter, and the next datagram uses a new one', async () => {
   const { carrier } = carrierTo(server.address.port)
   packets.length = 0
   connections = 0

@@ -1,5 +1,5 @@
 /**
- * Which servers of our own datacenter are brought into the WAN pool.
+ * Tests which servers of the local datacenter are flooded into the WAN pool.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -28,11 +28,11 @@ function server(name: string, more: Partial<Member> = {}, wanPort: number | unde
 }
 
 const cases: readonly [what: string, lan: readonly Member[], wan: readonly string[], missing: readonly string[]][] = [
-  ['a server that is not there', [server('s1'), server('s2')], ['s1.dc1'], ['s2.dc1/10.0.0.9:8302']],
-  ['none that is there, whatever its letters', [server('S2')], ['s2.dc1'], []],
-  ['not ourselves', [server('s1')], [], []],
-  ['none without a WAN port', [{ ...server('s2'), tags: serverTagsWithoutWan() }], [], []],
-  ['none that has failed', [server('s2', { status: 'failed' })], [], []],
+  ['a missing server', [server('s1'), server('s2')], ['s1.dc1'], ['s2.dc1/10.0.0.9:8302']],
+  ['no server that is already a member, ignoring case', [server('S2')], ['s2.dc1'], []],
+  ['no server that is the local one', [server('s1')], [], []],
+  ['no server without a WAN port', [{ ...server('s2'), tags: serverTagsWithoutWan() }], [], []],
+  ['no failed server', [server('s2', { status: 'failed' })], [], []],
   ['no client', [server('a1', { tags: { role: 'node', dc: 'dc1', wan_join_port: '8302' } })], [], []],
   ['an IPv6 address', [server('s2', { address: '::1' })], [], ['s2.dc1/[::1]:8302']],
 ]
@@ -49,7 +49,7 @@ for (const [what, lan, wan, missing] of cases) {
   })
 }
 
-test('where none is missing, lists are exchanged with one sibling after the other', async (context) => {
+test('if no server is missing, member lists are exchanged with each peer in turn', async (context) => {
   const clock = new ManualClock()
   const joined: string[] = []
   const flood = new WanFlood('dc1', {
@@ -74,7 +74,7 @@ test('where none is missing, lists are exchanged with one sibling after the othe
   assert.deepEqual(joined, [two, three, two, three])
 })
 
-test('it joins when a server comes into the LAN pool, and again where that did not work', async (context) => {
+test('a server that enters the LAN pool is joined, with a retry after a failure', async (context) => {
   const clock = new ManualClock()
   const lan: Member[] = [server('s1')]
   const listeners: ((event: GossipEvent) => void)[] = []

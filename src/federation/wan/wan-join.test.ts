@@ -1,12 +1,13 @@
 /**
- * When a secondary joins the WAN pool: until it is in, and again when the primary may have forgotten it.
+ * Tests a secondary joining the WAN pool: retries until it succeeds, and a rejoin when the primary may have forgotten
+ * it.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock, seededRandom, silentLogger } from '#base'
 import { WanJoin } from './wan-join.ts'
 
-/** A join whose pool the test stands for. */
+/** Creates a WanJoin with a fake pool. */
 function joining() {
   const clock = new ManualClock()
   const state = { joined: false, answers: true, targets: [] as string[] }
@@ -33,7 +34,7 @@ function joining() {
   return { join, state, advance }
 }
 
-test('WanJoin asks for any server of the primary, with growing pauses, until one is in the pool', async () => {
+test('WanJoin tries any server of the primary, with backoff, until one is in the pool', async () => {
   const { join, state, advance } = joining()
   state.answers = false
   join.start()
@@ -50,7 +51,7 @@ test('WanJoin asks for any server of the primary, with growing pauses, until one
   join.stop()
 })
 
-test('WanJoin joins once more when told to, though a server of the primary is in the pool', async () => {
+test('WanJoin joins again on rejoin(), even if a server of the primary is in the pool', async () => {
   const { join, state, advance } = joining()
   join.start()
   await advance(2_000)

@@ -1,5 +1,5 @@
 /**
- * Which datacenters a restarted server joins by itself.
+ * Tests which datacenters a restarted server rejoins automatically.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -7,7 +7,7 @@ import { ManualClock, seededRandom, silentLogger } from '#base'
 import type { Member } from '#gossip'
 import { WanRejoin } from './wan-rejoin.ts'
 
-test('WanRejoin joins each known datacenter until a server of it is in the pool, and none that is not known any more', async () => {
+test('WanRejoin retries each known datacenter until one of its servers is in the pool, and stops for removed ones', async () => {
   const clock = new ManualClock()
   let members: readonly Pick<Member, 'tags'>[] = []
   const asked: string[] = []
@@ -37,7 +37,7 @@ test('WanRejoin joins each known datacenter until a server of it is in the pool,
   rejoin.stop()
 })
 
-test('WanRejoin reads a thousand datacenters only when a member of the pool has changed', async () => {
+test('WanRejoin scans a thousand members only when the pool has changed', async () => {
   const clock = new ManualClock()
   const names = Array.from({ length: 1_000 }, (_, index) => `dc${index}`)
   let reads = 0
@@ -57,7 +57,7 @@ test('WanRejoin reads a thousand datacenters only when a member of the pool has 
   rejoin.stop()
 })
 
-test('WanRejoin leaves a new datacenter to gossip at first, and does not join a thousand at once when it is alone', async () => {
+test('WanRejoin waits for gossip to find a new datacenter, and limits concurrent joins when it is alone', async () => {
   const clock = new ManualClock()
   const asked = new Set<string>()
   const tags = (dc: string) => ({ tags: { dc } })
@@ -79,7 +79,7 @@ test('WanRejoin leaves a new datacenter to gossip at first, and does not join a 
   rejoin.stop()
 })
 
-test('WanRejoin asks one datacenter where it is not alone, and more only while none answers', () => {
+test('WanRejoin tries one datacenter if it is not alone, and more only while none responds', () => {
   const clock = new ManualClock()
   const asked = new Set<string>()
   const members = [{ tags: { dc: 'dc1' } }, { tags: { dc: 'dc2' } }]

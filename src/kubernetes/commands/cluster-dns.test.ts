@@ -1,5 +1,5 @@
 /**
- * What is written into the configuration of CoreDNS, which all pods of a cluster depend on.
+ * Tests changes to the CoreDNS configuration, which all pods of a cluster depend on.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -22,7 +22,7 @@ const COREFILE = `.:53 {
 `
 const HERE = { domain: 'consul', address: '10.0.0.9' }
 
-test('corefileWith() adds a block behind what is there, once, and replaces it when the address is another', () => {
+test('corefileWith() appends a block once, and replaces it when the address changes', () => {
   const once = corefileWith(COREFILE, HERE)
   assert.ok(once.startsWith(COREFILE))
   assert.match(once, /^consul:53 \{$[\s\S]*forward \. 10\.0\.0\.9$/m)
@@ -32,13 +32,13 @@ test('corefileWith() adds a block behind what is there, once, and replaces it wh
   assert.equal(corefileWithout(moved, 'consul'), COREFILE)
 })
 
-test('corefileWith() leaves blocks of other domains, and those of other datacenters', () => {
+test('corefileWith() keeps the blocks of other domains and datacenters', () => {
   const both = corefileWith(corefileWith(COREFILE, { domain: 'dc1.example', address: '10.0.0.1' }), HERE)
   assert.match(both, /forward \. 10\.0\.0\.1$/m)
   assert.match(corefileWithout(both, 'consul'), /forward \. 10\.0\.0\.1$/m)
 })
 
-test('corefileWith() does not write beside a block for the domain that somebody else has made', () => {
+test('corefileWith() rejects a Corefile that already has an unmanaged block for the domain', () => {
   for (const line of [
     'consul {',
     'consul:53 {',
@@ -58,12 +58,12 @@ test('corefileWith() does not write beside a block for the domain that somebody 
 
 const FOREIGN = 'consul:53 {\n    forward . 10.0.0.8\n}\n'
 const MANAGED = `${COREFILE}import /etc/coredns/custom/*.server\n`
-/** As the first release wrote it. */
+/** The block that the first release wrote. */
 const EARLIER = corefileWith('', HERE).replace(' verify', '')
 
 type Data = Record<string, string>
 
-/** The ConfigMaps of kube-system, and a kubectl that applies merge patches to them. */
+/** Fakes the ConfigMaps of kube-system, and a kubectl that applies merge patches to them. */
 function cluster(maps: Record<string, Data>, coreDnsPod?: object) {
   const annotations: Record<string, Data> = {}
   const merged = (into: Data = {}, patch: Record<string, string | null> = {}): Data =>
@@ -86,12 +86,12 @@ function cluster(maps: Record<string, Data>, coreDnsPod?: object) {
   }
 }
 
-test('the block listens where the root zone does', () => {
+test('the block listens on the same address and port as the root zone', () => {
   const corefile = corefileWith('.:1053 {\n    bind 10.0.0.1 # the node\n}\n', HERE)
   assert.match(corefile, /^consul:1053 \{\n.*\n {4}bind 10\.0\.0\.1\n/m)
 })
 
-test('nothing is written where the domain has another owner, or where the result would not load', async () => {
+test('nothing is written if the domain has another owner, or if the result would not load', async () => {
   const mounts = { containers: [], volumes: [{ configMap: { name: 'extra' } }] }
   const cases: readonly (readonly [string, Record<string, Data>, string?])[] = [
     ['DNS_TAKEN', { coredns: { Corefile: MANAGED }, 'coredns-custom': { 'mine.server': FOREIGN } }],
@@ -112,7 +112,7 @@ test('nothing is written where the domain has another owner, or where the result
   }
 })
 
-test('on each of the three ways the domain is written once, moves with the Service, and is removed without a trace', async () => {
+test('with each of the three DNS setups, the domain is written once, follows the Service, and is removed cleanly', async () => {
   const ways: readonly Record<string, Data>[] = [
     { coredns: { Corefile: COREFILE } },
     { coredns: { Corefile: MANAGED }, 'coredns-custom': { 'mine.server': 'example.org {\n}\n', unused: FOREIGN } },
@@ -145,12 +145,12 @@ test('access to the ConfigMap coredns is enough, unless the Corefile imports cor
   await assert.rejects(removeDomainForwarding('consul', restricted(MANAGED)), /Forbidden/)
 })
 
-test('what an earlier release wrote is reported, updated and removed', async () => {
+test('the block of an earlier release is reported, updated and removed', async () => {
   const plain = cluster({ coredns: { Corefile: COREFILE + EARLIER } })
   assert.match((await forwardingProblem(HERE, plain))?.text ?? '', /outdated/)
   await forwardDomain(HERE, plain)
   assert.equal(plain.maps['coredns']?.['Corefile'], corefileWith(COREFILE, HERE))
-  // The import came later: two blocks for the zone would stop CoreDNS.
+  // The import was added later. Two blocks for the zone would stop CoreDNS.
   const managed = cluster({ coredns: { Corefile: MANAGED + EARLIER } })
   await forwardDomain(HERE, managed)
   assert.deepEqual(managed.maps, {
@@ -161,7 +161,7 @@ test('what an earlier release wrote is reported, updated and removed', async () 
   assert.equal(await removeDomainForwarding('consul', kubeDns, HERE.address), true)
 })
 
-test("a user's block between the marks stays, and one behind them does not make the block outdated", () => {
+test("a user's block between the markers is kept, and one after them does not make the block outdated", () => {
   const mine = 'example.org {\n}\n'
   assert.equal(corefileWithout(EARLIER.replace('# hanse: end', `${mine}# hanse: end`), 'consul'), mine)
   const followed = corefileWith(COREFILE, HERE) + mine
@@ -182,7 +182,7 @@ test('a CoreDNS that cannot verify stale answers serves none', async () => {
   }
 })
 
-test('a NodeLocal DNSCache that keeps queries from the datacenter is reported', async () => {
+test('a NodeLocal DNSCache that bypasses the forwarding is reported', async () => {
   const block = (zone: string, to: string) => `${zone}:53 {\n    forward . ${to} {\n        force_tcp\n    }\n}\n`
   const cache = (more: string) => ({ Corefile: block('cluster.local', '10.0.0.10') + more })
   const usual = block('.', '__PILLAR__UPSTREAM__SERVERS__')

@@ -1,5 +1,5 @@
 /**
- * What federate and preflight do about a release that exists, with stand-ins for helm and kubectl.
+ * Tests how federate and preflight treat an existing release, with fake helm and kubectl.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -29,10 +29,10 @@ const manifests = (settings: object) =>
 
 class Cluster extends ClusterTools {
   readonly calls: { readonly args: readonly string[]; readonly input: string }[] = []
-  /** What the chart would make. */
+  /** The settings that the chart would render. */
   next: object = PROTECTED
   notes = ''
-  /** What `helm get values` prints or fails with. */
+  /** Output or error of `helm get values`. */
   readonly #values: string | Error
 
   constructor(values: string | Error = new Error('helm get: Error: release: not found')) {
@@ -64,7 +64,7 @@ class Cluster extends ClusterTools {
     return answers[`${verb} ${what}`] ?? ''
   }
 
-  /** The values that helm was given when it was called with a word. */
+  /** Returns the values passed to the helm call that has the given argument. */
   given(word: string) {
     const call = this.calls.find(({ args }) => args.includes(word))
     return call && JSON.parse(call.input)
@@ -83,7 +83,7 @@ async function federated(primary: Cluster, secondary = new Cluster()): Promise<s
   return lines.join('\n')
 }
 
-test('the values of a release are the base of the check and of the upgrade, and go by standard input alone', async () => {
+test("a release's values are the base for the check and the upgrade, and are passed only on standard input", async () => {
   const own = { ingressGateways: { enabled: true }, server: { extraConfig: 'hush' } }
   const connectInject = { default: true, k8sDenyNamespaces: ['no'], aclBindingRuleSelector: 'a==b' }
   const clusters = [having({ ...own, connectInject }), having({ ...own, connectInject })] as const
@@ -101,7 +101,7 @@ test('the values of a release are the base of the check and of the upgrade, and 
   }
 })
 
-test('only a new release is named, also where one that exists was given no values', async () => {
+test('global.name is set only for a new release, even if the existing release has no values', async () => {
   for (const [cluster, name] of [
     [new Cluster(), 'consul'],
     [having(null), undefined],
@@ -112,7 +112,7 @@ test('only a new release is named, also where one that exists was given no value
   }
 })
 
-test('a primary keeps its authority and gossip key, and gets none that its secondaries lack', async () => {
+test('a primary keeps its CA and gossip key, and gets no security feature that its secondaries lack', async () => {
   const key = { secretName: 'own', secretKey: 'key' }
   const alone = having({ global: { tls: { caCert: key, caKey: key }, gossipEncryption: key } })
   await federated(alone)
@@ -144,14 +144,14 @@ test('a secondary keeps its volumes, its URL and its own Secrets, however often 
   assert.deepEqual(second.given('--install'), values)
 })
 
-test('a datacenter that becomes a secondary is told that it takes the keys of the primary', async () => {
+test("a datacenter that becomes a secondary is warned that the primary's keys replace its own", async () => {
   const alone = having({ global: { tls: { enabled: true }, gossipEncryption: { autoGenerate: true } } })
-  assert.match(await federated(new Cluster(), alone), /authority and the gossip key of the primary/)
+  assert.match(await federated(new Cluster(), alone), /CA and gossip key are replaced by the primary's/)
   const key = { autoGenerate: false, secretName: 'consul-federation', secretKey: 'gossipEncryptionKey' }
   assert.deepEqual(alone.given('--install').global.gossipEncryption, key)
 })
 
-test('where the values of a release cannot be read, nothing is installed and none of them is shown', async () => {
+test("if a release's values cannot be read, nothing is installed and no value is printed", async () => {
   for (const answer of [new Error('secrets is forbidden'), new Error('context "x" not found'), '{"a": hush', '']) {
     const primary = new Cluster()
     await assert.rejects(federated(primary, new Cluster(answer)), (error) => {
@@ -163,7 +163,7 @@ test('where the values of a release cannot be read, nothing is installed and non
   }
 })
 
-test('preflight warns of what an upgrade takes away, and of values without effect', async () => {
+test('preflight warns about features that an upgrade disables, and about ignored values', async () => {
   const tools = having({})
   const warnings = async () => {
     const options = { release: 'consul', chart: 'chart', valuesFiles: [] }
@@ -175,14 +175,14 @@ test('preflight warns of what an upgrade takes away, and of values without effec
   tools.notes = 'NOTES:\nThese values have no effect:\n  - acls: nothing reads it\n'
   assert.match(
     await warnings(),
-    /access control off.*TLS off.*gossip key away.*"other-server".*\nacls: nothing reads it$/s,
+    /disables ACLs.*disables TLS.*disables gossip encryption.*"other-server".*\nacls: nothing reads it$/s,
   )
 })
 
-test('nothing is installed where only the secondary would encrypt gossip', async () => {
+test('nothing is installed if only the secondary would encrypt gossip', async () => {
   const clusters = [new Cluster(), new Cluster()] as const
   clusters[0].next = { ...PROTECTED, gossip: {} }
-  await assert.rejects(federated(...clusters), /gossip: it is encrypted here, and not in the primary/)
+  await assert.rejects(federated(...clusters), /gossip: encryption is enabled here but not in the primary/)
   for (const cluster of clusters)
     assert.equal(
       cluster.calls.find(({ args }) => args.includes('--create-namespace')),

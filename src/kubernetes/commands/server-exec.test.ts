@@ -1,5 +1,5 @@
 /**
- * What a server's answer means for whoever manages the cluster.
+ * Tests translating a server's error into a hint for the cluster operator.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -7,10 +7,10 @@ import { ControllerSettings } from '../controller/settings.ts'
 import { ClusterTools } from './cluster-tools.ts'
 import { execInServer } from './server-exec.ts'
 
-test('where the primary is another one, the advice is a command for this cluster and namespace', async () => {
+test('if the primary was replaced, the hint is a command for this context and namespace', async () => {
   class Refusing extends ClusterTools {
     override async kubectl(): Promise<string> {
-      return 'Primary "dc1" is not the one that this datacenter copies: ACL not found'
+      return 'Primary "dc1" is not the cluster that this datacenter replicates from: ACL not found'
     }
   }
   const tools = new Refusing({ context: 'second', namespace: 'mesh', signal: new AbortController().signal })

@@ -1,5 +1,5 @@
 /**
- * What is said of an upgrade before it is made.
+ * Tests the description of an upgrade's impact that is shown beforehand.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -21,15 +21,18 @@ function installed(servers: number, secure: boolean): ReleaseSnapshot {
   return { settings: { tls, acls, servers: { port, certificates: secure, updatePartition: 0 } }, servers }
 }
 
-test('upgradeEffects() says how long the only server is away, and what clients have to do from then on', () => {
+test("upgradeEffects() reports a single server's downtime, and what clients must change", () => {
   const text = upgradeEffects(installed(1, false), installed(1, true), true)
   assert.match(
     text,
-    /^the only server restarts, and its API is away for 5 to 15 seconds; .*HTTPS to port 8501; .*a token$/,
+    /^the only server restarts, so its API is unavailable for 5 to 15 seconds; .*HTTPS (to|on) port 8501; .*a token$/,
   )
 })
 
-test('upgradeEffects() says that others answer while one of several restarts, and of no restart nothing else', () => {
-  assert.match(upgradeEffects(installed(3, true), installed(3, true), true), /one after the other.* the others answer$/)
-  assert.equal(upgradeEffects(installed(3, true), installed(3, true), false), 'the servers go on as they are')
+test('upgradeEffects() reports a rolling restart for several servers, or that there is no restart', () => {
+  assert.match(
+    upgradeEffects(installed(3, true), installed(3, true), true),
+    /one at a time.* the others continue to serve requests$/,
+  )
+  assert.equal(upgradeEffects(installed(3, true), installed(3, true), false), 'the servers are not restarted')
 })

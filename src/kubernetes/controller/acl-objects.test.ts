@@ -1,5 +1,5 @@
 /**
- * Who may log in, and what they may do then, in a primary and in a secondary.
+ * Tests which ServiceAccounts may log in, and with which permissions, in a primary and in a secondary.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -45,7 +45,7 @@ test('desiredAcl() gives each component of the primary a policy, a role and a lo
   assert.equal(anonymous?.Name, 'anonymous-token-policy')
 })
 
-test('whoever may make ServiceAccounts speaks for services by their names, and for no server and no gateway', () => {
+test('a ServiceAccount gets the identity of the service with its name, but never of a server or gateway', () => {
   const fields = { serviceaccount: { namespace: 'string', name: 'string', uid: 'string' } } as const
   const may = (bindingRuleSelector: string, name: string) => {
     const { here } = desiredAcl({ ...primary, acls: { ...primary.acls, bindingRuleSelector } })
@@ -54,13 +54,13 @@ test('whoever may make ServiceAccounts speaks for services by their names, and f
   }
   for (const selector of ['serviceaccount.name!=default', 'serviceaccount.name==a or serviceaccount.name!=b', '']) {
     assert.equal(may(selector, 'payments'), true, selector)
-    // Gateways lead calls of other datacenters to whatever is registered by these names.
+    // Gateways route traffic from other datacenters to any instance registered under these names.
     for (const name of ['consul', 'mesh-gateway']) assert.equal(may(selector, name), false, `${name}: ${selector}`)
   }
   assert.equal(may('serviceaccount.name!=default', 'default'), false)
 })
 
-test('who brings no token reads nodes and services where federation or DNS needs it', () => {
+test('the anonymous token can read nodes and services if federation or DNS needs it', () => {
   const rules = parseRules(desiredAcl(primary).anonymous?.Rules ?? '')
   assert.equal(rules.scalars.size, 0)
   assert.deepEqual(
@@ -73,7 +73,7 @@ test('who brings no token reads nodes and services where federation or DNS needs
   assert.equal(desiredAcl({ ...primary, acls: { ...primary.acls, anonymousReads: false } }).anonymous, undefined)
 })
 
-test('desiredAcl() has the components of a secondary log in in the primary, which asks the secondary’s API', () => {
+test('desiredAcl() makes the components of a secondary log in to the primary, which calls the secondary’s API server', () => {
   const { policies, inPrimary, anonymous } = desiredAcl(secondary)
   assert.deepEqual(
     policies.map(({ Name }) => Name),
@@ -87,7 +87,7 @@ test('desiredAcl() has the components of a secondary log in in the primary, whic
   assert.equal(anonymous, undefined)
 })
 
-test('an ingress gateway may speak for itself alone, a terminating one also for the services that it leads to', () => {
+test('an ingress gateway may write only its own service, a terminating gateway also its linked services', () => {
   const gateways = [
     { kind: 'ingress-gateway', name: 'edge', ports: [8080] },
     { kind: 'terminating-gateway', name: 'exit', ports: [8443] },
@@ -104,7 +104,7 @@ test('an ingress gateway may speak for itself alone, a terminating one also for 
   const logins = ({ rules }: typeof here) => rules.filter(({ BindName }) => BindName.startsWith('consul-exit'))
   assert.equal(logins(here)[0]?.Selector, 'serviceaccount.name=="consul-exit" and serviceaccount.namespace=="consul"')
   assert.deepEqual(logins(inPrimary), [])
-  // Whoever may make ServiceAccounts elsewhere must not become a gateway either.
+  // A ServiceAccount in another namespace must not get a gateway's identity either.
   const applications = here.rules.find(({ BindType }) => BindType === 'service')
   assert.match(applications?.Selector ?? '', / and serviceaccount\.name != "edge" and serviceaccount\.name != "exit"$/)
 })

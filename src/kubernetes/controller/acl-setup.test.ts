@@ -52,7 +52,7 @@ test('ACL objects of components and Gateways', { timeout: 60_000 }, async (conte
   await put('role', { Name: 'consul-billing-acl-role', Policies: [{ Name: 'billing-policy' }] })
   const desired = desiredAcl(settings)
 
-  await context.test("a component gets another name than an operator's policy", async () => {
+  await context.test("a component's policy is renamed to avoid an operator's policy", async () => {
     const reviewer = { caPem: createCertificateAuthority({}, { clock: systemClock }).certPem, jwt: 'e30.e30.x' }
     await reconcileAuthMethods(client, boundTo(await reconcileRoles(client, desired), desired.here), reviewer)
     assert.equal((await client.get(policyNamed('mesh-gateway-policy'))).Rules, KEYS)
@@ -60,7 +60,7 @@ test('ACL objects of components and Gateways', { timeout: 60_000 }, async (conte
     assert.deepEqual(await policiesOf('consul-controller'), ['controller-policy'])
   })
 
-  await context.test('the anonymous token keeps what an operator gave it', async () => {
+  await context.test('the anonymous token keeps the links that an operator added', async () => {
     const path = 'token/00000000-0000-0000-0000-000000000002'
     await put(path, { Roles: [{ Name: 'consul-billing-acl-role' }], ServiceIdentities: [{ ServiceName: 'web' }] })
     await reconcileAnonymousPolicy(client, desired.anonymous ?? assert.fail())
@@ -68,8 +68,8 @@ test('ACL objects of components and Gateways', { timeout: 60_000 }, async (conte
     assert.deepEqual([Policies?.length, Roles?.length, ServiceIdentities?.length], [1, 1, 1])
   })
 
-  await context.test('Gateways come and go without a trace in the objects of others', async () => {
-    // As Consul's chart leaves it.
+  await context.test('creating and deleting Gateways leaves unrelated ACL objects unchanged', async () => {
+    // A policy left behind by Consul's chart.
     await put('policy', { Name: 'sync-policy', Description: 'sync-policy Token Policy', Rules: KEYS })
     const before = await snapshot()
     await reconcile('billing', 'anonymous-token', 'sync', 'shop')

@@ -1,5 +1,6 @@
 /**
- * The whole controller against a stand-in API server, while no server runs: its probes, and `caBundle` of its webhooks.
+ * Tests the whole controller against a fake API server, with no Hanse server running: its probes and its webhooks'
+ * `caBundle`.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -43,7 +44,11 @@ const manifest = (path: string, annotations = {}) => ({
 })
 const serverPod = (spec: object) => ({ metadata: { name: 'consul-server-0', namespace: 'mesh' }, spec })
 
-/** Runs a controller until the test ends. @returns a function that gives the status of a probe */
+/**
+ * Runs a controller until the test ends.
+ *
+ * @returns a function that returns a probe's HTTP status
+ */
 async function start(context: TestContext, kube: KubeServer): Promise<(path: string) => Promise<number | undefined>> {
   const spare = createServer().listen(0, '127.0.0.1')
   await once(spare, 'listening')
@@ -79,7 +84,7 @@ test('the controller writes caBundle into webhook configurations that come late 
   }
 })
 
-test('at the first installation readiness waits for access control unless a server pod is stuck without a node', async (context) => {
+test('on first install, readiness waits for the ACL bootstrap unless a server pod is stuck unscheduled', async (context) => {
   const kube = await KubeServer.start(context)
   kube.put(MUTATING, manifest(MUTATING))
   kube.put(SERVER_POD, serverPod({}))
@@ -89,11 +94,11 @@ test('at the first installation readiness waits for access control unless a serv
     async () => (await probe('/healthz')) === 200,
   )
   kube.put(SERVER_POD, serverPod({ nodeName: 'node' }))
-  await eventually('it holds Helm back', async () => (await probe('/healthz')) === 503)
+  await eventually('the controller makes Helm wait', async () => (await probe('/healthz')) === 503)
   assert.equal(await probe('/livez'), 200)
 })
 
-test('a server pod makes the controller ready early only after a long wait for a node, even if others have one', () => {
+test('a server pod makes the controller ready early only after it has long been unscheduled, even if others run', () => {
   const pod = (spec: object) => ({ metadata: { name: 'server', creationTimestamp: '1970-01-01T00:00:00Z' }, spec })
   const facts = { isAdmitting: true, isBootstrapped: false, serverPods: [pod({ nodeName: 'node' }), pod({}), pod({})] }
   assert.equal(isControllerReady({ ...facts, serverPods: [pod({})] }, 10_000), false)

@@ -1,5 +1,5 @@
 /**
- * Pods of gateways as instances with the address that other datacenters dial.
+ * Tests registering gateway pods as service instances, with the WAN address that other datacenters dial.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -35,7 +35,7 @@ const wanOf = (...args: Parameters<typeof gatewayInstances>) => {
   return `${instance?.wan.host}:${instance?.wan.port}`
 }
 
-test('gatewayInstances() tells the address that other datacenters dial, wherever the values say it comes from', () => {
+test('gatewayInstances() returns the WAN address for each configured source', () => {
   const pods = [pod('a', true)]
   const balanced = service('LoadBalancer', { status: { loadBalancer: { ingress: [{ ip: '192.0.2.7' }] } } })
   const named = service('LoadBalancer', { status: { loadBalancer: { ingress: [{ hostname: 'lb.example' }] } } })
@@ -48,15 +48,15 @@ test('gatewayInstances() tells the address that other datacenters dial, wherever
   assert.equal(wanOf(settings('Static', { static: 'gw.example' }), pods, undefined), 'gw.example:443')
 })
 
-test('gatewayInstances() says what is missing while a load balancer has no address', () => {
+test('gatewayInstances() reports a missing Service or load balancer address', () => {
   assert.throws(
     () => gatewayInstances(settings(), [pod('a', true)], service('LoadBalancer')),
-    /Service "consul-mesh-gateway": the address of its load balancer is not known yet/,
+    /Service "consul-mesh-gateway": its load balancer address is not known yet/,
   )
-  assert.throws(() => gatewayInstances(settings(), [pod('a', true)], undefined), /it is not there/)
+  assert.throws(() => gatewayInstances(settings(), [pod('a', true)], undefined), /it does not exist/)
 })
 
-test('gatewayInstances() leaves out pods without an address, and is ready with one that ends only until another is', () => {
+test('gatewayInstances() skips pods without an IP, and keeps a terminating pod ready only until another is ready', () => {
   const starting: Pod = { metadata: { name: 'new' }, status: { phase: 'Pending' } }
   const ending = pod('old', true, { deletionTimestamp: '2026-01-01T00:00:00Z' })
   const found = gatewayInstances(settings(), [starting, ending, pod('a', true), pod('b', false)], service('ClusterIP'))
@@ -72,7 +72,7 @@ test('gatewayInstances() leaves out pods without an address, and is ready with o
   assert.equal(last?.ready, true)
 })
 
-test('edgeInstances() has an ingress gateway at its first port, and outside where its Service is, once that is known', () => {
+test("edgeInstances() uses an ingress gateway's first port, and its Service's external address once that is known", () => {
   const gateway = { kind: 'ingress-gateway', name: 'ingress-gateway', ports: [8080, 8443] }
   const balanced = service('LoadBalancer', { status: { loadBalancer: { ingress: [{ ip: '192.0.2.7' }] } } })
   const placesOf = (found: Service | undefined) => edgeInstances(gateway, [pod('a', true)], found)
@@ -88,7 +88,7 @@ test('edgeInstances() has an ingress gateway at its first port, and outside wher
   )
 })
 
-test('nobody who takes the name of a gateway keeps its next pods out of the catalog', async (context) => {
+test("a service that takes a gateway's name does not block the registration of its new pods", async (context) => {
   const { client } = await (await testServers(context)).start('s1')
   const register = (Service: string) =>
     client.expect('PUT', '/v1/catalog/register', { body: { Node: 'n9', Address: '10.0.0.9', Service: { Service } } })

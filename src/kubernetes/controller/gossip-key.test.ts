@@ -1,5 +1,5 @@
 /**
- * The Secret with the gossip key holds the key that the servers use, whoever deletes it, edits it or changes the key by gossip.
+ * Tests that the gossip key Secret tracks the servers' key through deletion, edits and keyring rotation.
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
@@ -38,16 +38,20 @@ async function cluster(context: TestContext) {
     api: new KubeApi(kube.optionsOf('controller')),
   })
   await secrets.ready
-  await eventually('changes are followed', () => kube.requests.some((request) => request.includes('watch=1')))
+  await eventually('the watch has started', () => kube.requests.some((request) => request.includes('watch=1')))
   return {
-    /** Writes another key, or deletes the Secret, as a person does. */
+    /** Writes another key or deletes the Secret, as a user would. */
     async edit(key: string | undefined): Promise<void> {
       const metadata = { name: KEY.secretName, namespace: 'consul' }
       if (key === undefined) kube.delete(PATH)
       else kube.put(PATH, { metadata, data: secretData({ key }) })
       await eventually('the change is seen', () => secrets.value(KEY) === key)
     },
-    /** Does the duty once. @returns what the Secret holds then */
+    /**
+     * Reconciles once.
+     *
+     * @returns the key in the Secret afterwards
+     */
     async keep(client: HttpClient | undefined, isKeyInUse: boolean, settings = OWN): Promise<string | undefined> {
       const servers = { servers: () => client, isKeyInUse: async () => isKeyInUse }
       await reconcileGossipKey(settings, secretNames(settings), { secrets, ...servers, log: silentLogger })
@@ -58,10 +62,10 @@ async function cluster(context: TestContext) {
   }
 }
 
-test('a gossip Secret that was deleted or edited gets the key back that the servers use', async (context) => {
+test("a deleted or edited gossip Secret is restored with the servers' key", async (context) => {
   const { edit, keep } = await cluster(context)
   const key = await keep(undefined, false)
-  assert.match(key ?? '', /^[\w+/]{43}=$/, 'none is drawn for a new datacenter')
+  assert.match(key ?? '', /^[\w+/]{43}=$/, 'a key is generated for a new datacenter')
 
   const servers = await testServers(context, { encrypt: key, bootstrap_expect: 1 })
   const { client } = await servers.start('server-0')
@@ -72,7 +76,7 @@ test('a gossip Secret that was deleted or edited gets the key back that the serv
 
   const next = newKey()
   for (const method of ['POST', 'PUT']) await client.expect(method, '/v1/operator/keyring', { body: { Key: next } })
-  assert.equal(await keep(client, true), next, 'a rotation does not reach the Secret')
+  assert.equal(await keep(client, true), next, 'a rotated key reaches the Secret')
 
   await edit(newKey())
   await assert.rejects(keep(client, true, NAMED), (error) => {
@@ -81,9 +85,9 @@ test('a gossip Secret that was deleted or edited gets the key back that the serv
   })
 })
 
-test('no other key is drawn while servers run that cannot be asked for theirs', async (context) => {
+test('no new key is generated while running servers cannot be queried for their key', async (context) => {
   const { keep } = await cluster(context)
-  await assert.rejects(keep(undefined, true), /is gone, and the servers, which use the key/)
+  await assert.rejects(keep(undefined, true), /is missing, and the gossip key cannot be recovered from the servers/)
 })
 
 test('servers that do not encrypt yet get a key', async (context) => {

@@ -1,5 +1,5 @@
 /**
- * One controller works: who can no longer renew the Lease has stopped before others may take it.
+ * Tests leader election: a controller that cannot renew the Lease stops before another may acquire it.
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
@@ -11,7 +11,7 @@ import { LEASE_SECONDS, whileLeading } from './leader.ts'
 
 const SECOND_MS = 1_000
 
-/** Takes part in the election until the test ends. */
+/** Runs a candidate until the test ends. */
 function controller(
   context: TestContext,
   kube: KubeServer,
@@ -41,11 +41,11 @@ function controller(
   return state
 }
 
-test('a controller that Kubernetes no longer answers stops before another one may begin', async (context) => {
+test('a controller that cannot reach the API server stops before another one may start', async (context) => {
   const kube = await KubeServer.start(context)
   const clock = new ManualClock()
   const first = controller(context, kube, 'first', clock)
-  await eventually('the first one works', () => first.works)
+  await eventually('the first controller leads', () => first.works)
   const second = controller(context, kube, 'second', clock)
 
   const startedMs = clock.nowMs()
@@ -54,7 +54,7 @@ test('a controller that Kubernetes no longer answers stops before another one ma
   clock.advance(5 * SECOND_MS)
   await asked
   let stoppedMs = Number.POSITIVE_INFINITY
-  await eventually('the second one works', () => {
+  await eventually('the second controller leads', () => {
     if (!first.works) stoppedMs = Math.min(stoppedMs, clock.nowMs() - startedMs)
     clock.advance(SECOND_MS / 2)
     return second.works

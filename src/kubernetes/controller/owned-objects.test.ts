@@ -93,7 +93,7 @@ test('objects that the controller owns', { timeout: 60_000 }, async (context) =>
     )
 
     for (const name of [...rejected, 'shop']) kube.delete(`${GROUP}/gateways/team.${name}`)
-    await eventually('only what was created for it is deleted', async () => {
+    await eventually('only the objects created for the Gateways are deleted', async () => {
       await reconcile()
       assert.deepEqual([workloadsOf('shop'), await entries('api-gateway')], [0, ['machines']])
     })
@@ -125,7 +125,7 @@ test('objects that the controller owns', { timeout: 60_000 }, async (context) =>
     await untilWorkloads(0)
   })
 
-  await context.test('a gateway that runs keeps its pods and routes when another writes its config entry', async () => {
+  await context.test('a running gateway keeps its pods and routes when its config entry is overwritten', async () => {
     putGateway()
     await untilWorkloads(3)
     const Listeners = [{ Name: 'http', Port: 80, Protocol: 'http' }]

@@ -1,5 +1,5 @@
 /**
- * What a secondary is told of a federation secret that does not fit it.
+ * Tests the problems reported for a federation secret that does not match the secondary's settings.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -37,19 +37,24 @@ const { gossipEncryptionKey: _key, ...withoutKey } = SECRET
 const { replicationToken: _token, ...withoutToken } = SECRET
 
 const CASES: readonly (readonly [string, FederationSecret, FederationSecretExpectations, RegExp])[] = [
-  ['the key of another authority', { ...SECRET, caKey: other.keyPem }, EXPECTED, /^caKey: /],
-  ['a damaged authority', { ...SECRET, caCert: 'x' }, EXPECTED, /^caCert: /],
+  ['the key of another CA', { ...SECRET, caKey: other.keyPem }, EXPECTED, /^caKey: /],
+  ['a corrupt CA certificate', { ...SECRET, caCert: 'x' }, EXPECTED, /^caCert: /],
   ['another primary', SECRET, { ...EXPECTED, primaryDatacenter: 'dc9' }, /of primary "dc1".*says "dc9"/],
-  ['a primary of our name', SECRET, { ...EXPECTED, datacenter: 'dc1' }, /both called "dc1"/],
+  ["a primary with the secondary's name", SECRET, { ...EXPECTED, datacenter: 'dc1' }, /both called "dc1"/],
   ['no gossip key', withoutKey, EXPECTED, /no gossipEncryptionKey/],
   ['a short gossip key', { ...SECRET, gossipEncryptionKey: 'eA==' }, EXPECTED, /^gossipEncryptionKey: /],
-  ['a gossip key for who has none', SECRET, { ...EXPECTED, encryptsGossip: false }, /only in the primary/],
+  [
+    'a gossip key that the secondary does not use',
+    SECRET,
+    { ...EXPECTED, encryptsGossip: false },
+    /only in the primary/,
+  ],
   ['no token', withoutToken, EXPECTED, /no replicationToken/],
-  ['a token for who has no access control', SECRET, { ...EXPECTED, managesAccess: false }, /only in the primary/],
+  ['a token although the secondary has no ACLs', SECRET, { ...EXPECTED, managesAccess: false }, /only in the primary/],
 ]
 
 for (const [what, secret, expected, text] of CASES) {
-  test(`secretProblems() of a secret with ${what} names that alone, with what to do`, () => {
+  test(`secretProblems() for a secret with ${what} reports only that problem, with a hint`, () => {
     const problems = secretProblems(secret, expected, Date.now())
     assert.deepEqual(problems.length, 1)
     assert.match(problems[0]?.text ?? '', text)
@@ -57,7 +62,7 @@ for (const [what, secret, expected, text] of CASES) {
   })
 }
 
-test('secretProblems() has nothing to say of a secret that fits', () => {
+test('secretProblems() is empty for a matching secret', () => {
   assert.deepEqual(secretProblems(SECRET, EXPECTED, Date.now()), [])
 })
 

@@ -1,5 +1,5 @@
 /**
- * What a duty of the controller tells while it fails, and when it works again.
+ * Tests what a reconciler reports while it fails, and when it recovers.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -15,7 +15,7 @@ import { REPEAT_AFTER_MS } from './repeat-filter.ts'
 
 const SECOND_MS = 1_000
 
-test('a duty that fails for reasons that alternate and count the seconds tells each once, and again only after minutes', async () => {
+test('alternating errors with changing durations are each reported once, and repeated only after minutes', async () => {
   const clock = new ManualClock()
   const ending = new AbortController()
   const told: string[] = []
@@ -33,10 +33,10 @@ test('a duty that fails for reasons that alternate and count the seconds tells e
     },
     { clock, random: seededRandom(1), log: silentLogger, signal: ending.signal },
   )
-  /** Until so many more runs are over. */
+  /** Waits for `more` further runs. */
   const run = (more: number, stepMs: number) => {
     const wanted = runs + more
-    return eventually('the duty has run', () => {
+    return eventually('the reconciler has run', () => {
       clock.advance(stepMs)
       assert.ok(runs >= wanted)
     })
@@ -44,7 +44,7 @@ test('a duty that fails for reasons that alternate and count the seconds tells e
   await run(30, SECOND_MS)
   assert.deepEqual([...told].sort(), ['refuse', 'silent'])
   await run(4, REPEAT_AFTER_MS)
-  assert.ok(told.length >= 4, 'what lasts is told again')
+  assert.ok(told.length >= 4, 'a persistent error is reported again')
   isBroken = false
   await run(3, SECOND_MS)
   assert.equal(told.filter((text) => text === 'right').length, 1)

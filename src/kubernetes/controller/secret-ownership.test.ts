@@ -1,5 +1,5 @@
 /**
- * Whose the Secrets of a namespace are: an uninstallation deletes none that the release has not made.
+ * Tests Secret ownership: uninstalling deletes only the Secrets that the release created.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -32,7 +32,7 @@ const SECONDARY = ControllerSettings.of({
   federation: { createSecret: false, k8sAuthMethodHost: '' },
 })
 
-test('isManagedByRelease() takes what the release wrote, and no copy of it', () => {
+test('isManagedByRelease() matches Secrets that the release wrote, but not copies of them', () => {
   const made = secret('consul-ca-key', fieldManagerOf('consul'))
   assert.equal(isManagedByRelease('consul', made), true)
   assert.equal(isManagedByRelease('other', made), false)
@@ -40,7 +40,7 @@ test('isManagedByRelease() takes what the release wrote, and no copy of it', () 
   assert.equal(isManagedByRelease('consul', secret('consul-federation', fieldManagerOf('consul'), applied)), false)
 })
 
-test('isLegacyGeneratedSecret() takes the Secrets of an earlier version by the names that its settings give', () => {
+test("isLegacyGeneratedSecret() matches an earlier version's Secrets by the names from its settings", () => {
   const isMade = (settings: ControllerSettings, name: string, manager = 'unknown', metadata = {}) =>
     isLegacyGeneratedSecret(settings, secret(name, manager, metadata))
   for (const name of ['consul-ca-key', 'consul-server-cert', 'consul-gossip-encryption-key', 'consul-federation']) {

@@ -1,5 +1,5 @@
 /**
- * What the controller keeps of the Secrets of a namespace, which has those of others, too.
+ * Tests which Secrets the controller caches in a namespace that also has unrelated Secrets.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -12,7 +12,7 @@ import { Secrets } from './secrets.ts'
 
 const PATH = '/api/v1/namespaces/consul/secrets'
 
-test('Secrets of others are neither kept nor asked for at once, however many there are', async (context) => {
+test('unrelated Secrets are not cached, and are listed in pages', async (context) => {
   const kube = await KubeServer.start(context)
   const put = (name: string) =>
     kube.put(`${PATH}/${name}`, { metadata: { name, namespace: 'consul' }, data: secretData({ key: name }) })
@@ -26,20 +26,20 @@ test('Secrets of others are neither kept nor asked for at once, however many the
   const names = ['consul-gossip-encryption-key', 'consul-ca-cert']
   const secrets = new Secrets(release, names, { ...dependencies, api: new KubeApi(kube.optionsOf('controller')) })
   await secrets.ready
-  await eventually('changes are followed', () => kube.requests.some((request) => request.includes('watch=1')))
+  await eventually('the watch has started', () => kube.requests.some((request) => request.includes('watch=1')))
 
   assert.equal(secrets.value({ secretName: names[0] ?? '', secretKey: 'key' }), names[0])
   assert.equal(secrets.has('of-others-1'), false)
   put('of-others-51')
   put('consul-ca-cert')
-  await eventually('the new one is there', () => secrets.has('consul-ca-cert'))
+  await eventually('the new Secret is cached', () => secrets.has('consul-ca-cert'))
   assert.equal(secrets.has('of-others-51'), false)
 
   const lists = kube.requests.filter((request) => !request.includes('watch=1'))
   assert.equal(lists.length, 3)
   for (const request of kube.requests) {
     const { searchParams } = new URL(request.split(' ')[1] ?? '', 'https://kubernetes')
-    // Helm keeps each revision of each release in one.
+    // Helm stores each revision of each release in a Secret.
     assert.equal(searchParams.get('fieldSelector'), 'type!=helm.sh/release.v1')
     const known = /^(?:limit|continue|fieldSelector|watch|allowWatchBookmarks|resourceVersion|timeoutSeconds)$/
     assert.deepEqual(
@@ -49,7 +49,7 @@ test('Secrets of others are neither kept nor asked for at once, however many the
   }
 })
 
-test('a Secret that somebody else created is not overwritten', async (context) => {
+test('a Secret that the release did not create is not overwritten', async (context) => {
   const kube = await KubeServer.start(context)
   const put = (name: string, manager: string, labels = {}) => {
     const metadata = { name, namespace: 'consul', labels, managedFields: [{ manager }] }

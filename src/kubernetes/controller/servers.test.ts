@@ -1,5 +1,5 @@
 /**
- * With which tokens the controller asks the servers of its release.
+ * Tests which tokens the controller uses to call its release's servers.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -14,7 +14,7 @@ import { ControllerSettings } from './settings.ts'
 const OPEN = ControllerSettings.of({ name: 'consul', release: 'consul', namespace: 'consul', datacenter: 'dc1' })
 const MANAGED = ControllerSettings.of({ ...OPEN, acls: { ...OPEN.acls, manage: true } })
 
-test('without access control the servers are asked without a token, for which there is no Secret', async (context) => {
+test('without ACLs, the servers are called without a token, so no Secret is needed', async (context) => {
   const kube = await KubeServer.start(context)
   const end = new AbortController()
   context.after(() => end.abort())

@@ -1,5 +1,5 @@
 /**
- * Which servers an upgrade would wait for in vain.
+ * Tests finding the server pods that would block a rollout forever.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -13,12 +13,12 @@ const JUST_NOW = kubeTime(NOW_MS - 1_000)
 interface Given {
   readonly revision: string
   readonly ready?: boolean
-  /** Since when it is as it is. */
+  /** Time of the pod's last state change. */
   readonly since?: string
   readonly servers?: number
 }
 
-/** Pods in the order of their numbers. */
+/** Builds pods in ordinal order. */
 const podsOf = (...given: readonly Given[]): readonly Pod[] =>
   given.map(({ revision, ready = false, since = LONG_AGO, servers = 3 }, number) => ({
     metadata: {
@@ -34,19 +34,19 @@ const podsOf = (...given: readonly Given[]): readonly Pod[] =>
 
 const namesOf = (pods: readonly Pod[]) => podsBlockingRollout(pods, NOW_MS).map(({ metadata }) => metadata.name)
 
-test('podsBlockingRollout() finds those that never came up and wait for their replacement, which waits for them', () => {
+test('podsBlockingRollout() finds outdated pods that never became ready and deadlock with their replacement', () => {
   const pods = podsOf({ revision: 'wrong' }, { revision: 'wrong' }, { revision: 'right' })
   assert.deepEqual(namesOf(pods), ['consul-server-0', 'consul-server-1'])
 })
 
-test('podsBlockingRollout() finds the only server of before once those that join it have started', () => {
+test('podsBlockingRollout() finds the former single server once the additional servers have started', () => {
   const before = { revision: 'one', ready: true, servers: 1 }
   const three = { revision: 'three' }
   assert.deepEqual(namesOf(podsOf(before, three, three)), ['consul-server-0'])
   assert.deepEqual(namesOf(podsOf(before, three, { ...three, since: JUST_NOW })), [])
 })
 
-test('podsBlockingRollout() leaves everything alone while one serves, or has done so a moment ago', () => {
+test('podsBlockingRollout() returns nothing while a pod is ready, or was ready recently', () => {
   const [old, young] = [{ revision: 'old', ready: true }, { revision: 'young' }]
   assert.deepEqual(namesOf(podsOf(old, old, young)), [])
   assert.deepEqual(namesOf(podsOf({ ...old, ready: false }, old, young)), [])

@@ -1,5 +1,5 @@
 /**
- * The admission webhook over HTTPS, as the API server calls it, and as any other pod can.
+ * Tests the admission webhook over HTTPS, with requests from the API server or from any other pod.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -21,7 +21,7 @@ async function freePort(): Promise<number> {
   return port
 }
 
-test('reviews that never end, or are large together, keep no other from being answered', async (context) => {
+test('endless or collectively large reviews do not block other reviews', async (context) => {
   const ca = createCertificateAuthority({})
   const port = await freePort()
   const state = { isReady: false, stuck: [] as string[] }
@@ -58,7 +58,7 @@ test('reviews that never end, or are large together, keep no other from being an
     const [alive]: IncomingMessage[] = await once(probe, 'response')
     return alive?.statusCode
   }
-  assert.equal(await probed(), 503, 'it is ready before it is told so')
+  assert.equal(await probed(), 503, 'the webhook is not ready yet')
   assert.equal(await probed('/livez'), 200)
   state.isReady = true
   assert.equal(await probed(), 200)
@@ -67,7 +67,7 @@ test('reviews that never end, or are large together, keep no other from being an
   for (const asked of [...endless, ...largest]) asked.destroy()
 })
 
-test('a webhook whose port was taken serves once it is free, and does not say so before', async (context) => {
+test('a webhook whose port is in use fails until the port is free, and then serves', async (context) => {
   const certificate = createCertificate({ ca: createCertificateAuthority({}), commonName: 'x', dnsNames: ['x'] })
   const blocker = createServer().listen(0, '::')
   await once(blocker, 'listening')

@@ -1,5 +1,5 @@
 /**
- * Custom resources as config entries, and their definitions.
+ * Tests converting custom resources to config entries, and their CRDs.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -13,7 +13,7 @@ function kindOf(name: string): CustomResourceKind {
   return kind
 }
 
-/** The part of a definition that says which fields objects have. */
+/** The part of a CRD that declares the fields of its objects. */
 interface CustomDefinition {
   readonly spec: {
     readonly versions: readonly {
@@ -32,7 +32,7 @@ interface CustomDefinition {
   }
 }
 
-test('entryOf() reads the fields of a spec as those of the config entry, and says who manages it', () => {
+test('entryOf() maps spec fields to config entry fields, and records the source in Meta', () => {
   const object = {
     metadata: { name: 'global' },
     spec: { meshGateway: { mode: 'local' }, config: { protocol: 'http' } },
@@ -53,7 +53,7 @@ test('entryOf() names intentions by their destination, whatever namespace they a
   assert.equal('Name' in entry && entry.Name, 'api')
 })
 
-/** One good spec for each kind, as Consul's documentation writes them. */
+/** One valid spec for each kind, in the style of Consul's documentation. */
 const GOOD: Readonly<Record<string, object>> = {
   ProxyDefaults: { config: { protocol: 'http' }, meshGateway: { mode: 'local' }, accessLogs: { enabled: true } },
   Mesh: { tls: { incoming: { tlsMinVersion: 'TLSv1_2' } }, transparentProxy: { meshDestinationsOnly: true } },
@@ -76,14 +76,14 @@ const GOOD: Readonly<Record<string, object>> = {
   TerminatingGateway: { services: [{ name: 'mail', caFile: '/etc/ssl/ca.pem', sni: 'mail.example.com' }] },
 }
 
-test('every custom resource takes a good spec', () => {
+test('every custom resource accepts a valid spec', () => {
   for (const { kind, onlyName } of CUSTOM_RESOURCES) {
     const metadata = { name: onlyName ?? 'default' }
     assert.equal(validateCustomResource(kind, { metadata, spec: { ...GOOD[kind] } }, 'dc1'), undefined, kind)
   }
 })
 
-test('validateCustomResource() names the field that is wrong, and a name that cannot be', () => {
+test('validateCustomResource() reports an invalid field or name', () => {
   const refused = (kind: string, name: string, spec: object) =>
     validateCustomResource(kind, { metadata: { name }, spec: { ...spec } }, 'dc1')
   assert.match(refused('ServiceDefaults', 'api', { protocl: 'http' }) ?? '', /protocl/)
@@ -93,13 +93,13 @@ test('validateCustomResource() names the field that is wrong, and a name that ca
   assert.match(refused('Pod', 'x', {}) ?? '', /not known/)
 })
 
-test('validateCustomResource() rejects what Envoy would, unless the object had it before', () => {
+test('validateCustomResource() rejects values that Envoy would reject, unless the object already had them', () => {
   const router = { metadata: { name: 'api' }, spec: { routes: [{ match: { http: { pathRegex: '*.php' } } }] } }
   assert.match(validateCustomResource('ServiceRouter', router, 'dc1') ?? '', /PathRegex "\*.php" is not a valid RE2/)
   assert.equal(validateCustomResource('ServiceRouter', router, 'dc1', router), undefined)
 })
 
-test('a rule for a namespace or partition that is not there is refused, and does not become one for all', () => {
+test('a rule for an unsupported namespace or partition is rejected instead of applying to all', () => {
   const refused = (place: object) => {
     const sources = [{ name: 'web', action: 'allow', ...place }]
     return validateCustomResource('ServiceIntentions', { metadata: { name: 'api' }, spec: { sources } }, 'dc1')
@@ -113,13 +113,13 @@ test('a rule for a namespace or partition that is not there is refused, and does
   }
   assert.equal(to('default'), undefined)
   assert.equal(to('bank'), 'spec.destination.namespace is "bank": there is only "default"')
-  // Kubernetes asks about fields of the definition alone.
+  // Kubernetes prunes fields that the CRD does not declare before it calls the webhook.
   const [version] = (crdManifest(kindOf('ServiceIntentions')) as CustomDefinition).spec.versions
   const { sources } = version?.schema.openAPIV3Schema.properties.spec.properties ?? {}
   assert.ok(sources?.items?.properties['partition'])
 })
 
-test('validateCustomResource() keeps intentions from being moved to another service, which would leave those of before in force', () => {
+test('validateCustomResource() rejects changing the destination of intentions, which would leave the old ones in effect', () => {
   const intentions = (name: string, action = 'allow') => ({
     metadata: { name: 'web' },
     spec: { destination: { name }, sources: [{ name: 'web', action }] },
@@ -136,7 +136,7 @@ test('validateCustomResource() keeps intentions from being moved to another serv
   )
 })
 
-test('specName() writes fields as the reference does', () => {
+test('specName() spells fields as the reference does', () => {
   const names = [
     'MeshGateway',
     'TLS',
@@ -153,13 +153,13 @@ test('specName() writes fields as the reference does', () => {
   ])
 })
 
-test('the definition of ProxyDefaults has all modes of mesh gateways that there are', () => {
+test('the ProxyDefaults CRD lists all mesh gateway modes', () => {
   const mode = { mode: { type: 'string', enum: ['', 'none', 'local', 'remote'] } }
   const text = JSON.stringify(crdManifest(kindOf('ProxyDefaults')))
   assert.ok(text.includes(`"meshGateway":${JSON.stringify({ type: 'object', properties: mode })}`))
 })
 
-test('every custom resource has the columns that the guide shows, and the names that Kubernetes asks for', () => {
+test('every CRD has the printer columns that the guide shows, and the names that Kubernetes requires', () => {
   for (const kind of CUSTOM_RESOURCES) {
     const text = JSON.stringify(crdManifest(kind))
     assert.match(text, /"name":"Synced".*"name":"Last Synced".*"name":"Age"/)

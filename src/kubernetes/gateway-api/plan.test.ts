@@ -1,5 +1,5 @@
 /**
- * What Gateways and routes of Kubernetes mean: config entries, and what their status says where they mean none.
+ * Tests translating Gateway API objects to config entries, and the status of objects that cannot be translated.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -32,7 +32,7 @@ const planned = (objects: Partial<GatewayApiObjects>) =>
   })
 const namesOf = ({ entries }: ReturnType<typeof planned>) =>
   entries.map((entry) => `${entry.Kind}/${'Name' in entry ? entry.Name : ''}`)
-/** What is not as it should be with the parents of the first route. */
+/** Failing conditions of the first route's parents. */
 const wrongWith = ({ routes: [first] }: ReturnType<typeof planned>) =>
   first?.parents.flatMap(({ conditions }) =>
     conditions
@@ -40,7 +40,7 @@ const wrongWith = ({ routes: [first] }: ReturnType<typeof planned>) =>
       .map(({ type, reason, message }) => `${type} ${reason}: ${message}`),
   )
 
-test('planGateways() makes an HTTPRoute the entry of its namespace, bound to the listeners that take it', () => {
+test('planGateways() converts an HTTPRoute to a namespace-prefixed entry, bound to the listeners that allow it', () => {
   const plan = planned({ httpRoutes: [route([TO_CART])] })
   assert.deepEqual(namesOf(plan), ['api-gateway/api', 'http-route/shop.cart'])
   const entry = plan.entries[1] as HttpRoute
@@ -52,7 +52,7 @@ test('planGateways() makes an HTTPRoute the entry of its namespace, bound to the
   assert.deepEqual(wrongWith(plan), [])
 })
 
-test('a path prefix of an HTTPRoute stands for whole parts of a path, also where another is put in its place', () => {
+test("an HTTPRoute's path prefix matches whole path segments, also when it is rewritten", () => {
   const rewrite = { type: 'URLRewrite', urlRewrite: { path: { type: 'ReplacePrefixMatch', replacePrefixMatch: '/' } } }
   const matches = [{ path: { type: 'PathPrefix', value: '/shop' } }]
   const rulesOf = (filters: RouteRule['filters'] = []) => {
@@ -67,24 +67,24 @@ test('a path prefix of an HTTPRoute stands for whole parts of a path, also where
   assert.deepEqual(rulesOf([rewrite]), [['exact /shop,prefix /shop/', '/']])
 })
 
-test('a route that asks for what there is not is refused as a whole, with the reason in its status', () => {
+test('a route with an unsupported filter is rejected entirely, with the reason in its status', () => {
   const mirrored = planned({ httpRoutes: [route([TO_CART, { ...TO_CART, filters: [{ type: 'RequestMirror' }] }])] })
   assert.deepEqual(namesOf(mirrored), ['api-gateway/api'])
   assert.deepEqual(wrongWith(mirrored), ['Accepted UnsupportedValue: filter "RequestMirror" is not supported'])
 })
 
-test('a route has the listeners alone that are open to its namespace, and services of others where they grant it', () => {
+test('a route binds only to listeners that allow its namespace, and needs a ReferenceGrant for other namespaces', () => {
   const own = planned({
     gateways: [gateway('api', [{ ...HTTP, allowedRoutes: {} }])],
     httpRoutes: [route([TO_CART])],
   })
   assert.match(
     wrongWith(own)?.[0] ?? '',
-    /^Accepted NotAllowedByListeners: no listener takes a HTTPRoute of namespace "shop"/,
+    /^Accepted NotAllowedByListeners: no listener allows a HTTPRoute from namespace "shop"/,
   )
   const foreign = { httpRoutes: [route([{ backendRefs: [{ name: 'ledger', namespace: 'bank' }] }])] }
   assert.deepEqual(wrongWith(planned(foreign)), [
-    'ResolvedRefs RefNotPermitted: no ReferenceGrant lets it name Service "bank/ledger"',
+    'ResolvedRefs RefNotPermitted: no ReferenceGrant permits the reference to Service "bank/ledger"',
   ])
   const from = [{ group: 'gateway.networking.k8s.io', kind: 'HTTPRoute', namespace: 'shop' }]
   const grant: ReferenceGrant = {
@@ -98,7 +98,10 @@ test('a listener with TLS is served with its certificate or not at all', () => {
   const listener = { ...HTTP, protocol: 'HTTPS', tls: { certificateRefs: [{ name: 'shop-tls' }] } }
   const inRelease = { gateways: [gateway('api', [listener], 'consul')] }
   const without = planned(inRelease)
-  assert.match(without.gateways[0]?.listeners[0]?.problems[0]?.message ?? '', /no Secret "consul\/shop-tls"/)
+  assert.match(
+    without.gateways[0]?.listeners[0]?.problems[0]?.message ?? '',
+    /Secret "consul\/shop-tls" does not exist/,
+  )
   const plan = planned({ ...inRelease, hasCertificate: (name) => name === 'shop-tls' })
   assert.deepEqual(plan.gateways[0]?.secrets, ['shop-tls'])
   assert.deepEqual(namesOf(plan), ['file-system-certificate/shop-tls', 'api-gateway/api'])
@@ -106,13 +109,13 @@ test('a listener with TLS is served with its certificate or not at all', () => {
   assert.match(elsewhere.gateways[0]?.listeners[0]?.problems[0]?.message ?? '', /gateways run in namespace "consul"/)
 })
 
-test('of two Gateways with one name the older one is there, and the other one says why it is not', () => {
+test('of two Gateways with the same name, the older is served and the newer reports why it is not', () => {
   const gateways = [gateway('api', [HTTP], 'b', 2), gateway('api', [HTTP], 'a', 1)]
   assert.deepEqual(
     planned({ gateways }).gateways.map((plan) => [plan.gateway.metadata.namespace, plan.problem]),
     [
       ['a', undefined],
-      ['b', 'an older Gateway of another namespace is called "api"'],
+      ['b', 'an older Gateway in another namespace is already named "api"'],
     ],
   )
   const refusalOf = ({ metadata }: Gateway) => (metadata.namespace === 'a' ? 'it is out of the mesh' : undefined)
@@ -155,7 +158,7 @@ for (const kind of ['HTTPRoute', 'TCPRoute']) {
     assert.equal(outcome({ services: [service('bank', 'pay')] }), 'ResolvedRefs BackendNotFound')
     assert.equal(outcome(podsIn('bank')), 'ResolvedRefs BackendNotFound')
     assert.equal(outcome({ ...podsIn('bank'), grants }, { namespace: 'bank' }), 'served')
-    // A Service of the same name does not make the pods of another namespace one's own.
+    // A local Service with the same name does not grant access to another namespace's pods.
     const decoy = { services: [service('shop', 'pay')] }
     assert.equal(outcome({ ...decoy, ...podsIn('bank') }), 'ResolvedRefs RefNotPermitted')
     assert.equal(
@@ -163,10 +166,10 @@ for (const kind of ['HTTPRoute', 'TCPRoute']) {
       'ResolvedRefs RefNotPermitted',
     )
     assert.equal(outcome({ ...decoy, ...podsIn('bank'), grants }), 'served')
-    // Nor does it take a backend away.
+    // Nor does such a Service in another namespace take a backend away.
     assert.equal(outcome({ services: [service('blog', 'pay')], ...podsIn('shop') }), 'served')
     assert.equal(outcome({ services: [service('blog', 'pay', 6)] }), 'served')
-    // A service on machines, or in another datacenter.
+    // A service on VMs, or in another datacenter.
     assert.equal(outcome({}), 'served')
     assert.equal(outcome(decoy, { port: 8080 }), 'served')
   })
@@ -221,7 +224,7 @@ test('header values are literal text, a timeout of zero is none, and retries are
 const TLS = { certificateRefs: [{ name: 'cert' }] }
 const HTTPS = { ...HTTP, name: 'https', port: 443, protocol: 'HTTPS', tls: TLS }
 
-/** The plan of one Gateway, the conditions that report a problem, and the listeners of its entry. */
+/** Plans one Gateway, and returns its plan, its failing conditions and its entry's listeners. */
 function gatewayWith(spec: object, objects: Partial<GatewayApiObjects> = {}) {
   const { metadata, spec: usual } = gateway('api', [HTTPS], 'consul')
   const all = planned({ gateways: [{ metadata, spec: { ...usual, ...spec } }], hasCertificate: () => true, ...objects })
@@ -261,7 +264,7 @@ test('a Gateway or listener with an unsupported field that may restrict access i
   }
 })
 
-test('an annotation that turns public access off keeps a Gateway from being served in public', () => {
+test('a Gateway with an annotation that disables public access is not served publicly', () => {
   const isServed = (key: string, value: string) =>
     gatewayWith({ infrastructure: { annotations: { [key]: value } } }).listeners.length > 0
   assert.equal(isServed('load-balancer.hetzner.cloud/disable-public-network', 'true'), false)
@@ -305,7 +308,7 @@ test('TLS versions and the request for an internal load balancer are honoured', 
   assert.partialDeepStrictEqual(made?.metadata.annotations, annotations)
 })
 
-test('the hostname of a listener that is not served does not fall to a wildcard listener', () => {
+test('the hostname of an unserved listener does not fall through to a wildcard listener', () => {
   const pay = { ...HTTPS, name: 'pay', hostname: 'pay.test', tls: { ...TLS, frontendValidation: {} } }
   const httpRoutes = [route([TO_CART], { parentRefs: [{ name: 'api', namespace: 'consul' }] })]
   const { listeners, all } = gatewayWith({ listeners: [HTTPS, pay] }, { httpRoutes })

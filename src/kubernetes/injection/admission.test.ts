@@ -1,5 +1,5 @@
 /**
- * Which pods admission rejects for running as Envoy's user, and which it leaves alone in the release's namespace.
+ * Tests rejecting pods that run as Envoy's user, and exempting pods in the release's namespace.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -42,7 +42,7 @@ test("a container that runs as Envoy's user is rejected, with the field to chang
   assert.match(rejectionOf(podWith(AS_ENVOY)) ?? '', /"main" runs as .* set the pod's securityContext\.runAsUser/)
 })
 
-test('that user is allowed where it bypasses nothing', () => {
+test("Envoy's user is allowed if it does not bypass the proxy", () => {
   const overridden = podWith({ ...AS_ENVOY, containers: [{ name: 'main', securityContext: { runAsUser: 0 } }] })
   assert.equal(rejectionOf(overridden), undefined)
   assert.equal(rejectionOf(podWith(AS_ENVOY, { 'consul.hashicorp.com/transparent-proxy': 'false' })), undefined)
@@ -60,7 +60,7 @@ test('containers that are added after injection are checked too', () => {
   assert.ok(admitEphemeralContainers(changed({ ephemeralContainers: [first, { name: 'next' }] }), debugged).allowed)
 })
 
-test("in the release's namespace only pods that ask are injected, and never the release's own", () => {
+test("in the release's namespace only pods that opt in are injected, and never the release's own", () => {
   const { metadata, spec } = podWith({})
   assert.equal(isExemptInReleaseNamespace({ metadata, spec }), false)
   assert.equal(isExemptInReleaseNamespace({ metadata: { name: 'web' }, spec }), true)

@@ -1,5 +1,5 @@
 /**
- * What injection does to pods, beside what the original was recorded to do: programs, probes and dashboards see the same.
+ * Tests sidecar injection against recordings of consul-k8s: applications, probes and dashboards must see the same pod.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -60,7 +60,7 @@ function context(flags = ''): InjectionContext {
   }
 }
 
-/** The pod as Kubernetes stores it after the answer. */
+/** Returns the pod as Kubernetes stores it after admission. */
 function stored(pod: InjectablePod, flags?: string): InjectablePod {
   const answer = admitPod(pod, pod.metadata.namespace ?? '', context(flags))
   assert.ok(answer.allowed, answer.status?.message)
@@ -73,18 +73,18 @@ function stored(pod: InjectablePod, flags?: string): InjectablePod {
   return copy as unknown as InjectablePod
 }
 
-/** Containers that both bring with them. */
+/** Matches the containers that either injector adds. */
 const isOurs = ({ name }: Container) => /^(envoy-sidecar|consul-|copy-consul-bin)/.test(name)
 const programsOf = ({ spec }: InjectablePod) => ({
   containers: spec.containers.filter((each) => !isOurs(each)),
   initContainers: (spec.initContainers ?? []).filter((each) => !isOurs(each)),
 })
 
-/** What has another form here, by the recorded pod: the port after a dot is no name of a variable. */
+/** Adjusts the recorded pod for a known difference: environment variable names here omit the part after a dot. */
 const withNames = (text: string) => text.replaceAll('"DB.SVC_', '"DB_').replaceAll('"PAY.SVC.DC2.DC_', '"PAY_')
 
 for (const [name, { what, flags, request, patched, unchanged }] of Object.entries(recorded.pods)) {
-  // There is no plug-in for the cluster's network here that would read the rules of a pod.
+  // Hanse has no CNI plugin that would read a pod's redirect rules.
   if (name === 'cni') continue
   test(`${name}: ${what}`, () => {
     const pod = stored(request, flags)
@@ -106,7 +106,7 @@ for (const [name, { what, flags, request, patched, unchanged }] of Object.entrie
   })
 }
 
-/** Pods that the original refuses, and that work here. */
+/** Pods that consul-k8s rejects and Hanse accepts. */
 const TAKEN = new Set([
   'pod-user-5995',
   'service-account',
@@ -118,7 +118,7 @@ const TAKEN = new Set([
 
 for (const [name, { annotations, message }] of Object.entries(recorded.wrong_values)) {
   if (TAKEN.has(name)) continue
-  test(`${name} is refused: ${message}`, () => {
+  test(`${name} is rejected: ${message}`, () => {
     const plain = recorded.pods['plain']!.request
     const pod = { ...plain, metadata: { ...plain.metadata, annotations } }
     const { allowed, status } = admitPod(pod, 'default', context())
@@ -134,7 +134,7 @@ for (const [name, { annotations, message }] of Object.entries(recorded.wrong_val
 
 for (const [name, { what, annotations, services, error }] of Object.entries(recorded.registrations)) {
   if (error || !services || name === 'upstreams-peer' || name.startsWith('bad-')) continue
-  test(`what is registered: ${what}`, () => {
+  test(`registration: ${what}`, () => {
     const request = (name.startsWith('probes') ? recorded.pods['probes']! : recorded.pods['plain']!).request
     const [first] = request.spec.containers
     const base: InjectablePod = {
@@ -168,7 +168,7 @@ for (const [name, { what, annotations, services, error }] of Object.entries(reco
   })
 }
 
-test('where Kubernetes knows no sidecars, Envoy runs beside the programs, which begin all the same', () => {
+test('without native sidecars, Envoy runs as a regular container and the application still starts', () => {
   const plain = recorded.pods['plain']!.request
   const settings = { ...SETTINGS, nativeSidecars: false }
   const { spec } = injectedPod(plain, podOptions(plain, {}, settings), settings, context().servers())
@@ -180,12 +180,12 @@ test('where Kubernetes knows no sidecars, Envoy runs beside the programs, which 
     (spec.initContainers ?? []).map(({ name }) => name),
     ['consul-connect-inject-init'],
   )
-  // A Job that tells it to end must not take silence for its end.
+  // A Job that requests shutdown must not mistake a missing response for Envoy's exit.
   const answers = (pod: InjectablePod) => JSON.stringify(pod.spec.initContainers).includes('-answer-lifecycle')
   assert.deepEqual([answers({ ...plain, spec }), answers(stored(plain))], [false, true])
 })
 
-test('a program goes on while callers learn that its pod ends, unless it has a way of its own', () => {
+test('an application gets a preStop delay while callers learn that its pod is terminating, unless it has its own hook', () => {
   const plain = recorded.pods['plain']!.request
   const [first] = plain.spec.containers
   const own = { ...first!, name: 'own', lifecycle: { preStop: { exec: { command: ['drain'] } } } }
@@ -199,7 +199,7 @@ test('a program goes on while callers learn that its pod ends, unless it has a w
   )
 })
 
-test('a pod that is being deleted is not called any more, though it is still ready', () => {
+test('a terminating pod is marked critical even though it is still ready', () => {
   const pod = stored(recorded.pods['plain']!.request)
   const leaving: InjectablePod = {
     ...pod,
@@ -212,7 +212,7 @@ test('a pod that is being deleted is not called any more, though it is still rea
   assert.deepEqual(statuses, ['critical', 'critical'])
 })
 
-/** A ready pod of these labels and this account, in the namespace "shop". */
+/** Builds a ready pod with these labels and this ServiceAccount, in the namespace "shop". */
 function runningPod(labels: Readonly<Record<string, string>>, serviceAccountName: string): InjectablePod {
   const pod = stored(recorded.pods['plain']!.request)
   return {
@@ -230,7 +230,7 @@ const statusAndName = ({ Service, Check }: Registration) => [
   (Check as { readonly Status: string }).Status,
 ]
 
-test('a Job with the account of a service is not called as that service', () => {
+test("a Job with a service's ServiceAccount receives no traffic for that service", () => {
   const register = registrarOf([service('api', 'api', '2026-01-01T00:00:00Z')], SETTINGS)
   const [serving] = register(runningPod({ app: 'api' }, 'api')).map(statusAndName)
   assert.deepEqual(serving, ['api', 'passing'])
@@ -240,7 +240,7 @@ test('a Job with the account of a service is not called as that service', () => 
   assert.deepEqual(caller, ['frontend', 'passing'])
 })
 
-test('of several Services a pod is the one of its account, or the oldest, in whatever order they are known', () => {
+test('of several matching Services, a pod uses the one named like its ServiceAccount, or else the oldest, in any order', () => {
   const services = [
     service('a-new-one', 'db', '2026-02-01T00:00:00Z'),
     service('db', 'db', '2026-01-01T00:00:00Z'),
@@ -254,16 +254,16 @@ test('of several Services a pod is the one of its account, or the oldest, in wha
   }
 })
 
-test('while nobody knows how pods reach the servers, only those that ask for the mesh are refused', () => {
+test('while the server connection settings are unavailable, only pods that request injection are rejected', () => {
   const servers = () => {
     throw kubernetesError('SECRET_MISSING', { secret: 'consul-ca-cert', key: '' })
   }
   const admit = (name: string) => admitPod(recorded.pods[name]!.request, 'default', { ...context(), servers })
   assert.deepEqual(admit('no-annotation'), { allowed: true })
-  assert.equal(admit('plain').status?.message, 'There is no Secret "consul-ca-cert"')
+  assert.equal(admit('plain').status?.message, 'Secret "consul-ca-cert" not found')
 })
 
-test('a pod that is given no token for Kubernetes logs in all the same, and its sidecar has the volumes that it names', () => {
+test('a pod without a mounted ServiceAccount token can still log in, and all sidecar volume mounts have volumes', () => {
   const { request } = recorded.pods['plain']!
   const annotations = {
     ...request.metadata.annotations,
@@ -282,7 +282,7 @@ test('a pod that is given no token for Kubernetes logs in all the same, and its 
   )
 })
 
-test('a pod of several services logs in with the Secret of each account that is not its own', () => {
+test('a multi-service pod logs in with the Secret of each additional ServiceAccount', () => {
   const { request } = recorded.pods['two-services-acls']!
   const { volumes = [], initContainers = [] } = stored(request, 'acl-tls').spec
   const login = (volumes as readonly { readonly projected?: { readonly sources: readonly object[] } }[]).find(
@@ -298,14 +298,14 @@ test('a pod of several services logs in with the Secret of each account that is 
   )
 })
 
-test('annotations that change nothing here are told, with what does', () => {
+test('ignored annotations produce a warning that explains why', () => {
   const { request } = recorded.pods['plain']!
   const annotations = { ...request.metadata.annotations, 'consul.hashicorp.com/prometheus-cert-file': '/cert.pem' }
   const { warnings } = admitPod({ ...request, metadata: { ...request.metadata, annotations } }, 'default', context())
-  assert.match(String(warnings), /prometheus-cert-file" has no effect: metrics are shown without TLS/)
+  assert.match(String(warnings), /prometheus-cert-file" has no effect: metrics are served without TLS/)
 })
 
-test('probes of an init container that keeps running are led past the proxy, which is there before it', () => {
+test('probes of a native sidecar init container are exposed through the proxy, which starts before it', () => {
   const { request } = recorded.pods['plain']!
   const readinessProbe = { httpGet: { path: '/ready', port: 'admin' } }
   const initContainers = [
@@ -324,7 +324,7 @@ test('probes of an init container that keeps running are led past the proxy, whi
   assert.deepEqual(paths, [{ path: '/ready', port: 9_000, listenerPort: port }])
 })
 
-test('probes by gRPC and HTTPS are led past the proxy as well, which asks the program as they did', () => {
+test('gRPC and HTTPS probes are also exposed through the proxy, which keeps their protocol to the application', () => {
   const { request } = recorded.pods['plain']!
   const [web] = request.spec.containers
   const readinessProbe = { grpc: { port: 9_000, service: 'web' }, periodSeconds: 3 }
@@ -347,7 +347,7 @@ test('probes by gRPC and HTTPS are led past the proxy as well, which asks the pr
   })
 })
 
-test('metrics of the program are shown with those of its proxy, where annotations or values say so', () => {
+test("application metrics are merged with the proxy's if annotations or values enable it", () => {
   const { request } = recorded.pods['plain']!
   const urlOf = (said: Readonly<Record<string, string>>) => {
     const own = Object.entries(said).map(([name, value]) => [`consul.hashicorp.com/${name}`, value])
@@ -364,7 +364,7 @@ test('metrics of the program are shown with those of its proxy, where annotation
   assert.equal(urlOf({ ...merged, ...elsewhere }), 'http://127.0.0.1:9102/prom')
 })
 
-test('a pod that runs stays in the catalog, whatever its annotations say of metrics that earlier releases did not show', () => {
+test('a running pod stays in the catalog despite invalid metrics annotations that earlier releases ignored', () => {
   const pod = stored(recorded.pods['plain']!.request)
   const said = { 'service-metrics-port': 'prometheus', 'enable-metrics-merging': 'yes' }
   const own = Object.entries(said).map(([name, value]) => [`consul.hashicorp.com/${name}`, value])
@@ -373,7 +373,7 @@ test('a pod that runs stays in the catalog, whatever its annotations say of metr
   assert.equal(registrarOf([], SETTINGS)(running).length, 2)
 })
 
-test('where the nodes lead connections to proxies, a pod asks for no right that strict namespaces refuse', () => {
+test('with the node redirector, a pod needs no privilege that the restricted Pod Security Standard forbids', () => {
   const settings = { ...SETTINGS, redirectorPort: 20_700 }
   const { patch = '' } = admitPod(recorded.pods['plain']!.request, 'default', { ...context(), settings })
   const changes: { path: string; value: InjectablePod['spec']['containers'] }[] = JSON.parse(atob(patch))

@@ -1,5 +1,5 @@
 /**
- * Tokens that pods leave behind: deleted when the pod is gone, and no others.
+ * Tests that login tokens are deleted once their pod is gone, and that other tokens are kept.
  */
 import assert from 'node:assert/strict'
 import { createServer } from 'node:http'
@@ -11,7 +11,11 @@ import { deleteOrphanedTokens } from './pod-tokens.ts'
 const OLD = '2026-01-01T00:00:00Z'
 const login = (meta: object) => `token created via login: ${JSON.stringify(meta)}`
 
-/** Servers that have these tokens. @returns a client, and the accessor IDs that were deleted */
+/**
+ * Starts a fake server that has these tokens.
+ *
+ * @returns a client, and the accessor IDs that were deleted
+ */
 async function servers(
   t: TestContext,
   tokens: readonly { readonly AccessorID: string; readonly Description: string }[],
@@ -37,7 +41,7 @@ async function servers(
   return { client, deleted }
 }
 
-test('deleteOrphanedTokens() deletes those of pods that are gone, or were made anew under the same name', async (t) => {
+test('deleteOrphanedTokens() deletes the tokens of pods that are gone or were recreated under the same name', async (t) => {
   const { client, deleted } = await servers(t, [
     { AccessorID: 'here', Description: login({ pod: 'shop/web', uid: '1' }) },
     { AccessorID: 'before', Description: login({ pod: 'shop/web', uid: '0' }) },
@@ -52,7 +56,7 @@ test('deleteOrphanedTokens() deletes those of pods that are gone, or were made a
   assert.deepEqual(deleted, ['before', 'gone'])
 })
 
-test('deleteOrphanedTokens() leaves young ones: their pod may not be known here yet', async (t) => {
+test('deleteOrphanedTokens() keeps recent tokens, whose pod may not be known yet', async (t) => {
   const { client, deleted } = await servers(t, [
     { AccessorID: 'new', Description: login({ pod: 'shop/new', uid: '3' }) },
   ])

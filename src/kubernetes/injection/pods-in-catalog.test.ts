@@ -1,5 +1,5 @@
 /**
- * Pods of a cluster in the catalog of a server, while pods, Services and what the server knows come and go.
+ * Tests syncing pods to a real server's catalog while pods, Services and the catalog change.
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
@@ -48,7 +48,7 @@ interface PodExtras {
   readonly servers?: string
 }
 
-/** A cluster with a controller that keeps its pods in the catalog of a server. */
+/** Creates a fake cluster and a controller that syncs its pods to a server's catalog. */
 async function cluster(context: TestContext, { hasAcl = false } = {}) {
   const kube = await KubeServer.start(context)
   const server = await (await testServers(context, { bootstrap_expect: 1, ...(hasAcl ? ACL : {}) })).start('s1')
@@ -106,9 +106,9 @@ async function cluster(context: TestContext, { hasAcl = false } = {}) {
       const spec = { selector: { app }, clusterIP: '10.2.0.1', ports: [{ port: 80 }] }
       kube.put(`/api/v1/services/${namespace}.${name}`, { metadata: { name, namespace }, spec } as never)
     },
-    /** Waits until these programs are in the catalog, and no others: ID, service and namespace of each. */
+    /** Waits until the catalog has exactly these instances, each given as ID, service and namespace. */
     async expect(...programs: readonly string[]): Promise<void> {
-      await eventually('the catalog has them', async () => {
+      await eventually('the catalog has the instances', async () => {
         await pods.reconcile(client).catch((error) => assert.equal(error.code, 'POD_REFUSED'))
         const answer = await client.expect('GET', '/v1/catalog/node-services/n1-virtual')
         const { Services } = JSON.parse(String(answer.body)) as NodeServices
@@ -122,21 +122,25 @@ async function cluster(context: TestContext, { hasAcl = false } = {}) {
   }
 }
 
-test('pods of one name in two namespaces on one node are both there, and keep their IDs', limit, async (context) => {
-  const { pod, remove, expect } = await cluster(context)
-  pod('dev', 'db-0', 'db')
-  await expect('db-0-db db dev')
-  pod('test', 'db-0', 'db')
-  pod('test', 'web')
-  const others = ['db-0.test.db db test', 'web-web web test']
-  await expect('db-0-db db dev', ...others)
-  remove('dev', 'db-0')
-  await expect(...others)
-  pod('dev', 'db-0', 'db')
-  await expect('db-0-db db dev', ...others)
-})
+test(
+  'same-named pods from two namespaces on one node are both registered, and keep their IDs',
+  limit,
+  async (context) => {
+    const { pod, remove, expect } = await cluster(context)
+    pod('dev', 'db-0', 'db')
+    await expect('db-0-db db dev')
+    pod('test', 'db-0', 'db')
+    pod('test', 'web')
+    const others = ['db-0.test.db db test', 'web-web web test']
+    await expect('db-0-db db dev', ...others)
+    remove('dev', 'db-0')
+    await expect(...others)
+    pod('dev', 'db-0', 'db')
+    await expect('db-0-db db dev', ...others)
+  },
+)
 
-test('a pod keeps its ID when its Service is made after it, also for a new controller', limit, async (context) => {
+test('a pod keeps its ID when its Service is created later, also for a new controller', limit, async (context) => {
   const { pod, service, clock, expect } = await cluster(context)
   pod('shop', 'api-1', 'default')
   await expect('api-1-main main shop')
@@ -145,11 +149,11 @@ test('a pod keeps its ID when its Service is made after it, also for a new contr
   await expect('api-1-main api shop')
 })
 
-test('a pod that the servers refuse keeps no other from coming, and none from going', limit, async (context) => {
+test('a pod that the servers reject does not block registering or deregistering other pods', limit, async (context) => {
   const { pod, remove, keep, expect } = await cluster(context)
   pod('shop', 'old')
   await expect('old-old old shop')
-  // No service can have the address of all machines; there are more of them than writes at a time.
+  // 0.0.0.0 is not a valid service address. There are more bad pods than concurrent writes.
   for (let count = 0; count < 20; count++) pod('shop', `bad-${count}`, 'bad', '0.0.0.0')
   pod('shop', 'new')
   remove('shop', 'old')
@@ -170,7 +174,7 @@ test('a service without pods stays with the namespace that has its Service', lim
   assert.deepEqual([namespacesOf('web'), namespacesOf('job')], [['shop'], []])
 })
 
-test('what servers have lost is there again after a while', limit, async (context) => {
+test('registrations that the servers lost are restored by the next resync', limit, async (context) => {
   const { pod, client, clock, expect } = await cluster(context)
   pod('shop', 'web')
   await expect('web-web web shop')
@@ -211,7 +215,7 @@ test(
     await expect('worker-worker worker shop')
     await expectEvent('outside', 'spy', /^Warning .*namespace "outside" is excluded from the mesh/)
     for (const index of reserved.keys()) await expectEvent('shop', `bad-${index}`, /^Warning .* reserved for /)
-    // The Service in the denied namespace does not make the pod a mere caller.
+    // The Service in the denied namespace does not make the pod client-only.
     const [worker] = await client.get(healthOf('worker'))
     assert.deepEqual(
       worker?.Checks?.map(({ Status }) => Status),

@@ -1,5 +1,5 @@
 /**
- * Questions that are none: whoever reaches the node can ask them.
+ * Tests the redirector with invalid and excessive requests, which any client that reaches the node can send.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -10,7 +10,7 @@ import { silentLogger } from '#base'
 import { eventually } from '../../../test/support/eventually.ts'
 import { type RedirectorDependencies, runRedirector } from './redirector.ts'
 
-/** A redirector, and what asks it. */
+/** Starts a redirector and returns a function that sends it a request. */
 async function redirector(context: TestContext, get: RedirectorDependencies['api']['get'] = async () => undefined) {
   const free = createServer().listen(0, '127.0.0.1')
   await once(free, 'listening')
@@ -32,12 +32,14 @@ async function redirector(context: TestContext, get: RedirectorDependencies['api
   return ask
 }
 
-test('a question for what is no URL is answered as well', { timeout: 10_000 }, async (context) => {
+test('a request with an invalid URL gets a response', { timeout: 10_000 }, async (context) => {
   const ask = await redirector(context)
   assert.equal(await ask('GET', '//'), 404)
 })
 
-test('a pod that asks again and again keeps no other from beginning', { timeout: 10_000 }, async (context) => {
+test('a pod that floods the redirector does not block other pods from starting', {
+  timeout: 10_000,
+}, async (context) => {
   const slow = Promise.withResolvers<undefined>()
   const ask = await redirector(context, (_, name) => (name === 'slow' ? slow.promise : Promise.resolve(undefined)))
   const many = Array.from({ length: 100 }, () => ask('POST', '/redirect?pod=default/slow'))
