@@ -6,25 +6,26 @@ import { errorTable } from '#base'
 export const codecError = errorTable({
   MSGPACK_TRUNCATED: {
     status: 400,
-    message: ({ offset }: { offset: number }) => `Decode msgpack: value ends early at byte ${offset}`,
+    message: ({ offset }: { offset: number }) => `Failed to decode msgpack: value ends early at byte ${offset}`,
   },
   MSGPACK_TYPE: {
     status: 400,
     message: ({ wanted, got, offset }: { wanted: string; got: string; offset: number }) =>
-      `Decode msgpack: expected ${wanted} at byte ${offset}: found 0x${got}`,
+      `Failed to decode msgpack: expected ${wanted} at byte ${offset}: found 0x${got}`,
   },
   MSGPACK_LIMIT: {
     status: 400,
     message: ({ what, limit, offset }: { what: string; limit: number; offset: number }) =>
-      `Decode msgpack: ${what} at byte ${offset} is above the limit of ${limit}`,
+      `Failed to decode msgpack: ${what} at byte ${offset} is above the limit of ${limit}`,
   },
   PROTOBUF_TRUNCATED: {
     status: 400,
-    message: ({ offset }: { offset: number }) => `Decode protobuf: message ends early at byte ${offset}`,
+    message: ({ offset }: { offset: number }) => `Failed to decode protobuf: message ends early at byte ${offset}`,
   },
   PROTOBUF_INVALID: {
     status: 400,
-    message: ({ what, offset }: { what: string; offset: number }) => `Decode protobuf: ${what} before byte ${offset}`,
+    message: ({ what, offset }: { what: string; offset: number }) =>
+      `Failed to decode protobuf: ${what} before byte ${offset}`,
   },
   JSON_TYPE: {
     status: 400,
@@ -37,6 +38,6 @@ export const codecError = errorTable({
   },
   TIME_TEXT: {
     status: 400,
-    message: ({ text }: { text: string }) => `Encode time "${text}": not an RFC 3339 time`,
+    message: ({ text }: { text: string }) => `Failed to encode time "${text}": not an RFC 3339 time`,
   },
 })

@@ -6,11 +6,11 @@ import { errorTable } from '#base'
 export const gossipError = errorTable({
   GOSSIP_PACKET: {
     status: 400,
-    message: ({ reason }: { reason: string }) => `Read gossip packet: ${reason}`,
+    message: ({ reason }: { reason: string }) => `Failed to read gossip packet: ${reason}`,
   },
   GOSSIP_STREAM: {
     status: 400,
-    message: ({ reason }: { reason: string }) => `Read gossip stream: ${reason}`,
+    message: ({ reason }: { reason: string }) => `Failed to read gossip stream: ${reason}`,
   },
   GOSSIP_UNDECRYPTABLE: {
     status: 400,

@@ -366,4 +366,4 @@ test('we answer hand-made streams with the very bytes of the real agent', () => 
   }
 })
 
-const reasonOf = (error: Error) => error.message.replace(/^Read gossip stream: /, '')
+const reasonOf = (error: Error) => error.message.replace(/^Failed to read gossip stream: /, '')

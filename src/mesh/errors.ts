@@ -27,7 +27,7 @@ export const meshError = errorTable({
   CHAIN_TOO_LARGE: {
     status: 500,
     message: ({ service, what, limit }: { service: string; what: string; limit: number }) =>
-      `Compile discovery chain "${service}": more than ${limit} ${what}`,
+      `Failed to compile discovery chain "${service}": more than ${limit} ${what}`,
     hint: () => 'reduce the number of nested splitters',
   },
   INTENTION_INVALID: {
@@ -37,13 +37,14 @@ export const meshError = errorTable({
   INTENTION_NOT_FOUND: { status: 404, message: () => 'Intention not found' },
   RULESET_INCOMPLETE: {
     status: 500,
-    message: ({ proxy, what }: { proxy: string; what: string }) => `Build config for proxy "${proxy}": ${what}`,
+    message: ({ proxy, what }: { proxy: string; what: string }) =>
+      `Failed to build config for proxy "${proxy}": ${what}`,
     hint: () => 'check the registration: hanse catalog services -tags, /v1/agent/service/<id>',
   },
   UNKNOWN_PROXY: {
     status: 404,
     message: ({ id, node }: { id: string; node: string }) =>
-      `Configure proxy "${id}": node "${node}" has no such service`,
+      `Cannot configure proxy "${id}": node "${node}" has no such service`,
     hint: () => 'register the proxy as the Connect.SidecarService of a service, or as a service of Kind connect-proxy',
   },
 })

@@ -17,12 +17,13 @@ export const proxyError = errorTable({
   },
   SERVER_WITHOUT_PROXIES: {
     status: 404,
-    message: (_: Record<never, never>) => 'Start proxy: the server does not support the built-in proxies of Hanse',
+    message: (_: Record<never, never>) =>
+      'Cannot start the proxy: the server does not support the built-in proxies of Hanse',
     hint: () => 'point -http-addr at a Hanse server; in a Consul datacenter run `consul connect envoy`',
   },
   SIDECAR_NOT_READY: {
     status: 500,
-    message: (_: Record<never, never>) => 'Forward connection: the sidecar has no configuration yet',
+    message: (_: Record<never, never>) => 'Cannot forward connection: the sidecar has no configuration yet',
   },
   SIDECAR_NOT_IN_FORCE: {
     status: 500,
@@ -37,12 +38,12 @@ export const proxyError = errorTable({
   SIDECAR_NO_ENDPOINT: {
     status: 502,
     message: ({ upstream, reason }: { upstream: string; reason: string }) =>
-      `Connect to upstream "${upstream}": ${reason}`,
+      `Failed to connect to upstream "${upstream}": ${reason}`,
     hint: () => 'check which instances are healthy: hanse catalog nodes -service NAME -datacenter DC',
   },
   SIDECAR_WRONG_IDENTITY: {
     status: 502,
     message: ({ address, identity, wanted }: { address: string; identity: string; wanted: readonly string[] }) =>
-      `Connect to "${address}": its certificate is for "${identity}": expected ${wanted.join(' or ')}`,
+      `Failed to connect to "${address}": its certificate is for "${identity}": expected ${wanted.join(' or ')}`,
   },
 })

@@ -6,13 +6,14 @@ import { errorTable } from '#base'
 export const xdsError = errorTable({
   XDS_MESSAGE_INVALID: {
     status: 400,
-    message: ({ name, problem }: { name: string; problem: string }) => `Encode Envoy message "${name}": ${problem}`,
+    message: ({ name, problem }: { name: string; problem: string }) =>
+      `Failed to encode Envoy message "${name}": ${problem}`,
     hint: () => "check the fields against Envoy's documentation for this message",
   },
   BOOTSTRAP_SETTING: {
     status: 400,
     message: ({ key, problem }: { key: string; problem: string }) =>
-      `Apply Envoy bootstrap setting "${key}": ${problem}`,
+      `Invalid Envoy bootstrap setting "${key}": ${problem}`,
     hint: () => 'correct it in the `Config` of the proxy or of the proxy-defaults config entry',
   },
 })

@@ -27,7 +27,7 @@ for (const { what, words, answers } of [
     assert.equal(status, 1)
     assert.match(
       stderr,
-      /^Start proxy: the server does not support the built-in proxies of Hanse\nhint: .*connect envoy/,
+      /^Cannot start the proxy: the server does not support the built-in proxies of Hanse\nhint: .*connect envoy/,
     )
     assert.deepEqual(
       asked.map(({ line }) => line),

@@ -206,7 +206,7 @@ test('what cannot be subscribed to is refused with a status and a reason', async
   const call = { ...CALL, path: '/a.B/C', signal: AbortSignal.abort() }
   await assert.rejects(serveSubscription(dc.endpoints, call).next(), { status: 12, message: 'unknown method /a.B/C' })
   const damaged = serveSubscription(dc.endpoints, { ...call, path: SUBSCRIBE_PATH, message: Buffer.from([8]) })
-  await assert.rejects(damaged.next(), { status: 3, message: /^Decode protobuf: message ends early/ })
+  await assert.rejects(damaged.next(), { status: 3, message: /^Failed to decode protobuf: message ends early/ })
   assert.deepEqual(
     dc.sent.map(({ datacenter: to }) => to),
     ['dc9'],

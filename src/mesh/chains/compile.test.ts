@@ -122,7 +122,7 @@ function doubling(count: number): EntrySet {
 test('compileChain() rejects exponentially growing splitters, and reports the chain and the limit', () => {
   assert.throws(() => compileChain(doubling(40), { service: 's0', datacenter: 'dc1', trustDomain: 't' }), {
     code: 'CHAIN_TOO_LARGE',
-    message: /^Compile discovery chain "s0": more than 1024 splits in one splitter$/,
+    message: /^Failed to compile discovery chain "s0": more than 1024 splits in one splitter$/,
   })
 })
 

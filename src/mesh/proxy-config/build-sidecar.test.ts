@@ -319,7 +319,7 @@ test('upstream limits accept the key spellings of both config entries and regist
 
 test('buildSidecarConfig() rejects a service that is not a sidecar', () => {
   assert.throws(() => rulesetOf(NodeService.of({ ...FRONT, Kind: 'mesh-gateway' })), {
-    message: 'Build config for proxy "front-sidecar-proxy": kind "mesh-gateway" is not connect-proxy',
+    message: 'Failed to build config for proxy "front-sidecar-proxy": kind "mesh-gateway" is not connect-proxy',
   })
   const incomplete = NodeService.of({ ...FRONT, Proxy: ConnectProxyConfig.of() })
   assert.throws(() => rulesetOf(incomplete, { defaults: ServiceConfigResponse.of() }), { code: 'RULESET_INCOMPLETE' })
