@@ -1,11 +1,11 @@
 /**
- * Kubernetes objects of the login tests: service accounts, and what they may do in the cluster.
+ * Kubernetes objects for the login tests: ServiceAccounts and their RBAC rules.
  */
 
-/** The annotation that says which service an account stands for. */
+/** The annotation that sets a ServiceAccount's service name. */
 export const SERVICE_NAME = 'consul.hashicorp.com/service-name'
 
-/** Rights of which the account of an auth method needs both. */
+/** The two RBAC rules that an auth method's ServiceAccount needs. */
 export const REVIEWS = { apiGroups: ['authentication.k8s.io'], resources: ['tokenreviews'], verbs: ['create'] }
 export const READS_ACCOUNTS = { apiGroups: [''], resources: ['serviceaccounts'], verbs: ['get'] }
 
@@ -19,7 +19,7 @@ export function account(where: string, name: string, annotations: Readonly<Recor
   return { apiVersion: 'v1', kind: 'ServiceAccount', metadata: { namespace: where, name, annotations } }
 }
 
-/** A service account in namespace "hanse" that may do what `rules` say in the whole cluster. */
+/** A ServiceAccount in the namespace "hanse" that is granted `rules` cluster-wide. */
 export function trusted(name: string, ...rules: readonly object[]): readonly object[] {
   return [
     account('hanse', name),
@@ -34,7 +34,10 @@ export function trusted(name: string, ...rules: readonly object[]): readonly obj
   ]
 }
 
-/** A secret that Kubernetes fills with a JWT of the account of the same name, good until that is gone. */
+/**
+ * A Secret that Kubernetes fills with a JWT for the ServiceAccount of the same name. The JWT is valid until the account
+ * is deleted.
+ */
 export function tokenSecret(where: string, name: string): object {
   const annotations = { 'kubernetes.io/service-account.name': name }
   const metadata = { namespace: where, name, annotations }

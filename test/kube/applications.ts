@@ -1,5 +1,5 @@
 /**
- * Programs in clusters that answer calls with their name, and the config entries that are written for them.
+ * Deploys test applications that respond with their own name, and applies config entries for them.
  */
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
@@ -7,7 +7,7 @@ import { APPLICATION, type Clusters, IMAGE } from './clusters.ts'
 
 const LOAD = readFileSync(fileURLToPath(new URL('./mesh-load.ts', import.meta.url)), 'utf8')
 
-/** Answers with a text, and ends in peace when it is told to. */
+/** An HTTP server that responds with a fixed text, and shuts down gracefully on SIGTERM. */
 const server = (text: string) =>
   `const s = require('http').createServer((_, r) => r.end('${text}')).listen(8080); process.on('SIGTERM', () => s.close())`
 
@@ -18,7 +18,7 @@ export interface ApplicationOptions {
   readonly isInMesh?: boolean
   readonly annotations?: Readonly<Record<string, string>>
   readonly replicas?: number
-  /** JavaScript that listens at port 8080; by default it answers requests. */
+  /** JavaScript that listens on port 8080. Defaults to an HTTP server. */
   readonly program?: string
   /** Whether `program` gets an HTTP readiness probe at `/`. The default program always has one. */
   readonly hasProbe?: boolean
@@ -26,7 +26,10 @@ export interface ApplicationOptions {
   readonly version?: string
 }
 
-/** Makes a Deployment with the Service and ServiceAccount of its name. It answers "NAME in CONTEXT" at port 80 of the Service. */
+/**
+ * Creates a Deployment, Service and ServiceAccount with this name. By default it responds with "NAME in CONTEXT" on
+ * Service port 80.
+ */
 export function deploy(
   clusters: Clusters,
   context: string,
@@ -63,7 +66,7 @@ export function deploy(
   clusters.sh(`kubectl --context ${context} apply --filename ${name}.json`)
 }
 
-/** Writes a config entry as a resource of the primary, and waits until it is there. */
+/** Applies a custom resource in the primary, and waits until it is synced. */
 export async function configure(clusters: Clusters, kind: string, name: string, spec: object): Promise<void> {
   const apiVersion = 'consul.hashicorp.com/v1alpha1'
   clusters.write('entry.json', { apiVersion, kind, metadata: { name }, spec })
@@ -72,7 +75,7 @@ export async function configure(clusters: Clusters, kind: string, name: string, 
   await clusters.until(`${kind} ${name} is synced`, row, (text) => / True /.test(text))
 }
 
-/** What calls end with that a pod of `from` makes in dc1 while a command runs, and how many with each. */
+/** Sends requests from the `from` pod in dc1 while a command runs, and counts each distinct result. */
 export function endsOfCalls(
   clusters: Clusters,
   from: string,

@@ -1,6 +1,6 @@
 /**
- * What happens to a datacenter in Kubernetes after it was installed: it is upgraded to a federation, pods go, addresses change,
- * somebody deletes what the controller made. Each is healed by itself.
+ * Tests that an installed datacenter recovers from changes: an upgrade to federation, deleted pods, new gateway
+ * addresses and deleted Secrets.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -11,10 +11,12 @@ import { Page } from '../support/pages.ts'
 import { Clusters } from './clusters.ts'
 import { federated, Installation, primaryValues, SECRET, secondaryValues } from './installation.ts'
 
-/** How long the primary stays cut off with HANSE_LONG=1; else until the secondary has said so. */
+/**
+ * How long the primary stays partitioned with HANSE_LONG=1. Otherwise the partition ends once the secondary reports it.
+ */
 const PRIMARY_AWAY_MS = 180_000
 
-/** The built-in gateways tell of their traffic; those of the other datacenter are Envoys. */
+/** The primary uses built-in gateways, which report their traffic. The secondary uses Envoy. */
 const primary = () => primaryValues({ meshGateway: { proxy: 'BuiltIn' } })
 
 let clusters: Clusters
@@ -28,7 +30,7 @@ before(() => {
 })
 after(() => clusters?.end())
 
-test('a datacenter without TLS, access control and federation becomes a primary by one upgrade, and keeps its data', async () => {
+test('one upgrade turns a datacenter without TLS, ACLs or federation into a primary, and keeps its data', async () => {
   const said = dc1.apply({
     global: { name: 'consul', metrics: { enableGatewayMetrics: true } },
     server: { replicas: 1 },
@@ -41,7 +43,7 @@ test('a datacenter without TLS, access control and federation becomes a primary 
   clusters.write('dc1.json', primary())
   assert.match(
     clusters.sh('hanse k8s preflight -context dc1 -f dc1.json'),
-    /^ok +upgrade: the only server restarts, .* seconds; .*HTTPS to port 8501; .*needs a token$/m,
+    /^ok +upgrade: the only server restarts, .* seconds; .*HTTPS on port 8501; .*requires an ACL token$/m,
   )
   dc1.apply(primary())
   await clusters.until('the federation secret is there', dc1.kubectl(`get secret ${SECRET}`))
@@ -49,13 +51,13 @@ test('a datacenter without TLS, access control and federation becomes a primary 
   assert.equal(await clusters.until('the data is there', dc1.consulAsManager('kv get kept')), 'before\n')
 })
 
-test('a secondary joins with nothing but the federation secret, after a preflight that finds nothing wrong', async (t) => {
+test('a secondary passes preflight and joins with only the federation secret', async (t) => {
   const values = secondaryValues('dc2', dc2.apiUrl)
   clusters.write('dc2.json', values)
   clusters.sh('kubectl --context dc2 create namespace consul')
   assert.throws(
     () => clusters.sh('hanse k8s preflight -context dc2 -f dc2.json'),
-    /there is no Secret "consul-federation"/,
+    /Secret "consul-federation" not found/,
   )
   await dc1.giveSecretTo(dc2)
   assert.doesNotMatch(clusters.sh('hanse k8s preflight -context dc2 -f dc2.json'), /PROBLEM/)
@@ -66,7 +68,7 @@ test('a secondary joins with nothing but the federation secret, after a prefligh
   await clusters.until('gateways, which may not register themselves, tell of their traffic', status, hasTraffic)
 })
 
-test('a custom resource of a secondary is a config entry in the primary, and a bad one is refused with its field', async () => {
+test('a custom resource in a secondary is synced to the primary, and an invalid resource is rejected with the field name', async () => {
   const apply = (kind: string, spec: object) => {
     const object = { apiVersion: 'consul.hashicorp.com/v1alpha1', kind, metadata: { name: 'api' }, spec }
     clusters.write('api.json', object)
@@ -89,7 +91,7 @@ test('a custom resource of a secondary is a config entry in the primary, and a b
   assert.throws(() => clusters.sh(dc1.consul('config read -kind service-defaults -name api')))
 })
 
-test('pods that go, gateways with another address and Secrets that somebody deletes are healed', async (t) => {
+test('the federation recovers from deleted pods, a changed gateway address and deleted Secrets', async (t) => {
   clusters.sh(dc2.kubectl('delete pod --selector component=server'))
   await federated(clusters, [dc1, dc2], t, 'all servers of dc2 deleted')
   clusters.sh(dc1.kubectl('delete pod --selector component=mesh-gateway --grace-period=1'))
@@ -107,11 +109,11 @@ test('pods that go, gateways with another address and Secrets that somebody dele
   await clusters.until('nothing is wrong', 'hanse k8s status -context dc1')
 })
 
-/** What `hanse k8s status` prints; it ends with 1 when something is wrong. */
+/** The `hanse k8s status` command, ignoring the exit status 1 that it returns for problems. */
 const status = (context: string) => `hanse k8s status -context ${context} || true`
 const isGood = (text: string) => !text.includes('PROBLEM')
 
-test('without its primary a secondary restarts its gateway, goes on reading, and says what it cannot reach since when', async (t) => {
+test('during a primary outage, a secondary restarts its gateway, serves reads, and reports when the outage began', async (t) => {
   const cutOffMs = LONG ? PRIMARY_AWAY_MS : 0
   const link = clusters.linkOf('dc1')
   clusters.sh(`ip link set ${link} down`)
@@ -131,7 +133,7 @@ test('without its primary a secondary restarts its gateway, goes on reading, and
   await federated(clusters, [dc1, dc2], t, 'the primary can be reached')
 })
 
-test('an API server that the primary cannot ask who logs in is named on both sides, until it is the right one', async () => {
+test('both datacenters report a wrong k8sAuthMethodHost until it is corrected', async () => {
   dc2.apply(secondaryValues('dc2', dc1.apiUrl))
   for (const context of ['dc1', 'dc2']) {
     await clusters.until('logins are named', status(context), (text) => /^PROBLEM .*logins/m.test(text))
@@ -140,14 +142,14 @@ test('an API server that the primary cannot ask who logs in is named on both sid
   for (const context of ['dc1', 'dc2']) await clusters.until('nothing is wrong', status(context), isGood)
 })
 
-test('what changes while no controller runs is made right once one does', async () => {
+test('changes made while no controller is running are reconciled when it starts', async () => {
   const controller = 'deployment/consul-controller'
   const replicas = clusters.sh(dc1.kubectl(`get ${controller} --output jsonpath='{.spec.replicas}'`))
   clusters.sh(dc1.kubectl(`scale ${controller} --replicas=0`))
   clusters.sh(dc1.kubectl('wait --for=delete pod --selector component=controller --timeout=100s'))
   clusters.sh(dc1.kubectl('delete secret consul-server-cert'))
   clusters.sh(dc1.kubectl(`patch service consul-mesh-gateway --patch '{"spec":{"type":"LoadBalancer"}}'`))
-  await clusters.until('it is said', status('dc1'), (text) => /^PROBLEM .*controller: none works/m.test(text))
+  await clusters.until('it is said', status('dc1'), (text) => /^PROBLEM .*controller: no active leader/m.test(text))
   clusters.sh(dc1.kubectl(`scale ${controller} --replicas=${replicas}`))
   await clusters.until('the certificate is back', dc1.kubectl('get secret consul-server-cert'))
   const ip = clusters.sh(
@@ -158,7 +160,7 @@ test('what changes while no controller runs is made right once one does', async 
   await clusters.until('nothing is wrong', status('dc1'), isGood)
 })
 
-test('a primary that has lost its data is set up again, and followed by the commands of the page on backups', async (t) => {
+test('a primary that lost its data is bootstrapped again, and the secondary follows it with the documented commands', async (t) => {
   clusters.sh(dc1.kubectl('scale statefulset consul-server --replicas=0'))
   clusters.sh(dc1.kubectl('wait --for=delete pod --selector component=server --timeout=100s'))
   clusters.sh(dc1.kubectl('delete persistentvolumeclaim data-consul-consul-server-0'))

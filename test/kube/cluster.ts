@@ -1,8 +1,9 @@
 /**
- * A real Kubernetes cluster for the tests of one file: its API server, controllers and one node, made and removed by the
- * harness in `KUBE_HARNESS` (`scripts/suite.mjs` says where it is and installs it).
+ * A real single-node Kubernetes cluster for one test file. The harness in `KUBE_HARNESS`, which `scripts/suite.mjs`
+ * installs, creates and removes it.
  *
- * Its name carries our process id, so that several runs share a machine, and what a killed run left is found and removed.
+ * The cluster's name contains the process ID, so that several runs can share a machine, and the clusters of killed runs
+ * can be cleaned up.
  */
 import { spawnSync } from 'node:child_process'
 import { createPrivateKey, type KeyObject } from 'node:crypto'
@@ -10,10 +11,10 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 
 const NAME = /^hanse-(\d+)$/
-/** Far more than a cluster takes on a busy machine. */
+/** Generous, because clusters start slowly on a busy machine. */
 const UP_TIMEOUT_MS = 300_000
 const COMMAND_TIMEOUT_MS = 60_000
-/** How long a token is good that nobody waits for; Kubernetes makes none for less than ten minutes. */
+/** The lifetime of tokens that should not expire during a test. Kubernetes enforces a minimum of ten minutes. */
 const TOKEN_LIFE = '1h'
 
 function run(program: string, args: readonly string[], options: { input?: string; timeout?: number } = {}): string {
@@ -52,7 +53,7 @@ export class Cluster {
 
   static up(): Cluster {
     const name = `hanse-${process.pid}`
-    // What it prints is for a shell: KUBECONFIG, and PATH with the folder of kubectl first.
+    // The harness prints shell exports: KUBECONFIG, and a PATH that starts with kubectl's directory.
     const script = 'set -e; exports=$("$0" "$1"); eval "$exports"; command -v kubectl; echo "$KUBECONFIG"'
     try {
       const printed = run('bash', ['-c', script, harness('up'), name], { timeout: UP_TIMEOUT_MS })
@@ -65,7 +66,7 @@ export class Cluster {
     }
   }
 
-  /** Ends it, with all that it was; again is nothing. */
+  /** Removes the cluster and its data. Idempotent. */
   down(): void {
     run(harness('down'), [this.#name])
   }
@@ -75,24 +76,24 @@ export class Cluster {
     return run(this.#kubectl, [...args, ...own], input === undefined ? {} : { input })
   }
 
-  /** Creates objects, or changes them. */
+  /** Creates or updates objects. */
   apply(...items: readonly object[]): void {
     this.kubectl(['apply', '-f', '-'], JSON.stringify({ apiVersion: 'v1', kind: 'List', items }))
   }
 
-  /** The JWT of a service account, as a pod is given one. */
+  /** Issues a ServiceAccount JWT like the one mounted into a pod. */
   token(namespace: string, account: string, ...more: readonly string[]): string {
     return this.kubectl(['create', 'token', account, '-n', namespace, `--duration=${TOKEN_LIFE}`, ...more]).trim()
   }
 
-  /** The key that its API server signs and checks the tokens of service accounts with. */
+  /** The key that the API server uses to sign and verify ServiceAccount tokens. */
   serviceAccountKey(): KeyObject {
     const path = join(dirname(this.#kubeconfig), this.#name, 'pki', 'sa.key')
     return createPrivateKey(readFileSync(path))
   }
 }
 
-/** Clusters of test runs that are no more. */
+/** Removes the clusters of test runs whose process has exited. */
 function removeForgotten(folder: string): void {
   for (const name of readdirSync(folder)) {
     const pid = NAME.exec(name)?.[1]

@@ -1,6 +1,6 @@
 /**
- * Two real clusters or more, called `dc1`, `dc2`, … whatever their contexts are, with nothing of us in them, and a shell as a
- * user has it. `scripts/kube-clusters.mjs` makes them; all files of the suite share them.
+ * Gives a test file two or more clean clusters, with contexts renamed to `dc1`, `dc2`, …, and a shell to run user
+ * commands in. `scripts/kube-clusters.mjs` creates the clusters, which all files in the suite share.
  */
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -14,23 +14,23 @@ import { eventually } from '../support/eventually.ts'
 export const IMAGE = `hanse:${HANSE_VERSION}`
 
 const CHECKOUT = fileURLToPath(new URL('../../', import.meta.url))
-/** Far more than anything here takes on a busy machine. */
+/** Generous, because commands are slow on a busy machine. */
 const COMMAND_MS = 600_000
 const WAIT_MS = 240_000
-/** Kubernetes' own namespaces, which stay. */
+/** System namespaces, which cleanup does not delete. */
 const SYSTEM_NAMESPACE = '/(default|kube-.*|local-path-storage)$'
 
-/** Marks programs of tests. The next file takes them out of the clusters, whose datacenters are other ones then. */
+/** Labels test applications, so that the next test file can delete them before it installs new datacenters. */
 export const APPLICATION = 'hanse/test-application'
 
-/** What takes everything of ours out of one cluster. */
+/** A shell script that removes all releases, test applications and test namespaces from one cluster. */
 const cleaning = (name: string): string => `
   set -e
   kubectl --context ${name} delete deployments,services,serviceaccounts --selector ${APPLICATION}
   namespaces=$(kubectl --context ${name} get namespaces --output name)
   made=$(grep -vE '${SYSTEM_NAMESPACE}' <<< "$namespaces" | cut -d / -f 2)
   for namespace in $made; do
-    # Nobody waits for connections that end in peace.
+    # Skip connection draining.
     kubectl --context ${name} --namespace $namespace delete deployments,statefulsets --all
     kubectl --context ${name} --namespace $namespace delete pods --all --grace-period=1
   done
@@ -41,7 +41,7 @@ const cleaning = (name: string): string => `
   [ -z "$made" ] || kubectl --context ${name} delete namespace $made`
 
 export class Clusters {
-  /** Where a user works: files are written here, and the chart is at ./charts/hanse. */
+  /** The working directory for commands. Files are written here, and the chart is at ./charts/hanse. */
   readonly folder: string = mkdtempSync(join(tmpdir(), 'hanse-kube-'))
   /** `dc1`, `dc2`, … */
   readonly names: readonly string[]
@@ -57,17 +57,17 @@ export class Clusters {
     this.clean(this.names)
   }
 
-  /** The page that is beside the harness. */
+  /** The path of the reference guide, which is stored next to the harness. */
   get page(): string {
     return resolve(process.env.KUBE_HARNESS ?? '', '../reference/page/page.md')
   }
 
-  /** What a command of the shell prints. @throws with what it says when it fails */
+  /** Runs a shell command and returns its stdout. @throws with the command's output if it fails */
   sh(command: string): string {
     return this.#run(command, this.#env)
   }
 
-  /** The same until it succeeds and `isGood` takes what it prints. */
+  /** Repeats a command until it succeeds and `isGood` accepts its output. */
   async until(what: string, command: string, isGood: (output: string) => boolean = () => true): Promise<string> {
     let output = ''
     await eventually(
@@ -81,19 +81,19 @@ export class Clusters {
     return output
   }
 
-  /** Writes a file for commands to read, as JSON unless it is text. */
+  /** Writes a file to the working directory. Objects are written as JSON. */
   write(name: string, content: string | object): void {
     const text = typeof content === 'string' ? content : JSON.stringify(content)
     writeFileSync(join(this.folder, name), text, { mode: 0o600 })
   }
 
-  /** Takes every release out of clusters with all that it left, and all namespaces that tests made; of all at the same time. */
+  /** Removes all releases, their data and the test namespaces from these clusters, in parallel. */
   clean(names: readonly string[]): void {
     const begun = names.map((name) => `(${cleaning(name)}) & begun="$begun $!"`)
     this.sh(`${begun.join('\n')}\nfor one in $begun; do wait $one || exit 1; done`)
   }
 
-  /** The network interface of this machine that leads to a cluster of the harness: the cluster is cut off while it is down. */
+  /** The host's network interface to a harness cluster. Taking it down partitions the cluster. */
   linkOf(name: string): string {
     const url = this.sh(
       `kubectl config view --context ${name} --minify --output jsonpath='{.clusters[0].cluster.server}'`,
@@ -103,12 +103,12 @@ export class Clusters {
     return `kh${number}`
   }
 
-  /** Removes what the commands had; the clusters stay for the next file. */
+  /** Removes the working directory. The clusters stay up for the next file. */
   end(): void {
     rmSync(this.folder, { recursive: true, force: true })
   }
 
-  /** A file with these clusters' contexts alone, under the names that tests use. */
+  /** Writes a kubeconfig that contains only these contexts, renamed to `dc1`, `dc2`, …. */
   #kubeconfig(contexts: readonly string[]): string {
     const files = contexts.map((context, at) => {
       const text = this.#run(`kubectl config view --raw --flatten --minify --context '${context}'`, process.env)

@@ -1,5 +1,5 @@
 /**
- * The block that `hanse k8s dns` writes, in a real CoreDNS on loopback. It needs no cluster.
+ * Runs the Corefile block that `hanse k8s dns` writes in a real CoreDNS on loopback. Needs no cluster.
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
@@ -38,7 +38,7 @@ test('CoreDNS serves an expired answer only while the servers are down', async (
   for (const name of names) await eventually(`${name} is cached`, async () => (await resolve(name)) === '10.1.0.1')
 
   await register('10.1.0.2')
-  // It was cached last, so the others have expired when it has.
+  // This name was cached last, so once it has expired, the others have too.
   await eventually('the cache has expired', async () => (await resolve('polled')) === '10.1.0.2')
   assert.equal(await resolve('idle'), '10.1.0.2')
   await server.agent.shutdown()

@@ -77,7 +77,7 @@ test('the image has the tag that the chart installs', () => {
 test('two clusters are federated by one command, which resumes after an interruption', async (t) => {
   const federate = command('hanse k8s federate')
   const steps = (output: string) => output.match(/^\d\./gm)?.length
-  // Ends it while helm installs the secondary.
+  // Interrupts the command while Helm installs the secondary.
   const broken = `exec 3< <(exec ${federate}); pid=$!
     while read -ru 3 line; do case $line in 5.*) kill $pid;; esac; done; wait $pid`
   await timed(t, 'hanse k8s federate, broken off at the secondary', () =>
@@ -128,10 +128,10 @@ test('a release is uninstalled, with or without its data', async (t) => {
   const remains = clusters.sh(
     'kubectl get secrets,persistentvolumeclaims,pods,services --context dc2 --namespace consul --output name',
   )
-  // The user has put it there.
+  // The federation secret was applied from outside the release, so it is kept.
   assert.equal(remains, 'secret/consul-federation\n')
   clusters.sh('kubectl delete namespace consul --context dc2')
-  // The primary goes on below with what is left.
+  // Keep the primary's data for the next test.
   clusters.sh(uninstall.replace('dc2', 'dc1'))
 })
 
@@ -203,7 +203,7 @@ test('ingress and terminating gateways carry traffic into and out of the mesh', 
   const outside = 'outside.default.svc.cluster.local'
   write('legacy.yaml', /^kind: TerminatingGateway$/m, (text) => text.replace('legacy.example.com', outside))
   deploy(clusters, 'dc1', 'outside', { isInMesh: false })
-  // What was written for the first example.
+  // Reuses the quick start's files.
   clusters.sh('kubectl apply --context dc2 --filename api.yaml')
   clusters.sh('kubectl apply --context dc1 --filename frontend.yaml')
   await timed(t, 'gateways are added, and answer', async () => {

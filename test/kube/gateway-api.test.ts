@@ -1,5 +1,5 @@
 /**
- * Gateways of the Kubernetes Gateway API in a real cluster: they run, lead requests as routes say, and go with their objects.
+ * Tests Gateway API support in a real cluster: Gateways are deployed, route requests, and are cleaned up when deleted.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -22,7 +22,7 @@ before(() => {
 })
 after(() => {
   if (clusters === undefined) return
-  // Helm cannot take a release away whose objects are of a kind that the cluster no longer knows.
+  // Helm cannot uninstall a release after the CRDs of its objects are gone.
   clusters.clean(['dc1'])
   removeGatewayApi(clusters, 'dc1')
   clusters.end()
@@ -39,15 +39,15 @@ const httpRoute = (name: string, rule: object) => ({
   spec: { parentRefs: [{ name: 'shop', namespace: dc1.namespace }], rules: [rule] },
 })
 
-/** Asks the gateway from a pod that is not in the mesh. */
+/** Calls the gateway from a pod outside the mesh. */
 const call = (path: string) =>
   `kubectl --context dc1 exec deployment/outside --container main -- node -e "require('https').get('https://consul-shop.consul.svc${path}', { rejectUnauthorized: false }, (r) => { console.log(r.statusCode); r.pipe(process.stdout) })"`
 
-test('a cluster that does not know the Gateway API is told so before anything is changed', () => {
+test('the chart rejects enabling API gateways without the Gateway API CRDs', () => {
   assert.throws(() => dc1.apply(ON), /connectInject\.apiGateway\.enabled requires the Kubernetes Gateway API/)
 })
 
-test('a Gateway shows the certificate of its Secret and leads requests as its routes say', async () => {
+test('a Gateway serves the certificate from its Secret, and routes requests by its HTTPRoutes', async () => {
   installGatewayApi(clusters, 'dc1')
   dc1.apply(ON)
   deploy(clusters, 'dc1', 'web')
@@ -77,13 +77,13 @@ test('a Gateway shows the certificate of its Secret and leads requests as its ro
   assert.match(clusters.sh(call('/website')), /^404\n/)
 })
 
-test('hanse k8s status names a route that is not served, with the reason', () => {
+test('hanse k8s status reports a route that is not served, with the reason', () => {
   const status = clusters.sh('hanse k8s status -context dc1 || true')
-  assert.match(status, /^ok +Gateway consul\/shop: takes calls at [\d.]+$/m)
+  assert.match(status, /^ok +Gateway consul\/shop: listening on [\d.]+$/m)
   assert.match(status, /^PROBLEM +HTTPRoute default\/moved: filter "RequestRedirect" is not supported$/m)
 })
 
-test('neither a route nor a pod of another namespace gets the service of a team', async () => {
+test("neither a route nor a pod in another namespace can take over a team's service", async () => {
   const marks = { 'consul.hashicorp.com/connect-inject-status': 'injected' }
   const metadata = { name: 'web', namespace: dc1.namespace }
   const annotations = { ...marks, 'consul.hashicorp.com/connect-service': 'web' }
@@ -102,7 +102,7 @@ test('neither a route nor a pod of another namespace gets the service of a team'
   clusters.sh(dc1.kubectl('delete pod/web httproute/web'))
 })
 
-test('what runs a Gateway goes with it, and with the switch for all of them', async () => {
+test("a Gateway's workload is deleted with the Gateway, and when API gateways are disabled", async () => {
   const left = dc1.kubectl('get deployments,services,serviceaccounts --output name')
   const isGone = (text: string) => !text.includes('consul-shop')
   const object = clusters.sh(dc1.kubectl('get gateway shop --output json'))

@@ -1,5 +1,5 @@
 /**
- * The definitions of the Kubernetes Gateway API, which users install before the chart can serve them. They come with its Go module.
+ * Installs and removes the Gateway API CRDs, which come from the Gateway API's Go module.
  */
 import { fileURLToPath } from 'node:url'
 import type { Clusters } from './clusters.ts'
@@ -7,7 +7,7 @@ import type { Clusters } from './clusters.ts'
 const MODULE = fileURLToPath(new URL('./gateway-api/', import.meta.url))
 const KINDS = ['gatewayclasses', 'gateways', 'httproutes', 'tcproutes', 'referencegrants']
 
-/** Installs them in a cluster. */
+/** Installs the CRDs in a cluster. */
 export function installGatewayApi(clusters: Clusters, context: string): void {
   const { Dir: folder }: { readonly Dir: string } = JSON.parse(
     clusters.sh(`GOTOOLCHAIN=local go -C ${MODULE} mod download -json sigs.k8s.io/gateway-api`),
@@ -22,7 +22,7 @@ export function installGatewayApi(clusters: Clusters, context: string): void {
 
 const definitions = KINDS.map((kind) => `${kind}.gateway.networking.k8s.io`)
 
-/** Removes them with all of their objects, for tests that come after. */
+/** Removes the CRDs and their objects, so that later tests start clean. */
 export function removeGatewayApi(clusters: Clusters, context: string): void {
   clusters.sh(`kubectl --context ${context} delete crd ${definitions.join(' ')} --ignore-not-found`)
 }

@@ -1,6 +1,6 @@
 /**
- * Ingress and terminating gateways of the chart: callers from outside of the mesh reach services of two clusters, and pods reach a
- * service outside of it, as far as intentions allow.
+ * Tests the chart's ingress and terminating gateways: external clients call services in two clusters, and pods call an
+ * external service, subject to intentions.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -10,7 +10,7 @@ import { Installation } from './installation.ts'
 
 const SMALL = { server: { replicas: 1 }, meshGateway: { replicas: 1 } }
 const GATEWAYS = {
-  // Below 1024 too, where only root may listen unless the chart cares for it.
+  // Includes a port below 1024, which a non-root Envoy can bind only with the chart's sysctl.
   ingressGateways: {
     ...{ enabled: true, defaults: { terminationGracePeriodSeconds: 15 } },
     gateways: [{ name: 'edge', service: { ports: [{ port: 80 }, { port: 8443 }] } }],
@@ -36,7 +36,7 @@ before(() => {
 })
 after(() => clusters?.end())
 
-/** Calls from a pod, and prints the answer. @param host - that is asked for, where it is not that of the URL */
+/** Sends a request from a pod, and prints the response. @param host - overrides the Host header */
 function call(from: string, url: string, host = new URL(url).host): string {
   const script = `require('http').get('${url}', { headers: { host: '${host}' }, timeout: 5000 }, (r) => r.pipe(process.stdout)).on('timeout', () => process.exit(1))`
   return `kubectl --context dc1 exec deployment/${from} --container main -- node -e "${script}"`
@@ -69,7 +69,7 @@ test('a caller outside of the mesh reaches services of both clusters through an 
 })
 
 test('a pod reaches a service outside of the mesh through a terminating gateway, until an intention stops it', async () => {
-  // Without it pods may call any address by themselves, past all gateways.
+  // Without this setting, pods can bypass the gateway and call any address directly.
   await configure(clusters, 'Mesh', 'mesh', { transparentProxy: { meshDestinationsOnly: true } })
   const url = `http://${OUTSIDE}`
   await clusters.until('nobody calls it directly', `! ${call('web', url)}`)
@@ -90,12 +90,12 @@ test('no call fails while the pods of an ingress gateway are replaced', () => {
   assert.deepEqual(Object.keys(ends), ['api in dc2'], JSON.stringify(ends))
 })
 
-test('the gateways are looked after by hanse k8s check, which says what they do', async () => {
+test('hanse k8s check reports the listeners and services of the gateways', async () => {
   const check = await clusters.until('all is well', 'hanse k8s check -context dc1')
-  assert.match(check, /^ok +gateway edge: takes calls at 80$/m)
-  assert.match(check, /^ok +gateway exit: leads to outside$/m)
+  assert.match(check, /^ok +gateway edge: listening on 80$/m)
+  assert.match(check, /^ok +gateway exit: routes to outside$/m)
   clusters.sh('kubectl --context dc1 delete terminatinggateway exit')
   await clusters.until('it is named', 'hanse k8s status -context dc1', (text) =>
-    /^WARNING +gateway exit: it does nothing: there is no TerminatingGateway/m.test(text),
+    /^WARNING +gateway exit: not configured: it has no TerminatingGateway/m.test(text),
   )
 })

@@ -1,6 +1,6 @@
 /**
- * Upgrades that change the servers themselves: values that kept them from ever coming up are put right, one becomes three, and what
- * would cost the data or the quorum is refused.
+ * Tests upgrades that affect the servers: scaling from one to three, fixing values that kept them from starting, and
+ * rejecting changes that would lose data or quorum.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -23,7 +23,7 @@ const allReady = () =>
     / 3\/3 /.test(row),
   )
 
-test('one server becomes three, as the chart has them without more values, and keeps its data', async () => {
+test('one server scales to the default of three, and keeps its data', async () => {
   dc1.apply({ global: GLOBAL, server: { replicas: 1 } })
   await clusters.until('the server answers', dc1.consul('kv put kept before'))
   dc1.apply({ global: GLOBAL })
@@ -31,7 +31,7 @@ test('one server becomes three, as the chart has them without more values, and k
   assert.equal(clusters.sh(dc1.consul('kv get kept')), 'before\n')
 })
 
-test('what an upgrade cannot change is refused with what to do, and everything goes on', () => {
+test('changes that an upgrade cannot make are rejected with a hint, and the datacenter keeps running', () => {
   const changed = (values: object) => () => dc1.apply({ global: GLOBAL, ...values })
   assert.throws(
     changed({ server: { replicas: 1 } }),
@@ -42,7 +42,7 @@ test('what an upgrade cannot change is refused with what to do, and everything g
   assert.equal(clusters.sh(dc1.consul('kv get kept')), 'before\n')
 })
 
-test('servers that never came up do so once the values are right', async () => {
+test('servers that never started come up once the values are fixed', async () => {
   clusters.clean(['dc1'])
   dc1.apply({ global: GLOBAL, server: { extraConfig: '{ "log_levle": "info" }' } })
   const last = dc1.kubectl('logs consul-server-0')

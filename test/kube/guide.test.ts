@@ -1,6 +1,6 @@
 /**
- * The guide that users follow, word by word: its values files and its commands as they are printed, on two real clusters, and
- * what it prints compared with what we do.
+ * Runs the values files and commands of the reference guide verbatim on two real clusters, and compares the output with
+ * the guide's.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -16,14 +16,14 @@ before(() => {
 })
 after(() => clusters?.end())
 
-/** Writes the file of the guide that has such a line. */
+/** Writes the first YAML block that matches `line`. */
 function write(name: string, line: RegExp, change: (text: string) => string = (text) => text): void {
   const text = guide.files.find((file) => line.test(file))
   assert.ok(text, `the guide has no file with ${line}`)
   clusters.write(name, change(text))
 }
 
-/** A table's columns, and its rows by them. */
+/** Parses tabular output into rows keyed by column name. */
 function table(text: string): readonly Readonly<Record<string, string>>[] {
   const [head = '', ...rows] = text.trimEnd().split('\n')
   const names = head.split(/ {2,}/)
@@ -33,11 +33,11 @@ function table(text: string): readonly Readonly<Record<string, string>>[] {
 const install = (values: string) =>
   `helm install consul ./charts/hanse --create-namespace --namespace consul --values ${values}`
 
-test('the primary of the guide is installed by its values, and has its ProxyDefaults in the catalog', async () => {
+test("the primary installs with the guide's values, and syncs its ProxyDefaults", async () => {
   clusters.sh('kubectl config use-context dc1')
   write('values.yaml', /^ {2}datacenter: dc1$/m)
   clusters.sh(install('values.yaml'))
-  // The guide's commands for config entries name no namespace: that of the context counts.
+  // The guide's commands for config entries rely on the context's default namespace.
   clusters.sh('kubectl config set-context dc1 --namespace consul')
   write('proxydefaults.yaml', /^kind: ProxyDefaults$/m)
   clusters.sh('kubectl apply --filename proxydefaults.yaml')
@@ -71,7 +71,7 @@ test('the secondary of the guide is installed with the federation secret of the 
   clusters.sh(install('config-cluster2.yaml'))
 })
 
-test('each datacenter sees all servers alive and reads the services of the other, as the guide verifies it', async () => {
+test("the guide's verification shows all servers alive, and the services of the other datacenter", async () => {
   const members = commandOf(guide, 'kubectl exec statefulset/consul-server --namespace consul -- consul members')
   const services = commandOf(guide, 'kubectl exec statefulset/consul-server --namespace consul -- consul catalog')
   const columns = members.output[0]?.split(' ') ?? []

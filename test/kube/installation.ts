@@ -1,5 +1,5 @@
 /**
- * Installations of the chart in the clusters of a test: values of a small datacenter, and what is asked of it afterwards.
+ * Test helpers for Helm releases: values for a small datacenter, and commands to install and query it.
  */
 import type { TestContext } from 'node:test'
 import { seconds } from '../support/eventually.ts'
@@ -7,12 +7,12 @@ import type { Clusters } from './clusters.ts'
 
 export const SECRET = 'consul-federation'
 const BOOTSTRAP_SECRET = 'consul-bootstrap-acl-token'
-/** One server and one gateway, which is enough for most. */
+/** One server and one gateway are enough for most tests. */
 const ONE_OF_EACH = { server: { replicas: 1 }, meshGateway: { enabled: true, replicas: 1 } }
 
 type Values = Readonly<Record<string, unknown>>
 
-/** Lays values over others, as helm does with several files. */
+/** Deep-merges values, as Helm does with several values files. */
 export function merged(under: Values, over: Values): Values {
   const result: Record<string, unknown> = { ...under }
   for (const [key, value] of Object.entries(over)) {
@@ -25,7 +25,7 @@ export function merged(under: Values, over: Values): Values {
 const isValues = (value: unknown): value is Values =>
   typeof value === 'object' && value !== null && !Array.isArray(value)
 
-/** Of a primary with TLS, access control and encrypted gossip. */
+/** Values for a primary with TLS, ACLs and gossip encryption. */
 export function primaryValues(more: Values = {}): Values {
   const global = {
     name: 'consul',
@@ -38,7 +38,10 @@ export function primaryValues(more: Values = {}): Values {
   return merged({ ...ONE_OF_EACH, global }, more)
 }
 
-/** Of a secondary that has everything from the federation secret. `apiUrl`: of its own cluster, for the primary to ask. */
+/**
+ * Values for a secondary that is configured from the federation secret. `apiUrl` is the URL of its own Kubernetes API
+ * server.
+ */
 export function secondaryValues(datacenter: string, apiUrl: string, more: Values = {}, secretName = SECRET): Values {
   const from = (secretKey: string) => ({ secretName, secretKey })
   const global = {
@@ -59,7 +62,7 @@ export class Installation {
   readonly context: string
   readonly release: string
   readonly namespace: string
-  /** Prefix of its objects. */
+  /** The prefix of the release's object names. */
   readonly name: string
   readonly #clusters: Clusters
 
@@ -71,18 +74,18 @@ export class Installation {
     this.namespace = namespace
   }
 
-  /** Name of the Secret that a primary has for its secondaries. */
+  /** The name of the federation secret. */
   get secret(): string {
     return `${this.name}-federation`
   }
 
-  /** `https://host:port` of its cluster's API server. */
+  /** The `https://host:port` URL of the cluster's API server. */
   get apiUrl(): string {
     const path = '{.clusters[0].cluster.server}'
     return this.#clusters.sh(`kubectl config view --context ${this.context} --minify --output jsonpath='${path}'`)
   }
 
-  /** Installs it, or changes it to other values. @returns what helm says */
+  /** Installs or upgrades the release. @returns Helm's output */
   apply(values: Values): string {
     const file = `${this.release}-${this.context}.json`
     this.#clusters.write(file, values)
@@ -90,24 +93,24 @@ export class Installation {
     return this.#clusters.sh(`helm upgrade --install ${this.release} ./charts/hanse ${flags}`)
   }
 
-  /** A kubectl command in its namespace, for `sh` and `until`. */
+  /** Builds a kubectl command for the release's namespace, for use with `sh` and `until`. */
   kubectl(command: string): string {
     return `kubectl --context ${this.context} --namespace ${this.namespace} ${command}`
   }
 
-  /** A command of `consul` in its first server. */
+  /** Builds a `consul` command that runs in the first server pod. */
   consul(command: string): string {
     return this.kubectl(`exec statefulset/${this.name}-server -- consul ${command}`)
   }
 
-  /** The same with the first token of a primary, which goes through standard input. */
+  /** Like `consul()`, but with the primary's bootstrap token, which is passed on stdin. */
   consulAsManager(command: string): string {
     const token = this.kubectl(`get secret ${BOOTSTRAP_SECRET} --output jsonpath='{.data.token}' | base64 -d`)
     const run = `exec --stdin statefulset/${this.name}-server -- sh -c 'CONSUL_HTTP_TOKEN=$(cat) consul ${command}'`
     return `${token} | ${this.kubectl(run)}`
   }
 
-  /** Hands the federation secret on to another cluster, as the page does it. */
+  /** Copies the federation secret to another cluster, as the documentation does. */
   async giveSecretTo(other: Installation): Promise<void> {
     await this.#clusters.until('the federation secret is there', this.kubectl(`get secret ${this.secret}`))
     const namespace = `kubectl --context ${other.context} create namespace ${other.namespace}`
@@ -118,7 +121,7 @@ export class Installation {
   }
 }
 
-/** Until each datacenter reads the services of the other; prints how long it took. */
+/** Waits until each datacenter can list the other's services, and prints how long that took. */
 export async function federated(
   clusters: Clusters,
   [one, other]: readonly [Installation, Installation],
@@ -127,7 +130,7 @@ export async function federated(
 ): Promise<void> {
   const startedMs = performance.now()
   const hasGateway = (text: string) => /mesh-gateway$/m.test(text)
-  // A call that is under way while its server's pod disappears is answered late; who asks again is answered at once.
+  // A request that is in flight when its server pod is deleted can hang, so time out and retry.
   const read = (from: Installation, of: Installation) =>
     `timeout 10 ${from.consul(`catalog services -datacenter ${of.context}`)}`
   await clusters.until(`${one.context} reads ${other.context}`, read(one, other), hasGateway)

@@ -1,11 +1,11 @@
 /**
- * Finds secrets where they do not belong: in texts of a cluster that more may read than its Secrets.
+ * Finds secret values that leaked into logs or Kubernetes objects other than Secrets.
  */
 
-/** Shorter parts of a value are also found by chance. */
+/** Shorter fragments would produce false positives. */
 const MIN_PART_CHARACTERS = 20
 
-/** `secrets` and `texts` by name. @returns `TEXT has SECRET`, sorted */
+/** Searches `texts` for `secrets`, both keyed by name. @returns a sorted list of `TEXT has SECRET` */
 export function leaks(secrets: ReadonlyMap<string, string>, texts: ReadonlyMap<string, string>): readonly string[] {
   const found = new Set<string>()
   for (const [secret, value] of secrets) {
@@ -16,14 +16,20 @@ export function leaks(secrets: ReadonlyMap<string, string>, texts: ReadonlyMap<s
   return [...found].sort()
 }
 
-/** A value as it may be written: whole, by the lines of a key, the signature of a JWT; each also somewhere within base64. */
+/**
+ * The forms in which a secret can appear: whole, as single lines of a key, or as a JWT's signature, and each of these
+ * inside base64.
+ */
 function formsOf(value: string): readonly string[] {
   const lines = value.split('\n').filter((line) => line.length >= MIN_PART_CHARACTERS && !line.startsWith('-----'))
   const [, signature] = /^[\w-]+\.[\w-]+\.([\w-]+)$/.exec(value) ?? []
   return [...lines, ...(signature === undefined ? [] : [signature])].flatMap((part) => [part, ...inBase64(part)])
 }
 
-/** Three characters become four: what stands for a text depends on how many are before it, and at the edges on the neighbours. */
+/**
+ * Base64 encodes three bytes at a time, so a substring's encoding depends on its offset, and its first and last
+ * characters on the adjacent bytes.
+ */
 function inBase64(text: string): readonly string[] {
   return [0, 1, 2].map((before) => {
     const encoded = Buffer.from(' '.repeat(before) + text).toString('base64')

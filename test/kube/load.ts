@@ -1,8 +1,8 @@
 /**
- * Runs in a pod: asks a datacenter again and again through the Service that users have, counts what fails, and tries nothing a
- * second time. Ends when the key `load/end` is there, and prints what it has seen as JSON.
+ * A load generator that runs in a pod. It sends requests to a datacenter's API Service and counts failures, without
+ * retrying them. It exits when the key `load/end` exists, and prints its results as JSON.
  *
- * It stands alone: the pod has Node and this file.
+ * It must be self-contained, because the pod has only Node and this file.
  */
 import { readFileSync } from 'node:fs'
 import { Agent, request } from 'node:https'
@@ -10,7 +10,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 
 const { LOAD_HOST = '', LOAD_DATACENTER = '', LOAD_OTHER = '', LOAD_TOKEN = '' } = process.env
 const PAUSE_MS = 20
-/** Nobody waits longer for an answer. */
+/** A slower response counts as a failure. */
 const ANSWER_MS = 30_000
 const ca = readFileSync('/load/ca/tls.crt')
 
@@ -37,8 +37,8 @@ function ask(method: string, path: string, agent: Agent | false, body = ''): Pro
       )
     })
     sent.on('error', (error: NodeJS.ErrnoException) => {
-      // A server may close a kept connection while we write to it. Clients ask again then (RFC 9110 §9.2.2), which Node leaves
-      // to us.
+      // A server may close a keep-alive connection while a request is being written. Clients should then resend it (RFC
+      // 9110 §9.2.2), which Node does not do automatically.
       if (method === 'GET' && sent.reusedSocket && error.code === 'ECONNRESET') resolve(ask(method, path, agent))
       else reject(error)
     })
@@ -46,7 +46,7 @@ function ask(method: string, path: string, agent: Agent | false, body = ''): Pro
   })
 }
 
-/** Asks, and holds the answer to what is right. */
+/** Sends a request, and verifies the response. */
 async function count(
   what: string,
   question: Promise<{ status: number; text: string }>,

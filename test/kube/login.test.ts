@@ -1,6 +1,6 @@
 /**
- * Logins with service accounts of a real Kubernetes cluster: its API server says who bears a token, binding rules say what
- * that one may do, and what it refuses is refused with a reason.
+ * Tests ServiceAccount logins against a real Kubernetes cluster: the API server authenticates the token, binding rules
+ * grant the permissions, and each rejection has a reason.
  */
 import assert from 'node:assert/strict'
 import { generateKeyPairSync } from 'node:crypto'
@@ -20,9 +20,9 @@ const MANAGEMENT = 'aaaaaaaa-1111-4000-8000-00000000000a'
 const bed = new TestBed()
 let cluster: Cluster
 let dc1: Datacenter
-/** Of the auth method, from a secret as an installation makes it: good until its account is gone. */
+/** The auth method's JWT. It comes from a Secret, as in the chart, and is valid until its ServiceAccount is deleted. */
 let reviewer = ''
-/** Every JWT that was handed out, none of which may be in a log. */
+/** Every JWT that the tests issued. None may appear in a log. */
 const secrets: string[] = []
 
 before(async () => {
@@ -75,7 +75,9 @@ async function put(path: string, body: object): Promise<void> {
   await dc1.client.expect('PUT', path, { body })
 }
 
-/** Everyone of the shop is a service of that name; web there may also write its keys. */
+/**
+ * Each account in the shop namespace gets the service identity of its name. The account web may also write its keys.
+ */
 async function rules(AuthMethod: string): Promise<void> {
   await put('/v1/acl/policy', { Name: `keys-${AuthMethod}`, Rules: 'key_prefix "web/" { policy = "write" }' })
   for (const [Selector, BindType, BindName] of [
@@ -88,7 +90,7 @@ async function rules(AuthMethod: string): Promise<void> {
   }
 }
 
-/** Another auth method at the same cluster, with something of its own. */
+/** Creates another auth method for the same cluster, with overrides. */
 async function method(Name: string, more: object): Promise<void> {
   const Config = { Host: cluster.server, CACert: cluster.caPem, ServiceAccountJWT: reviewer, ...more }
   await put('/v1/acl/auth-method', { Name, Type: 'kubernetes', Config })
@@ -134,7 +136,7 @@ async function status(token: string, verb: string, path: string): Promise<number
   }
 }
 
-test('hanse login gets a token for a service account, with the policies of its rules, and hanse logout ends it', async () => {
+test("hanse login gets a token with the policies of the ServiceAccount's binding rules, and hanse logout deletes it", async () => {
   const [bearer, sink] = [write('web.jwt', jwtOf('shop', 'web')), join(bed.root, 'web.token')]
   const words = ['-method', 'cluster', '-bearer-token-file', bearer, '-token-sink-file', sink, '-meta', 'pod=web-1']
   const { code, output } = await hanse(['login', ...words], '')
@@ -170,7 +172,7 @@ test('hanse login gets a token for a service account, with the policies of its r
   assert.match(again.output, /Error destroying token: .*Supplied token does not exist/)
 })
 
-test('the annotation of a service account names the service that it stands for, in rules too', async () => {
+test("a ServiceAccount's annotation overrides its service name, also in binding rules", async () => {
   const token = await loggedIn(jwtOf('shop', 'api-v2'))
   assert.deepEqual(
     token.ServiceIdentities?.map(({ ServiceName }) => ServiceName),
@@ -193,7 +195,7 @@ test('a service account that no rule selects gets no token', async () => {
   assert.deepEqual(await login(jwtOf('office', 'web')), { status: 403, text: 'Permission denied' })
 })
 
-test('a rule may select the UID of an account, which another of the same name does not have', async () => {
+test('a binding rule can select a ServiceAccount by UID, which excludes another account with the same name', async () => {
   const uid = () => cluster.kubectl(['get', 'serviceaccount', 'web', '-n', 'office', '-o', 'jsonpath={.metadata.uid}'])
   const Selector = `serviceaccount.uid == "${uid()}"`
   await put('/v1/acl/binding-rule', { AuthMethod: 'cluster', Selector, BindType: 'service', BindName: 'the-one' })
@@ -207,7 +209,7 @@ test('a rule may select the UID of an account, which another of the same name do
   assert.equal((await login(jwtOf('office', 'web'))).status, 403)
 })
 
-/** A token that the cluster's own key has signed, as its API server would some time ago. */
+/** Signs a token with the cluster's own key, as if the API server had issued it earlier. */
 async function signed(claims: object, ageSeconds: number, key = cluster.serviceAccountKey()): Promise<string> {
   const good = cluster.token('shop', 'web')
   const [head = '', body = ''] = good.split('.').map((part) => Buffer.from(part, 'base64url').toString('utf8'))
@@ -218,7 +220,7 @@ async function signed(claims: object, ageSeconds: number, key = cluster.serviceA
   )
 }
 
-test('a token that the cluster did not make, or not for this, is refused with its reason', async (t) => {
+test('an invalid token, or a token issued for another purpose, is rejected with the reason', async (t) => {
   assert.equal((await login(await signed({}, 0))).status, 200, 'signed as the cluster does')
   const deleted = jwtOf('shop', 'gone')
   cluster.kubectl(['delete', 'serviceaccount', 'gone', '-n', 'shop'])
@@ -230,7 +232,7 @@ test('a token that the cluster did not make, or not for this, is refused with it
     ['of another audience', jwtOf('shop', 'web', '--audience=vault'), /audience/],
     ['expired', await signed({}, 86_400), /expired/],
     ['of a deleted account', deleted, /serviceaccounts "gone" not found/],
-    ['of an account that was made anew', recreated, /service account UID .* does not match/],
+    ['of a recreated account', recreated, /service account UID .* does not match/],
     ['of another issuer', await signed({ iss: 'https://elsewhere' }, 0), /invalid bearer token/],
     ['signed by another key', await signed({}, 0, other), /invalid bearer token/],
     ['changed', `${jwtOf('shop', 'web').slice(0, -8)}AAAAAAAA`, /invalid bearer token/],
@@ -259,7 +261,7 @@ test('a token that the cluster did not make, or not for this, is refused with it
   assert.match(cli.output, /^Error logging in: .*403.*refused the bearer token/)
 })
 
-test('an auth method that cannot ask says so: no right, no such account, no way, another CA', async (t) => {
+test('an auth method reports why it cannot use the API server: no permission, unknown account, unreachable, wrong CA', async (t) => {
   const web = jwtOf('shop', 'web')
   await method('no-right', { ServiceAccountJWT: jwtOf('hanse', 'nobody') })
   await method('half-a-right', { ServiceAccountJWT: jwtOf('hanse', 'half') })
@@ -269,13 +271,19 @@ test('an auth method that cannot ask says so: no right, no such account, no way,
   await method('another-ca', { CACert: createCertificateAuthority({}).certPem })
   await method('no-api', { Host: `${cluster.server}/elsewhere` })
   for (const [name, reason] of [
-    ['no-right', /TokenReview with status 403: Config.ServiceAccountJWT has no right to it/],
-    ['half-a-right', /ServiceAccount with status 403: Config.ServiceAccountJWT has no right to it/],
-    ['other-audience', /TokenReview with status 401: it does not know Config.ServiceAccountJWT/],
+    [
+      'no-right',
+      /TokenReview request returned status 403: Config.ServiceAccountJWT lacks the RBAC permission for this request/,
+    ],
+    [
+      'half-a-right',
+      /ServiceAccount request returned status 403: Config.ServiceAccountJWT lacks the RBAC permission for this request/,
+    ],
+    ['other-audience', /TokenReview request returned status 401: Config.ServiceAccountJWT was not accepted/],
     ['no-way', /^.*Kubernetes API "https:\/\/[^"]+:9" is not reachable: connect ECONNREFUSED/],
     ['no-name', /is not reachable: getaddrinfo (ENOTFOUND|EAI_AGAIN) kubernetes\.invalid/],
-    ['another-ca', /is not reachable: its certificate is not of the authority that the auth method names/],
-    ['no-api', /TokenReview with status 40[34]/],
+    ['another-ca', /is not reachable: its certificate is not signed by the auth method's CA/],
+    ['no-api', /TokenReview request returned status 40[34]/],
   ] as const) {
     const { status: code, text } = await login(web, name)
     t.diagnostic(`${name}: ${code} ${text}`)
@@ -285,7 +293,7 @@ test('an auth method that cannot ask says so: no right, no such account, no way,
   }
 })
 
-test('a cluster that is gone stops logins by name; tokens of earlier logins go on', async () => {
+test('when the cluster is gone, logins fail with its URL, and existing tokens keep working', async () => {
   const bearer = jwtOf('shop', 'web')
   const { SecretID } = await loggedIn(bearer)
   cluster.down()
@@ -299,9 +307,9 @@ test('a cluster that is gone stops logins by name; tokens of earlier logins go o
   assert.equal((await hanse(['logout'], SecretID)).code, 0)
 })
 
-test('no JWT is in what the server, a login or a logout wrote', () => {
+test('no JWT appears in the output of the server, hanse login or hanse logout', () => {
   assert.ok(secrets.length > 10)
-  // The command that makes an auth method shows it whole to whom may read it, as Consul's does.
+  // The command that creates an auth method prints it in full to an authorized caller, as Consul's does.
   for (const program of bed.programs.started.filter(({ name }) => name !== 'hanse acl')) {
     for (const secret of secrets)
       assert.ok(!program.output.includes(secret), `a JWT is in the output of ${program.name}`)

@@ -1,5 +1,6 @@
 /**
- * Runs in a pod: calls a URL again and again for some seconds, each time by a new connection, and prints how the calls ended.
+ * A load generator that runs in a pod. It requests a URL repeatedly for some seconds, on a new connection each time,
+ * and prints the result counts.
  */
 import { get } from 'node:http'
 

@@ -1,5 +1,5 @@
 /**
- * Calls between pods of two clusters while all around them is replaced, fails or goes away.
+ * Tests calls between pods in two clusters during rolling restarts, failures and partitions.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -30,12 +30,14 @@ const restart = (context: string, namespace: string, what: string): string =>
 const OLD_PODS_GONE =
   'while kubectl --context dc2 get pods --selector app=api --no-headers | grep -q Terminating; do sleep 0.2; done'
 
-/** How long it is away before new pods start: long enough that nothing of before counts any more, in a long run. */
+/**
+ * How long the primary is partitioned before new pods start. In a long run, this is enough for all caches to expire.
+ */
 const AWAY_SECONDS = LONG ? 300 : 10
 const UPSTREAM = 'http://127.0.0.1:5000'
 const ANSWER = `kubectl --context dc1 exec deployment/web --container main -- node -e "fetch('${UPSTREAM}').then(async (r) => console.log(r.ok ? r.status + ' ' + await r.text() : 'refused'), () => console.log('refused'))"`
 
-test('a pod without transparent proxy calls a service of the other cluster at a port of its own', async () => {
+test('a pod without transparent proxy calls a service in the other cluster through an explicit upstream', async () => {
   deploy(clusters, 'dc2', 'api', { replicas: 2 })
   const annotations = {
     'consul.hashicorp.com/transparent-proxy': 'false',
@@ -74,7 +76,7 @@ test('no call fails while the called pods, the servers, the controller and the g
 // Runs here to reuse this file's federation.
 test('the examples of docs/traffic-management.md', (t) => testTrafficManagement(t, clusters))
 
-test('a pod that could answer before it is ready is not called until then', async () => {
+test('a pod receives no requests until it is ready', async () => {
   const delayed = (initialDelaySeconds: number) => {
     const container = { name: 'main', readinessProbe: { initialDelaySeconds } }
     clusters.write('patch.json', { spec: { template: { spec: { containers: [container] } } } })
@@ -91,7 +93,7 @@ test('a pod that could answer before it is ready is not called until then', asyn
   clusters.sh('kubectl --context dc2 rollout status deployment/api')
 })
 
-test('a service whose last instance goes is called in the other cluster, as its ServiceResolver says', async () => {
+test('a ServiceResolver fails over to the other cluster when the last instance is gone', async () => {
   deploy(clusters, 'dc1', 'api')
   await configure(clusters, 'ServiceResolver', 'api', { failover: { '*': { datacenters: ['dc2', 'dc1'] } } })
   clusters.sh('kubectl --context dc1 rollout status deployment/api')
@@ -100,7 +102,7 @@ test('a service whose last instance goes is called in the other cluster, as its 
   await clusters.until('dc1 answers', call, (text) => text === '200 api in dc1\n')
 })
 
-test('while the cluster of the primary is away, new pods of others start, and call each other', async () => {
+test("during a partition of the primary's cluster, new pods in a secondary start and call each other", async () => {
   clusters.sh('kubectl --context dc2 scale deployment/api --replicas 1')
   const link = clusters.linkOf('dc1')
   clusters.sh(`ip link set ${link} down`)
@@ -121,12 +123,12 @@ test('while the cluster of the primary is away, new pods of others start, and ca
   }
 })
 
-test('a pod that servers cannot reach any more is named, with what to do', async () => {
-  // As after a change of the servers' ports: what the pod was started with leads nowhere.
+test('hanse k8s check reports a pod whose Envoy has lost its servers, with a hint', async () => {
+  // Simulates a change of the servers' ports: the address in the pod's bootstrap config no longer works.
   clusters.sh(`kubectl --context dc1 --namespace ${dc1.namespace} delete service consul-server`)
   clusters.sh(`kubectl --context dc1 --namespace ${dc1.namespace} delete pod consul-server-0`)
   const check = 'hanse k8s check -context dc1 || true'
   await clusters.until('it is named', check, (text) =>
-    /pod default\/web-\S+.*: its Envoy follows no server: [^\n]*\n.*hint: .*rollout restart/.test(text),
+    /pod default\/web-\S+.*: Envoy is not connected to any server: [^\n]*\n.*hint: .*rollout restart/.test(text),
   )
 })

@@ -1,6 +1,7 @@
 /**
- * A secondary that is set otherwise than its primary, or was given the Secret of another federation: `hanse k8s status` names it with
- * what to do, and once it is right the datacenters find each other. Both are installed as GitOps does it, by manifests alone.
+ * Tests a secondary whose settings or federation secret do not match its primary. `hanse k8s status` reports the
+ * problem with a fix, and the datacenters federate once it is fixed. Both are installed from plain manifests, as GitOps
+ * tools do.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -13,7 +14,7 @@ let clusters: Clusters
 let dc1: Installation
 let dc2: Installation
 
-/** What `helm install` would make, for kubectl to apply or delete. */
+/** Renders the chart's manifests, for kubectl to apply or delete. */
 function manifests({ context }: Installation): string {
   return `helm template consul ./charts/hanse --kube-version 1.30 --namespace consul --values ${context}.json`
 }
@@ -23,7 +24,7 @@ function apply(installation: Installation, values: object): void {
   clusters.sh(`${manifests(installation)} | ${installation.kubectl('apply --filename -')}`)
 }
 
-/** Until the status of the secondary names a problem of its federation secret, with a remedy. */
+/** Waits until the secondary's status reports this problem with its federation secret, and this remedy. */
 const named = (problem: RegExp, remedy: RegExp) =>
   clusters.until('the problem is named', 'hanse k8s status -context dc2 || true', (text) => {
     const said = text.split(/^(?=\S)/m).find((each) => /^PROBLEM .*the federation secret/.test(each)) ?? ''
@@ -36,13 +37,13 @@ before(() => {
   dc2 = new Installation(clusters, 'dc2')
 })
 after(() => {
-  // No release of Helm tells later what belongs to it.
+  // There is no Helm release, so the shared cleanup would not find these objects.
   for (const each of [dc1, dc2])
     clusters.sh(`${manifests(each)} | ${each.kubectl('delete --ignore-not-found --filename -')}`)
   clusters.end()
 })
 
-test('two datacenters of one name are refused before anything is installed', () => {
+test('two datacenters with the same name are rejected before anything is installed', () => {
   const federate = 'hanse k8s federate -primary-context dc1 -secondary-context dc2 -secondary-datacenter dc1'
   assert.throws(
     () => clusters.sh(federate),
@@ -51,7 +52,7 @@ test('two datacenters of one name are refused before anything is installed', () 
   assert.equal(clusters.sh('kubectl --context dc1 get namespace consul --ignore-not-found --output name'), '')
 })
 
-test('a secondary with the authority of another federation says so', async () => {
+test('a secondary reports a federation secret with the CA of another federation', async () => {
   clusters.sh('kubectl --context dc1 create namespace consul')
   apply(dc1, primaryValues())
   await dc1.giveSecretTo(dc2)
@@ -61,10 +62,10 @@ test('a secondary with the authority of another federation says so', async () =>
   clusters.write('authority.json', { data: { caCert: pem('ca'), caKey: pem('ca-key') } })
   clusters.sh(dc2.kubectl(`patch secret ${SECRET} --patch-file authority.json`))
   apply(dc2, secondaryValues('dc2', dc2.apiUrl))
-  await named(/have another certificate authority than its caCert/, /export the Secret from the primary anew/)
+  await named(/use a different CA than the secret's caCert/, /export the Secret from the primary again/)
 })
 
-test('a secondary without the access control and encrypted gossip of its primary says so, and joins once it has them', async (t) => {
+test("a secondary reports that it lacks the primary's ACLs and gossip encryption, and joins once they are enabled", async (t) => {
   const values = secondaryValues('dc2', dc2.apiUrl)
   await dc1.giveSecretTo(dc2)
   const open = {
@@ -73,8 +74,8 @@ test('a secondary without the access control and encrypted gossip of its primary
   }
   apply(dc2, merged(values, { global: open }))
   await named(
-    /gossip is encrypted only in the primary; access control is on only in the primary/,
-    /set global\.gossipEncryption alike in both; set global\.acls\.manageSystemACLs alike in both/,
+    /gossip encryption is enabled only in the primary; ACLs are enabled only in the primary/,
+    /use the same global\.gossipEncryption setting in both datacenters; use the same global\.acls\.manageSystemACLs setting in both datacenters/,
   )
   apply(dc2, values)
   await federated(clusters, [dc1, dc2], t, 'set alike')

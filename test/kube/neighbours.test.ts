@@ -1,5 +1,5 @@
 /**
- * Two releases in one cluster, here even in one namespace: neither looks after, names or takes away what the other one has.
+ * Tests that two releases in one cluster and namespace do not manage, report or delete each other's objects.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -21,13 +21,13 @@ after(() => clusters?.end())
 
 const secondValues = (controller: object) => ({ ...SERVER, controller, global: { tls: { enabled: true } } })
 
-test('a second release is told what it cannot have, and runs beside the first one without it', async () => {
+test('preflight reports that a second release cannot own the CRDs, and it runs alongside the first without them', async () => {
   first.apply({ ...SERVER, global: { name: 'consul', tls: { enabled: true } } })
   const preflight = 'hanse k8s preflight -context dc1 -release second -f second.json'
   clusters.write('second.json', secondValues({ enabled: true }))
   assert.throws(
     () => clusters.sh(preflight),
-    /custom resources: of release "consul" in namespace "consul"\n.* set controller\.enabled to false here/,
+    /custom resources: owned by release "consul" in namespace "consul"\n.* set controller\.enabled to false here/,
   )
   clusters.write('second.json', secondValues({ enabled: false }))
   assert.doesNotMatch(clusters.sh(preflight), /PROBLEM/)
@@ -36,11 +36,11 @@ test('a second release is told what it cannot have, and runs beside the first on
   await clusters.until('both are well', 'hanse k8s status -context dc1 -release consul')
   assert.throws(
     () => clusters.sh('hanse k8s status -context dc1'),
-    /"consul", "second".*\n.*name one of them with -release/,
+    /"consul", "second".*\n.*select a release with -release/,
   )
 })
 
-test('when one is taken away with its data, the other one keeps its controller, its Secrets and its custom resources', async () => {
+test("uninstalling one release with its data keeps the other's controller, Secrets and custom resources", async () => {
   const spec = { protocol: 'http' }
   const object = {
     apiVersion: 'consul.hashicorp.com/v1alpha1',
@@ -66,7 +66,7 @@ test('when one is taken away with its data, the other one keeps its controller, 
   assert.doesNotMatch(clusters.sh('hanse k8s status -context dc1'), /PROBLEM/)
 })
 
-test('a namespace that helm alone took the release from is let go', () => {
+test('hanse k8s uninstall unblocks the deletion of a namespace after a plain helm uninstall', () => {
   clusters.sh(`helm uninstall consul --kube-context dc1 --namespace ${first.namespace}`)
   clusters.sh(`kubectl --context dc1 delete namespace ${first.namespace} --wait=false`)
   clusters.sh('hanse k8s uninstall -context dc1')

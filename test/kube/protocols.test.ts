@@ -1,5 +1,5 @@
 /**
- * Calls to another cluster by TCP and gRPC, through the gateway of the caller's cluster, and straight to that of the other one.
+ * Tests TCP and gRPC calls to another cluster, in the local and remote mesh gateway modes.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -7,15 +7,15 @@ import { configure, deploy } from './applications.ts'
 import { Clusters } from './clusters.ts'
 import { Installation } from './installation.ts'
 
-/** Says a word to whoever connects, before it is asked for anything. */
+/** A server-first TCP protocol: sends a greeting as soon as a client connects. */
 const GREETING = "require('net').createServer((socket) => socket.end('hello')).listen(8080)"
-/** Answers each call with an empty message. */
+/** Responds to each gRPC call with an empty message. */
 const GRPC = `require('http2').createServer().on('stream', (stream) => {
   stream.respond({ 'content-type': 'application/grpc' }, { waitForTrailers: true })
   stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }))
   stream.end(Buffer.alloc(5))
 }).listen(8080)`
-/** Prints the greeting, and how a call by gRPC ended. */
+/** Prints the TCP greeting and the gRPC status. */
 const CALLER = `
   const greeting = new Promise((resolve) => {
     let text = ''
@@ -61,7 +61,7 @@ for (const mode of ['local', 'remote']) {
     const gateway = clusters.sh(dc2.kubectl(`get service consul-mesh-gateway --output jsonpath='${path}'`))
     assert.notEqual(gateway, '')
     const exec = 'kubectl --context dc1 exec --stdin deployment/web --container main --'
-    // Envoy's own interface names the endpoints of each cluster.
+    // Envoy's admin interface lists the endpoints of each cluster.
     const ask = `${exec} node -e "fetch('http://127.0.0.1:19000/clusters').then(async (r) => console.log(await r.text()))"`
     await clusters.until(`calls go by mode ${mode}`, ask, (text) => {
       const endpoints = text.split('\n').filter((line) => /^(\w+~)?(greeter|shop)\..*::cx_active::/.test(line))

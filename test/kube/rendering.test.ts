@@ -1,5 +1,5 @@
 /**
- * What the chart makes of values that would lose data, open something, or be passed over. It needs Helm, and no cluster.
+ * Tests how the chart handles values that would lose data, widen access or be ignored. Needs Helm, but no cluster.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -14,7 +14,7 @@ import { CHART, type Rendered, render, renderUpgrade, withoutEffect } from './re
 const serversOf = async (values: object, flags: readonly string[] = []) =>
   (await render(values, flags)).filter(({ kind }) => kind === 'StatefulSet')
 
-test('an upgrade to another name is refused with the value that keeps the servers', async () => {
+test('an upgrade that changes the name prefix is rejected, with the value that keeps the servers', async () => {
   const servers = await serversOf({})
   const said = /from "consul-consul" to "shore": .* Set global\.name to "consul-consul"/
   await assert.rejects(renderUpgrade({ global: { name: 'shore' } }, servers), said)
@@ -23,7 +23,7 @@ test('an upgrade to another name is refused with the value that keeps the server
   await renderUpgrade({ fullnameOverride: 'shore', global: { name: 'consul-consul' } }, servers)
 })
 
-test('StatefulSets of others do not keep an upgrade from making servers that are missing', async () => {
+test('unrelated StatefulSets do not prevent an upgrade from recreating missing servers', async () => {
   const set = (name: string, labels?: object) => ({
     apiVersion: 'apps/v1',
     kind: 'StatefulSet',
@@ -37,7 +37,7 @@ test('StatefulSets of others do not keep an upgrade from making servers that are
 
 type Tree = Readonly<Record<string, unknown>>
 
-/** Values that have this in the place of each boolean that the chart knows. */
+/** Values in which every known boolean is set to `empty`. */
 function booleansAs(empty: unknown, known: Tree): Tree {
   const entries = Object.entries(known).flatMap(([key, takes]) => {
     if (takes === 'boolean') return [[key, empty]]
@@ -50,7 +50,7 @@ function booleansAs(empty: unknown, known: Tree): Tree {
 
 test('every boolean that is null has its default', async () => {
   const known: Tree = parse(readFileSync(new URL('known-values.json', CHART), 'utf8'))
-  // Most booleans count only where one of these is on.
+  // Most booleans take effect only when one of these features is enabled.
   const features = ['--set=global.tls.enabled=true,meshGateway.enabled=true,connectInject.enabled=true']
   for (const flags of [['--set=global.tls.enabled=false'], features]) {
     const expected = await render({}, flags)
@@ -63,7 +63,7 @@ test('every boolean that is null has its default', async () => {
   assert.deepEqual(await render({ server: { enabled: null } }), await render({}))
 })
 
-test('an empty text takes no protection away, and opens nothing', async () => {
+test('an empty string neither disables a protection nor widens access', async () => {
   const values = (protects: unknown, opens: unknown) => ({
     global: { tls: { enabled: protects, enableAutoEncrypt: opens }, acls: { manageSystemACLs: protects } },
     server: { exposeGossipAndRPCPorts: opens },
@@ -73,7 +73,7 @@ test('an empty text takes no protection away, and opens nothing', async () => {
   assert.deepEqual(await render(values('', '')), await render(values(true, false)))
 })
 
-test('the selector of who may log in has its default when it is null, and is empty when it says so', async () => {
+test('aclBindingRuleSelector has its default when null, and stays empty when it is an empty string', async () => {
   const selector = async (connectInject: object) => {
     const settings = (await render({ connectInject })).find(({ data }) => data?.['controller.json'])
     return JSON.parse(settings?.data?.['controller.json'] ?? '').acls.bindingRuleSelector
@@ -82,7 +82,7 @@ test('the selector of who may log in has its default when it is null, and is emp
   assert.equal(await selector({ aclBindingRuleSelector: '' }), '')
 })
 
-test('several servers that would each begin alone are refused, and no others', async () => {
+test('bootstrapExpect 1 is rejected only where several servers would each bootstrap alone', async () => {
   const values = { server: { bootstrapExpect: 1 } }
   const said = /server\.bootstrapExpect is 1 and server\.replicas is 3: .* Unset server\.bootstrapExpect/
   const running = async (replicas: number): Promise<readonly Rendered[]> =>
@@ -99,7 +99,7 @@ test('several servers that would each begin alone are refused, and no others', a
   })
 })
 
-test('settings of server.extraConfig that lose are named with what sets them, and no others', async () => {
+test('the notes list exactly the overridden settings of server.extraConfig, with the overriding value', async () => {
   const global = { tls: { enabled: true }, acls: { manageSystemACLs: true }, gossipEncryption: { autoGenerate: true } }
   const lost = {
     data_dir: '/data',
@@ -121,25 +121,25 @@ test('settings of server.extraConfig that lose are named with what sets them, an
     ])
   }
   assert.deepEqual(await withoutEffect({ server: { extraConfig: { encrypt: 'secret', verify_outgoing: false } } }), [])
-  // What is no JSON is for the servers to refuse, which say where the fault is.
+  // The chart does not check config that is not a JSON object. The servers do, and report the position of the error.
   for (const extraConfig of ['log_level = "debug"', '', 'null', '[]']) {
     assert.deepEqual(await withoutEffect({ server: { extraConfig } }), [])
   }
 })
 
-test('the key of a gossip Secret that has no name is said to have no effect', async () => {
+test('the notes report a gossip secretKey without a secretName', async () => {
   const said = async (gossipEncryption: object) => String(await withoutEffect({ global: { gossipEncryption } }))
   assert.match(await said({ secretKey: 'key' }), /^global\.gossipEncryption\.secretKey: .* does not encrypt gossip$/)
   assert.match(await said({ secretKey: 'key', autoGenerate: true }), /the key comes from autoGenerate$/)
   assert.equal(await said({ secretKey: 'key', secretName: 'gossip' }), '')
 })
 
-test("a gateway's Envoy in the network of its node claims no socket for hot restarts", async () => {
+test("a hostNetwork gateway's Envoy has hot restart disabled", async () => {
   const objects = await render({ meshGateway: { enabled: true, hostNetwork: true } })
   assert.match(JSON.stringify(objects), /"command":\["envoy",[^\]]*"--disable-hot-restart"/)
 })
 
-test("only a gateway's Envoy in the network of its node has its admin interface on a Unix socket", async () => {
+test("only a hostNetwork gateway's Envoy has its admin interface on a Unix socket", async () => {
   const sockets = async (hostNetwork: boolean) =>
     JSON.stringify(
       await render({ meshGateway: { enabled: true, hostNetwork }, ingressGateways: { enabled: true } }),
@@ -176,7 +176,7 @@ test('pods of namespaces that cannot join the mesh are not sent to the webhook',
   assert.deepEqual(await selected({ k8sAllowNamespaces: [] }), [[], [], []])
 })
 
-test("with injection by default, pods that opt out and those of the release's namespace that do not ask skip the webhook", async () => {
+test("with injection by default, pods that opt out and unannotated pods in the release's namespace skip the webhook", async () => {
   const [others, own] = await podWebhooks({ default: true })
   assert.equal(others?.matchConditions?.at(-1)?.name, 'does-not-opt-out')
   assert.equal(own?.matchConditions?.at(-1)?.name, 'asks-for-it')

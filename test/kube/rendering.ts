@@ -1,5 +1,5 @@
 /**
- * The chart as Helm renders it, without a cluster.
+ * Renders the chart with Helm, without a cluster.
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
@@ -24,7 +24,7 @@ export interface Rendered {
 const folder = mkdtempSync(join(tmpdir(), 'hanse-chart-'))
 after(() => rmSync(folder, { recursive: true }))
 
-// "helm template" leaves the notes out, so this copy has them in an object.
+// "helm template" omits NOTES.txt, so this copy of the chart renders the notes as an object.
 const chart = join(folder, 'hanse')
 cpSync(CHART, chart, { recursive: true })
 writeFileSync(
@@ -33,7 +33,7 @@ writeFileSync(
 {{ dict "kind" "Notes" "metadata" (dict "name" "notes") "data" (dict "text" (include "notes" .)) | toYaml }}`,
 )
 
-/** What the release "consul" has with these values. @throws with what the chart refuses */
+/** Renders the release "consul" with these values. @throws with the chart's validation errors */
 export async function render(values: object, flags: readonly string[] = []): Promise<readonly Rendered[]> {
   const args = ['template', 'consul', chart, '--namespace=mesh', '--values=-', ...flags]
   const env = { PATH: process.env.PATH, HOME: folder, KUBECONFIG: join(folder, 'kubeconfig') }
@@ -42,14 +42,14 @@ export async function render(values: object, flags: readonly string[] = []): Pro
   return parseAllDocuments((await running).stdout).flatMap((document) => document.toJS() ?? [])
 }
 
-/** The lines in which Helm names values without effect. */
+/** The lines of the notes that list values without effect. */
 export async function withoutEffect(values: object): Promise<readonly string[]> {
   const text = (await render(values)).find(({ kind }) => kind === 'Notes')?.data?.['text']
   assert.ok(text)
   return [...text.matchAll(/^ {2}- (.*)$/gm)].map(([, line = '']) => line)
 }
 
-/** Renders an upgrade against a stand-in for the API of Kubernetes, in whose namespace these StatefulSets are. */
+/** Renders an upgrade against a mock Kubernetes API server that has these StatefulSets in the release's namespace. */
 export async function renderUpgrade(values: object, sets: readonly Rendered[]): Promise<readonly Rendered[]> {
   const resource = (name: string, kind: string) => ({ resources: [{ name, kind, namespaced: true }] })
   const path = '/apis/apps/v1/namespaces/mesh/statefulsets'

@@ -1,6 +1,6 @@
 /**
- * What an installation may do in its cluster, and what it keeps to itself: pods under the strictest Pod Security Standard, no
- * permission without a reason, and secrets in Secrets only.
+ * Tests the security of an installation: pods meet the restricted Pod Security Standard, every RBAC rule is documented,
+ * and secret values appear only in Secrets.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -10,7 +10,7 @@ import { leaks } from './leaks.ts'
 import { type AccessObject, asRows, documentedPermissions, permissionsOf } from './permissions.ts'
 
 const COMPONENTS = ['controller', 'mesh-gateway', 'server']
-/** Keys of Secrets that hold certificates, names and addresses, which everybody may know. */
+/** Secret keys that hold public data: certificates, names and addresses. */
 const PUBLIC_KEY = /^(?:ca\.crt|tls\.crt|caCert|namespace|serverConfigJSON)$/
 
 interface KubeObject {
@@ -53,7 +53,7 @@ test('all pods of a primary come up under the restricted Pod Security Standard',
   clusters.sh('kubectl --context dc1 label namespace consul pod-security.kubernetes.io/enforce=restricted')
   const ordinary = 'run ordinary --image busybox:1.36 --dry-run=server'
   assert.throws(() => clusters.sh(dc1.kubectl(ordinary)), /violates PodSecurity "restricted/)
-  // What is logged at the most talkative level is looked through below.
+  // A later test searches the trace-level logs for secrets.
   dc1.apply(primaryValues({ global: { logLevel: 'trace' } }))
   const isReady = ({ status }: Pod) => status.conditions?.some((one) => one.type === 'Ready' && one.status === 'True')
   await clusters.until('all pods are ready', dc1.kubectl('get pods --output json'), (text) => {
@@ -62,14 +62,14 @@ test('all pods of a primary come up under the restricted Pod Security Standard',
   })
 })
 
-test('every permission in the cluster has its reason in the documentation, and no reason is without its permission', () => {
+test('the RBAC rules in the cluster are exactly the documented base permissions', () => {
   const kinds = 'roles,rolebindings,clusterroles,clusterrolebindings'
   const objects = items<AccessObject>(`kubectl --context dc1 get ${kinds} --all-namespaces`)
   const [base = []] = documentedPermissions()
   assert.deepEqual(asRows(permissionsOf('consul', objects)), asRows(base))
 })
 
-test('servers have no token of Kubernetes, and gateways only the one that shows servers who they are', () => {
+test('servers have no ServiceAccount token, and gateways have only their login token', () => {
   const withToken = items<Pod>(dc1.kubectl('get pods')).flatMap((pod) =>
     pod.spec.volumes
       .filter(({ projected }) => projected?.sources.some((source) => 'serviceAccountToken' in source))
@@ -78,7 +78,7 @@ test('servers have no token of Kubernetes, and gateways only the one that shows 
   assert.deepEqual(withToken.sort(), ['controller: kube-api-access', 'mesh-gateway: login'])
 })
 
-test('no value of a Secret and no token is in a log, an event, a release or any object but Secrets', async () => {
+test('no Secret value or ACL token appears in a log, an event, a Helm release or any object other than a Secret', async () => {
   await clusters.until('the federation secret is there', dc1.kubectl(`get secret ${SECRET}`))
   const entry = { apiVersion: 'consul.hashicorp.com/v1alpha1', kind: 'ServiceDefaults', metadata: { name: 'api' } }
   clusters.write('api.json', { ...entry, spec: { protocol: 'http' } })
@@ -109,7 +109,7 @@ test('no value of a Secret and no token is in a log, an event, a release or any 
   assert.deepEqual(leaks(secrets, texts()), ['ConfigMap planted has consul-bootstrap-acl-token token'])
 })
 
-/** What must not be read, by Secret and key. */
+/** The secret values, keyed by Secret name and key. */
 function secretValues(): Map<string, string> {
   const secrets = new Map<string, string>()
   for (const { metadata, data = {} } of items<Secret>(dc1.kubectl('get secrets'))) {
@@ -125,7 +125,7 @@ interface Token {
   readonly Description: string
 }
 
-/** The tokens that components got by logging in, which are in no Secret. */
+/** The ACL tokens that components got by logging in. They are not stored in any Secret. */
 async function loginTokens(bootstrapToken: string): Promise<ReadonlyMap<string, string>> {
   clusters.write('token', bootstrapToken)
   const list = 'CONSUL_HTTP_TOKEN=$(cat) consul acl token list -format json'
@@ -140,7 +140,7 @@ async function loginTokens(bootstrapToken: string): Promise<ReadonlyMap<string, 
   return new Map(found(both).map(({ SecretID, Description }) => [Description, SecretID]))
 }
 
-/** All that can be read of the installation without reading Secrets, by where it is. */
+/** Everything that is readable without access to Secrets, keyed by its source. */
 function texts(): ReadonlyMap<string, string> {
   const kinds = clusters.sh('kubectl --context dc1 api-resources --namespaced --verbs=list --output name').trim()
   const inCluster = 'clusterroles,clusterrolebindings,validatingwebhookconfigurations,customresourcedefinitions'

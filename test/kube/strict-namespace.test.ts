@@ -1,6 +1,6 @@
 /**
- * Pods in the mesh where Kubernetes allows them no rights: their node leads their connections to their proxies.
- * The same installation shows what the admission webhook is asked about, and that it recovers.
+ * Tests injected pods in a namespace with the restricted Pod Security Standard, where the redirector installs their
+ * redirection rules. The same installation is used to test the admission webhook and its recovery.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -63,7 +63,7 @@ test('pods of a restricted namespace call each other through their proxies, unde
   const asked =
     "fetch('http://api').then(async (r) => console.log(r.status, await r.text()), () => console.log('refused'))"
   const call = `kubectl --context dc1 --namespace ${NAMESPACE} exec deployment/web --container main -- node -e "${asked}"`
-  // Nobody has allowed anything yet, and access control denies what is not known.
+  // No intention exists yet, and the default policy is deny.
   await clusters.until('the call is refused', call, (text) => text === 'refused\n')
   const spec = { destination: { name: 'api' }, sources: [{ name: 'web', action: 'allow' }] }
   const metadata = { name: 'api', namespace: NAMESPACE }
@@ -74,7 +74,7 @@ test('pods of a restricted namespace call each other through their proxies, unde
   assert.match(clusters.sh('hanse k8s status -context dc1 || true'), /^ok +pod consul-redirector-\w+/m)
 })
 
-/** Has the API server admit a pod without storing it. @returns the names of its init containers, or the rejection */
+/** Creates a pod with a server-side dry run. @returns the names of its init containers, or the rejection message */
 function admitted(namespace: string, annotations: object, runAsUser = 1_000): string {
   const containers = [{ name: 'main', image: IMAGE, securityContext: RESTRICTED.container }]
   const spec = { securityContext: { ...RESTRICTED.pod, runAsUser }, containers }
@@ -89,7 +89,7 @@ function admitted(namespace: string, annotations: object, runAsUser = 1_000): st
 }
 const ASKS = { 'consul.hashicorp.com/connect-inject': 'true' }
 
-test("a pod in the release's namespace is injected if it asks", () => {
+test("a pod in the release's namespace is injected if it has the annotation", () => {
   assert.match(admitted(dc1.namespace, ASKS), /envoy-sidecar/)
   assert.equal(admitted(dc1.namespace, {}), '')
 })

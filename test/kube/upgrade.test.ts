@@ -1,5 +1,6 @@
 /**
- * A datacenter of three servers and two mesh gateways is upgraded while it is used: no request fails, in it or to the other one.
+ * Upgrades a datacenter with three servers and two mesh gateways under load. No local or cross-datacenter request may
+ * fail.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -16,7 +17,7 @@ let clusters: Clusters
 let dc1: Installation
 let dc2: Installation
 
-/** A pod that asks through the Service of the API, as an application does. */
+/** A pod that sends requests through the API's Service, as an application would. */
 function loadPod(): object {
   const secretKeyRef = { name: 'consul-bootstrap-acl-token', key: 'token' }
   const env = [
@@ -44,7 +45,7 @@ function loadPod(): object {
   return { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'load' }, spec }
 }
 
-// It takes some minutes.
+// The upgrade takes a few minutes.
 if (LONG) {
   before(() => {
     clusters = new Clusters()

@@ -1,6 +1,6 @@
 /**
- * What the chart makes of values: those that cannot work are refused before anything is installed, with the key and what to do;
- * those that are changed later are taken up.
+ * Tests how the chart handles values: invalid values are rejected before installation, with the key and a fix, and
+ * changed values take effect.
  */
 import assert from 'node:assert/strict'
 import { copyFileSync, cpSync } from 'node:fs'
@@ -15,7 +15,7 @@ import { merged, primaryValues, secondaryValues } from './installation.ts'
 const API_URL = 'https://192.0.2.1:6443'
 const secondary = secondaryValues('dc2', API_URL)
 
-/** Values with these gateways, and nothing else. */
+/** Values that enable only these gateways. */
 const listed = ({
   ingress = [],
   terminating = [],
@@ -27,17 +27,14 @@ const listed = ({
   terminatingGateways: { enabled: true, gateways: terminating },
 })
 
-/** What is wrong → the values, and what is said. */
+/** For each invalid case, the values and the expected error. */
 const REFUSED: Readonly<Record<string, readonly [object, RegExp]>> = {
-  'a key that nothing reads': [
-    primaryValues({ meshGatway: {} }),
-    /"meshGatway" is unknown: did you mean "meshGateway"\?/,
-  ],
-  'several keys that nothing reads': [
+  'a misspelled key': [primaryValues({ meshGatway: {} }), /"meshGatway" is unknown: did you mean "meshGateway"\?/],
+  'several misspelled keys': [
     primaryValues({ global: { imageK9S: 'x' }, servr: {} }),
     /"global\.imageK9S" is unknown.*"servr" is unknown: did you mean "server"\?/s,
   ],
-  'tenants that do not see each other': [
+  'Consul namespaces': [
     primaryValues({ global: { enableConsulNamespaces: true } }),
     /global\.enableConsulNamespaces: Consul namespaces are not supported/,
   ],
@@ -45,11 +42,11 @@ const REFUSED: Readonly<Record<string, readonly [object, RegExp]>> = {
     primaryValues({ global: { tls: { enabled: false } } }),
     /global\.federation\.enabled requires global\.tls\.enabled/,
   ],
-  'a secondary that is called like its primary': [
+  'a secondary with the same name as its primary': [
     merged(secondary, { global: { datacenter: 'dc1' } }),
     /global\.datacenter is "dc1", global\.federation\.primaryDatacenter is "dc1"; give each datacenter a unique name/,
   ],
-  'a secondary whose API nobody can ask': [
+  'a secondary without k8sAuthMethodHost': [
     merged(secondary, { global: { federation: { k8sAuthMethodHost: null } } }),
     /requires global\.federation\.k8sAuthMethodHost/,
   ],
@@ -59,27 +56,27 @@ const REFUSED: Readonly<Record<string, readonly [object, RegExp]>> = {
     primaryValues({ global: { gossipEncryption: null } }),
     /"global\.gossipEncryption" is empty: remove the key/,
   ],
-  'a key that nothing reads in a list': [
+  'an unknown key in a list item': [
     primaryValues({ server: { extraVolumes: [{ type: 'secret', name: 'more', loads: true }] } }),
     /server\/extraVolumes\/0'.* 'loads' not allowed/,
   ],
-  'a word that Kubernetes would refuse halfway through': [
+  'an invalid Service type': [
     primaryValues({ meshGateway: { service: { type: 'Nodeport' } } }),
     /meshGateway\.service\.type is "Nodeport": it must be LoadBalancer, NodePort or ClusterIP/,
   ],
-  'several values of another type': [
+  'several values of the wrong type': [
     primaryValues({ server: { replicas: 'three' }, global: { tls: { verify: 'maybe' } } }),
     /global\.tls\.verify is "maybe": it must be true or false.*server\.replicas is "three": it must be an integer/s,
   ],
-  'text with a template that is not there': [
+  'a string that includes an undefined template': [
     primaryValues({ server: { affinity: '{{ include "consul.zone" . }}' } }),
     /server\.affinity uses the template "consul\.zone", which this chart does not define/,
   ],
-  'a secondary that does not name its primary, nor its own API': [
+  'a secondary without primaryDatacenter and k8sAuthMethodHost': [
     merged(secondary, { global: { federation: { primaryDatacenter: null, k8sAuthMethodHost: null } } }),
     /requires global\.federation\.k8sAuthMethodHost.*set global\.federation\.primaryDatacenter to the name of the primary/s,
   ],
-  'a primary that only the settings of the servers name, without what a secondary needs': [
+  'an incomplete secondary whose primary is set only in server.extraConfig': [
     primaryValues({
       global: { federation: { createFederationSecret: false } },
       server: { extraConfig: '{"primary_datacenter": "vm-west", "primary_gateways": ["203.0.113.7:8443"]}' },
@@ -90,11 +87,11 @@ const REFUSED: Readonly<Record<string, readonly [object, RegExp]>> = {
     merged(secondary, { server: { extraConfig: 'primary_datacenter = "vm-west"' } }),
     /server\.extraConfig sets primary_datacenter to "vm-west", but global\.federation\.primaryDatacenter is "dc1"/,
   ],
-  'gateways that no resource and no caller could name': [
+  'malformed gateway entries': [
     listed({ ingress: [{ name: 'mesh-gateway' }, { replica: 2 }], terminating: ['exit', { name: 'Exit' }] }),
     /gateways\[1\]\.replica" is unknown: did you mean .*terminatingGateways\.gateways\[0\] is "exit": it must be a map/s,
   ],
-  'gateways that would take the place of others': [
+  'reserved, duplicate and missing gateway names': [
     listed({ ingress: [{ name: 'mesh-gateway' }, { name: 'a' }], terminating: [{ name: 'a' }, {}] }),
     /"mesh-gateway", which is already used by the mesh gateways.*"a", which is already used by ingressGateways\.gateways\[1\].*gateways\[1\] has no name/s,
   ],
@@ -102,7 +99,7 @@ const REFUSED: Readonly<Record<string, readonly [object, RegExp]>> = {
     listed({ ingress: [{ name: 'edge', service: { ports: [{ port: 8080 }, { port: 70_000 }, { port: 20_600 }] } }] }),
     /contains \{"port":70000\}: each entry must have the form "- port: 8080".*contains 20600, which is reserved for the gateway's readiness probe/s,
   ],
-  'a log level that servers would end at': [
+  'an invalid log level': [
     primaryValues({ global: { logLevel: 'verbose' } }),
     /global\.logLevel is "verbose": it must be trace, debug, info, warn or error/,
   ],
@@ -115,17 +112,20 @@ before(() => {
 })
 after(() => clusters?.end())
 
-// As where no cluster can be reached.
+// Runs without access to any cluster.
 const preflight = 'KUBECONFIG=/dev/null hanse k8s preflight -offline -f values.json'
 
 for (const [what, [values, said]] of Object.entries(REFUSED)) {
-  test(`${what} is refused before anything is installed`, () => {
+  test(`the chart rejects ${what} before anything is installed`, () => {
     clusters.write('values.json', values)
     assert.throws(() => clusters.sh(preflight), said)
   })
 }
 
-/** Values as guides, and the documentation of Consul's chart, have them: of several versions, with text where others have YAML. */
+/**
+ * Values as they appear in guides and in the documentation of several versions of Consul's chart, some with YAML given
+ * as strings.
+ */
 const OF_CONSUL = {
   fullnameOverride: 'consul',
   global: {
@@ -153,10 +153,10 @@ const OF_CONSUL = {
   ui: { service: { enabled: 'true', type: null, nodePort: { http: 30500 } } },
 }
 
-test("values of a primary, of a secondary, and of Consul's chart are taken", () => {
+test("the chart accepts values for a primary, for a secondary, and for Consul's chart", () => {
   for (const values of [primaryValues(), secondary, primaryValues(OF_CONSUL), OF_CONSUL]) {
     clusters.write('values.json', values)
-    assert.match(clusters.sh(preflight), /^ok +values: the chart takes them$/m)
+    assert.match(clusters.sh(preflight), /^ok +values: accepted by the chart$/m)
   }
 })
 
@@ -165,7 +165,7 @@ interface Rendered {
   readonly metadata: { readonly name: string }
 }
 
-/** The object of this kind and name that the chart makes of values. */
+/** Renders the chart, and returns the object with this kind and name. */
 function objectOf<T>(kind: string, name: string, values: object): T {
   clusters.write('values.json', values)
   const text = clusters.sh('helm template consul ./charts/hanse --kube-version 1.30 --values values.json')
@@ -175,7 +175,7 @@ function objectOf<T>(kind: string, name: string, values: object): T {
   return found
 }
 
-test("values of Consul's chart mean here what they mean there, and none of its images is run", () => {
+test("values for Consul's chart have the same meaning here, except that Consul images are not used", () => {
   interface Workload {
     readonly spec: { readonly replicas: number; readonly template: { readonly spec: PodSpec } }
   }
@@ -197,12 +197,12 @@ test("values of Consul's chart mean here what they mean there, and none of its i
   }
   const exposed = objectOf<Ports>('Service', 'consul-expose-servers', OF_CONSUL)
   assert.equal(exposed.spec.ports.find(({ name }) => name === 'http')?.nodePort, 30501)
-  // It is for the type NodePort alone: Kubernetes refuses it for others.
+  // Node ports apply only to the type NodePort. Kubernetes rejects them for ClusterIP.
   const ui = objectOf<Ports>('Service', 'consul-ui', OF_CONSUL)
   assert.equal(ui.spec.ports.find(({ name }) => name === 'http')?.nodePort, undefined)
 })
 
-test('one value shows the metrics of sidecars to Prometheus, and a second one those of servers', () => {
+test('one value exposes sidecar metrics to Prometheus, and a second exposes server metrics', () => {
   interface Server {
     readonly spec: {
       readonly template: { readonly metadata: { readonly annotations: Readonly<Record<string, string>> } }
@@ -219,7 +219,7 @@ test('one value shows the metrics of sidecars to Prometheus, and a second one th
     return [sidecars?.[1], annotations['prometheus.io/port'], telemetry?.prometheus_retention_time]
   }
   assert.deepEqual(shown({}), ['false', undefined, undefined])
-  // So Consul's chart writes its default.
+  // Consul's chart writes this default as "-".
   assert.deepEqual(shown({}, { connectInject: { metrics: { defaultEnabled: '-' } } }), ['false', undefined, undefined])
   assert.deepEqual(shown({ enabled: true }), ['true', undefined, undefined])
   const all = { enabled: true, enableAgentMetrics: true, agentMetricsRetentionTime: '5m' }
@@ -228,7 +228,7 @@ test('one value shows the metrics of sidecars to Prometheus, and a second one th
   assert.deepEqual(shown(all, own), ['true', '9', '5m'])
 })
 
-test('an upgrade that reuses the values of the earlier release makes what it makes with the defaults of today', () => {
+test("an upgrade with --reuse-values from the earlier release renders the same objects as today's defaults", () => {
   unpackRelease('dcb3d7b', clusters.folder)
   // Helm takes all defaults from the chart that was installed before.
   cpSync(join(clusters.folder, 'charts/hanse'), join(clusters.folder, 'reused'), { recursive: true, dereference: true })
@@ -244,14 +244,14 @@ test('an upgrade that reuses the values of the earlier release makes what it mak
   }
 })
 
-/** What Kubernetes refuses to change in an object that is there. */
+/** The immutable fields of an object. */
 interface Fixed {
   readonly roleRef?: object
   readonly type?: string
   readonly spec?: Readonly<Record<string, unknown>>
 }
 
-test('an upgrade from an earlier release finds its objects, and changes nothing of them that Kubernetes refuses to change', () => {
+test('an upgrade from an earlier release keeps the same objects, and changes no immutable field', () => {
   unpackRelease('dcb3d7b', clusters.folder)
   const fixedOf = (chart: string) => {
     const text = clusters.sh(`helm template consul ${chart} --kube-version 1.30 --is-upgrade --values values.json`)
@@ -270,19 +270,19 @@ test('an upgrade from an earlier release finds its objects, and changes nothing 
   }
 })
 
-test('a controller of an earlier release that is restarted during an upgrade takes the settings of today', () => {
+test("an earlier release's controller that restarts during an upgrade accepts the current settings", () => {
   const earlier = unpackRelease('dcb3d7b', clusters.folder)
   for (const values of [{}, primaryValues({ connectInject: { enabled: true } }), secondary]) {
     const name = `${'global' in values ? 'consul' : 'consul-consul'}-controller-config`
     const { data } = objectOf<{ data: Record<string, string> }>('ConfigMap', name, values)
     clusters.write('controller.json', JSON.parse(data['controller.json'] ?? ''))
-    // It reads them before it looks for its cluster.
+    // The controller parses its settings before it connects to the cluster.
     const said = clusters.sh(`${earlier} k8s controller -config-file=controller.json -identity=pod 2>&1 || true`)
     assert.match(said, /KUBERNETES_SERVICE_HOST is not set/)
   }
 })
 
-test('the primary that only the settings of the servers name is that of the controller as well', () => {
+test('the controller uses a primary datacenter that is set only in server.extraConfig', () => {
   const named = merged(secondary, {
     global: { federation: { primaryDatacenter: null } },
     server: { extraConfig: '{"primary_datacenter": "vm-west"}', extraVolumes: [] },
@@ -291,7 +291,7 @@ test('the primary that only the settings of the servers name is that of the cont
   assert.match(data['controller.json'] ?? '', /"primaryDatacenter": "vm-west"/)
 })
 
-test('several servers have certificates for etcd also where nothing else has TLS, as without any values', () => {
+test('several servers get certificates for etcd even with TLS disabled, which is the default', () => {
   const config = (values: object) =>
     objectOf<{ data: Record<string, string> }>('ConfigMap', 'consul-consul-server-config', values).data[
       'tls-config.json'
@@ -302,13 +302,13 @@ test('several servers have certificates for etcd also where nothing else has TLS
   assert.equal(config({ server: { replicas: 1 } }), undefined)
 })
 
-test('servers and gateways take addresses of IPv6 as of IPv4', () => {
+test('servers and gateways accept both IPv4 and IPv6 pod addresses', () => {
   interface Workload {
     readonly spec: {
       readonly template: { readonly spec: { readonly containers: readonly { readonly args: readonly string[] }[] } }
     }
   }
-  // Envoys have the address that the controller registers.
+  // Envoy gateways get their address from the controller's registration instead.
   const values = primaryValues({ meshGateway: { proxy: 'BuiltIn' } })
   const argsOf = (kind: string, name: string, podIp: string) => {
     const [container] = objectOf<Workload>(kind, name, values).spec.template.spec.containers
@@ -325,7 +325,7 @@ test('servers and gateways take addresses of IPv6 as of IPv4', () => {
   }
 })
 
-test('gateways in the network of their node still ask the cluster where the servers are', () => {
+test('hostNetwork gateways use cluster DNS to find the servers', () => {
   const policy = (meshGateway: object) => {
     interface Deployment {
       readonly spec: { readonly template: { readonly spec: { readonly dnsPolicy?: string } } }
@@ -338,13 +338,13 @@ test('gateways in the network of their node still ask the cluster where the serv
   assert.equal(policy({}), undefined)
 })
 
-test('an upgrade of nodes may be kept from any server', () => {
+test('the disruption budget accepts maxUnavailable 0', () => {
   const values = primaryValues({ server: { replicas: 3, disruptionBudget: { maxUnavailable: 0 } } })
   const budget = objectOf<{ spec: { maxUnavailable: number } }>('PodDisruptionBudget', 'consul-server', values)
   assert.equal(budget.spec.maxUnavailable, 0)
 })
 
-test("whatever of the controller's settings an upgrade changes, the controller starts anew with it", () => {
+test("any change to the controller's settings restarts the controller", () => {
   interface Deployment {
     readonly spec: { readonly template: object }
   }
@@ -363,7 +363,7 @@ test("whatever of the controller's settings an upgrade changes, the controller s
   }
 })
 
-test('a gateway has what it says itself, and all else from the defaults of its kind', () => {
+test("a gateway's own values override the defaults of its kind", () => {
   interface Workload {
     readonly spec: { readonly replicas: number; readonly template: { readonly spec: PodSpec } & Rendered }
   }
@@ -383,7 +383,7 @@ test('a gateway has what it says itself, and all else from the defaults of its k
   }
   const { spec } = objectOf<Workload>('Deployment', 'consul-edge', values)
   assert.deepEqual([spec.replicas, spec.template.spec.containers[0]?.resources], [3, {}])
-  // Its Envoy is not root.
+  // Envoy does not run as root, so port 80 needs a sysctl.
   assert.equal(spec.template.spec.securityContext.sysctls?.length, 1)
   const service = objectOf<Exposed>('Service', 'consul-edge', values)
   assert.deepEqual(service.metadata.annotations, { zone: 'a', team: 'shop' })

@@ -1,6 +1,6 @@
 /**
- * Variations of the guide: without access control and encrypted gossip, gateways at names, nodes and ports of the user's choice,
- * a release of another name, and a further secondary.
+ * Tests variations of the guide: no ACLs or gossip encryption, gateways at custom hostnames, nodes and ports, another
+ * release name, and a second secondary.
  */
 import assert from 'node:assert/strict'
 import { after, before, type TestContext, test } from 'node:test'
@@ -16,17 +16,17 @@ before(() => {
 })
 after(() => clusters?.end())
 
-/** Those that --contexts names; with HANSE_LONG=1 the suite makes three. */
+/** The number of clusters: those named by --contexts, or three with HANSE_LONG=1. */
 const CLUSTERS = process.env.HANSE_KUBE_CONTEXTS?.split(',').length ?? 0
 const GATEWAY_PORT = 30_443
 const RELEASE = { release: 'edge', namespace: 'mesh', name: 'edge-consul' }
-/** As the guide turns both off: the secondary names the keys of the Secret all the same, which has none. */
+/** Disables both as the guide does: the secondary still refers to their keys, which the Secret does not contain. */
 const OPEN = { name: null, acls: { manageSystemACLs: false, createReplicationToken: false } }
 
 const nodeIp = ({ context }: Installation): string =>
   clusters.sh(`kubectl --context ${context} get nodes --output jsonpath='{.items[0].status.addresses[0].address}'`)
 
-/** A DNS name for the node of a cluster, in all clusters: theirs know no others than those of Services. */
+/** Creates a DNS name for a cluster's node in every cluster. Cluster DNS resolves only Service names. */
 function nameNode(of: Installation, everywhere: readonly Installation[]): string {
   const name = `gateway-${of.context}`
   const ip = nodeIp(of)
@@ -46,7 +46,7 @@ function nameNode(of: Installation, everywhere: readonly Installation[]): string
   return `${name}.${of.namespace}.svc.cluster.local`
 }
 
-test('without access control, encrypted gossip and global.name, gateways and servers are reached at names, ports and nodes', async (t) => {
+test('without ACLs, gossip encryption or global.name, gateways and servers are reachable by hostname, node and port', async (t) => {
   const [dc1, dc2] = [new Installation(clusters, 'dc1', RELEASE), new Installation(clusters, 'dc2', RELEASE)]
   for (const { context, namespace } of [dc1, dc2])
     clusters.sh(`kubectl --context ${context} create namespace ${namespace}`)
@@ -76,16 +76,16 @@ test('without access control, encrypted gossip and global.name, gateways and ser
   assert.match(clusters.sh(leader), /:8300"$/)
 })
 
-test('hanse k8s federate takes a release and objects of another name', () => {
+test('hanse k8s federate works with a custom release name and name prefix', () => {
   clusters.clean(['dc1', 'dc2'])
   const names = '-namespace mesh -release edge -set global.name=shore'
-  // The three servers of the primary show that they find each other by such names.
+  // The primary has three servers, to show that they can join each other under these names.
   clusters.write('small.json', { server: { replicas: 1 }, meshGateway: { replicas: 1 } })
   const federate = `hanse k8s federate -primary-context dc1 -secondary-context dc2 -secondary-values small.json ${names}`
   assert.match(clusters.sh(federate), /^Federated: dc1 and dc2$/m)
 })
 
-/** One primary and a secondary in each other cluster, as the guide has them. */
+/** Installs a primary, and a secondary in each other cluster, as in the guide. */
 async function federation(t: TestContext, contexts: readonly string[]): Promise<readonly Installation[]> {
   clusters.clean(contexts)
   const [primary, ...secondaries] = contexts.map((context) => new Installation(clusters, context))
@@ -110,9 +110,9 @@ if (CLUSTERS > 2) {
   })
 }
 
-// Kubernetes takes up to a minute and a half until a pod has a changed Secret.
+// Kubernetes can take 90 seconds to update a mounted Secret.
 if (LONG) {
-  test('a changed federation secret is taken up by a secondary that runs', async (t) => {
+  test('a running secondary picks up a changed federation secret', async (t) => {
     const [dc1, dc2] = await federation(t, ['dc1', 'dc2'])
     assert.ok(dc1 && dc2)
     const pods = dc2.kubectl("get pods --selector component=server --output jsonpath='{.items[*].metadata.uid}'")
@@ -135,7 +135,7 @@ if (LONG) {
     await clusters.until('access control is copied with the new token', read)
     t.diagnostic(`token rotated → copied again: ${seconds(performance.now() - startedMs)}`)
 
-    // Without a gateway there the primary cannot tell where its own has gone: the Secret alone does.
+    // With no gateway in the secondary, the primary cannot push its new address, so only the Secret carries it.
     clusters.sh(dc2.kubectl('scale deployment/consul-mesh-gateway --replicas=0'))
     clusters.sh(dc2.kubectl('wait --for=delete pod --selector component=mesh-gateway --timeout=60s'))
     const config = clusters.sh(secret('serverConfigJSON'))
