@@ -87,6 +87,8 @@ async function npmCi() {
   const args = ['ci', '--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund', '--loglevel=http']
   // `npm install -g` from a git URL runs this script with npm's global mode set in the environment. Override it.
   args.push('--no-global', '--location=project')
+  // The build needs the development dependencies, which NODE_ENV=production and `--omit dev` would skip.
+  args.push('--include=dev')
   const npm = process.env.npm_execpath
   // Reuse the npm and the Node that invoked this script. `npm run` puts node_modules/.bin first in PATH, and `npm ci`
   // is about to delete the node binary there.
