@@ -128,7 +128,7 @@ export class LeafCache {
   /**
    * Returns a service's leaf once its index exceeds `minIndex`, or the current leaf when the wait times out.
    *
-   * @param options.asker - the requester whose quota the leaf counts against; by default each service has its own quota
+   * @param options.client - the requester whose quota the leaf counts against; by default each service has its own quota
    * @throws CA_NOT_READY if the CA stays unavailable beyond a grace period for startup or restore; CA_TOO_MANY_LEAFS;
    *   signing errors
    */

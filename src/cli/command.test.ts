@@ -81,10 +81,10 @@ test('Flags.pairs() and choice() reject invalid pairs and choices', () => {
 test('checkArgs() validates the number of arguments', () => {
   const command: Command = { name: 'x', flags: {}, run: async () => 0 }
   checkArgs(command, [])
-  assert.throws(() => checkArgs(command, ['a']), refused('ARGUMENT_COUNT', /takes no arguments: 1 given/))
+  assert.throws(() => checkArgs(command, ['a']), refused('ARGUMENT_COUNT', /takes no arguments, but got 1/))
   const several: Command = { ...command, args: [1, Number.POSITIVE_INFINITY] }
   checkArgs(several, ['a', 'b', 'c'])
-  assert.throws(() => checkArgs(several, []), refused('ARGUMENT_COUNT', /takes 1 or more arguments: 0 given/))
+  assert.throws(() => checkArgs(several, []), refused('ARGUMENT_COUNT', /takes 1 or more arguments, but got 0/))
 })
 
 test('closestMatch() matches typos and prefixes, but not unrelated words', () => {

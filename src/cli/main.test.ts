@@ -121,7 +121,7 @@ test('an unknown flag suggests the closest match, and a wrong argument count sho
   assert.equal(word.status, 1)
   assert.equal(
     word.stderr,
-    'Run "kv put": it takes 1 to 2 arguments: 0 given\nhint: hanse kv put [options] KEY [DATA]\n',
+    'Command "kv put" takes 1 to 2 arguments, but got 0\nhint: hanse kv put [options] KEY [DATA]\n',
   )
 })
 

@@ -69,8 +69,8 @@ test('watch reports missing or invalid flags', async () => {
     [[], /Watch type must be specified/],
     [['-type', 'color'], /Unknown watch type "color"; supported types: key, keyprefix, services/],
     [['-type', 'toString'], /Unknown watch type "toString"/],
-    [['-type', 'key'], /A watch of type "key" needs "key"/],
-    [['-type', 'service'], /needs "service"/],
+    [['-type', 'key'], /A watch of type "key" requires "key"/],
+    [['-type', 'service'], /requires "service"/],
   ]
   for (const [words, message] of cases) {
     const { status, stderr } = await runCommand(['watch', ...words])

@@ -332,18 +332,18 @@ test('a primary is replicated whichever snapshot it restores', async () => {
 })
 
 test('replicated data is kept while a primary without a CA is reinitialized, until its data is restored', async () => {
-  const beginAnew = (ID: string) =>
+  const reinitialize = (ID: string) =>
     dc1.state.write((tx) => {
       tx.deleteConfigEntry('service-defaults', 'web')
       tx.putDataSet(DataSet.of({ ID }))
     })
-  await beginAnew('first')
+  await reinitialize('first')
   await write('web')
   copies.start(dc2.endpoints)
   await holds('web')
   const snapshot = await dump()
 
-  await beginAnew('second')
+  await reinitialize('second')
   await isRefused()
   await begin('second', 'new')
   await eventually('the primary is offered', () => assert.equal(followed()?.Offered, CLUSTER))

@@ -62,7 +62,7 @@ test('each legacy key behaves like its replacement', () => {
     duration: ['7s'],
   }
   const olds = Object.entries(CONFIG_KEYS).flatMap(([old, { about = '', kind }]) => {
-    const now = /^Legacy name of `([a-z_.]+)`/.exec(about)?.[1]
+    const now = /^Legacy name of `([a-z_.]+)`(?!\. It also)/.exec(about)?.[1]
     return now === undefined ? [] : [{ old, now, kind }]
   })
   assert.ok(olds.length > 15)

@@ -174,7 +174,7 @@ test('loadConfig() reports the file, line and closest match for an unknown key',
   const json = file('{\n  "server": true,\n  "data_dirr": "/d"\n}', 'bad.json')
   assert.match(
     fault(() => loadConfig({ args: ['-config-file', json], machine })).message,
-    /^Unknown key "data_dirr" at .*bad\.json:3/,
+    /Unknown key "data_dirr" at .*bad\.json:3/,
   )
 })
 
@@ -191,8 +191,8 @@ test('loadConfig() reports the key, position, expected type and actual type for 
   const cases: [text: string, key: string, expected: string, got: string][] = [
     ['log_json = "yes"', 'log_json', 'true or false', 'a string'],
     ['datacenter = 1', 'datacenter', 'a string', 'the number 1'],
-    ['ports { http = "8500" }', 'ports.http', 'a whole number', 'a string'],
-    ['ports { http = 1.5 }', 'ports.http', 'a whole number', 'the number 1.5'],
+    ['ports { http = "8500" }', 'ports.http', 'an integer', 'a string'],
+    ['ports { http = 1.5 }', 'ports.http', 'an integer', 'the number 1.5'],
     ['retry_interval = 30', 'retry_interval', 'a duration such as "30s"', 'the number 30'],
     ['retry_interval = "30"', 'retry_interval', 'a duration such as "30s"', 'a string'],
     ['retry_join = [1]', 'retry_join', 'a list of strings', 'a list'],
@@ -404,7 +404,7 @@ test('loadConfig() accepts Unix sockets for HTTP, with their owner and mode', ()
   assert.deepEqual(config.unixSockets, { user: '0', groupId: 7, mode: 0o660 })
   assert.match(faultOf('addresses { dns = "unix:///x" }').message, /expected an IP address, got "unix:\/\/\/x"/)
   assert.match(faultOf('addresses { http = "unix://x" }').message, /expected an IP address or unix:\/\/\/path/)
-  assert.match(faultOf('unix_sockets { mode = "rw" }').message, /"rw" is not permission bits/)
+  assert.match(faultOf('unix_sockets { mode = "rw" }').message, /"rw" is not an octal mode/)
   assert.match(faultOf('unix_sockets { group = "staff" }').message, /"staff" is not a numeric group ID/)
 })
 

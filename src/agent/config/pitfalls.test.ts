@@ -49,7 +49,7 @@ test('harmless duplicate keys do not prevent startup, and do not merge lists or 
     "service":{"name":"web","check":{"ttl":"5s"},"check":{"tcp":"127.0.0.1:1","interval":"5s"}}}`)
   assert.deepEqual([config.ports.http, config.nodeName, config.recursors], [1, 'n', ['10.0.0.2']])
   assert.match(warnings.join(), /Unknown key "ports\.htp"/)
-  assert.match(warnings.join(), /"service\.check" is \w+ at .*only the second is used/)
+  assert.match(warnings.join(), /"service\.check" is given at .*only the second is used/)
 })
 
 test('verifying outgoing connections requires a CA, and warns if there is no certificate', () => {

@@ -72,8 +72,8 @@ test('an invalid watch is rejected with its key and line, without revealing secr
   const cases: [text: string, message: RegExp][] = [
     [watch(script), /"watches\.type" at .*:6: Watch type must be specified/],
     [watch(script, 'type = "color"'), /"watches\.type" at .*:7: Unknown watch type "color"; supported types: key, /],
-    [watch('type = "key"', script), /A watch of type "key" needs "key"/],
-    [watch('type = "service"', script), /needs "service"/],
+    [watch('type = "key"', script), /A watch of type "key" requires "key"/],
+    [watch('type = "service"', script), /requires "service"/],
     [watch('type = "nodes"'), /"watches\.args" at .*: the watch has no handler: specify a command in "args"/],
     [watch('type = "nodes"', 'args = []'), /the watch has no handler/],
     [watch('type = "nodes"', script, 'handler = "y"'), /"args" and "handler" are mutually exclusive/],

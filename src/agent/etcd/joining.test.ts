@@ -54,7 +54,7 @@ test('a server neither replaces a live member with its name nor starts with a cl
   withNamesake(1n, async (dependencies, removed) => {
     await assert.rejects(joinMembers(SELF, dependencies), {
       code: 'ETCD_NAME_TAKEN',
-      message: /"s1".*10\.0\.0\.1:2380"$/,
+      message: /"s1".*10\.0\.0\.1:2380" has the same name$/,
     })
     await assert.rejects(rejectClonedMember(SELF, dependencies), { code: 'ETCD_NAME_TAKEN' })
     assert.deepEqual(removed, [])

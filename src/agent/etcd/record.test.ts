@@ -37,8 +37,8 @@ test('EtcdDirectory stores a record that only its owner can read', () => {
 })
 
 const OTHERS = [
-  { what: 'another server', differs: { name: 's2' }, says: /is of server "s1" of datacenter "dc1"/ },
-  { what: 'another datacenter', differs: { datacenter: 'dc2' }, says: /is of server "s1" of datacenter "dc1"/ },
+  { what: 'another server', differs: { name: 's2' }, says: /belongs to server "s1" in datacenter "dc1"/ },
+  { what: 'another datacenter', differs: { datacenter: 'dc2' }, says: /belongs to server "s1" in datacenter "dc1"/ },
   { what: 'another node ID', differs: { nodeId: '9' }, says: /with node ID 11111111-/ },
 ]
 for (const { what, differs, says } of OTHERS) {

@@ -75,7 +75,13 @@ test('validation names an invalid definition, and an agent skips it and still st
     agent.services().map(({ ID }) => ID),
     ['good'],
   )
-  assert.equal(lines.filter((line) => /left out: name=(bad|program) error=/.test(line)).length, 2, lines.join('\n'))
+  assert.equal(
+    lines.filter((line) =>
+      /skipping an invalid service or check in the configuration: name=(bad|program) error=/.test(line),
+    ).length,
+    2,
+    lines.join('\n'),
+  )
 })
 
 test('script checks need one setting in the configuration, and another through the API', async (context) => {

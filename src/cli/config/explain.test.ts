@@ -40,23 +40,23 @@ const ENTRIES = [
   },
 ]
 
-const TREE = `api is called by http  [proxy-defaults/global]
-├─ requests with GET or PUT, path /admin…, with / in the place of that path, given up after 15s, tried again up to 3 times  [service-router/api]
+const TREE = `api uses protocol http  [proxy-defaults/global]
+├─ requests with GET or PUT, path /admin…, prefix rewritten to /, timeout 15s, retried up to 3 times  [service-router/api]
 │  └─ redirected to office in dc2  [service-resolver/admin]
 │     └─ instances of office in dc2
 │        ├─ through the mesh gateways of dc1, then those of dc2  [proxy-defaults/global]
-│        └─ a connection is given up after 5s
+│        └─ connect timeout 5s
 └─ all other requests
    ├─ 90 % of them  [service-splitter/api]
    │  └─ instances of api in dc1, subset v1 (Service.Meta.version == 1)  [service-resolver/api]
-   │     ├─ a connection is given up after 2s  [service-resolver/api]
-   │     ├─ a request is given up after 30s  [service-resolver/api]
-   │     └─ when none of them is healthy: instances of api in dc3, subset v1 (Service.Meta.version == 1)  [service-resolver/api]
+   │     ├─ connect timeout 2s  [service-resolver/api]
+   │     ├─ request timeout 30s  [service-resolver/api]
+   │     └─ failover if none is healthy: instances of api in dc3, subset v1 (Service.Meta.version == 1)  [service-resolver/api]
    │        └─ through the mesh gateways of dc1, then those of dc3  [proxy-defaults/global]
    └─ 10 % of them  [service-splitter/api]
-      └─ instances of api in dc1, subset v2 (Service.Meta.version == 2), only those without a warning  [service-resolver/api]
-         ├─ a connection is given up after 2s  [service-resolver/api]
-         └─ a request is given up after 30s  [service-resolver/api]
+      └─ instances of api in dc1, subset v2 (Service.Meta.version == 2), only passing instances  [service-resolver/api]
+         ├─ connect timeout 2s  [service-resolver/api]
+         └─ request timeout 30s  [service-resolver/api]
 `
 
 test('hanse config explain prints the discovery chain as a tree, with the entry behind each step', async (context) => {
@@ -65,7 +65,7 @@ test('hanse config explain prints the discovery chain as a tree, with the entry 
   const plain = await run('config explain api')
   assert.equal(
     plain.stdout,
-    'api is called by tcp\n└─ instances of api in dc1\n   └─ a connection is given up after 5s\n',
+    'api uses protocol tcp\n└─ instances of api in dc1\n   └─ connect timeout 5s\n',
     plain.both,
   )
   for (const body of ENTRIES) await server.client.expect('PUT', '/v1/config', { body })
@@ -79,9 +79,9 @@ test('hanse config explain prints the discovery chain as a tree, with the entry 
   await server.client.expect('PUT', '/v1/agent/service/register', { body: { Name: 'web', Port: 80, Connect } })
   assert.equal(
     (await run('config explain office -from web')).stdout,
-    `office is called by tcp  [upstream settings of web]
+    `office uses protocol tcp  [upstream settings of web]
 └─ instances of office in dc1
-   └─ a connection is given up after 700ms  [upstream settings of web]
+   └─ connect timeout 700ms  [upstream settings of web]
 `,
   )
 })

@@ -89,7 +89,7 @@ const BAD: readonly (readonly [string, Partial<FederationSecret>, RegExp])[] = [
   [
     'no gateway',
     { serverConfig: { primaryDatacenter: 'dc1', primaryGateways: [] } },
-    /"serverConfigJSON".*no mesh gate/,
+    /"serverConfigJSON".*no primary gateways/,
   ],
   ['a gossip key of the wrong size', { gossipEncryptionKey: 'c2hvcnQ=' }, /"gossipEncryptionKey".*16, 24 or 32 bytes/],
   ['an empty replication token', { replicationToken: '' }, /"replicationToken".*not a SecretID/],
@@ -112,7 +112,7 @@ for (const [what, change, message] of BAD) {
 test('federation import requires the datacenter name', async () => {
   const { status, stderr } = await runCommand(['federation', 'import', 'x.yaml'])
   assert.equal(status, 1)
-  assert.match(stderr, /"-dc": a datacenter( name)? is required/)
+  assert.match(stderr, /"-dc": a datacenter is required/)
 })
 
 test("federation import and validate warn that an existing keyring overrides the primary's gossip key", async () => {

@@ -111,7 +111,7 @@ test('federation status: shows what is broken, since when, and a hint; status 1'
   assert.match(stdout, /\ndc3 +10\.0\.3\.1:8443 +unhealthy +federation-state +connection refused\n/)
   assert.ok(
     stdout.endsWith(`
-RPC to dc3 fails since ${SINCE}: connection refused
+RPC to dc3 failing since ${SINCE}: connection refused
 
 Problems:
   dc3: Mesh gateways of "dc3": none of 1 answers (GATEWAYS_UNREACHABLE)
@@ -189,13 +189,13 @@ test('federation status: shows certificate expiry, limited to the leaf certifica
   const { stdout } = await ask(status([DC1], { Certificates: [{ ...old, Active: false }, ...leafs, soon, SERVER] }))
   assert.ok(
     stdout.endsWith(`
-Certificate        Name                                       Ends In         Ends
-root (not active)  old                                        ended 90 s ago  2026-12-23T08:37:43.000Z
-leaf               spiffe://x.consul/ns/default/dc/dc2/svc/a  100 s           2026-12-23T08:37:43.000Z
-leaf               spiffe://x.consul/ns/default/dc/dc2/svc/b  61 minutes      2026-12-23T08:37:43.000Z
-leaf               spiffe://x.consul/ns/default/dc/dc2/svc/c  2 hours         2026-12-23T08:37:43.000Z
-server             server.dc2.consul                          2 days (soon)   2026-12-23T08:37:43.000Z
-server             server.dc2.consul                          29 days         2026-12-23T08:37:43.000Z
+Certificate        Name                                       Ends In           Ends
+root (not active)  old                                        expired 90 s ago  2026-12-23T08:37:43.000Z
+leaf               spiffe://x.consul/ns/default/dc/dc2/svc/a  100 s             2026-12-23T08:37:43.000Z
+leaf               spiffe://x.consul/ns/default/dc/dc2/svc/b  61 minutes        2026-12-23T08:37:43.000Z
+leaf               spiffe://x.consul/ns/default/dc/dc2/svc/c  2 hours           2026-12-23T08:37:43.000Z
+server             server.dc2.consul                          2 days (soon)     2026-12-23T08:37:43.000Z
+server             server.dc2.consul                          29 days           2026-12-23T08:37:43.000Z
 Leaf certificates that expire later: 2
 `),
     stdout,

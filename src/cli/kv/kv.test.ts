@@ -89,7 +89,7 @@ test('kv put rejects invalid keys and flags before sending a request', async () 
   for (const [line, message] of [
     ['put /a v', "Error! Failed writing data: Invalid key. Key must not begin with a '/': /a"],
     ['put  v', 'Error! Failed writing data: the key is empty'],
-    ['put -cas -acquire a v', 'Cannot write "a": -cas, -acquire are mutually exclusive'],
+    ['put -cas -acquire a v', 'Cannot write "a": specify only one of -cas, -acquire'],
     ['put -acquire a v', 'Cannot write "a": -acquire requires -session=<ID>'],
     ['put -flags=-1 a v', 'Invalid flag "-flags": "-1" is not an unsigned 64-bit integer'],
     [

@@ -94,7 +94,7 @@ test('the first line names the broken hop of a call, followed by the command tha
   await says('web can call api', 0)
 
   await applyFix('intention create -source-datacenter=dc1 -deny web api')
-  await applyFix(await says('web cannot call api: the intention from "web" of "dc1" to "api" denies it', 1))
+  await applyFix(await says('web cannot call api: the intention from "web" in "dc1" to "api" denies it', 1))
   await says('web can call api', 0)
 
   await applyFix('maint -enable -service api')
@@ -135,7 +135,7 @@ test('the first line names the broken hop of a call, followed by the command tha
   await says('web can call api', 0, 'troubleshoot call web api -path /public/a')
 
   await says(
-    /^web cannot call api: the upstream api of web leads to dc1, not to dc9/,
+    /^web cannot call api: the upstream api of web resolves to dc1, not to dc9/,
     1,
     'troubleshoot call web api -datacenter dc9',
   )

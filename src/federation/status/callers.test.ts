@@ -24,7 +24,7 @@ test('callerProblems() lists the servers once an intention has a source datacent
   assert.deepEqual(callerProblems(state, []), [])
   const [problem] = callerProblems(state, unaware)
   assert.equal(problem?.Code, 'CALLERS_DENIED')
-  assert.match(problem.Message, /those of "api": .*: "s0" of "dc3", .* and 1 more$/)
+  assert.match(problem.Message, /those of "api", .*: "s0" in "dc3", .* and 1 more$/)
   await state.close()
   await engine.close()
 })

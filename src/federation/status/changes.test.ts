@@ -51,7 +51,7 @@ test('a link is reported when it is established, breaks and recovers, with the t
   const healed = view([datacenter('dc1', '2026-12-21T09:31:00.000Z')])
   assert.deepEqual(told(undefined, unknown), [])
   assert.deepEqual(told(undefined, made), told(unknown, made))
-  assert.deepEqual(told(unknown, made), ['09:00:00 LINK_MADE The primary "dc1" is reached'])
+  assert.deepEqual(told(unknown, made), ['09:00:00 LINK_MADE The primary "dc1" is reachable'])
   assert.deepEqual(told(made, made), [])
   assert.deepEqual(told(made, broken), [
     '09:30:00 LINK_BROKEN The primary "dc1" is no longer reachable: connection refused',
@@ -74,8 +74,8 @@ test('a datacenter reports its own gateways and certificates, and only the prima
     ],
   )
   assert.deepEqual(told(before, after), [
-    '10:00:00 GATEWAY_GONE Mesh gateway b:1 is gone',
-    '10:00:00 GATEWAY_CAME Mesh gateway b:2 is there',
+    '10:00:00 GATEWAY_GONE Mesh gateway b:1 was removed',
+    '10:00:00 GATEWAY_CAME Mesh gateway b:2 was added',
     '10:00:00 CERTIFICATE_RENEWED Certificate renewed: leaf of web',
     '10:00:00 CERTIFICATE_RENEWED Certificate renewed: server',
   ])

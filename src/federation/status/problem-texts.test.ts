@@ -98,7 +98,7 @@ test('diagnoseReplicationFailure() lists each reason once, and suggests replacin
 test('diagnoseReplicationFailure() warns about revocations where ACLs or intentions are not replicated', () => {
   const messageOf = (type: string) => diagnoseReplicationFailure({ [type]: 'EOF' }, SECONDARY).Message
   for (const type of ['acl-tokens', 'config-entries'])
-    assert.match(messageOf(type), /revocations of \w+ are not applied/)
+    assert.match(messageOf(type), /revocations of .* are not applied/)
   assert.doesNotMatch(messageOf('federation-states'), /revocations/)
   const both = diagnoseReplicationFailure(
     { 'acl-tokens': 'ACL not found', 'config-entries': 'ACL not found' },
@@ -110,8 +110,11 @@ test('diagnoseReplicationFailure() warns about revocations where ACLs or intenti
 test('diagnoseReplaced() names the previously replicated cluster, if it had a different ID', () => {
   const copied = (ClusterID: string) =>
     diagnoseReplaced(FollowedPrimary.of({ ClusterID, Offered: 'b' }), SECONDARY).Message
-  assert.match(copied('a'), /it is cluster "b"; datacenter "dc2" copied cluster "a"/)
+  assert.match(copied('a'), /has been cluster "b" since \S+; datacenter "dc2" replicated cluster "a"/)
   for (const id of ['b', '']) {
-    assert.match(copied(id), /it is cluster "b" with data that began anew; datacenter "dc2" copied those before/)
+    assert.match(
+      copied(id),
+      /has been cluster "b" with a reinitialized data store since \S+; datacenter "dc2" replicated its previous data/,
+    )
   }
 })

@@ -25,7 +25,7 @@ test("upgradeEffects() reports a single server's downtime, and what clients must
   const text = upgradeEffects(installed(1, false), installed(1, true), true)
   assert.match(
     text,
-    /^the only server restarts, so its API is unavailable for 5 to 15 seconds; .*HTTPS (to|on) port 8501; .*a token$/,
+    /^the only server restarts, so its API is unavailable for 5 to 15 seconds; .*HTTPS on port 8501; .*an ACL token$/,
   )
 })
 

@@ -39,8 +39,13 @@ const { replicationToken: _token, ...withoutToken } = SECRET
 const CASES: readonly (readonly [string, FederationSecret, FederationSecretExpectations, RegExp])[] = [
   ['the key of another CA', { ...SECRET, caKey: other.keyPem }, EXPECTED, /^caKey: /],
   ['a corrupt CA certificate', { ...SECRET, caCert: 'x' }, EXPECTED, /^caCert: /],
-  ['another primary', SECRET, { ...EXPECTED, primaryDatacenter: 'dc9' }, /of primary "dc1".*says "dc9"/],
-  ["a primary with the secondary's name", SECRET, { ...EXPECTED, datacenter: 'dc1' }, /both called "dc1"/],
+  [
+    'another primary',
+    SECRET,
+    { ...EXPECTED, primaryDatacenter: 'dc9' },
+    /from primary "dc1".*primaryDatacenter is "dc9"/,
+  ],
+  ["a primary with the secondary's name", SECRET, { ...EXPECTED, datacenter: 'dc1' }, /both named "dc1"/],
   ['no gossip key', withoutKey, EXPECTED, /no gossipEncryptionKey/],
   ['a short gossip key', { ...SECRET, gossipEncryptionKey: 'eA==' }, EXPECTED, /^gossipEncryptionKey: /],
   [

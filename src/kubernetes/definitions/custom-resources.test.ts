@@ -90,7 +90,7 @@ test('validateCustomResource() reports an invalid field or name', () => {
   assert.match(refused('ServiceSplitter', 'api', { splits: [{ weight: 40 }] }) ?? '', /100/)
   assert.match(refused('ProxyDefaults', 'mine', {}) ?? '', /must be "global"/)
   assert.equal(refused('ServiceDefaults', 'api', { protocol: 'http' }), undefined)
-  assert.match(refused('Pod', 'x', {}) ?? '', /not known/)
+  assert.match(refused('Pod', 'x', {}) ?? '', /unknown kind/)
 })
 
 test('validateCustomResource() rejects values that Envoy would reject, unless the object already had them', () => {
@@ -106,13 +106,13 @@ test('a rule for an unsupported namespace or partition is rejected instead of ap
   }
   assert.equal(refused({ namespace: 'default', partition: 'default' }), undefined)
   assert.equal(refused({ namespace: '*' }), undefined)
-  assert.equal(refused({ partition: 'east' }), 'spec.sources[0].partition is "east": there is only "default"')
+  assert.equal(refused({ partition: 'east' }), 'spec.sources[0].partition is "east", but only "default" is supported')
   const to = (namespace: string) => {
     const spec = { destination: { name: 'api', namespace }, sources: [{ name: 'web', action: 'allow' }] }
     return validateCustomResource('ServiceIntentions', { metadata: { name: 'api' }, spec }, 'dc1')
   }
   assert.equal(to('default'), undefined)
-  assert.equal(to('bank'), 'spec.destination.namespace is "bank": there is only "default"')
+  assert.equal(to('bank'), 'spec.destination.namespace is "bank", but only "default" is supported')
   // Kubernetes prunes fields that the CRD does not declare before it calls the webhook.
   const [version] = (crdManifest(kindOf('ServiceIntentions')) as CustomDefinition).spec.versions
   const { sources } = version?.schema.openAPIV3Schema.properties.spec.properties ?? {}
