@@ -67,7 +67,7 @@ const CONFIGURATIONS: readonly ConfigCase[] = [
     what: 'an unknown key',
     name: 'key.hcl',
     text: 'server = true\ndatacentre = "dc1"\ndata_dir = "data"\n',
-    says: [/"datacentre" at .*key\.hcl:2/, /nearest known one is "datacenter"/, /^hint: docs\/configuration\.md/m],
+    says: [/"datacentre" at .*key\.hcl:2/, /did you mean "datacenter"/, /^hint: docs\/configuration\.md/m],
   },
   {
     what: 'a value of the wrong type',

@@ -90,7 +90,7 @@ test('a command that cannot write its output exits with status 1, but completes 
   context.after(() => closeSync(full))
   const version = spawn(HANSE, ['version'], { stdio: ['ignore', full, 'pipe'] })
   const [said, ending] = await Promise.all([version.stderr?.toArray(), once(version, 'close')])
-  assert.match(String(said?.join('')), /^Write "standard output": ENOSPC/)
+  assert.match(String(said?.join('')), /^Failed to write "standard output": ENOSPC/)
   assert.deepEqual(ending, [1, null])
 
   const server = await ServerProcess.start()

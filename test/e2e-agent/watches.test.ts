@@ -98,7 +98,7 @@ test('watches run on each change with their token, and follow reloads', async (c
   assert.equal(calls.length, before, 'a removed watch is not called')
 
   const refused = await reload([{ type: 'color', args: ['x'] }])
-  assert.match(refused.text, /"watches\.type" at .*: Watch type "color" is not known/)
+  assert.match(refused.text, /"watches\.type" at .*: Unknown watch type "color"/)
   await put('/v1/kv/a/b', 'three')
   await holds(key, /"Value":"dGhyZWU="/)
   assert.doesNotMatch(server.output, new RegExp(MANAGEMENT))

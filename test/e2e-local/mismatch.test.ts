@@ -120,7 +120,7 @@ test('two datacenters with the same name both report the conflict', async () => 
   const expected = {
     code: 'DATACENTER_NAME_TAKEN',
     message: /^Datacenter name \(setting "datacenter"\): two datacenters are named "dc2"/,
-    hint: /give each datacenter of the federation its own name/,
+    hint: /give each datacenter in the federation a unique name/,
   }
   await names(one, expected)
   await names(two, expected)

@@ -81,5 +81,5 @@ test('hanse up verifies despite an intention from the web interface, and does no
   assert.match(verified.output, /Skipping the call from .*: .*\n\nVerified: /)
   rmSync(join(dataDir, 'dc1', 'bootstrap.token'))
   const { output } = await programs.hanse(['up', '-data-dir', dataDir, '-check'])
-  assert.match(output, /bootstrap\.token": there is none/)
+  assert.match(output, /bootstrap\.token": the file is missing or empty/)
 })

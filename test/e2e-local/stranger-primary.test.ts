@@ -138,7 +138,7 @@ test('a token with agent:write cannot gain operator access by setting a recovery
     copying.as(token).request('PUT', '/v1/internal/federation-primary', { query: { cluster } })
   assert.match(
     `${(await follow(CONFIGURED, 'another')).body}`,
-    /the primary is of cluster/,
+    /the primary belongs to cluster/,
     'the configured recovery token is accepted',
   )
   assert.equal((await follow(OF_AGENTS, cluster)).status, 403)

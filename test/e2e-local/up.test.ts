@@ -313,7 +313,7 @@ test('hanse up -base-port reports a port that is in use, and starts nothing', as
   taken.close()
   assert.match(
     program.output,
-    new RegExp(`^Listen on 127.0.0.1:${address.port} \\(http of dc1\\): the port is in use$`, 'm'),
+    new RegExp(`^Cannot listen on 127.0.0.1:${address.port} \\(http of dc1\\): the port is in use$`, 'm'),
   )
   assert.match(program.output, /^hint: .*-base-port$/m)
   await nothingIsLeft()
