@@ -216,7 +216,7 @@ test('kv put acquires and releases a lock for a session', async () => {
 
 test('invalid arguments are rejected before anything is locked', async () => {
   const cases: readonly (readonly [readonly string[], RegExp])[] = [
-    [['only-a-prefix'], /takes 2 or more arguments: 1 given/],
+    [['only-a-prefix'], /takes 2 or more arguments, but got 1/],
     [['/', 'true'], /lock prefix must not be empty/],
     [['-n=0', 'x', 'true'], /"0" is not a number from 1 to 1024/],
     [['-timeout=soon', 'x', 'true'], /"soon" is not a duration/],
