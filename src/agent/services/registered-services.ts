@@ -131,7 +131,7 @@ export class RegisteredServices {
   /** @throws the errors of `Registry.register()` and of the authorization callback, without changing anything */
   registerService(
     definition: AgentServiceDefinition,
-    options: { readonly replaceExistingChecks: boolean; readonly judge?: AuthorizeRegistration },
+    options: { readonly replaceExistingChecks: boolean; readonly authorize?: AuthorizeRegistration },
   ): Promise<void> {
     return this.#change(() => this.#registry.register(definition, options))
   }
@@ -142,8 +142,8 @@ export class RegisteredServices {
   }
 
   /** @throws the errors of `Registry.registerCheck()` and of the authorization callback, without changing anything */
-  registerCheck(definition: AgentCheckDefinition, judge?: AuthorizeRegistration): Promise<void> {
-    return this.#change(() => this.#touched?.add(this.#registry.registerCheck(definition, judge)))
+  registerCheck(definition: AgentCheckDefinition, authorize?: AuthorizeRegistration): Promise<void> {
+    return this.#change(() => this.#touched?.add(this.#registry.registerCheck(definition, authorize)))
   }
 
   /** @throws UNKNOWN_CHECK_ID, LOCAL_FILE_UNWRITABLE */

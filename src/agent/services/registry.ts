@@ -142,11 +142,11 @@ export class LocalRegistry {
   /** @throws LOCAL_FILE_UNWRITABLE or the errors of `LocalServices.plan()`, without changing anything */
   register(
     definition: AgentServiceDefinition,
-    options: { readonly replaceExistingChecks: boolean; readonly judge?: AuthorizeRegistration },
+    options: { readonly replaceExistingChecks: boolean; readonly authorize?: AuthorizeRegistration },
   ): void {
     const plans = this.services.plan(definition, 'http', this.#rules('http'))
     const services = plans.map(({ entry }) => entry.service)
-    options.judge?.({
+    options.authorize?.({
       services,
       checks: plans.flatMap(({ checks }) => checks.map((spec) => this.#registered(spec, services))),
       held: this.#existingRecords(),
@@ -185,10 +185,10 @@ export class LocalRegistry {
   }
 
   /** @throws SERVICE_OF_CHECK, TOO_MANY_CHECKS, LOCAL_FILE_UNWRITABLE; the errors of `validateCheckDefinition()` */
-  registerCheck(definition: AgentCheckDefinition, judge?: AuthorizeRegistration): string {
+  registerCheck(definition: AgentCheckDefinition, authorize?: AuthorizeRegistration): string {
     const spec = planCheck(definition, this.#rules('http'))
     this.#requireService(spec.serviceId)
-    judge?.({ services: [], checks: [this.#registered(spec, [])], held: this.#existingRecords() })
+    authorize?.({ services: [], checks: [this.#registered(spec, [])], held: this.#existingRecords() })
     const siblings = this.checks.ofService(spec.serviceId).filter(({ record }) => record.CheckID !== spec.id)
     limitChecks(spec.serviceId, siblings.length + 1)
     this.#files.save('checks', spec.id, checkToJson({ kind: 'check', spec }))
