@@ -1,5 +1,6 @@
 /**
- * The authorizer: what counts, beside a naive model; what is not granted by default.
+ * Tests the authorizer: rule precedence, agreement with a naive model, and permissions that default-allow does not
+ * grant.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -61,7 +62,7 @@ function granted(one: Authorizer): string[] {
   return [...SCALARS.filter((name) => one[name]()), ...NAMED.filter((name) => one[name]('x'))].sort()
 }
 
-test('compileAuthorizer() of no rules follows the default policy, except for ACLs and snapshots', () => {
+test('compileAuthorizer() without rules applies the default policy, except to ACLs and snapshots', () => {
   assert.deepEqual(granted(authorizer()), [])
   const open = granted(compileAuthorizer([], { defaultPolicy: 'allow' }))
   const kept = ['aclRead', 'aclWrite', 'snapshot']
@@ -69,7 +70,7 @@ test('compileAuthorizer() of no rules follows the default policy, except for ACL
   assert.deepEqual(granted(manageAll), [...SCALARS, ...NAMED].sort())
 })
 
-test('the builtin policies grant everything, and reading everything', () => {
+test('the builtin policies grant full access and read-only access', () => {
   const identity = /^identity/
   const all = [...SCALARS, ...NAMED].filter((name) => !identity.test(name)).sort()
   assert.deepEqual(granted(authorizer(globalManagementPolicy.Rules)), all)
@@ -77,7 +78,7 @@ test('the builtin policies grant everything, and reading everything', () => {
   assert.deepEqual(granted(authorizer(globalReadOnlyPolicy.Rules)), reads)
 })
 
-test('reading intentions follows from a right on the service that is written in lower case', () => {
+test('a service rule implies intention:read only if its level is written in lower case', () => {
   assert.equal(authorizer('service "x" { policy = "write" }').intentionRead('x'), true)
   const capital = 'service "x" { policy = "Write" }'
   assert.equal(authorizer(capital).serviceWrite('x'), true)
@@ -109,7 +110,7 @@ test('an exact name beats prefixes, and the longest prefix wins', () => {
   )
 })
 
-test('policies of one token are merged per name: deny before write before list before read', () => {
+test("a token's policies are merged per name with precedence deny, write, list, read", () => {
   const levels: readonly AccessLevel[] = ['read', 'list', 'write', 'deny']
   for (const [weak, left] of levels.entries()) {
     for (const [strong, right] of levels.entries()) {
@@ -123,11 +124,11 @@ test('policies of one token are merged per name: deny before write before list b
     }
   }
   assert.equal(authorizer('acl = "write"', 'acl = "deny"').aclRead(), false)
-  // A wider deny does not reach into a narrower grant.
+  // A broader deny does not override a more specific grant.
   assert.equal(authorizer('node_prefix "" { policy = "deny" }', 'node "n1" { policy = "read" }').nodeRead('n1'), true)
 })
 
-test('a deny holds for every spelling of a name that the tables take for one; a grant for the one it names', () => {
+test('a deny is case-insensitive for case-insensitive resources, and a grant matches only the exact name', () => {
   const all = ['agent', 'node', 'query', 'service', 'session'] as const
   const denied = all.map((kind) => `${kind}_prefix "" { policy = "write" } ${kind} "PayRoll" { policy = "deny" }`)
   const open = authorizer(...denied, 'key_prefix "" { policy = "write" } key "k" { policy = "deny" }')
@@ -154,7 +155,7 @@ test('keyWritePrefix() needs every rule below the prefix to grant writing', () =
   assert.equal(authorizer('key "a/" { policy = "write" }').keyWritePrefix('a/'), false)
 })
 
-test('reading intentions follows from any right on the service; writing them is said', () => {
+test('any access to a service implies intention:read, and intention:write must be explicit', () => {
   const one = authorizer(
     'service "r" { policy = "read" } service "w" { policy = "write" } service "d" { policy = "deny" } service "i" { policy = "deny" intentions = "write" } service "n" { policy = "write" intentions = "deny" }',
   )
@@ -172,7 +173,7 @@ test('reading intentions follows from any right on the service; writing them is 
   const all = 'service_prefix "" { policy = "read" intentions = "write" }'
   assert.equal(authorizer(all).intentionWrite('*'), true)
   assert.equal(authorizer(all, 'service "x" { policy = "read" intentions = "read" }').intentionWrite('*'), false)
-  // One policy may say the service, another its intentions.
+  // The service level and the intentions level may come from different policies.
   assert.equal(
     authorizer(
       'service "x" { policy = "read" }',
@@ -182,19 +183,19 @@ test('reading intentions follows from any right on the service; writing them is 
   )
 })
 
-test('mesh and peering follow operator until a rule names them', () => {
+test('mesh and peering default to the operator level unless they have their own rule', () => {
   assert.equal(authorizer('operator = "write"').meshWrite(), true)
   assert.equal(authorizer('operator = "write" mesh = "read"').meshWrite(), false)
   assert.equal(authorizer('operator = "deny" peering = "write"').peeringWrite(), true)
   assert.equal(authorizer('mesh = "write"').operatorRead(), false)
 })
 
-test('who may operate a datacenter may not see or change ACLs, snapshots, gossip keys or anything that is stored', () => {
+test('operator:write grants no access to ACLs, snapshots, gossip keys or stored data', () => {
   const operates = ['meshRead', 'meshWrite', 'operatorRead', 'operatorWrite', 'peeringRead', 'peeringWrite']
   assert.deepEqual(granted(authorizer('operator = "write"')), operates)
 })
 
-test('allows() answers by name and refuses what does not exist, as recorded', () => {
+test('allows() checks a permission by name and rejects unknown resources and levels, as recorded', () => {
   const one = authorizer('key_prefix "a/" { policy = "write" }')
   assert.equal(one.allows('key', 'write', 'a/x'), true)
   assert.equal(one.allows('operator', 'read', ''), false)
@@ -213,7 +214,7 @@ interface ModelRule {
   readonly level: AccessLevel
 }
 
-/** The same questions, by looking at every rule. */
+/** A reference model that scans every rule. */
 class Model {
   readonly #rules: readonly ModelRule[]
   readonly #byDefault: boolean
@@ -251,7 +252,7 @@ class Model {
   }
 }
 
-test('a compiled authorizer answers as a model that looks at every rule', () => {
+test('a compiled authorizer agrees with a model that scans every rule', () => {
   const random = seededRandom(5)
   const levels: readonly AccessLevel[] = ['read', 'list', 'write', 'deny']
   const name = () => Array.from({ length: random.int(5) }, () => 'ab/'[random.int(3)]).join('')
@@ -294,7 +295,7 @@ test('a compiled authorizer answers as a model that looks at every rule', () => 
   }
 })
 
-test('AuthorizerCache gives one authorizer to equal sets of policies, whatever their order', () => {
+test('AuthorizerCache returns the same authorizer for equal policy sets in any order', () => {
   const policy = (ID: string, Rules: string) => ACLPolicy.of({ ID, Rules, ModifyIndex: 3 })
   const cache = new AuthorizerCache({ defaultPolicy: 'deny' })
   const [a, b] = [policy('a', 'acl = "read"'), policy('b', 'operator = "read"')]

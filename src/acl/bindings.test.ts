@@ -1,5 +1,5 @@
 /**
- * Binding rules: what may be written, what a login is worth, names with variables.
+ * Tests binding rules: validation, the links that a login gets, and bind name templates.
  */
 
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: names of binding rules are such templates
@@ -41,7 +41,7 @@ function bound(identity: LoginIdentity, ...rules: Partial<ACLBindingRule>[]) {
   return bindIdentity(matchingRules(all, identity, KUBERNETES_IDENTITY_SCHEMA), identity, stored, 'dc1')
 }
 
-test('prepareBindingRule() refuses an unknown variable in the recorded words', () => {
+test('prepareBindingRule() rejects an unknown variable with the recorded message', () => {
   const method = ACLAuthMethod.of({ Type: 'jwt', Config: { JWKSURL: 'https://x/jwks' } })
   assert.throws(() => prepared({ BindType: 'service', BindName: 'x-${value.foo}' }, identitySchemaOf(method)), {
     message:
@@ -50,7 +50,7 @@ test('prepareBindingRule() refuses an unknown variable in the recorded words', (
   })
 })
 
-test('prepareBindingRule() refuses what could never bind', () => {
+test('prepareBindingRule() rejects rules that could never bind', () => {
   const good = { BindType: 'service', BindName: '${serviceaccount.name}' }
   assert.equal(prepared(good).ID.length, 36)
   assert.throws(() => prepared(good, null), { message: 'cannot find auth method with name "m"', status: 500 })
@@ -74,7 +74,7 @@ test('prepareBindingRule() refuses what could never bind', () => {
   assert.throws(() => prepared({ ...good, ID: 'unknown' }), { code: 'ACL_UPDATE_NOT_FOUND' })
 })
 
-test('prepareBindingRule() keeps the auth method of a rule that is changed', () => {
+test('prepareBindingRule() does not let an update change the auth method', () => {
   const objects = new MemoryObjects()
   objects.bindingRules.set('i', ACLBindingRule.of({ ID: 'i', AuthMethod: 'm' }))
   const change = (AuthMethod: string) =>
@@ -88,7 +88,7 @@ test('prepareBindingRule() keeps the auth method of a rule that is changed', () 
   assert.throws(() => change('other'), { code: 'BINDING_RULE_INVALID' })
 })
 
-test('bindIdentity() links by every bind type what matches the selector', () => {
+test('bindIdentity() creates links of every bind type for the rules whose selector matches', () => {
   const links = bound(
     account('web'),
     { BindType: 'service', BindName: 'k8s-${serviceaccount.name}', Selector: 'serviceaccount.name != default' },
@@ -116,7 +116,7 @@ test('bindIdentity() links by every bind type what matches the selector', () => 
   })
 })
 
-test('bindIdentity() gives nothing when nothing matches or only unknown roles do', () => {
+test('bindIdentity() returns undefined if no rule matches or the matching rules bind unknown roles', () => {
   assert.equal(bound(account('web')), undefined)
   assert.equal(
     bound(account('default'), { BindType: 'service', BindName: 'x', Selector: 'serviceaccount.name!=default' }),
@@ -125,7 +125,7 @@ test('bindIdentity() gives nothing when nothing matches or only unknown roles do
   assert.equal(bound(account('web'), { BindType: 'role', BindName: 'unknown' }), undefined)
 })
 
-test('bindIdentity() refuses a name that cannot be one, and a variable without a value', () => {
+test('bindIdentity() rejects an invalid bind name and a variable without a value', () => {
   assert.throws(() => bound(account('Not A Name'), { BindType: 'service', BindName: '${serviceaccount.name}' }), {
     message: 'computed "service" bind name for bind target is invalid: "not a name"',
   })
@@ -135,7 +135,7 @@ test('bindIdentity() refuses a name that cannot be one, and a variable without a
   })
 })
 
-test('jwtIdentitySchema() offers the mapped claims to selectors and names', () => {
+test('jwtIdentitySchema() exposes the mapped claims to selectors and bind names', () => {
   const shape = jwtIdentitySchema({ claims: new Map([['sub', 'user']]) })
   const identity = {
     selectable: { value: { user: 'alice' }, list: { teams: ['a', 'b'] } },
@@ -150,7 +150,7 @@ test('jwtIdentitySchema() offers the mapped claims to selectors and names', () =
   assert.equal(worth('"c" in list.teams'), undefined)
 })
 
-test('selectors of JWT logins may ask whether there is a claim, as those that Nomad sets up do', () => {
+test("JWT selectors can test for the presence of a claim, as Nomad's binding rules do", () => {
   const shape = jwtIdentitySchema({
     claims: new Map([
       ['nomad_service', 'nomad_service'],
@@ -196,7 +196,7 @@ test('loginToken() makes the recorded token', () => {
   assert.throws(() => loginToken(method, links, { x: 'y'.repeat(600) }, dependencies), { code: 'LOGIN_INVALID' })
 })
 
-test('fillTemplate() fills variables, keeps what is escaped, and places what is wrong', () => {
+test('fillTemplate() substitutes variables, preserves escapes, and reports the position of errors', () => {
   const variables = new Map([['a.b', 'X']])
   const cases: [template: string, filled: string][] = [
     ['', ''],
@@ -219,7 +219,7 @@ test('fillTemplate() fills variables, keeps what is escaped, and places what is 
   assert.throws(() => fillTemplate('x'.repeat(MAX_TEMPLATE_CHARACTERS + 1), variables), BindTemplateError)
 })
 
-test('fillTemplate() of random texts throws its own problem only', () => {
+test('fillTemplate() throws only BindTemplateError for random input', () => {
   for (let round = 0; round < 3000; round++) {
     const text = Array.from(
       { length: random.int(12) },

@@ -1,5 +1,5 @@
 /**
- * Identities, templates, builtin objects and hashes against the recorded ones; tokens and what they grant.
+ * Compares identities, templated policies, builtin objects and hashes with recordings, and tests token expansion.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -31,7 +31,7 @@ function read<T>(kind: Kind<T>, json: unknown): T {
   return kind.fromJson(json, '', { unknownKeys: 'skip' })
 }
 
-test('expandToken() makes of every recorded token the recorded policies: IDs, names, rules, hashes, order', () => {
+test('expandToken() expands every recorded token to the recorded policies: IDs, names, rules, hashes, order', () => {
   for (const { name, expanded_response: response } of recorded.token_expansion) {
     const stored = new MemoryObjects()
     for (const policy of response.ExpandedPolicies.map((json) => read(ACLPolicy, json))) {
@@ -65,7 +65,7 @@ test('policiesForDatacenter() leaves out policies of other datacenters', () => {
   assert.deepEqual(rulesIn('dc2'), ['everywhere', '0a73657276', '0a6e6f6465'])
 })
 
-test('expandToken() grants an identity that token and role both have wherever one of them does', () => {
+test('expandToken() grants an identity that both token and role have in the union of their datacenters', () => {
   const web = (Datacenters: string[] | null) => [{ ServiceName: 'web', Datacenters }]
   const stored = new MemoryObjects()
     .withRole('a', { ServiceIdentities: web(['dc2']) })
@@ -90,7 +90,7 @@ test('templated policies and their previews are the recorded ones', () => {
   }
 })
 
-test('templatedPolicy() and checkTemplateVariables() refuse as recorded', () => {
+test('templatedPolicy() and checkTemplateVariables() reject invalid input as recorded', () => {
   let checked = 0
   for (const { request, response } of recordedExchanges) {
     const preview = /^\/v1\/acl\/templated-policy\/preview\/(.*)/.exec(request.path)?.[1]
@@ -122,7 +122,7 @@ test('builtin policies, the anonymous and the bootstrap token are the recorded o
   assert.deepEqual(ACLToken.toJson(made), withoutIndexes(ACLToken.toJson(bootstrap)))
 })
 
-test('the hash of every recorded policy, role and token is that of its content', () => {
+test('the hash of every recorded policy, role and token matches its content', () => {
   let checked = 0
   for (const { n, request, response } of recordedExchanges) {
     const kind = /^\/v1\/acl\/(policy|role|token)(\/|\?|$)/.exec(request.path)?.[1]
@@ -144,7 +144,7 @@ test('the hash of every recorded policy, role and token is that of its content',
   }
 })
 
-test('blake2b256() of texts around the block size', () => {
+test('blake2b256() is correct for inputs around the block size', () => {
   // Reference values: b2sum -l 256.
   const hex = (text: string) => blake2b256(Buffer.from(text)).toString('hex')
   assert.equal(hex(''), '0e5751c026e543b2e8ab2eb06099daa1d1e5df47778f7787faab45cdf12fe3a8')
@@ -153,7 +153,7 @@ test('blake2b256() of texts around the block size', () => {
   assert.equal(hex('a'.repeat(129)), '2f64744a6de0d2c0b56e64cf6e29a5aaa255010d415d51c75ccc82f73dccd865')
 })
 
-test("currentLinks() shows today's names and drops links to what is gone", () => {
+test('currentLinks() returns current names and drops links to deleted objects', () => {
   const names = new Map([['a', { Name: 'new name' }]])
   const find = (id: string) => names.get(id)
   assert.deepEqual(
@@ -170,7 +170,7 @@ test("currentLinks() shows today's names and drops links to what is gone", () =>
   assert.equal(currentLinks(null, find), null)
 })
 
-test('isExpired() at the very end of a token', () => {
+test('isExpired() becomes true exactly at the expiration time', () => {
   const token = { ExpirationTime: '2026-11-23T10:18:04.5Z' }
   const end = Date.UTC(2026, 10, 23, 10, 18, 4, 500)
   assert.deepEqual(

@@ -1,5 +1,5 @@
 /**
- * Logins with JWTs: signatures, issuers, audiences, times, keys from a server, a recorded login, forgeries.
+ * Tests JWT logins: signatures, issuers, audiences, time claims, JWKS fetching, a recorded login and forgeries.
  */
 import assert from 'node:assert/strict'
 import { createHmac, generateKeyPairSync, type KeyObject } from 'node:crypto'
@@ -48,7 +48,7 @@ async function signed(
 const keysConfig = (...keys: KeyObject[]) => ({ JWTValidationPubKeys: keys.map(pem) })
 const times = { iat: NOW_S - 10, nbf: NOW_S - 10, exp: NOW_S + 100 }
 
-test('a login passes with every kind of key and copies the mapped claims', async () => {
+test('a login succeeds with every key type and copies the mapped claims', async () => {
   const method = methodOf({
     ...keysConfig(other.publicKey, ec.publicKey, rsa.publicKey, ed.publicKey),
     ClaimMappings: { sub: 'user', '/org/team': 'team', missing: 'none', list: 'notOne' },
@@ -76,7 +76,7 @@ test('a login passes with every kind of key and copies the mapped claims', async
   }
 })
 
-test('the recorded login is good within its time and not after', async () => {
+test('the recorded login succeeds until its JWT expires', async () => {
   const { calls } = vector<{
     calls: { method: string; request_body_hex: string; response_body_hex: string; response_header: { Error: string } }[]
   }>('rpc-cross-dc.json')
@@ -92,7 +92,7 @@ test('the recorded login is good within its time and not after', async () => {
   await assert.rejects(at(1_795_510_311_000 + 61_000).login(bearer), /it is expired/)
 })
 
-test('a login is refused for a foreign key, a foreign algorithm, and every trick with the header', async () => {
+test('a login is denied for an unknown key, a disallowed algorithm, and forged headers', async () => {
   const method = methodOf({ ...keysConfig(ec.publicKey, rsa.publicKey), JWTSupportedAlgs: ['ES256'] })
   const good = await signed(times)
   const [header = '', payload = '', signature = ''] = good.split('.')
@@ -129,7 +129,7 @@ test('a login is refused for a foreign key, a foreign algorithm, and every trick
   await method.login(good)
 })
 
-test('issuer and audience have to be the bound ones', async () => {
+test('issuer and audience must match BoundIssuer and BoundAudiences', async () => {
   const method = methodOf({
     ...keysConfig(ec.publicKey),
     BoundIssuer: 'https://idp',
@@ -149,13 +149,13 @@ test('issuer and audience have to be the bound ones', async () => {
   assert.equal(await accepts({ iss: 'https://idp', aud: { consul: 1 } }), 'aud')
 })
 
-test('a token that is meant for others is refused where no audience is bound', async () => {
+test('a JWT with an audience is denied if no audience is bound', async () => {
   const method = methodOf(keysConfig(ec.publicKey))
   await method.login(await signed(times))
   await assert.rejects(method.login(await signed({ ...times, aud: 'payments' })), { code: 'LOGIN_REFUSED' })
 })
 
-test('times count with the leeways of the config, and one of them is needed', async () => {
+test('time claims are checked with the configured leeways, and at least one is required', async () => {
   const outcome = async (config: Record<string, string>, claims: object) =>
     await methodOf({ ...keysConfig(ec.publicKey), ...config })
       .login(await signed(claims))
@@ -185,7 +185,7 @@ test('times count with the leeways of the config, and one of them is needed', as
   }
 })
 
-test('keys of a JWK set are kept for a while, and asked for again when none fits', async () => {
+test('JWKS keys are cached, and refetched when no key matches', async () => {
   const jwk = (key: KeyObject, kid: string) => ({ ...key.export({ format: 'jwk' }), kid, alg: 'ES256', use: 'sig' })
   let keys: unknown[] = [jwk(ec.publicKey, 'k1')]
   const server = await httpsServer(() => ({ body: { keys } }))
@@ -202,7 +202,7 @@ test('keys of a JWK set are kept for a while, and asked for again when none fits
   await Promise.all([method.login(first), method.login(first)])
   assert.equal(server.received.length, 1)
   await assert.rejects(method.login(second), { code: 'LOGIN_REFUSED' })
-  assert.equal(server.received.length, 1, 'no second question within the shortest time')
+  assert.equal(server.received.length, 1, 'no refetch within the minimum interval')
   keys = [jwk(other.publicKey, 'k2')]
   clock.advance(KEYS_REFETCH_MS)
   await method.login(second)
@@ -267,7 +267,7 @@ test('failed fetches back off, and cached keys stay valid for a limited time', a
   await method.login(withNew)
 })
 
-test('keys are fetched without TLS from this machine, where Nomad shows them, and from nowhere else', async () => {
+test('keys are fetched over plain HTTP only from loopback, where Nomad serves them', async () => {
   const keys = [{ ...ec.publicKey.export({ format: 'jwk' }), kid: 'k1', alg: 'ES256', use: 'sig' }]
   const server = createServer((_, response) => response.end(JSON.stringify({ keys })))
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
@@ -284,7 +284,7 @@ test('keys are fetched without TLS from this machine, where Nomad shows them, an
   }
 })
 
-test('an OIDC issuer is asked for its keys; one that names another issuer is not believed', async () => {
+test('OIDC discovery fetches the keys, and rejects a document with a different issuer', async () => {
   const jwks = { keys: [rsa.publicKey.export({ format: 'jwk' })] }
   let issuer: string | undefined
   const server = await httpsServer(({ path }) => ({
@@ -306,13 +306,13 @@ test('an OIDC issuer is asked for its keys; one that names another issuer is not
   const clock = new ManualClock(0, WALL_MS)
   const bound = methodOf({ ...config, BoundIssuer: 'legacy' }, { transport: httpsTransport, clock })
   await bound.login(await issuedBy('legacy'))
-  await assert.rejects(bound.login(bearer), /not the bound one/)
+  await assert.rejects(bound.login(bearer), /does not match Config\.BoundIssuer/)
   issuer = 'https://other'
-  await assert.rejects(method().login(bearer), /names another issuer: "https:\/\/other"/)
+  await assert.rejects(method().login(bearer), /specifies a different issuer: "https:\/\/other"/)
   await server.close()
 })
 
-test('keysOfSet() takes what verifies, and publicKeyOf() no private key', () => {
+test('keysOfSet() returns only verification keys, and publicKeyOf() rejects private keys', () => {
   const set = (...keys: unknown[]) => keysOfSet(JSON.stringify({ keys }))?.length
   const jwk = ec.publicKey.export({ format: 'jwk' })
   assert.equal(set(jwk, { ...jwk, use: 'enc' }, { kty: 'oct', k: 'AAAA' }, { kty: 'zzz' }, null, 5, [], {}), 1)
@@ -337,7 +337,7 @@ test('identityOf() reads no inherited claim', () => {
   assert.deepEqual(identityOf({ 'a/b': ['v'] }, config).selectable, { value: { c: 'v' }, list: {} })
 })
 
-test('a jwt config says what is wrong with it', () => {
+test('invalid JWT auth method configs are rejected', () => {
   const keys = keysConfig(ec.publicKey)
   const configs: ACLAuthMethod['Config'][] = [
     {},
@@ -359,7 +359,7 @@ test('a jwt config says what is wrong with it', () => {
   }
 })
 
-test('damaged JWTs are refused with a typed error', async () => {
+test('corrupt JWTs are denied with a typed error', async () => {
   const method = methodOf(keysConfig(ec.publicKey))
   const good = await signed({ ...times, sub: 'alice' })
   const random = seededRandom(9)
@@ -373,7 +373,7 @@ test('damaged JWTs are refused with a typed error', async () => {
     if (bearer.trim() === good) continue
     try {
       await method.login(bearer)
-      // Base64 has unused bits at its end: only those may differ.
+      // Only the unused trailing bits of the base64 signature may differ.
       assert.equal(
         Buffer.from(bearer.split('.')[2] ?? '', 'base64url').toString('hex'),
         Buffer.from(good.split('.')[2] ?? '', 'base64url').toString('hex'),

@@ -1,5 +1,5 @@
 /**
- * Logins with service accounts against a server that answers as the Kubernetes API does.
+ * Tests service account logins against a mock Kubernetes API server.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -41,12 +41,12 @@ async function withServer(
   }
 }
 
-/** Answers the review and the account. */
+/** Responds to the TokenReview and to the service account request. */
 const answers = (review: unknown, account: unknown) => (asked: ReceivedRequest) => ({
   body: asked.method === 'POST' ? review : account,
 })
 
-test('a login asks for one TokenReview and one service account, with the token of the method', async () => {
+test("a login makes one TokenReview and one service account request, with the auth method's JWT", async () => {
   await withServer(answers(GOOD_REVIEW, ACCOUNT), async (method, server) => {
     const { selectable, variables } = await method.login(BEARER)
     assert.deepEqual(selectable, { serviceaccount: { namespace: 'default', name: 'web', uid: 'u-1' } })
@@ -72,7 +72,7 @@ test('the annotation of a service account replaces its name', async () => {
   })
 })
 
-test('a login is refused when Kubernetes does not vouch for a service account', async () => {
+test('a login is denied unless Kubernetes authenticates the token as a service account', async () => {
   for (const status of [
     {},
     { authenticated: 'true', user: { username: 'system:serviceaccount:default:web' } },
@@ -103,7 +103,7 @@ test('a login is refused when Kubernetes does not vouch for a service account', 
   )
 })
 
-test('a login says what is wrong when Kubernetes cannot answer, without a secret', async () => {
+test('a login explains Kubernetes API failures without leaking a secret', async () => {
   const shown: string[] = []
   const fails = async (method: AuthMethod, text: RegExp) =>
     await assert.rejects(method.login(BEARER), (thrown) => {
@@ -117,13 +117,13 @@ test('a login says what is wrong when Kubernetes cannot answer, without a secret
       () => ({ status, body }),
       async (method) => await fails(method, text),
     )
-  await answered(403, {}, /TokenReview with status 403: Config.ServiceAccountJWT has no right to it/)
-  await answered(401, {}, /TokenReview with status 401: it does not know Config.ServiceAccountJWT/)
-  await answered(404, {}, /TokenReview with status 404: Config.Host is not the API server/)
+  await answered(403, {}, /TokenReview with status 403: Config.ServiceAccountJWT lacks the RBAC permission/)
+  await answered(401, {}, /TokenReview with status 401: Config.ServiceAccountJWT was not accepted/)
+  await answered(404, {}, /TokenReview with status 404: Config.Host is not a Kubernetes API server/)
   await answered(503, {}, /status 503$/)
   await answered(302, {}, /status 302/)
-  await answered(200, 'not json', /no JSON object/)
-  await answered(200, '['.repeat(100_000), /no JSON object/)
+  await answered(200, 'not json', /not a JSON object/)
+  await answered(200, '['.repeat(100_000), /not a JSON object/)
   await answered(200, 'x'.repeat(MAX_PROVIDER_RESPONSE_BYTES + 1), /longer than/)
   const gone = await httpsServer(() => ({ body: {} }))
   await gone.close()
@@ -132,7 +132,7 @@ test('a login says what is wrong when Kubernetes cannot answer, without a secret
     const otherCa = createCertificateAuthority().certPem
     await fails(
       methodOf({ url: server.url, caPem: otherCa }),
-      /not reachable: its certificate is not of the authority that the auth method names$/,
+      /not reachable: its certificate is not signed by the auth method's CA$/,
     )
     assert.equal(server.received.length, 0)
   })
@@ -140,7 +140,7 @@ test('a login says what is wrong when Kubernetes cannot answer, without a secret
   assert.ok(!all.includes(SERVICE_ACCOUNT_JWT) && !all.includes(BEARER))
 })
 
-test('a login ends when its caller goes', async () => {
+test('a login is cancelled by its abort signal', async () => {
   const abort = new AbortController()
   const server = await httpsServer(() => {
     abort.abort(new Error('caller went'))
@@ -150,7 +150,7 @@ test('a login ends when its caller goes', async () => {
   await server.close()
 })
 
-test('damaged answers of Kubernetes are refused and never let anyone in', async () => {
+test('corrupt Kubernetes responses fail with a typed error and never authenticate by mistake', async () => {
   const random = seededRandom(3)
   const good = JSON.stringify(GOOD_REVIEW)
   for (let round = 0; round < 400; round++) {
@@ -172,7 +172,7 @@ test('damaged answers of Kubernetes are refused and never let anyone in', async 
 })
 const createdCa = createCertificateAuthority().certPem
 
-test('prepareAuthMethod() refuses as recorded, and configs that could not work', () => {
+test('prepareAuthMethod() rejects the recorded invalid requests and unusable configs', () => {
   const write = (given: unknown, primary = true, before?: ACLAuthMethod) =>
     prepareAuthMethod(ACLAuthMethod.fromJson(given, '', { unknownKeys: 'refuse' }), {
       before,
@@ -182,7 +182,7 @@ test('prepareAuthMethod() refuses as recorded, and configs that could not work',
   let checked = 0
   for (const { request, response } of recordedExchanges) {
     if (!/^\/v1\/acl\/auth-method(\?|$)/.test(request.path) || request.method !== 'PUT') continue
-    // aws-iam is no type of ours.
+    // Hanse does not support the aws-iam type.
     const message = response.body.replace('rpc error making call: ', '').replace('aws-iam ', '')
     const primary = !request.path.includes('dc=dc2')
     assert.throws(() => write(JSON.parse(request.body ?? ''), primary), { message, status: response.status })

@@ -1,5 +1,5 @@
 /**
- * Refusals of the authorizer: every recorded text, word for word.
+ * Compares ACL denial messages with every recorded one, word for word.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -11,7 +11,7 @@ import { recordedExchanges } from './testing/fixture.ts'
 const LACKS =
   /^Permission denied: (anonymous token|token with AccessorID '([^']*)') lacks permission '([^']+)'(?: on "([^"]*)")?/
 
-test('permissionDenied() words every recorded refusal', () => {
+test('permissionDenied() reproduces every recorded denial', () => {
   let checked = 0
   for (const { response } of recordedExchanges) {
     const match = LACKS.exec(response.body)
@@ -29,7 +29,7 @@ test('permissionDenied() words every recorded refusal', () => {
   assert.ok(checked >= 7)
 })
 
-test('requirePermission() lets the allowed pass and names what the others lack', () => {
+test('requirePermission() passes if allowed, and otherwise names the missing permission', () => {
   requirePermission('a', true, 'key:read', 'x')
   assert.throws(() => requirePermission('a', false, 'key:read', 'x'), {
     message: `Permission denied: token with AccessorID 'a' lacks permission 'key:read' on "x"`,
@@ -37,7 +37,7 @@ test('requirePermission() lets the allowed pass and names what the others lack',
   })
 })
 
-test('refusals without a permission are the recorded ones', () => {
+test('other ACL errors have the recorded messages and status codes', () => {
   const texts = new Map(recordedExchanges.map(({ response }) => [response.body, response.status]))
   for (const made of [
     aclError('PERMISSION_REFUSED', { reason: "token wasn't created via login" }),

@@ -1,5 +1,5 @@
 /**
- * What a token would be allowed without some of its policies.
+ * Tests whether removing policies from a token would increase its permissions.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -8,29 +8,34 @@ import { parseRules } from './rules.ts'
 
 const cases: readonly [what: string, lost: string, kept: string, isMore: boolean][] = [
   [
-    'a denial below what is granted',
+    'a deny below a granted prefix',
     'key_prefix "secret/" { policy = "deny" }',
     'key_prefix "" { policy = "read" }',
     true,
   ],
-  ['a denial of one name', 'key "a" { policy = "deny" }', 'key_prefix "" { policy = "read" }', true],
-  ['a denial in another case', 'service "Payroll" { policy = "deny" }', 'service "PAYROLL" { policy = "read" }', true],
+  ['a deny for one name', 'key "a" { policy = "deny" }', 'key_prefix "" { policy = "read" }', true],
   [
-    'a lower right below a higher one',
+    'a deny that differs in case',
+    'service "Payroll" { policy = "deny" }',
+    'service "PAYROLL" { policy = "read" }',
+    true,
+  ],
+  [
+    'a lower level below a higher one',
     'node_prefix "a" { policy = "read" }',
     'node_prefix "" { policy = "write" }',
     true,
   ],
   [
-    'a denial of intentions',
+    'a deny for intentions',
     'service "a" { policy = "read" intentions = "deny" }',
     'service_prefix "" { policy = "read" }',
     true,
   ],
-  ['a denial of a whole resource', 'operator = "deny"', 'operator = "read"', true],
-  ['what is only granted', 'key_prefix "a" { policy = "write" }', 'key_prefix "" { policy = "read" }', false],
+  ['a deny for a whole resource', 'operator = "deny"', 'operator = "read"', true],
+  ['a policy that only grants', 'key_prefix "a" { policy = "write" }', 'key_prefix "" { policy = "read" }', false],
   [
-    'a denial where nothing is granted',
+    'a deny where nothing is granted',
     'key_prefix "a" { policy = "deny" }',
     'node_prefix "" { policy = "read" }',
     false,
@@ -42,7 +47,7 @@ for (const [what, lost, kept, isMore] of cases) {
   })
 }
 
-test('without any denial, a token is allowed more where everything is allowed by default', () => {
+test('with default allow, removing a deny increases permissions', () => {
   assert.equal(allowsMoreWithout([parseRules('key_prefix "a" { policy = "deny" }')], [], 'allow'), true)
   assert.equal(allowsMoreWithout([parseRules('key_prefix "a" { policy = "write" }')], [], 'allow'), false)
 })

@@ -1,6 +1,6 @@
 /**
- * The recorded writes of policies, roles and tokens, made again one after the other on objects in memory: the same
- * refusals, word for word, and the same objects but for what chance and time made.
+ * Replays the recorded policy, role and token writes on in-memory objects. Errors must match word for word, and objects
+ * must match except for random IDs and timestamps.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -26,7 +26,7 @@ function read<T>(kind: Kind<T>, text: string): T {
   return kind.fromJson(parseGoJson(text), '', { unknownKeys: 'refuse' })
 }
 
-/** Stores what was made under the recorded identifiers, so that later requests find it. */
+/** Each result is stored under its recorded ID, so that later requests find it. */
 const replayed: Record<string, (exchange: Exchange, id: string) => unknown> = {
   'PUT policy': ({ request }, id) => {
     const made = preparePolicy({ ...read(ACLPolicy, request.body ?? ''), ID: id }, stored, random)
@@ -71,7 +71,9 @@ function comparable(json: unknown, given: string): unknown {
   return Object.fromEntries(kept.filter(([key]) => !/Index$|Time$/.test(key)))
 }
 
-/** Refusals that other layers make: rights, routes, bodies, IDs in addresses; reads and deletes of what is gone. */
+/**
+ * Errors from other layers: ACL checks, routing, body decoding, IDs in URLs, and reads or deletes of missing objects.
+ */
 const ELSEWHERE =
   /^(Permission denied|Policy decoding failed|Token decoding failed|Policy ID in URL|Cannot specify the ID|Cannot find|rpc error)/
 
@@ -111,7 +113,7 @@ test('recorded writes of policies, roles and tokens have the recorded outcomes',
   assert.ok(refused >= 30 && accepted >= 15, `${refused} refused, ${accepted} accepted`)
 })
 
-test('prepareNewToken() sets the recorded end of a token and refuses what contradicts', () => {
+test('prepareNewToken() sets the recorded expiration time and rejects invalid or conflicting values', () => {
   const dependencies = { stored, random, wallMs, bounds: EXPIRATION_BOUNDS, localTokens: true }
   const ends = (given: Partial<ACLToken>) => prepareNewToken(ACLToken.of(given), dependencies).ExpirationTime
   assert.equal(ends({ ExpirationTTL: 100_000 * 3600e9 }), '2038-04-21T02:17:04Z')
@@ -130,7 +132,7 @@ test('prepareNewToken() sets the recorded end of a token and refuses what contra
   })
 })
 
-test('prepareNewToken() gives no reserved identifier, and no local token without token replication', () => {
+test('prepareNewToken() rejects reserved IDs, and local tokens without token replication', () => {
   const dependencies = { stored, random, wallMs, bounds: EXPIRATION_BOUNDS, localTokens: false }
   const reserved = '00000000-0000-0000-0000-0000000000ff'
   for (const field of ['AccessorID', 'SecretID']) {
@@ -141,7 +143,7 @@ test('prepareNewToken() gives no reserved identifier, and no local token without
   })
 })
 
-test('prepareChangedToken() keeps what never changes', () => {
+test('prepareChangedToken() preserves immutable fields', () => {
   const objects = new MemoryObjects()
   const before = ACLToken.of({
     AccessorID: 'a',
@@ -166,7 +168,7 @@ test('prepareChangedToken() keeps what never changes', () => {
   assert.throws(() => prepareChangedToken(ACLToken.of({ AccessorID: 'a' }), late), { code: 'ACL_UPDATE_NOT_FOUND' })
 })
 
-test('no refusal shows a secret', () => {
+test('an error never contains the secret ID', () => {
   const secret = 'abcdefab-0000-4000-8000-00000000beef'
   const objects = new MemoryObjects()
   objects.tokens.set('a', ACLToken.of({ AccessorID: 'a', SecretID: secret }))

@@ -1,5 +1,5 @@
 /**
- * Rules of policies: every resource in HCL and JSON, recorded refusals, damaged texts.
+ * Tests ACL rule parsing: every resource in HCL and JSON, recorded errors, and corrupt input.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -21,7 +21,7 @@ test('parseRules() reads every resource, exact and by prefix', () => {
   }
 })
 
-test('parseRules() reads JSON, blocks in lists and words in capitals', () => {
+test('parseRules() reads JSON, blocks in lists and upper-case keywords', () => {
   const one = [{ resource: 'key', name: 'x', prefix: false, policy: 'list' }]
   assert.deepEqual(parseRules('{"key":{"x":{"policy":"list"}}}').named, one)
   assert.deepEqual(parseRules('{"key":[{"x":[{"policy":"list"}]}]}').named, one)
@@ -41,7 +41,7 @@ test('parseRules() reads the intentions of services, and skips sentinel', () => 
   assert.throws(() => parseRules('service "w" { policy = "read" intentions = "list" }'), { code: 'RULES_INVALID' })
 })
 
-test('parseRules() reads levels in any case, and does not look at identities', () => {
+test('parseRules() reads levels case-insensitively, and ignores identity rules', () => {
   const { scalars, named } = parseRules('operator = "WRITE" acl = "" key_prefix "x" { policy = "List" }')
   assert.deepEqual([...scalars], [['operator', 'write']])
   assert.deepEqual(named, [{ resource: 'key', name: 'x', prefix: true, policy: 'list' }])
@@ -49,7 +49,7 @@ test('parseRules() reads levels in any case, and does not look at identities', (
   assert.deepEqual(parseRules(identities).named, [])
 })
 
-test('parseRules() refuses and accepts what the recorded server refused and accepted, word for word', () => {
+test('parseRules() accepts and rejects the same rules as the recorded server, with the same messages', () => {
   let checked = 0
   for (const { request, response } of recordedExchanges) {
     if (!/^\/v1\/acl\/policy/.test(request.path) || request.method !== 'PUT') continue
@@ -64,7 +64,7 @@ test('parseRules() refuses and accepts what the recorded server refused and acce
   assert.ok(checked >= 8)
 })
 
-test('parseRules() refuses what is no level, no block, or too long', () => {
+test('parseRules() rejects invalid levels, invalid blocks and oversized rules', () => {
   for (const text of [
     'acl = "list"',
     'acl = true',
@@ -82,7 +82,7 @@ test('parseRules() refuses what is no level, no block, or too long', () => {
   assert.throws(() => parseRules('{"acl": '), { code: 'RULES_SYNTAX' })
 })
 
-test('parseRules() of damaged texts throws its own errors only', () => {
+test('parseRules() throws only typed errors for corrupt input', () => {
   const random = seededRandom(11)
   const pieces = [
     '{',

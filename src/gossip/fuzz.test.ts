@@ -1,5 +1,6 @@
 /**
- * Bytes from outside may be anything: they are dropped or refused with a typed error, quickly, and change nothing else.
+ * Fuzzes gossip input: arbitrary bytes are dropped or rejected with a typed error, in bounded work and without side
+ * effects.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -49,7 +50,7 @@ const pick = <T>(items: readonly T[], random: Random): T => {
   return item
 }
 
-test('recorded samples are there', () => {
+test('the recorded samples are loaded', () => {
   for (const samples of [packets, plains, streams, streamPlains]) assert.ok(samples.length >= 4)
 })
 
@@ -63,7 +64,7 @@ test('openPacket() and eachMessage() throw nothing but typed errors', () => {
   }
 })
 
-test('eachMessage() refuses packets that unfold without end', () => {
+test('eachMessage() rejects deeply nested packets and decompression bombs', () => {
   let nested: Buffer = Buffer.from([8, 1])
   for (let depth = 0; depth < 10; depth++) nested = compressMessage(nested)
   assert.throws(() => eachMessage(nested, () => {}), { code: 'GOSSIP_PACKET' })
@@ -75,7 +76,7 @@ test('eachMessage() refuses packets that unfold without end', () => {
   assert.ok(seen <= 1024)
 })
 
-test('StreamReader throws nothing but typed errors and keeps no more than it was given', () => {
+test('StreamReader throws only typed errors and buffers no more than it received', () => {
   const random = seededRandom(2)
   for (let round = 0; round < ROUNDS; round++) {
     const layers = round % 3 === 0 ? encrypted : plain
@@ -91,7 +92,7 @@ test('StreamReader throws nothing but typed errors and keeps no more than it was
   }
 })
 
-test('StreamReader refuses what announces more than the limits', () => {
+test('StreamReader rejects messages that declare sizes above the limits', () => {
   const frame = Buffer.from([10, 0x7f, 0xff, 0xff, 0xff])
   assert.throws(() => new StreamReader(encrypted, 'initiator').push(frame), { code: 'GOSSIP_STREAM' })
   const label = { label: 'blue', keyring: undefined }
@@ -108,7 +109,7 @@ test('StreamReader refuses what announces more than the limits', () => {
   )
 })
 
-test('StreamReader refuses a long message by its first bytes when none of its keys fits', () => {
+test('StreamReader rejects a long message from its first bytes if none of its keys matches', () => {
   const random = seededRandom(5)
   const keys = [1, 2, 3].map((byte) => gossipKey(Buffer.alloc(32, byte)))
   const ring = new Keyring(keys)
@@ -130,10 +131,10 @@ test('StreamReader refuses a long message by its first bytes when none of its ke
       passed++
     })
   }
-  assert.ok(passed <= 5, `${passed} of ${ROUNDS} were kept that nobody with a key wrote`)
+  assert.ok(passed <= 5, `${passed} of ${ROUNDS} random frames passed the key check`)
 })
 
-test('a core that is fed with anything goes on: it never throws, and its own member stays alive', () => {
+test('PoolCore never throws on arbitrary input, and its local member stays alive', () => {
   const random = seededRandom(3)
   const core = new PoolCore(
     {
@@ -160,7 +161,7 @@ test('a core that is fed with anything goes on: it never throws, and its own mem
   assert.equal(core.members().find((member) => member.name === 'alpha')?.status, 'alive')
 })
 
-test('tags, filters, coordinates and keyring files take any bytes', () => {
+test('tags, filters, coordinates and keyring files handle arbitrary bytes', () => {
   const random = seededRandom(4)
   for (let round = 0; round < ROUNDS; round++) {
     const bytes = random.bytes(random.int(60))

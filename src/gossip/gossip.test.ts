@@ -1,5 +1,5 @@
 /**
- * Real gossip threads on loopback: what startGossip() promises to the rest of Hanse.
+ * Tests the public interface of startGossip() with real gossip threads on loopback.
  */
 import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
@@ -64,7 +64,7 @@ async function stop(gossip: Gossip): Promise<void> {
 const addressOf = (pool: GossipPool) => `127.0.0.1:${pool.port}`
 const statusOf = (pool: GossipPool, name: string) => pool.members().find((member) => member.name === name)?.status
 
-/** Waits for an event that `wanted` takes; the test's own time limit ends a wait that never ends. */
+/** Waits for an event that matches `wanted`. The test's timeout bounds the wait. */
 function event(pool: GossipPool, wanted: (event: GossipEvent) => boolean): Promise<GossipEvent> {
   return new Promise((resolve) => {
     const off = pool.on((got) => {
@@ -110,7 +110,7 @@ test('startGossip() joins two nodes with encryption: members, tags, events, quer
 })
 
 test(
-  'leave() is seen as left, a stopped thread as failed; forceLeave() turns failed into left, prune forgets',
+  'a member is left after leave() and failed after a stop; forceLeave() marks it left, and prune removes it',
   limit,
   async () => {
     const [a, b, c] = await Promise.all([start('a'), start('b'), start('c')])
@@ -134,7 +134,7 @@ test(
   },
 )
 
-test('a key rotation changes every keyring and its file, which is for its owner only', limit, async () => {
+test('a key rotation updates every keyring and its file, which has mode 0600', limit, async () => {
   const dataDir = await folder()
   const [a, b] = await Promise.all([
     start('a', { keyrings: { lan: [KEY] }, dataDir }),
@@ -154,19 +154,19 @@ test('a key rotation changes every keyring and its file, which is for its owner 
   await assert.rejects(a.lan.keys.install('not a key'), (thrown) => codeOf(thrown) === 'GOSSIP_KEY')
   await stop(a)
   assert.equal(await readFile(path, 'utf8'), JSON.stringify([OTHER_KEY], null, 2))
-  // The file is what counts from now on, not the configuration, and the log says so.
+  // The keyring file now takes precedence over the configuration, and a warning is logged.
   const lines: string[] = []
   const log = new LogSink({ level: 'warn', write: (line) => void lines.push(line) }).logger('gossip')
   const again = await start('a', { keyrings: { lan: [KEY] }, dataDir, log })
   await eventually('b is alive again', () => statusOf(again.lan, 'b') === 'alive')
-  const warned = lines.filter((line) => /the gossip key in "encrypt" is not used/.test(line))
+  const warned = lines.filter((line) => /the gossip key in "encrypt" is ignored/.test(line))
   assert.equal(warned.length, 1)
   assert.ok(!lines.join('').includes(KEY) && warned[0]?.includes(path))
   await Promise.all([stop(again), stop(b)])
 })
 
 test(
-  'disableKeyringFile keeps no key on disk and reads none: a start begins with the configured key',
+  'disableKeyringFile neither writes nor reads the keyring file, so each start uses the configured key',
   limit,
   async () => {
     const dataDir = await folder()
@@ -189,7 +189,7 @@ test(
 )
 
 test(
-  'a restarted node finds its pool by the members it knew; one that left does not, unless it is told to',
+  'a restarted node rejoins its known members; a node that left does so only with rejoinAfterLeave',
   limit,
   async () => {
     const dataDir = await folder()
@@ -220,7 +220,7 @@ const mismatch = (pool: GossipPool) =>
   event(pool, (got) => got.type === 'mismatch').then((got) => (got.type === 'mismatch' ? got.kind : ''))
 
 test(
-  'a node that was killed and comes back on another port is alive again long before its old address is dead',
+  'a killed node that restarts on another port is alive again before its old address is declared dead',
   limit,
   async () => {
     const dataDir = await folder()
@@ -237,12 +237,12 @@ test(
   },
 )
 
-test('a node joins though strangers hold more streams to the other than it serves', limit, async () => {
+test("a node can join although unauthenticated clients hold more streams than the peer's limit", limit, async () => {
   const [a, b] = await Promise.all([start('a', { keyrings: { lan: [KEY] } }), start('b', { keyrings: { lan: [KEY] } })])
   const strangers = Array.from({ length: 300 }, () => {
     const socket = connect(a.lan.port, '127.0.0.1')
     socket.on('error', () => {})
-    // A frame of 16 MB that never comes.
+    // Declares a 16 MB frame that never arrives.
     socket.write(Buffer.from([10, 1, 0, 0, 0, 1]))
     return socket
   })
@@ -252,7 +252,7 @@ test('a node joins though strangers hold more streams to the other than it serve
   await Promise.all([stop(a), stop(b)])
 })
 
-test('different keys, or a key on one side only, are named on both sides', limit, async () => {
+test('different keys, or a key on one side only, are reported on both sides', limit, async () => {
   const [a, b, plain] = await Promise.all([
     start('a', { keyrings: { lan: [KEY] } }),
     start('b', { keyrings: { lan: [OTHER_KEY] } }),
@@ -268,7 +268,7 @@ test('different keys, or a key on one side only, are named on both sides', limit
   await Promise.all([stop(a), stop(b), stop(plain)])
 })
 
-test('a LAN join with another datacenter, or with our own node ID, is refused with a reason', limit, async () => {
+test('a LAN join with another datacenter, or with the local node ID, is rejected with a reason', limit, async () => {
   const [a, b, twin] = await Promise.all([start('a'), start('b', {}, 'dc2'), start('twin', { nodeId: 'ID-A-DC1' })])
   const refused = mismatch(a.lan)
   const wrong = await a.lan.join([addressOf(b.lan)])
@@ -281,7 +281,7 @@ test('a LAN join with another datacenter, or with our own node ID, is refused wi
   await Promise.all([stop(a), stop(b), stop(twin)])
 })
 
-test('join() says for each address why it failed', limit, async () => {
+test('join() reports the error for each address', limit, async () => {
   const a = await start('a')
   const socket = createServer().listen(0, '127.0.0.1')
   await once(socket, 'listening')
@@ -298,7 +298,7 @@ test('join() says for each address why it failed', limit, async () => {
   await stop(a)
 })
 
-test('a message that names a port beyond 65535 is dropped, and the thread goes on', limit, async () => {
+test('a message with a port above 65535 is dropped, and the thread keeps running', limit, async () => {
   const a = await start('a')
   const stranger = createSocket('udp4').bind(0, '127.0.0.1')
   await once(stranger, 'listening')
@@ -329,7 +329,7 @@ test('a message that names a port beyond 65535 is dropped, and the thread goes o
 })
 
 test(
-  'startGossip() refuses a taken port, bad keys, long tags and a broken keyring with their own errors',
+  'startGossip() rejects a port in use, invalid keys, oversized tags and a corrupt keyring with specific errors',
   limit,
   async () => {
     const taken = createSocket('udp4').bind(0, '127.0.0.1')
@@ -360,7 +360,7 @@ test(
   },
 )
 
-/** Gateways in memory: what is sent to a datacenter arrives at its server's TLS port. */
+/** In-memory mesh gateways: traffic for a datacenter is delivered to its server. */
 class Carriers {
   readonly servers = new Map<string, Gossip>()
   packets = 0
@@ -394,14 +394,14 @@ class Carriers {
 }
 
 test(
-  'WAN: servers of two datacenters meet through carriers alone, by name; keys, failure and leaving cross them',
+  'WAN: servers in different datacenters gossip only through carriers, by name, including keys, failures and leaves',
   limit,
   async () => {
     const carriers = new Carriers()
     const wanOptions = (datacenter: string, id: string) => ({
       bindAddress: '127.0.0.1',
       bindPort: 0,
-      // An address that nobody could reach: only the names may be used.
+      // An unreachable address, so that only names can be used.
       advertiseAddress: '192.0.2.77',
       tags: serverTags(datacenter, id),
       timing,
@@ -436,7 +436,7 @@ test(
     )
     // Long enough for every pair to have probed each other.
     await eventually(
-      'they know where the others are',
+      'they have coordinates for each other',
       () => wan(two).coordinateOf('s1.dc3') !== undefined && wan(one).coordinateOf('s1.dc2') !== undefined,
     )
     assert.deepEqual(names(one), all)
@@ -460,7 +460,7 @@ test(
   },
 )
 
-test('WAN: another key, or none, is named through gateways: by the datacenter that was asked', limit, async () => {
+test('WAN: a key mismatch through gateways is reported with the datacenter that was contacted', limit, async () => {
   const carriers = new Carriers()
   const server = async (datacenter: string, keys: readonly string[]) => {
     const tags = serverTags(datacenter, `id-s1-${datacenter}`)
@@ -488,7 +488,7 @@ test('WAN: another key, or none, is named through gateways: by the datacenter th
   await Promise.all([stop(one.gossip), stop(two.gossip), stop(three.gossip)])
 })
 
-test('WAN: servers of one datacenter reach each other directly, gateways or not', limit, async () => {
+test('WAN: servers in one datacenter reach each other directly, even with gateways', limit, async () => {
   const carrier: WanCarrier = {
     sendPacket: (node, datacenter) => assert.fail(`packet to ${node}.${datacenter}`),
     exchange: async (node, datacenter) => assert.fail(`stream to ${node}.${datacenter}`),
@@ -508,7 +508,7 @@ test('WAN: servers of one datacenter reach each other directly, gateways or not'
   await Promise.all([stop(one), stop(two)])
 })
 
-test('WAN: a member that is no server is refused, a second server of our name is reported', limit, async () => {
+test('WAN: a non-server member is rejected, and a second server with the local name is reported', limit, async () => {
   const wan = (tags: Record<string, string>) => ({ bindAddress: '127.0.0.1', bindPort: 0, tags, timing })
   const one = await start('s1', { wan: wan(serverTags('dc1', 'id-s1-dc1')) })
   const agent = await start('c1', { wan: wan({ role: 'node', dc: 'dc2' }) }, 'dc2')
@@ -525,7 +525,7 @@ test('WAN: a member that is no server is refused, a second server of our name is
 })
 
 test(
-  'a main thread that is busy while many probes fall due loses nobody: the gossip threads answer',
+  'a blocked main thread causes no false failures, because the gossip threads respond to probes',
   limit,
   async () => {
     const [a, b] = await Promise.all([start('a'), start('b')])
@@ -548,7 +548,7 @@ test(
   },
 )
 
-test('requests after shutdown() are refused, and shutdown() may be called twice', limit, async () => {
+test('requests after shutdown() are rejected, and shutdown() is idempotent', limit, async () => {
   const a = await start('a')
   await stop(a)
   await a.shutdown()
@@ -556,24 +556,28 @@ test('requests after shutdown() are refused, and shutdown() may be called twice'
   await assert.rejects(a.lan.join(['127.0.0.1:1']), (thrown) => codeOf(thrown) === 'GOSSIP_STOPPED')
 })
 
-test('allowedNetworks keeps out who is elsewhere, also when a member tells of them', limit, async () => {
-  const at = (bindAddress: string, more = {}) => ({
-    bindAddress,
-    bindPort: 0,
-    tags: serverTags('dc1', ''),
-    timing,
-    ...more,
-  })
-  const strict = await start('strict', { lan: at('127.0.0.1', { allowedNetworks: ['127.0.0.1/32'] }) })
-  const open = await start('open', { lan: at('127.0.0.1') })
-  const outside = await start('outside', { lan: at('127.0.0.2') })
-  assert.equal((await outside.lan.join([addressOf(open.lan)])).joined, 1)
-  const refused = event(strict.lan, (got) => got.type === 'mismatch' && got.kind === 'address-not-allowed')
-  assert.equal((await strict.lan.join([addressOf(open.lan)])).joined, 1)
-  const found = await refused
-  assert.ok(found.type === 'mismatch' && found.node === 'outside')
-  assert.match(found.detail, /'outside' has address 127\.0\.0\.2, which is in no network of serf_lan_allowed_cidrs/)
-  await eventually('the other is alive', () => statusOf(strict.lan, 'open') === 'alive')
-  assert.equal(statusOf(strict.lan, 'outside'), undefined)
-  await Promise.all([strict, open, outside].map(stop))
-})
+test(
+  'allowedNetworks excludes members in other networks, even if another member gossips about them',
+  limit,
+  async () => {
+    const at = (bindAddress: string, more = {}) => ({
+      bindAddress,
+      bindPort: 0,
+      tags: serverTags('dc1', ''),
+      timing,
+      ...more,
+    })
+    const strict = await start('strict', { lan: at('127.0.0.1', { allowedNetworks: ['127.0.0.1/32'] }) })
+    const open = await start('open', { lan: at('127.0.0.1') })
+    const outside = await start('outside', { lan: at('127.0.0.2') })
+    assert.equal((await outside.lan.join([addressOf(open.lan)])).joined, 1)
+    const refused = event(strict.lan, (got) => got.type === 'mismatch' && got.kind === 'address-not-allowed')
+    assert.equal((await strict.lan.join([addressOf(open.lan)])).joined, 1)
+    const found = await refused
+    assert.ok(found.type === 'mismatch' && found.node === 'outside')
+    assert.match(found.detail, /'outside' has address 127\.0\.0\.2, which is not in serf_lan_allowed_cidrs/)
+    await eventually('the other is alive', () => statusOf(strict.lan, 'open') === 'alive')
+    assert.equal(statusOf(strict.lan, 'outside'), undefined)
+    await Promise.all([strict, open, outside].map(stop))
+  },
+)

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { startGossip } from './gossip.ts'
 
-test('a restarted node finds its pool though members that it knew are silent', {
+test('a restarted node rejoins its pool although some known members do not respond', {
   timeout: 20_000,
 }, async (context) => {
   const sockets = new Set<Socket>()
@@ -17,7 +17,7 @@ test('a restarted node finds its pool though members that it knew are silent', {
   const dataDir = await mkdtemp(join(tmpdir(), 'hanse-rejoin-'))
   const start = async (name: string, more: { dataDir?: string } = {}) => {
     const tags = { role: 'node', dc: 'dc1', id: `id-${name}` }
-    // Longer than the test may take, so it fails if a silent member is waited for.
+    // Longer than the test's timeout, so the test fails if the rejoin waits for an unresponsive member.
     const lan = { bindAddress: '127.0.0.1', bindPort: 0, tags, timing: { tcpTimeoutMs: 60_000 } }
     const gossip = await startGossip({ nodeName: name, datacenter: 'dc1', nodeId: `id-${name}`, lan, ...more })
     context.after(() => gossip.shutdown())

@@ -1,5 +1,5 @@
 /**
- * Recorded bytes of real agents and of the real library: read, and written again to the byte.
+ * Tests that recorded bytes from real agents and the memberlist library decode and re-encode byte for byte.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -52,7 +52,7 @@ function recordedNonce(envelope: Buffer): Random {
   return { ...seededRandom(1), bytes: (length) => Buffer.from(envelope.subarray(1, 1 + length)) }
 }
 
-/** The layers with which a packet can be opened: recordings of a rotation hold packets of several keys. */
+/** Opens a packet with whichever key matches, because recordings of a key rotation use several keys. */
 function openWithOne(bytes: Buffer, keys: readonly string[]): { message: Buffer; layers: PacketLayers } {
   if (keys.length === 0) return { message: openPacket(bytes, plain), layers: plain }
   for (const key of keys) {
@@ -99,7 +99,7 @@ function reencodeSerf(bytes: Buffer): Buffer {
   }
 }
 
-/** The message decoded into values and written again, compounds and compression included. */
+/** Decodes and re-encodes a message, including the parts of compound messages. */
 function reencode(message: Buffer): Buffer {
   const type = message[0] ?? 255
   const body = message.subarray(1)
@@ -127,12 +127,12 @@ function reencode(message: Buffer): Buffer {
   }
 }
 
-/** Reads a recorded datagram and writes it again; both ways through every layer. */
+/** Round-trips a recorded datagram through every layer. */
 function checkPacket(bytes: Buffer, keys: readonly string[], crc: boolean): void {
   const { message, layers } = openWithOne(bytes, keys)
   const inner = message[0] === MESSAGE.compress ? decompressMessage(message.subarray(1), 1 << 20) : message
   const written = reencode(inner)
-  // Tags are a map, whose keys the peer writes in any order: they stay bytes here, so that the whole is exact.
+  // Tags are a map with arbitrary key order, so they stay raw bytes to allow an exact comparison.
   assert.equal(written.toString('hex'), inner.toString('hex'))
   const sealed = sealPacket(written, layers, recordedNonce(bytes), { crc })
   assert.equal(sealed.toString('hex'), bytes.toString('hex'))
@@ -141,13 +141,13 @@ function checkPacket(bytes: Buffer, keys: readonly string[], crc: boolean): void
 for (const name of ['serf-udp-plain', 'serf-udp-encrypted']) {
   const file = load<{ kind: string; hex: string; crc: boolean }>(name)
   for (const [index, vector] of file.vectors.entries()) {
-    test(`packets of a real agent are read and written to the byte: ${name} ${index} ${vector.kind}`, () => {
+    test(`packets of a real agent round-trip byte for byte: ${name} ${index} ${vector.kind}`, () => {
       checkPacket(hex(vector.hex), file.keys_base64 ?? [], vector.crc)
     })
   }
 }
 
-test('key queries and answers of a real agent are read and written to the byte', () => {
+test('key queries and responses of a real agent round-trip byte for byte', () => {
   const file = load<{ packet_hex: string; plain_hex: string; serf: { serf: string } }>('serf-keyring')
   for (const vector of file.vectors) {
     const bytes = hex(vector.packet_hex)
@@ -185,7 +185,7 @@ function readStream(bytes: Buffer, layers: PacketLayers, writer: 'initiator' | '
   return first
 }
 
-/** The one key that this stream was encrypted with: the recording changes it on the way. */
+/** Finds the key that this stream was encrypted with, because the recording rotates keys. */
 function layersOfStream(bytes: Buffer, keys: readonly string[]): PacketLayers {
   const fitting = keys.filter((key) => {
     const reader = new StreamReader({ label: '', keyring: new Keyring([parseGossipKey(key)]) }, 'initiator')
@@ -215,7 +215,7 @@ function checkPushPull(bytes: Buffer, layers: PacketLayers, writer: 'initiator' 
 for (const name of ['serf-stream-plain', 'serf-stream-encrypted']) {
   const file = load<{ hex: string; side: 'initiator' | 'responder' }>(name)
   for (const [index, vector] of file.vectors.entries()) {
-    test(`streams of a real agent are read and written to the byte: ${name} ${index}`, () => {
+    test(`streams of a real agent round-trip byte for byte: ${name} ${index}`, () => {
       const bytes = hex(vector.hex)
       const keys = file.keys_base64 ?? []
       checkPushPull(bytes, keys.length === 0 ? plain : layersOfStream(bytes, keys), vector.side)
@@ -223,7 +223,7 @@ for (const name of ['serf-stream-plain', 'serf-stream-encrypted']) {
   }
 }
 
-test('WAN gossip of a federated pair is read and written to the byte: packets and streams', () => {
+test('WAN gossip packets and streams of a federated pair round-trip byte for byte', () => {
   const file = load<{ frame_hex?: string; client_hex?: string; server_hex?: string }>('wan-gossip-through-gateway')
   const keys = [file.key_base64 ?? '']
   const layers = { label: '', keyring: new Keyring(keys.map(parseGossipKey)) }
@@ -276,9 +276,9 @@ for (const vector of load<LibraryVector>('memberlist-library').vectors) {
     assert.ok(user.kind === 'user' && user.bytes.toString() === 'reliable user bytes')
   })
 
-  // Version 0 is only read; streams without compression are never written by us.
+  // Hanse only reads encryption version 0, and never writes uncompressed streams.
   if (vector.protocol_version < 2) continue
-  test(`the library's packets are written to the byte: ${vector.name}`, () => {
+  test(`the library's packets are reproduced byte for byte: ${vector.name}`, () => {
     const skip = vector.label === '' ? 0 : 2 + vector.label.length
     const write = (bytes: Buffer, crc: boolean) =>
       sealPacket(openPacket(bytes, layers), layers, recordedNonce(bytes.subarray(skip)), { crc }).toString('hex')
@@ -320,8 +320,8 @@ function recordedAgent(): PoolCore {
 }
 
 /**
- * An answer without its compression and with the version that we speak: the recorded agent speaks Serf protocol 5,
- * Consul's pools 4.
+ * Decompresses a response and normalizes its version: the recorded agent speaks Serf protocol 5, and Consul's pools
+ * speak 4.
  */
 function comparable(text: string): string {
   const bytes = hex(text)
@@ -329,7 +329,7 @@ function comparable(text: string): string {
   return message.toString('hex').replaceAll('010502020505', '010502020504')
 }
 
-test('we answer hand-made datagrams with the very bytes of the real agent, and stay silent where it does', () => {
+test("crafted datagrams get the real agent's exact responses, or no response where it sent none", () => {
   const core = recordedAgent()
   const sent = (effects: ReturnType<PoolCore['step']>) =>
     effects.flatMap((effect) => (effect.kind === 'send' ? [effect.bytes.toString('hex')] : []))
@@ -337,7 +337,7 @@ test('we answer hand-made datagrams with the very bytes of the real agent, and s
     if (!dialogue.answers || !dialogue.sent_hex) continue
     const input = { kind: 'datagram', bytes: hex(dialogue.sent_hex), address: '127.0.0.1', port: 18950 } as const
     const answers = sent(core.step(input, 10))
-    // The answer to an indirect ping comes when the pinged node has been silent for long enough.
+    // The nack for an indirect ping is sent after the probe timeout.
     const late = dialogue.name.startsWith('indirectPing') ? sent(core.step({ kind: 'tick' }, 10 + 200)) : []
     const recorded = dialogue.answers.flatMap((answer) => (typeof answer === 'string' ? [] : [answer.hex]))
     if (dialogue.name.startsWith('indirectPing')) {
@@ -346,7 +346,7 @@ test('we answer hand-made datagrams with the very bytes of the real agent, and s
   }
 })
 
-test('we answer hand-made streams with the very bytes of the real agent', () => {
+test("crafted streams get the real agent's exact responses", () => {
   const core = recordedAgent()
   const from = '127.0.0.1:4000'
   for (const dialogue of load<Dialogue>('serf-probe-dialogues').vectors) {

@@ -1,4 +1,7 @@
-/** Archives: what is written is read, and whatever is cut, altered, too large or of another kind is refused by name. */
+/**
+ * Tests snapshot archives: they round-trip, and truncated, altered, oversized or foreign ones are rejected with a
+ * specific code.
+ */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
@@ -54,7 +57,7 @@ async function read(bytes: Buffer, pieceBytes?: number) {
   return { meta: await readArchive(once(bytes, pieceBytes), { onState }), records }
 }
 
-/** An archive of any files, with sums that fit unless others are given. */
+/** Builds a gzipped tar of arbitrary files. `change` can modify the tar before compression. */
 function tarOf(files: readonly (readonly [name: string, content: Buffer | string])[], change?: (tar: Buffer) => void) {
   const parts = files.flatMap(([name, content]) => {
     const bytes = Buffer.from(content)
@@ -78,7 +81,7 @@ const codeOfRead = (bytes: Buffer) =>
     (error: unknown) => (error instanceof HanseError ? error.code : `no code: ${error}`),
   )
 
-test('readArchive() gives what writeArchive() was given, in pieces of any length', async () => {
+test('readArchive() reads the output of writeArchive() in chunks of any size', async () => {
   const archive = await archiveOf(RECORDS)
   for (const pieceBytes of [1, 13, 512, archive.length]) {
     assert.deepEqual(await read(archive, pieceBytes), { meta: metaFor(RECORDS), records: RECORDS })
@@ -86,7 +89,7 @@ test('readArchive() gives what writeArchive() was given, in pieces of any length
   assert.deepEqual((await read(await archiveOf([]))).records, [])
 })
 
-test('an archive is one that tar and sha256sum read and find right', async () => {
+test('tar can extract an archive, and sha256sum verifies it', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'hanse-archive-'))
   try {
     writeFileSync(join(directory, 's.snap'), await archiveOf(RECORDS))
@@ -99,7 +102,7 @@ test('an archive is one that tar and sha256sum read and find right', async () =>
   }
 })
 
-test('readArchive() refuses an archive that is cut anywhere', async () => {
+test('readArchive() rejects an archive that is truncated anywhere', async () => {
   const archive = await archiveOf(RECORDS)
   for (let length = 0; length < archive.length; length++) {
     const code = await codeOfRead(archive.subarray(0, length))
@@ -111,7 +114,7 @@ test('readArchive() refuses an archive that is cut anywhere', async () => {
   }
 })
 
-test('readArchive() refuses an archive with any bit flipped, or reads the same (fuzz)', async () => {
+test('readArchive() rejects an archive with a flipped bit, or returns the same content (fuzz)', async () => {
   const archive = await archiveOf(RECORDS)
   const tar = gunzipSync(archive)
   const random = seededRandom(11)
@@ -132,7 +135,7 @@ test('readArchive() refuses an archive with any bit flipped, or reads the same (
   assert.ok((outcomes.get('SNAPSHOT_DAMAGED') ?? 0) > 500)
 })
 
-test('readArchive() survives any bytes (fuzz)', async () => {
+test('readArchive() throws only typed errors for arbitrary bytes (fuzz)', async () => {
   const random = seededRandom(12)
   for (let round = 0; round < 400; round++) {
     const noise = Buffer.from(random.bytes(random.int(3000)))
@@ -141,7 +144,7 @@ test('readArchive() survives any bytes (fuzz)', async () => {
   }
 })
 
-test('readArchive() names what is wrong with an archive whose sums fit', async () => {
+test('readArchive() returns the specific error code for each kind of malformed archive', async () => {
   const meta = encodeMeta(metaFor(RECORDS))
   const state = encodeRecords(RECORDS)
   const withMeta = (change: object) => JSON.stringify({ ...JSON.parse(meta.toString()), ...change })
@@ -203,7 +206,7 @@ test('readArchive() names what is wrong with an archive whose sums fit', async (
   assert.equal(await codeOfRead(linked), 'SNAPSHOT_FOREIGN', 'a link')
 })
 
-test('a header that says more than the limit is refused before anything is read', async () => {
+test('a tar header with a size above the limit is rejected before the content is read', async () => {
   const huge = tarOf(filesOf(encodeMeta(metaFor(RECORDS)), encodeRecords(RECORDS)), (tar) => {
     const at = BLOCK_BYTES + BLOCK_BYTES
     tarHeader('state.bin', 0o77777777777, 0).copy(tar, at)
@@ -211,7 +214,7 @@ test('a header that says more than the limit is refused before anything is read'
   assert.equal(await codeOfRead(huge), 'SNAPSHOT_DAMAGED')
 })
 
-test('RecordReader takes a record as large as the store does, and none larger', () => {
+test("RecordReader accepts records up to the store's size limit", () => {
   const key = 'k'.repeat(MAX_RECORD_KEY_BYTES)
   const largest = record(key, Buffer.alloc(MAX_RECORD_BYTES - MAX_RECORD_KEY_BYTES))
   assert.equal(new RecordReader().push(encodeRecords([largest])).length, 1)
@@ -219,7 +222,7 @@ test('RecordReader takes a record as large as the store does, and none larger', 
   assert.throws(() => new RecordReader().push(encodeRecords([larger])), { code: 'SNAPSHOT_DAMAGED' })
 })
 
-test('a spool has no name, and names its directory when that cannot be written', async () => {
+test('a spool file is unlinked, and its error names a directory that is not writable', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'hanse-spool-'))
   try {
     const spool = await Spool.open(directory)

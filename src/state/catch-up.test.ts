@@ -1,6 +1,6 @@
 /**
- * A server that has not seen another server's latest write yet: a write that would throw or do nothing waits until it has, and
- * runs again.
+ * Tests writes on a server that lags behind another: a write that would throw or be a no-op waits to catch up and runs
+ * again.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -16,32 +16,32 @@ const locking = DirEntry.of({ Key: 'k', Session: 's1' })
 
 interface Case {
   readonly what: string
-  /** What another server has committed. */
+  /** The write that another server has committed. */
   readonly there: (tx: WriteTx) => unknown
   readonly here: (tx: WriteTx) => unknown
   readonly value: unknown
 }
 const CASES: readonly Case[] = [
   {
-    what: 'a lock by a session that was just made',
+    what: 'locking with a session that was just created',
     there: (tx) => tx.putSession(session),
     here: (tx) => tx.lockKv(locking),
     value: true,
   },
   {
-    what: 'the end of a session that was just made',
+    what: 'invalidating a session that was just created',
     there: (tx) => tx.putSession(session),
     here: (tx) => tx.invalidateSession('s1'),
     value: true,
   },
   {
-    what: 'a deletion of a key that was just written',
+    what: 'deleting a key that was just written',
     there: (tx) => tx.putKv(entry('new')),
     here: (tx) => tx.deleteKv('new'),
     value: true,
   },
   {
-    what: 'a check of a node that was just registered',
+    what: 'adding a check to a node that was just registered',
     there: (tx) => tx.putNode(node('n2')),
     here: (tx) => tx.putCheck(check('n2', 'c')),
     value: true,
@@ -49,7 +49,7 @@ const CASES: readonly Case[] = [
 ]
 
 for (const { what, there, here, value } of CASES) {
-  test(`${what} at another server is done, though the news is late`, async () => {
+  test(`${what} on another server succeeds although the change stream lags`, async () => {
     const inner = await openMemory()
     const other = await stateOver(inner)
     await other.write((tx) => [tx.putNode(node('n1')), tx.putCheck(check('n1', 'c1'))])
@@ -69,7 +69,7 @@ for (const { what, there, here, value } of CASES) {
   })
 }
 
-test('a node that another server has made anew is deleted with what is on it now, though the news is late', async () => {
+test('a node that another server has recreated is deleted with its current services although the change stream lags', async () => {
   const inner = await openMemory()
   const other = await stateOver(inner)
   await other.write((tx) => tx.putNode(node('n1')))
@@ -91,7 +91,7 @@ test('a node that another server has made anew is deleted with what is on it now
   await inner.close()
 })
 
-test('what is refused with all the news there is refused once: the work runs no more than it must', async () => {
+test('a write that is rejected on an up-to-date server runs only once', async () => {
   const engine = await openMemory()
   const state = await stateOver(engine)
   let runs = 0
@@ -105,7 +105,7 @@ test('what is refused with all the news there is refused once: the work runs no 
   await engine.close()
 })
 
-test('news that comes while a refusal is on its way counts: the write is done', async () => {
+test('a write succeeds if the missing change arrives while its rejection is being confirmed', async () => {
   const inner = await openMemory()
   const other = await stateOver(inner)
   const { engine, resume: letGo } = lagging(inner)

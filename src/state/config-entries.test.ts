@@ -1,6 +1,6 @@
 /**
- * Config entries in the tables: by kind and name, with indexes and watches as fine as what was read, stored as their
- * kind says.
+ * Tests the config entry table: lookup by kind and name, fine-grained indexes and watches, and storage with each kind's
+ * schema.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -13,7 +13,7 @@ const proxy = ProxyDefaults.of({ Name: 'global', Config: { protocol: 'http', nes
 const intentions = (Name: string) =>
   ServiceIntentions.of({ Name, Sources: [SourceIntention.of({ Name: 'front', Action: 'allow' })] })
 
-test('putConfigEntry() keeps entries of all kinds apart, sorted by kind and name, mesh under its one name', () =>
+test('putConfigEntry() stores entries by kind and name, sorted, and the mesh entry under its fixed name', () =>
   withState(async (state) => {
     await state.write((tx) => {
       for (const entry of [intentions('web'), defaults('web'), defaults('api'), proxy, Mesh.of({})])
@@ -43,7 +43,7 @@ test('putConfigEntry() keeps entries of all kinds apart, sorted by kind and name
     })
   }))
 
-test('putConfigEntry() sets the indexes, and moves none where nothing changes', () =>
+test('putConfigEntry() sets the indexes, and leaves them unchanged on a no-op write', () =>
   withState(async (state) => {
     const first = await state.write((tx) => tx.putConfigEntry(defaults('web')))
     const again = await state.write((tx) => tx.putConfigEntry({ ...defaults('web'), CreateIndex: 77, ModifyIndex: 78 }))
@@ -55,7 +55,7 @@ test('putConfigEntry() sets the indexes, and moves none where nothing changes', 
     assert.ok(index > first.index)
   }))
 
-test('deleteConfigEntry() says whether it was there, and what is gone keeps an index', () =>
+test('deleteConfigEntry() returns whether the entry existed, and queries report the index of the deletion', () =>
   withState(async (state) => {
     await state.write((tx) => tx.putConfigEntry(defaults('web')))
     const gone = await state.write((tx) => tx.deleteConfigEntry('service-defaults', 'web'))
@@ -70,7 +70,7 @@ test('deleteConfigEntry() says whether it was there, and what is gone keeps an i
     }
   }))
 
-test('a watch of one entry, or of one kind, hears of nothing else', () =>
+test('a watch on one entry or one kind ignores other changes', () =>
   withState(async (state) => {
     await state.write((tx) => tx.putConfigEntry(defaults('web')))
     const one = state.read((tx) => tx.configEntries.get('service-defaults', 'web')).watch
@@ -101,7 +101,7 @@ test('a state loaded from the store has the same entries at the same indexes', a
   await engine.close()
 })
 
-test('an entry of a kind that is not known names itself as unreadable', async () => {
+test('an entry of an unknown kind fails the load with an error that names the kind', async () => {
   const engine = await openMemory()
   const state = await stateOver(engine)
   await state.write((tx) => tx.putConfigEntry(defaults('web')))
@@ -112,7 +112,7 @@ test('an entry of a kind that is not known names itself as unreadable', async ()
   await engine.close()
 })
 
-test('of two servers that each write an entry if there is none, one does', async () => {
+test('if two servers each write an entry only when none exists, exactly one succeeds', async () => {
   const engine = await openMemory()
   const [one, other] = [await stateOver(engine), await stateOver(engine)]
   const write = (state: typeof one, name: string) =>

@@ -1,5 +1,5 @@
 /**
- * What is on disk and what the stream brings: restarts, restores, broken streams, and records that cannot be read.
+ * Tests persistence and the change stream: restarts, restores, lost streams and corrupt records.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -22,7 +22,7 @@ async function withDirectory(use: (directory: string) => Promise<void>): Promise
   }
 }
 
-/** An engine whose stream can be broken and whose loads can be watched. */
+/** An engine whose change stream can be broken and whose loads are counted. */
 function breakable(engine: Engine): Engine & { lose(error: unknown): void; loads: number } {
   let onLost: (error: unknown) => void = () => {}
   let unsubscribe = () => {}
@@ -64,7 +64,7 @@ const QUERIES: readonly ((tx: ReadTx) => unknown)[] = [
   (tx) => tx.kv.get('never'),
 ]
 
-test('a restart keeps every record and every index, of what was deleted too', () =>
+test('a restart preserves every record and index, including the indexes of deletions', () =>
   withDirectory(async (directory) => {
     const ask = (state: Awaited<ReturnType<typeof stateOver>>) =>
       QUERIES.map((query) => {
@@ -92,7 +92,7 @@ test('a restart keeps every record and every index, of what was deleted too', ()
     await again.close()
   }))
 
-test('after a restore or a change of engine indexes go on above the highest that was shown', async () => {
+test('after a restore or an engine change, indexes continue above the highest one reported', async () => {
   const engine = await openMemory()
   const first = await stateOver(engine, 5000)
   assert.ok(first.index >= 5000)
@@ -101,7 +101,7 @@ test('after a restore or a change of engine indexes go on above the highest that
   assert.ok(index > 5000)
   const second = await stateOver(engine)
   assert.equal(second.read((tx) => tx.kv.get('a')?.ModifyIndex).value, index)
-  // The floor is raised while others follow: they load anew.
+  // Raising the index floor makes the other servers reload.
   const third = await stateOver(engine, 9000)
   await third.write((tx) => tx.putKv(entry('b')))
   await eventually('the first has caught up', () => first.index > 9000)
@@ -111,7 +111,7 @@ test('after a restore or a change of engine indexes go on above the highest that
   await engine.close()
 })
 
-test('a stream that ended is loaded again: watchers are woken, indexes stay', async () => {
+test('a lost stream triggers a reload: watches fire and indexes do not go back', async () => {
   const inner = await openMemory()
   const engine = breakable(inner)
   const state = await stateOver(engine)
@@ -130,7 +130,7 @@ test('a stream that ended is loaded again: watchers are woken, indexes stay', as
   await inner.close()
 })
 
-test('a write whose batch was lost in a gap is answered once all is loaded again', async () => {
+test('a write whose batch was lost in a stream gap completes after the reload', async () => {
   const inner = await openMemory()
   const engine = breakable(inner)
   let deaf = false
@@ -153,7 +153,7 @@ test('a write whose batch was lost in a gap is answered once all is loaded again
   await inner.close()
 })
 
-test('a start reads anew what was compacted away while it was read', async () => {
+test('startup reloads if the history was compacted during the load', async () => {
   const inner = await openMemory()
   const engine = breakable(inner)
   const { load } = engine
@@ -169,7 +169,7 @@ test('a start reads anew what was compacted away while it was read', async () =>
   await inner.close()
 })
 
-test('who waits for a revision hears that the stream ended', async () => {
+test('a wait for a revision fails when the stream is lost', async () => {
   const inner = await openMemory()
   const engine = breakable(inner)
   const state = await stateOver({ ...engine, barrier: async () => 1_000_000 })
@@ -181,7 +181,7 @@ test('who waits for a revision hears that the stream ended', async () => {
   await inner.close()
 })
 
-test('a store of a newer schema, or with a header that is none, is refused', async () => {
+test('a store with a newer schema or an invalid header is rejected', async () => {
   const cases = [
     ['{"schema":3,"indexBase":0}', 'STATE_SCHEMA_NEWER'],
     ['{"schema":1}', 'STATE_RECORD_CORRUPT'],
@@ -196,7 +196,7 @@ test('a store of a newer schema, or with a header that is none, is refused', asy
   }
 })
 
-test('records of tables that this version does not know are left alone', async () => {
+test('records of unknown tables are ignored', async () => {
   const engine = await openMemory()
   await engine.commit({ writes: [{ key: 'of-tomorrow/x', value: Buffer.from('?') }] })
   const state = await stateOver(engine)
@@ -207,7 +207,7 @@ test('records of tables that this version does not know are left alone', async (
   await engine.close()
 })
 
-test('a batch with a record that cannot be read is not applied by half, and names the record', async () => {
+test('a batch with a corrupt record is not partially applied, and the log names the record', async () => {
   const engine = await openMemory()
   const logged: string[] = []
   const log = {
@@ -227,7 +227,7 @@ test('a batch with a record that cannot be read is not applied by half, and name
   await engine.close()
 })
 
-test('stored bytes that are damaged give an error with table and key, or a record of its shape (fuzz)', () =>
+test('fuzz: a corrupt stored record either decodes or fails with its table and key', () =>
   withState(async (state, engine) => {
     await state.write((tx) => [
       tx.putNode(node('n1', { ID: 'x', Meta: { a: 'b' }, TaggedAddresses: { lan: '10.0.0.1' } })),

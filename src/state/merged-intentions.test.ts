@@ -1,4 +1,6 @@
-/** Merged intentions of two services whose names have become one: whoever may call it could call both. */
+/**
+ * Tests merging the intentions of two services whose names now collide: only callers allowed by both stay allowed.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
@@ -16,7 +18,7 @@ function sourceOf(Name: string, said: string): SourceIntention {
   return SourceIntention.of({ ...of, Permissions: [IntentionPermission.of({ Action: 'allow', HTTP })] })
 }
 
-/** Which requests a caller may send, by the entry, or by default where it says nothing. */
+/** The HTTP methods that a caller may use according to the entry, or by default if no source matches. */
 function allowed({ Sources }: ServiceIntentions, caller: string, byDefault: boolean): readonly string[] {
   const same = (name: string) => name.toLowerCase().replaceAll('ς', 'σ')
   const sources = (Sources ?? []).filter((source) => source !== null)
@@ -26,7 +28,7 @@ function allowed({ Sources }: ServiceIntentions, caller: string, byDefault: bool
   return rule?.Action === 'allow' || (rule === undefined && byDefault) ? all : []
 }
 
-test('intersectIntentions() allows no request that one of both does not, and is done once', () => {
+test('intersectIntentions() allows only requests that both entries allow, and is idempotent', () => {
   const random = seededRandom(1)
   const pick = <T>(from: readonly T[]): T => from[random.int(from.length)] as T
   const entry = () => {
@@ -56,7 +58,7 @@ test('intersectIntentions() allows no request that one of both does not, and is 
   }
 })
 
-test('intersectIntentions() denies callers that one of both names with a datacenter', () => {
+test('intersectIntentions() denies callers that either entry restricts to a datacenter', () => {
   const ofDc2 = { ...sourceOf('web', 'allow'), Datacenter: 'dc2' }
   const one = ServiceIntentions.of({ Sources: [ofDc2, sourceOf('web', 'deny'), sourceOf('api', 'allow')] })
   const other = ServiceIntentions.of({ Sources: [sourceOf('web', 'allow'), sourceOf('api', 'allow')] })

@@ -1,4 +1,6 @@
-/** Data of an earlier release, which compared names otherwise: this one finds all of it. */
+/**
+ * Tests migration of data from an earlier release that case-folded names differently.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type LogFields, type Logger, silentLogger } from '#base'
@@ -17,7 +19,7 @@ const defaults = (name: string, Meta: Record<string, string> | null = null): Key
   value: encodeRecord(configEntriesTable.schema, ServiceDefaults.of({ Name: name, Protocol: 'http', Meta }), 0),
 })
 
-/** An engine with what a server of schema 1 left in it. */
+/** Runs `use` with an engine that holds schema 1 records. */
 async function withEarlier(records: readonly KeyValueRecord[], use: (engine: Engine) => Promise<void>): Promise<void> {
   const engine = await openMemory()
   try {
@@ -53,7 +55,7 @@ const schemaOf = async (engine: Engine) => {
   return schema
 }
 
-test('names with a final sigma are found again, with all that belongs to them', () =>
+test('names with a final sigma are migrated with all their dependent records', () =>
   withEarlier([...earlierNode('Νίκος', ['web']), ...earlierNode('n1', ['web']), defaults('Λόγος')], async (engine) => {
     const whole = {
       nodes: ['n1', 'Νίκος'],
@@ -64,11 +66,15 @@ test('names with a final sigma are found again, with all that belongs to them', 
       entries: ['Λόγος'],
     }
     assert.deepEqual(await opened(engine), whole)
-    assert.equal(await schemaOf(engine), SCHEMA, 'an earlier release cannot read it any more, and has to say so')
+    assert.equal(
+      await schemaOf(engine),
+      SCHEMA,
+      'the schema is raised, because an earlier release can no longer read the data',
+    )
     assert.deepEqual(await opened(engine), whole)
   }))
 
-test('two names that have become one both stay, and the log names the one that has a number', async () => {
+test('two colliding names are both kept, and the one that gets a numeric suffix is logged', async () => {
   const told: (LogFields | undefined)[] = []
   const log = { ...silentLogger, warn: (_: string, fields?: LogFields) => void told.push(fields) }
   const records = [...earlierNode('Νίκος', ['web']), ...earlierNode('νίκοσ', ['web']), defaults('ς'), defaults('σ')]
@@ -88,7 +94,7 @@ test('two names that have become one both stay, and the log names the one that h
   ])
 })
 
-test('whom one of two names that became one denied is still denied, and sessions stay with their node', async () => {
+test('a caller denied by either of two colliding names stays denied, and sessions stay with their node', async () => {
   const allow = (Name: string, Action = 'allow') => SourceIntention.of({ Name, Action, Type: 'consul' })
   const intentions = (Name: string, Sources: readonly SourceIntention[]): KeyValueRecord => ({
     key: `config-entries/service-intentions\0${Name.toLowerCase()}`,
@@ -120,8 +126,8 @@ test('whom one of two names that became one denied is still denied, and sessions
   })
 })
 
-test('a migration that was ended between two transactions is begun again, by several servers at once too', () => {
-  // Of each service two records are written and two deleted, so that one transaction does not hold them.
+test('a migration interrupted between transactions is restarted, even by several servers at once', () => {
+  // Each service needs two writes and two deletes, so they do not fit in one transaction.
   const services = Array.from({ length: 400 }, (_, number) => `s${number}`)
   return withEarlier([...earlierNode('Νίκος', services), ...earlierNode('νίκοσ', ['web'])], async (engine) => {
     let commits = 0
@@ -145,7 +151,7 @@ test('a migration that was ended between two transactions is begun again, by sev
   })
 })
 
-test('servers that find old records at once all start, however many transactions it takes', () => {
+test('servers that migrate concurrently all start, however many transactions it takes', () => {
   // Each of these fills a transaction.
   const large = Array.from({ length: 40 }, (_, number) => defaults(`ς${number}`, { text: 'x'.repeat(600_000) }))
   return withEarlier(large, async (engine) => {
@@ -156,7 +162,7 @@ test('servers that find old records at once all start, however many transactions
   })
 })
 
-test('a write is answered though a server of the earlier release writes an old record beside', () =>
+test('a write completes while a server of the earlier release writes old-format records', () =>
   withEarlier([], async (engine) => {
     const state = await stateOver(engine)
     for (const record of earlierNode('Νίκος', ['web'])) void engine.commit({ writes: [record] })
@@ -166,14 +172,14 @@ test('a write is answered though a server of the earlier release writes an old r
     await state.close()
   }))
 
-test('a server of the earlier release that writes on is understood', () =>
+test('old-format records written after the migration are migrated too', () =>
   withEarlier(earlierNode('Νίκος', ['web']), async (engine) => {
     await opened(engine)
     for (const record of earlierNode('Νίκος', ['web', 'db'])) await engine.commit({ writes: [record] })
     assert.deepEqual((await opened(engine)).nodes, ['Νίκος'])
   }))
 
-test('data without old records keeps its schema until it is raised, so that the earlier release goes on beside', () =>
+test('data without old-format records keeps its schema until raiseSchema(), so that the earlier release can still run', () =>
   withEarlier([...earlierNode('n1', ['web'])], async (engine) => {
     const state = await stateOver(engine)
     await state.write((tx) => tx.putKv(entry('a')))
@@ -185,7 +191,7 @@ test('data without old records keeps its schema until it is raised, so that the 
     await state.close()
   }))
 
-test('restore() takes records of an earlier release', () =>
+test('restore() accepts records of an earlier release', () =>
   withState(async (state) => {
     const records = [defaults('Λόγος'), ...earlierNode('Νίκος', ['web'])].sort((a, b) => (a.key < b.key ? -1 : 1))
     const check = new RecordCheck()

@@ -1,6 +1,6 @@
 /**
- * State against a naive model, over random writes: whenever an answer changes its watch has fired and its index has
- * moved, no index ever goes back, and a state that is loaded from the store gives the same answers at the same indexes.
+ * Compares the state store with a naive model under random writes. A changed result fires its watch and advances its
+ * index, indexes never decrease, and a reloaded state returns the same results and indexes.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -81,12 +81,12 @@ function randomWrite(random: Random): (tx: WriteTx) => unknown {
   ])
 }
 
-/** All answers with their indexes. */
+/** The results and indexes of all queries. */
 function answers(state: State) {
   return queries.map(([name, query]) => ({ name, ...state.read(query) }))
 }
 
-/** The catalog as plain lists: what every secondary index must agree with. */
+/** Asserts that every secondary index agrees with plain lists of the catalog. */
 function checkAgainstLists(state: State): void {
   state.read((tx) => {
     const services = tx.nodes.all().flatMap((each) => tx.services.ofNode(each.Node).map((own) => [each, own] as const))
@@ -135,7 +135,7 @@ async function checkReloaded(state: State, engine: Parameters<typeof stateOver>[
   const before = answers(state)
   for (const [at, { name, value, index }] of answers(reloaded).entries()) {
     assert.deepEqual(value, before[at]?.value, name)
-    // When the list of names changed last is not stored: after a load it is as new as the services.
+    // The index of the service name list is not stored: after a load it equals the index of the services.
     if (name === 'names') assert.ok(index >= (before[at]?.index ?? 0))
     else assert.equal(index, before[at]?.index, name)
   }
@@ -144,7 +144,7 @@ async function checkReloaded(state: State, engine: Parameters<typeof stateOver>[
 }
 
 for (const seed of [1, 2, 3]) {
-  test(`every change of an answer fires its watch and moves its index; a reload agrees (seed ${seed})`, async (t) => {
+  test(`every changed result fires its watch and advances its index; a reload agrees (seed ${seed})`, async (t) => {
     const random = seededRandom(seed)
     const engine = await openMemory()
     const state = await stateOver(engine)
@@ -181,7 +181,7 @@ for (const seed of [1, 2, 3]) {
       if (step === 200) late = await stateOver(engine)
       before = after
     }
-    // It was loaded long ago and is asked for the first time.
+    // This state was loaded many writes ago and is queried for the first time.
     for (const [at, { name, value, index }] of answers(late).entries()) {
       assert.deepEqual(value, before[at]?.value, name)
       assert.ok(index >= (before[at]?.index ?? 0), name)

@@ -1,5 +1,5 @@
 /**
- * Prepared queries in the tables: their names, and the sessions that they end with.
+ * Tests the prepared query table: unique names, and deletion together with the session.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -9,7 +9,7 @@ import { node, stateOver } from './testing/test-state.ts'
 
 const query = (ID: string, more: Partial<PreparedQuery> = {}) => PreparedQuery.of({ ID, ...more })
 
-test('putPreparedQuery() gives a name to one query only, whatever its case', async (context) => {
+test('putPreparedQuery() enforces case-insensitively unique names', async (context) => {
   const engine = await openMemory()
   context.after(() => engine.close())
   const state = await stateOver(engine)
@@ -27,7 +27,7 @@ test('putPreparedQuery() gives a name to one query only, whatever its case', asy
   assert.deepEqual(found, ['q2', undefined])
 })
 
-test('a prepared query ends with its session, also when another server ends that at the same time', async (context) => {
+test('a prepared query is deleted with its session, even if another server invalidates the session concurrently', async (context) => {
   const engine = await openMemory()
   context.after(() => engine.close())
   const [one, other] = [await stateOver(engine), await stateOver(engine)]

@@ -1,4 +1,6 @@
-/** Records as JSON: secrets hidden however their names are written, and random bytes refused by code. */
+/**
+ * Tests the JSON view of records: secrets are redacted in any key spelling, and corrupt bytes yield a typed error.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
@@ -12,7 +14,7 @@ import { sessionsTable } from './session-declarations.ts'
 
 const json = new RecordJson()
 
-test('RecordJson hides secrets at any depth and in any spelling, and shows what is none', () => {
+test('RecordJson redacts secrets at any depth and in any spelling, and shows other fields', () => {
   const Config = { private_key: 'one', PRIVATEKEY: 'two', Nested: [{ oidc_client_secret: 'three', Host: 'shown' }] }
   const method = ACLAuthMethod.of({ Name: 'm', Config })
   const shown = JSON.parse(json.textOf({ key: 'acl-auth-methods/m', value: encodeRecord(ACLAuthMethod, method, 0) }))
@@ -28,7 +30,7 @@ test('RecordJson hides secrets at any depth and in any spelling, and shows what 
   assert.deepEqual([AccessorID, SecretID], ['a', '<hidden>'])
 })
 
-test('RecordJson shows facts of the store itself, and of unknown tables the key and size only', () => {
+test('RecordJson shows the store header, and only key and size for unknown tables', () => {
   assert.deepEqual(JSON.parse(json.textOf({ key: HEADER_KEY, value: encodeHeader({ schema: 1, indexBase: 7 }) })), {
     schema: 1,
     indexBase: 7,
@@ -38,7 +40,7 @@ test('RecordJson shows facts of the store itself, and of unknown tables the key 
   }
 })
 
-test('RecordJson fuzz: bytes of any sort give JSON or a coded error', () => {
+test('RecordJson fuzz: arbitrary bytes yield JSON or a typed error', () => {
   const random = seededRandom(11)
   const session = encodeRecord(Session, Session.of({ ID: 's', Node: 'n', Checks: ['c'] }), 0)
   for (const { name } of [aclTokensTable, aclAuthMethodsTable, configEntriesTable, sessionsTable]) {

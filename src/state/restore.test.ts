@@ -1,4 +1,6 @@
-/** Dump and restore: between engines, during reads, waits and writes, and the indexes that are shown. */
+/**
+ * Tests dump and restore: between engines, during reads, blocking queries and writes, and the resulting indexes.
+ */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -35,7 +37,7 @@ const plain = (state: State) =>
     kv: tx.kv.list('').map(({ Key, Value }) => [Key, Value?.toString()]),
   })).value
 
-test('restore() gives another engine what was dumped of this one, over a restart too', async () => {
+test('restore() loads a dump into another engine, and the data survives a restart', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'hanse-restore-'))
   const memory = await openMemory()
   const source = await stateOver(memory, 700)
@@ -48,7 +50,7 @@ test('restore() gives another engine what was dumped of this one, over a restart
     await target.write((tx) => tx.putKv(entry('old')))
     await target.restore(batches(records), index)
     assert.deepEqual(plain(target), plain(source))
-    assert.ok(target.index > index, 'who knew the source sees the index go on')
+    assert.ok(target.index > index, "the index continues above the source's")
     const shown = target.index
     await target.close()
     await engine.close()
@@ -79,7 +81,7 @@ const QUESTIONS: readonly ((tx: ReadTx) => unknown)[] = [
   (tx) => tx.checks.inState('passing'),
 ]
 
-test('restore() lets no index go back, of what is not there any more too, and wakes everyone', () =>
+test('restore() advances every index, including those of removed records, and fires all watches', () =>
   withState(async (state) => {
     await fill(state)
     const { records, index } = await dumped(state)
@@ -99,7 +101,7 @@ test('restore() lets no index go back, of what is not there any more too, and wa
     assert.ok(state.index > shown)
     assert.ok(
       unarmed.every((watch) => watch.fired),
-      'an answer from before is taken for one of now',
+      'a result from before the restore still counts as current',
     )
     for (const [at, { index: earlier }] of before.entries()) {
       const now = state.read(QUESTIONS[at] ?? (() => undefined))
@@ -114,7 +116,7 @@ test('restore() lets no index go back, of what is not there any more too, and wa
     assert.ok(written.index > value.ModifyIndex)
   }))
 
-test('a server that hears of a restore only by what it loads does what has to follow one', async () => {
+test('a server that detects a restore only by reloading still calls onRestored()', async () => {
   const engine = await openMemory()
   const other = await stateOver(engine)
   const silent: Engine = new Proxy(engine, {
@@ -137,7 +139,7 @@ test('a server that hears of a restore only by what it loads does what has to fo
   await engine.close()
 })
 
-test('writes around a restore are whole and answered, on what was there before or after it', () =>
+test('writes concurrent with a restore are atomic and complete, either before or after it', () =>
   withState(async (state) => {
     await state.write((tx) => tx.putKv(entry('restored', 'yes')))
     const { records, index } = await dumped(state)
@@ -159,10 +161,10 @@ test('writes around a restore are whole and answered, on what was there before o
     await state.consistent()
     assert.ok(written.every(({ value }) => value))
     const keys = state.read((tx) => tx.kv.keys('w/')).value
-    assert.equal(keys.length % 2, 0, 'half a write is there')
+    assert.equal(keys.length % 2, 0, 'a write was partially applied')
   }))
 
-test('restore() makes serial numbers go on far above those of the snapshot', () =>
+test("restore() advances CA serial numbers far beyond the snapshot's", () =>
   withState(async (state) => {
     await state.write((tx) => tx.putCaAuthority(StoredAuthority.of({ RootID: 'r', KeyPEM: 'k', NextSerial: 7 })))
     const { records, index } = await dumped(state)
@@ -173,7 +175,7 @@ test('restore() makes serial numbers go on far above those of the snapshot', () 
     assert.ok((authority?.NextSerial ?? 0) > 5000)
   }))
 
-test('restore() of a source that breaks changes nothing', () =>
+test('restore() from a failing source changes nothing', () =>
   withState(async (state) => {
     await fill(state)
     const before = { index: state.index, plain: plain(state) }
@@ -195,7 +197,7 @@ test('a restored datacenter can be dumped and restored again', () =>
     assert.deepEqual(plain(state).kv, [['a/b', '1']])
   }))
 
-test('RecordCheck refuses what the tables could not hold', async () => {
+test('RecordCheck rejects records that the tables could not load', async () => {
   const check = new RecordCheck()
   const engine = await openMemory()
   const state = await stateOver(engine)

@@ -1,6 +1,6 @@
 /**
- * Bulk deletions that one transaction cannot hold: what is committed in rounds leaves nothing half done, however large the
- * values and keys are, and a node that is renamed keeps all that is on it.
+ * Tests bulk deletions that exceed one transaction: each round leaves a consistent state, whatever the key and value
+ * sizes, and a renamed node keeps its services and checks.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -12,7 +12,7 @@ import type { WriteTx } from './transactions.ts'
 
 const LARGE_BYTES = 400_000
 
-/** A session that depends on its node, on a check of the node and on one of a service, and holds three large keys. */
+/** Creates a session that depends on a node check and a service check, and locks three large keys. */
 async function lockLargeKeys(state: State): Promise<void> {
   await state.write((tx) => [
     tx.putNode(node('n1')),
@@ -35,11 +35,11 @@ const ENDINGS: Readonly<Record<string, (tx: WriteTx) => boolean>> = {
   'deleteCheck()': (tx) => tx.deleteCheck('n1', 'alive'),
   'deleteService()': (tx) => tx.deleteService('n1', 'web'),
   'deleteNode()': (tx) => tx.deleteNode('n1'),
-  'a new name of the node': (tx) => tx.putNode(node('n2', { ID: tx.nodes.get('n1')?.ID ?? '' })),
+  'renaming the node': (tx) => tx.putNode(node('n2', { ID: tx.nodes.get('n1')?.ID ?? '' })),
 }
 
 for (const [what, end] of Object.entries(ENDINGS)) {
-  test(`${what} ends a session whose keys are together larger than a transaction`, () =>
+  test(`${what} invalidates a session whose keys together exceed one transaction`, () =>
     withState(async (state) => {
       await lockLargeKeys(state)
       await state.write((tx) => tx.putNode(node('n1', { ID: '11111111-2222-3333-4444-555555555555' })))
@@ -57,7 +57,7 @@ for (const [what, end] of Object.entries(ENDINGS)) {
     }))
 }
 
-test('a tree of the longest keys is deleted', () =>
+test('a tree of maximum-length keys is deleted', () =>
   withState(async (state) => {
     const name = (at: number) => `t/${String(at).padStart(MAX_KEY_BYTES - 100, '0')}`
     await Promise.all(Array.from({ length: 150 }, (_, at) => state.write((tx) => tx.putKv(entry(name(at))))))
@@ -65,7 +65,7 @@ test('a tree of the longest keys is deleted', () =>
     assert.equal(state.read((tx) => tx.kv.count()).value, 0)
   }))
 
-test('no round parts a session from its renewals, however many locks it has', () =>
+test('a session and its renewal record are deleted in the same round, however many locks it holds', () =>
   withState(async (state, engine) => {
     const batches: ChangeBatch[] = []
     engine.subscribe(
@@ -88,7 +88,7 @@ test('no round parts a session from its renewals, however many locks it has', ()
     assert.deepEqual(new Set(deleted.map(({ length }) => length)), new Set([0, 2]))
   }))
 
-test('a round holds no more than etcd compares one by one, with all that the right to it is made of', () =>
+test("a round and its ACL preconditions stay within etcd's limit on per-key comparisons", () =>
   withState(async (state, engine) => {
     const preconditions = Array.from({ length: 60 }, (_, at) => `right/${at}`)
     await state.write((tx) => preconditions.map((key) => tx.putKv(entry(key))))
@@ -106,7 +106,7 @@ test('a round holds no more than etcd compares one by one, with all that the rig
     assert.ok((rounds[0]?.changes.length ?? 0) + preconditions.length < 128)
   }))
 
-test('a renamed node takes 200 services with their checks along in one transaction; what is too much stays as it is', () =>
+test('a node rename moves 200 services with their checks in one transaction; an oversized rename changes nothing', () =>
   withState(async (state) => {
     const ID = '11111111-2222-3333-4444-555555555555'
     const fill = async (from: number, to: number) => {

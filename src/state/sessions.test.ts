@@ -1,5 +1,6 @@
 /**
- * Sessions and locks against a simple model, raced for on two servers, and cut off between any two commits.
+ * Tests sessions and locks against a simple model, in races between two servers, and with a crash between any two
+ * commits.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -19,11 +20,11 @@ const session = (ID: string, more: Partial<Session> = {}): Session =>
   Session.of({ ID, Node: 'n1', Behavior: 'release', ...more })
 const locking = (Key: string, Session: string): DirEntry => DirEntry.of({ Key, Session })
 
-/** What holds after every transaction. */
+/** Asserts the invariants that hold after every transaction. */
 function checkInvariants(state: State): void {
   state.read((tx) => {
     for (const { Key, Session } of tx.kv.list('')) {
-      if (Session !== '') assert.ok(tx.sessions.get(Session), `"${Key}" is locked by nobody`)
+      if (Session !== '') assert.ok(tx.sessions.get(Session), `"${Key}" is locked by a missing session`)
     }
     for (const { ID, Node, NodeChecks } of tx.sessions.all()) {
       assert.ok(tx.nodes.get(Node), `${ID} has no node`)
@@ -32,11 +33,12 @@ function checkInvariants(state: State): void {
         assert.ok(status !== undefined && status !== 'critical', `${ID} depends on a check that is ${status}`)
       }
     }
-    for (const { ID } of tx.sessions.renewals()) assert.ok(tx.sessions.get(ID), `${ID} is renewed and is not there`)
+    for (const { ID } of tx.sessions.renewals())
+      assert.ok(tx.sessions.get(ID), `${ID} has a renewal record but does not exist`)
   })
 }
 
-/** The same world without a store: maps, and a line per rule. */
+/** A reference model of sessions and locks in plain maps. */
 class Model {
   readonly checks = new Map<string, string>()
   readonly nodes = new Set<string>()
@@ -146,7 +148,7 @@ function randomStep(random: Random, model: Model): Step {
     { name: `delay of ${key} over`, real: (tx) => tx.deleteLockDelay(key), model: (m) => void m.delays.delete(key) },
     { name: `${of} goes`, real: (tx) => tx.deleteNode(of), model: (m) => m.deleteNode(of) },
   ]
-  // A session that is there is not made again, and nodes go seldom: else there would be little to see.
+  // Skip existing sessions and most node deletions, so that the state stays interesting.
   const isDull = ({ name }: Step) =>
     (name === `session ${who}` && model.sessions.has(who)) || (name === `${of} goes` && random.int(4) > 0)
   const step = one(steps)
@@ -172,7 +174,7 @@ function shownModel({ sessions, keys, delays }: Model) {
 const MEANINGFUL = /^(?:un)?lock /
 
 for (const seed of [1, 2, 3]) {
-  test(`sessions, locks and delays do what a simple model does, on two servers in turn (seed ${seed})`, async (t) => {
+  test(`sessions, locks and lock delays match a simple model, with writes on two servers (seed ${seed})`, async (t) => {
     const random = seededRandom(seed)
     const engine = await openMemory()
     const states = [await stateOver(engine), await stateOver(engine)] as const
@@ -190,7 +192,7 @@ for (const seed of [1, 2, 3]) {
       try {
         wanted = modelled(model)
       } catch {
-        // The same is expected of the state.
+        // The real state must reject it too.
       }
       let got: unknown = 'refused'
       try {
@@ -225,7 +227,7 @@ test('two servers race for a lock: there is never a second holder, and every acq
       acquired++
       for (let work = random.int(4); work > 0; work--) await new Promise((resolve) => setImmediate(resolve))
       holder = ''
-      // Given back, or lost with the session.
+      // Release the lock, or lose it with the session.
       if (random.int(3) > 0) await state.write((tx) => tx.unlockKv(locking('k', id)))
       else {
         await state.write((tx) => tx.invalidateSession(id))
@@ -245,7 +247,7 @@ test('two servers race for a lock: there is never a second holder, and every acq
   await engine.close()
 })
 
-test('sessions and locks that are made while their check turns critical on another server never outlive it', async () => {
+test('sessions and locks never outlive a check that concurrently turns critical on another server', async () => {
   const engine = await openMemory()
   const [one, two] = [await stateOver(engine), await stateOver(engine)]
   await one.write((tx) => [tx.putNode(node('n1')), tx.putCheck(check('n1', 'c1'))])
@@ -275,7 +277,7 @@ test('sessions and locks that are made while their check turns critical on anoth
   await engine.close()
 })
 
-/** An engine whose process dies after so many commits. */
+/** An engine that fails after a number of commits, simulating a crash. */
 function dying(engine: Engine, commits: number): Engine {
   let left = commits
   return {
@@ -296,11 +298,11 @@ function dying(engine: Engine, commits: number): Engine {
 const LOCKS = 150
 const ENDINGS: readonly (readonly [string, (tx: WriteTx) => unknown])[] = [
   ['its check turns critical', (tx) => tx.putCheck(check('n1', 'c1', { Status: 'critical' }))],
-  ['its node goes', (tx) => tx.deleteNode('n1')],
+  ['its node is deleted', (tx) => tx.deleteNode('n1')],
   ['it is destroyed', (tx) => tx.invalidateSession('s1')],
 ]
 for (const [what, end] of ENDINGS) {
-  test(`a server that dies while ${what}, with more locks than a transaction holds, leaves nothing half-done behind`, async () => {
+  test(`a crash leaves a consistent state when a session has more locks than fit in a transaction and ${what}`, async () => {
     let finished = false
     for (let commits = 0; !finished; commits++) {
       assert.ok(commits < 50, 'it takes far too many transactions')
@@ -325,7 +327,7 @@ for (const [what, end] of ENDINGS) {
       const { sessions, keys, delays } = shown(next)
       const held = keys.filter(([, holder]) => holder === 's1')
       if (held.length === LOCKS) assert.deepEqual(sessions, ['s1'])
-      // Whatever was let go has its delay, and what is held has its session.
+      // Every released key has a lock delay, and every held key has its session.
       assert.ok(keys.filter(([, holder]) => holder === '').every(([key]) => delays.includes(String(key))))
       await next.write(end)
       checkInvariants(next)

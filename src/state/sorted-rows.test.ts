@@ -1,5 +1,5 @@
 /**
- * SortedRows and the order of keys.
+ * Tests SortedRows and the sort order of keys.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -39,13 +39,13 @@ test('SortedRows keeps order over random puts and deletes of several chunks', ()
   assert.deepEqual([...rows], [])
 })
 
-test('SortedRows finds its rows while whole chunks come and go, from one row on', () => {
+test('SortedRows finds its rows while whole chunks are added and removed, starting from a single row', () => {
   const random = seededRandom(3)
   const orderAt = (at: number) => String(at).padStart(5, '0')
   const rows = new SortedRows({ order: orderAt(0), round: -1 })
   const model = new Map([[orderAt(0), -1]])
   for (let round = 0; round < 300; round++) {
-    // The first rounds stay with the only row and its neighbour.
+    // The first rounds touch only the initial row and its neighbour.
     const [from, count] = round < 10 ? [0, random.int(3)] : [random.int(1000), random.int(4 * MAX_CHUNK_ROWS)]
     const range = Array.from({ length: count }, (_, at) => orderAt(from + at))
     const deletes = round > 0 && random.int(2) === 0
@@ -67,7 +67,7 @@ test('SortedRows finds its rows while whole chunks come and go, from one row on'
   }
 })
 
-test('copySuffix() is what slice() says, also within a surrogate pair and behind the end', () => {
+test('copySuffix() equals slice(), even within a surrogate pair and past the end', () => {
   const text = 'kv/\u{1f600}a/long/enough/for/a/view'
   for (let start = 0; start <= text.length + 1; start++) assert.equal(copySuffix(text, start), text.slice(start))
 })

@@ -1,5 +1,5 @@
 /**
- * State over the real engine: what the catalog's rules make of writes, and how writers share it.
+ * Tests the state store on the real engine: catalog write rules and concurrent writers.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -9,7 +9,7 @@ import { check, entry, node, service, stateOver, withState } from './testing/tes
 
 const ID = 'eeeeeeee-0000-4000-8000-000000000001'
 
-test('a state that is empty has index 1, and so has every reading of it', () =>
+test('every read of an empty state has index 1', () =>
   withState(async (state) => {
     assert.ok(state.index >= 1)
     const { value, index } = state.read((tx) => [tx.kv.get('x'), tx.instances('web'), tx.services.names().size])
@@ -17,7 +17,7 @@ test('a state that is empty has index 1, and so has every reading of it', () =>
     assert.equal(index, 1)
   }))
 
-test('write() sets the indexes, and an equal registration moves none', () =>
+test('write() sets the indexes, and an identical registration leaves them unchanged', () =>
   withState(async (state) => {
     const first = await state.write((tx) => [tx.putNode(node('n1')), tx.putService('n1', service('web'))])
     assert.deepEqual(first.value, [true, true])
@@ -50,7 +50,7 @@ test('records are frozen, shared by readers, and the same object while unchanged
     assert.equal(three.value?.Node?.Address, '10.0.0.9')
   }))
 
-test('nodes and services are found whatever the case of their names, and sorted', () =>
+test('nodes and services are found case-insensitively, and sorted', () =>
   withState(async (state) => {
     await state.write((tx) => [
       tx.putNode(node('beta')),
@@ -69,7 +69,7 @@ test('nodes and services are found whatever the case of their names, and sorted'
     assert.deepEqual(state.read((tx) => tx.checks.ofNode('beta').map(({ Node }) => Node)).value, ['Beta'])
   }))
 
-test('a node whose ID another name has is that node renamed, as recorded (exchanges 20 to 32)', () =>
+test('registering an existing node ID under another name renames the node, as recorded (exchanges 20 to 32)', () =>
   withState(async (state) => {
     await state.write((tx) => [tx.putNode(node('ext1')), tx.putService('ext1', service('redis'))])
     const seven = await state.write((tx) => tx.putNode(node('ext7', { ID, Address: '10.0.0.7' })))
@@ -82,7 +82,7 @@ test('a node whose ID another name has is that node renamed, as recorded (exchan
     assert.deepEqual(value, { nodes: [['ext1', seven.index, back.index]], services: ['redis'] })
   }))
 
-test('a check takes name and tags from its service, and follows when these change', () =>
+test("a check copies its service's name and tags, and is updated when they change", () =>
   withState(async (state) => {
     await state.write((tx) => [
       tx.putNode(node('n1')),
@@ -160,7 +160,7 @@ test('connectFor() finds proxies by destination and connect-native instances', (
     })
   }))
 
-test('what goes takes along what is on it; deleting what is not there is no change', () =>
+test('deletions cascade to dependent records, and deleting a missing record is a no-op', () =>
   withState(async (state) => {
     await state.write((tx) => [
       tx.putNode(node('n1')),
@@ -191,7 +191,7 @@ test('what goes takes along what is on it; deleting what is not there is no chan
     assert.deepEqual(left.value, [0, 0, 0, 0])
   }))
 
-test('a service without its node and a check without its service are refused, and nothing is written', () =>
+test('a service without its node and a check without its service are rejected, and nothing is written', () =>
   withState(async (state) => {
     const index = state.index
     const nowhere = state.write((tx) => [tx.putKv(entry('k')), tx.putService('nope', service('web'))])
@@ -203,7 +203,7 @@ test('a service without its node and a check without its service are refused, an
     assert.equal(state.index, index + 1)
   }))
 
-test('reads of a write see what it wrote, and nobody else does until it is committed', () =>
+test('a transaction reads its own writes, which are invisible to others until committed', () =>
   withState(async (state) => {
     const written = state.write((tx) => {
       tx.putNode(node('n1'))
@@ -230,7 +230,7 @@ test('a transaction is over when its function returns, and cannot be nested in a
     )
   }))
 
-test('300 writers that add to one number at a time lose none of it', () =>
+test('300 concurrent increments of one key lose no update', () =>
   withState(async (state) => {
     const add = () =>
       state.write((tx) => {
@@ -244,7 +244,7 @@ test('300 writers that add to one number at a time lose none of it', () =>
     assert.equal(state.read((tx) => tx.kv.get('sum')?.Value?.toString()).value, '300')
   }))
 
-test('two states of one engine that write the same keys lose nothing, and are equal', () =>
+test('two states on one engine that write the same key lose no update, and converge', () =>
   withState(async (one, engine) => {
     const two = await stateOver(engine)
     const add = (_: unknown, turn: number) =>
@@ -260,7 +260,7 @@ test('two states of one engine that write the same keys lose nothing, and are eq
     await two.close()
   }))
 
-test('a service that comes while its node is deleted by another server is not left behind', () =>
+test('a service registered while another server deletes its node is not orphaned', () =>
   withState(async (one, engine) => {
     const two = await stateOver(engine)
     for (let round = 0; round < 10; round++) {
@@ -275,7 +275,7 @@ test('a service that comes while its node is deleted by another server is not le
     await two.close()
   }))
 
-test('a write that collides with another server 32 times gives up, and says so', async () => {
+test('a write fails with STATE_WRITE_CONFLICT after 32 conflicts', async () => {
   const engine = await openMemory()
   const state = await stateOver(engine)
   let calls = 0
@@ -302,7 +302,7 @@ test('a write that collides with another server 32 times gives up, and says so',
   await engine.close()
 })
 
-test('the write above the limit is refused as busy', () =>
+test('a write beyond the pending limit is rejected as busy', () =>
   withState(async (state) => {
     const queued = Array.from({ length: MAX_PENDING_WRITES }, (_, i) =>
       state.write((tx) => tx.putKv(entry(`k${i % 4}`, `${i}`))),
@@ -315,7 +315,7 @@ test('the write above the limit is refused as busy', () =>
     assert.equal(state.read((tx) => tx.kv.list('k')).value.length, 4)
   }))
 
-test('a tree and a node beyond one transaction are deleted in several', () =>
+test('a tree or a node too large for one transaction is deleted in several', () =>
   withState(async (state) => {
     await Promise.all(Array.from({ length: 500 }, (_, i) => state.write((tx) => tx.putKv(entry(`t/${i}/a/b`)))))
     await state.write((tx) => [tx.putKv(entry('t')), tx.putNode(node('n1'))])
@@ -333,7 +333,7 @@ test('a tree and a node beyond one transaction are deleted in several', () =>
     assert.deepEqual(state.read((tx) => [tx.services.all().length, tx.checks.inState('any').length]).value, [0, 0])
   }))
 
-test('a closed state answers the writes under way, refuses further ones, and keeps nobody waiting', async () => {
+test('close() completes pending writes, and later writes and waits are rejected', async () => {
   const engine = await openMemory()
   const state = await stateOver(engine)
   const writes = ['a', 'b', 'a', 'a'].map((key, at) => state.write((tx) => tx.putKv(entry(key, `${at}`))))

@@ -1,4 +1,6 @@
-/** A record that is put again as it is changes nothing; whatever differs in it, and be it deep within, does. */
+/**
+ * Tests no-op detection: writing an identical record changes nothing, and any nested difference is a change.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DirEntry, ServiceDefaults } from '#codec'
@@ -13,7 +15,7 @@ const BYTES: readonly DirEntry[] = [
   { ...base, Flags: 0 },
 ]
 
-test('an entry of the key/value store is written where its value or its flags are others', () =>
+test('a KV entry is written only if its value or flags differ', () =>
   withState(async (state) => {
     const put = async (entry: DirEntry) => (await state.write((tx) => tx.putKv(entry))).value
     for (const other of BYTES) {
@@ -22,7 +24,7 @@ test('an entry of the key/value store is written where its value or its flags ar
     }
   }))
 
-test('so is what differs only within a list, a map, or nothing of which there is any', () =>
+test('a service is written if only a list or a map differs, or becomes null', () =>
   withState(async (state) => {
     await state.write((tx) => tx.putNode(node('n')))
     const one = service('web', { Tags: ['a', 'b'], Meta: { owner: 'x' }, Port: 80 })
@@ -40,7 +42,7 @@ test('so is what differs only within a list, a map, or nothing of which there is
     }
   }))
 
-test('records of other tables too', () =>
+test('nodes, checks and config entries are written only if they differ', () =>
   withState(async (state) => {
     await state.write((tx) => [tx.putNode(node('n')), tx.putService('n', service('web'))])
     const puts = {

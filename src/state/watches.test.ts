@@ -1,5 +1,5 @@
 /**
- * Watches and indexes: who is woken by what, and who sleeps on.
+ * Tests which writes fire which watches and advance which indexes.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -7,7 +7,7 @@ import type { State } from './state.ts'
 import { check, entry, node, service, withState } from './testing/test-state.ts'
 import type { ReadTx, WriteTx } from './transactions.ts'
 
-/** Everything that can be asked about a catalog with nodes n1, n2 and services web, api. */
+/** Queries over a catalog with nodes n1 and n2 and services web and api. */
 const QUERIES: Readonly<Record<string, (tx: ReadTx) => unknown>> = {
   nodes: (tx) => tx.nodes.all(),
   'node n1': (tx) => tx.nodes.get('n1'),
@@ -35,7 +35,10 @@ const QUERIES: Readonly<Record<string, (tx: ReadTx) => unknown>> = {
   'federation dc2': (tx) => tx.federationStates.get('dc2'),
 }
 
-/** The names of the queries that a write wakes; checks that exactly their indexes moved, to that of the write. */
+/**
+ * Returns the names of the queries whose watches a write fires. Asserts that exactly their indexes advance to the
+ * write's index.
+ */
 async function woken(state: State, work: (tx: WriteTx) => unknown): Promise<string[]> {
   const armed = Object.entries(QUERIES).map(([name, query]) => {
     const reading = state.read(query)
@@ -63,7 +66,7 @@ const seed = (tx: WriteTx) => {
   tx.putCheck(check('n2', 'api', { ServiceID: 'api' }))
 }
 
-test('a write wakes whom it concerns, and nobody else', () =>
+test('a write fires only the affected watches', () =>
   withState(async (state) => {
     await state.write(seed)
     const cases: readonly [string, (tx: WriteTx) => unknown, readonly string[]][] = [
@@ -109,12 +112,12 @@ test('a write wakes whom it concerns, and nobody else', () =>
         ['services of n2', 'catalog web', 'health web'],
       ],
       [
-        'a check goes',
+        'a check is deleted',
         (tx) => tx.deleteCheck('n1', 'serfHealth'),
         ['health web', 'checks of n1', 'checks of n1/web', 'passing'],
       ],
       [
-        'a service goes',
+        'a service is deleted',
         (tx) => tx.deleteService('n2', 'api'),
         ['services of n2', 'catalog api', 'health api', 'names', 'checks of n2', 'passing'],
       ],
@@ -122,8 +125,8 @@ test('a write wakes whom it concerns, and nobody else', () =>
       ['a key below', (tx) => tx.putKv(entry('a/b')), ['kv a/b', 'below a/', 'below a/b']],
       ['its sibling', (tx) => tx.putKv(entry('a/bc')), ['below a/', 'below a/b']],
       ['a key elsewhere', (tx) => tx.putKv(entry('b')), []],
-      ['a key goes', (tx) => tx.deleteKv('a/b'), ['kv a/b', 'below a/', 'below a/b']],
-      ['a tree goes', (tx) => tx.deleteKvTree('a'), ['kv a', 'below a/', 'below a/b']],
+      ['a key is deleted', (tx) => tx.deleteKv('a/b'), ['kv a/b', 'below a/', 'below a/b']],
+      ['a tree is deleted', (tx) => tx.deleteKvTree('a'), ['kv a', 'below a/', 'below a/b']],
       [
         'a federation state',
         (tx) =>
@@ -140,7 +143,7 @@ test('a write wakes whom it concerns, and nobody else', () =>
         ['federation dc2'],
       ],
       [
-        'a node goes with all on it',
+        'a node is deleted with its services and checks',
         (tx) => tx.deleteNode('n2'),
         ['nodes', 'node n2', 'services of n2', 'catalog web', 'health web', 'checks of n2', 'passing'],
       ],
@@ -148,7 +151,7 @@ test('a write wakes whom it concerns, and nobody else', () =>
     for (const [what, work, expected] of cases) assert.deepEqual(await woken(state, work), expected, what)
   }))
 
-test('the instances of the mesh are a list of their own, which other instances do not wake', () =>
+test('the list of mesh instances has its own watch, which other instances do not fire', () =>
   withState(async (state) => {
     await state.write(seed)
     const native = { ...service('web').Connect, Native: true }
@@ -187,7 +190,7 @@ test('a watch fires once, after the whole batch is applied, and can be cancelled
     assert.equal(watch.fired, true)
   }))
 
-test('fired is true without a callback too, and onFire() of a fired watch calls back', () =>
+test('fired is set even without a callback, and onFire() on a fired watch calls back', () =>
   withState(async (state) => {
     const reading = state.read((tx) => [tx.kv.get('a'), tx.kv.list('p/')])
     assert.equal(reading.watch.fired, false)
@@ -198,7 +201,7 @@ test('fired is true without a callback too, and onFire() of a fired watch calls 
     await new Promise<void>((resolve) => reading.watch.onFire(resolve))
   }))
 
-test('a callback that throws keeps no other watcher and no writer from going on', () =>
+test('a callback that throws affects neither other watchers nor writers', () =>
   withState(async (state) => {
     const { watch } = state.read((tx) => tx.kv.get('a'))
     let called = false
@@ -213,7 +216,7 @@ test('a callback that throws keeps no other watcher and no writer from going on'
     assert.equal(called, true)
   }))
 
-test('5,000 watchers of one topic hear of one change', () =>
+test('one change notifies all 5,000 watchers of a topic', () =>
   withState(async (state) => {
     await state.write(seed)
     let called = 0
@@ -224,7 +227,7 @@ test('5,000 watchers of one topic hear of one change', () =>
     assert.equal(called, 5000)
   }))
 
-test('reads can be nested: each has the index and the watch of what it read itself', () =>
+test('nested reads each have their own index and watch', () =>
   withState(async (state) => {
     const one = await state.write((tx) => tx.putKv(entry('a')))
     const two = await state.write((tx) => tx.putKv(entry('b')))

@@ -1,11 +1,13 @@
-/** What the log says of a store that takes no writes: a real one that is full. */
+/**
+ * Tests the logging of write outages, with a real store that is full.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LogSink } from '#base'
 import { openMemory } from '#store'
 import { entry, stateOver } from './testing/test-state.ts'
 
-test('a store that is full is in the log once, and once more when it takes writes again', async () => {
+test('a full store is logged once, and again when it accepts writes', async () => {
   const lines: string[] = []
   const engine = await openMemory({ maxBytes: 400_000 })
   const log = new LogSink({ level: 'info', write: (line) => void lines.push(line) }).logger('agent')
@@ -15,12 +17,12 @@ test('a store that is full is in the log once, and once more when it takes write
   for (let count = 0; refused < 3; count++) await put(`k${count}`).catch(() => refused++)
   assert.deepEqual(
     lines.map((line) => /(writes are .*?): /.exec(line)?.[1]),
-    ['writes are refused, reads go on'],
+    ['writes are failing, reads continue'],
   )
   await state.write((tx) => tx.deleteKv('k0'))
   await put('again')
   assert.equal(lines.length, 2)
-  assert.match(lines[1] ?? '', /writes are taken again.*no space/)
+  assert.match(lines[1] ?? '', /writes are accepted again.*no space/)
   await state.close()
   await engine.close()
 })

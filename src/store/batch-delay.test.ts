@@ -1,4 +1,6 @@
-/** When the next batch goes: at once for a lonely writer, else when as many as before are there or time is over. */
+/**
+ * Tests the group commit delay: none for a single writer, otherwise until the expected writers arrive or a timeout.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from '#base'
@@ -18,11 +20,11 @@ function delayed(sent: number, behind: number, tookMs: number) {
   return { clock, made, goes }
 }
 
-test('a writer that is alone waits for nobody', async () => {
+test('a single writer is not delayed', async () => {
   assert.equal(await delayed(1, 0, 100).goes(), true)
 })
 
-test('a batch goes as soon as those of the one before and those behind it are there', async () => {
+test('a batch is sent as soon as the writers of the previous batch and those queued behind it have arrived', async () => {
   const { made, goes } = delayed(3, 2, 100)
   made.waiting(4)
   assert.equal(await goes(), false)
@@ -30,7 +32,7 @@ test('a batch goes as soon as those of the one before and those behind it are th
   assert.equal(await goes(), true)
 })
 
-/** How long a batch waits that nobody joins. */
+/** Measures how long a batch waits if no writer joins it. */
 async function waitOf(made: BatchDelay, clock: ManualClock, tookMs: number): Promise<number> {
   let over = false
   void made.next(1, 1, tookMs).then(() => {
@@ -43,7 +45,7 @@ async function waitOf(made: BatchDelay, clock: ManualClock, tookMs: number): Pro
   }
 }
 
-test('a batch waits for a share of what the one before took, and never long', async () => {
+test("a batch waits for a fraction of the previous commit's duration, up to a limit", async () => {
   for (const [tookMs, waitedMs] of [
     [8, 4],
     [5_000, 10],
@@ -53,7 +55,7 @@ test('a batch waits for a share of what the one before took, and never long', as
   }
 })
 
-test('the share grows while those who are waited for come, and shrinks when they do not', async () => {
+test('the fraction grows while the expected writers arrive, and shrinks when they do not', async () => {
   const { clock, made } = delayed(1, 0, 0)
   const come = async (times: number) => {
     for (let time = 0; time < times; time++) {
@@ -70,7 +72,7 @@ test('the share grows while those who are waited for come, and shrinks when they
   assert.equal(await waitOf(made, clock, 4), 2)
 })
 
-test('who comes when nobody waits any more holds nothing up', async () => {
+test('a writer that arrives after the wait has timed out does not block the next batch', async () => {
   const { clock, made, goes } = delayed(2, 0, 4)
   clock.advance(2)
   assert.equal(await goes(), true)

@@ -1,4 +1,6 @@
-/** The stream of changes: what is kept, and what is no longer. */
+/**
+ * Tests retention and subscriptions of the change log.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { codeOf } from '#base'
@@ -21,7 +23,7 @@ function revisionsAfter(log: ChangeLog, after: number): Promise<number[] | strin
   })
 }
 
-test('subscribe() begins with the batches that are kept after its revision', async () => {
+test('subscribe() replays the retained batches after its revision', async () => {
   const log = new ChangeLog(10)
   for (const revision of [11, 13, 14]) log.append(batch(revision))
   assert.deepEqual(await revisionsAfter(log, 10), [11, 13, 14])
@@ -31,7 +33,7 @@ test('subscribe() begins with the batches that are kept after its revision', asy
   assert.equal(await revisionsAfter(log, 15), 'STORE_HISTORY_GONE')
 })
 
-test('append() keeps as many batches and bytes as their limits say', async () => {
+test('append() retains batches up to the count and byte limits', async () => {
   const many = new ChangeLog(0)
   for (let revision = 1; revision <= MAX_RETAINED_BATCHES + 5; revision++) many.append(batch(revision))
   assert.equal(await revisionsAfter(many, 4), 'STORE_HISTORY_GONE')
@@ -46,7 +48,7 @@ test('append() keeps as many batches and bytes as their limits say', async () =>
   assert.deepEqual(await revisionsAfter(large, 2), [3, 4, 5])
 })
 
-test('fail() tells every subscriber once, close() tells none', async () => {
+test('fail() notifies every subscriber once, and close() notifies none', async () => {
   const told: unknown[] = []
   const failing = new ChangeLog(0)
   failing.subscribe(
@@ -59,13 +61,13 @@ test('fail() tells every subscriber once, close() tells none', async () => {
   await Promise.resolve()
   assert.deepEqual(told, ['broken'])
   const closing = new ChangeLog(0)
-  const never = () => assert.fail('a closed log spoke')
+  const never = () => assert.fail('a closed log notified its subscriber')
   closing.subscribe(0, never, never)
   closing.close()
   closing.append(batch(1))
 })
 
-test('hold() keeps what comes during a load, and no longer', async () => {
+test('hold() retains all batches during a load, until it is released', async () => {
   const log = new ChangeLog(0)
   const release = log.hold()
   for (let revision = 1; revision <= MAX_RETAINED_BATCHES + 5; revision++) log.append(batch(revision))

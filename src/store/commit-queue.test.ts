@@ -1,4 +1,6 @@
-/** The queue before the disk: bounded by number and bytes, batched in order. */
+/**
+ * Tests the commit queue: limits on count and bytes, and batching in order.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { codeOf } from '#base'
@@ -20,7 +22,7 @@ function fill(queue: CommitQueue, bytes: number): string | undefined {
   return undefined
 }
 
-test('add() refuses what is beyond the limits of number and bytes, and takes again what fits', () => {
+test('add() rejects transactions beyond the count and byte limits, and accepts them again when there is room', () => {
   const many = new CommitQueue()
   assert.equal(fill(many, 1), 'STORE_BUSY')
   assert.equal(many.length, MAX_QUEUED_TRANSACTIONS)
@@ -31,7 +33,7 @@ test('add() refuses what is beyond the limits of number and bytes, and takes aga
   large.add(waiting(1_000_000))
 })
 
-test('take() batches in order, within its limits, and one that is large goes alone', () => {
+test('take() batches in order within its limits, and a large transaction is its own batch', () => {
   const queue = new CommitQueue()
   const large = waiting(9_000_000)
   const small = Array.from({ length: 600 }, () => waiting(10))
@@ -43,7 +45,7 @@ test('take() batches in order, within its limits, and one that is large goes alo
   assert.deepEqual(queue.take(), { batch: [], bytes: 0 })
 })
 
-test('fail() refuses all that waits', () => {
+test('fail() rejects all queued transactions', () => {
   const queue = new CommitQueue()
   const refused: unknown[] = []
   for (let count = 0; count < 3; count++) queue.add(waiting(1, (error) => refused.push(error)))

@@ -1,4 +1,6 @@
-/** kill -9 in a write storm, or while everything is replaced: what was answered is there, and nothing by half. */
+/**
+ * Tests kill -9 during a write storm or replaceAll(): acknowledged writes survive, and none is partially applied.
+ */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -32,11 +34,11 @@ async function verify(directory: string, answered: AcknowledgedWrites): Promise<
   }
 }
 
-test('commit() names a disk that fails, and loses nothing that was answered before', async () => {
+test('commit() reports a disk failure, and loses no acknowledged write', async () => {
   const root = mkdtempSync(join(tmpdir(), 'hanse-failing-'))
   const directory = join(root, 'data')
   try {
-    // The system refuses the log's growth beyond 1 MiB, with an error that is not "no space".
+    // The OS stops the WAL from growing beyond 1 MiB, with an error other than "no space".
     const command = `ulimit -f 2048; exec "$0" --disable-warning=ExperimentalWarning "$1" "$2"`
     const child = spawn('sh', ['-c', command, execPath, WRITER, directory], { stdio: ['ignore', 'pipe', 'pipe'] })
     const [output, complaint, code] = await Promise.all([
@@ -54,7 +56,7 @@ test('commit() names a disk that fails, and loses nothing that was answered befo
   }
 })
 
-test(`commit() loses nothing that was answered in ${ROUNDS} kills -9 of a write storm`, async () => {
+test(`commit() loses no acknowledged write in ${ROUNDS} kills -9 of a write storm`, async () => {
   const root = mkdtempSync(join(tmpdir(), 'hanse-crash-'))
   const directory = join(root, 'data')
   const random = seededRandom(20)
@@ -74,7 +76,7 @@ test(`commit() loses nothing that was answered in ${ROUNDS} kills -9 of a write 
   }
 })
 
-test(`replaceAll() leaves the old or the new whole, and what was answered, in ${ROUNDS} kills -9`, async () => {
+test(`replaceAll() is atomic, and durable once acknowledged, in ${ROUNDS} kills -9`, async () => {
   const root = mkdtempSync(join(tmpdir(), 'hanse-replaced-'))
   const directory = join(root, 'data')
   const random = seededRandom(21)

@@ -1,4 +1,6 @@
-/** Opening a data directory: who may read it, who has it, and what is refused with nothing changed. */
+/**
+ * Tests opening a data directory: permissions, locking, and rejection of invalid files without modifying them.
+ */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { chmodSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
@@ -43,7 +45,7 @@ async function filled(directory: string, count = 200): Promise<string> {
   return join(directory, 'store.db')
 }
 
-/** Opens, and expects a refusal that names the path and changes nothing. */
+/** Asserts that opening fails with an error that names the path, and changes nothing. */
 async function refusedUnchanged(directory: string, code: string): Promise<Error> {
   const before = contents(directory)
   const error = await openSqlite({ directory }).then(
@@ -53,7 +55,7 @@ async function refusedUnchanged(directory: string, code: string): Promise<Error>
   assert.ok(error instanceof HanseError)
   assert.equal(error.code, code)
   assert.ok(error.message.includes(join(directory, 'store.db')), error.message)
-  assert.ok(error.hint, 'there is a remedy')
+  assert.ok(error.hint, 'the error has a hint')
   assert.deepEqual(contents(directory), before)
   return error
 }
@@ -69,7 +71,7 @@ test('openSqlite() makes the directory 0700 and every file 0600', async (t) => {
   assert.deepEqual(readdirSync(directory), ['store.db'])
 })
 
-test('openSqlite() of a directory that this process has open names it', async (t) => {
+test('openSqlite() reports a directory that this process has already locked', async (t) => {
   const directory = temporary(t)
   const engine = await openSqlite({ directory })
   await assert.rejects(openSqlite({ directory: `${directory}/.` }), (error: unknown) => {
@@ -82,7 +84,7 @@ test('openSqlite() of a directory that this process has open names it', async (t
   await (await openSqlite({ directory })).close()
 })
 
-test('openSqlite() of a directory that another process has open names that, until it is killed', async (t) => {
+test('openSqlite() reports the process that has locked a directory, until that process is killed', async (t) => {
   const directory = join(temporary(t), 'data')
   const child = spawn(execPath, ['--disable-warning=ExperimentalWarning', WRITER, directory], {
     stdio: ['ignore', 'pipe', 'inherit'],
@@ -104,7 +106,7 @@ test('openSqlite() of a directory that another process has open names that, unti
   await (await openSqlite({ directory })).close()
 })
 
-test('openSqlite() names a directory that cannot be made or written', async (t) => {
+test('openSqlite() reports a directory that cannot be created or written', async (t) => {
   const root = temporary(t)
   writeFileSync(join(root, 'file'), '')
   for (const directory of [join(root, 'file'), join(root, 'file', 'below')]) {
@@ -116,13 +118,13 @@ test('openSqlite() names a directory that cannot be made or written', async (t) 
   }
 })
 
-test('openSqlite() names a directory that this user may not write', async (t) => {
+test('openSqlite() reports a directory that this user cannot write', async (t) => {
   const root = temporary(t)
   const directory = join(root, 'data')
   mkdirSync(directory)
   chmodSync(root, 0o755)
   chmodSync(directory, 0o555)
-  // The super-user may write everywhere: do without its rights while the directory is looked at.
+  // Root can write anywhere, so drop privileges while opening the directory.
   const superUser = getuid?.() === 0
   if (superUser) process.seteuid?.(65_534)
   try {
@@ -133,7 +135,7 @@ test('openSqlite() names a directory that this user may not write', async (t) =>
   assert.deepEqual(readdirSync(directory), [])
 })
 
-test('openSqlite() refuses what is not a database, and changes nothing', async (t) => {
+test('openSqlite() rejects a file that is not a database, and changes nothing', async (t) => {
   for (const bytes of ['', 'SQLite', 'not a database, but as long as a header: '.repeat(200)]) {
     const directory = temporary(t)
     writeFileSync(join(directory, 'store.db'), bytes)
@@ -141,7 +143,7 @@ test('openSqlite() refuses what is not a database, and changes nothing', async (
   }
 })
 
-test('openSqlite() refuses the database of another program, and changes nothing', async (t) => {
+test("openSqlite() rejects another application's database, and changes nothing", async (t) => {
   const directory = temporary(t)
   const other = new DatabaseSync(join(directory, 'store.db'))
   other.exec('CREATE TABLE precious (a)')
@@ -149,23 +151,23 @@ test('openSqlite() refuses the database of another program, and changes nothing'
   await refusedUnchanged(directory, 'STORE_FOREIGN')
 })
 
-test('openSqlite() refuses a store of a newer version, and changes nothing', async (t) => {
+test('openSqlite() rejects a store of a newer version, and changes nothing', async (t) => {
   const directory = temporary(t)
   const path = await filled(directory)
   const newer = new DatabaseSync(path)
   newer.exec('PRAGMA user_version = 9')
   newer.close()
   const error = await refusedUnchanged(directory, 'STORE_VERSION')
-  assert.match(error.message, /it has format 9 and this version of Hanse knows format 2/)
+  assert.match(error.message, /it has format 9, but this version of Hanse supports format 2/)
 })
 
-test('openSqlite() refuses a log without its database, and changes nothing', async (t) => {
+test('openSqlite() rejects a WAL without its database, and changes nothing', async (t) => {
   const directory = temporary(t)
   writeFileSync(join(directory, 'store.db-wal'), 'what is left')
   await refusedUnchanged(directory, 'STORE_CORRUPT')
 })
 
-test('openSqlite() refuses a store with a damaged or missing page, and changes nothing', async (t) => {
+test('openSqlite() rejects a store with a corrupt or missing page, and changes nothing', async (t) => {
   const directory = temporary(t)
   const path = await filled(directory)
   const whole = readFileSync(path)
@@ -179,7 +181,7 @@ test('openSqlite() refuses a store with a damaged or missing page, and changes n
   await (await openSqlite({ directory })).close()
 })
 
-test('load() refuses a value that was altered on disk', async (t) => {
+test('load() rejects a value that was altered on disk', async (t) => {
   const directory = temporary(t)
   const path = await filled(directory)
   const bytes = readFileSync(path)
@@ -193,7 +195,7 @@ test('load() refuses a value that was altered on disk', async (t) => {
   await engine.close()
 })
 
-test('SqliteDatabase.open() of any damaged file only throws what it names', async (t) => {
+test('SqliteDatabase.open() throws only typed errors for corrupt files', async (t) => {
   const directory = temporary(t)
   const path = await filled(directory, 100)
   const whole = readFileSync(path)
@@ -229,7 +231,7 @@ function readAndWrite(path: string): void {
   }
 }
 
-test('checkHeader() of any bytes only throws what it names', () => {
+test('checkHeader() throws only typed errors for arbitrary bytes', () => {
   const random = seededRandom(12)
   for (let round = 0; round < 2_000; round++) {
     const header = Buffer.alloc(random.int(120))

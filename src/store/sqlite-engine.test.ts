@@ -1,4 +1,6 @@
-/** The embedded engine, on disk and in memory, against the contract; and its limits. */
+/**
+ * Runs the engine contract against the embedded engine, on disk and in memory, and tests its limits.
+ */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -36,7 +38,7 @@ async function inMemory(): Promise<EngineUnderTest> {
 engineContract('sqlite', onDisk)
 engineContract('memory', inMemory)
 
-test('commit() refuses with STORE_FULL at maxBytes, and takes writes again when there is space', async () => {
+test('commit() fails with STORE_FULL at maxBytes, and accepts writes again when there is space', async () => {
   const metrics = new Metrics()
   const engine = await openMemory({ maxBytes: 400_000, metrics })
   const value = new Uint8Array(100_000)
@@ -62,7 +64,7 @@ test('commit() refuses with STORE_FULL at maxBytes, and takes writes again when 
   await engine.close()
 })
 
-test('commit() does not copy what lies beside a value in its buffer', async () => {
+test("commit() stores only a value's own bytes, not the rest of its buffer", async () => {
   const engine = await openMemory()
   const slab = new Uint8Array(64).fill(7)
   const value = slab.subarray(10, 13)
@@ -72,13 +74,13 @@ test('commit() does not copy what lies beside a value in its buffer', async () =
   }
   engine.subscribe(await engine.barrier(), onBatch, () => {})
   await engine.commit({ writes: [{ key: 'a', value }] })
-  assert.equal(handed[0], value, 'subscribers get the bytes that were handed in')
+  assert.equal(handed[0], value, 'subscribers get the original buffer')
   await engine.load(([record]) => assert.deepEqual(Buffer.from(record?.value ?? []), Buffer.from([7, 7, 7])))
   assert.equal(slab.byteLength, 64, 'the caller keeps its buffer')
   await engine.close()
 })
 
-test('replaceAll() that finds no space changes nothing, and writes go on', async () => {
+test('replaceAll() changes nothing if it runs out of space, and later writes succeed', async () => {
   const engine = await openMemory({ maxBytes: 400_000 })
   const value = new Uint8Array(100_000)
   await engine.commit({ writes: [{ key: 'old', value }] })
@@ -97,7 +99,7 @@ test('replaceAll() that finds no space changes nothing, and writes go on', async
   await engine.close()
 })
 
-test('what waits for a load goes on when the caller ends that by an error', async () => {
+test("a queued load proceeds when the previous load's callback throws", async () => {
   const engine = await openMemory()
   try {
     await engine.commit({ writes: [{ key: 'a', value: Buffer.from('1') }] })

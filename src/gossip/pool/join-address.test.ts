@@ -1,5 +1,5 @@
 /**
- * Join addresses as users write them.
+ * Tests parsing and resolution of join addresses.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,5 +1,5 @@
 /**
- * The members that a pool knew: the lines that say so, and the file that holds them.
+ * Tests the Serf snapshot of known members: its line format and its file.
  */
 import assert from 'node:assert/strict'
 import { mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises'
@@ -16,7 +16,7 @@ const replayed = (text: string, rejoinAfterLeave = false) => {
   return state
 }
 
-test('replay() knows every line of a real file and skips what it does not know', () => {
+test('replay() parses every line type of a real file and skips unknown lines', () => {
   const state = replayed(
     [
       '# a comment',
@@ -48,7 +48,7 @@ test('compact() replays to the same state', () => {
   assert.deepEqual([[...again.alive], again.clock], [[...state.alive], 7])
 })
 
-test('replay() takes any text', () => {
+test('replay() handles arbitrary text', () => {
   const random = seededRandom(1)
   const seed = 'alive: a 1.1.1.1:1\nclock: 7\nnot-alive: a\nleave\nevent-clock: 99\n'
   for (let round = 0; round < 2000; round++) {
@@ -59,7 +59,7 @@ test('replay() takes any text', () => {
   }
 })
 
-test('KnownMembersFile appends, compacts when it has grown, and cannot be tricked by names with line breaks', async () => {
+test('KnownMembersFile appends, compacts when it has grown, and sanitizes names with line breaks', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'hanse-snapshot-'))
   try {
     const path = join(folder, 'serf', 'local.snapshot')

@@ -1,5 +1,5 @@
 /**
- * Transcripts of one core: what goes in, what comes out, at which time.
+ * Tests the PoolCore state machine: inputs, effects and their timing.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -54,12 +54,12 @@ function agent(restored?: KnownMembers, more: Partial<PoolCoreOptions> = {}): Po
     },
     { random: seededRandom(1), nowMs: 0, restored },
   )
-  // Its own joining is not what the transcripts are about.
+  // Discard the effects of the node's own join.
   core.step({ kind: 'tick' }, 0)
   return core
 }
 
-/** Messages that were sent, as "type to address", in the order of sending; broadcasts on the way included. */
+/** The messages that were sent, in order, including piggybacked broadcasts. */
 function sent(effects: readonly Effect[]): { type: number; to: string; body: Buffer }[] {
   return effects.flatMap((effect) => {
     if (effect.kind !== 'send') return []
@@ -81,7 +81,7 @@ function receive(core: PoolCore, bytes: Buffer, now: number): readonly Effect[] 
   return core.step({ kind: 'datagram', bytes, address: '10.0.0.9', port: 8301 }, now)
 }
 
-/** Steps through time as a driver does; all effects until `untilMs`. */
+/** Advances time as the driver does, and returns all effects until `untilMs`. */
 function run(core: PoolCore, untilMs: number): Effect[] {
   const effects: Effect[] = []
   while (core.nextDueMs() <= untilMs) effects.push(...core.step({ kind: 'tick' }, core.nextDueMs()))
@@ -93,7 +93,7 @@ const events = (effects: readonly Effect[]) =>
 const eventTypes = (effects: readonly Effect[]) => events(effects).map((event) => event.type)
 const status = (core: PoolCore, name: string) => core.members().find((member) => member.name === name)?.status
 
-test('a node that answers nothing: ping, then helpers and a stream, then suspicion, then death', () => {
+test('an unresponsive node gets a ping, then indirect and TCP pings, then is suspected, then declared dead', () => {
   const core = agent()
   receive(core, aliveMessage('you', '10.0.0.2'), 0)
   receive(core, aliveMessage('helper', '10.0.0.3'), 0)
@@ -103,7 +103,7 @@ test('a node that answers nothing: ping, then helpers and a stream, then suspici
     const now = core.nextDueMs()
     const effects = core.step({ kind: 'tick' }, now)
     for (const { type, to, body } of sent(effects)) {
-      // The helper answers everything, so only the other node is in doubt.
+      // The helper acknowledges every ping, so only the other node is suspected.
       if (type === MESSAGE.ping && to === '10.0.0.3') {
         const ack = { SeqNo: decode(Ping, body).SeqNo, Payload: null }
         receive(core, encodeMessage(MESSAGE.ackResp, AckResp, ack), now)
@@ -120,13 +120,13 @@ test('a node that answers nothing: ping, then helpers and a stream, then suspici
   assert.ok(ping && indirect && stream)
   assert.deepEqual([ping[1], indirect[1], stream[1]], ['ping', 'indirect', 'stream 10.0.0.2'])
   assert.equal(indirect[0] - ping[0], timing.probeTimeoutMs)
-  // Nobody else confirms and a pool of three wants no confirmations: 4 × 1 s after the probe has ended.
+  // A pool of three needs no confirmations: the node is dead 4 × 1 s after the probe ends.
   assert.equal(dead - ping[0], timing.probeIntervalMs + 4_000)
   assert.equal(status(core, 'you'), 'failed')
-  assert.equal(core.stats()['health_score'], '0', 'the helper said that it could not reach the node either')
+  assert.equal(core.stats()['health_score'], '0', 'the helper sent a nack, so the local node is healthy')
 })
 
-test('an indirect ping is passed on; its answer is, or the nack when there is none', () => {
+test('an indirect ping is forwarded, and its ack is relayed or a nack is sent on timeout', () => {
   const core = agent()
   const source = { SourceAddr: ipToBytes('10.0.0.7') ?? null, SourcePort: 8301, SourceNode: 'asker' }
   const ask = (SeqNo: number) =>
@@ -151,7 +151,7 @@ test('an indirect ping is passed on; its answer is, or the nack when there is no
   assert.equal(decode(NackResp, nack?.body ?? Buffer.alloc(0)).SeqNo, 78)
 })
 
-test('an accusation against us is refuted with a higher incarnation, and costs health', () => {
+test('a suspicion of the local node is refuted with a higher incarnation, and worsens the health score', () => {
   const core = agent()
   receive(core, aliveMessage('you', '10.0.0.2'), 0)
   const accuse = { Incarnation: 5, Node: 'me', From: 'you' }
@@ -175,7 +175,7 @@ function entry(Name: string, address: string, State: number, Incarnation = 1): P
   return { Name, Addr, Port: 8301, Meta: encodeTags(tagsOf(Name)), Incarnation, State, Vsn: OUR_VERSIONS }
 }
 
-test('a push/pull never kills: what is dead there becomes suspect here; what has left has left', () => {
+test('a push/pull turns remotely dead nodes into suspects, and applies leaves directly', () => {
   const core = agent()
   for (const [index, name] of ['a', 'b', 'c', 'd'].entries()) receive(core, aliveMessage(name, `10.0.1.${index}`), 0)
   const effects = core.step(pushPull([entry('a', '10.0.1.0', 2), entry('b', '10.0.1.1', 3)], false), 10)
@@ -185,7 +185,7 @@ test('a push/pull never kills: what is dead there becomes suspect here; what has
   assert.ok(effects.some((effect) => effect.kind === 'answer' && effect.bytes !== undefined))
 })
 
-test('an old list of who has left takes nobody out who is there again, and tells of who failed that it left', () => {
+test('a stale list of left members does not remove live members, but marks failed ones as left', () => {
   const core = agent()
   const names = ['back', 'gone', 'later']
   for (const name of ['back', 'gone']) receive(core, aliveMessage(name, '10.0.1.1', 2), 0)
@@ -206,7 +206,7 @@ test('an old list of who has left takes nobody out who is there again, and tells
   assert.ok(joins.some(({ body }) => decode(SerfJoin, body.subarray(1)).Node === 'me'))
 })
 
-test('a push/pull with versions outside what all understand is answered and not merged', () => {
+test('a push/pull with incompatible protocol versions gets a response but is not merged', () => {
   const core = agent()
   const strange = { ...entry('a', '10.0.1.0', 0), Vsn: Buffer.from([9, 9, 9, 9, 9, 9]) }
   const effects = core.step(pushPull([strange], true), 10)
@@ -224,7 +224,7 @@ test('a name at another address is a conflict while its node lives, and may move
     [
       [
         'node-id',
-        "Another node is called 'a': the one at 10.0.1.1:8301 keeps the name, the one at 10.0.1.2:8301 is refused",
+        "Another node is named 'a': the node at 10.0.1.1:8301 keeps the name, and the node at 10.0.1.2:8301 is rejected",
       ],
     ],
   )
@@ -234,17 +234,17 @@ test('a name at another address is a conflict while its node lives, and may move
   assert.equal(core.members().find(({ name }) => name === 'a')?.address, '10.0.1.2')
 })
 
-test('a node that was restarted at another address is taken in at once, by its node ID and a higher incarnation', () => {
+test('a node restarted at another address is accepted at once, given the same node ID and a higher incarnation', () => {
   const core = agent()
   const address = () => core.members().find(({ name }) => name === 'a')?.address
   receive(core, aliveMessage('a', '10.0.1.1', 5), 0)
   assert.deepEqual(eventTypes(receive(core, aliveMessage('a', '10.0.1.2', 1), 10)), [])
-  assert.equal(address(), '10.0.1.1', 'its first words are older than what is known')
+  assert.equal(address(), '10.0.1.1', 'its first message has a stale incarnation')
   assert.deepEqual(eventTypes(receive(core, aliveMessage('a', '10.0.1.2', 6), 20)), ['member-update'])
   assert.equal(address(), '10.0.1.2')
 })
 
-test('after a restart at another address we refute what is told of the old one; a copy of us is reported', () => {
+test('after a restart at another address, gossip about the old one is refuted; a duplicate node is reported', () => {
   const core = agent()
   const kinds: string[] = []
   for (const claim of [1, 2, 3]) {
@@ -259,7 +259,7 @@ test('after a restart at another address we refute what is told of the old one; 
   assert.equal(told.find((alive) => alive.Node === 'me')?.Incarnation, 21)
 })
 
-test('who claims our name again and again with another node ID is reported; our own past is not', () => {
+test('repeated claims of the local name with another node ID are reported, but a stale claim is not', () => {
   const core = agent()
   const foreign = encodeTags({ ...tagsOf('me'), id: 'foreign' })
   const kinds: string[] = []
@@ -273,7 +273,7 @@ test('who claims our name again and again with another node ID is reported; our 
 
 const serf = (message: Buffer) => Buffer.concat([Buffer.from([MESSAGE.user]), message])
 
-test('a member that answers probes for longer than a leave takes is alive again, though no intent says so', () => {
+test('a leaving member that still acks probes after the leave timeout is alive again, without a join intent', () => {
   const core = agent()
   receive(core, aliveMessage('a', '10.0.1.1'), 0)
   receive(core, serf(encodeSerf(SERF_MESSAGE.leave, SerfLeave, { LTime: 5, Node: 'a', Prune: false })), 0)
@@ -304,7 +304,7 @@ test('a leave intent that arrives before its node is remembered: the node is lea
   assert.equal(status(core, 'a'), 'alive', 'an older intent changes nothing')
 })
 
-test('leave() tells every live member itself, first that it is on purpose and then that it is over', () => {
+test('leave() sends the leave intent and then the dead message directly to every live member', () => {
   const core = agent()
   const names = ['a', 'b', 'c', 'd', 'e', 'gone']
   for (const [index, name] of names.entries()) receive(core, aliveMessage(name, `10.0.1.${index}`), 0)
@@ -321,7 +321,7 @@ test('leave() tells every live member itself, first that it is on purpose and th
   assert.deepEqual([...new Set(goodbyes.map(({ to }) => to))].sort(), live)
 })
 
-test('forceLeave() tells every live member itself: one that does not hear of it keeps the member for good', () => {
+test('forceLeave() notifies every live member directly, because a member that misses it keeps the node forever', () => {
   const core = agent()
   for (const [index, name] of ['a', 'b', 'c', 'gone'].entries()) receive(core, aliveMessage(name, `10.0.1.${index}`), 0)
   receive(core, encodeMessage(MESSAGE.dead, Dead, { Incarnation: 1, Node: 'gone', From: 'a' }), 1)
@@ -333,7 +333,7 @@ test('forceLeave() tells every live member itself: one that does not hear of it 
   assert.equal(status(core, 'gone'), undefined)
 })
 
-test('a leave intent about us, while we stay, is answered with a join', () => {
+test('a leave intent about the local node is refuted with a join intent', () => {
   const core = agent()
   receive(core, aliveMessage('a', '10.0.1.1'), 0)
   receive(core, serf(encodeSerf(SERF_MESSAGE.leave, SerfLeave, { LTime: 9, Node: 'me', Prune: true })), 10)
@@ -342,7 +342,7 @@ test('a leave intent about us, while we stay, is answered with a join', () => {
   assert.ok(decode(SerfJoin, joins[0]?.body.subarray(1) ?? Buffer.alloc(0)).LTime > 9)
 })
 
-test('who joins members again compares lists with them, and nobody else hears of it', () => {
+test('joining known members again does a push/pull but broadcasts no join intent', () => {
   const core = agent()
   const join = (now: number) => {
     const target = { name: '', address: '10.0.0.2', port: 8301 }
@@ -356,7 +356,7 @@ test('who joins members again compares lists with them, and nobody else hears of
   assert.equal(join(1_000), 0)
 })
 
-test('user events: each once, none that is 512 Lamport times old, none from before a restart', () => {
+test('user events are deduplicated, and dropped if 512 Lamport times old or from before a restart', () => {
   const event = (LTime: number, Name = 'e') =>
     serf(encodeSerf(SERF_MESSAGE.userEvent, SerfUserEvent, { LTime, Name, Payload: Buffer.from('x'), CC: false }))
   const core = agent()
@@ -370,7 +370,7 @@ test('user events: each once, none that is 512 Lamport times old, none from befo
   assert.equal(eventTypes(receive(again, event(51), 1)).length, 1)
 })
 
-test('a failed member is reaped after its time, or after the time of its own tag', () => {
+test('a failed member is reaped after the reconnect timeout, which its own tag can override', () => {
   const core = agent()
   const short = encodeTags({ ...tagsOf('b'), rc_tm: '1m' })
   receive(core, aliveMessage('a', '10.0.1.1'), 0)
@@ -386,7 +386,7 @@ test('a failed member is reaped after its time, or after the time of its own tag
   assert.equal(status(core, 'a'), 'failed')
 })
 
-test('tags that take too much room are refused and nothing changes', () => {
+test('oversized tags are rejected and nothing changes', () => {
   const core = agent()
   assert.throws(() => core.act(1, (pool) => pool.setTags({ big: 'x'.repeat(MAX_META_BYTES) })), {
     code: 'GOSSIP_TAGS_TOO_LONG',
@@ -405,7 +405,7 @@ test('a push/pull of 1,000 members is merged and answered', () => {
   assert.equal(eventTypes(effects).filter((type) => type === 'member-join').length, 1000)
 })
 
-test('a member that moves out of the allowed networks is not followed there', () => {
+test("a member's move to an address outside the allowed networks is ignored", () => {
   const core = agent(undefined, { allowed: (address) => address.startsWith('10.') })
   receive(core, aliveMessage('you', '10.0.0.2'), 0)
   receive(core, aliveMessage('you', '192.0.2.2', 2), 1)

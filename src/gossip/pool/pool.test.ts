@@ -1,5 +1,5 @@
 /**
- * The driver of a pool, where something fails that it carries out.
+ * Tests the pool driver when running an effect fails.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -8,7 +8,7 @@ import { Pool } from './pool.ts'
 import { gossipTiming } from './timing.ts'
 import { Transport } from './transport.ts'
 
-test('a pool has its next tick also after one that has failed', async (context) => {
+test('a pool schedules its next tick even after a tick has thrown', async (context) => {
   const bind = { bindAddress: '127.0.0.1', bindPort: 0 }
   const transport = await Transport.open({ pool: 'LAN', ...bind }, { datagram: () => {}, stream: () => {} })
   const clock = new ManualClock()

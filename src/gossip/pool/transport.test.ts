@@ -1,4 +1,6 @@
-/** The sockets of a pool on loopback, which has many addresses. */
+/**
+ * Tests a pool's sockets, using several loopback addresses.
+ */
 import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
@@ -7,7 +9,7 @@ import { test } from 'node:test'
 import { networksOf } from '#base'
 import { Transport } from './transport.ts'
 
-test('what comes from outside of the allowed networks is dropped before anything is read', async () => {
+test('traffic from outside the allowed networks is dropped before it is read', async () => {
   const taken: string[] = []
   const { promise: both, resolve } = Promise.withResolvers<void>()
   const take = (what: string) => {

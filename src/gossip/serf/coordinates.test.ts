@@ -1,5 +1,5 @@
 /**
- * Vivaldi: where nodes settle, and what cannot move them.
+ * Tests Vivaldi network coordinates: convergence and resistance to invalid samples.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -15,7 +15,7 @@ test('a fresh coordinate is what peers send: zeros, error 1.5, height 1e-5', () 
   })
 })
 
-test('update() moves a handful of nodes to where their distances are the measured times', () => {
+test('update() converges so that distances match the measured round-trip times', () => {
   const random = seededRandom(2)
   // Two sites 40 ms apart, 1 ms within each.
   const nodes = Array.from({ length: 8 }, (_, index) => ({ site: index % 2, client: new CoordinateClient(random) }))
@@ -35,7 +35,7 @@ test('update() moves a handful of nodes to where their distances are the measure
   assert.ok(between(0, 2) < 0.008, `${between(0, 2)}`)
 })
 
-test('update() refuses times and coordinates that cannot be', () => {
+test('update() rejects invalid round-trip times and coordinates', () => {
   const client = new CoordinateClient(seededRandom(3))
   assert.equal(client.update('a', originCoordinate(), -1), false)
   assert.equal(client.update('a', originCoordinate(), 11), false)
@@ -45,7 +45,7 @@ test('update() refuses times and coordinates that cannot be', () => {
   assert.deepEqual(client.coordinate, originCoordinate())
 })
 
-test('one slow answer does not move a coordinate far: the median of three counts', () => {
+test('one slow response barely moves a coordinate, because the median of three samples is used', () => {
   const client = new CoordinateClient(seededRandom(4))
   for (let i = 0; i < 50; i++) client.update('a', originCoordinate(), 0.001)
   const before = client.coordinate
@@ -53,7 +53,7 @@ test('one slow answer does not move a coordinate far: the median of three counts
   assert.ok(coordinateDistanceS(before, client.coordinate) < 0.01)
 })
 
-test('a coordinate that runs away is reset and counted', () => {
+test('a coordinate that diverges is reset and counted', () => {
   const client = new CoordinateClient(seededRandom(5))
   client.update('a', { ...originCoordinate(), Vec: Array<number>(8).fill(1e308) }, 1)
   assert.ok(isValidCoordinate(client.coordinate))

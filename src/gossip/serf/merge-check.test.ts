@@ -1,5 +1,5 @@
 /**
- * Who may be in a pool.
+ * Tests which members may join a gossip pool.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -18,7 +18,7 @@ const server = {
 const us = { pool: 'lan', localName: 's1', datacenter: 'dc1', nodeId: 'AAAA' } as const
 const node = (name: string, tags: Record<string, string>) => ({ name, address: '10.0.0.1:8301', tags })
 
-test('isServer() takes the tags of a server and refuses each broken one', () => {
+test('isServer() accepts valid server tags and rejects each invalid one', () => {
   assert.ok(isServer(server))
   assert.ok(isServer({ ...server, grpc_port: '0' }))
   const broken: Record<string, string>[] = [
@@ -35,7 +35,7 @@ test('isServer() takes the tags of a server and refuses each broken one', () => 
   for (const tags of broken) assert.equal(isServer({ ...server, ...tags }), false, JSON.stringify(tags))
 })
 
-test('findMergeRejection() LAN: another datacenter, our node ID under another name, one ID for two names', () => {
+test('findMergeRejection() LAN: rejects another datacenter and duplicate node IDs', () => {
   assert.equal(findMergeRejection(us, [node('a', { dc: 'dc1', id: 'b' })]), undefined)
   assert.equal(findMergeRejection(us, [node('x', { dc: 'dc2' })])?.reason, "Member 'x' part of wrong datacenter 'dc2'")
   assert.equal(findMergeRejection(us, [node('x', {})])?.kind, 'wrong-datacenter')
@@ -48,7 +48,7 @@ test('findMergeRejection() LAN: another datacenter, our node ID under another na
   assert.equal(findMergeRejection(us, [node('z', { dc: 'dc1', id: 'D' })], known), undefined)
 })
 
-test('findMergeRejection() LAN: who trusts none of our CAs; in doubt nobody is refused', () => {
+test('findMergeRejection() LAN: rejects a member with no CA in common, unless either side lists none', () => {
   const ours = { ...us, authorities: 'one,two' }
   const trusting = (ca: string) => [node('x', { dc: 'dc1', id: 'b', ca })]
   assert.equal(findMergeRejection(ours, trusting('three,two')), undefined)

@@ -1,5 +1,5 @@
 /**
- * Filters and tags of other nodes.
+ * Tests query filters and tag decoding.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -7,7 +7,7 @@ import { decodeTags, encodeTags, filtersMatch, nodeFilter, tagFilter } from './s
 
 const node = { name: 'web-1', tags: { role: 'web', dc: 'dc1' } }
 
-test('filtersMatch() wants every filter to match; unknown and broken ones match nobody', () => {
+test('filtersMatch() requires every filter to match; unknown and malformed filters never match', () => {
   assert.ok(filtersMatch([], node))
   assert.ok(filtersMatch([nodeFilter(['a', 'web-1']), tagFilter('role', 'w.b')], node))
   assert.ok(!filtersMatch([nodeFilter(['web-1']), tagFilter('dc', '^dc2$')], node))
@@ -19,7 +19,7 @@ test('filtersMatch() wants every filter to match; unknown and broken ones match 
   assert.ok(!filtersMatch([tagFilter('role', '(')], node))
 })
 
-test('filtersMatch() is not held up by an expression, whatever whoever asks makes of it', () => {
+test('filtersMatch() runs in bounded time for hostile regular expressions', () => {
   const id = '5f1d9c1e-7a0b-4c52-9d3e-2b7c1f6a8e40'
   const own = { name: 'x', tags: { id, role: 'a'.repeat(400) } }
   // An engine that backtracks has 2^36 paths to try.
@@ -36,7 +36,7 @@ test('filtersMatch() is not held up by an expression, whatever whoever asks make
   )
 })
 
-test('decodeTags() reads tags, the bare role of old peers, and nothing from what is broken', () => {
+test('decodeTags() reads tags and the bare role of old peers, and returns no tags for malformed input', () => {
   assert.deepEqual(decodeTags(encodeTags({ b: '1', a: '2' })), { a: '2', b: '1' })
   assert.deepEqual(decodeTags(Buffer.from('web')), { role: 'web' })
   assert.deepEqual(decodeTags(Buffer.from([255, 0x81, 0xa1])), {})

@@ -1,11 +1,11 @@
 /**
- * Local health: its bounds and what it stretches.
+ * Tests the Lifeguard local health score: its bounds and how it scales timeouts.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Awareness } from './awareness.ts'
 
-test('Awareness stays between 0 and 7 and stretches times by its score', () => {
+test('Awareness stays between 0 and 7 and scales timeouts by its score', () => {
   const awareness = new Awareness(8)
   awareness.apply(-1)
   assert.equal(awareness.scale(500), 500)

@@ -16,7 +16,7 @@ test('take() picks the largest that still fits, then smaller ones, within the bu
   assert.deepEqual(sizes(queue.take(2, 200, 3)), [90, 10, 40, 25])
 })
 
-test('take() prefers what was sent least, then the larger, then the newer', () => {
+test('take() prefers the least transmitted message, then the larger, then the newer', () => {
   const queue = new BroadcastQueue()
   queue.add({ message: message(10, 1) })
   queue.take(0, 100, 9)
@@ -28,7 +28,7 @@ test('take() prefers what was sent least, then the larger, then the newer', () =
   )
 })
 
-test('a message leaves the queue after its last transmit, and says so once', () => {
+test('a message leaves the queue after its last transmit, and onDone is called once', () => {
   const queue = new BroadcastQueue()
   let done = 0
   queue.add({ message: message(1), onDone: () => done++ })
@@ -52,7 +52,7 @@ test('a newer message of the same name replaces the older; unnamed ones never re
   )
 })
 
-test('prune() keeps those that were sent least', () => {
+test('prune() keeps the least transmitted messages', () => {
   const queue = new BroadcastQueue()
   queue.add({ message: message(3, 1) })
   queue.take(0, 10, 9)
@@ -64,7 +64,7 @@ test('prune() keeps those that were sent least', () => {
   )
 })
 
-test('take() never gives more messages than asked for', () => {
+test('take() never returns more messages than requested', () => {
   const queue = new BroadcastQueue()
   for (let i = 0; i < 10; i++) queue.add({ message: message(1) })
   assert.equal(queue.take(0, 1000, 9, 4).length, 4)

@@ -1,11 +1,11 @@
 /**
- * What stays in memory for each member.
+ * Tests interning of the bytes that are retained for each member.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { internBytes } from './intern-bytes.ts'
 
-test('kept bytes hold no more memory than they need, and equal ones are kept once', () => {
+test('interned bytes do not retain their packet, and equal bytes are shared', () => {
   const packet = Buffer.from('a packet with tags in it')
   const kept = internBytes(packet.subarray(14, 18))
   assert.equal(kept.toString(), 'tags')
@@ -15,7 +15,7 @@ test('kept bytes hold no more memory than they need, and equal ones are kept onc
   assert.equal(kept.toString(), 'tags')
 })
 
-test('bytes that are longer than any tags are copied and not remembered: also refused nodes send them', () => {
+test('bytes longer than any valid tags are copied but not interned, because rejected nodes can send them', () => {
   const packet = Buffer.alloc(100_000, 'x')
   const kept = internBytes(packet)
   assert.ok(kept !== packet && kept.equals(packet))

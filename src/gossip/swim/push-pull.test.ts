@@ -1,5 +1,5 @@
 /**
- * What a newcomer tells others after its join.
+ * Tests how much a new member gossips after joining.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -45,6 +45,6 @@ function gossipAfterJoin(size: number): number {
   return bytes
 }
 
-test('whoever joins a pool of thousands does not repeat its members to each other', () => {
+test('a node that joins a pool of thousands does not rebroadcast its members', () => {
   assert.ok(gossipAfterJoin(4_000) < 3 * gossipAfterJoin(20))
 })

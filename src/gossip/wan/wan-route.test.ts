@@ -1,17 +1,17 @@
 /**
- * Which way WAN messages go, and whose names are not what they seem.
+ * Tests routing of WAN gossip and detection of duplicate datacenter names.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { duplicateDatacenterServers } from './duplicate-datacenter.ts'
 import { splitWanName, wanRoute } from './wan-route.ts'
 
-test('splitWanName() wants exactly a node and a datacenter', () => {
+test('splitWanName() requires exactly a node and a datacenter', () => {
   assert.deepEqual(splitWanName('s1.dc1'), { node: 's1', datacenter: 'dc1' })
   for (const bad of ['', 's1', 's1.', '.dc1', 'a.b.dc1']) assert.equal(splitWanName(bad), undefined, bad)
 })
 
-test('wanRoute() goes through gateways to other datacenters only, and never guesses', () => {
+test('wanRoute() uses gateways only for other datacenters, and has no route for a malformed name', () => {
   const to = (name: string, address = '10.0.0.1') => ({ name, address, port: 8302 })
   assert.equal(wanRoute(to('s2.dc1'), 'dc1', true).kind, 'direct')
   assert.deepEqual(wanRoute(to('s1.dc2'), 'dc1', true), { kind: 'through gateways', node: 's1', datacenter: 'dc2' })
@@ -26,7 +26,7 @@ test('wanRoute() goes through gateways to other datacenters only, and never gues
   assert.equal(wanRoute(to('s1.dc2'), 'dc1', false).kind, 'direct')
 })
 
-test('duplicateDatacenterServers() finds WAN servers of our datacenter that our LAN does not know', () => {
+test('duplicateDatacenterServers() finds WAN servers that claim the local datacenter but are not in the LAN pool', () => {
   const versions = { protocolMin: 1, protocolMax: 5, protocolCur: 2, delegateMin: 2, delegateMax: 5, delegateCur: 4 }
   const member = (name: string, id: string, status: 'alive' | 'left' = 'alive') =>
     ({ name, address: '10.0.0.1', port: 1, tags: { id }, status, ...versions }) as const

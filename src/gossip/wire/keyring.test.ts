@@ -1,5 +1,5 @@
 /**
- * Keys, keyrings and their file.
+ * Tests gossip keys, keyrings and the keyring file.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -9,7 +9,7 @@ import { formatKeyringFile, gossipKey, Keyring, MAX_KEYS, parseGossipKey, parseK
 const key = (fill: number, bytes = 16) => Buffer.alloc(bytes, fill)
 const texts = (ring: Keyring) => ring.keys.map((held) => held.bytes[0])
 
-test('install, use and remove change the ring as the texts of failures say', () => {
+test('install, use and remove update the keyring or fail with a specific message', () => {
   const ring = new Keyring([gossipKey(key(1))])
   assert.deepEqual(ring.install(key(2, 32)), { ok: true, changed: true })
   assert.deepEqual(ring.install(key(2, 32)), { ok: true, changed: false })
@@ -23,13 +23,13 @@ test('install, use and remove change the ring as the texts of failures say', () 
   assert.deepEqual(texts(ring), [2])
 })
 
-test('a ring has a limit', () => {
+test('a keyring holds a limited number of keys', () => {
   const ring = new Keyring([gossipKey(key(0))])
   for (let fill = 1; fill < MAX_KEYS; fill++) assert.equal(ring.install(key(fill)).ok, true)
   assert.equal(ring.install(key(200)).ok, false)
 })
 
-test('parseGossipKey() takes standard base64 of 16, 24 or 32 bytes and nothing else', () => {
+test('parseGossipKey() accepts only standard base64 of 16, 24 or 32 bytes', () => {
   for (const size of [16, 24, 32]) assert.equal(parseGossipKey(key(7, size).toString('base64')).bytes.length, size)
   for (const bad of ['', 'c2hvcnQ=', 'pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s', 'not base64!']) {
     assert.throws(
@@ -40,7 +40,7 @@ test('parseGossipKey() takes standard base64 of 16, 24 or 32 bytes and nothing e
   }
 })
 
-test('a keyring file is written and read again; a broken one is refused without showing a key', () => {
+test('a keyring file round-trips, and a malformed one is rejected without leaking a key', () => {
   const all = [key(1), key(2, 32)].map((bytes) => bytes.toString('base64'))
   assert.equal(formatKeyringFile(all), `[\n  "${all[0]}",\n  "${all[1]}"\n]`)
   assert.deepEqual(

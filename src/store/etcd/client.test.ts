@@ -1,4 +1,6 @@
-/** Members of etcd that refuse for now. */
+/**
+ * Tests the etcd client's handling of learners and leader discovery.
+ */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { status } from '@grpc/grpc-js'
@@ -17,7 +19,7 @@ function clientOf(t: TestContext, endpoints: readonly string[]): EtcdClient {
   return client
 }
 
-test('a learner that refuses to answer is passed over, whichever etcd it is', async (t) => {
+test('a learner is skipped, whichever status code its etcd version returns', async (t) => {
   for (const code of [status.UNAVAILABLE, status.FAILED_PRECONDITION]) {
     let refusals = 0
     const learner = await startMember({
@@ -34,7 +36,7 @@ test('a learner that refuses to answer is passed over, whichever etcd it is', as
   }
 })
 
-test('who leads is asked once for each term', async (t) => {
+test('the leader is looked up once per Raft term', async (t) => {
   let term = 1
   let asked = 0
   const header = () => ({ cluster: 1n, member: 7n, revision: 1, term })

@@ -1,4 +1,6 @@
-/** Programs that are no etcd, or none that will do: each named by what is wrong with it. */
+/**
+ * Tests validation of the etcd executable, and the environment and arguments that it is started with.
+ */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -20,21 +22,21 @@ function program(name: string, text: string, mode = 0o755): string {
 const version = (text: string) => `[ "$1" = --version ] && echo "etcd Version: ${text}" || echo "  --name x"`
 
 const REFUSED = [
-  { what: 'that is not there', path: join(root, 'none'), code: 'ETCD_NOT_FOUND', says: /there is no such program/ },
+  { what: 'that does not exist', path: join(root, 'none'), code: 'ETCD_NOT_FOUND', says: /executable not found/ },
   {
-    what: 'that may not be executed',
+    what: 'that is not executable',
     path: program('rights', 'true', 0o644),
     code: 'ETCD_NOT_FOUND',
-    says: /may not be executed/,
+    says: /is not executable/,
   },
   {
-    what: 'that says something else',
+    what: 'that prints something else',
     path: program('other', 'echo hello'),
     code: 'ETCD_NOT_FOUND',
-    says: /--version is not that of etcd/,
+    says: /--version output is not etcd's/,
   },
   {
-    what: 'that dies at once',
+    what: 'that exits at once',
     path: program('dies', 'echo secret >&2; exit 3'),
     code: 'ETCD_NOT_FOUND',
     says: /does not answer --version/,
@@ -54,7 +56,7 @@ const REFUSED = [
   { what: 'that is far too old', path: program('older', version('2.9.1')), code: 'ETCD_TOO_OLD', says: /2\.9\.1/ },
 ]
 for (const { what, path, code, says } of REFUSED) {
-  test(`inspectEtcd() refuses a program ${what}`, async () => {
+  test(`inspectEtcd() rejects a program ${what}`, async () => {
     await assert.rejects(inspectEtcd(path, { timeoutMs: 500 }), (error) => {
       assert.ok(error instanceof HanseError)
       assert.equal(error.code, code)
@@ -65,7 +67,7 @@ for (const { what, path, code, says } of REFUSED) {
   })
 }
 
-test('inspectEtcd() takes 3.4 and all that is newer', async () => {
+test('inspectEtcd() accepts 3.4 and newer', async () => {
   for (const found of ['3.4.0', '3.6.1', '4.0.0']) {
     const binary = await inspectEtcd(program(`etcd-${found}`, version(found)))
     assert.equal(binary.version, found)
@@ -73,7 +75,7 @@ test('inspectEtcd() takes 3.4 and all that is newer', async () => {
   }
 })
 
-test('inspectEtcd() ends with its signal', async () => {
+test('inspectEtcd() is cancelled by its abort signal', async () => {
   const stop = new AbortController()
   const reason = new Error('stopped')
   const asked = inspectEtcd(program('slow', 'sleep 30'), { signal: stop.signal })
@@ -81,7 +83,7 @@ test('inspectEtcd() ends with its signal', async () => {
   await assert.rejects(asked, (error) => error === reason)
 })
 
-test('memberEnvironment() passes on neither settings of etcd nor tokens, and what is set for the runtime', () => {
+test('memberEnvironment() drops etcd settings and tokens, and passes on Go runtime settings', () => {
   const env = {
     PATH: '/bin',
     ETCD_NAME: 'x',
@@ -111,7 +113,7 @@ const OPTIONS: EtcdMemberOptions = {
 }
 const OLD = { version: '3.5.1', help: '  --experimental-peer-skip-client-san-verification ' }
 
-test('memberArguments() asks for mutual TLS on both ports, from servers only', () => {
+test('memberArguments() requires mTLS with a server certificate on both ports', () => {
   const args = memberArguments(OPTIONS, OLD)
   for (const expected of [
     '--data-dir=/var/lib/hanse/etcd',
@@ -129,14 +131,14 @@ test('memberArguments() asks for mutual TLS on both ports, from servers only', (
   }
 })
 
-test('memberArguments() lets a member that begins full write again', () => {
+test('memberArguments() raises the quota for a member whose database is already full', () => {
   const quota = (fileBytes: number) =>
     memberArguments({ ...OPTIONS, fileBytes }, OLD).find((each) => each.startsWith('--quota-backend-bytes='))
   assert.equal(quota(0), `--quota-backend-bytes=${8 * 2 ** 30}`)
   assert.equal(quota(8 * 2 ** 30), `--quota-backend-bytes=${8.5 * 2 ** 30}`)
 })
 
-test('memberArguments() uses only flags that the binary has, and no TLS where there is none', () => {
+test('memberArguments() uses only flags that the binary supports, and no TLS flags without TLS', () => {
   const newer = memberArguments(
     { ...OPTIONS, isNew: false },
     { version: '3.6.0', help: ' --peer-skip-client-san-verification ' },

@@ -1,4 +1,6 @@
-/** A member's process: what it leaves and finds, with real processes that only look like etcd. */
+/**
+ * Tests supervision of the managed etcd process, with real processes that stand in for etcd.
+ */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -42,7 +44,7 @@ function place(): { dataDir: string; pidFile: string; folder: string } {
   return { folder, dataDir: join(folder, 'etcd'), pidFile: join(folder, 'etcd.pid') }
 }
 
-/** A program that does as `text` says, whatever its arguments. */
+/** Writes a shell script that runs `text` and ignores its arguments. */
 function program(folder: string, text: string): string {
   const path = join(folder, 'program')
   writeFileSync(path, `#!/bin/sh\n${text}\n`, { mode: 0o755 })
@@ -77,7 +79,7 @@ function member(context: TestContext, text: string, onRemoved: () => void = () =
   return { process, said, folder, dataDir, pidFile }
 }
 
-test('a member is started, noted by its pid, heard, and ended with its server', async (context) => {
+test('a member is started with a pid file, its output is logged, and stop() terminates it', async (context) => {
   const {
     process: started,
     said,
@@ -85,79 +87,79 @@ test('a member is started, noted by its pid, heard, and ended with its server', 
     pidFile,
   } = member(context, 'echo \'{"level":"info","msg":"ready"}\'; echo plain; exec sleep 60')
   await started.start()
-  await eventually('it has spoken', () => assert.match(said.join('\n'), /ready[\s\S]*plain/))
+  await eventually('its output is logged', () => assert.match(said.join('\n'), /ready[\s\S]*plain/))
   assert.equal(started.lastOutput, 'ready; plain')
   const [pid = 0, server] = readFileSync(pidFile, 'utf8').trim().split(' ').map(Number)
   assert.equal(server, process.pid)
   const [, group] = /\) \S \d+ (\d+) /.exec(readFileSync(`/proc/${pid}/stat`, 'utf8')) ?? []
-  assert.equal(Number(group), pid, 'a terminal does not interrupt it')
+  assert.equal(Number(group), pid, 'it has its own process group, so Ctrl-C does not reach it')
   for (const file of ['etcd.pid', 'etcd.log']) assert.equal(statSync(join(folder, file)).mode & 0o777, 0o600)
   await started.stop()
   assert.throws(() => process.kill(pid, 0))
   assert.ok(!existsSync(pidFile))
 })
 
-test('a member that dies is started again; one that never works is given up by name', async (context) => {
+test('a member that exits is restarted; one that never becomes ready is reported as failed', async (context) => {
   const { process, said } = member(context, 'echo "listen tcp: address already in use" >&2; exit 1')
   await process.start()
   process.assertAlive()
-  await eventually('it is given up', () =>
+  await eventually('it is reported as failed', () =>
     assert.throws(
       () => process.assertAlive(),
       (error) => {
         assert.equal(codeOf(error), 'ETCD_ENDS')
-        assert.match(messageOf(error), /has ended 5 times, and never worked: .*address already in use/)
+        assert.match(messageOf(error), /exited 5 times without becoming ready: .*address already in use/)
         return true
       },
     ),
   )
-  assert.match(said.join('\n'), /starting it again/)
+  assert.match(said.join('\n'), /restarting it/)
   process.markReady()
   process.assertAlive()
 })
 
-test('a member that was removed is not started again, also where it does not end by itself', async (context) => {
+test('a removed member is not restarted, even if it does not exit by itself', async (context) => {
   const removed = Promise.withResolvers<void>()
   const line =
     '{"level":"warn","msg":"server error","error":"the member has been permanently removed from the cluster"}'
   const { process, said, pidFile } = member(context, `echo '${line}'; exec sleep 60`, () => removed.resolve())
   await process.start()
   await removed.promise
-  assert.doesNotMatch(said.join('\n'), /starting it again/)
+  assert.doesNotMatch(said.join('\n'), /restarting it/)
   assert.ok(!existsSync(pidFile))
 })
 
-test('a member is not taken for removed by words that it repeats of a stranger', async (context) => {
+test('a member is not considered removed because its log quotes an unauthenticated client', async (context) => {
   const error = 'unsupported application protocols ([the member has been permanently removed from the cluster])'
   const line = JSON.stringify({ level: 'warn', msg: 'rejected connection on client endpoint', error })
   const { process, said } = member(context, `echo '${line}'`, () => assert.fail('it counts as removed'))
   await process.start()
-  await eventually('it is started again', () => assert.match(said.join('\n'), /was started again/))
+  await eventually('it is started again', () => assert.match(said.join('\n'), /restarted the managed etcd/))
 })
 
 for (const file of ['etcd.pid', 'etcd.log']) {
-  test(`a member is started again after ${file} could not be written for a while`, async (context) => {
+  test(`a member is restarted after ${file} was temporarily unwritable`, async (context) => {
     const { process, said, folder } = member(context, 'exit 1')
     await process.start()
     rmSync(join(folder, file))
     mkdirSync(join(folder, file))
-    await eventually('a start has failed', () => assert.match(said.join('\n'), /could not be started/))
+    await eventually('a start has failed', () => assert.match(said.join('\n'), /failed to start the managed etcd/))
     rmSync(join(folder, file), { recursive: true })
-    await eventually('it is started again', () => assert.match(said.join('\n'), /was started again/))
+    await eventually('it is started again', () => assert.match(said.join('\n'), /restarted the managed etcd/))
   })
 }
 
-test('stop() while it waits for the next start leaves nothing running', async (context) => {
+test('stop() during the restart backoff leaves nothing running', async (context) => {
   const { process, said, folder } = member(context, 'echo x >> "$(dirname "$0")/starts"; exit 1')
   await process.start()
-  await eventually('it has died', () => assert.match(said.join('\n'), /starting it again/))
+  await eventually('it has died', () => assert.match(said.join('\n'), /restarting it/))
   await process.stop()
   const starts = statSync(join(folder, 'starts')).size
   await new Promise((resolve) => setTimeout(resolve, 1_200))
   assert.equal(statSync(join(folder, 'starts')).size, starts)
 })
 
-/** A process with these arguments, which ends with the test. */
+/** Spawns a process with these arguments, which is killed after the test. */
 function lasting(context: TestContext, ...args: string[]): ChildProcess {
   const child = spawn(process.execPath, ['-e', 'setInterval(() => {}, 1000)', '--', ...args], { stdio: 'ignore' })
   context.after(() => child.kill('SIGKILL'))
@@ -165,7 +167,7 @@ function lasting(context: TestContext, ...args: string[]): ChildProcess {
 }
 const dependencies = { clock: systemClock, log: silentLogger, signal }
 
-test('stopOrphanedMember() ends what was started for the same data, and nothing else', async (context) => {
+test('stopOrphanedMember() stops only a process that uses the same data directory', async (context) => {
   const { dataDir, pidFile } = place()
   const argument = `--data-dir=${dataDir}`
   const stranger = lasting(context, `--data-dir=${dataDir}2`, dataDir)
@@ -182,7 +184,7 @@ test('stopOrphanedMember() ends what was started for the same data, and nothing 
   assert.deepEqual(await ended, [null, 'SIGTERM'])
 })
 
-test('stopOrphanedMember() leaves a member alone whose server lives', async (context) => {
+test('stopOrphanedMember() does not stop a member whose server is still running', async (context) => {
   const { dataDir, pidFile } = place()
   const argument = `--data-dir=${dataDir}`
   const script = `require('node:child_process').spawn(process.execPath, ['-e', 'setInterval(() => {}, 1000)', '--', ${JSON.stringify(argument)}], { stdio: 'ignore' }).on('spawn', function () { console.log(this.pid) }); process.stdin.resume()`
@@ -203,7 +205,7 @@ test('stopOrphanedMember() leaves a member alone whose server lives', async (con
   process.kill(pid, 0)
 })
 
-test('stopOrphanedMember() passes over a file that is missing, empty or none of ours', async () => {
+test('stopOrphanedMember() ignores a missing, empty or malformed pid file', async () => {
   const { pidFile } = place()
   for (const text of [undefined, '', 'x y\n', '1\n', '-1 -1\n', '0 0\n', `${'9'.repeat(30)} 1\n`]) {
     if (text !== undefined) writeFileSync(pidFile, text)
@@ -211,7 +213,7 @@ test('stopOrphanedMember() passes over a file that is missing, empty or none of 
   }
 })
 
-test('MemberOutput hands on whole lines, also of what is written in pieces, and empties what is large', () => {
+test('MemberOutput emits whole lines, even from partial writes, and truncates a large file', () => {
   const { folder } = place()
   const path = join(folder, 'log')
   writeFileSync(path, 'of an earlier start\n')
@@ -233,7 +235,7 @@ test('MemberOutput hands on whole lines, also of what is written in pieces, and 
   assert.deepEqual(lines.slice(-2), ['four', 'last'])
 })
 
-test('MemberOutput looks seldom while nothing is written, and soon again once something is', () => {
+test('MemberOutput polls less often while idle, and quickly again after new output', () => {
   const { folder } = place()
   const path = join(folder, 'log')
   const clock = new ManualClock()
@@ -263,7 +265,7 @@ for (const { line, ...expected } of LINES) {
   test(`parseLogLine() reads ${line}`, () => assert.deepEqual(parseLogLine(line), expected))
 }
 
-test('parseLogLine() takes any bytes', () => {
+test('parseLogLine() handles arbitrary bytes', () => {
   const random = seededRandom(1)
   for (let at = 0; at < 2_000; at++) {
     const bytes = Buffer.from('{"level":"warn","msg":"the member","error":"gone"}'.repeat(1 + random.int(30)))

@@ -1,4 +1,6 @@
-/** Restores on an etcd whose members end streams, or say nothing any more, and what they leave behind. */
+/**
+ * Tests restores on etcd when members close streams or stop responding, and the cleanup afterwards.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { status } from '@grpc/grpc-js'
@@ -12,7 +14,7 @@ import { sweep, writeDraft } from './replacement.ts'
 
 const NOTHING = Buffer.alloc(0)
 
-test('a restore keeps its lease over streams that end, and over one that says nothing', async (t) => {
+test('a restore keeps its lease when keep-alive streams close or stop responding', async (t) => {
   const lease = 7n
   const renewals: number[] = []
   const { promise: renewed, resolve } = Promise.withResolvers<void>()
@@ -53,7 +55,7 @@ test('a restore keeps its lease over streams that end, and over one that says no
   assert.deepEqual(renewals, [1, 4, 5, 6])
 })
 
-test('sweep() removes what a restore left behind, and comes to its end where others have keys beside', async (t) => {
+test('sweep() removes the leftovers of a restore, and terminates if foreign keys share the prefix', async (t) => {
   const keyspace = new Keyspace('a/')
   const keys = ['1', '07', '1e3', 'other'].flatMap((part) => [`a/g/${part}/r/x`, `a/g/${part}`])
   keys.push('a/g/', 'a/g/5/r/x', 'a/g/5/r/y')

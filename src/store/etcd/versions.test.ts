@@ -1,9 +1,11 @@
-/** Which versions of etcd are warned of. */
+/**
+ * Tests which etcd versions trigger a warning.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { knownFault } from './versions.ts'
 
-test('knownFault() names 3.5.0 to 3.5.2 and no other', () => {
+test('knownFault() reports only 3.5.0 to 3.5.2', () => {
   for (const version of ['3.5.0', '3.5.1', '3.5.2', '3.5.2-rc.1'])
     assert.match(knownFault(version) ?? '', /3\.5\.3 or newer/)
   for (const version of ['3.4.35', '3.5.3', '3.5.21', '3.6.0', '3.7.3', ''])

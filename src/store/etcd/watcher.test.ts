@@ -1,4 +1,6 @@
-/** One stream of changes at a time, whatever happens to the one before. */
+/**
+ * Tests that only one etcd watch stream is open at a time.
+ */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { test } from 'node:test'
@@ -11,7 +13,7 @@ import { range, watch } from './methods.ts'
 import { rangeOf } from './operations.ts'
 import { Watcher } from './watcher.ts'
 
-test('a stream that broke is opened again once, also where its silence is noticed at that moment', async (t) => {
+test('a broken stream is reopened only once, even if its stall is detected at the same moment', async (t) => {
   const header = { cluster: 1n, member: 1n, revision: 1, term: 1 }
   const created = { header, created: true, canceled: false, compactRevision: 0, cancelReason: '', fragment: false }
   const streams = new EventTarget()
@@ -54,7 +56,7 @@ test('a stream that broke is opened again once, also where its silence is notice
   clock.advance(50)
   await second
   clock.advance(100)
-  // It comes after a stream that was opened before.
+  // This call reaches the member after any stream that was opened earlier.
   await client.call(range, rangeOf('a'), { timeoutMs: 5_000 })
   assert.equal(open.length, 2)
 })
