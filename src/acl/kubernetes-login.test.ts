@@ -117,14 +117,14 @@ test('a login explains Kubernetes API failures without leaking a secret', async 
       () => ({ status, body }),
       async (method) => await fails(method, text),
     )
-  await answered(403, {}, /TokenReview with status 403: Config.ServiceAccountJWT lacks the RBAC permission/)
-  await answered(401, {}, /TokenReview with status 401: Config.ServiceAccountJWT was not accepted/)
-  await answered(404, {}, /TokenReview with status 404: Config.Host is not a Kubernetes API server/)
+  await answered(403, {}, /TokenReview request returned status 403: Config.ServiceAccountJWT lacks the RBAC permission/)
+  await answered(401, {}, /TokenReview request returned status 401: Config.ServiceAccountJWT was not accepted/)
+  await answered(404, {}, /TokenReview request returned status 404: Config.Host is not a Kubernetes API server/)
   await answered(503, {}, /status 503$/)
   await answered(302, {}, /status 302/)
   await answered(200, 'not json', /not a JSON object/)
   await answered(200, '['.repeat(100_000), /not a JSON object/)
-  await answered(200, 'x'.repeat(MAX_PROVIDER_RESPONSE_BYTES + 1), /longer than/)
+  await answered(200, 'x'.repeat(MAX_PROVIDER_RESPONSE_BYTES + 1), /larger than/)
   const gone = await httpsServer(() => ({ body: {} }))
   await gone.close()
   await fails(methodOf(gone), /not reachable/)

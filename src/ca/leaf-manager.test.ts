@@ -236,7 +236,7 @@ test('stepLeafs() limits the number of leafs, and ignores results for forgotten 
     keyPem: '',
     certificate: { ...broken.certificate, CertPEM: 'zz' },
   })
-  assert.match(agent.state.leafs.get('spiffe://x/1')?.lastError ?? '', /cannot be read/)
+  assert.match(agent.state.leafs.get('spiffe://x/1')?.lastError ?? '', /cannot be parsed/)
 })
 
 test('takeToken() admits requests at the configured rate, and all at rate 0', () => {

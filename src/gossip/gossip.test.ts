@@ -339,7 +339,7 @@ test(
     await assert.rejects(start('a', { lan }), (thrown: Error) => {
       assert.match(
         thrown.message,
-        new RegExp(`Listen for LAN gossip on "127.0.0.1:${lan.bindPort}": address already in use`),
+        new RegExp(`Failed to listen for LAN gossip on "127.0.0.1:${lan.bindPort}": address already in use`),
       )
       return code('GOSSIP_BIND')(thrown)
     })

@@ -108,7 +108,7 @@ test('an entry of an unknown kind fails the load with an error that names the ki
   await state.close()
   const future = Buffer.concat([Buffer.from([0xa6]), Buffer.from('future'), Buffer.from([0xa1, 0x80])])
   await engine.commit({ writes: [{ key: 'config-entries/future\0x', value: future }], conditions: [] })
-  await assert.rejects(stateOver(engine), /config-entries.*"future" is not known/)
+  await assert.rejects(stateOver(engine), /config-entries.*unknown kind "future"/)
   await engine.close()
 })
 

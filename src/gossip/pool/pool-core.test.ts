@@ -128,7 +128,7 @@ test('an unresponsive node gets a ping, then indirect and TCP pings, then is sus
 
 test('an indirect ping is forwarded, and its ack is relayed or a nack is sent on timeout', () => {
   const core = agent()
-  const source = { SourceAddr: ipToBytes('10.0.0.7') ?? null, SourcePort: 8301, SourceNode: 'asker' }
+  const source = { SourceAddr: ipToBytes('10.0.0.7') ?? null, SourcePort: 8301, SourceNode: 'requester' }
   const ask = (SeqNo: number) =>
     encodeMessage(MESSAGE.indirectPing, IndirectPing, {
       SeqNo,

@@ -164,7 +164,7 @@ test('an entry lists a source at most once per datacenter, and datacenter names 
     /Sources\[1\] defines "WEB" of datacenter "dc2" more than once/,
   )
   for (const name of ['a.b', 'dc 2', '*', 'dc2/svc/x', 'x'.repeat(65)]) {
-    assert.throws(() => check(source('web', name, 'allow')), /Sources\[0\]\.Datacenter ".*" may only have/, name)
+    assert.throws(() => check(source('web', name, 'allow')), /Sources\[0\]\.Datacenter ".*" may only contain/, name)
   }
   const peer = { ...source('web', 'dc2', 'allow'), Peer: 'other' }
   assert.throws(() => check(peer), /Datacenter cannot be set with Peer/)

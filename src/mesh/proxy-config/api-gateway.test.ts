@@ -54,7 +54,7 @@ test('requests to a route with an unsupported JWT filter are denied', () => {
       ['b.example.com', false],
     ],
   )
-  assert.match(unsupported.join(), /"b.example.com".* refused/)
+  assert.match(unsupported.join(), /"b.example.com".* rejected/)
 })
 
 test('a port gets one listener, and a TLS port only if it has a certificate', () => {

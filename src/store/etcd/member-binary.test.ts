@@ -39,13 +39,13 @@ const REFUSED = [
     what: 'that exits at once',
     path: program('dies', 'echo secret >&2; exit 3'),
     code: 'ETCD_NOT_FOUND',
-    says: /does not answer --version/,
+    says: /running it with --version failed/,
   },
   {
     what: 'that hangs',
     path: program('hangs', 'trap "" TERM; while :; do sleep 0.1; done'),
     code: 'ETCD_NOT_FOUND',
-    says: /did not answer --version within 0.5 s/,
+    says: /did not respond to --version within 0.5 s/,
   },
   {
     what: 'that is too old',

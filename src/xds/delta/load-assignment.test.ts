@@ -23,10 +23,10 @@ test('changing endpoints encode to the same bytes with and without the cache', a
     const added = Array.from({ length: random.int(change % 20 === 0 ? 500 : 3) }, endpoint)
     endpoints = endpoints.toSpliced(random.int(endpoints.length + 1), removed, ...added)
     const [assignment] = assignments('api', endpoints)
-    const anew = structuredClone(assignment!)
+    const uncached = structuredClone(assignment!)
     assert.deepEqual(
       Buffer.concat(writer.parts(assignment!)),
-      Buffer.from(messages.bytes('envoy.config.endpoint.v3.ClusterLoadAssignment', anew)),
+      Buffer.from(messages.bytes('envoy.config.endpoint.v3.ClusterLoadAssignment', uncached)),
     )
   }
 })

@@ -189,7 +189,7 @@ const CERTIFICATES = [{ certificate_chain: PEM, private_key: { inline_string: '[
 
 /**
  * Detects a terminating gateway's filter chain for connections that match no linked service. Consul forwards them to
- * the cluster named in the SNI, whoever the client is; Hanse closes them.
+ * the cluster named in the SNI, for any client; Hanse closes them.
  */
 const isFallbackChain = (chain: unknown): boolean =>
   /^{"filters":\[.*("terminating_gateway.default"|filters.network.direct_response)/.test(JSON.stringify(chain) ?? '')
