@@ -1,6 +1,6 @@
 /**
- * Requests about an unknown token get the status that Consul gives them, whichever datacenter is asked; and the bearer of a token
- * that is good in one datacenter alone is told why others show nothing.
+ * Requests about an unknown token get Consul's status code in every datacenter, and a client with a local token learns
+ * why other datacenters return nothing.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -20,7 +20,7 @@ test('an unknown token is 403 when it is read, 404 when it is deleted, 401 when 
   const federation = await twoDatacenters({ acl })
   context.after(() => federation.close())
   for (const dc of [federation.dc1, federation.dc2]) {
-    // The secondary has copies of the primary's tokens.
+    // Simulate replication of the primary's tokens to the secondary.
     const options = { primary: true, initialManagement: MANAGEMENT }
     await seedAcls(dc.state, { clock: systemClock, random: systemRandom }, options)
   }
@@ -46,7 +46,7 @@ test('an unknown token is 403 when it is read, 404 when it is deleted, 401 when 
   await assert.rejects(asked, { message: 'token does not exist: ACL not found' }, 'as recorded')
 })
 
-test('who asks elsewhere with a local token is told that it is one, and nobody else is', async (context) => {
+test('only a cross-datacenter request with a local token gets the note that the token is local', async (context) => {
   const acl = { enabled: true, defaultPolicy: 'deny', replicatesTokens: true, replicationToken: () => 'x' } as const
   const federation = await twoDatacenters({ acl })
   context.after(() => federation.close())
@@ -62,7 +62,7 @@ test('who asks elsewhere with a local token is told that it is one, and nobody e
   context.after(() => server.close())
   const { port } = await server.listen({ host: '127.0.0.1', port: 0 })
   const get = (path: string, token: string) => httpRequest(port, 'GET', path, { headers: { 'X-Consul-Token': token } })
-  const note = 'this token is local to "dc2": "dc1" does not know it, and answers as without a token'
+  const note = 'this token is local to "dc2": "dc1" does not know it and treats the request as anonymous'
   const read = await get('/v1/catalog/services?dc=dc1', LOCAL)
   assert.deepEqual([read.status, read.headers['x-hanse-local-token']], [200, note])
   const refused = await get('/v1/kv/some/key?dc=dc1', LOCAL)

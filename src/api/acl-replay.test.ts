@@ -1,9 +1,9 @@
 /**
- * Recorded HTTP exchanges about access control, replayed in their order against two datacenters that deny by default:
- * the same status, the same bytes, the same headers. Then what those without a token are refused anywhere.
+ * Replays recorded ACL HTTP exchanges in order against two default-deny datacenters, and compares status, body and
+ * headers. Also covers denials of anonymous requests across the API.
  *
- * Identifiers, secrets, times and indexes differ: what the recording has is learnt from answers and sent and compared
- * as ours.
+ * IDs, secrets, times and indexes differ, so recorded values are mapped to ours from the responses, then substituted in
+ * requests and comparisons.
  */
 
 import assert from 'node:assert/strict'
@@ -18,15 +18,15 @@ import { type Datacenter, emptyAgent, httpRequest, type TwoDatacenters, twoDatac
 
 const exchanges = recordedExchanges('http-acl.json')
 
-/** Left out, and why. */
+/** Skipped exchanges, with the reason. */
 const LEFT_OUT: ReadonlyMap<number, string> = new Map([
-  ...[5, 6, 430, 767, 768].map((n): [number, string] => [n, 'how far copies are: shown with real replication']),
-  [428, 'a token copied to the secondary: shown with real replication'],
+  ...[5, 6, 430, 767, 768].map((n): [number, string] => [n, 'replication status: tested with real replication']),
+  [428, 'a token replicated to the secondary: tested with real replication'],
   [766, 'expires after a minute: shown by token-resolver.test.ts'],
   [437, 'aws-iam is not served and not named'],
 ])
 
-/** Refusals of those without a token, in all areas. */
+/** Denials of anonymous requests, from all API areas. */
 const DENIED = new Set([30, 33, 107, 127, 128, 137, 156, 227, 232, 255, 261, 327, 674, 697, 698, 761, 762, 792, 793])
 
 function isReplayed({ n, area }: Exchange): boolean {
@@ -36,7 +36,7 @@ function isReplayed({ n, area }: Exchange): boolean {
 let federation: TwoDatacenters
 const servers: HttpServer[] = []
 const ports = new Map<string, number>()
-/** What the recording has → what we have. */
+/** Maps recorded values to ours. */
 const learnt = new Map<string, string>()
 
 before(async () => {
@@ -89,7 +89,7 @@ function learn(recorded: string, ours: string): void {
   }
 }
 
-/** Recorded text with what was learnt in place of the recorded. */
+/** Replaces the recorded values in `text` with ours. */
 function ours(text: string): string {
   let out = text
   for (const [recorded, own] of learnt) out = out.replaceAll(recorded, own)
@@ -98,7 +98,7 @@ function ours(text: string): string {
 
 const LIST_OF_OBJECTS = /^\[\{/
 
-/** Lists are in the order of identifiers, which differ from the recorded ones: objects are compared by name. */
+/** Lists are ordered by ID and our IDs differ from the recorded IDs, so objects are sorted before comparison. */
 function sorted(body: string): string {
   if (!LIST_OF_OBJECTS.test(body)) return body
   const items: readonly object[] = JSON.parse(body)
@@ -134,6 +134,6 @@ async function replay({ request, response: recorded }: Exchange): Promise<void> 
 
 for (const exchange of exchanges.filter(isReplayed)) {
   const { n, request, note } = exchange
-  test(`ACLs answer as recorded: ${n} ${request.method} ${request.path}${note === undefined ? '' : ` (${note})`}`, () =>
+  test(`ACL responses match the recording: ${n} ${request.method} ${request.path}${note === undefined ? '' : ` (${note})`}`, () =>
     replay(exchange))
 }

@@ -1,6 +1,6 @@
 /**
- * /v1/config, /v1/connect/intentions and /v1/discovery-chain beyond the recordings: waiting, other datacenters, bodies
- * that nobody would send.
+ * Behavior of /v1/config, /v1/connect/intentions and /v1/discovery-chain that the recordings lack: blocking queries,
+ * other datacenters and malformed bodies.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -24,7 +24,7 @@ after(async () => {
 const put = (entry: object, query = '') =>
   httpRequest(port, 'PUT', `/v1/config${query}`, { body: JSON.stringify(entry) })
 
-test('a read of an entry that is not there waits until it is, and until it is gone again', async () => {
+test('a blocking query for a missing entry wakes on its creation, and again on its deletion', async () => {
   const path = '/v1/config/service-defaults/later'
   const index = (reply: { headers: Readonly<Record<string, string | string[] | undefined>> }) =>
     String(reply.headers['x-consul-index'])
@@ -39,7 +39,7 @@ test('a read of an entry that is not there waits until it is, and until it is go
   assert.equal((await going).status, 404)
 })
 
-test('an entry keeps 64-bit hashes and its opaque values to the digit, pretty or not', async () => {
+test('an entry keeps its 64-bit hash and opaque values exactly, with or without ?pretty', async () => {
   await put({ Kind: 'proxy-defaults', Name: 'global', Config: { a: { b: [1, 2.5, 'x', true] } } })
   const plain = (await httpRequest(port, 'GET', '/v1/config/proxy-defaults/global?dc=dc1')).body.toString()
   assert.match(plain, /"Config":\{"a":\{"b":\[1,2\.5,"x",true\]\}\}/)
@@ -48,7 +48,7 @@ test('an entry keeps 64-bit hashes and its opaque values to the digit, pretty or
   assert.match(pretty, new RegExp(`"Hash": ${hash},\\n`))
 })
 
-test('names may hold slashes, and empty parts are none', async () => {
+test('names may contain slashes, and empty path segments count as missing', async () => {
   assert.equal((await httpRequest(port, 'DELETE', '/v1/config/')).status, 404)
   assert.equal((await httpRequest(port, 'DELETE', '/v1/config/nope/x')).status, 500)
   assert.deepEqual(
@@ -57,7 +57,7 @@ test('names may hold slashes, and empty parts are none', async () => {
   )
 })
 
-test('an intention that another datacenter does not have is not found, and one is set there', async () => {
+test('an intention is read as missing, then set, in another datacenter', async () => {
   const exact = '/v1/connect/intentions/exact?source=front&destination=web&dc=dc1'
   assert.equal((await httpRequest(port, 'GET', exact)).status, 404)
   assert.equal((await httpRequest(port, 'PUT', exact, { body: '{"Action":"deny"}' })).status, 200)
@@ -65,7 +65,7 @@ test('an intention that another datacenter does not have is not found, and one i
   assert.equal((await httpRequest(port, 'DELETE', exact.replace('&dc=dc1', ''))).status, 200)
 })
 
-test('POST of a chain takes overrides in any spelling and refuses what is none (fuzz)', async () => {
+test('POST to a discovery chain accepts overrides in any spelling and rejects malformed bodies (fuzz)', async () => {
   const random = seededRandom(3)
   const post = (body: string | Buffer) => httpRequest(port, 'POST', '/v1/discovery-chain/web', { body })
   const known =
@@ -85,7 +85,7 @@ test('POST of a chain takes overrides in any spelling and refuses what is none (
   }
 })
 
-test('PUT of an entry answers damaged bodies with an error of its own (fuzz)', async () => {
+test('PUT of an entry reports corrupted bodies without leaking internal errors (fuzz)', async () => {
   const random = seededRandom(4)
   const seeds = [
     '{"Kind":"service-resolver","Name":"x","Failover":{"*":{"Targets":[{"Datacenter":"dc2"}]}}}',

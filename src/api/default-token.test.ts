@@ -1,5 +1,6 @@
 /**
- * The agent's own token, which it lends to those who bring none: they may use it here, and neither learn nor end it.
+ * The agent's default token: requests without a token can use it locally, but can neither read its secret nor revoke
+ * it.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -19,7 +20,7 @@ before(async () => {
   federation = await twoDatacenters({ acl: { enabled: true, defaultPolicy: 'deny' } })
   const { endpoints, state } = federation.dc1
   await seedAcls(state, { clock: systemClock, random: systemRandom }, { primary: true, initialManagement: '' })
-  // It came by a login, as that of an agent in Kubernetes.
+  // The token comes from a login, like the token of an agent in Kubernetes.
   await state.write((tx) =>
     tx.putAclToken(ACLToken.of({ AccessorID: AGENTS, SecretID: AGENTS, AuthMethod: 'm', Description: 'agent' })),
   )
@@ -32,7 +33,7 @@ after(async () => {
   await federation.close()
 })
 
-test('who brings no token sees what the agent lends, without its secret; its bearer sees it whole', async () => {
+test('a request without a token sees the default token with a redacted secret; presenting the token reveals the secret', async () => {
   for (const query of ['', '?expanded']) {
     const lent = JSON.parse(String((await httpRequest(port, 'GET', `/v1/acl/token/self${query}`)).body))
     assert.deepEqual([lent.Description, lent.SecretID], ['agent', HIDDEN_SECRET])
@@ -42,7 +43,7 @@ test('who brings no token sees what the agent lends, without its secret; its bea
   }
 })
 
-test('a web page of another origin is answered as who brings no token, and may read nothing', async () => {
+test('a cross-origin request is treated like any request without a token, and gets no CORS headers', async () => {
   const headers = { Origin: 'https://elsewhere.test', 'Access-Control-Request-Method': 'PUT' }
   const write = await httpRequest(port, 'PUT', '/v1/kv/key', { headers, body: 'x' })
   assert.equal(write.status, 403)
@@ -55,7 +56,7 @@ test('a web page of another origin is answered as who brings no token, and may r
   }
 })
 
-test('who brings no token logs nobody out', async () => {
+test('a logout without a token does not revoke the default token', async () => {
   const logout = (headers: Record<string, string>) => httpRequest(port, 'POST', '/v1/acl/logout', { headers })
   assert.equal((await logout({})).status, 401)
   assert.ok(federation.dc1.state.read((tx) => tx.aclTokens.get(AGENTS)).value)

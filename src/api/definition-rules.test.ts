@@ -1,5 +1,5 @@
 /**
- * Definitions as recorded: what was accepted is accepted, what was refused is refused with the same words.
+ * Service and check definitions are accepted or rejected as recorded, with the same messages.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -19,7 +19,7 @@ const vector: { exchanges: Exchange[] } = JSON.parse(
   readFileSync(new URL('../../test/vectors/http.json', import.meta.url), 'utf8'),
 )
 
-/** Refused by what the agent holds or by the caller's rights, not for what they say. */
+/** Rejected because of agent state or ACLs, not because of the definition. */
 const NOT_BY_DEFINITION = new Set([255, 270])
 
 function take({ path, body = '' }: Exchange['request']): void {
@@ -36,7 +36,7 @@ const registrations = vector.exchanges.filter(
 )
 
 for (const { n, request, response } of registrations) {
-  test(`definitions are taken or refused as recorded: ${n} ${request.body}`, () => {
+  test(`definitions are accepted or rejected as recorded: ${n} ${request.body}`, () => {
     let refusal: HanseError | undefined
     try {
       take(request)
@@ -49,7 +49,7 @@ for (const { n, request, response } of registrations) {
   })
 }
 
-test('the ports of a service have names that DNS takes, and one of them is the default', () => {
+test('the ports of a service have valid DNS names, and one port is the default', () => {
   const register = (body: object) =>
     take({ path: '/v1/agent/service/register', body: JSON.stringify({ Name: 'api', ...body }) })
   const port = (Name: string, Port = 80, Default = false) => ({ Name, Port, Default })
@@ -57,17 +57,17 @@ test('the ports of a service have names that DNS takes, and one of them is the d
   register({ ports: [{ name: 'http', port: 80 }], connect: { native: true } })
   const wrong: readonly (readonly [object, RegExp])[] = [
     [{ Ports: [port('a.b')] }, /Ports: the name "a.b" may only have/],
-    [{ Ports: [port('a'), port('a')] }, /Ports: the name "a" is there twice/],
+    [{ Ports: [port('a'), port('a')] }, /Ports: the name "a" is used twice/],
     [{ Ports: [port('a', 0)] }, /Ports: a port must be between 1 and 65535/],
     [{ Ports: [port('a', 80, true), port('b', 81, true)] }, /only one port can be the default/],
-    [{ Ports: [port('a')], Port: 81 }, /Port must be the default one of Ports/],
-    [{ Ports: Array.from({ length: 33 }, (_, index) => port(`p${index}`)) }, /32 ports at most/],
+    [{ Ports: [port('a')], Port: 81 }, /Port must equal the default port in Ports/],
+    [{ Ports: Array.from({ length: 33 }, (_, index) => port(`p${index}`)) }, /at most 32 ports/],
     [{ Proxy: { LocalServicePorts: [port('')] } }, /Proxy.LocalServicePorts: the name ""/],
   ]
   for (const [body, expected] of wrong) assert.throws(() => register(body), expected)
 })
 
-test('definitions survive changed bytes with their own errors only', () => {
+test('corrupted definitions throw only HanseErrors', () => {
   const random = seededRandom(2)
   for (let run = 0; run < 5000; run++) {
     const sample = registrations[random.int(registrations.length)]

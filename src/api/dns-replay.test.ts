@@ -1,8 +1,8 @@
 /**
- * Recorded DNS questions replayed over real sockets against real state: the same records, whatever their order.
+ * Replays recorded DNS questions over real sockets against real state, and expects the same records in any order.
  *
- * Both answers are decoded by another program's decoder. Of long lists, of which each answer shows some at random, the
- * number is compared.
+ * Both answers are decoded with dns-packet, an independent decoder. For long lists, where each answer holds a random
+ * subset, only the record count is compared.
  */
 import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
@@ -58,15 +58,15 @@ const vector: { queries: Query[] } = JSON.parse(
   readFileSync(new URL('../../test/vectors/dns.json', import.meta.url), 'utf8'),
 )
 
-/** Left out, and why. */
+/** Skipped questions, with the reason. */
 const LEFT_OUT: ReadonlyMap<number, string> = new Map([
-  ...[0, 1, 2].map((n): [number, string] => [n, 'a caller without rights: there are no ACLs yet']),
+  ...[0, 1, 2].map((n): [number, string] => [n, 'a client without permissions: this test runs without ACLs']),
 ])
-/** Plain UDP: as many as fit, where Consul leaves out one that would have fitted. */
+/** Plain UDP: Hanse returns as many records as fit, whereas Consul omits one that would have fitted. */
 const MORE_THAN_RECORDED = new Set([114, 121])
 /** From here on the node "foo" has metadata. */
 const META_FROM = 102
-/** From here on the second server has other settings. */
+/** From here on the second server has different settings. */
 const RELOADED_FROM = 118
 
 const S2_SETTINGS: Partial<DnsSettings> = {
@@ -197,7 +197,7 @@ function askTcp(port: number, message: Buffer): Promise<Buffer> {
   })
 }
 
-/** A record as text; the zone's serial is the time. */
+/** Formats a record as text. The SOA serial is a timestamp, so it is blanked. */
 function text({ type, name, ttl, data, udpPayloadSize }: Decoded): string {
   if (type === 'OPT') return `OPT ${udpPayloadSize}`
   const shown = type === 'SOA' && typeof data === 'object' ? { ...data, serial: 0 } : data
@@ -223,7 +223,7 @@ for (const [n, asked] of vector.queries.entries()) {
     assert.deepEqual(ours.questions, recorded.questions)
     const isRandom = RANDOM_LISTS.test(asked.query)
     for (const section of SECTIONS) {
-      // A cut answer of Consul loses its OPT record; ours keeps it, as RFC 6891 wants.
+      // Consul drops the OPT record from a truncated answer; Hanse keeps it, as RFC 6891 requires.
       const kept = (each: Decoded) => !isRandom || each.type !== 'OPT'
       const mine = ours[section].filter(kept).map(text).sort()
       const theirs = recorded[section].filter(kept).map(text).sort()

@@ -1,4 +1,6 @@
-/** /v1/event as recorded (http-events.json), and lists that wait. */
+/**
+ * Recorded /v1/event exchanges (http-events.json), and blocking queries on the event list.
+ */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
@@ -79,7 +81,7 @@ for (const { n, request, response } of recorded) {
   })
 }
 
-test('an event is fired into the datacenter that is named, in the form of gossip', async () => {
+test('an event is fired in the named datacenter, in the gossip encoding', async () => {
   const { events } = open.dc2
   const { body } = await httpRequest(ports.open, 'PUT', '/v1/event/fire/deploy?dc=dc2&node=s.&service=web&tag=v1', {
     body: 'p',
@@ -91,10 +93,10 @@ test('an event is fired into the datacenter that is named, in the form of gossip
   assert.equal(long.status, 413)
 })
 
-test('a list waits until its newest event is another one, by all 64 bits of its index', async () => {
+test('a list blocks until its newest event changes, comparing all 64 bits of the index', async () => {
   kept = [UserEvent.of({ ID, Name: 'deploy' })]
   const waiting = list(`?index=${INDEX}&wait=60s`)
-  // One bit less, below what a double can tell apart, is another index.
+  // A difference of 1, below the precision of a double, is still a different index.
   assert.equal((await list(`?index=${BigInt(INDEX) - 1n}&wait=60s`)).headers['x-consul-index'], INDEX)
   const named = list(`?name=deploy&index=${INDEX}&wait=60s`)
   const empty = list('?name=later&index=1&wait=60s')
@@ -110,9 +112,9 @@ test('a list waits until its newest event is another one, by all 64 bits of its 
   assert.equal((await list('?index=x')).status, 400)
 })
 
-test('who may not read events sees none, nor whether there are some', async () => {
+test('a token without event:read sees no events and cannot tell whether any exist', async () => {
   kept = [UserEvent.of({ ID, Name: 'deploy' })]
-  // The index would tell whether there was one, and of which name.
+  // The index would reveal whether an event with that name exists.
   for (const query of ['', '?name=deploy', '?name=other']) {
     const { body, headers } = await httpRequest(ports.denying, 'GET', `/v1/event/list${query}`)
     assert.equal(String(body), '[]')

@@ -1,5 +1,5 @@
 /**
- * What is kept of an answer, to be given again, does not hold all that the answer was made from once that is outdated.
+ * Cached responses do not retain the query results they were rendered from once those results are invalidated.
  */
 import assert from 'node:assert/strict'
 import { createRequire } from 'node:module'
@@ -19,7 +19,7 @@ const collect: () => void = runInNewContext('gc')
 
 const NODES = 1_000
 const ROUNDS = 100
-/** Each round read half a megabyte. */
+/** Each round reads half a megabyte. */
 const MAX_KEPT_BYTES = 10_000_000
 
 let federation: TwoDatacenters
@@ -42,7 +42,7 @@ function used(): number {
   return process.memoryUsage().heapUsed
 }
 
-/** By how much the heap grows when a check changes before each question. */
+/** Measures heap growth when a check changes before each query. */
 async function keptBy(ask: (round: number) => unknown): Promise<number> {
   await ask(ROUNDS)
   const atFirst = used()
@@ -53,7 +53,7 @@ async function keptBy(ask: (round: number) => unknown): Promise<number> {
   return used() - atFirst
 }
 
-test('names of many addresses, each from another version of the catalog, take little memory', async () => {
+test('many cached PTR answers, each from a different catalog version, use little memory', async () => {
   const base = { clock: systemClock, random: seededRandom(1), log: silentLogger, metrics: new Metrics() }
   const server = new DnsServer({ ...base, endpoints: federation.dc1.endpoints })
   const question = (n: number) =>
@@ -63,7 +63,7 @@ test('names of many addresses, each from another version of the catalog, take li
   assert.ok(kept < MAX_KEPT_BYTES, `${kept} bytes`)
 })
 
-test('so do short answers over HTTP to requests that differ in a header', async () => {
+test('many short cached HTTP responses to requests that differ in a header use little memory', async () => {
   const served = await serveApi(federation.dc1.endpoints)
   const { socket, ask } = await open(served.port)
   const path = `/v1/internal/ui/nodes?filter=${encodeURIComponent('Node == n1')}`

@@ -42,7 +42,7 @@ test('DNS queries with an unknown token log one line per interval, which names t
   assert.equal(lines[1]?.suppressed, 49)
 })
 
-test('a client that disconnects during its body logs nothing, and a failing handler one line per interval', async () => {
+test('a client that disconnects during its body logs nothing, and a failing handler logs one line per interval', async () => {
   const { lines, base } = recording()
   const started = Promise.withResolvers<void>()
   const ended = Promise.withResolvers<void>()

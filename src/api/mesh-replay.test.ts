@@ -1,9 +1,9 @@
 /**
- * Recorded HTTP exchanges about config entries, intentions and discovery chains replayed, in their order, against a
- * listening server with real state behind it: the same status, the same bytes, the same headers.
+ * Replays recorded HTTP exchanges for config entries, intentions and discovery chains in order against a listening
+ * server with real state, and compares status, body and headers.
  *
- * Blanked before bodies are compared: indexes (ours count other commits), hashes (each implementation has its own),
- * times, IDs that are given at random, the mesh's trust domain.
+ * Blanked before bodies are compared: indexes (Hanse counts different commits), hashes (specific to each
+ * implementation), times, random IDs and the trust domain.
  */
 
 import assert from 'node:assert/strict'
@@ -17,13 +17,13 @@ import { emptyAgent, type HttpReply, httpRequest, type TwoDatacenters, twoDatace
 
 const exchanges = recordedExchanges('http-config-entries.json')
 
-/** Left out, and why. */
+/** Skipped exchanges, with the reason. */
 const LEFT_OUT: ReadonlyMap<number, string> = new Map([
-  [512, 'limits of rates are carried out here; the original knows them by another licence'],
-  [642, 'what another datacenter had copied at the time'],
+  [512, 'Hanse implements rate limits; Consul requires an Enterprise licence for them'],
+  [642, 'depends on what another datacenter had replicated at the time'],
 ])
 
-/** Who wrote and read in the recording; all others were anonymous, and ACLs denied by default. */
+/** The token used in the recording. All other requests were anonymous, with default deny. */
 const MANAGEMENT = 'd82752e8-0b4b-5583-a656-ebd1a2a5644a'
 
 let federation: TwoDatacenters
@@ -52,7 +52,7 @@ after(async () => {
   await federation.close()
 })
 
-/** Recorded index or ID → ours. */
+/** Maps recorded indexes and IDs to ours. */
 const ours = new Map<string, string>()
 const NUMBERS = /"(CreateIndex|ModifyIndex)":(\d+)/g
 const IDS = /"(ID)":"([0-9a-f-]{36})"/g
@@ -75,7 +75,7 @@ function blank(body: string): string {
       .replace(/"(ID|LegacyID)":"[0-9a-f-]{36}"/g, '"$1":""')
       .replace(/"(CreatedAt|UpdatedAt|LegacyCreateTime|LegacyUpdateTime)":"[^"]*"/g, '"$1":""')
       .replace(/internal\.(?:[0-9a-f-]{36}\.consul)?"/g, 'internal"')
-      // Nothing gives out virtual addresses in this test.
+      // This test allocates no virtual IPs.
       .replace(/"(AutoVirtualIPs|ManualVirtualIPs)":(?:null|\[[^\]]*\])/g, '"$1":null')
   )
 }
@@ -98,14 +98,14 @@ function compareHeaders({ response: recorded }: Exchange, reply: HttpReply): voi
   assert.equal(
     reply.headers['x-consul-index'] === undefined,
     recorded.headers['X-Consul-Index'] === undefined,
-    'X-Consul-Index is there or not',
+    'presence of X-Consul-Index',
   )
 }
 
 for (const exchange of exchanges.filter(({ n }) => !LEFT_OUT.has(n))) {
   const { n, request, response: recorded, note } = exchange
   const told = `${n} ${request.method} ${request.path} ${request.body ?? ''}`.trim()
-  test(`HTTP answers as recorded: ${told}${note === undefined ? '' : ` (${note})`}`, async () => {
+  test(`HTTP responses match the recording: ${told}${note === undefined ? '' : ` (${note})`}`, async () => {
     const reply = await httpRequest(ports.get(request.to) ?? 0, request.method, pathOf(request), {
       ...(request.body !== undefined && { body: request.body }),
       ...(request.headers && { headers: request.headers }),

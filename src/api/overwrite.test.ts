@@ -1,5 +1,5 @@
 /**
- * `?cas=` of access control and intentions: whoever writes over an old version gives nothing back that was taken away.
+ * `?cas=` for ACL objects and intentions: a write based on an old version cannot restore revoked permissions.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -15,7 +15,7 @@ const ONE = { ServiceIdentities: [{ ServiceName: 'web' }] }
 
 const JWT = { Type: 'jwt', Config: { BoundAudiences: ['a'], JWKSURL: 'http://127.0.0.1:1' } }
 
-/** What is made at `path`, read and written at `one`, and how somebody takes a part of it away. */
+/** A kind of object: created at `path`, read and written at `one`, and narrowed by `less`. */
 interface Kind {
   readonly what: string
   readonly path: string
@@ -89,7 +89,7 @@ after(() => federation.close())
 
 for (const from of ['dc1', 'dc2'] as const) {
   for (const { what, path, one, before: first, less } of KINDS) {
-    test(`?cas= asked in ${from} writes over the version that was read, and over no later one: ${what}`, async (context) => {
+    test(`?cas= sent to ${from} overwrites only the version that was read: ${what}`, async (context) => {
       const server = await serveApi(federation[from].endpoints)
       context.after(() => server.close())
       const call = async (method: string, at: string, body?: object) => {
@@ -117,7 +117,11 @@ for (const from of ['dc1', 'dc2'] as const) {
         call('PUT', `${at}cas=${left.ModifyIndex}`, { ...first, ...less, Description: `writer ${writer}` }),
       )
       const statuses = (await Promise.all(writes)).map(({ status }) => status)
-      assert.deepEqual(statuses.toSorted(), [200, ...Array(WRITERS - 1).fill(409)], 'one of those who write at once')
+      assert.deepEqual(
+        statuses.toSorted(),
+        [200, ...Array(WRITERS - 1).fill(409)],
+        'exactly one concurrent writer wins',
+      )
       await call('DELETE', at)
     })
   }
@@ -126,7 +130,7 @@ for (const from of ['dc1', 'dc2'] as const) {
 const READER = 'bbbbbbbb-0000-4000-8000-00000000000b'
 
 for (const from of ['dc1', 'dc2'] as const) {
-  test(`?cas=0 asked in ${from} makes what is not there and writes over nothing; who may only read writes nothing`, async (context) => {
+  test(`?cas=0 sent to ${from} only creates, and a read-only token cannot write`, async (context) => {
     const server = await serveApi(federation[from].endpoints)
     context.after(() => server.close())
     const call = async (method: string, at: string, body?: object, token = MANAGEMENT) => {

@@ -1,4 +1,7 @@
-/** Registrations that Consul refuses: refused when they are new, taken when the service is like that already. */
+/**
+ * Registrations that Consul rejects are rejected when new, but accepted if the registered service already has the same
+ * problem.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { AgentServiceDefinition } from '#codec'
@@ -11,7 +14,7 @@ const proxy = (...upstreams: object[]) => ({
   Proxy: { DestinationServiceName: 'x', Upstreams: upstreams.map((each) => ({ DestinationName: 'a', ...each })) },
 })
 
-test('rejectNewProblems() refuses what would not work, but not what is registered already', () => {
+test('rejectNewProblems() rejects a broken definition unless the problem is already registered', () => {
   const cases: [body: object, message: RegExp][] = [
     [{ Weights: { Passing: 70_000, Warning: 1 } }, /between 0 and 65535$/],
     [{ TaggedAddresses: { lan_ipv4: { Address: 'x.example', Port: 1 } } }, /"lan_ipv4" must be a valid ipv4 address$/],
@@ -28,7 +31,7 @@ test('rejectNewProblems() refuses what would not work, but not what is registere
   }
 })
 
-test('rejectNewProblems() takes what works', () => {
+test('rejectNewProblems() accepts valid definitions', () => {
   for (const body of [
     {},
     { Weights: { Passing: 65_535, Warning: 1 } },

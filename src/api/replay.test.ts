@@ -1,9 +1,9 @@
 /**
- * Recorded HTTP exchanges replayed, in their order, against a listening server with real state behind it: the same
- * status, the same bytes, the same headers.
+ * Replays recorded HTTP exchanges in order against a listening server with real state, and compares status, body and
+ * headers.
  *
- * Indexes differ (ours count other commits): requests are sent with ours for the recorded ones, learnt from answers,
- * and both are blanked before bodies are compared. Sessions get other IDs, which are learnt in the same way.
+ * Indexes differ because Hanse counts different commits. Recorded indexes are mapped to ours from the responses and
+ * substituted in requests, and both are blanked before bodies are compared. Session IDs are mapped the same way.
  */
 
 import assert from 'node:assert/strict'
@@ -44,7 +44,7 @@ const AREAS = new Set([
   'more',
 ])
 
-/** Left out, and why. */
+/** Skipped exchanges, with the reason. */
 const LEFT_OUT: ReadonlyMap<number, string> = new Map([
   [35, 'distances that a real pool measured'],
   [94, 'a change comes from another client a second later: shown by watches.test.ts'],
@@ -52,17 +52,19 @@ const LEFT_OUT: ReadonlyMap<number, string> = new Map([
   ...[685, 686, 687].map((n): [number, string] => [n, 'coordinates that a real pool measured']),
   ...[728, 776, 777].map((n): [number, string] => [n, 'the agent itself, or config entries']),
   ...[754, 755, 756, 757].map((n): [number, string] => [n, 'the user interface is not served yet']),
-  [194, 'what an anonymous caller may do in a transaction: shown by txn.test.ts'],
-  [173, 'what an anonymous caller is shown of sessions: shown by session.test.ts'],
+  [194, 'anonymous permissions in a transaction: shown by txn.test.ts'],
+  [173, 'anonymous access to sessions: shown by session.test.ts'],
   [773, 'a catalog that later parts of the recording filled'],
   [692, 'coordinates of a real pool'],
 ])
 
-/** Answered by what the agent and its pools registered at the time; the state here has no such past. */
+/**
+ * These responses depend on what the recorded agent and its gossip pools had registered, which this test's state lacks.
+ */
 const NEEDS_AGENT = new Set(['more'])
 const IN_MORE = new Set([778, 779, 782, 788, 789, 794, 795])
 
-/** What an anonymous caller was refused, or shown less of, under the recording's ACLs. */
+/** Whether the recording's ACLs denied or filtered this anonymous request. */
 function deniedByAcl({ request, response, note }: Exchange): boolean {
   const isAnonymous = request.headers?.['X-Consul-Token'] === undefined
   return isAnonymous && (response.status === 403 || /anonymous/.test(note ?? ''))
@@ -75,7 +77,7 @@ function isReplayed(exchange: Exchange): boolean {
   return !request.path.startsWith('/v1/agent')
 }
 
-/** Bodies that differ for a reason. */
+/** Bodies that are known to differ, with the reason. */
 const OTHER_BODY: ReadonlyMap<number, string> = new Map([
   [18, 'the other datacenter is another program'],
   [729, 'nodes of areas that are left out'],
@@ -83,8 +85,8 @@ const OTHER_BODY: ReadonlyMap<number, string> = new Map([
   [779, 'distances between datacenters: our router names its own first'],
   [794, 'keys of sessions'],
   [210, 'a check that changed in 94'],
-  [222, 'another one with this name: Consul tells of its log, which is not here'],
-  [691, "rounding of coordinates is the state's"],
+  [222, 'a name conflict: Consul mentions its Raft log, which Hanse does not have'],
+  [691, 'the state store rounds coordinates'],
 ])
 
 let federation: TwoDatacenters
@@ -170,7 +172,7 @@ async function registerClient(to: Datacenter): Promise<void> {
   )
 }
 
-/** What was done before an exchange by requests that are not in the recording. */
+/** Setup steps before an exchange, for requests that the recording does not contain. */
 const BEFORE: ReadonlyMap<number, () => Promise<unknown>> = new Map([
   [
     215,
@@ -183,7 +185,7 @@ const BEFORE: ReadonlyMap<number, () => Promise<unknown>> = new Map([
   ],
 ])
 
-/** Recorded index → ours. */
+/** Maps recorded indexes to ours. */
 const indexes = new Map<number, number>()
 const INDEX_FIELDS = /"(CreateIndex|ModifyIndex|LockIndex|Index)": ?(\d+)/g
 
@@ -198,7 +200,7 @@ function learn(recorded: string, ours: string): void {
 const blank = (body: string) =>
   body.replace(INDEX_FIELDS, '"$1":0').replace(/current modify index \d+/, 'current modify index 0')
 
-/** Recorded ID of a session → ours. */
+/** Maps recorded session IDs to ours. */
 const sessions = new Map<string, string>()
 const MADE = /^\{"ID":"([0-9a-f-]{36})"\}$/
 
@@ -207,7 +209,7 @@ function learnSession(recorded: string, ours: string): void {
   if (made !== undefined && mine !== undefined) sessions.set(made, mine)
 }
 
-/** Our body with the recorded IDs, and its sessions in their order. */
+/** Substitutes the recorded session IDs in our body, and sorts the sessions by them. */
 function withRecordedIds(ours: string): string {
   let text = ours
   for (const [recorded, mine] of sessions) text = text.replaceAll(mine, recorded)
@@ -246,7 +248,7 @@ const COMPARED_HEADERS = [
   'X-Content-Type-Options',
 ]
 
-/** Ours say that a leader is known where Consul's streaming cache does not know it, and never name that backend. */
+/** Hanse reports a known leader where Consul's streaming cache does not, and never reports the streaming backend. */
 const isStreaming = (recorded: Exchange['response']) => recorded.headers['X-Consul-Query-Backend'] === 'streaming'
 
 function compareHeaders({ response: recorded }: Exchange, ours: HttpReply): void {
@@ -256,12 +258,12 @@ function compareHeaders({ response: recorded }: Exchange, ours: HttpReply): void
   const known = isStreaming(recorded) ? 'true' : recorded.headers['X-Consul-Knownleader']
   assert.equal(ours.headers['x-consul-knownleader'], known, 'X-Consul-Knownleader')
   const index = recorded.headers['X-Consul-Index']
-  assert.equal(ours.headers['x-consul-index'] === undefined, index === undefined, 'X-Consul-Index is there or not')
+  assert.equal(ours.headers['x-consul-index'] === undefined, index === undefined, 'presence of X-Consul-Index')
   if (index !== undefined) indexes.set(Number(index), Number(ours.headers['x-consul-index']))
   assert.equal(
     ours.headers['x-consul-default-acl-policy'] === undefined,
     recorded.headers['X-Consul-Default-Acl-Policy'] === undefined,
-    'X-Consul-Default-Acl-Policy is there or not',
+    'presence of X-Consul-Default-Acl-Policy',
   )
 }
 
@@ -290,6 +292,6 @@ async function replay(exchange: Exchange): Promise<void> {
 
 for (const exchange of exchanges.filter(isReplayed)) {
   const { n, request, note } = exchange
-  test(`HTTP answers as recorded: ${n} ${request.method} ${request.path}${note === undefined ? '' : ` (${note})`}`, () =>
+  test(`HTTP responses match the recording: ${n} ${request.method} ${request.path}${note === undefined ? '' : ` (${note})`}`, () =>
     replay(exchange))
 }

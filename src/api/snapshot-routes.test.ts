@@ -1,4 +1,6 @@
-/** /v1/snapshot as recorded (exchanges 681 to 684 of http.json): headers, refusals, and a round trip of the body. */
+/**
+ * /v1/snapshot as recorded (exchanges 681 to 684 of http.json): headers, errors, and a round trip of the body.
+ */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
@@ -30,7 +32,7 @@ after(async () => {
 
 const get = (key: string): Promise<HttpReply> => httpRequest(ports.open, 'GET', `/v1/kv/${key}?raw`)
 
-test('GET has the recorded headers and PUT takes its body back', async () => {
+test('GET has the recorded headers, and PUT restores its body', async () => {
   await httpRequest(ports.open, 'PUT', '/v1/kv/k', { body: 'before' })
   const saved = await httpRequest(ports.open, 'GET', '/v1/snapshot')
   const { headers } = saved
@@ -51,17 +53,17 @@ test('GET has the recorded headers and PUT takes its body back', async () => {
   assert.equal(String((await get('k')).body), 'before')
 })
 
-test('a body that is no snapshot gets the recorded text', async () => {
+test('a body that is not a snapshot gets the recorded error', async () => {
   const { status, body } = await httpRequest(ports.open, 'PUT', '/v1/snapshot', { body: 'not an archive' })
   assert.deepEqual([status, String(body)], [500, 'failed to decompress snapshot: gzip: invalid header'])
 })
 
-test('a large body that is refused at its beginning is still answered', async () => {
+test('a large body that is rejected early still gets a response', async () => {
   const { status } = await httpRequest(ports.open, 'PUT', '/v1/snapshot', { body: Buffer.alloc(30_000_000, 'x') })
   assert.equal(status, 500)
 })
 
-test('nobody without a token gets or brings a snapshot', async () => {
+test('saving and restoring a snapshot are denied without a token', async () => {
   for (const [method, body] of [
     ['GET', undefined],
     ['PUT', 'x'],

@@ -1,5 +1,5 @@
 /**
- * The web interface's files over a socket: what is a page, what is a file, and that nothing is there when it is turned off.
+ * Serving of the web interface: pages, assets, and 404s when it is disabled.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -9,7 +9,7 @@ import type { HttpServer } from './http/server.ts'
 import { httpApi } from './http-api.ts'
 import { emptyAgent, httpRequest, type TwoDatacenters, twoDatacenters } from './testing/fixture.ts'
 
-/** What the script exports; scripts are plain JavaScript without types. */
+/** Exports of the build script, which is untyped JavaScript. */
 interface BuildScript {
   buildUi(): Promise<string[]>
 }
@@ -34,7 +34,7 @@ async function portWith(ui: boolean): Promise<number> {
   return (await server.listen({ host: '127.0.0.1', port: 0 })).port
 }
 
-test('every address below /ui/ gets the page, with the facts of its server, compressed for who takes it', async () => {
+test('every path under /ui/ gets the page with the server metadata, gzipped if the client accepts it', async () => {
   const port = await portWith(true)
   const plain = await httpRequest(port, 'GET', '/ui/dc1/services/web%2F1')
   assert.equal(plain.headers['content-type'], 'text/html; charset=utf-8')
@@ -53,7 +53,7 @@ test('every address below /ui/ gets the page, with the facts of its server, comp
   assert.match((await httpRequest(port, 'GET', '/robots.txt')).body.toString(), /^User-agent: \*\nDisallow: \/\n$/)
 })
 
-test('nothing is there when it is turned off', async () => {
+test('all UI paths return 404 when the UI is disabled', async () => {
   const port = await portWith(false)
   for (const path of ['/', '/ui', '/ui/', '/robots.txt'])
     assert.equal((await httpRequest(port, 'GET', path)).status, 404, path)

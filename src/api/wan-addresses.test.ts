@@ -1,5 +1,5 @@
 /**
- * `translate_wan_addrs`: what is elsewhere has its WAN address by HTTP and DNS, what is here has not.
+ * `translate_wan_addrs`: HTTP and DNS return WAN addresses for remote datacenters, but not for the local datacenter.
  */
 import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
@@ -51,7 +51,7 @@ after(async () => {
 const LAN = ['10.0.0.1', '10.0.0.2:80']
 const OVER_WAN = ['198.51.100.1', '198.51.100.2:8080']
 
-/** The address of the node and the place of the service "api", as each answer says them. */
+/** Extracts the node address and the address and port of the service "api" from each kind of response. */
 const ANSWERS: Readonly<Record<string, (json: never) => readonly string[]>> = {
   '/v1/catalog/service/api': ([one]: { Address: string; ServiceAddress: string; ServicePort: number }[]) => [
     one?.Address ?? '',
@@ -78,7 +78,7 @@ const placeOf = (node: Place | undefined, service: Place | undefined) => [
   `${service?.Address}:${service?.Port}`,
 ]
 
-test('HTTP shows nodes and services of another datacenter at their WAN addresses, and says that it does', async () => {
+test('HTTP returns WAN addresses for remote nodes and services, and sets X-Consul-Translate-Addresses', async () => {
   const shown = async (port: number, path: string, read: (json: never) => readonly string[]) => {
     const { body, headers } = await httpRequest(port, 'GET', path)
     assert.equal(headers['x-consul-translate-addresses'], port === ports.on ? 'true' : undefined)
@@ -93,7 +93,7 @@ test('HTTP shows nodes and services of another datacenter at their WAN addresses
   assert.deepEqual(await shown(ports.on, '/v1/catalog/nodes?dc=dc2', nodes as never), ['198.51.100.1'])
 })
 
-test('a query that fails over gives WAN addresses', async () => {
+test('a prepared query that fails over returns WAN addresses', async () => {
   await all.dc1.state.write((tx) => tx.deleteService('n', 'api'))
   const body = JSON.stringify({ Name: 'q', Service: { Service: 'api', Failover: { Datacenters: ['dc2'] } } })
   await httpRequest(ports.on, 'POST', '/v1/query', { body })
@@ -101,14 +101,14 @@ test('a query that fails over gives WAN addresses', async () => {
   assert.deepEqual(placeOf(Nodes[0].Node, Nodes[0].Service), OVER_WAN)
 })
 
-test('DNS answers with WAN addresses for another datacenter alone', async () => {
+test('DNS answers with WAN addresses only for remote datacenters', async () => {
   const resolve = async (name: string) => {
     const labels = name.split('.').flatMap((label) => [label.length, ...Buffer.from(label)])
     const socket = createSocket('udp4')
     socket.send(Buffer.from([0, 1, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, ...labels, 0, 0, 1, 0, 1]), ports.dns, '127.0.0.1')
     const [answer]: Buffer[] = await once(socket, 'message')
     socket.close()
-    // The answer begins behind the question: a pointer, type, class, TTL and length, then the address.
+    // The answer follows the question: a pointer, type, class, TTL and length, then the address.
     const at = 12 + labels.length + 5 + 12
     return [...(answer?.subarray(at, at + 4) ?? [])].join('.')
   }

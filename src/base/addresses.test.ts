@@ -7,7 +7,7 @@ import { test } from 'node:test'
 import { bytesToIp, ipToBytes, isLoopback } from './addresses.ts'
 import { seededRandom } from './random.ts'
 
-test('bytesToIp() shortens the longest run of zeros, and no digit of the group before it', () => {
+test('bytesToIp() compresses the longest run of zeros without dropping digits of the preceding group', () => {
   for (const text of [
     '2a00:1450::',
     '2a00:1450::5',
@@ -24,7 +24,7 @@ test('bytesToIp() shortens the longest run of zeros, and no digit of the group b
   }
 })
 
-test('bytesToIp() and ipToBytes() are each other’s reverse for random addresses with many zeros', () => {
+test('bytesToIp() and ipToBytes() round-trip random addresses with many zeros', () => {
   const random = seededRandom(1)
   for (let round = 0; round < 2000; round++) {
     const bytes = Buffer.from(Array.from({ length: 16 }, () => (random.int(3) === 0 ? random.int(256) : 0)))
@@ -34,7 +34,7 @@ test('bytesToIp() and ipToBytes() are each other’s reverse for random addresse
   }
 })
 
-test('isLoopback() knows what stays on this machine, and no name that only begins so', () => {
+test('isLoopback() recognizes loopback hosts, but not names that merely start like one', () => {
   for (const host of ['localhost', '127.0.0.1', '127.9.9.9', '::1']) assert.ok(isLoopback(host), host)
   for (const host of ['10.0.0.1', '::', '127.0.0.1.example.com', 'localhost.example.com', '']) {
     assert.ok(!isLoopback(host), host)

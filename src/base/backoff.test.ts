@@ -1,5 +1,5 @@
 /**
- * Pauses between attempts grow up to their limit.
+ * Exponential backoff between attempts, up to a limit.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -7,7 +7,7 @@ import { Backoff } from './backoff.ts'
 import { ManualClock } from './clock.ts'
 import { seededRandom } from './random.ts'
 
-test('Backoff doubles its pauses up to the limit, never beyond it, and begins anew after a success', () => {
+test('Backoff doubles its delay up to the limit, and resets after a success', () => {
   const backoff = new Backoff({ minMs: 100, maxMs: 1_000 }, { clock: new ManualClock(), random: seededRandom(1) })
   const fullMs = [100, 200, 400, 800, 1_000, 1_000]
   for (const ms of fullMs) {

@@ -1,5 +1,5 @@
 /**
- * Lists that are made of others, stretch by stretch, and how little is made anew.
+ * Chunk-wise memoization of derived lists: correctness, and how little is recomputed.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -12,9 +12,9 @@ interface Item {
 
 const items = (count: number): Item[] => Array.from({ length: count }, (_, value) => ({ value }))
 
-test('what is made of a list is what is made of its items, however the list changes', () => {
+test('the memoized list equals the per-item results, however the input list changes', () => {
   const random = seededRandom(1)
-  // Some items have nothing that is made of them, and some have two.
+  // Each item maps to zero, one or two results.
   const doubled = new ChunkedMemo((all: readonly Item[]) =>
     all.flatMap(({ value }) => Array.from({ length: value % 3 }, () => ({ value: value * 2 }))),
   )
@@ -37,7 +37,7 @@ test('what is made of a list is what is made of its items, however the list chan
   }
 })
 
-test('a change makes little anew, at whichever place, also of what is made again', () => {
+test('a change at any position recomputes only a few chunks, also in a chained memo', () => {
   let looked = 0
   const copied = new ChunkedMemo((all: readonly Item[]) => {
     looked += all.length

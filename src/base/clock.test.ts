@@ -1,11 +1,11 @@
 /**
- * The process clock: timers that are longer than the runtime's own.
+ * The process clock: timers longer than the runtime supports, and tasks that throw.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { reportFailedTasks, sleep, systemClock } from './clock.ts'
 
-test('timers of a year do not run at once', async () => {
+test('timers of a year do not fire immediately', async () => {
   const yearMs = 365 * 86_400_000
   const ran: string[] = []
   const timers = [
@@ -20,7 +20,7 @@ test('timers of a year do not run at once', async () => {
   assert.deepEqual(ran, [])
 })
 
-test('a task that throws is told of, and its timer goes on', async () => {
+test('a task that throws is reported, and its timer keeps running', async () => {
   const told: string[] = []
   reportFailedTasks((thrown) => told.push(String(thrown)))
   let runs = 0

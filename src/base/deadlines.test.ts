@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { Deadlines } from './deadlines.ts'
 import { seededRandom } from './random.ts'
 
-test('runDue() runs what is due, in order of time and then of scheduling, also what is added meanwhile', () => {
+test('runDue() runs due tasks by time, then by scheduling order, including tasks added meanwhile', () => {
   const deadlines = new Deadlines()
   const ran: string[] = []
   deadlines.schedule(20, () => ran.push('b'))

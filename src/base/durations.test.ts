@@ -1,5 +1,5 @@
 /**
- * Durations as Go writes them: exact at any length, both ways.
+ * Exact parsing and formatting of Go durations of any length.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -19,14 +19,14 @@ const CASES: readonly (readonly [text: string, ns: Nanoseconds])[] = [
   ['-2562047h47m16.854775807s', 1n - 2n ** 63n],
 ]
 
-test('parseNanoseconds() and formatDuration() keep every nanosecond, of more than 104 days too', () => {
+test('parseNanoseconds() and formatDuration() keep every nanosecond, even beyond 104 days', () => {
   for (const [text, ns] of CASES) {
     assert.equal(formatDuration(ns), text)
     assert.equal(parseNanoseconds(text), ns, text)
   }
 })
 
-test('parseNanoseconds() reads the ways in which people write one, and refuses what is none', () => {
+test('parseNanoseconds() accepts common notations and rejects invalid durations', () => {
   assert.equal(parseNanoseconds('1h30m'), 5_400_000_000_000)
   assert.equal(parseNanoseconds('+.5s'), 500_000_000)
   assert.equal(parseNanoseconds('0'), 0)

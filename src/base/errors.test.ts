@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { messageOf } from './errors.ts'
 
-test('messageOf() tells what each address of a name has said, where the runtime says nothing of all', () => {
+test('messageOf() joins the inner messages of an AggregateError that has no message', () => {
   const refused = ['127.0.0.1:1', '[::1]:1'].map((address) => new Error(`connect ECONNREFUSED ${address}`))
   assert.equal(messageOf(new AggregateError(refused)), 'connect ECONNREFUSED 127.0.0.1:1, connect ECONNREFUSED [::1]:1')
   assert.equal(messageOf(new AggregateError(refused, 'both')), 'both')

@@ -1,12 +1,15 @@
 /**
- * Uncaught failures, each in a thread of its own: which of them the thread outlives, and which end it.
+ * Uncaught errors, each in its own thread: which errors the thread survives, and which terminate it.
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { test } from 'node:test'
 import { Worker } from 'node:worker_threads'
 
-/** Runs code in a thread after outliveFailures(). @returns what was reported, and the error that ended the thread, if any */
+/**
+ * Runs code in a thread after outliveFailures().
+ * @returns the reported errors, and the error that terminated the thread, if any
+ */
 function told(code: string, holdsData: boolean): Promise<{ readonly told: readonly string[]; readonly end: string }> {
   const module = JSON.stringify(new URL('./failures.ts', import.meta.url).href)
   const text = `
@@ -31,8 +34,8 @@ function told(code: string, holdsData: boolean): Promise<{ readonly told: readon
   })
 }
 
-test('a thread outlives a connection that fails, or is given what it does not take, where nobody listens', async () => {
-  // What a connection to a name with two addresses fails with.
+test('a thread survives unhandled connection errors and invalid network arguments', async () => {
+  // The error of a connection to a name with two addresses.
   const refusedTwice = `
     const refused = Object.assign(new Error('refused'), { code: 'ECONNREFUSED', syscall: 'connect' })
     throw Object.assign(new AggregateError([refused, refused]), { code: refused.code })`
@@ -47,13 +50,13 @@ test('a thread outlives a connection that fails, or is given what it does not ta
   for (const [code, wanted] of cases) assert.deepEqual(await told(code, true), { told: [wanted], end: '' })
 })
 
-test('any other failure ends a thread that holds data, and none ends one that holds nothing', async () => {
+test('any other error terminates a thread that holds data, and no error terminates a stateless thread', async () => {
   const broken = "throw new TypeError('half changed')"
   assert.deepEqual(await told(broken, true), { told: [], end: 'half changed' })
   assert.deepEqual(await told(broken, false), { told: ['half changed'], end: '' })
 })
 
-test('a process that holds data ends by any other failure as without us: status 1, the error, and the event exit', async () => {
+test('a process that holds data crashes normally on any other error: status 1, the error on stderr, and the exit event', async () => {
   const module = JSON.stringify(new URL('./failures.ts', import.meta.url).href)
   const code = `
     import(${module}).then(({ outliveFailures }) => {

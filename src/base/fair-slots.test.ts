@@ -1,22 +1,24 @@
-/** Places are for everyone: whoever holds the most gives way. */
+/**
+ * Fair sharing of slots: the holder with the most slots loses one.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FairSlots } from './fair-slots.ts'
 import { seededRandom } from './random.ts'
 
-test('when all places are taken, the one who holds the most gives up the oldest of theirs', () => {
+test('when all slots are taken, the holder with the most loses its oldest', () => {
   const places = new FairSlots<string>(4)
   for (const item of ['g1', 'g2', 'g3']) assert.equal(places.take('greedy', item), undefined)
   assert.equal(places.take('modest', 'm1'), undefined)
   assert.equal(places.take('modest', 'm2'), 'g1')
   assert.equal(places.take('greedy', 'g4'), 'g2')
   assert.equal(places.taken, 4)
-  assert.equal(places.leave('greedy', 'g1'), false, 'it was given up')
+  assert.equal(places.leave('greedy', 'g1'), false, 'the slot was already evicted')
   assert.equal(places.leave('greedy', 'g3'), true)
   assert.equal(places.take('third', 't1'), undefined)
 })
 
-test('one who holds few keeps them, however many others ask for', () => {
+test('a holder with few slots keeps them, however many the others request', () => {
   const places = new FairSlots<number>(1000)
   const random = seededRandom(7)
   const modest = new Set([1, 2, 3])

@@ -1,11 +1,11 @@
 /**
- * When something is made again, and when not.
+ * Memoization by input identity: when a value is recomputed.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { IdentityMemo } from './identity-memo.ts'
 
-test('something is made once of the same values, and anew of others or of more', () => {
+test('a value is computed once for the same inputs, and again for different or additional inputs', () => {
   const made = new IdentityMemo<object>()
   const [a, b] = [{}, {}]
   const get = (...inputs: readonly object[]) => made.get(inputs, () => ({}))
@@ -16,7 +16,7 @@ test('something is made once of the same values, and anew of others or of more',
   assert.equal(get(a, b), first)
 })
 
-test('what throws is tried again', () => {
+test('a computation that throws is retried', () => {
   const made = new IdentityMemo<number>()
   const input = {}
   const fail = () => {

@@ -1,4 +1,6 @@
-/** When the garbage of a resting process is collected, and that it really goes. */
+/**
+ * When an idle process runs garbage collection, and that memory is actually freed.
+ */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
@@ -7,7 +9,7 @@ import { collectWhenIdle, GARBAGE_BYTES, IDLE_CHECK_MS, MAX_HEAP_BYTES, ownHeap 
 
 const LIVE_BYTES = 10 * GARBAGE_BYTES
 
-test('collectWhenIdle() collects only a small heap that has grown, and only at rest', () => {
+test('collectWhenIdle() collects only a small heap that has grown, and only when idle', () => {
   const clock = new ManualClock()
   const now = { bytes: LIVE_BYTES, share: 0, collected: false }
   const collect = () => Object.assign(now, { bytes: Math.min(now.bytes, LIVE_BYTES), collected: true })
@@ -17,20 +19,20 @@ test('collectWhenIdle() collects only a small heap that has grown, and only at r
     clock.advance(IDLE_CHECK_MS)
     return now.collected
   }
-  assert.equal(collects(LIVE_BYTES + 1), true, 'what the start has left')
+  assert.equal(collects(LIVE_BYTES + 1), true, 'garbage from startup')
   assert.equal(collects(LIVE_BYTES + GARBAGE_BYTES - 1), false)
   assert.equal(collects(LIVE_BYTES + GARBAGE_BYTES, 0.5), false)
   assert.equal(collects(LIVE_BYTES + GARBAGE_BYTES), true)
   assert.equal(collects(MAX_HEAP_BYTES + 1), false)
   assert.equal(collects(LIVE_BYTES / 2), false)
-  assert.equal(collects(LIVE_BYTES / 2 + GARBAGE_BYTES), true, 'growth counts from where the heap has shrunk to')
+  assert.equal(collects(LIVE_BYTES / 2 + GARBAGE_BYTES), true, 'growth is measured from the shrunken heap size')
   timer.cancel()
   assert.equal(collects(MAX_HEAP_BYTES), false)
 })
 
 test('ownHeap() collects where Node allows it, and is undefined elsewhere', () => {
   assert.equal(ownHeap(), undefined)
-  const program = `const heap = require(${JSON.stringify(`${import.meta.dirname}/resting-heap.ts`)}).ownHeap()
+  const program = `const heap = require(${JSON.stringify(`${import.meta.dirname}/idle-gc.ts`)}).ownHeap()
     let kept = Array.from({ length: 1e6 }, (_, at) => ({ at }))
     const before = heap.usedBytes()
     kept = undefined

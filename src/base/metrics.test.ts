@@ -1,11 +1,11 @@
 /**
- * What the registry of metrics keeps of times, and what it does when it is full.
+ * The metrics registry: retention of timing samples, and behavior when it is full.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MAX_SERIES, Metrics } from './metrics.ts'
 
-test('quantile() is of the values that were added last', () => {
+test('quantile() covers the most recent values', () => {
   const metrics = new Metrics()
   const series = metrics.samplesOf('t')
   assert.ok(series !== undefined)
@@ -16,7 +16,7 @@ test('quantile() is of the values that were added last', () => {
   assert.deepEqual([series.quantile(0.5), series.quantile(1), series.max, series.count], [7, 7, 100, 300])
 })
 
-test('after() gives the values that are new, as far as they are kept', () => {
+test('after() returns the new values that are still retained', () => {
   const series = new Metrics().samplesOf('t')
   assert.ok(series !== undefined)
   for (let ms = 0; ms < 300; ms++) series.add(ms)
@@ -25,7 +25,7 @@ test('after() gives the values that are new, as far as they are kept', () => {
   assert.deepEqual([kept.length, kept[0], kept.at(-1)], [128, 172, 299])
 })
 
-test('a full registry takes no further series, and goes on with those that it has', () => {
+test('a full registry drops new series and keeps updating existing series', () => {
   const metrics = new Metrics()
   metrics.sample('known', 1)
   for (let at = 1; at < MAX_SERIES; at++) metrics.gauge('g', 1, { at: String(at) })

@@ -1,16 +1,18 @@
-/** Networks and who is in them. */
+/**
+ * CIDR parsing and matching of addresses against networks.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isNetwork, networksOf } from './networks.ts'
 
-test('isNetwork() takes an address with the length of its prefix, and nothing else', () => {
+test('isNetwork() accepts only an address with a prefix length', () => {
   for (const text of ['10.0.0.0/8', '0.0.0.0/0', 'fd00::/8', '::/0', '1.2.3.4/32']) assert.ok(isNetwork(text), text)
   for (const text of ['', '10.0.0.0', '10.0.0.0/33', 'fd00::/129', '10.0.0/8', 'a/8', '10.0.0.0/8/8', '10.0.0.0/-1']) {
     assert.ok(!isNetwork(text), text)
   }
 })
 
-test('networksOf() finds addresses of both families, also IPv4 as IPv6 shows it', () => {
+test('networksOf() matches addresses of both families, including IPv4-mapped IPv6', () => {
   assert.equal(networksOf([]), undefined)
   const has = networksOf(['10.0.0.0/8', 'fd00::/8', '192.0.2.7'])
   for (const address of ['10.1.2.3', '::ffff:10.1.2.3', 'fd12::1', '192.0.2.7'])

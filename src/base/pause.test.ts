@@ -1,10 +1,12 @@
-/** What ends a pause: its time, `end()`, or the signal. */
+/**
+ * A pause finishes on its timeout, on `end()`, or on the abort signal.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from './clock.ts'
 import { Pause } from './pause.ts'
 
-test('Pause ends in time, when it is told to, and with the signal', async () => {
+test('Pause finishes on timeout, on end() and on abort', async () => {
   const clock = new ManualClock()
   const pause = new Pause(clock)
   const stop = new AbortController()
@@ -14,7 +16,7 @@ test('Pause ends in time, when it is told to, and with the signal', async () => 
   const early = pause.wait(100, stop.signal)
   pause.end()
   await early
-  // `end()` ends one pause only: the next lasts its whole time.
+  // `end()` affects only one pause: the next pause lasts its full time.
   let over = false
   const last = pause.wait(100, stop.signal).then(() => {
     over = true

@@ -1,9 +1,11 @@
-/** Memory that many fill: the one that fills the most lets go. */
+/**
+ * A shared memory budget that evicts its largest holder.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { SharedBytes } from './shared-bytes.ts'
 
-test('when all is full, whoever holds the most has to let go, be it the one that asks', () => {
+test('when the budget is full, the largest holder is evicted, even if it is the requester', () => {
   const shared = new SharedBytes<string>(100)
   assert.equal(shared.hold('small', 10), undefined)
   assert.equal(shared.hold('large', 60), undefined)

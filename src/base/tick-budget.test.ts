@@ -1,10 +1,12 @@
-/** Who asks for much waits for it, and nobody else does. */
+/**
+ * The per-tick budget delays a client with many tasks, but not other clients.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import { TickBudget } from './tick-budget.ts'
 
-test('tasks beyond those of one turn wait, and each asker has its turn', async () => {
+test('tasks beyond the budget of one tick wait, and clients are served round-robin', async () => {
   const turns = new TickBudget(4)
   const done: string[] = []
   const ask = (client: string) => {
@@ -21,5 +23,5 @@ test('tasks beyond those of one turn wait, and each asker has its turn', async (
   await turn()
   await turn()
   ask('modest')
-  assert.equal(done.length, 102, 'at once, when nobody waits')
+  assert.equal(done.length, 102, 'runs immediately when the queue is empty')
 })

@@ -16,7 +16,7 @@ test('of an endless stream of requests that are each sent twice, very few are ad
   assert.ok(admitted < 1_000, `${admitted} admitted`)
 })
 
-test('a working set as large as the cache is admitted completely when it is read in turn', () => {
+test('a working set as large as the cache is admitted completely when it is read round-robin', () => {
   const filter = new RepeatFilter()
   const round = () => Array.from({ length: MAX_CACHED_REQUESTS }, (_, n) => filter.admits(`GET /v1/kv/${n}`))
   for (let times = 1; times < ADMIT_AT; times++) round()

@@ -1,5 +1,5 @@
 /**
- * Shared response bodies are bounded, their memory is reused, and never while a reader is sending from it.
+ * Shared response bodies are bounded, and their memory is reused, but never while a worker thread is sending from it.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -29,7 +29,7 @@ test('each version of a changing response reuses the memory of the previous one'
   assert.equal(bodies.touchedBytes, 10_000)
 })
 
-test('a body stays intact while its loan is valid or pinned, and all memory is free in the end', () => {
+test('a body stays intact while its entry is valid or pinned, and all memory is freed in the end', () => {
   const { generations, pins, loans, lend } = lender(20_000)
   const random = seededRandom(1)
   let live: NonNullable<ReturnType<typeof lend>>[] = []
@@ -53,7 +53,7 @@ test('a body stays intact while its loan is valid or pinned, and all memory is f
   assert.equal(lend(Buffer.alloc(20_000))?.offset, 0)
 })
 
-test('at the limit of bytes or slots the oldest loan is evicted', () => {
+test('at the limit of bytes or slots the oldest entry is evicted', () => {
   for (const [bodyBytes, fitting] of [
     [400, 2],
     [0, MAX_SHARED_ENTRIES],

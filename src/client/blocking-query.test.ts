@@ -1,5 +1,5 @@
 /**
- * Blocking queries against a real HTTP server: what is asked, and which answers are new.
+ * Blocking queries against a real HTTP server: the requests that are sent, and which responses count as new.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -9,7 +9,7 @@ import { BlockingServer } from './testing/blocking-fixture.ts'
 
 const index = (value: string) => ({ 'X-Consul-Index': value })
 
-/** The texts of the answers, each when it is asked for. */
+/** Returns a function that yields the next response as text. */
 function answersOf(server: BlockingServer, question: BlockingQuery, signal = new AbortController().signal) {
   const ask: SendQuery = (path, query) => server.client.getAllowingNotFound(path, { query, signal })
   const answers = blockingResponses(question, { ask, clock: systemClock, signal })
@@ -19,7 +19,7 @@ function answersOf(server: BlockingServer, question: BlockingQuery, signal = new
   }
 }
 
-test('blockingResponses() gives what is there, then each answer with another index, also with a lower one', async () => {
+test('blockingResponses() yields the current response, then each response with a different index, even a lower one', async () => {
   const server = await BlockingServer.start()
   server.set('one', index('7'))
   const next = answersOf(server, { path: '/v1/x', query: { passing: true }, wait: '10s' })
@@ -29,11 +29,11 @@ test('blockingResponses() gives what is there, then each answer with another ind
   await server.waitForRequests(2)
   server.timeOut()
   await server.waitForRequests(3)
-  // Timers of Node may be a millisecond early.
-  assert.ok(performance.now() - startedMs >= 999, 'an agent that does not wait is asked once a second')
+  // Node.js timers may fire a millisecond early.
+  assert.ok(performance.now() - startedMs >= 999, 'an agent that does not block is polled once a second')
   server.set('two', index('9'))
   assert.equal(await second, '9 two')
-  // A server that was restored, or another one.
+  // Simulate a restored or different server.
   server.set('three', index('3'))
   assert.equal(await next(), '3 three')
   const last = next()
@@ -45,7 +45,7 @@ test('blockingResponses() gives what is there, then each answer with another ind
   await server.close()
 })
 
-test('blockingResponses() keeps all digits of an index, and waits where nothing was ever written', async () => {
+test('blockingResponses() keeps all digits of an index, and blocks on index 1 when the server reports 0', async () => {
   const server = await BlockingServer.start()
   server.set('none', index('0'))
   const next = answersOf(server, { path: '/v1/event/list' })
@@ -61,7 +61,7 @@ test('blockingResponses() keeps all digits of an index, and waits where nothing 
   await server.close()
 })
 
-test('blockingResponses() tells answers apart by their hash where it is asked to', async () => {
+test('blockingResponses() distinguishes responses by content hash when configured to', async () => {
   const server = await BlockingServer.start()
   server.set('one', { 'X-Consul-ContentHash': 'a1' })
   const next = answersOf(server, { path: '/v1/agent/service/web', by: 'hash' })
@@ -74,7 +74,7 @@ test('blockingResponses() tells answers apart by their hash where it is asked to
   await server.close()
 })
 
-test('blockingResponses() refuses an answer without an index, and ends with the signal of who asks', async () => {
+test('blockingResponses() rejects a response without an index, and stops when its signal aborts', async () => {
   const server = await BlockingServer.start()
   server.set('<html>', {})
   await assert.rejects(answersOf(server, { path: '/v1/x' })(), (error) => codeOf(error) === 'API_NO_INDEX')

@@ -48,7 +48,7 @@ test('get() sends the datacenter, flags and lists as query parameters and the to
   assert.deepEqual(seen, ['/v1/x?dc=dc2&passing&tag=a%20b&tag=c', 'secret-token'])
 })
 
-test('requests go below the path of the address, by HTTP unless it says https, with a password for a proxy', async () => {
+test('requests use the path prefix of the address, HTTP unless it specifies https, and basic auth for a proxy', async () => {
   const seen: unknown[] = []
   await withServer(
     ({ url, headers }, response) => {
@@ -71,7 +71,7 @@ test('requests go below the path of the address, by HTTP unless it says https, w
   assert.deepEqual(seen, ['/consul/v1/x?ns=n', `Basic ${Buffer.from('me:secret').toString('base64')}`])
 })
 
-test('expect() reports another status with the text of the answer', async () => {
+test('expect() reports an unexpected status with the response body', async () => {
   await withServer(
     (_request, response) => {
       response.statusCode = 500
@@ -85,7 +85,7 @@ test('expect() reports another status with the text of the answer', async () => 
   )
 })
 
-test('request() says what could not be reached, and that an answer is no JSON', async () => {
+test('request() reports an unreachable address and a response that is not JSON', async () => {
   const closed = new HttpClient({ address: 'http://127.0.0.1:9' })
   await assert.rejects(closed.request('GET', '/v1/x'), (error) => codeOf(error) === 'API_UNREACHABLE')
   closed.close()
@@ -96,7 +96,7 @@ test('request() says what could not be reached, and that an answer is no JSON', 
   assert.throws(() => new HttpClient({ address: 'ftp://x' }), { message: /HTTP address "ftp:\/\/x"/ })
 })
 
-test('get() reads what another version answers, and names the field of an answer that it cannot read', async () => {
+test('get() tolerates responses from other versions, and names a field that it cannot decode', async () => {
   const answers: Readonly<Record<string, string>> = {
     '/v1/agent/self': '{"Config": {"Datacenter": "dc1", "Newer": [1]}, "DebugConfig": {}, "Stats": null}',
     '/v1/agent/members': 'null',
@@ -113,14 +113,14 @@ test('get() reads what another version answers, and names the field of an answer
       const [entry] = await client.get({ path: '/v1/kv/a', kind: listOf(DirEntry) })
       assert.equal(entry?.Flags, 2n ** 64n - 1n)
       const refused = (text: string) => (error: unknown) =>
-        codeOf(error) === 'API_ANSWER_SHAPE' && messageOf(error).endsWith(`: unexpected answer: ${text}`)
+        codeOf(error) === 'API_ANSWER_SHAPE' && messageOf(error).endsWith(`: unexpected response: ${text}`)
       await assert.rejects(client.get(SERVICES), refused('it is array, not object'))
       await assert.rejects(client.get(KEYRING), refused('[0].WAN is string, not bool'))
     },
   )
 })
 
-test('find() tells a thing that is missing from a path that is missing', async () => {
+test('find() distinguishes a missing object from an unknown path', async () => {
   await withServer(
     (request, response) => response.writeHead(404).end(request.url?.startsWith('/v1/kv/') ? '' : 'Invalid URL path'),
     async (client) => {
@@ -131,7 +131,7 @@ test('find() tells a thing that is missing from a path that is missing', async (
   )
 })
 
-test('request() ends with its signal and at its time limit', async () => {
+test('request() aborts on its signal and on its timeout', async () => {
   await withServer(
     () => {},
     async (client) => {
@@ -148,7 +148,7 @@ test('request() ends with its signal and at its time limit', async () => {
   )
 })
 
-test('request() gives a question that waits for another hash the time that it asks for', async (t) => {
+test('request() extends its timeout by the wait time of a hash-based blocking query', async (t) => {
   t.mock.timers.enable({ apis: ['setTimeout'] })
   const asked = Promise.withResolvers<http.ServerResponse>()
   await withServer(
@@ -164,7 +164,7 @@ test('request() gives a question that waits for another hash the time that it as
   )
 })
 
-test('stream() yields what arrives until its signal ends it', async () => {
+test('stream() yields chunks until its signal aborts', async () => {
   await withServer(
     (_request, response) => response.write('line 1\n'),
     async (client) => {
@@ -179,8 +179,8 @@ test('stream() yields what arrives until its signal ends it', async () => {
   )
 })
 
-test('request() gives up an address that answers nothing long before the time for an answer is over', async () => {
-  // A process that stands still with more callers than its queue holds: the kernel answers no further one.
+test('request() times out connecting long before the response timeout', async () => {
+  // A stopped process with a full accept backlog: the kernel ignores further connection attempts.
   const program =
     "require('net').createServer().listen({ port: 0, host: '127.0.0.1', backlog: 1 }, function () { console.log(this.address().port) })"
   const silent = spawn(process.execPath, ['-e', program], { stdio: ['ignore', 'pipe', 'inherit'] })
@@ -190,7 +190,7 @@ test('request() gives up an address that answers nothing long before the time fo
   const waiting = Array.from({ length: 8 }, () => connect(port, '127.0.0.1').on('error', () => undefined))
   const client = new HttpClient({ address: `127.0.0.1:${port}` })
   try {
-    await assert.rejects(client.request('GET', '/v1/status/leader'), /no connection in 5000 ms/)
+    await assert.rejects(client.request('GET', '/v1/status/leader'), /connection timed out after 5000 ms/)
   } finally {
     client.close()
     for (const socket of waiting) socket.destroy()

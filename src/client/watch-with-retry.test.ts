@@ -1,5 +1,5 @@
 /**
- * Following a real HTTP server while it fails, and while what takes its answers fails.
+ * Watching a real HTTP server while the server or the response handler fails.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -9,7 +9,7 @@ import { BlockingServer } from './testing/blocking-fixture.ts'
 
 const index = (value: number) => ({ 'X-Consul-Index': String(value) })
 
-/** Follows, and keeps what was told. `take` may throw. */
+/** Starts a watch and records its callbacks. `take` may throw. */
 async function following(take: (text: string) => unknown = () => undefined) {
   const server = await BlockingServer.start()
   const stop = new AbortController()
@@ -49,7 +49,7 @@ async function following(take: (text: string) => unknown = () => undefined) {
   return { server, told, says, end }
 }
 
-test('watchWithRetry() tells a failure and its end once, and hands over at once what is there then', async () => {
+test('watchWithRetry() reports a failure and the recovery once each, and delivers the current value on recovery', async () => {
   const { server, told, says, end } = await following()
   server.set('one', index(7))
   await says(/one/)
@@ -65,7 +65,7 @@ test('watchWithRetry() tells a failure and its end once, and hands over at once 
   await end()
 })
 
-test('watchWithRetry() hands over again what could not be taken, and ends while nobody answers', async () => {
+test('watchWithRetry() redelivers a value whose handler failed, and can be stopped while the server is down', async () => {
   let tries = 0
   const { server, told, says, end } = await following(() => {
     if (++tries <= 3) throw new Error('the port is taken')

@@ -1,4 +1,6 @@
-/** Texts as editors and shells of Windows save them, and bytes that are no text. */
+/**
+ * Decoding of text files as Windows editors and shells save them, and of bytes that are not text.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '#base'
@@ -6,13 +8,13 @@ import { textOf } from './file-text.ts'
 
 const TEXT = 'key_prefix "büro/€/😀" {\n  policy = "read"\n}\n'
 
-/** UTF-16 with its mark. */
+/** Encodes UTF-16 with a byte order mark. */
 function utf16(text: string, order: 'little' | 'big'): Buffer {
   const bytes = Buffer.from(`\uFEFF${text}`, 'utf16le')
   return order === 'little' ? bytes : bytes.swap16()
 }
 
-test('textOf() reads UTF-8 with and without a mark, and UTF-16 in both orders', () => {
+test('textOf() reads UTF-8 with and without a BOM, and UTF-16 in both byte orders', () => {
   assert.equal(textOf(Buffer.from(TEXT), 'f'), TEXT)
   assert.equal(textOf(Buffer.from(`\uFEFF${TEXT}`), 'f'), TEXT)
   assert.equal(textOf(utf16(TEXT, 'little'), 'f'), TEXT)
@@ -20,7 +22,7 @@ test('textOf() reads UTF-8 with and without a mark, and UTF-16 in both orders', 
   assert.equal(textOf(Buffer.alloc(0), 'f'), '')
 })
 
-test('textOf() refuses other encodings, and names the file and the line', () => {
+test('textOf() rejects other encodings, and names the file and the line', () => {
   const refused = (bytes: Buffer, line: number) =>
     assert.throws(() => textOf(bytes, 'p.hcl'), {
       code: 'TEXT_ENCODING',
@@ -28,14 +30,14 @@ test('textOf() refuses other encodings, and names the file and the line', () => 
     })
   refused(Buffer.from('# ok\nkey "b\u00fcro" {}\n', 'latin1'), 2)
   refused(Buffer.from('key "b\u00fcro"', 'latin1'), 1)
-  // UTF-16 whose mark is missing.
+  // UTF-16 without a BOM.
   refused(Buffer.from('{"a": 1}', 'utf16le'), 1)
   // Half a character at the end.
   refused(utf16('{}', 'little').subarray(0, -1), 1)
   refused(Buffer.from('one\ntwo\n\xe2\x82', 'latin1'), 3)
 })
 
-test('textOf() never changes what it takes', () => {
+test('textOf() decodes accepted input losslessly', () => {
   const random = seededRandom(11)
   for (let round = 0; round < 2_000; round++) {
     const bytes = Buffer.from(Array.from({ length: 1 + random.int(12) }, () => random.int(256)))

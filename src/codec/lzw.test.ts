@@ -1,5 +1,5 @@
 /**
- * LZW against the streams that the real implementation wrote, and against damaged ones.
+ * LZW against recorded streams from the real implementation, and against corrupted streams.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -32,19 +32,19 @@ test('decompressLzw() reads what compressLzw() wrote, for text, noise and runs o
   }
 })
 
-test('decompressLzw() refuses more than the limit', () => {
+test('decompressLzw() rejects output beyond the limit', () => {
   const bomb = compressLzw(Buffer.alloc(1 << 20))
   assert.equal(decompressLzw(bomb, (1 << 20) - 1), undefined)
   assert.equal(decompressLzw(bomb, 1 << 20)?.length, 1 << 20)
 })
 
-test('decompressLzw() refuses a stream without its end', () => {
+test('decompressLzw() rejects a truncated stream', () => {
   const whole = compressLzw(Buffer.from('abcabcabc'))
   assert.equal(decompressLzw(whole.subarray(0, whole.length - 2), 100), undefined)
   assert.equal(decompressLzw(Buffer.alloc(0), 100), undefined)
 })
 
-test('decompressLzw() answers bytes or undefined for anything', () => {
+test('decompressLzw() returns bytes or undefined for any input', () => {
   const random = seededRandom(11)
   const samples = vectors.filter((vector) => vector.lzw_hex.length < 4000).map((v) => Buffer.from(v.lzw_hex, 'hex'))
   for (let round = 0; round < 4000; round++) {

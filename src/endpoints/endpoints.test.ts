@@ -1,5 +1,6 @@
 /**
- * The one way in: routing, hops, waiting, cancelling, and what comes from the wire, between two datacenters.
+ * The entry point for all operations, across two datacenters: routing, forwarding, blocking queries, cancellation and
+ * incoming RPCs.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -56,7 +57,7 @@ function put(where: Datacenter, key: string, value: string, Datacenter = ''): Pr
   return where.endpoints.call(kvs.apply, kvs.apply.args.of({ Op: 'set', Datacenter, DirEnt }))
 }
 
-test('allOperations has every operation that a family exports once, by its wire name', () => {
+test('allOperations lists every exported operation exactly once, by its wire name', () => {
   const names = allOperations.map(({ name }) => name)
   const listed: ReadonlySet<unknown> = new Set(allOperations)
   const missing = Object.entries(families)
@@ -71,7 +72,7 @@ test('allOperations has every operation that a family exports once, by its wire 
   assert.ok(names.length >= 80)
 })
 
-test('handle() takes the waits and indexes of 64 bits that Consul sends with every look-up by DNS', async () => {
+test('handle() accepts the 64-bit durations and indexes that Consul sends with every DNS lookup', async () => {
   await register(dc1, 'old')
   const asked = new MsgpackWriter()
   writeValue(asked, {
@@ -86,7 +87,7 @@ test('handle() takes the waits and indexes of 64 bits that Consul sends with eve
   assert.equal(decode(health.serviceNodes.reply, reply).Nodes?.length, 1)
 })
 
-test('call() goes to the datacenter that Datacenter names, and to this one when it is empty or its own', async () => {
+test('call() is routed to the given Datacenter, and runs locally if that is empty or the local datacenter', async () => {
   await register(dc1, 'web', 'dc2')
   assert.equal((await instances(dc1, 'web')).Nodes?.length, 0)
   assert.equal((await instances(dc1, 'web', { Datacenter: 'dc1' })).Nodes?.length, 0)
@@ -95,12 +96,12 @@ test('call() goes to the datacenter that Datacenter names, and to this one when 
   assert.deepEqual(there, await instances(dc2, 'web'))
 })
 
-test('call() to a datacenter that nobody knows says what clients match on', async () => {
+test('call() to an unknown datacenter fails with the message that clients match on', async () => {
   await assert.rejects(instances(dc1, 'web', { Datacenter: 'dc9' }), { message: 'No path to datacenter' })
   await assert.rejects(register(dc1, 'web', 'dc9'), { code: 'NO_PATH_TO_DATACENTER' })
 })
 
-test('an error of another datacenter gets the prefix of its hop and keeps its text', async () => {
+test('an error from another datacenter keeps its text and gets a prefix for the hop', async () => {
   await assert.rejects(instances(dc1, '', { Datacenter: 'dc2' }), {
     code: 'REMOTE_ERROR',
     message: 'rpc error making call: Must provide service name',
@@ -111,7 +112,7 @@ test('an error of another datacenter gets the prefix of its hop and keeps its te
   })
 })
 
-test('the time limit of a call to another datacenter covers the wait that it asks for', async () => {
+test('the timeout of a forwarded call covers the wait time of its blocking query', async () => {
   const limits: number[] = []
   for (const asked of [
     {},
@@ -125,7 +126,7 @@ test('the time limit of a call to another datacenter covers the wait that it ask
   assert.deepEqual(limits, [60_000, 24_000, 325_750, 644_500])
 })
 
-test('operations of the primary run there, whatever datacenter they name', async () => {
+test('primary-only operations run in the primary, whichever datacenter they name', async () => {
   const State = { Datacenter: 'dc2', MeshGateways: null, UpdatedAt: '2024-05-06T07:08:09Z' }
   const shape = federationState.apply.args
   const full = decode(shape, encode(shape, shape.of({ Op: 'upsert', Datacenter: 'dc2', State: stateOf(State) })))
@@ -151,7 +152,7 @@ function stateOf(given: object) {
   return { ...empty, ...given }
 }
 
-test('FederationState.Get asks TargetDatacenter for the state of Datacenter', async () => {
+test('FederationState.Get queries TargetDatacenter for the state of Datacenter', async () => {
   const shape = federationState.get.args
   const here = await dc2.endpoints.call(federationState.get, shape.of({ Datacenter: 'dc2' }))
   assert.equal(here.State, null)
@@ -161,7 +162,7 @@ test('FederationState.Get asks TargetDatacenter for the state of Datacenter', as
   assert.equal((await dc2.endpoints.call(federationState.get, other)).State, null)
 })
 
-test('operations that run here are never forwarded', async () => {
+test('local operations are never forwarded', async () => {
   const before = dc1.sent.length
   assert.deepEqual(await dc1.endpoints.call(catalog.listDatacenters, catalog.listDatacenters.args.of()), ['dc1', 'dc2'])
   await dc1.endpoints.call(status.ping, status.ping.args.of({ Datacenter: 'dc2' }))
@@ -170,7 +171,7 @@ test('operations that run here are never forwarded', async () => {
   assert.equal(dc1.sent.length, before + 1)
 })
 
-test('a blocking read wakes for its own change and not for another', async () => {
+test('a blocking query wakes only for a change of its own result', async () => {
   const { Index } = await instances(dc1, 'sleeper')
   let woken = false
   const waiting = instances(dc1, 'sleeper', { MinQueryIndex: Math.max(Index, dc1.state.index) })
@@ -187,7 +188,7 @@ test('a blocking read wakes for its own change and not for another', async () =>
   assert.equal(answer.LastContact, 0)
 })
 
-test('a blocking read of another datacenter waits there and is woken there', async () => {
+test('a blocking query for another datacenter blocks and wakes in that datacenter', async () => {
   await register(dc2, 'far')
   const { Index } = await instances(dc1, 'far', { Datacenter: 'dc2' })
   const waiting = instances(dc1, 'far', { Datacenter: 'dc2', MinQueryIndex: Index })
@@ -197,37 +198,37 @@ test('a blocking read of another datacenter waits there and is woken there', asy
   assert.equal((await waiting).Nodes?.length, 2)
 })
 
-test('a blocking read gives the same answer again when its time is over', async () => {
+test('a blocking query returns the unchanged result when it times out', async () => {
   const now = await instances(dc1, 'web')
   const later = await instances(dc1, 'web', { MinQueryIndex: 1_000_000, MaxQueryTime: 1000 })
   assert.equal(later, now)
 })
 
-test('waitMs() takes the default, the cap and a sixteenth of jitter', () => {
+test('waitMs() applies the default, the cap and up to 1/16 of jitter', () => {
   const within = (ms: number, from: number) => assert.ok(ms >= from && ms <= (from * 17) / 16, `${ms} for ${from}`)
   within(dc1.endpoints.waitMs(0), 300_000)
   within(dc1.endpoints.waitMs(10 * NS_PER_S), 10_000)
   within(dc1.endpoints.waitMs(10_000 * NS_PER_S), 600_000)
 })
 
-test('a blocking read ends with its caller, here and in another datacenter', async () => {
+test('a local or forwarded blocking query is cancelled with its request', async () => {
   for (const Datacenter of ['dc1', 'dc2']) {
     const caller = new AbortController()
     const args = health.serviceNodes.args.of({ ServiceName: 'nobody', Datacenter, MinQueryIndex: 1_000_000 })
     const waiting = dc1.endpoints.call(health.serviceNodes, args, { signal: caller.signal })
     setImmediate(() => caller.abort())
-    await assert.rejects(waiting, /the caller has gone/)
+    await assert.rejects(waiting, /the client cancelled the request/)
   }
 })
 
-test('a consistent read sees every write that was answered before it', async () => {
+test('a consistent read sees every previously acknowledged write', async () => {
   await put(dc1, 'consistent', 'yes')
   const args = kvs.get.args.of({ Key: 'consistent', RequireConsistent: true })
   assert.equal(dc1.endpoints.cachedRead(kvs.get, args), undefined)
   assert.equal((await dc1.endpoints.call(kvs.get, args)).Entries?.[0]?.Value?.toString(), 'yes')
 })
 
-test('followers of a storm of writes miss nothing: indexes only grow and the last state arrives', async () => {
+test('watchers miss nothing during a burst of writes: indexes only increase and the final state arrives', async () => {
   const LAST = 'last'
   const follow = async (Key: string): Promise<void> => {
     let index = 0
@@ -246,7 +247,7 @@ test('followers of a storm of writes miss nothing: indexes only grow and the las
   await Promise.all(followers)
 })
 
-test('cachedRead() shares one answer between callers that differ only in how they ask', async () => {
+test('cachedRead() shares one result between queries that differ only in their options', async () => {
   const shape = catalog.listServices.args
   const plain = dc1.endpoints.cachedRead(catalog.listServices, shape.of())
   const Source = QuerySource.of({ Datacenter: 'dc1', Ip: '192.0.2.77' })
@@ -264,7 +265,7 @@ test('cachedRead() shares one answer between callers that differ only in how the
   assert.deepEqual(next.reply.Services?.['brand-new'], [])
 })
 
-test('cachedRead().wait() wakes with the answer that all others get too', async () => {
+test('cachedRead().wait() wakes all waiters with the same result', async () => {
   const args = kvs.list.args.of({ Key: 'live/' })
   const live = dc1.endpoints.cachedRead(kvs.list, args)
   assert.ok(live)
@@ -276,7 +277,7 @@ test('cachedRead().wait() wakes with the answer that all others get too', async 
   assert.equal(first?.reply.Entries?.length, 1)
 })
 
-test('above the limit the client that waits most ends its oldest wait, be it here or in another datacenter', async () => {
+test('above the limit, the client with the most blocking queries loses its oldest, whether local or forwarded', async () => {
   const small = await federation(['dc1', 'dc2'], { limits: { parkedWaiters: 3 } })
   const { endpoints } = small.of('dc1')
   const caller = new AbortController()
@@ -291,19 +292,19 @@ test('above the limit the client that waits most ends its oldest wait, be it her
   for (const refused of greedy.slice(0, 2)) await assert.rejects(refused, { code: 'TOO_MANY_WAITERS', status: 429 })
   assert.equal(endpoints.waiterSlots.taken, 3)
   caller.abort()
-  for (const each of [modest, ...greedy.slice(2)]) await assert.rejects(each, /the caller has gone/)
+  for (const each of [modest, ...greedy.slice(2)]) await assert.rejects(each, /the client cancelled the request/)
   assert.equal(endpoints.waiterSlots.taken, 0)
   await small.close()
 })
 
-test('handle() names what it does not serve as the wire does', async () => {
+test('handle() reports unknown services and methods in the wording of the wire protocol', async () => {
   const handle = (method: string) => dc1.endpoints.handle(method, Buffer.from([0x80]), { remote: 'test' })
   await assert.rejects(handle('Nope.Nope'), { message: "rpc: can't find service Nope.Nope" })
   await assert.rejects(handle('Catalog.Nope'), { message: "rpc: can't find method Catalog.Nope" })
   await assert.rejects(handle('Nope'), UnknownMethodError)
 })
 
-test('handle() answers the recorded hand-made mistakes with the recorded words', async () => {
+test('handle() rejects the recorded hand-made invalid calls with the recorded messages', async () => {
   const url = new URL('../../test/vectors/rpc-cross-dc-2.json', import.meta.url)
   const { hand_made: calls }: { hand_made: HandMade[] } = JSON.parse(readFileSync(url, 'utf8'))
   const mistakes = calls.filter(
@@ -316,7 +317,7 @@ test('handle() answers the recorded hand-made mistakes with the recorded words',
   }
 })
 
-test('handle() serves operations that other parts bring', async () => {
+test('handle() serves operations that other components register', async () => {
   const echo = { ...status.ping, name: 'Hanse.Echo' }
   const alone = await federation(['dc1'], { operations: [echo] })
   const reply = await alone.of('dc1').endpoints.handle('Hanse.Echo', Buffer.from([0x80]), { remote: 'test' })
@@ -324,7 +325,7 @@ test('handle() serves operations that other parts bring', async () => {
   await alone.close()
 })
 
-test('handle() passes a call for a third datacenter on', async () => {
+test('handle() forwards a call for a third datacenter', async () => {
   const args = encode(
     kvs.apply.args,
     kvs.apply.args.of({
@@ -339,7 +340,7 @@ test('handle() passes a call for a third datacenter on', async () => {
   assert.equal(there.Entries?.[0]?.Value?.toString(), 'v')
 })
 
-test('what is asked for is looked up once, in however many ways it is narrowed, and each way is told of a change', async () => {
+test('a query runs once for any number of filters, and a change wakes the waiters of every filter', async () => {
   let lookups = 0
   const counted = readOperation({
     name: 'Test.Nodes',

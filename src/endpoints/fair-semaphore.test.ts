@@ -1,5 +1,5 @@
 /**
- * Turns: limits, order among clients, and places that are given on whatever became of their tasks.
+ * FairSemaphore: limits, ordering among clients, and release of slots whether a task succeeds or fails.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -26,7 +26,7 @@ function turnsOf(limits: { readonly running: number; readonly waiting: number })
   }
 }
 
-test('Turns lets clients have their turns one after the other, however many one of them wants', async () => {
+test('FairSemaphore serves clients round-robin, however many tasks one client queues', async () => {
   const { take, end, fail, begun } = turnsOf({ running: 1, waiting: 9 })
   const [first, ...others] = ['a1', 'a2', 'a3', 'b1', 'c1', 'b2'].map(take)
   fail('a1')
@@ -40,7 +40,7 @@ test('Turns lets clients have their turns one after the other, however many one 
   await last
 })
 
-test('Turns refuses whoever wants the most when too many wait', async () => {
+test('FairSemaphore rejects the client with the most queued tasks when the queue is full', async () => {
   const { take, end } = turnsOf({ running: 1, waiting: 3 })
   const [, , , greedy, modest] = ['a1', 'a2', 'a3', 'a4', 'b1'].map(take)
   await assert.rejects(Promise.resolve(greedy), /refused/)

@@ -1,5 +1,5 @@
 /**
- * What the primary is asked about a token, and which answer is believed.
+ * Token resolution against the primary: when a stale read is trusted, and when a consistent read is required.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -10,9 +10,9 @@ import { Forwarder } from './forwarder.ts'
 import type { Router } from './ports.ts'
 import { DEFAULT_QUERY_TIMEOUTS } from './timeouts.ts'
 
-const nowhere = () => assert.fail('not asked here')
+const nowhere = () => assert.fail('unexpected call')
 
-/** A primary that answers by how it is asked; `undefined` is its "ACL not found". */
+/** A fake primary with one response per consistency mode; `undefined` means "ACL not found". */
 function asking(answers: {
   readonly stale?: Partial<ACLTokenResponse>
   readonly consistent?: Partial<ACLTokenResponse>
@@ -39,13 +39,13 @@ function asking(answers: {
   return { asked, ask: (wasGood: boolean) => forwarder.fetchToken('secret', 'dc1', wasGood) }
 }
 
-test('fetchToken() has the store of the primary confirm a token that was not known', async () => {
+test('fetchToken() uses a consistent read for a token that was not known before', async () => {
   const { asked, ask } = asking({ stale: {}, consistent: {} })
   await ask(false)
   assert.deepEqual(asked, ['consistent'])
 })
 
-test('fetchToken() takes any server at its word about a token that was good, if that hears of changes', async () => {
+test('fetchToken() trusts a stale read for a previously valid token, if that server is up to date', async () => {
   const current = asking({ stale: { LastContact: 1e9 } })
   await current.ask(true)
   assert.deepEqual(current.asked, ['stale'])
@@ -55,7 +55,7 @@ test('fetchToken() takes any server at its word about a token that was good, if 
   }
 })
 
-test('fetchToken() has the store confirm that a token is none any more', async () => {
+test('fetchToken() confirms with a consistent read that a token no longer exists', async () => {
   const behind = asking({ consistent: {} })
   await behind.ask(true)
   assert.deepEqual(behind.asked, ['stale', 'consistent'])

@@ -1,5 +1,6 @@
 /**
- * Consistency modes over a store whose news arrive late: who is answered from memory, and what the answer says.
+ * Consistency modes over a lagging store: which reads are served from memory, and the staleness that a response
+ * reports.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -22,23 +23,23 @@ const STALE = { ...MODE, AllowStale: true }
 const LATE = DEFAULT_STALENESS_MS + 1
 
 const cases: readonly [what: string, freshness: Freshness | undefined, mode: typeof MODE, fromMemory: boolean][] = [
-  ['a default read of a store of one process', undefined, MODE, true],
-  ['a consistent read of it', undefined, { ...MODE, RequireConsistent: true }, false],
+  ['a default read of a single-process store', undefined, MODE, true],
+  ['a consistent read of a single-process store', undefined, { ...MODE, RequireConsistent: true }, false],
   ['a default read within the bound', aged(DEFAULT_STALENESS_MS), MODE, true],
-  ['a default read beyond it', aged(LATE), MODE, false],
-  ['a stale read however old', aged(1e9), STALE, true],
+  ['a default read beyond the bound', aged(LATE), MODE, false],
+  ['a stale read of any age', aged(1e9), STALE, true],
   ['a stale read within max_stale', aged(5_000), { ...STALE, MaxStaleDuration: 5e9 }, true],
   ['a stale read beyond max_stale', aged(5_001), { ...STALE, MaxStaleDuration: 5e9 }, false],
   ['max_stale without stale', aged(LATE), { ...MODE, MaxStaleDuration: 1e15 }, false],
 ]
 
 for (const [what, freshness, mode, fromMemory] of cases) {
-  test(`${what} is ${fromMemory ? '' : 'not '}answered from memory`, () => {
+  test(`${what} is ${fromMemory ? '' : 'not '}served from memory`, () => {
     assert.equal(freshEnough(freshness, mode), fromMemory)
   })
 }
 
-test('an answer says whether there is a leader, and how old it may be', () => {
+test('a response reports whether there is a leader, and its maximum staleness', () => {
   const reply = QueryMeta.of({ Index: 7, KnownLeader: true })
   assert.equal(leaderContactOf(undefined), ALWAYS_FRESH)
   assert.equal(leaderContactOf(aged(0.4)), ALWAYS_FRESH)
@@ -47,7 +48,7 @@ test('an answer says whether there is a leader, and how old it may be', () => {
   assert.deepEqual(withLeaderContact(reply, leaderContactOf(aged(0, false))), { ...reply, KnownLeader: false })
 })
 
-test('a default read waits for a store as long as it may answer, the others until it has said no', async () => {
+test('a default read waits for the store until it counts as unresponsive; consistent and bounded reads wait until it fails', async () => {
   const clock = new ManualClock()
   const silent = Promise.withResolvers<number>()
   const state = { consistent: () => silent.promise }

@@ -1,5 +1,5 @@
 /**
- * handle() fed damaged bodies of recorded calls: whatever comes, the caller gets an error that Hanse knows, or an answer.
+ * Fuzzes handle() with corrupted bodies of recorded calls: the outcome is always a response or a HanseError.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -27,17 +27,17 @@ before(async () => {
 })
 after(() => all.close())
 
-/** No call may wait: a read that would is given up. */
+/** Cancels every call after 1 ms, so that blocking queries do not wait. */
 const handle = (method: string, body: Buffer) => {
   const signal = AbortSignal.timeout(1)
   return all.of('dc1').endpoints.handle(method, body, { remote: 'test', signal, isServerOf: () => true })
 }
 
-/** What a call is refused for here, where the recording's tables and settings are not. */
+/** Expected errors, since this server lacks the data and settings of the recorded servers. */
 const REFUSED =
-  /the caller has gone$|ACL not found$|ACL support disabled$|Intention not found$|Query not found$|No cluster leader$|Missing node registration$|Connect must be enabled/i
+  /the client cancelled the request$|ACL not found$|ACL support disabled$|Intention not found$|Query not found$|No cluster leader$|Missing node registration$|Connect must be enabled/i
 
-test('handle() answers every recorded call, whatever its method', async () => {
+test('handle() serves the method of every recorded call', async () => {
   assert.ok(calls.length >= 150, `${calls.length} calls`)
   for (const { method, request_body_hex: hex } of calls) {
     const operation = served.get(method)
@@ -51,7 +51,7 @@ test('handle() answers every recorded call, whatever its method', async () => {
   }
 })
 
-test('handle() throws its own errors only, whatever is done to the bytes', async () => {
+test('handle() throws only HanseErrors, however the bytes are corrupted', async () => {
   const random = seededRandom(20_260_101)
   const bodies = calls.map(({ method, request_body_hex: hex }) => ({ method, body: Buffer.from(hex ?? '80', 'hex') }))
   for (let round = 0; round < 4000; round++) {

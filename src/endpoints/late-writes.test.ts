@@ -1,4 +1,7 @@
-/** Writes that go by a list, at a server that is behind: what another server has answered before counts, though it has not arrived. */
+/**
+ * Writes that depend on a list, on a lagging server: they must take into account writes that another server has
+ * acknowledged but that have not arrived yet.
+ */
 import assert from 'node:assert/strict'
 import { createSign, generateKeyPairSync } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
@@ -35,11 +38,14 @@ const op = (Verb: string, Key: string) => TxnOp.of({ KV: { Verb, DirEnt: DirEntr
 interface Setting {
   /** "dc1" is the primary. */
   readonly datacenter?: 'dc1' | 'dc2'
-  /** Writes more that both servers have. */
+  /** Writes additional data that both servers see. */
   readonly prepare?: (first: Datacenter) => Promise<unknown>
 }
 
-/** Two servers of one store that have the key "tree/old". The late one hears no more until it turns to the store itself. */
+/**
+ * Two servers on one store, both with the key "tree/old". The late server receives no further changes until it commits
+ * or issues a barrier.
+ */
 async function twoServers(
   t: TestContext,
   { datacenter = 'dc1', prepare }: Setting = {},
@@ -70,7 +76,7 @@ async function twoServers(
   return { first, late: other.of(datacenter) }
 }
 
-test('a tree is deleted with the key that another server has just written', async (t) => {
+test('delete-tree deletes a key that another server has just written', async (t) => {
   const { first, late } = await twoServers(t)
   await put(first, 'tree/new')
   const DirEnt = DirEntry.of({ Key: 'tree/' })
@@ -78,14 +84,14 @@ test('a tree is deleted with the key that another server has just written', asyn
   assert.deepEqual(keysOf(late), [])
 })
 
-test('so it is in a transaction, where the tree seems to be empty', async (t) => {
+test('delete-tree in a transaction deletes such a key, although the tree looks empty locally', async (t) => {
   const { first, late } = await twoServers(t)
   await put(first, 'other/new')
   await late.endpoints.call(txn.apply, txn.apply.args.of({ Ops: [op('delete-tree', 'other/'), op('set', 'z')], Token }))
   assert.deepEqual(keysOf(late), ['tree/old', 'z'])
 })
 
-test('a transaction that writes shows a tree with that key', async (t) => {
+test('get-tree in a write transaction returns a key that another server has just written', async (t) => {
   const { first, late } = await twoServers(t)
   await put(first, 'tree/new')
   const Ops = [op('get-tree', 'tree/'), op('set', 'z')]
@@ -96,7 +102,7 @@ test('a transaction that writes shows a tree with that key', async (t) => {
   )
 })
 
-test('a secret that another server has just given to a token is not given to a second one', async (t) => {
+test('a secret that another server has just assigned is not assigned to a second token', async (t) => {
   const { first, late } = await twoServers(t)
   const create = ({ endpoints }: Datacenter, AccessorID: string) =>
     endpoints.call(tokenSet, tokenSet.args.of({ ACLToken: ACLToken.of({ AccessorID, SecretID }), Create: true, Token }))
@@ -104,7 +110,7 @@ test('a secret that another server has just given to a token is not given to a s
   await assert.rejects(create(late, 'dddddddd-0000-4000-8000-00000000000d'), /SecretID is already in use/)
 })
 
-test('an auth method that another server has just made is deleted', async (t) => {
+test('an auth method that another server has just created is deleted', async (t) => {
   const { first, late } = await twoServers(t)
   await first.state.write((tx) => tx.putAclAuthMethod(ACLAuthMethod.of({ Name: 'pods', Type: 'jwt' })))
   await late.endpoints.call(authMethodDelete, authMethodDelete.args.of({ AuthMethodName: 'pods', Token }))
@@ -117,14 +123,14 @@ const withSecret = ({ state }: Datacenter) =>
 const putLocalToken = ({ state }: Datacenter) =>
   state.write((tx) => tx.putAclToken(ACLToken.of({ AccessorID, SecretID, Local: true, AuthMethod: 'pods' })))
 
-test('in a secondary, a local token that another server has just made is deleted', async (t) => {
+test('in a secondary, a local token that another server has just created is deleted', async (t) => {
   const { first, late } = await twoServers(t, { datacenter: 'dc2' })
   await putLocalToken(first)
   await late.endpoints.call(tokenDelete, tokenDelete.args.of({ TokenID: AccessorID, Token }))
   assert.deepEqual(withSecret(late), [])
 })
 
-test('so it is by a logout, which comes from the wire', async (t) => {
+test('a logout over RPC deletes a local token that another server has just created', async (t) => {
   const { first, late } = await twoServers(t, { datacenter: 'dc2' })
   await putLocalToken(first)
   const body = encode(logout.args, logout.args.of({ Token: SecretID, Datacenter: 'dc2' }))
@@ -132,7 +138,7 @@ test('so it is by a logout, which comes from the wire', async (t) => {
   assert.deepEqual(withSecret(late), [])
 })
 
-test('a configured first token that another server has just made is not made again', async (t) => {
+test('an initial management token that another server has just created is not created twice', async (t) => {
   const { first, late } = await twoServers(t)
   await seed(first, SecretID)
   await seed(late, SecretID)
@@ -161,14 +167,14 @@ function logIn({ endpoints }: Datacenter) {
   return endpoints.call(login, login.args.of({ Auth }))
 }
 
-test('an auth method that another server has just made is not made again in another spelling', async (t) => {
+test('an auth method that another server has just created is not duplicated in different letter case', async (t) => {
   const { first, late } = await twoServers(t)
   await setMethod(first, 'pods')
   await setMethod(late, 'Pods')
   assert.deepEqual(late.state.read((tx) => tx.aclAuthMethods.all().map(({ Name }) => Name)).value, ['pods'])
 })
 
-test('a login goes by the binding rule that another server has just made', async (t) => {
+test('a login applies a binding rule that another server has just created', async (t) => {
   const prepare = (first: Datacenter) => setMethod(first, 'pods').then(() => bind(first, 'old'))
   const { first, late } = await twoServers(t, { prepare })
   await bind(first, 'new')
@@ -176,10 +182,10 @@ test('a login goes by the binding rule that another server has just made', async
   assert.deepEqual(ServiceIdentities?.map(({ ServiceName }) => ServiceName).sort(), ['new', 'old'])
 })
 
-test('a binding rule that is made while its auth method is deleted goes with it', async (t) => {
+test('a binding rule created during the deletion of its auth method is deleted too', async (t) => {
   const { first, late } = await twoServers(t, { prepare: (first) => setMethod(first, 'pods') })
   const write = late.state.write.bind(late.state)
-  // Before each step of the deletion, for as long as the method is there.
+  // Add a rule before each step of the deletion, as long as the method exists.
   t.mock.method(late.state, 'write', async (...args: Parameters<typeof write>) => {
     if (first.state.read((tx) => tx.aclAuthMethods.get('pods')).value) await bind(first, 'web')
     return write(...args)
@@ -199,21 +205,21 @@ const addressOf = ({ state }: Datacenter) => {
   return [held?.Address, held?.Manual]
 }
 
-test('the leader leaves a virtual address as it is that another server has just given out', async (t) => {
+test('the leader keeps a virtual IP that another server has just allocated', async (t) => {
   const { first, late } = await twoServers(t, { prepare: putDefaults })
   await putAddress(first)
   await assignVirtualIps(late.state)
   assert.deepEqual(addressOf(late), ['240.0.0.9', ['10.0.0.9']])
 })
 
-test('and one that has just come into use again', async (t) => {
+test('the leader keeps a virtual IP that has just come back into use', async (t) => {
   const { first, late } = await twoServers(t, { prepare: putAddress })
   await putDefaults(first)
   await assignVirtualIps(late.state)
   assert.deepEqual(addressOf(late), ['240.0.0.9', ['10.0.0.9']])
 })
 
-test('an auth method goes with more binding rules than one transaction deletes', async (t) => {
+test('an auth method is deleted with more binding rules than fit in one transaction', async (t) => {
   const { first } = await twoServers(t, { prepare: (first) => setMethod(first, 'pods') })
   for (let at = 0; at < 200; at++) await bind(first, `web-${at}`)
   await first.endpoints.call(authMethodDelete, authMethodDelete.args.of({ AuthMethodName: 'pods', Token }))

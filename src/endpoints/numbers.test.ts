@@ -1,4 +1,6 @@
-/** Holds the limits of operations in the pages for operators to their constants. */
+/**
+ * Checks that the operation limits in the operator docs match the constants.
+ */
 import { test } from 'node:test'
 import { QUERY_CACHE_LIMITS } from '#cache'
 import { assertSays } from '../../test/support/pages.ts'
@@ -11,7 +13,7 @@ import { MAX_CONCURRENT_SNAPSHOTS } from './snapshot/snapshots.ts'
 const HOUR_MS = 3_600_000
 const count = (value: number) => value.toLocaleString('en')
 
-test('the page of limits has those of operations', () => {
+test('the limits page lists the limits of operations', () => {
   assertSays('docs/operating/limits.md', [
     ['| KV value |', `${DEFAULT_MAX_VALUE_BYTES / 1024} KiB`, `${MAX_CONFIGURABLE_VALUE_BYTES / 1024} KiB`],
     ['| Pending blocking queries |', count(QUERY_CACHE_LIMITS.parkedWaiters)],

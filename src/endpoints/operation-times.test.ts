@@ -1,5 +1,5 @@
 /**
- * The times of operations, under the names that dashboards of Consul look for.
+ * Operation latency metrics, under the names that Consul dashboards use.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -9,7 +9,7 @@ import { LATENCY_METRICS } from './operation-times.ts'
 import { allOperations } from './operations.ts'
 import { federation } from './testing/fixture.ts'
 
-test('LATENCY_METRICS names operations that there are', () => {
+test('LATENCY_METRICS names only existing operations', () => {
   const names = new Set(allOperations.map(({ name }) => name))
   assert.deepEqual(
     Object.keys(LATENCY_METRICS).filter((name) => !names.has(name)),
@@ -17,7 +17,7 @@ test('LATENCY_METRICS names operations that there are', () => {
   )
 })
 
-test('a write is counted and timed, also one that fails', async (t) => {
+test('a write is counted and timed, even if it fails', async (t) => {
   const all = await federation(['dc1'])
   t.after(() => all.close())
   const { endpoints, metrics } = all.of('dc1')

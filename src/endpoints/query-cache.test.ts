@@ -1,5 +1,6 @@
 /**
- * Shared answers with a question whose data the test changes itself: who shares, who is woken, what is bounded.
+ * The query cache, over data that the test changes directly: sharing of results, waking of blocking queries, and
+ * limits.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -18,7 +19,7 @@ import type { StateReadResult } from '#state'
 import { get as kvsGet } from './kv/kvs.ts'
 import { federation } from './testing/fixture.ts'
 
-/** Data that one question reads. */
+/** The data that one query reads. */
 class Topic {
   index = 7
   runs = 0
@@ -54,7 +55,7 @@ class Topic {
     return { value: QueryMeta.of(), index: this.index, watch }
   }
 
-  /** Something that was read changes; `by` 0: the answer's index does not. */
+  /** Fires the watches. With `by` 0, the index of the result stays the same. */
   change(by: number): void {
     this.index += by
     for (const fire of this.#readings) fire()
@@ -77,7 +78,7 @@ async function turns(count: number): Promise<void> {
 
 const MINUTE = { timeoutMs: 60_000, remoteAddress: 'somebody' }
 
-/** Waits for a change of the answer to a question. */
+/** Waits for the result of a query to change. */
 const next = (
   answers: QueryCache,
   question: CacheableQuery<QueryMeta>,
@@ -85,7 +86,7 @@ const next = (
   options: Partial<ChangeOptions>,
 ) => waitForChange(answers.get(question), minIndex, { ...MINUTE, operation: question.operation, ...options })
 
-test('get() gives the same answer to all until it changes, then a new one', () => {
+test('get() returns the same result until the data changes, then a new result', () => {
   const { answers, topic } = fixture()
   const first = answers.get(topic.question('a'))
   assert.equal(answers.get(topic.question('a')), first)
@@ -99,19 +100,19 @@ test('get() gives the same answer to all until it changes, then a new one', () =
   assert.equal(topic.runs, 2)
 })
 
-test('get() of an index below 1 says 1, which clients can wait for', () => {
+test('get() reports an index below 1 as 1, so that clients can block on it', () => {
   const { answers, topic } = fixture()
   topic.index = 0
   assert.equal(answers.get(topic.question('a')).reply.Index, 1)
 })
 
-test('get() never shares an answer that depends on who asks', () => {
+test('get() never shares a result that depends on the client', () => {
   const { answers, topic } = fixture()
   assert.notEqual(answers.get(topic.question('a', true)), answers.get(topic.question('a', true)))
   assert.equal(answers.size, 0)
 })
 
-test('bytes() are made once per format', () => {
+test('bytes() renders once per format', () => {
   const { answers, topic } = fixture()
   const answer = answers.get(topic.question('a'))
   const json = answer.bytes('json', () => Buffer.from('{}'))
@@ -125,13 +126,13 @@ test('bytes() are made once per format', () => {
   )
 })
 
-test('waitForChange() answers at once where the index has passed already', async () => {
+test('waitForChange() returns immediately if the index has already advanced', async () => {
   const { answers, topic } = fixture()
   const answer = answers.get(topic.question('a'))
   assert.equal(await next(answers, topic.question('a'), 6, MINUTE), answer)
 })
 
-test('waitForChange() wakes 5,000 waiters with one object from one run, a part per turn', async () => {
+test('waitForChange() wakes 5,000 waiters with one object from one run, in batches per event-loop tick', async () => {
   const { answers, topic } = fixture()
   const woken: unknown[] = []
   for (let i = 0; i < 5_000; i++) next(answers, topic.question('a'), 7, MINUTE).then((each) => woken.push(each))
@@ -146,7 +147,7 @@ test('waitForChange() wakes 5,000 waiters with one object from one run, a part p
   assert.equal(answers.parked, 0)
 })
 
-test('waitForChange() sleeps on when what was read changed but the index did not pass', async () => {
+test('waitForChange() keeps waiting when the data changed but the index did not advance', async () => {
   const { clock, answers, topic } = fixture()
   let woken = 0
   const waiting = next(answers, topic.question('a'), 7, MINUTE)
@@ -160,7 +161,7 @@ test('waitForChange() sleeps on when what was read changed but the index did not
   assert.equal(clock.nowMs(), 0)
 })
 
-test('waitForChange() gives the current answer when the time is over, also for an index of the future', async () => {
+test('waitForChange() returns the current result on timeout, also for a future index', async () => {
   const { clock, answers, topic } = fixture()
   const waiting = next(answers, topic.question('a'), 99_999_999, { ...MINUTE, timeoutMs: 1000 })
   topic.change(1)
@@ -170,7 +171,7 @@ test('waitForChange() gives the current answer when the time is over, also for a
   assert.equal(answers.parked, 0)
 })
 
-test('waitForChange() ends with its caller and leaves no watch behind', async () => {
+test('waitForChange() is cancelled with its request and leaks no watch', async () => {
   const { answers, topic } = fixture({ answers: 0 })
   const caller = new AbortController()
   const waiting = next(answers, topic.question('a'), 7, { ...MINUTE, signal: caller.signal })
@@ -184,7 +185,7 @@ test('waitForChange() ends with its caller and leaves no watch behind', async ()
   assert.equal(topic.watched, 0)
 })
 
-test('waitForChange() above the limit ends the oldest wait of who has the most, and gives places back', async () => {
+test('waitForChange() above the limit evicts the oldest wait of the client with the most, and releases slots', async () => {
   const { clock, answers, topic } = fixture({ parkedWaiters: 3 })
   const by = (client: string, timeoutMs = 60_000) =>
     next(answers, topic.question('a'), 7, { timeoutMs, remoteAddress: client })
@@ -193,8 +194,7 @@ test('waitForChange() above the limit ends the oldest wait of who has the most, 
   const third = by('greedy')
   await assert.rejects(oldest, {
     code: 'TOO_MANY_WAITERS',
-    message:
-      'Cannot go on waiting for a change: 3 requests wait, that is the limit, and most of them are of this client',
+    message: 'Too many blocking queries: the limit of 3 is reached, and this client has the largest share',
   })
   clock.advance(10)
   assert.equal((await second).index, 7)
@@ -214,7 +214,7 @@ test('waitForChange() fails for all waiters when the query cannot be run again',
   assert.equal(answers.parked, 0)
 })
 
-test('wait() ends by one call at most, and without one when whoever waits has gone', async () => {
+test('wait() calls back at most once, and never after it is cancelled', async () => {
   const { clock, answers, topic } = fixture()
   const ends: string[] = []
   const wait = (name: string, timeoutMs: number) => {
@@ -232,24 +232,24 @@ test('wait() ends by one call at most, and without one when whoever waits has go
   assert.deepEqual([answers.parked, answers.places.taken, topic.watched], [0, 0, 1])
 })
 
-test('answers kept are bounded by count and by rendered bytes, the least used go first', () => {
+test('the cache is bounded by count and by rendered bytes, with LRU eviction', () => {
   const { answers, topic } = fixture({ answers: 3, maxBytes: 100 })
   const a = answers.get(topic.question('a'))
   for (const key of ['b', 'c']) answers.get(topic.question(key))
   assert.equal(answers.get(topic.question('a')), a)
   answers.get(topic.question('d'))
   assert.equal(answers.size, 3)
-  assert.equal(answers.get(topic.question('a')), a, 'used last but one')
+  assert.equal(answers.get(topic.question('a')), a, 'a was used recently')
   answers.get(topic.question('d')).bytes('json', () => Buffer.alloc(60))
   a.bytes('json', () => Buffer.alloc(60))
-  assert.equal(answers.size, 1, 'c and a went, d was used last')
+  assert.equal(answers.size, 1, 'c and a were evicted, d was used last')
   assert.deepEqual(
     a.bytes('json', () => assert.fail('made again')),
     Buffer.alloc(60),
   )
 })
 
-test('bytes that come in time are made once and count when they are there; those that fail are made anew', async () => {
+test('an asynchronous rendering runs once and is counted when it resolves; a failed rendering is retried', async () => {
   const { answers, topic } = fixture({ answers: 3, maxBytes: 100 })
   answers.get(topic.question('b')).bytes('json', () => Buffer.alloc(60))
   const a = answers.get(topic.question('a'))
@@ -265,13 +265,13 @@ test('bytes that come in time are made once and count when they are there; those
   assert.equal(answers.size, 1)
 })
 
-test('the texts of questions and formats count, and one answer keeps few renderings', () => {
+test('query keys and format names count toward the size, and a result keeps only a few renderings', () => {
   const { answers, topic } = fixture({ answers: 100, maxBytes: 100_000 })
   for (let n = 0; n < 50; n++) answers.get(topic.question(`${n}`.padEnd(10_000)))
   assert.equal(answers.size, 5)
   const a = answers.get(topic.question('a'))
   for (let n = 0; n < 50; n++) a.bytes(`${n}`.padEnd(1_000), () => Buffer.alloc(10))
-  assert.equal(answers.size, 5, 'the last renderings of "a" took the place of one question')
+  assert.equal(answers.size, 5, 'the last renderings of "a" displaced one query')
   assert.deepEqual(
     a.bytes('49'.padEnd(1_000), () => assert.fail('made again')),
     Buffer.alloc(10),
@@ -283,10 +283,10 @@ test('the texts of questions and formats count, and one answer keeps few renderi
   topic.change(1)
   const empty = answers.get(topic.question('b'))
   for (let n = 0; n < 5; n++) empty.bytes(`${n}`, () => Buffer.alloc(19_000))
-  assert.equal(answers.size, 1, 'what has gone is no longer counted')
+  assert.equal(answers.size, 1, 'invalidated results no longer count')
 })
 
-test('the lists of a reply count although nothing is rendered, and one long list still fits', () => {
+test('the lists in a reply count toward the size even when not rendered, and one long list still fits', () => {
   const { answers, topic } = fixture({ maxBytes: 1_000_000 })
   const list = (key: string, length: number): CacheableQuery<QueryMeta> => {
     const question = topic.question(key)
@@ -298,7 +298,7 @@ test('the lists of a reply count although nothing is rendered, and one long list
   assert.equal(answers.get(list('long', 10_000)).validity.invalidated, false)
 })
 
-test('arguments that are not in the key count', async (context) => {
+test('arguments outside the key count toward the size', async (context) => {
   const servers = await federation(['dc1'], { limits: { maxBytes: 100_000 } })
   context.after(() => servers.close())
   const read = (Key: string, Token: string) =>
@@ -310,7 +310,7 @@ test('arguments that are not in the key count', async (context) => {
   assert.equal(first?.invalidated, true)
 })
 
-test('an answer pushed out of the cache stays with its waiters', async () => {
+test('waiters on an evicted result still wake', async () => {
   const { answers, topic } = fixture({ answers: 1 })
   const waiting = next(answers, topic.question('a'), 7, MINUTE)
   answers.get(topic.question('b'))
@@ -318,7 +318,7 @@ test('an answer pushed out of the cache stays with its waiters', async () => {
   assert.equal((await waiting).index, 8)
 })
 
-test('an answer that makes room for others is outdated for all who keep something of it, and is watched no more', async () => {
+test('an evicted result is invalidated for all dependent caches, and its watch is removed', async () => {
   const { answers, topic } = fixture({ answers: 1 })
   const { validity } = answers.get(topic.question('first'))
   let told = 0
@@ -328,7 +328,7 @@ test('an answer that makes room for others is outdated for all who keep somethin
   assert.deepEqual([validity.invalidated, told, topic.watched], [true, 1, 0])
 })
 
-test('it is made and kept anew when it is asked for again, also while somebody waits for its change', () => {
+test('an evicted result is recomputed and cached on the next request, even while it has a waiter', () => {
   const { answers, topic } = fixture({ answers: 1 })
   const leave = answers.get(topic.question('first')).wait(7, 1_000, '', { ended() {}, failed() {} })
   answers.get(new Topic().question('second'))

@@ -1,5 +1,5 @@
 /**
- * Waits for changes of another datacenter: who asks the same shares a call, and places for others are shared fairly.
+ * Blocking queries to another datacenter: identical queries share one call, and slots are divided fairly among clients.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -9,7 +9,7 @@ import { listNodes } from './catalog/catalog.ts'
 import { RemoteBlockingQueries } from './remote-blocking-queries.ts'
 import { federation } from './testing/fixture.ts'
 
-/** Calls that are under way, by what they ask. */
+/** Records the calls in flight with their request text. */
 function calls() {
   const sent: { readonly text: string; readonly signal: AbortSignal; answer(text: string): void }[] = []
   const send = (text: string) => (signal: AbortSignal) => {
@@ -30,7 +30,7 @@ function waits(limit?: number) {
   return { sent, ask }
 }
 
-test('all who ask the same get the answer of one call, and another question has its own', async () => {
+test('identical queries share the response of one call, and a different query gets its own call', async () => {
   const { sent, ask } = waits()
   const same = Array.from({ length: 2_000 }, (_, n) => ask('services above 7', { client: `${n}` }))
   const other = ask('services above 8')
@@ -43,16 +43,16 @@ test('all who ask the same get the answer of one call, and another question has 
   assert.deepEqual(new Set((await Promise.all(same)).map(String)), new Set(['8']))
   assert.equal(String(await other), '9')
   void ask('services above 7')
-  assert.equal(sent.length, 3, 'an answer is not kept')
+  assert.equal(sent.length, 3, 'responses are not cached')
 })
 
-test('who has to see all that was written before asks by itself', () => {
+test('consistent queries never share a call', () => {
   const { sent, ask } = waits()
   for (let n = 0; n < 2; n++) void ask('x', { consistent: true })
   assert.equal(sent.length, 2)
 })
 
-test('a call ends with the last who waits for it, and whoever asks then makes a new one', async () => {
+test('a call is cancelled with its last waiter, and the next query starts a new call', async () => {
   const { sent, ask } = waits()
   const [one, two] = [new AbortController(), new AbortController()]
   const first = assert.rejects(ask('x', { signal: one.signal }), { code: 'REQUEST_CANCELLED' })
@@ -68,7 +68,7 @@ test('a call ends with the last who waits for it, and whoever asks then makes a 
   assert.equal(String(await third), 'new')
 })
 
-test('at the limit whoever asks the most gives way, and nobody who only asks the same as they do', async () => {
+test('at the limit, the client with the most calls loses one, but other clients that share that call are still served', async () => {
   const { sent, ask } = waits(8)
   const greedy = Array.from({ length: 8 }, (_, n) => ask(`g${n}`, { client: 'greedy' }))
   const shares = ask('g0', { client: 'modest' })
@@ -82,7 +82,7 @@ test('at the limit whoever asks the most gives way, and nobody who only asks the
   assert.equal(String(await shares), 'served')
 })
 
-test('clients that wait with one token share a call to the other datacenter, and no other token has a part in it', async () => {
+test('clients with the same token share a call to the other datacenter, and other tokens never do', async () => {
   const all = await federation(['dc1', 'dc2'])
   const [dc1, dc2] = [all.of('dc1'), all.of('dc2')]
   const { index } = await dc1.state.write((tx) => tx.putNode(Node.of({ Node: 'n1', Address: '10.0.0.1' })))

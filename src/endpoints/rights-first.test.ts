@@ -1,6 +1,6 @@
 /**
- * Rights come before wishes: whatever a caller asks to be narrowed, by expression, metadata, tag or state, tells nothing of
- * what it may not see, and costs nothing.
+ * ACL filtering runs before request filters: a filter by expression, metadata, tag or state reveals nothing about
+ * hidden records and costs nothing for them.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -63,7 +63,7 @@ after(() => dc.close())
 
 type Wishes = Readonly<Record<string, unknown>>
 
-/** The reply as text, its index too. */
+/** Returns the reply as text, including its index. */
 async function ask(name: string, wishes: Wishes, Token: string): Promise<string> {
   const operation = allOperations.find((each) => each.name === name)
   assert.ok(operation !== undefined)
@@ -72,7 +72,7 @@ async function ask(name: string, wishes: Wishes, Token: string): Promise<string>
   return JSON.stringify(decode<unknown>(operation.reply, bytes))
 }
 
-/** Two questions of which one would find something, were it seen. */
+/** Pairs of queries: the first matches a hidden record, the second matches nothing. */
 const PAIRS: readonly [name: string, hit: Wishes, miss: Wishes][] = [
   ['Catalog.ListNodes', { Filter: 'Meta.password matches "^h"' }, { Filter: 'Meta.password matches "^i"' }],
   ['Catalog.ListNodes', { NodeMetaFilters: { password: 'hunter2' } }, { NodeMetaFilters: { password: 'x' } }],
@@ -138,13 +138,13 @@ function ofPayroll(more: Wishes): Wishes {
 }
 
 for (const [name, hit, miss] of PAIRS) {
-  test(`${name} tells a token without rights the same for ${JSON.stringify(hit)} and ${JSON.stringify(miss)}`, async () => {
+  test(`${name} gives a token without permissions the same response for ${JSON.stringify(hit)} and ${JSON.stringify(miss)}`, async () => {
     assert.equal(await ask(name, hit, WITHOUT_POLICY), await ask(name, miss, WITHOUT_POLICY))
     assert.notEqual(await ask(name, hit, MANAGEMENT), await ask(name, miss, MANAGEMENT))
   })
 }
 
-test('a filter costs nothing for records that its sender may not see', async () => {
+test('a filter costs nothing for records that the token may not see', async () => {
   const { state } = dc.of('dc1')
   const random = seededRandom(1)
   const output = () => Array.from({ length: 2000 }, () => 'ab'[random.int(2)]).join('')
@@ -157,7 +157,7 @@ test('a filter costs nothing for records that its sender may not see', async () 
   await assert.rejects(ask('Health.ChecksInState', dear, MANAGEMENT), { code: 'FILTER_TOO_COSTLY' })
 })
 
-test('a name that may be read is answered as it changes, however it is spelled, and by its ID', async () => {
+test('a readable name is served and watched in any letter case, and by its ID', async () => {
   const { state, endpoints } = dc.of('dc1')
   const [READER, POLICY] = ['cccccccc-0000-4000-8000-00000000000c', 'dddddddd-0000-4000-8000-00000000000d']
   const nodeId = 'eeeeeeee-0000-4000-8000-00000000000e'
@@ -179,7 +179,7 @@ test('a name that may be read is answered as it changes, however it is spelled, 
   const byId = await endpoints.call(catalog.nodeServices, NodeSpecificRequest.of({ Node: nodeId, Token: READER }))
   assert.equal(byId.NodeServices?.Node?.Node, 'Edge')
   assert.equal(byId.ResultsFilteredByACLs, false)
-  // Of what is below this prefix one key may be read: any change of keys may concern it.
+  // One key under this prefix is readable, so any key change may affect the result.
   const keys = KeyListRequest.of({ Prefix: 'a/', Token: READER })
   const { Index } = await endpoints.call(kvs.listKeys, keys)
   const next = endpoints.call(kvs.listKeys, { ...keys, MinQueryIndex: Index })

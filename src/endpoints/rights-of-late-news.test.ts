@@ -1,6 +1,6 @@
 /**
- * Two servers of a datacenter on one store, of which the second is behind: rights are asked of what a call reads or
- * changes, not of what the server knew when the call came.
+ * Two servers on one store, the second lagging: ACLs are checked against the state that a call reads or changes, not
+ * against the state that the server had when the call arrived.
  */
 import assert from 'node:assert/strict'
 import { createSign, generateKeyPairSync } from 'node:crypto'
@@ -67,7 +67,10 @@ after(async () => {
   await engine.close()
 })
 
-/** Makes an intention at the first server. @returns its ID */
+/**
+ * Creates an intention on the first server.
+ * @returns the intention's ID
+ */
 function denied(SourceName: string): Promise<string> {
   const args = IntentionRequest.of({
     Op: 'create',
@@ -76,7 +79,7 @@ function denied(SourceName: string): Promise<string> {
   return first.of('dc1').endpoints.call(intentions.apply, args, { internal: true })
 }
 
-/** Gives a second server that has not heard of what `change` does at the first. */
+/** Provides a second server that has not yet received what `change` writes on the first. */
 async function behind<T>(
   change: () => Promise<T>,
   use: (
@@ -97,7 +100,7 @@ async function behind<T>(
   }
 }
 
-test('an intention made a moment ago is not deleted by its ID by who may only read it', () =>
+test('a read-only token cannot delete a just-created intention by its ID', () =>
   behind(
     () => denied('evil'),
     async ({ endpoints }, ID, letGo) => {
@@ -113,7 +116,7 @@ test('an intention made a moment ago is not deleted by its ID by who may only re
     },
   ))
 
-test('an intention made a moment ago is not shown to who may not read it, by a read that waits for the news', () =>
+test('a consistent read does not show a just-created intention to a token that may not read it', () =>
   behind(
     () => denied('worse'),
     async ({ endpoints }, IntentionID, letGo) => {
@@ -124,7 +127,7 @@ test('an intention made a moment ago is not shown to who may not read it, by a r
     },
   ))
 
-test('a token that was deleted a moment ago reads nothing by a read that waits for the news', async () => {
+test('a consistent read with a just-deleted token is denied', async () => {
   const { state } = first.of('dc1')
   const policies = [{ ID: READER, Name: '' }]
   await state.write((tx) => tx.putAclToken(ACLToken.of({ AccessorID: FORMER, SecretID: FORMER, Policies: policies })))
@@ -146,7 +149,7 @@ test('a token that was deleted a moment ago reads nothing by a read that waits f
 
 const WRITER = 'eeeeeeee-0000-4000-8000-00000000000e'
 
-test('a write at a server that is behind is done with the rights that its token has by now', async () => {
+test('a write on a lagging server uses the current permissions of its token', async () => {
   const { state } = first.of('dc1')
   const policy = (Rules: string) => ACLPolicy.of({ ID: WRITER, Name: 'writer', Rules })
   const token = ACLToken.of({ AccessorID: WRITER, SecretID: WRITER, Policies: [{ ID: WRITER, Name: '' }] })
@@ -173,7 +176,7 @@ test('a write at a server that is behind is done with the rights that its token 
   }
 })
 
-test('writes go on while a policy of their token is changed all the time', async () => {
+test('writes make progress while a policy of their token changes constantly', async () => {
   const { state } = first.of('dc1')
   const Rules = 'key_prefix "" { policy = "write" }'
   const policy = (change: number) => ACLPolicy.of({ ID: WRITER, Name: 'writer', Description: String(change), Rules })
@@ -202,7 +205,7 @@ test('writes go on while a policy of their token is changed all the time', async
   }
 })
 
-test('a server that is behind signs, sends and shows nothing for a token that was deleted a moment ago', async () => {
+test('a lagging server signs, sends and returns nothing for a just-deleted token', async () => {
   const { state } = first.of('dc1')
   await state.write((tx) => {
     const Rules = 'acl = "write" keyring = "write" operator = "write" event_prefix "" { policy = "write" }'
@@ -228,7 +231,7 @@ test('a server that is behind signs, sends and shows nothing for a token that wa
   )
 })
 
-test('a login at a server that is behind gives nothing by a method or a rule that was deleted a moment ago', async (t) => {
+test('a login on a lagging server issues no token through a just-deleted auth method or binding rule', async (t) => {
   const { state } = first.of('dc1')
   const keys = generateKeyPairSync('ec', { namedCurve: 'P-256' })
   const pem = keys.publicKey.export({ type: 'spki', format: 'pem' }).toString()
@@ -248,7 +251,7 @@ test('a login at a server that is behind gives nothing by a method or a rule tha
       tx.putAclBindingRule(ACLBindingRule.of({ ID: WRITER, AuthMethod: 'Late', BindType: 'service', BindName: 'web' }))
     })
     await behind(change, async ({ endpoints, state: late }, _, letGo, committing) => {
-      // As if it was deleted just after the login had caught up.
+      // Simulate a deletion just after the login caught up with the store.
       t.mock.method(late, 'consistent', async () => late.index)
       const Auth = { AuthMethod: 'late', BearerToken, Meta: null }
       const refused = assert.rejects(endpoints.call(login, { Auth, Token: '', Datacenter: '' }), { code })
@@ -260,7 +263,7 @@ test('a login at a server that is behind gives nothing by a method or a rule tha
 })
 
 for (const way of ['call', 'live'] as const) {
-  test(`a query that gets a name while somebody waits for its change is not shown to them (${way})`, async () => {
+  test(`a prepared query that gets a name during a blocking query is hidden from a waiter without permission (${way})`, async () => {
     const { endpoints, state } = first.of('dc1')
     const query = PreparedQuery.of({ ID: QUERY, Session: QUERY })
     const { index } = await state.write((tx) => tx.putPreparedQuery(query))

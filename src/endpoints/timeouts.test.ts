@@ -1,4 +1,6 @@
-/** How long a call to another datacenter may take, and what it is told of the wait that is meant. */
+/**
+ * Timeouts of calls to another datacenter, and the wait time that is forwarded with them.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { cappedWaitMs, forwardedWait } from './timeouts.ts'
@@ -6,19 +8,19 @@ import { cappedWaitMs, forwardedWait } from './timeouts.ts'
 const NS_PER_MS = 1_000_000
 const waits = { defaultMs: 16_000, maxMs: 32_000, callMs: 5_000 }
 
-test('cappedWaitMs() is what is asked for, else the default, and never above the limit', () => {
+test('cappedWaitMs() returns the requested wait or the default, capped at the limit', () => {
   assert.equal(cappedWaitMs(waits, 0), 16_000)
   assert.equal(cappedWaitMs(waits, 2 * NS_PER_MS), 2)
   assert.equal(cappedWaitMs(waits, 64_000 * NS_PER_MS), 32_000)
 })
 
-test('forwardedWait() gives a call that does not block the time of rpc_client_timeout, and leaves its arguments', () => {
+test('forwardedWait() gives a non-blocking call rpc_client_timeout and leaves its arguments unchanged', () => {
   for (const args of [{}, { MinQueryIndex: 0, MaxQueryTime: 0 }, { MinQueryIndex: 0, MaxQueryTime: NS_PER_MS }]) {
     assert.deepEqual(forwardedWait(waits, args), { args, timeoutMs: 5_000, blocks: false })
   }
 })
 
-test('forwardedWait() says the wait that is meant, and leaves time for it, its jitter and the way', () => {
+test('forwardedWait() forwards the effective wait, and its timeout covers the wait, jitter and transit', () => {
   for (const [asked, meant] of [
     [0, 16_000],
     [8_000, 8_000],

@@ -1,6 +1,6 @@
 /**
- * Tokens in two datacenters: good at once, as long as they last, no further than they reach, and what counts while the
- * primary is gone.
+ * Token resolution in two datacenters: immediate validity, expiry, locality, and the down policy while the primary is
+ * unreachable.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -63,7 +63,7 @@ async function putToken(where: Datacenter, digit: number, more: Partial<ACLToken
 const nodes = (where: Datacenter, Token: string, more: Partial<DCSpecificRequest> = {}) =>
   where.endpoints.call(catalog.listNodes, DCSpecificRequest.of({ Token, ...more }))
 
-test('a token that only the primary knows is good in a secondary at once, and asked about once', () =>
+test('a token known only to the primary is valid in a secondary immediately, and is fetched once', () =>
   withFederation(async (all) => {
     const token = await putToken(all.of('dc1'), 1)
     const dc2 = all.of('dc2')
@@ -73,7 +73,7 @@ test('a token that only the primary knows is good in a secondary at once, and as
     assert.equal(dc2.sent.filter(({ method }) => method === 'ACL.TokenRead').length, 1)
   }))
 
-test('a token of the primary alone is nobody in a secondary', () =>
+test('a local token of the primary is not found in a secondary', () =>
   withFederation(async (all) => {
     const token = await putToken(all.of('dc1'), 1, { Local: true })
     await assert.rejects(nodes(all.of('dc2'), token), { code: 'ACL_NOT_FOUND' })
@@ -88,7 +88,7 @@ test('a local token is not sent to another datacenter', () =>
     await assert.rejects(nodes(dc2, global, { Datacenter: 'dc1' }), { code: 'REMOTE_REFUSED', status: 403 })
     const tokens = dc2.sent.map(({ body }) => decode(DCSpecificRequest, body).Token)
     assert.deepEqual(tokens, ['', global])
-    // Its bearer asks there what it may do.
+    // The token reads itself in the other datacenter.
     const self = { Datacenter: 'dc1', TokenID: local, TokenIDType: 'secret', Token: local }
     await assert.rejects(dc2.endpoints.call(acl.tokenRead, ACLTokenGetRequest.of(self)), { code: 'REMOTE_REFUSED' })
     assert.deepEqual(
@@ -97,7 +97,7 @@ test('a local token is not sent to another datacenter', () =>
     )
   }))
 
-test('a token ends when its time is over, though its rights were kept', () =>
+test('a token expires on time, even though its permissions are cached', () =>
   withFederation(async (all) => {
     const dc1 = all.of('dc1')
     const ExpirationTime = new Date(systemClock.wallMs() + 300).toISOString()
@@ -107,7 +107,7 @@ test('a token ends when its time is over, though its rights were kept', () =>
     await assert.rejects(nodes(dc1, token), { code: 'ACL_NOT_FOUND' })
   }))
 
-test('a policy that changes, and a token that goes, count at the next question', () =>
+test('a policy change and a token deletion apply to the next request', () =>
   withFederation(async (all) => {
     const dc1 = all.of('dc1')
     const Token = await putToken(dc1, 1)
@@ -121,7 +121,7 @@ test('a policy that changes, and a token that goes, count at the next question',
     await assert.rejects(read(), { code: 'ACL_NOT_FOUND' })
   }))
 
-test('who waits for a change is asked for its rights again when it comes', () =>
+test('a blocking query is authorized again when it wakes', () =>
   withFederation(async (all) => {
     const dc1 = all.of('dc1')
     const token = await putToken(dc1, 1)
@@ -133,7 +133,7 @@ test('who waits for a change is asked for its rights again when it comes', () =>
     await refused
   }))
 
-test('tokens with equal rights share an answer; the anonymous is told of nothing left out', () =>
+test('tokens with equal permissions share a result; anonymous requests never get ResultsFilteredByACLs', () =>
   withFederation(async (all) => {
     const dc1 = all.of('dc1')
     const [one, two] = [await putToken(dc1, 1), await putToken(dc1, 2)]
@@ -149,7 +149,7 @@ test('tokens with equal rights share an answer; the anonymous is told of nothing
     assert.equal(live('')?.reply.ResultsFilteredByACLs, false)
   }))
 
-test('an answer that someone holds is over with the rights of that one alone', () =>
+test('deleting a token invalidates a shared result for that token only', () =>
   withFederation(async (all) => {
     const dc1 = all.of('dc1')
     const [one, two] = [await putToken(dc1, 1), await putToken(dc1, 2)]
@@ -168,7 +168,7 @@ test('an answer that someone holds is over with the rights of that one alone', (
     assert.ok(await waiting[1])
   }))
 
-test('each token is told its own policies and roles, whoever asked the same before', () =>
+test('each token resolves only its own policies and roles, regardless of earlier identical queries', () =>
   withFederation(async (all) => {
     const dc1 = all.of('dc1')
     const [DENY, ROLE] = [id(5), id(6)]
@@ -196,7 +196,7 @@ test('each token is told its own policies and roles, whoever asked the same befo
   }))
 
 for (const downPolicy of ['extend-cache', 'deny', 'allow'] as const) {
-  test(`down policy ${downPolicy}: what counts for tokens of a primary that does not answer`, () =>
+  test(`down policy ${downPolicy} decides about tokens while the primary is unreachable`, () =>
     withFederation(
       async (all) => {
         const dc2 = all.of('dc2')
@@ -208,26 +208,26 @@ for (const downPolicy of ['extend-cache', 'deny', 'allow'] as const) {
         assert.equal(await seen(known), downPolicy === 'deny' ? 0 : 1)
         assert.equal(await seen(id(9)), downPolicy === 'allow' ? 1 : 0)
       },
-      // With a TTL of 0, what is known of a token is old at once.
+      // With a TTL of 0, a cached token is stale immediately.
       { downPolicy, tokenTtlMs: 0, replicatesTokens: false },
     ))
 }
 
-test('a call waits for a primary that does not answer, the next ones with the same token do not', () =>
+test('the first call waits for an unreachable primary, and later calls with the same token do not', () =>
   withFederation(async (all) => {
     const dc2 = all.of('dc2')
     const token = await putToken(dc2, 1, { Policies: [{ ID: id(8), Name: 'deleted' }] })
     all.silent.add('dc1')
     await nodes(dc2, token)
     const asked = dc2.sent.length
-    assert.ok(asked > 0, 'its policy may be there by now')
+    assert.ok(asked > 0, 'the primary may have the policy by now')
     await nodes(dc2, token)
     assert.equal(dc2.sent.length, asked)
     await dc2.state.write((tx) => tx.deleteAclToken(token))
     await assert.rejects(nodes(dc2, token), { code: 'ACL_NOT_FOUND' })
   }))
 
-test('what the primary said of a token counts without it, though a policy of it is not copied', () =>
+test('a token resolved by the primary stays valid while the primary is down, although its policy is not replicated', () =>
   withFederation(
     async (all) => {
       const dc2 = all.of('dc2')
@@ -240,12 +240,12 @@ test('what the primary said of a token counts without it, though a policy of it 
       all.silent.add('dc1')
       assert.equal(await seen(), 1)
       await dc2.state.write((tx) => tx.putAclToken({ ...copy, Policies: [{ ID: id(8), Name: '' }] }))
-      assert.equal(await seen(), 0, 'what has arrived since is newer')
+      assert.equal(await seen(), 0, 'a token replicated later takes precedence')
     },
     { tokenTtlMs: 0 },
   ))
 
-test('a token that was deleted stays so while the primary is gone, though it was used only before it was copied', () =>
+test('a deleted token stays deleted while the primary is down, even if it was only used before it was replicated', () =>
   withFederation(async (all) => {
     const dc2 = all.of('dc2')
     const token = await putToken(all.of('dc1'), 1)
@@ -256,7 +256,7 @@ test('a token that was deleted stays so while the primary is gone, though it was
     await assert.rejects(nodes(dc2, token), { code: 'ACL_NOT_FOUND' })
   }))
 
-test('what the primary said of a token that could not be copied counts while the primary is gone', () =>
+test('a cached token that could not be replicated stays valid while the primary is down', () =>
   withFederation(
     async (all) => {
       const dc2 = all.of('dc2')
@@ -269,7 +269,7 @@ test('what the primary said of a token that could not be copied counts while the
     { tokenTtlMs: 0 },
   ))
 
-test('what the primary said of a token counts while the primary has lost its data, until somebody decides to follow it', () =>
+test('cached tokens stay valid after the primary loses its data, until an operator follows the new data set', () =>
   withFederation(
     async (all) => {
       const [dc1, dc2] = [all.of('dc1'), all.of('dc2')]
@@ -292,7 +292,7 @@ test('what the primary said of a token counts while the primary has lost its dat
     { tokenTtlMs: 0, replicatesTokens: false },
   ))
 
-test('where all tokens are copied, an unknown one is none while the primary is gone, whatever the down policy', () =>
+test('with token replication, an unknown token is denied while the primary is down, regardless of the down policy', () =>
   withFederation(
     async (all) => {
       const dc2 = all.of('dc2')
@@ -306,7 +306,7 @@ test('where all tokens are copied, an unknown one is none while the primary is g
     { downPolicy: 'allow' },
   ))
 
-test('the down policy never decides while the primary answers, however many unknown tokens come at a time', () =>
+test('the down policy never applies while the primary responds, however many unknown tokens arrive at once', () =>
   withFederation(
     async (all) => {
       const dc2 = all.of('dc2')
@@ -314,13 +314,13 @@ test('the down policy never decides while the primary answers, however many unkn
       await nodes(dc2, known)
       const made = Array.from({ length: 2 * UNKNOWN_TOKEN_LIMITS.running }, (_, n) => `made-up-${n}`)
       const refused = made.map((token) => assert.rejects(nodes(dc2, token), { code: 'ACL_NOT_FOUND' }))
-      // Good ones come through: that which was good before at once, the other in its turn.
+      // Valid tokens succeed: the previously seen token immediately, the new token after queueing.
       await Promise.all([nodes(dc2, known), nodes(dc2, fresh), ...refused])
     },
     { downPolicy: 'allow', replicatesTokens: false, tokenTtlMs: 0 },
   ))
 
-test('a token that the primary has an error for is refused, not decided by the down policy', () =>
+test('a token for which the primary returns an error is rejected, and the down policy does not apply', () =>
   withFederation(
     async (all) => {
       const dc2 = all.of('dc2')
@@ -331,7 +331,7 @@ test('a token that the primary has an error for is refused, not decided by the d
     { downPolicy: 'allow', replicatesTokens: false },
   ))
 
-test('nobody is still somebody in a secondary when the anonymous token links to a policy that was deleted', () =>
+test('anonymous requests work in a secondary when the anonymous token links to a deleted policy', () =>
   withFederation(async (all) => {
     for (const name of ['dc1', 'dc2']) {
       await all.of(name).state.write((tx) => {
@@ -343,7 +343,7 @@ test('nobody is still somebody in a secondary when the anonymous token links to 
     assert.deepEqual((await nodes(all.of('dc2'), '')).Nodes, [])
   }))
 
-test('what belongs to the primary goes there from a secondary, and reads of tokens where they are not copied', () =>
+test('a secondary forwards global token writes to the primary, and token reads too without token replication', () =>
   withFederation(
     async (all) => {
       const management = id(7)
@@ -367,7 +367,7 @@ test('what belongs to the primary goes there from a secondary, and reads of toke
     { replicatesTokens: false },
   ))
 
-test('who holds an answer hears of the end of a token, however far away it was', async () => {
+test('onPermissionsChange() fires when a token expires, however far in the future', async () => {
   const clock = new ManualClock()
   const all = await federation(['dc1'], { acl: ON, clock })
   const days = 3 * 24 * 3_600_000

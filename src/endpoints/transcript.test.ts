@@ -1,6 +1,6 @@
 /**
- * Recorded HTTP exchanges replayed against the operations behind them, in their order: the same writes are accepted and
- * refused with the same words, and the same reads give the same JSON, indexes aside (ours count other commits).
+ * Replays recorded HTTP exchanges in order against the underlying operations. The same writes are accepted, or rejected
+ * with the same messages, and reads return the same JSON except for indexes (Hanse counts different commits).
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -25,12 +25,14 @@ const vector: { exchanges: Exchange[] } = JSON.parse(
   readFileSync(new URL('../../test/vectors/http-operations.json', import.meta.url), 'utf8'),
 )
 
-/** Answered before an operation is asked, or of sessions, or of coordinates that the recording's pool measured. */
+/**
+ * Exchanges that never reach an operation, involve sessions, or use coordinates that the recorded gossip pool measured.
+ */
 const ELSEWHERE = new Set([35, 134, 135, 158, 163, 685, 686, 687, 692])
 const isReplayed = ({ n, request }: Exchange): boolean =>
   !ELSEWHERE.has(n) && !/\/v1\/session|acquire=|release=|kv\/lock/.test(request.path)
 
-/** Recorded index → ours, learnt from the entries that were read. */
+/** Maps recorded indexes to ours, learnt from the entries that were read. */
 const indexes = new Map<number, number>()
 
 interface Asked {
@@ -43,7 +45,7 @@ interface Asked {
 type Fields = Readonly<Record<string, unknown>>
 type Handler = (asked: Asked) => Promise<unknown>
 
-/** Calls an operation of dc1 over its bytes, with arguments and reply as JSON. */
+/** Calls an operation of dc1 through its wire encoding, with arguments and reply as JSON. */
 async function ask(asked: Asked, method: string, given: Fields): Promise<unknown> {
   const operation = allOperations.find(({ name }) => name === method)
   if (operation === undefined) throw new Error(`no operation ${method}`)
@@ -62,7 +64,7 @@ async function askAs<A, R>(
   return JSON.parse(JSON.stringify(reply.toJson(decode(reply, answer))))
 }
 
-/** A read whose reply has the answer in one field. */
+/** A read whose result is one field of the reply. */
 function read(method: string, field: string, args: (asked: Asked) => Fields): Handler {
   return async (asked) => {
     const reply = await ask(asked, method, { ...common(asked), ...args(asked) })
@@ -160,7 +162,7 @@ const ROUTES: readonly (readonly [RegExp, Handler])[] = [
   [/^DELETE \/v1\/kv\/(.*)$/, (asked) => writeKv(asked, deleteOperation(asked))],
 ]
 
-/** The status and body that the HTTP face would make of it. */
+/** Returns the status and body that the HTTP API would send. */
 async function replay(all: Federation, { request }: Exchange): Promise<{ status: number; body: unknown }> {
   const url = new URL(request.path, 'http://test')
   for (const [pattern, handler] of ROUTES) {
@@ -177,7 +179,7 @@ async function replay(all: Federation, { request }: Exchange): Promise<{ status:
   throw new Error(`no handler for ${request.method} ${request.path}`)
 }
 
-/** Learns what our indexes are where the recording has its own. */
+/** Records which of our indexes correspond to the recorded indexes. */
 function learn(recorded: unknown, ours: unknown): void {
   if (Array.isArray(recorded) && Array.isArray(ours)) for (const [i, each] of recorded.entries()) learn(each, ours[i])
   const [theirs, mine] = [fieldOf(recorded, 'ModifyIndex'), fieldOf(ours, 'ModifyIndex')]
@@ -185,11 +187,11 @@ function learn(recorded: unknown, ours: unknown): void {
 }
 
 const INDEXES = /"(?:Create|Modify)Index":\d+/g
-/** Indexes aside; and where the HTTP face of health shows lists that are nil as empty, all do here. */
+/** Blanks indexes, and renders nil tags as an empty list everywhere, as the HTTP health API does. */
 const text = (body: unknown): string =>
   (JSON.stringify(body) ?? '').replaceAll(INDEXES, '"Index":0').replaceAll('"Tags":null', '"Tags":[]')
 
-/** What the recorded agents had registered themselves. */
+/** Registers the nodes, services and checks that the recorded agents had registered themselves. */
 async function registerAgents(all: Federation): Promise<void> {
   const bodyOf = (n: number) => JSON.parse(vector.exchanges.find((each) => each.n === n)?.response.body ?? '[]')
   const checks: Fields[] = bodyOf(60)
@@ -215,7 +217,7 @@ async function registerAgents(all: Federation): Promise<void> {
   })
 }
 
-test('recorded exchanges of catalog, health, kv and coordinates are answered as they were', async (t) => {
+test('recorded catalog, health, kv and coordinate exchanges get the recorded responses', async (t) => {
   const all = await federation(['dc1', 'dc2'])
   t.after(() => all.close())
   await registerAgents(all)

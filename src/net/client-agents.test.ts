@@ -1,5 +1,5 @@
 /**
- * The server port and client agents whose certificates another authority signs than those of servers.
+ * The server port with client agents whose certificates come from a different CA than the server certificates.
  */
 import assert from 'node:assert/strict'
 import { generateKeyPairSync, type KeyObject } from 'node:crypto'
@@ -96,7 +96,7 @@ async function port(clock = new ManualClock()) {
   return { heard, refused, dial }
 }
 
-test('ServerPort hears a client agent by the other authority, and never takes it for a server', async () => {
+test('ServerPort accepts a client agent from the mesh CA, and never treats it as a server', async () => {
   const { heard, dial } = await port()
   const agent = dial(3, leaf(AGENT))
   assert.equal(String((await once(agent, 'data'))[0]), 'heard')
@@ -113,7 +113,7 @@ test('ServerPort hears a client agent by the other authority, and never takes it
   server.destroy()
 })
 
-test('ServerPort refuses all others of the mesh, and knows it by its intermediates too', async () => {
+test('ServerPort refuses all other mesh identities, and recognizes the mesh CA through intermediates', async () => {
   const { heard, refused, dial } = await port()
   const between = intermediate(EMPTY_NAME, mesh)
   const agent = leaf(AGENT, between)
@@ -129,7 +129,7 @@ test('ServerPort refuses all others of the mesh, and knows it by its intermediat
   assert.deepEqual([heard.length, heard[0]?.clientAgent], [1, true])
 })
 
-test("ServerPort takes a server for one whose certificate is of an intermediate of the servers' CA", async () => {
+test("ServerPort accepts a server whose certificate comes from an intermediate of the servers' CA", async () => {
   const { heard, dial } = await port()
   const between = intermediate(meshName('between'), signerFromPem(ca.certPem, ca.keyPem, 'CA'))
   const server = leaf('https://s1.example', between)
@@ -142,12 +142,12 @@ test("ServerPort takes a server for one whose certificate is of an intermediate 
   stream.destroy()
 })
 
-test("an authority that is the servers' and the mesh's at once is the servers'", () => {
+test("a CA that is both the servers' CA and a mesh root counts as the servers' CA", () => {
   assert.deepEqual([...meshRootsIn(`${rootPem}${ca.certPem}`, ca.certPem)], ['CN=mesh root'])
   assert.deepEqual([...meshRootsIn('', ca.certPem)], [])
 })
 
-test('ServerPort hears who has no certificate behind byte 7 only, and not for long', async () => {
+test('ServerPort accepts a client without a certificate only after byte 7, and only briefly', async () => {
   const clock = new ManualClock()
   const { heard, refused, dial } = await port(clock)
   const stream = dial(7)

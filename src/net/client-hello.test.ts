@@ -1,5 +1,5 @@
 /**
- * The hellos of real servers as recorded, cut and split everywhere, and changed bytes.
+ * TLS ClientHello parsing: recorded hellos of real servers, truncated, split and corrupted.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -26,7 +26,7 @@ function record(content: Buffer): Buffer {
   return Buffer.concat([header, content])
 }
 
-test('parseClientHello() reads name and protocol of every recorded hello, whatever follows it', () => {
+test('parseClientHello() reads SNI and ALPN of every recorded hello, whatever follows it', () => {
   for (const [index, { sni, alpn }] of file.vectors.entries()) {
     const hello = hellos[index] ?? Buffer.alloc(0)
     assert.deepEqual(parseClientHello(hello), { complete: true, sni, alpn })
@@ -47,7 +47,7 @@ test('parseClientHello() waits for the rest at every cut, and joins a hello spli
   assert.deepEqual(parseClientHello(split.subarray(0, -1)), { complete: false })
 })
 
-test('parseClientHello() reads what a TLS library of today sends', async () => {
+test('parseClientHello() reads the hello of a current TLS library', async () => {
   const server = createServer()
   server.listen(0, '127.0.0.1')
   await once(server, 'listening')
@@ -62,7 +62,7 @@ test('parseClientHello() reads what a TLS library of today sends', async () => {
   assert.deepEqual(parseClientHello(bytes), { complete: true, sni: 's1.server.dc1.consul', alpn: ['consul/rpc-multi'] })
 })
 
-test('parseClientHello() refuses what is no hello, and one that is too long, before it is all there', () => {
+test('parseClientHello() rejects a malformed or oversized hello before it has fully arrived', () => {
   const refused = (bytes: Buffer) => assert.throws(() => parseClientHello(bytes), { code: 'CLIENT_HELLO_INVALID' })
   refused(Buffer.from('GET / HTTP/1.1\r\n'))
   refused(Buffer.from([22, 2]))
@@ -73,7 +73,7 @@ test('parseClientHello() refuses what is no hello, and one that is too long, bef
   refused(Buffer.concat(Array.from({ length: 70 }, () => record(Buffer.from([1])))))
 })
 
-test('parseClientHello() answers changed bytes with CLIENT_HELLO_INVALID or a value, never another error', () => {
+test('parseClientHello() throws only CLIENT_HELLO_INVALID on corrupted bytes', () => {
   const random = seededRandom(41)
   for (let round = 0; round < 6000; round++) {
     const hello = hellos[random.int(hellos.length)] ?? Buffer.alloc(1)

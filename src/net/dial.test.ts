@@ -1,5 +1,5 @@
 /**
- * Dialling real TLS servers on loopback: each thing that can fail has its name.
+ * Dialling real TLS servers on loopback: each failure has its own error code.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -58,7 +58,7 @@ const dial = (port: number, more: Partial<DialTlsOptions> = {}) =>
     ...more,
   })
 
-test('dialTls() connects with the one protocol and the name that were asked for', async () => {
+test('dialTls() connects with the requested ALPN protocol and server name', async () => {
   const socket = await dial(await tlsServer())
   open.push(socket)
   assert.equal(socket.alpnProtocol, 'consul/rpc-multi')
@@ -66,7 +66,7 @@ test('dialTls() connects with the one protocol and the name that were asked for'
   assert.equal(String(bytes), 'hello')
 })
 
-test('dialTls() names another CA, an expired certificate and a wrong name', async () => {
+test('dialTls() reports an unknown CA, an expired certificate and a name mismatch', async () => {
   const stranger = leaf(otherCa)
   const foreign = await tlsServer({ cert: stranger.certPem, key: stranger.keyPem })
   await assert.rejects(dial(foreign), {
@@ -85,7 +85,7 @@ test('dialTls() names another CA, an expired certificate and a wrong name', asyn
   anyName.destroy()
 })
 
-test('dialTls() names a refused connection, a close in the handshake, a protocol nobody speaks and a silent peer', async () => {
+test('dialTls() reports a refused connection, a close during the handshake, an ALPN mismatch and a silent peer', async () => {
   const gone = await tlsServer()
   const server = open.at(-1)
   assert.ok(server && 'close' in server)
@@ -100,18 +100,18 @@ test('dialTls() names a refused connection, a close in the handshake, a protocol
   const silent = await listening(createServer(() => {}))
   await assert.rejects(dial(silent, { timeoutMs: 150 }), {
     code: 'DIAL_TIMEOUT',
-    message: /no answer to the TLS handshake/,
+    message: /no response to the TLS handshake/,
   })
 })
 
-test('dialTls() gives up with its signal and says which own file cannot be used', async () => {
+test('dialTls() aborts on its signal, and reports an unusable local certificate, key or CA', async () => {
   const silent = await listening(createServer(() => {}))
   const controller = new AbortController()
   const waiting = dial(silent, { signal: controller.signal })
   controller.abort()
   await assert.rejects(waiting, { code: 'DIAL_ABORTED' })
   await assert.rejects(dial(silent, { identity: { ...identity, keyPem: 'no key' } }), (error: Error) => {
-    assert.match(error.message, /^cannot use own certificate, key or CA: /)
+    assert.match(error.message, /^cannot use the local certificate, key or CA: /)
     return !error.message.includes('no key')
   })
   await assert.rejects(dial(silent, { identity: { ...identity, caPem: '' } }), { code: 'DIAL_IDENTITY' })

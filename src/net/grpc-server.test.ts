@@ -1,5 +1,5 @@
 /**
- * gRPC calls on loopback: what is answered, what is refused and how, and what ends with whom.
+ * gRPC calls on loopback: responses, rejected requests, cancellation and connection lifetime.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -47,7 +47,7 @@ async function* echo({ path, message }: GrpcCall) {
   yield message
 }
 
-test('serveGrpc() gives a handler the request and the client its messages, and then a status', async () => {
+test('serveGrpc() passes the request to the handler, and sends its messages followed by a status', async () => {
   const { call } = await serving(echo)
   const one = call(framed(Buffer.from('hello')))
   const two = call(framed(Buffer.alloc(0)), '/x.Y/Z')
@@ -59,7 +59,7 @@ test('serveGrpc() gives a handler the request and the client its messages, and t
   assert.deepEqual(await two.end(), { status: '0', text: '' })
 })
 
-test('serveGrpc() ends a call with the status that its handler throws, before and after messages', async () => {
+test('serveGrpc() finishes a call with the status that its handler throws, before and after messages', async () => {
   const { call } = await serving(async function* ({ message }) {
     if (message.length > 0) yield message
     if (message.length > 3) throw new Error('über 100%\n')
@@ -72,7 +72,7 @@ test('serveGrpc() ends a call with the status that its handler throws, before an
   assert.deepEqual(await call(framed(Buffer.from('abcd'))).end(), { status: '13', text: 'über 100%\n' })
 })
 
-test('serveGrpc() refuses what is no gRPC request and goes on serving the connection', async () => {
+test('serveGrpc() rejects malformed gRPC requests and keeps serving the connection', async () => {
   const { call } = await serving(echo, { limits: { requestBytes: 100 } })
   const status = async (made: GrpcTestCall) => (await made.end()).status
   assert.equal(await status(call(Buffer.alloc(0))), '3')
@@ -85,7 +85,7 @@ test('serveGrpc() refuses what is no gRPC request and goes on serving the connec
   assert.equal(String(await call(framed(Buffer.alloc(100))).next()), '/a.B/C')
 })
 
-test('a request that does not arrive in time is cut off, and the connection goes on', async () => {
+test('a request that does not arrive in time is reset, and the connection stays open', async () => {
   const clock = new ManualClock()
   const { session, call } = await serving(echo, { clock })
   const slow = session.request({ ':method': 'POST', ':path': '/a.B/C', 'content-type': 'application/grpc' })
@@ -97,7 +97,7 @@ test('a request that does not arrive in time is cut off, and the connection goes
   assert.equal(String(await call(framed(Buffer.from('x'))).next()), '/a.B/C')
 })
 
-test('a call is aborted when its client cancels it, and all are when the connection is cut or ended', async () => {
+test('a call is aborted when its client cancels it, and all calls are when the connection is reset or closed', async () => {
   const gone: string[] = []
   const handler: GrpcHandler = async function* ({ message, signal }) {
     yield message
@@ -108,7 +108,7 @@ test('a call is aborted when its client cancels it, and all are when the connect
   const calls = ['a', 'b', 'c'].map((text) => call(framed(Buffer.from(text))))
   for (const each of calls) await each.next()
   calls[1]?.stream.close(8)
-  await eventually('the call that was ended is gone', () => gone.length >= 1)
+  await eventually('the cancelled call is aborted', () => gone.length >= 1)
   assert.deepEqual(gone, ['b'])
   socket.destroy()
   await eventually('all calls of the connection are gone', () => gone.length >= 3)
@@ -119,7 +119,7 @@ test('a call is aborted when its client cancels it, and all are when the connect
   await eventually('the last call is gone', () => gone.length >= 4)
 })
 
-test('a client that does not read is not written to without end, and holds up nobody else', async () => {
+test('a client that does not read gets backpressure, and blocks no other call', async () => {
   let made = 0
   const { call } = await serving(async function* ({ message }) {
     for (; message.length > 0 && made < 10_000; made++) yield Buffer.alloc(10_000)
@@ -133,13 +133,13 @@ test('a client that does not read is not written to without end, and holds up no
   stuck.stream.close(8)
 })
 
-test('more calls at a time than the limit wait in the client', async () => {
+test('the limit of concurrent calls is advertised to the client', async () => {
   const { session } = await serving(echo, { limits: { calls: 64 } })
   await once(session, 'remoteSettings')
   assert.equal(session.remoteSettings.maxConcurrentStreams, 64)
 })
 
-test('a connection that answers pings stays, one that does not is closed', async () => {
+test('a connection that acknowledges pings stays open, and a silent one is closed', async () => {
   const clock = new ManualClock()
   const { session, call, port } = await serving(echo, { clock })
   const dumb = connect(port, '127.0.0.1')
@@ -169,7 +169,7 @@ test('garbage instead of HTTP/2 closes the connection', async () => {
   await once(socket, 'close')
 })
 
-test('serveGrpc() hands the messages of a streamed request on as they come, however they are cut, with the metadata', async () => {
+test('serveGrpc() delivers streamed request messages as they arrive, however they are split, with the metadata', async () => {
   const { session } = await serving(
     async function* ({ messages, metadata }) {
       yield Buffer.from(metadata('x-consul-token'))

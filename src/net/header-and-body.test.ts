@@ -1,4 +1,6 @@
-/** Streams that a value leads, over real sockets of which each side ends its half. */
+/**
+ * Streams that start with a msgpack header, over real sockets that each side half-closes.
+ */
 import assert from 'node:assert/strict'
 import { createServer, type Socket } from 'node:net'
 import { duplexPair, Readable } from 'node:stream'
@@ -32,7 +34,7 @@ async function served(serve: (socket: Socket) => Promise<void>, use: (socket: So
 
 const rest = (bytes: AsyncIterable<Buffer>) => buffer(Readable.from(bytes))
 
-test('a request with its body is read to the end, and the reply with its body goes back', async () => {
+test('a request body is read to the end, and the reply is sent with its own body', async () => {
   const body = Buffer.from(seededRandom(3).bytes(3_000_000))
   await served(
     async (socket) => {
@@ -51,7 +53,7 @@ test('a request with its body is read to the end, and the reply with its body go
   )
 })
 
-test('who refuses before the body is there is still heard', async () => {
+test('a rejection sent before the body has arrived still reaches the client', async () => {
   await served(
     async (socket) => {
       const asked = await readHeader(socket)
@@ -68,7 +70,7 @@ test('who refuses before the body is there is still heard', async () => {
   )
 })
 
-test('readHeader() finds the value in pieces of any length, and refuses what is none', async () => {
+test('readHeader() reassembles the header from chunks of any length, and rejects malformed headers', async () => {
   const of = (...chunks: readonly Buffer[]) => readHeader(asDuplex(chunks))
   const { header, rest: more } = await of(text('ab').subarray(0, 1), text('ab').subarray(1, 2), Buffer.from('bcd'))
   assert.deepEqual([header, String(await rest(more))], [text('ab'), 'cd'])

@@ -1,5 +1,5 @@
 /**
- * Listening at every address of a machine, whichever families it has.
+ * Listening on all addresses of a host, with or without IPv6.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -7,7 +7,7 @@ import { connect, type ListenOptions, Server } from 'node:net'
 import { test } from 'node:test'
 import { listeningAddress, listenOn } from './listen.ts'
 
-/** As on a machine whose kernel has no IPv6. */
+/** Simulates a kernel without IPv6. */
 class WithoutIpv6 extends Server {
   override listen(...args: unknown[]): this {
     const [options] = args as [ListenOptions]
@@ -18,7 +18,7 @@ class WithoutIpv6 extends Server {
   }
 }
 
-/** As on a system that does not let sockets share a port. */
+/** Simulates a system without SO_REUSEPORT. */
 class WithoutSharing extends Server {
   override listen(...args: unknown[]): this {
     const [options] = args as [ListenOptions]
@@ -33,7 +33,7 @@ for (const [machine, server] of [
   ['with IPv6', new Server()],
   ['without IPv6', new WithoutIpv6()],
 ] as const) {
-  test(`listenOn() takes "::" for all addresses on a machine ${machine}`, async (context) => {
+  test(`listenOn() treats "::" as all addresses on a host ${machine}`, async (context) => {
     context.after(() => server.close())
     await listenOn(server, { host: '::', port: 0, setting: 'port' })
     const client = connect(listeningAddress(server)?.port ?? 0, '127.0.0.1')
@@ -42,7 +42,7 @@ for (const [machine, server] of [
   })
 }
 
-test('listenOn() says "::" where the port is taken, and falls back to nothing', async (context) => {
+test('listenOn() reports "::" when the port is in use, without falling back', async (context) => {
   const [first, second] = [new Server(), new Server()]
   context.after(() => first.close())
   await listenOn(first, { host: '::', port: 0, setting: 'port' })
@@ -50,7 +50,7 @@ test('listenOn() says "::" where the port is taken, and falls back to nothing', 
   await assert.rejects(listenOn(second, { host: '::', port, setting: 'port' }), /\[::\]:/)
 })
 
-test('listenOn() takes a port alone where the system does not let sockets share it', async (context) => {
+test('listenOn() binds the port exclusively on a system without SO_REUSEPORT', async (context) => {
   const server = new WithoutSharing()
   context.after(() => server.close())
   await listenOn(server, { host: '127.0.0.1', port: 0, setting: 'port', isShared: true })

@@ -1,5 +1,5 @@
 /**
- * Packets in and out of a stream of bytes, in any pieces.
+ * Framing of packets in a byte stream that is split arbitrarily.
  */
 import assert from 'node:assert/strict'
 import { PassThrough } from 'node:stream'
@@ -9,7 +9,7 @@ import { encodePacketFrame, MAX_PACKET_BYTES, PACKET_IDLE_MS, PacketFrameDecoder
 
 const packets = [Buffer.from('one'), Buffer.alloc(0), Buffer.alloc(70_000, 'x'), Buffer.from('four')]
 
-test('PacketFrameDecoder returns the packets that were encoded, in any pieces', () => {
+test('PacketFrameDecoder returns the encoded packets, however the stream is split', () => {
   const stream = Buffer.concat(packets.map(encodePacketFrame))
   for (const pieceBytes of [1, 3, 1000, stream.length]) {
     const decoder = new PacketFrameDecoder()
@@ -24,12 +24,12 @@ test('PacketFrameDecoder returns the packets that were encoded, in any pieces', 
   }
 })
 
-test('encodePacketFrame() and PacketFrameDecoder refuse packets above the limit before they are there', () => {
+test('encodePacketFrame() and PacketFrameDecoder reject oversized packets before buffering them', () => {
   assert.throws(() => encodePacketFrame(Buffer.alloc(MAX_PACKET_BYTES + 1)), { code: 'PACKET_TOO_LARGE' })
   assert.throws(() => new PacketFrameDecoder().push(Buffer.from('00400001', 'hex')), { code: 'PACKET_TOO_LARGE' })
 })
 
-test('PacketFrameDecoder answers random bytes with packets or PACKET_TOO_LARGE, and holds no more than they were', () => {
+test('PacketFrameDecoder turns random bytes into packets no larger than the input, or PACKET_TOO_LARGE', () => {
   const random = seededRandom(2)
   for (let round = 0; round < 3000; round++) {
     const bytes = random.bytes(1 + random.int(60))
@@ -44,7 +44,7 @@ test('PacketFrameDecoder answers random bytes with packets or PACKET_TOO_LARGE, 
   }
 })
 
-test('receivePackets() hands packets on and ends an idle stream and one with a bad length', async () => {
+test('receivePackets() delivers packets, and closes an idle stream and a stream with a bad length', async () => {
   const clock = new ManualClock()
   const got: string[] = []
   const streamOf = () => {

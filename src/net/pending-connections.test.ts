@@ -1,5 +1,5 @@
 /**
- * Connections that have not said yet what they want: each is known, or closed, by itself.
+ * Connections without a completed handshake are tracked and timed out individually.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -8,7 +8,7 @@ import { test } from 'node:test'
 import { ManualClock } from '#base'
 import { PendingConnections } from './pending-connections.ts'
 
-test('a connection that is known stays, though its client has another one from the same port to another of ours', async () => {
+test('an established connection stays open, even if a pending connection has the same client address and port', async () => {
   const clock = new ManualClock()
   const refused: Socket[] = []
   const pending = new PendingConnections({ timeoutMs: 1_000, clock, onRefused: (socket) => refused.push(socket) })

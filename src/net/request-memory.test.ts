@@ -1,4 +1,6 @@
-/** Clients that bring much and never finish: what they hold together is bounded, and others are served. */
+/**
+ * Large requests that never complete: their total memory is bounded, and other clients are still served.
+ */
 import assert from 'node:assert/strict'
 import { type Duplex, duplexPair } from 'node:stream'
 import { test } from 'node:test'
@@ -13,7 +15,7 @@ import { YamuxSession } from './yamux-session.ts'
 const remote = { address: '10.0.0.1', port: 1 }
 const header = encodeRequestHeader({ seq: 1, method: 'Test.Call' })
 
-/** A body of so many bytes, of which the last one is missing. */
+/** A request with a body of `bytes` bytes whose last byte is missing. */
 function unfinished(bytes: number): Buffer {
   const body = Buffer.alloc(bytes + 4)
   body[0] = 0xc6
@@ -37,7 +39,7 @@ async function answer(stream: Duplex): Promise<string> {
   return 'closed'
 }
 
-test('requests that never end are held up to a limit; the largest is told why it goes', async () => {
+test('incomplete requests are buffered up to a limit, then the largest is rejected with the reason', async () => {
   const { memory, full } = memoryOf(1_000_000)
   const streams = [400_000, 500_000, 300_000].map((bytes) => {
     const [ours, theirs] = duplexPair()
@@ -49,10 +51,10 @@ test('requests that never end are held up to a limit; the largest is told why it
   assert.equal(full(), 1)
   assert.ok(memory.totalBytes > 700_000 && memory.totalBytes < 701_000)
   for (const stream of streams) stream.resume().end()
-  await eventually('all memory is given back', () => memory.totalBytes === 0)
+  await eventually('all memory is released', () => memory.totalBytes === 0)
 })
 
-test('what is not read within a multiplexed connection counts too, and goes with it', async () => {
+test('unread data in a multiplexed connection counts too, and is released with the connection', async () => {
   const { memory, full } = memoryOf(1_000_000)
   const [ours, theirs] = duplexPair()
   const never: RpcHandler = ({ signal }) => new Promise((_, reject) => signal.addEventListener('abort', reject))
@@ -64,7 +66,7 @@ test('what is not read within a multiplexed connection counts too, and goes with
   const client = new YamuxSession(ours, { role: 'client' })
   for (let each = 0; each < 20 && !client.closed; each++) {
     const stream = await client.openStream().catch(() => undefined)
-    // One call that waits, and behind it as much as is taken.
+    // One blocked call, followed by as much data as the stream accepts.
     stream?.write(Buffer.concat([header, Buffer.from([0x80]), unfinished(600_000)]))
     await turn()
   }
@@ -72,5 +74,5 @@ test('what is not read within a multiplexed connection counts too, and goes with
   assert.ok(memory.totalBytes <= 1_000_000)
   client.destroy()
   server.destroy()
-  await eventually('all memory is given back', () => memory.totalBytes === 0)
+  await eventually('all memory is released', () => memory.totalBytes === 0)
 })

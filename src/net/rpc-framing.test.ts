@@ -1,5 +1,5 @@
 /**
- * The recorded calls cut into header and body, whatever the pieces; changed bytes.
+ * Splitting recorded RPC calls into header and body, with fragmented and corrupted input.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -24,7 +24,7 @@ const vectors: { vectors: readonly { name: string; calls?: readonly Call[] }[] }
 )
 const calls = vectors.vectors.flatMap((vector) => vector.calls ?? [])
 
-test('RpcMessageReader cuts the recorded calls into header and body, and headers encode back to the byte', () => {
+test('RpcMessageReader splits the recorded calls into header and body, and headers re-encode byte for byte', () => {
   for (const call of calls) {
     for (const hex of [call.request_hex, call.response_hex].filter((each) => each !== '')) {
       const bytes = Buffer.from(hex, 'hex')
@@ -57,7 +57,7 @@ test('RpcMessageReader finds the same messages in one piece, byte by byte and in
   }
 })
 
-test('RpcMessageReader refuses a body above the limit before it is all there', () => {
+test('RpcMessageReader rejects an oversized body before it has fully arrived', () => {
   const reader = new RpcMessageReader(1000)
   const header = encodeRequestHeader({ seq: 1, method: 'A.B' })
   reader.push(Buffer.concat([header, Buffer.from('db7fffffff', 'hex'), Buffer.alloc(996)]))
@@ -102,7 +102,7 @@ test('decodeRpcHeader() keeps 64-bit sequence numbers', () => {
   assert.equal(decodeRpcHeader(encodeRequestHeader({ seq, method: 'A.B' })).seq, seq)
 })
 
-test('RpcMessageReader and decodeRpcHeader() answer changed bytes with an RPC_ error or a message, never another error', () => {
+test('RpcMessageReader and decodeRpcHeader() throw only RPC_ errors on corrupted bytes', () => {
   const random = seededRandom(23)
   const seeds = calls.map((call) => Buffer.from(call.response_hex === '' ? call.request_hex : call.response_hex, 'hex'))
   for (let round = 0; round < 4000; round++) {

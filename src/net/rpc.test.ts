@@ -1,5 +1,5 @@
 /**
- * Calls over real sockets: the recorded answers to the byte, the pool, cancelling, and what a lost connection leaves.
+ * RPC over real sockets: byte-exact recorded responses, the connection pool, cancellation and lost connections.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -33,7 +33,7 @@ async function listen(onSocket: (socket: Socket) => void): Promise<number> {
 const remote = { address: '127.0.0.1', port: 1 }
 const sessions: YamuxSession[] = []
 
-/** A pool whose only server answers with `handler`; says how often it dialled. */
+/** Creates a pool whose only server uses `handler`, and records each dial. */
 async function poolTo(handler: RpcHandler, more: Partial<RpcPoolOptions> = {}) {
   const port = await listen((socket) => {
     const onStream = (stream: Parameters<typeof serveRpcStream>[0]) => serveRpcStream(stream, handler, { remote })
@@ -66,7 +66,7 @@ const vectors: { vectors: readonly { name: string; first_byte?: string; calls?: 
   readFileSync(new URL('../../test/vectors/rpc-direct-plaintext.json', import.meta.url), 'utf8'),
 )
 
-/** Answers as the recorded server did: its reply bytes, or an error of the kind it had. */
+/** Responds like the recorded server: with its reply bytes, or with the same kind of error. */
 function recorded(call: Call): Buffer {
   const text = call.response[0]?.Error ?? ''
   if (text.startsWith("rpc: can't find service")) throw new UnknownMethodError(call.method, 'service')
@@ -78,7 +78,7 @@ function recorded(call: Call): Buffer {
   return reader.next()?.body ?? Buffer.alloc(0)
 }
 
-test('serveRpcStream() answers the recorded calls to the byte and closes where the recorded server did', async () => {
+test('serveRpcStream() reproduces the recorded responses byte for byte, and closes where the recorded server did', async () => {
   for (const vector of vectors.vectors) {
     const calls = vector.calls ?? []
     const left = [...calls]
@@ -105,7 +105,7 @@ test('serveRpcStream() answers the recorded calls to the byte and closes where t
   }
 })
 
-test('serveRpcStream() aborts the running call when the client goes away', async () => {
+test('serveRpcStream() aborts the running call when the client disconnects', async () => {
   const arrived = Promise.withResolvers<void>()
   const aborted = Promise.withResolvers<unknown>()
   const handler: RpcHandler = ({ signal }) =>
@@ -126,7 +126,7 @@ test('serveRpcStream() aborts the running call when the client goes away', async
   assert.equal(codeOf(await aborted.promise), 'RPC_CLIENT_GONE')
 })
 
-test('serveRpcStream() answers an oversized body with an error and closes', async () => {
+test('serveRpcStream() responds to an oversized body with an error and closes', async () => {
   const port = await listen((socket) => serveRpcStream(socket, echo, { remote, maxBodyBytes: 100 }))
   const socket = connect(port, '127.0.0.1')
   socket.write(
@@ -137,7 +137,7 @@ test('serveRpcStream() answers an oversized body with an error and closes', asyn
   assert.match(Buffer.concat(chunks).toString('latin1'), /rpc: message is above the limit of 100 bytes/)
 })
 
-test('RpcConnectionPool uses one connection for many calls at once, and its idle streams again', async () => {
+test('RpcConnectionPool multiplexes concurrent calls on one connection, and reuses idle streams', async () => {
   let most = 0
   let now = 0
   const { pool, dialled } = await poolTo(async (call) => {
@@ -181,7 +181,7 @@ test('RpcConnectionPool throws the remote error text as it is, and the next call
   assert.equal(dialled.length, 1)
 })
 
-test('RpcConnectionPool dials anew when the connection has died, and names the call that died with it', async () => {
+test('RpcConnectionPool redials after the connection dies, and the error names the interrupted call', async () => {
   const arrived = Promise.withResolvers<void>()
   let hang = true
   const { pool, dialled } = await poolTo((call) => {
@@ -198,7 +198,7 @@ test('RpcConnectionPool dials anew when the connection has died, and names the c
   assert.equal(dialled.length, 2)
 })
 
-test('RpcConnectionPool times a call out and cancels it, and gives up a dial that nobody waits for', async () => {
+test('RpcConnectionPool times out and cancels a call, and aborts a dial that has no waiters', async () => {
   const clock = new ManualClock()
   const { pool } = await poolTo(() => new Promise(() => {}), { clock })
   const call = pool.call({ target, method: 'A.B', body, timeoutMs: 500 })
@@ -217,7 +217,7 @@ test('RpcConnectionPool times a call out and cancels it, and gives up a dial tha
   assert.equal(dialless.connectionCount, 0)
 })
 
-test('RpcConnectionPool opens a further connection when one is full, and keeps the last for calls of its own', async () => {
+test('RpcConnectionPool opens another connection when one is full, and reserves the last for internal calls', async () => {
   const waiting: (() => void)[] = []
   const { pool, dialled } = await poolTo(
     (call) =>
@@ -227,7 +227,7 @@ test('RpcConnectionPool opens a further connection when one is full, and keeps t
   const waits = Array.from({ length: 6 }, () => pool.call({ target, method: 'A.Wait', body }))
   await assert.rejects(pool.call({ target, method: 'A.B', body }), {
     code: 'RPC_CALLS_FULL',
-    message: 'cannot call "s1.dc1": limit of 6 calls at a time is reached',
+    message: 'cannot call "s1.dc1": limit of 6 concurrent calls is reached',
   })
   assert.ok((await pool.call({ target, method: 'Status.Ping', body, own: true })).equals(body))
   assert.equal(dialled.length, 3)
@@ -240,7 +240,7 @@ test('RpcConnectionPool opens a further connection when one is full, and keeps t
   assert.equal(pool.connectionCount, 0)
 })
 
-test('RpcConnectionPool lets the idle connection that was used longest ago give way to a new one', async () => {
+test('RpcConnectionPool evicts the least recently used idle connection for a new one', async () => {
   const clock = new ManualClock()
   const { pool, dialled } = await poolTo((call) => (call.method === 'A.Wait' ? new Promise(() => {}) : echo(call)), {
     clock,
@@ -261,7 +261,7 @@ test('RpcConnectionPool lets the idle connection that was used longest ago give 
   await Promise.all(busy)
 })
 
-test('RpcConnectionPool closes idle connections, and passes on why a dial failed', async () => {
+test('RpcConnectionPool closes idle connections, and propagates dial errors', async () => {
   const clock = new ManualClock()
   const { pool } = await poolTo(echo, { clock })
   await pool.call({ target, method: 'A.B', body })

@@ -1,5 +1,5 @@
 /**
- * The server port on loopback, with each first byte and protocol, and each reason to refuse.
+ * The server port on loopback: every first byte and ALPN protocol, and every reason to refuse a connection.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -86,7 +86,7 @@ async function closed(socket: Socket): Promise<void> {
   if (!socket.closed) await once(socket, 'close').catch(() => {})
 }
 
-test('ServerPort answers a call on byte 0, on rpc-single, behind byte 3, and plain or by TLS on byte 4', async () => {
+test('ServerPort serves a call on byte 0, on rpc-single, after byte 3, and in plaintext or TLS on byte 4', async () => {
   const { at, infos, made } = await port()
   for (const [dial, prelude] of [
     [() => dialTcp(at), '00'],
@@ -146,7 +146,7 @@ test('ServerPort hands gossip packets, gossip streams and snapshots to their han
   assert.equal(await read(plain), 'snapshot for all')
 })
 
-test('ServerPort closes what it does not serve and counts why', async () => {
+test('ServerPort closes unsupported connections and counts them by reason', async () => {
   const { at, refused } = await port()
   for (const byte of [1, 2, 6, 7, 9]) {
     const socket = connect(at)
@@ -171,8 +171,8 @@ test('ServerPort closes what it does not serve and counts why', async () => {
   assert.equal(refused('TLS handshake failed'), 2)
 })
 
-test('ServerPort lets go at once of who closes the connection within the TLS handshake, and says so', async () => {
-  // A handshake that nobody ends would outlast the test.
+test('ServerPort immediately releases and counts a connection that closes during the TLS handshake', async () => {
+  // With this timeout, a handshake that is not aborted would outlast the test.
   const { at, refused, made } = await port({ limits: { handshakeTimeoutMs: 3_600_000 } })
   for (const begun of ['160301', '03160301']) {
     const socket = connect(at)
@@ -188,7 +188,7 @@ test('ServerPort demands a client certificate of its own CA for native TLS', asy
   const stranger = identityOf(createCertificateAuthority({ commonName: 'Stranger' }))
   const foreign = await tls(at, 'consul/rpc-multi', false, stranger).catch(() => undefined)
   if (foreign) await closed(foreign)
-  await eventually('the stranger is refused', () => refused('client certificate not accepted') >= 1)
+  await eventually('the foreign certificate is refused', () => refused('client certificate not accepted') >= 1)
   const anonymous = connectTls({
     ...at,
     ca: ca.certPem,
@@ -202,7 +202,7 @@ test('ServerPort demands a client certificate of its own CA for native TLS', asy
   )
 })
 
-test('ServerPort hears TLS from the first byte only from whom it admits, by the names of the certificate', async () => {
+test('ServerPort accepts native TLS only from clients whose certificate names it admits', async () => {
   const { at, refused } = await port({ admits: (names) => names.includes('server.dc1.consul') })
   const to = {
     ...at,
@@ -221,7 +221,7 @@ test('ServerPort hears TLS from the first byte only from whom it admits, by the 
   assert.equal(String((await once(server, 'data'))[0]), 'hello')
 })
 
-test('ServerPort with verifyIncoming closes plain connections and asks for a certificate behind byte 3 too', async () => {
+test('ServerPort with verifyIncoming closes plaintext connections and requires a certificate after byte 3 too', async () => {
   const { at, refused } = await port({ verifyIncoming: () => true })
   for (const byte of [0, 4, 5, 8]) {
     const socket = connect(at)
@@ -239,7 +239,7 @@ test('ServerPort with verifyIncoming closes plain connections and asks for a cer
   await closed(anonymous)
 })
 
-test('ServerPort asks for every connection whether it has to be verified', async () => {
+test('ServerPort re-evaluates verifyIncoming for every connection', async () => {
   let verify = false
   const { at, refused } = await port({ verifyIncoming: () => verify })
   const call = async (socket: Socket, prelude: string) => {
@@ -306,7 +306,7 @@ test('ServerPort has no per-client limit when it is 0', async () => {
   for (const socket of sockets) socket.destroy()
 })
 
-test('ServerPort bounds the connections of one client, but one gateway may bring many clients', async () => {
+test('ServerPort limits connections per client, but counts clients behind one gateway separately', async () => {
   const { at, made, refused } = await port({ limits: { connectionsPerClient: 2 } })
   const plain = async () => {
     const socket = connect(at)
@@ -336,7 +336,7 @@ test('ServerPort bounds the connections of one client, but one gateway may bring
   again.destroy()
 })
 
-test('ServerPort closes who says nothing, within TCP and within TLS, though it goes on sending', async () => {
+test('ServerPort closes connections that stall before or inside TLS, even if they keep trickling bytes', async () => {
   const clock = new ManualClock()
   const { at, made, refused } = await port({ clock })
   const begun = ['', '03', '16', '0316', '1603010100']
@@ -357,7 +357,7 @@ test('ServerPort closes who says nothing, within TCP and within TLS, though it g
   await eventually('every connection is closed', () => made.connectionCount === 0)
 })
 
-test('ServerPort lets a server in whose gateway also brings more stalled hellos than it takes', async () => {
+test('ServerPort admits a server whose gateway also carries more stalled handshakes than the limit', async () => {
   const clock = new ManualClock()
   const { at, made, refused } = await port({ clock, limits: { pendingConnections: 5 } })
   const stall = () => {
@@ -367,9 +367,12 @@ test('ServerPort lets a server in whose gateway also brings more stalled hellos 
     return socket
   }
   const tooMany = async (count: number) => {
-    await eventually('so many are refused', () => refused('too many connections without a handshake') >= count)
+    await eventually(
+      'the excess connections are refused',
+      () => refused('too many connections without a handshake') >= count,
+    )
   }
-  // In the first moment there may be sixteen times as many: honest clients come in crowds too.
+  // The limit is sixteen times higher for new connections, because legitimate clients also arrive in bursts.
   const stalled = Array.from({ length: 80 }, stall)
   await eventually('all are connected', () => made.connectionCount >= 80)
   assert.equal(refused('too many connections without a handshake'), 0)
@@ -399,7 +402,7 @@ test('ServerPort names the address and the setting when the port is taken', asyn
   })
 })
 
-test('ServerPort.goAway() is told to those whose connection is still in the making, and it knows who has heard', async () => {
+test('ServerPort.goAway() also reaches connections that are still handshaking, and tracks acknowledgements', async () => {
   const { at, made } = await port()
   const pool = (dial: () => Promise<Duplex>) => {
     const each = new RpcConnectionPool({ dial })
@@ -413,20 +416,20 @@ test('ServerPort.goAway() is told to those whose connection is still in the maki
   await once(connecting, 'connect')
   await eventually('both are connected', () => made.connectionCount >= 2)
   made.goAway()
-  assert.equal(made.unacknowledgedCount, 2, 'the one that is known, and the one that has not said what it wants')
-  await eventually('one has been heard', () => made.unacknowledgedCount <= 1)
-  // What it sends before it hears of it is answered; then it dials anew, and nobody listens.
+  assert.equal(made.unacknowledgedCount, 2, 'the established connection and the pending connection')
+  await eventually('one client has acknowledged', () => made.unacknowledgedCount <= 1)
+  // Calls sent before the go-away arrives are served. The pool then redials, and the port is closed.
   const late = pool(async () => {
     if (!connecting.destroyed && connecting.bytesWritten === 0) connecting.write(Buffer.from([FIRST_BYTE.multiplex]))
     else return dialTcp(at)
     return connecting
   })
   assert.equal((await late.call(call)).toString('hex'), '80')
-  await eventually('all have been heard', () => made.unacknowledgedCount === 0)
+  await eventually('all clients have acknowledged', () => made.unacknowledgedCount === 0)
   for (const each of [early, late]) await assert.rejects(each.call(call), { code: 'DIAL_REFUSED' })
 })
 
-test('ServerPort refuses calls unseen while it takes none, and takes them on the same connection later', async () => {
+test('ServerPort refuses calls unread while not accepting, and accepts them on the same connection later', async () => {
   let accepting = false
   const { at, infos } = await port({ accepting: () => accepting })
   const pool = new RpcConnectionPool({ dial: () => tls(at, 'consul/rpc-multi') })
@@ -440,7 +443,7 @@ test('ServerPort refuses calls unseen while it takes none, and takes them on the
   assert.equal(pool.connectionCount, 1)
 })
 
-test('ServerPort.close() ends open connections', async () => {
+test('ServerPort.close() closes open connections', async () => {
   const { at, made } = await port()
   const socket = await tls(at, 'consul/rpc-multi')
   const idle = connect(at)

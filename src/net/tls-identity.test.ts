@@ -1,6 +1,6 @@
 /**
- * TLS versions and cipher suites as a server port and a dialer keep to them, on real connections with certificates of both
- * kinds of key.
+ * TLS versions and cipher suites of the server port and the dialer, on real connections with ECDSA and RSA
+ * certificates.
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
@@ -22,7 +22,7 @@ const ca = createCertificateAuthority({})
 const ec: TlsIdentity = { caPem: ca.certPem, ...createCertificate({ ca, commonName: NAME, dnsNames: [NAME] }) }
 const rsa = rsaIdentity()
 
-/** Its own authority, as OpenSSL makes it. */
+/** A self-signed RSA identity, created with OpenSSL. */
 function rsaIdentity(): TlsIdentity {
   const folder = mkdtempSync(join(tmpdir(), 'hanse-rsa-'))
   try {
@@ -37,7 +37,7 @@ function rsaIdentity(): TlsIdentity {
   }
 }
 
-/** The address of a server port that has this identity. */
+/** Starts a server port with this identity and returns its address. */
 async function serving(context: TestContext, identity: TlsIdentity): Promise<{ host: string; port: number }> {
   const port = new ServerPort({
     host: '127.0.0.1',
@@ -51,7 +51,10 @@ async function serving(context: TestContext, identity: TlsIdentity): Promise<{ h
   return port.address
 }
 
-/** A real client that offers this; resolves once the server has greeted it, so that its certificate was taken too. */
+/**
+ * Connects a real client with these options. Resolves after the server's greeting, which proves that the client
+ * certificate was accepted too.
+ */
 async function greeted(at: object, own: TlsIdentity, offer: ConnectionOptions) {
   const { caPem: trusted, certPem: cert, keyPem: key } = own
   const alpn = ['consul/wan-gossip/stream']
@@ -62,7 +65,7 @@ async function greeted(at: object, own: TlsIdentity, offer: ConnectionOptions) {
   return agreed
 }
 
-test('each known cipher suite is one that the server port speaks, and then it speaks no other', async (context) => {
+test('the server port supports each known cipher suite, and only the configured suite', async (context) => {
   for (const [name, ciphers] of Object.entries(CIPHER_SUITES)) {
     const own = name.includes('ECDSA') ? ec : rsa
     const at = await serving(context, { ...own, cipherSuites: [name] })
@@ -73,12 +76,12 @@ test('each known cipher suite is one that the server port speaks, and then it sp
   }
 })
 
-test('cipher suites of TLS 1.2 leave TLS 1.3 as it is', async (context) => {
+test('TLS 1.2 cipher suites do not affect TLS 1.3', async (context) => {
   const at = await serving(context, { ...ec, cipherSuites: ['TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256'] })
   assert.equal((await greeted(at, ec, {})).version, 'TLSv1.3')
 })
 
-test('the server port refuses a client that offers less than the oldest TLS that it may speak', async (context) => {
+test('the server port refuses a client below its minimum TLS version', async (context) => {
   const [strict, usual] = [await serving(context, { ...ec, minVersion: 'TLSv1.3' }), await serving(context, ec)]
   const old = { maxVersion: 'TLSv1.2' } as const
   await assert.rejects(greeted(strict, ec, old), /protocol version/)
@@ -86,7 +89,7 @@ test('the server port refuses a client that offers less than the oldest TLS that
   assert.equal((await greeted(usual, ec, old)).version, 'TLSv1.2')
 })
 
-test('dialTls() calls no server that speaks less, and offers the suites that are chosen', async (context) => {
+test('dialTls() refuses a server below its minimum TLS version, and offers the configured suites', async (context) => {
   const server = createServer({ ...secureContextOf(ec), maxVersion: 'TLSv1.2' }, (socket) => socket.end())
   server.listen(0, '127.0.0.1')
   await once(server, 'listening')
@@ -96,7 +99,7 @@ test('dialTls() calls no server that speaks less, and offers the suites that are
     dialTls({ host: '127.0.0.1', port, servername: NAME, verifyName: NAME, identity: { ...ec, ...more } })
   const foreign = 'TLS_RSA_WITH_AES_128_CBC_SHA'
   for (const [more, none] of [
-    [{ minVersion: 'TLSv1.3' }, /no version of TLS \("tls_min_version"\) is allowed on both sides/],
+    [{ minVersion: 'TLSv1.3' }, /no TLS version \("tls_min_version"\) is allowed on both sides/],
     [{ cipherSuites: [foreign] }, /no cipher suite \("tls_cipher_suites"\) is allowed on both sides/],
   ] as const) {
     await assert.rejects(dial(more), { code: 'DIAL_TLS', message: none })
@@ -107,7 +110,7 @@ test('dialTls() calls no server that speaks less, and offers the suites that are
   socket.destroy()
 })
 
-test('a server port has a certificate shown each time: one that was good once may have ended', async (context) => {
+test('the server port disables session resumption, since a once valid certificate may have expired', async (context) => {
   const usual = createServer(secureContextOf(ec))
   usual.listen(0, '127.0.0.1')
   await once(usual, 'listening')
@@ -121,7 +124,7 @@ test('a server port has a certificate shown each time: one that was good once ma
   }
 })
 
-test('sameIdentity() sees every field, and takes defaults for what they are', () => {
+test('sameIdentity() compares every field, and treats explicit defaults as equal to omitted fields', () => {
   assert.ok(sameIdentity(ec, { ...ec, minVersion: 'TLSv1.2', cipherSuites: [] }))
   for (const other of [{ certPem: 'x' }, { keyPem: 'x' }, { caPem: 'x' }, { minVersion: 'TLSv1.3' as const }]) {
     assert.ok(!sameIdentity(ec, { ...ec, ...other }))

@@ -1,4 +1,6 @@
-/** Datagrams to real sockets, and to where there is no way. */
+/**
+ * UDP requests to real sockets and to unreachable addresses.
+ */
 import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
@@ -8,7 +10,7 @@ import { udpRequest } from './udp-request.ts'
 
 const bytes = Buffer.from('?')
 
-test('udpRequest() gives the datagram that is the answer, and undefined once nobody waits any more', async () => {
+test('udpRequest() returns the matching datagram, and undefined once its signal aborts', async () => {
   const server = createSocket('udp4')
   server.bind(0, '127.0.0.1')
   await once(server, 'listening')
@@ -26,9 +28,9 @@ test('udpRequest() gives the datagram that is the answer, and undefined once nob
   server.close()
 })
 
-test('udpRequest() rejects where this machine has no way to the address', async () => {
+test('udpRequest() rejects when the address cannot be resolved', async () => {
   const { signal } = new AbortController()
-  // No name has so long a part: that is known without a question to anybody.
+  // A label this long is invalid, so resolution fails without any DNS query.
   const nowhere = { host: 'x'.repeat(64), port: 53 }
   await assert.rejects(udpRequest(nowhere, { bytes, signal }), (error) => codeOf(error) === 'ENOTFOUND')
 })

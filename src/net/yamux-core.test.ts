@@ -1,5 +1,5 @@
 /**
- * The yamux state machine against a recorded session of a real server and client, rule by rule, and changed bytes.
+ * The yamux state machine: a recorded session of a real server and client, each protocol rule, and corrupted bytes.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -77,7 +77,7 @@ function fatalCode(effects: readonly YamuxEffect[]): string | undefined {
   return found?.type === 'fatal' ? found.error.code : undefined
 }
 
-test('FrameParser reads both directions of the recorded session, split anywhere, and encodes back to the byte', () => {
+test('FrameParser reads both directions of the recorded session, split anywhere, and re-encodes them byte for byte', () => {
   for (const [bytes, frames] of [
     [clientBytes, session.client_frames],
     [serverBytes, session.server_frames],
@@ -111,7 +111,7 @@ test('stepYamux() as server acknowledges and delivers what the recorded client s
   assert.equal(fatalCode(effects), undefined)
 })
 
-test('stepYamux() as client takes the recorded server answers on the streams it opened', () => {
+test('stepYamux() as client receives the recorded server responses on the streams it opened', () => {
   const state = newYamuxState('client')
   const ids = [...new Set(session.client_frames.filter((each) => each.stream > 0).map((each) => each.stream))]
   const sent = ids.flatMap(() => stepYamux(state, { type: 'open' }, 0))
@@ -136,7 +136,7 @@ test('stepYamux() accepts data that comes in the opening frame, and a FIN with i
   assert.equal(received(effects, 1).toString(), 'abc')
 })
 
-test('stepYamux() sends no more than the window and goes on when it is granted more', () => {
+test('stepYamux() sends no more than the window, and resumes after a window update', () => {
   const state = newYamuxState('client')
   stepYamux(state, { type: 'open' }, 0)
   const bytes = Buffer.alloc(INITIAL_WINDOW_BYTES + 1000, 'x')
@@ -162,7 +162,7 @@ test('stepYamux() grants more only when half of the window was read', () => {
   assert.deepEqual(update, { type: 'send', header: { type: FRAME.windowUpdate, flags: 0, stream: 1, length: half } })
 })
 
-test('stepYamux() ends the session on a window overrun, a duplicate open, a foreign id and data after the end', () => {
+test('stepYamux() closes the session on a window overrun, a duplicate open, an invalid stream ID and data after FIN', () => {
   const opened = () => {
     const state = newYamuxState('server')
     feed(state, frame(FRAME.windowUpdate, FLAG.syn, 1, 0))
@@ -178,7 +178,7 @@ test('stepYamux() ends the session on a window overrun, a duplicate open, a fore
   assert.equal(fatalCode(feed(state, frame(FRAME.data, 0, 1, 5))), 'YAMUX_PROTOCOL')
 })
 
-test('stepYamux() throws away data for streams it does not know', () => {
+test('stepYamux() discards data for unknown streams', () => {
   const state = newYamuxState('server')
   const effects = feed(
     state,
@@ -215,7 +215,7 @@ test('stepYamux() refuses streams above the limits, and after go away', () => {
   assert.equal(stepYamux(leaving, { type: 'open' }, 0)[0]?.type, 'openRefused')
 })
 
-test('stepYamux() takes a stream that crosses its own go away', () => {
+test('stepYamux() accepts a stream that was opened before the peer received the go away', () => {
   const leaving = newYamuxState('server')
   stepYamux(leaving, { type: 'goAway' }, 0)
   const effects = feed(leaving, frame(FRAME.windowUpdate, FLAG.syn, 1, 0))
@@ -226,7 +226,7 @@ test('stepYamux() takes a stream that crosses its own go away', () => {
   assert.equal(stepYamux(leaving, { type: 'open' }, 0)[0]?.type, 'openRefused')
 })
 
-test('stepYamux() confirms a go away with a ping, whose answer is told apart from that of a keep-alive', () => {
+test('stepYamux() confirms a go away with a ping, and distinguishes its ACK from a keep-alive ACK', () => {
   const leaving = newYamuxState('server')
   const [keepAlive] = stepYamux(leaving, { type: 'keepAlive' }, 0)
   const [away, ping] = stepYamux(leaving, { type: 'confirmGoAway' }, 0)
@@ -239,7 +239,7 @@ test('stepYamux() confirms a go away with a ping, whose answer is told apart fro
   assert.deepEqual(stepYamux(leaving, { type: 'goAway' }, 0), [])
 })
 
-test('stepYamux() refuses streams unseen while none are taken, and tells such a refusal from a reset', () => {
+test('stepYamux() refuses streams unread while not accepting, and distinguishes such a refusal from a reset', () => {
   const server = newYamuxState('server')
   const client = newYamuxState('client')
   const answerTo = (stream: number) =>
@@ -258,7 +258,7 @@ test('stepYamux() refuses streams unseen while none are taken, and tells such a 
   ])
 })
 
-test('stepYamux() ends the session when a ping or an open stays without answer', () => {
+test('stepYamux() closes the session when a ping or an open is never acknowledged', () => {
   const state = newYamuxState('client')
   const ping = stepYamux(state, { type: 'keepAlive' }, 0)[0]
   assert.ok(ping?.type === 'send' && ping.header.type === FRAME.ping && ping.header.flags === FLAG.syn)
@@ -272,7 +272,7 @@ test('stepYamux() ends the session when a ping or an open stays without answer',
   assert.equal(fatalCode(stepYamux(opening, { type: 'keepAlive' }, STREAM_OPEN_TIMEOUT_MS)), 'YAMUX_OPEN_TIMEOUT')
 })
 
-test('FrameParser and stepYamux() answer changed bytes with a YAMUX_ error or effects, never another error', () => {
+test('FrameParser and stepYamux() report only YAMUX_ errors on corrupted bytes', () => {
   const random = seededRandom(11)
   for (let round = 0; round < 1500; round++) {
     const source = round % 2 === 0 ? clientBytes : serverBytes

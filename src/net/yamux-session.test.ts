@@ -1,5 +1,5 @@
 /**
- * Two yamux sessions over a real socket: many streams, much data, slow readers, ends and resets.
+ * Two yamux sessions over a real socket: many streams, large transfers, slow readers, closes and resets.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -74,7 +74,7 @@ test('YamuxSession moves 10 MB each way through windows and socket', async () =>
   client.close()
 })
 
-test('YamuxSession: a stream that nobody reads does not hold up the others, and is bounded', async () => {
+test('YamuxSession: an unread stream does not block other streams, and its buffer is bounded', async () => {
   const stalled: YamuxStream[] = []
   const { client } = await pair((stream) => (stalled.length === 0 ? stalled.push(stream) : echo(stream)))
   const slow = await client.openStream()
@@ -90,7 +90,7 @@ test('YamuxSession: a stream that nobody reads does not hold up the others, and 
   client.close()
 })
 
-test('YamuxSession passes a half-close: the answer comes after the end of the question', async () => {
+test('YamuxSession propagates a half-close: the response follows the end of the request', async () => {
   const { client } = await pair(async (stream) => {
     const question = await readAll(stream)
     stream.end(`answer to ${question.toString()}`)
@@ -123,13 +123,13 @@ test('YamuxSession lets the server side open streams too', async () => {
   client.close()
 })
 
-test('YamuxSession: go away stops new streams on both sides while old ones go on', async () => {
+test('YamuxSession: go away stops new streams on both sides while existing streams continue', async () => {
   const { client, server } = await pair(echo)
   const stream = await client.openStream()
   stream.write('a')
   await once(stream, 'readable')
   server.goAway()
-  await eventually('the client heard that it is over', () => !client.usable)
+  await eventually('the client received the go away', () => !client.usable)
   assert.ok(!client.closed)
   await assert.rejects(client.openStream(), { code: 'YAMUX_GO_AWAY' })
   stream.end('b')
@@ -139,14 +139,14 @@ test('YamuxSession: go away stops new streams on both sides while old ones go on
   await assert.rejects(client.openStream(), { code: 'YAMUX_SHUTDOWN' })
 })
 
-test('YamuxSession: a go away is heard after all that was sent before it, or when the session ends', async () => {
+test('YamuxSession: a go away is confirmed after all data that crossed it, or when the session closes', async () => {
   const arrived: string[] = []
   const { client, server } = await pair((stream) => {
     stream.on('data', (chunk: Buffer) => arrived.push(chunk.toString()))
   })
   const stream = await client.openStream()
   const heard = server.confirmGoAway().then(() => [...arrived])
-  // The client has not heard of it yet: its event loop has not turned.
+  // The client has not received the go away yet, because the event loop has not advanced.
   assert.ok(client.usable)
   stream.write('crossing')
   assert.deepEqual(await heard, ['crossing'])
@@ -169,7 +169,7 @@ test('YamuxSession keeps the bytes of a stream that ended before the connection 
   assert.equal((await readAll(stream)).toString(), 'last words')
 })
 
-test('YamuxSession ends when a keep-alive ping is not answered', async () => {
+test('YamuxSession closes when a keep-alive ping is not acknowledged', async () => {
   const [near, far] = await sockets()
   const clock = new ManualClock()
   const closed = Promise.withResolvers<unknown>()
@@ -183,7 +183,7 @@ test('YamuxSession ends when a keep-alive ping is not answered', async () => {
   assert.ok(stream.destroyed)
 })
 
-test('YamuxSession: openStream() waits for acknowledgements and gives up with its signal', async () => {
+test('YamuxSession: openStream() waits for acknowledgements and aborts on its signal', async () => {
   const [near, far] = await sockets()
   far.resume()
   const session = new YamuxSession(near, { role: 'client' })
@@ -223,7 +223,7 @@ test('YamuxSession refuses streams above MAX_STREAMS by a reset and stays alive'
   client.close()
 })
 
-test('YamuxSession answers garbage by ending the session, with the reason', async () => {
+test('YamuxSession closes the session on garbage, with the reason', async () => {
   const [near, far] = await sockets()
   const closed = Promise.withResolvers<unknown>()
   new YamuxSession(near, { role: 'server', onClose: closed.resolve })
@@ -232,7 +232,7 @@ test('YamuxSession answers garbage by ending the session, with the reason', asyn
   assert.equal(codeOf(await closed.promise), 'YAMUX_PROTOCOL')
 })
 
-test('YamuxSession ends when the other side pings without end and reads no answer', async () => {
+test('YamuxSession closes when the peer floods pings and reads no responses', async () => {
   const closed = Promise.withResolvers<unknown>()
   const stuck = new Duplex({ read() {}, write() {} })
   new YamuxSession(stuck, { role: 'server', onClose: closed.resolve })
@@ -243,7 +243,7 @@ test('YamuxSession ends when the other side pings without end and reads no answe
   assert.ok(stuck.writableLength < MAX_QUEUED_CONTROL_BYTES * 2)
 })
 
-test('YamuxSession reports a writer that waits for the window when its stream is reset', async () => {
+test('YamuxSession fails a write that waits for the window when its stream is reset', async () => {
   const { client } = await pair((stream) => setImmediate(() => stream.destroy()))
   const stream = await client.openStream()
   const failed = new Promise((resolve) => stream.write(Buffer.alloc(1024 * 1024), resolve))

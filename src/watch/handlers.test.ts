@@ -1,4 +1,6 @@
-/** Handlers of watches: real programs and a real HTTP server that do what they should, fail, hang, or are ended. */
+/**
+ * Watch handlers: real scripts and a real HTTP server that succeed, fail, hang or are cancelled.
+ */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
@@ -23,24 +25,24 @@ function script(words: readonly string[], { shell = true, signal = never } = {})
   return { reason, printed, stdout }
 }
 
-test('a program gets the answer and the index, and its output goes where it is told to', async () => {
+test('a script gets the result and the index, and its output goes to the given streams', async () => {
   const { reason, printed } = script(['cat; echo "$CONSUL_INDEX" >&2'])
   assert.equal(await reason, undefined)
   assert.deepEqual(printed(), { out: '{"a":1}\n', err: '7\n' })
 })
 
-test('a program that fails, or is not there, says so; one that reads nothing does not fail by that', async () => {
+test('a failing or missing script reports the reason; a script that ignores stdin does not fail', async () => {
   assert.equal(await script(['exit 3']).reason, 'exit status 3')
-  assert.equal(await script(['kill -9 $$']).reason, 'it was killed by SIGKILL')
+  assert.equal(await script(['kill -9 $$']).reason, 'killed by SIGKILL')
   assert.match((await script(['/no/such/program'], { shell: false }).reason) ?? '', /ENOENT/)
   assert.equal(await script(['exec <&-; true']).reason, undefined)
 })
 
-test('a signal ends a program and what it started, also when both refuse to go', async () => {
+test('aborting kills a script and its children, even if they ignore SIGTERM', async () => {
   const end = new AbortController()
   const { reason, stdout } = script(['trap "" TERM; sleep 300 & echo "$!"; sleep 300'], { signal: end.signal })
   const pid = Number(String((await once(stdout, 'data'))[0]))
-  // Its process ID may be another's afterwards, and a zombie has an empty command line.
+  // Check the command line, because the PID may be reused and a zombie has an empty command line.
   const runs = () => {
     try {
       return readFileSync(`/proc/${pid}/cmdline`, 'utf8').startsWith('sleep')
@@ -50,8 +52,8 @@ test('a signal ends a program and what it started, also when both refuse to go',
   }
   await eventually('the program runs', runs)
   end.abort()
-  assert.equal(await reason, undefined, 'it was asked to end')
-  await eventually('the program has ended', () => !runs())
+  assert.equal(await reason, undefined, 'cancellation is not a failure')
+  await eventually('the process has exited', () => !runs())
 })
 
 interface Called {
@@ -85,7 +87,7 @@ async function listener(
   return { calls, call }
 }
 
-test('an HTTP handler gets the answer with its index, method and headers; 2xx is success', async (context) => {
+test('an HTTP handler gets the result with its index, method and headers; 2xx is success', async (context) => {
   const { calls, call } = await listener(context, (response) => response.writeHead(204).end())
   assert.equal(await call({ method: 'PUT', headers: { 'x-foo': ['bar', 'baz'] } }), undefined)
   const [{ method, headers, body }] = calls as [Called]
@@ -95,25 +97,25 @@ test('an HTTP handler gets the answer with its index, method and headers; 2xx is
   assert.deepEqual([calls[1]?.method, calls[1]?.body], ['GET', '{"a":1}'])
 })
 
-test('an HTTP handler that fails says why, and never where it is', async (context) => {
+test('a failing HTTP handler reports the reason, but never its URL', async (context) => {
   const refusing = await listener(context, (response) => response.writeHead(500).end('secret'))
-  assert.equal(await refusing.call(), 'its answer has status 500')
+  assert.equal(await refusing.call(), 'the handler responded with status 500')
   const silent = await listener(context, () => {})
-  assert.equal(await silent.call({ timeoutMs: 50 }), 'no answer in 50 ms')
+  assert.equal(await silent.call({ timeoutMs: 50 }), 'no response within 50 ms')
   const end = new AbortController()
   const ended = silent.call({}, end.signal)
   await eventually('it was called again', () => silent.calls.length >= 2)
   end.abort()
-  assert.equal(await ended, undefined, 'it was asked to end')
+  assert.equal(await ended, undefined, 'cancellation is not a failure')
   assert.equal(await refusing.call({ url: 'http://127.0.0.1:1/secret-path' }), 'connection refused')
   const endless = await listener(context, (response) => {
     const write = (error?: Error | null) => void (error || response.write(Buffer.alloc(65_536), write))
     write()
   })
-  assert.equal(await endless.call(), undefined, 'what it says beyond the limit is dropped')
+  assert.equal(await endless.call(), undefined, 'a response body beyond the limit is dropped')
 })
 
-test('an HTTPS handler is verified unless it is told not to be', async (context) => {
+test('the certificate of an HTTPS handler is verified unless skipVerify is set', async (context) => {
   const ca = createCertificateAuthority({})
   const { certPem, keyPem } = createCertificate({ ca, commonName: 'hook', dnsNames: ['hook'] })
   const { calls, call } = await listener(context, (response) => response.end(), { cert: certPem, key: keyPem })

@@ -1,4 +1,6 @@
-/** Questions for addresses and their answers, with another program at the other end, and answers of strangers. */
+/**
+ * DNS address questions and answers, checked against dns-packet and against malformed answers.
+ */
 import assert from 'node:assert/strict'
 import { createRequire } from 'node:module'
 import { test } from 'node:test'
@@ -32,7 +34,7 @@ test('writeAddressQuestion() asks for one name, with recursion', () => {
   )
 })
 
-test('readAddresses() returns addresses and the aliases on the way, in order', () => {
+test('readAddresses() returns addresses and intermediate CNAMEs, in order', () => {
   const { records, truncated } = readAddresses(answer())
   assert.equal(truncated, false)
   assert.deepEqual(
@@ -48,7 +50,7 @@ test('readAddresses() returns addresses and the aliases on the way, in order', (
   assert.deepEqual(readAddresses(answer({ flags: 3 })).records, [])
 })
 
-test('readAddresses() reads a name that points to an earlier one', () => {
+test('readAddresses() follows a compression pointer to an earlier name', () => {
   const question = writeAddressQuestion(wireName('db.example.com'), TYPE.A)
   const record = Buffer.from([0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 5, 0, 4, 10, 0, 0, 1])
   question.writeUInt16BE(1, 6)
@@ -57,7 +59,7 @@ test('readAddresses() reads a name that points to an earlier one', () => {
   assert.throws(() => readAddresses(Buffer.concat([question, record])), /a name points forward/)
 })
 
-test('readAddresses() survives changed and random messages with its own error only', () => {
+test('readAddresses() throws only DNS_MESSAGE on corrupted and random messages', () => {
   const random = seededRandom(23)
   for (let run = 0; run < 20_000; run++) {
     const message = run % 4 === 0 ? random.bytes(random.int(80)) : answer()

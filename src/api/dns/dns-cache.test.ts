@@ -1,5 +1,5 @@
 /**
- * Kept answers are bounded by number and by all that they hold.
+ * The DNS cache is bounded by entry count and by total size.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -9,7 +9,7 @@ import { addressRecord, resolution, unitOf } from './resolution.ts'
 const MESSAGE = Buffer.from([1, 2])
 const found = resolution({ sources: [] })
 
-test('small answers are kept up to a number, the oldest goes first', () => {
+test('small answers are cached up to the entry limit, and the oldest is evicted first', () => {
   const cache = new DnsCache(() => '')
   for (let n = 0; n <= MAX_DNS_ENTRIES; n++) cache.store(`${n}`, found, () => Buffer.from([0, 0, 7]))
   assert.equal(cache.size, MAX_DNS_ENTRIES)
@@ -17,7 +17,7 @@ test('small answers are kept up to a number, the oldest goes first', () => {
   assert.deepEqual(cache.answer('1', MESSAGE), Buffer.from([1, 2, 7]))
 })
 
-test('long answers to one name in many spellings take no more than their share of memory', () => {
+test('large answers for many spellings of one name stay within the memory limit', () => {
   const cache = new DnsCache(() => '')
   const long = 64 * 1024
   for (let n = 0; n < 3_000; n++) {
@@ -25,10 +25,10 @@ test('long answers to one name in many spellings take no more than their share o
     assert.equal(cache.answer(`${n}`, MESSAGE)?.length, long)
   }
   assert.ok(cache.size <= MAX_DNS_CACHE_BYTES / long, `${cache.size} answers`)
-  assert.ok(cache.size > MAX_DNS_CACHE_BYTES / long / 2, 'what has gone is not counted')
+  assert.ok(cache.size > MAX_DNS_CACHE_BYTES / long / 2, 'evicted answers no longer count')
 })
 
-test('all orders of an answer are made anew in time, so that none keeps its share of the questions', () => {
+test('every cached record order is eventually regenerated, so that no order is served forever', () => {
   const cache = new DnsCache(() => '')
   const unit = unitOf(addressRecord(undefined, '10.0.0.1', 0))
   let made = 0
@@ -36,5 +36,5 @@ test('all orders of an answer are made anew in time, so that none keeps its shar
   const orders = (times: number) => new Set(Array.from({ length: times }, () => cache.answer('web', MESSAGE)?.[2]))
   const first = orders(8)
   orders(1_000)
-  for (const order of orders(8)) assert.ok(!first.has(order), `order ${order} is still given`)
+  for (const order of orders(8)) assert.ok(!first.has(order), `order ${order} is still served`)
 })

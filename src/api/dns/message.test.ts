@@ -1,5 +1,5 @@
 /**
- * Reading questions and writing answers, with another program as the judge, and names as lookups.
+ * Parsing of DNS questions and encoding of answers, checked against dns-packet, and mapping of names to lookups.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -20,7 +20,7 @@ function query(name: string, type: string): Buffer {
   return oracle.encode({ type: 'query', id: 7, flags: 0x100, questions: [{ type, name }] })
 }
 
-test('readQuestion() reads what another program wrote', () => {
+test('readQuestion() parses a question encoded by dns-packet', () => {
   const question = readQuestion(query('Web.Service.Consul', 'SRV'))
   assert.deepEqual(question.labels, ['Web', 'Service', 'Consul'])
   assert.equal(question.type, TYPE.SRV)
@@ -29,7 +29,7 @@ test('readQuestion() reads what another program wrote', () => {
   assert.equal(question.edns, undefined)
 })
 
-test('writeReply() is read back by another program, compressed or not', () => {
+test('dns-packet decodes the output of writeReply(), with or without compression', () => {
   const question = readQuestion(query('web.service.consul', 'SRV'))
   const data = { kind: 'srv', priority: 1, weight: 2, port: 3, target: wireName('n1.node.dc1.consul') } as const
   const answers: DnsRecord[] = [
@@ -83,7 +83,7 @@ test('a label with a dot inside stays one label', () => {
   assert.ok(bytes.includes(Buffer.from('\x0ehost.with.dots\x04node')))
 })
 
-test('lookupOf() tells nodes, services, tags, datacenters and addresses apart', () => {
+test('lookupOf() distinguishes nodes, services, tags, datacenters and addresses', () => {
   const zone = { domain: 'consul', altDomain: 'alt.example', datacenter: 'dc1' }
   const of = (name: string) => lookupOf(name.split('.'), zone)
   assert.deepEqual(of('foo.node.dc2.consul'), { kind: 'node', node: 'foo', datacenter: 'dc2', domain: 'consul' })
@@ -105,7 +105,7 @@ test('lookupOf() tells nodes, services, tags, datacenters and addresses apart', 
   assert.deepEqual(of('www.example.com'), { kind: 'foreign' })
 })
 
-test('lookupOf() finds the name of a prepared query before any protocol, also one with dots', () => {
+test('lookupOf() extracts a prepared query name, also with dots or an SRV protocol label', () => {
   const zone = { domain: 'consul', altDomain: '', datacenter: 'dc1' }
   for (const [name, query] of [
     ['my.q.query.consul', 'my.q'],
@@ -123,7 +123,7 @@ const vector: { queries: { query_hex: string; answer_hex: string }[] } = JSON.pa
   readFileSync(new URL('../../../test/vectors/dns.json', import.meta.url), 'utf8'),
 )
 
-test('readQuestion() survives changed and random messages with its own error only', () => {
+test('readQuestion() throws only DNS_MESSAGE on corrupted and random messages', () => {
   const random = seededRandom(11)
   const samples = vector.queries.flatMap(({ query_hex, answer_hex }) => [query_hex, answer_hex.slice(0, 1000)])
   for (let run = 0; run < 20_000; run++) {

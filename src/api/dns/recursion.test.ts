@@ -1,6 +1,6 @@
 /**
- * What other servers of names are asked, on real sockets: which of them comes next, and the addresses of services that are
- * at a host name.
+ * DNS recursion over real sockets: the order of recursors, and address lookups for services registered with a host
+ * name.
  */
 import assert from 'node:assert/strict'
 import { createSocket, type Socket } from 'node:dgram'
@@ -38,7 +38,7 @@ const KNOWN: readonly Decoded[] = [
   { name: 'www.example.org', type: 'A', ttl: 5, data: '192.0.2.1' },
 ]
 
-/** A server of names that knows KNOWN, refuses or is silent. */
+/** A fake recursor that answers from KNOWN, returns REFUSED or stays silent. */
 class Upstream {
   readonly socket: Socket = createSocket('udp4')
   readonly asked: string[] = []
@@ -117,7 +117,7 @@ async function ask(name: string, type = 'A', by = responder()): Promise<Packet> 
 }
 const shown = (records: readonly Decoded[]) => records.map(({ name, type, ttl, data }) => [name, ttl, type, data])
 
-test('a recursor that refuses is followed by the next; when none is good the answer is SERVFAIL', async () => {
+test('after REFUSED the next recursor is tried; if all fail the answer is SERVFAIL', async () => {
   first.does = 'refuse'
   const { rcode, answers } = await ask('www.example.org')
   assert.equal(rcode, 'NOERROR')
@@ -126,7 +126,7 @@ test('a recursor that refuses is followed by the next; when none is good the ans
   assert.equal((await ask('www.example.org')).rcode, 'SERVFAIL')
 })
 
-test('a recursor that is silent has company after a quarter of its time, and its answer is still good', async () => {
+test('a query to a silent recursor is hedged to the next after a quarter of the timeout', async () => {
   first.does = 'nothing'
   const clock = new ManualClock()
   const asked = once(first.socket, 'message')
@@ -138,14 +138,14 @@ test('a recursor that is silent has company after a quarter of its time, and its
   assert.equal((await answer).answers[0]?.data, '192.0.2.1')
   first.asked.length = 0
   await ask('www.example.org', 'A', server)
-  assert.deepEqual(first.asked, [], 'for a while the other is asked first')
+  assert.deepEqual(first.asked, [], 'the other recursor is tried first for a while')
   clock.advance(10_000)
   first.does = 'answer'
   await ask('www.example.org', 'A', server)
   assert.equal(first.asked.length, 1)
 })
 
-test('a client that asks very much of a datacenter that hangs leaves places for others', async () => {
+test('a client that floods a hanging datacenter leaves slots for other clients', async () => {
   const server = responder({}, new ManualClock())
   federation.fail('dc2', 'hang')
   const question = other.encode({ id: 3, questions: [{ type: 'A', name: 'web.service.dc2.consul' }] })
@@ -158,7 +158,7 @@ test('a client that asks very much of a datacenter that hangs leaves places for 
   assert.equal(await Promise.race([modest, greedy[1], later]), 'later')
 })
 
-test('a service at a host name is answered with the addresses behind it, of the type that was asked for', async () => {
+test('a service registered with a host name resolves to the addresses of that host, of the requested type', async () => {
   const alias = ['db.service.consul', 9, 'CNAME', 'db1.example.com']
   const address = ['db1.example.com', 9, 'A', '10.9.9.1']
   assert.deepEqual(shown((await ask('db.service.consul')).answers), [alias, address])
@@ -172,13 +172,13 @@ test('a service at a host name is answered with the addresses behind it, of the 
   assert.equal((await ask('ext.node.consul')).answers[1]?.data, '10.9.9.1')
 })
 
-test('the target of an external service has its addresses beside it', async () => {
+test('the SRV target of an external service has its addresses in the additional section', async () => {
   const { answers, additionals } = await ask('db.service.consul', 'SRV')
   assert.deepEqual(answers[0]?.data, { priority: 1, weight: 1, port: 5432, target: 'db1.example.com' })
   assert.deepEqual(shown(additionals), [['db1.example.com', 9, 'A', '10.9.9.1']])
 })
 
-test('without a recursor that knows the host its name alone is the answer', async () => {
+test('if no recursor resolves the host, the answer is the CNAME alone', async () => {
   first.does = 'refuse'
   second.does = 'refuse'
   const alias = [['db.service.consul', 9, 'CNAME', 'db1.example.com']]
@@ -189,7 +189,7 @@ test('without a recursor that knows the host its name alone is the answer', asyn
   }
 })
 
-test('a name of our own behind a service is looked up here, also without recursors, and a loop ends', async () => {
+test('a CNAME into our own domain is resolved locally, also without recursors, and loops terminate', async () => {
   const alone = responder({ recursors: [] })
   assert.deepEqual(shown((await ask('inner.service.consul', 'A', alone)).answers), [
     ['inner.service.consul', 9, 'CNAME', 'web.service.consul'],
@@ -202,11 +202,11 @@ test('a name of our own behind a service is looked up here, also without recurso
   assert.deepEqual(first.asked, [])
 })
 
-test('an alias does not stand beside addresses', async () => {
+test('a CNAME is never mixed with address records', async () => {
   assert.deepEqual(shown((await ask('mixed.service.consul')).answers), [['mixed.service.consul', 9, 'A', '10.1.1.8']])
 })
 
-test('a type that a service does not have is no answer, and says how long that is so', async () => {
+test('a record type that a service lacks gets an empty answer with an SOA for negative caching', async () => {
   for (const type of ['MX', 'CNAME', 'PTR', 'CAA', 'UNKNOWN_65']) {
     const answer = responder().respond(
       other.encode({ id: 1, questions: [{ type, name: 'web.service.consul' }] }),
@@ -220,7 +220,7 @@ test('a type that a service does not have is no answer, and says how long that i
   }
 })
 
-test('a node whose name has dots is found under it, and instances and addresses lead to it', async () => {
+test('a node name with dots resolves, and SRV and PTR records point to it', async () => {
   for (const name of ['web1.example.com.node.consul', 'web1.example.com.node.dc1.consul']) {
     assert.equal((await ask(name)).answers[0]?.data, '10.1.1.2')
   }
@@ -232,7 +232,7 @@ test('a node whose name has dots is found under it, and instances and addresses 
   assert.equal((await ask('2.1.1.10.in-addr.arpa', 'PTR')).answers[0]?.data, target)
 })
 
-test('addresses of others go to the recursors where the primary is asked for the token of DNS, also in vain', async (t) => {
+test('reverse lookups of unknown addresses reach the recursors when the DNS token is fetched from the primary, even if that fails', async (t) => {
   const guarded = await twoDatacenters({ acl: { enabled: true, defaultPolicy: 'deny' } })
   t.after(() => guarded.close())
   const token = 'aaaaaaaa-0000-4000-8000-00000000000a'

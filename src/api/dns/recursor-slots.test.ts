@@ -1,9 +1,11 @@
-/** Recursion is shared: who holds the most of it gives way, be it a client or a domain that never answers. */
+/**
+ * Fair sharing of recursor slots: the largest holder loses a slot, whether it is a client or an unresponsive domain.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MAX_FORWARDED, RecursorSlots } from './recursor-slots.ts'
 
-/** Questions that are never answered; each is noted when it has lost its place. */
+/** Questions that never get an answer. Each is recorded when it loses its slot. */
 class Questions {
   readonly places = new RecursorSlots()
   readonly lost: string[] = []
@@ -21,7 +23,7 @@ class Questions {
   }
 }
 
-test('a client that asks for very many names loses its oldest questions, and others none', () => {
+test('a client that queries very many names loses its oldest questions, and other clients lose none', () => {
   const questions = new Questions()
   questions.ask('10.0.0.2', 'www.example.org')
   for (let n = 0; n < MAX_FORWARDED + 100; n++) questions.ask('10.0.0.1', `www.d${n}.example`)
@@ -32,7 +34,7 @@ test('a client that asks for very many names loses its oldest questions, and oth
   assert.equal(questions.lost[0], '10.0.0.1 www.d0.example')
 })
 
-test('a domain that never answers loses places, whoever asks for it, before any other', () => {
+test('an unresponsive domain loses slots first, whichever clients query it', () => {
   const questions = new Questions()
   questions.ask('10.0.0.1', 'www.example.org')
   for (let n = 0; n < MAX_FORWARDED + 50; n++) questions.ask(`10.1.${n >> 8}.${n & 255}`, `a${n}.Silent.example`)
@@ -40,7 +42,7 @@ test('a domain that never answers loses places, whoever asks for it, before any 
   assert.ok(questions.lost.every((each) => each.endsWith('.Silent.example')))
 })
 
-test('a place is free again when its question is answered or failed', async () => {
+test('a slot is released when its question succeeds or fails', async () => {
   const places = new RecursorSlots()
   const client = { address: '10.0.0.1', labels: ['www', 'example'] }
   assert.equal(await places.withSlot(client, async () => 5), 5)

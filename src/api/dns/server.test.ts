@@ -1,5 +1,6 @@
 /**
- * DNS over real sockets: shares, changes, other datacenters, broken input, TCP, recursors.
+ * The DNS server over real sockets: load distribution, catalog changes, other datacenters, malformed input, TCP and
+ * recursors.
  */
 import assert from 'node:assert/strict'
 import { createSocket, Socket } from 'node:dgram'
@@ -58,7 +59,7 @@ function send(message: Buffer, to = port): Promise<Buffer> {
 const query = (name: string, type: string, id = 1) => oracle.encode({ id, flags: 0x100, questions: [{ type, name }] })
 const askName = async (name: string, type = 'A', id = 1) => oracle.decode(await send(query(name, type, id)))
 
-test('DnsServer gives every instance its share over many questions', async () => {
+test('DnsServer returns every instance over many questions', async () => {
   const seen = new Map<string, number>()
   for (let round = 0; round < 300; round++) {
     const { id, answers } = await askName('web.service.consul', 'A', round)
@@ -69,13 +70,13 @@ test('DnsServer gives every instance its share over many questions', async () =>
   assert.equal(seen.size, 9)
 })
 
-test('DnsServer answers with what is registered now, also where it answered before', async () => {
+test('DnsServer answers from the current catalog, even after it cached an answer', async () => {
   for (let times = 0; times < ADMIT_AT; times++) assert.equal((await askName('later.service.consul')).rcode, 'NXDOMAIN')
   await register('later', 1)
   assert.equal((await askName('later.service.consul')).rcode, 'NOERROR')
 })
 
-test('a named port has a virtual name, and a port that is not there has no address', async () => {
+test('a named port has a virtual name, and an unknown port has no address', async () => {
   await federation.dc1.state.write((tx) => {
     tx.putVirtualAddress(VirtualAddress.of({ Service: 'shop', Address: '240.0.0.8' }))
     tx.putVirtualAddress(VirtualAddress.of({ Service: 'shop?port=admin', Address: '240.0.0.9' }))
@@ -88,13 +89,13 @@ test('a named port has a virtual name, and a port that is not there has no addre
   assert.deepEqual(await found('other.shop.virtual.consul'), [])
 })
 
-test('the virtual name of a service elsewhere leads to the address that it has in this datacenter', async () => {
+test('the virtual name of a remote service resolves to its virtual IP in this datacenter', async () => {
   const { dc1, dc2 } = federation
   await dc2.state.write((tx) => tx.putVirtualAddress(VirtualAddress.of({ Service: 'api', Address: '240.0.0.1' })))
   assert.deepEqual(
     (await askName('api.virtual.dc2.consul')).answers,
     [],
-    'an address of dc2 means another service here',
+    'a virtual IP of dc2 belongs to a different service in dc1',
   )
   await dc1.state.write((tx) => {
     tx.putVirtualAddress(VirtualAddress.of({ Service: 'api?dc=dc2', Address: '240.0.0.7' }))
@@ -107,7 +108,7 @@ test('the virtual name of a service elsewhere leads to the address that it has i
   }
 })
 
-test('the target of an external service is the host name that it is at, and no alias of it', async () => {
+test('the SRV target of an external service is its host name, not an alias', async () => {
   const Service = NodeService.of({ ID: 'shop', Service: 'shop', Port: 443 })
   const args = RegisterRequest.of({ Node: 'outside', Address: 'shop.example.com', Service })
   await federation.dc1.endpoints.call(catalog.register, args)
@@ -118,13 +119,13 @@ test('the target of an external service is the host name that it is at, and no a
   )
 })
 
-test('DnsServer says SERVFAIL for a datacenter that does not answer, NXDOMAIN for one that nobody knows', async () => {
+test('DnsServer returns SERVFAIL for an unreachable datacenter and NXDOMAIN for an unknown datacenter', async () => {
   federation.fail('dc2', 'unreachable')
   assert.equal((await askName('web.service.dc2.consul')).rcode, 'SERVFAIL')
   assert.equal((await askName('web.service.dc9.consul')).rcode, 'NXDOMAIN')
 })
 
-test('a datacenter that never answers gets 4 s, then SERVFAIL', async () => {
+test('a query to a hanging datacenter gets SERVFAIL after 4 s', async () => {
   const clock = new ManualClock()
   const base = { clock, random: seededRandom(5), log: silentLogger, metrics: new Metrics() }
   const responder = new Responder({ ...base, endpoints: federation.dc1.endpoints }, DEFAULT_DNS_SETTINGS)
@@ -136,7 +137,7 @@ test('a datacenter that never answers gets 4 s, then SERVFAIL', async () => {
   assert.equal(oracle.decode(await answer).rcode, 'SERVFAIL')
 })
 
-test('DnsServer answers a broken message with FORMERR and counts it, and drops what is no question', async () => {
+test('DnsServer answers a malformed message with FORMERR and counts it, and drops messages that are not questions', async () => {
   const counted = () => metrics.counters.get('hanse.dns.malformed')?.count ?? 0
   const before = counted()
   const broken = query('web.service.consul', 'A')
@@ -153,7 +154,7 @@ test('DnsServer answers a broken message with FORMERR and counts it, and drops w
   assert.equal(counted(), before + 3)
 })
 
-test('DnsServer answers several questions on one TCP connection and closes one that says too much', async () => {
+test('DnsServer answers several questions on one TCP connection and closes it on an oversized message', async () => {
   const framed = (message: Buffer) =>
     Buffer.concat([Buffer.from([message.length >> 8, message.length & 0xff]), message])
   const socket = connect(port, '127.0.0.1')
@@ -170,7 +171,7 @@ test('DnsServer answers several questions on one TCP connection and closes one t
   assert.equal(oracle.decode(all.subarray(4 + firstLength)).answers.length, 9)
 })
 
-test('DnsServer asks the next recursor when one is silent, and gives its answer under the ID of the question', async () => {
+test('DnsServer tries the next recursor when one is silent, and relays the answer with the original ID', async () => {
   const upstream: Socket = createSocket('udp4')
   upstream.on('message', (message, from) => {
     const { id } = oracle.decode(message)
@@ -193,7 +194,7 @@ test('DnsServer asks the next recursor when one is silent, and gives its answer 
   server.configure({})
 })
 
-test('recursor_strategy "random" asks each recursor first at some time, "sequential" always the first', async () => {
+test('recursor_strategy "random" varies the first recursor, and "sequential" always starts with the first', async () => {
   const upstreams = await Promise.all(
     [1, 2].map(async (last) => {
       const socket: Socket = createSocket('udp4')
@@ -221,14 +222,14 @@ test('recursor_strategy "random" asks each recursor first at some time, "sequent
   server.configure({})
 })
 
-test('DnsServer says what is wrong when its port is taken', async () => {
+test('DnsServer reports a port that is already in use', async () => {
   await assert.rejects(server.listen({ host: '127.0.0.1', port }), {
     code: 'LISTEN_IN_USE',
     message: `cannot listen on "127.0.0.1:${port}" (ports.dns): the address is in use`,
   })
 })
 
-test('DnsServer may be closed while a recursor is asked, whose answer then goes nowhere', async () => {
+test('DnsServer can close while a recursor query is in flight, and discards the late answer', async () => {
   const upstream: Socket = createSocket('udp4')
   await new Promise<void>((resolve) => upstream.bind(0, '127.0.0.1', resolve))
   const base = { clock: systemClock, random: seededRandom(5), log: silentLogger, metrics: new Metrics() }
@@ -244,13 +245,13 @@ test('DnsServer may be closed while a recursor is asked, whose answer then goes 
   await closing.close()
   const answer = oracle.encode({ type: 'response', id: oracle.decode(question).id, questions: [], answers: [] })
   await new Promise((resolve) => upstream.send(answer, from, '127.0.0.1', resolve))
-  // An answer that could not be sent would have failed by the time that this one has come.
+  // A failed send of the late answer would have surfaced by the time this answer arrives.
   await askName('web.service.consul')
   client.close()
   upstream.close()
 })
 
-test('DnsServer opens its port where the system has no IPv6, or lets sockets share none', async (context) => {
+test('DnsServer opens its port on systems without IPv6 or SO_REUSEPORT', async (context) => {
   const { bind } = Socket.prototype
   const { listen } = Server.prototype
   const refuse = <T extends Server | Socket>(socket: T, code: string): T => {
@@ -275,7 +276,7 @@ test('DnsServer opens its port where the system has no IPv6, or lets sockets sha
   await shared.close()
 })
 
-test('no packet gets the long answer that was kept for TCP', async () => {
+test('a large answer cached for TCP is never sent over UDP', async () => {
   const question = query('web.service.consul', 'SRV')
   for (let times = 0; times < ADMIT_AT; times++) await server.respond(question, 'tcp')
   const long = await server.respond(question, 'tcp')

@@ -1,4 +1,6 @@
-/** Clients of DNS over TCP that do not read, and those that do. */
+/**
+ * Backpressure for DNS over TCP, with clients that read and clients that do not.
+ */
 import assert from 'node:assert/strict'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { type TestContext, test } from 'node:test'
@@ -7,7 +9,7 @@ import { serveDnsOverTcp } from './tcp-connection.ts'
 const QUESTIONS = 5_000
 const QUESTION = Buffer.from('\0\x0cquestion????')
 
-/** A client of a server that gives 32 KiB for each question. */
+/** Connects to a server that returns 32 KiB for each question. */
 async function client(context: TestContext, idleMs: number) {
   let asked = 0
   const closed = Promise.withResolvers<void>()
@@ -29,10 +31,10 @@ async function client(context: TestContext, idleMs: number) {
   return { socket, closed: closed.promise, asked: () => asked }
 }
 
-test('a client that asks and never reads is not answered without end, and closed', async (context) => {
+test('a client that never reads gets a bounded number of answers and is closed', async (context) => {
   const { socket, closed, asked } = await client(context, 100)
   socket.write(Buffer.alloc(QUESTIONS * QUESTION.length, QUESTION))
-  // What the system holds for a connection is a few megabytes; all answers would be 160.
+  // The kernel buffers a few megabytes per connection; all answers together would be 160 MB.
   await closed
   assert.ok(asked() > 1 && asked() < QUESTIONS / 4, `${asked()} answers were made`)
 })

@@ -1,5 +1,5 @@
 /**
- * DNS answers with the rights of a token: kept answers end when that token is another one, is deleted, or may see less.
+ * DNS and ACL tokens: cached answers are invalidated when the token is replaced, is deleted or loses permissions.
  */
 import assert from 'node:assert/strict'
 import { createRequire } from 'node:module'
@@ -68,7 +68,7 @@ for (const [name, found] of [
   ['payroll.service.consul', '10.0.0.1'],
   ['1.0.0.10.in-addr.arpa', 'n.node.dc1.consul'],
 ] as const) {
-  test(`the kept answer to ${name} ends with its token, and with what that may see`, async () => {
+  test(`the cached answer for ${name} is invalidated when the token is replaced or deleted`, async () => {
     await allow('read')
     assert.equal(await ask(name), `NOERROR ${found}`)
     assert.equal(await ask(name), `NOERROR ${found}`)
@@ -81,14 +81,14 @@ for (const [name, found] of [
   })
 }
 
-test('the kept answer for a service ends when a policy denies it', async () => {
+test('the cached answer for a service is invalidated when a policy denies it', async () => {
   await allow('read')
   assert.equal(await ask('payroll.service.consul'), 'NOERROR 10.0.0.1')
   await allow('deny')
   assert.equal(await ask('payroll.service.consul'), 'NXDOMAIN ')
 })
 
-test('an address has its name where the primary has to say what the token of DNS may see', async () => {
+test('a reverse lookup works when the DNS token has to be resolved by the primary', async () => {
   await allow('read')
   const { endpoints, state } = federation.dc2
   await state.write((tx) => tx.putNode(Node.of({ Node: 'far', Address: '10.2.0.1' })))

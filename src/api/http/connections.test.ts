@@ -1,5 +1,6 @@
 /**
- * Clients that mean no good, over real sockets: silent, greedy, hasty, and those who never read.
+ * HTTP connection limits over real sockets, against clients that stay silent, open too many connections, pipeline too
+ * much or never read.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -53,7 +54,7 @@ async function serve(
 
 const get = (path: string) => `GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`
 
-/** Resolves with what arrived when it has `wanted` in it. */
+/** Resolves with the received text once it matches `wanted`. */
 async function until(socket: Socket, wanted: RegExp): Promise<string> {
   let text = ''
   for await (const chunk of socket.iterator({ destroyOnReturn: false })) {
@@ -63,7 +64,7 @@ async function until(socket: Socket, wanted: RegExp): Promise<string> {
   throw new Error(`closed after ${JSON.stringify(text.slice(-200))}`)
 }
 
-test('connections that never ask are closed after their time, and keep nobody out until then', async (context) => {
+test('connections without a request are closed after the timeout, and do not lock out other clients meanwhile', async (context) => {
   const clock = new ManualClock()
   const { port, refused, dial } = await serve(context, {
     clock,
@@ -72,9 +73,9 @@ test('connections that never ask are closed after their time, and keep nobody ou
   })
   const silent = Array.from({ length: 300 }, dial)
   silent.at(-1)?.write('GET /v1/status/leader HTTP/1.1\r\n')
-  // The limit is ten, but sixteen times that while the connections are new.
+  // The limit is ten, but sixteen times higher while the connections are new.
   await eventually(
-    'those without a request are refused',
+    'connections without a request are refused',
     () => refused('too many connections without a handshake') >= 140,
   )
   assert.equal((await httpRequest(port, 'GET', '/v1/status/leader')).status, 200)
@@ -83,7 +84,7 @@ test('connections that never ask are closed after their time, and keep nobody ou
   await Promise.all(left.map((socket) => socket.destroyed || once(socket, 'close')))
 })
 
-test('a connection that says nothing after its TLS handshake is closed like any other', async (context) => {
+test('a connection that stays silent after its TLS handshake is closed too', async (context) => {
   const clock = new ManualClock()
   const ca = createCertificateAuthority()
   const { certPem: cert, keyPem: key } = createCertificate({ ca, commonName: 'server.dc1.consul' })
@@ -100,7 +101,7 @@ test('a connection that says nothing after its TLS handshake is closed like any 
   assert.equal(refused('no handshake in time'), 1)
 })
 
-test('one connection more than http_max_conns_per_client is told so when it asks, and closed', async (context) => {
+test('a connection beyond http_max_conns_per_client gets a 429 for its request and is closed', async (context) => {
   const { port, dial, refused } = await serve(context, { maxConnectionsPerClient: 2 })
   const kept = [dial(), dial()]
   for (const socket of kept) {
@@ -114,12 +115,12 @@ test('one connection more than http_max_conns_per_client is told so when it asks
   await until(kept[0] ?? dial(), /200 OK/)
   kept[1]?.destroy()
   await eventually(
-    'there is a place again',
+    'a slot is free again',
     async () => (await httpRequest(port, 'GET', '/v1/status/leader')).status === 200,
   )
 })
 
-test('requests that come before the last one is answered are answered in turn, and not more of them than allowed', async (context) => {
+test('pipelined requests are served in order, up to the limit', async (context) => {
   const { dial, refused } = await serve(context, { limits: { pipelined: 10 } })
   const patient = dial()
   patient.write(Array.from({ length: 11 }, (_, at) => get(`/v1/kv/none-${at}`)).join('') + get('/v1/status/leader'))
@@ -133,7 +134,7 @@ test('requests that come before the last one is answered are answered in turn, a
   assert.match(text, /200 OK.*8300.*404 Not Found.*200 OK/s)
 })
 
-test('a connection waits for one change at a time, and for none when it is closed', async (context) => {
+test('a connection runs one blocking query at a time, and cancels it on close', async (context) => {
   const clock = new ManualClock()
   const { dial } = await serve(context, { clock })
   const asleep = () => open.dc1.endpoints.waiterSlots.taken
@@ -144,10 +145,10 @@ test('a connection waits for one change at a time, and for none when it is close
   await new Promise((resolve) => setImmediate(resolve))
   assert.equal(asleep(), before + 1)
   socket.destroy()
-  await eventually('the request that nobody waits for is over', () => asleep() <= before)
+  await eventually('the abandoned request is cancelled', () => asleep() <= before)
 })
 
-test('a client that does not read its answer is closed, one that waits for an answer is not', async (context) => {
+test('a client that does not read its response is closed, but a client in a blocking query is not', async (context) => {
   const Value = Buffer.alloc(500_000, 'x')
   for (let at = 0; at < 20; at++) {
     const DirEnt = DirEntry.of({ Key: `large/${at}`, Value })
@@ -158,11 +159,11 @@ test('a client that does not read its answer is closed, one that waits for an an
   waiting.write(get('/v1/kv/nothing?index=99999&wait=5m'))
   const deaf = dial()
   deaf.write(get('/v1/kv/large/?recurse'))
-  await eventually('who does not read is refused', () => refused('an answer is not read') > 0)
+  await eventually('the client that does not read is closed', () => refused('an answer is not read') > 0)
   assert.equal(waiting.destroyed, false)
 })
 
-test('a stream that has nothing to say stays open', async (context) => {
+test('an idle stream stays open', async (context) => {
   const { dial } = await serve(context, { limits: { unreadTimeoutMs: 20 } })
   const socket = dial()
   socket.write(get('/v1/agent/monitor'))
@@ -171,7 +172,7 @@ test('a stream that has nothing to say stays open', async (context) => {
   assert.equal(socket.destroyed, false)
 })
 
-test('who asks again and again and reads nothing is neither answered into memory nor kept', async (context) => {
+test('a client that keeps sending requests without reading gets a bounded number of responses and is closed', async (context) => {
   const DirEnt = DirEntry.of({ Key: 'repeated', Value: Buffer.alloc(500_000, 'x') })
   await open.dc1.endpoints.call(kvs.apply, KVSRequest.of({ Op: 'set', DirEnt }))
   let asked: HttpServer | undefined
@@ -193,12 +194,12 @@ test('who asks again and again and reads nothing is neither answered into memory
     deaf.write(get('/v1/kv/repeated?raw'))
     await new Promise(setImmediate)
   }
-  await eventually('who does not read is refused', () => refused('an answer is not read') > 0)
+  await eventually('the client that does not read is closed', () => refused('an answer is not read') > 0)
   const answers = (asked?.cachedResponseCount ?? 0) - before
   assert.ok(answers > 0 && answers < 30, `${answers} answers were written`)
 })
 
-test('a body arrives whole though each byte comes in a chunk of its own', async (context) => {
+test('a body arrives intact when each byte is a separate chunk', async (context) => {
   const { port, dial } = await serve(context)
   const value = Buffer.from(Array.from({ length: 8_000 }, (_, at) => 97 + (at % 26)))
   const socket = dial()
@@ -209,11 +210,11 @@ test('a body arrives whole though each byte comes in a chunk of its own', async 
   assert.deepEqual((await httpRequest(port, 'GET', '/v1/kv/piecemeal?raw')).body, value)
 })
 
-test('a body in more chunks than allowed is refused, and closed when it goes on, whatever was asked', async (context) => {
+test('a body with too many chunks is rejected, and the connection is closed if it continues, on any route', async (context) => {
   const { dial } = await serve(context)
   const chunks = '1\r\nx\r\n'.repeat(MAX_BODY_CHUNKS + 1)
   for (const [method, path, answer] of [
-    ['PUT', '/v1/kv/crumbs', /400 Bad Request.*the most is 8192/s],
+    ['PUT', '/v1/kv/crumbs', /400 Bad Request.*the limit is 8192/s],
     ['GET', '/v1/status/leader', /200 OK/],
     ['GET', '/nowhere', /404 Not Found/],
   ] as const) {
@@ -228,14 +229,14 @@ test('a body in more chunks than allowed is refused, and closed when it goes on,
   }
 })
 
-test('a large body is not taken from who may write nothing, announced or not', async (context) => {
+test('a large body is rejected from a token without write permissions, with or without Content-Length', async (context) => {
   const { port, dial } = await serve(context, {}, denying)
   const path = '/v1/catalog/register'
   const small = await httpRequest(port, 'PUT', path, { body: ' '.repeat(MAX_UNAUTHORIZED_BODY_BYTES) })
   assert.equal(small.status, 400)
   const large = await httpRequest(port, 'PUT', path, { body: ' '.repeat(MAX_UNAUTHORIZED_BODY_BYTES + 1) })
   assert.equal(large.status, 403)
-  assert.match(large.body.toString(), /^Permission denied: a large body/)
+  assert.match(large.body.toString(), /^Permission denied: a large request body/)
   const unannounced = dial()
   unannounced.write(`PUT ${path} HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n`)
   unannounced.write(`10000\r\n${' '.repeat(0x10000)}\r\n`)

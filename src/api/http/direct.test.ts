@@ -1,6 +1,6 @@
 /**
- * Requests that node:http does not read: the same answers as by it, in their order, whatever becomes of the client or the server
- * meanwhile.
+ * Requests that bypass node:http get the same responses, in order, even when the client disconnects or the server shuts
+ * down.
  */
 import assert from 'node:assert/strict'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
@@ -23,7 +23,7 @@ import { get, open, put } from './testing/raw-client-fixture.ts'
 
 const NODE_READS = 'http.server.request.start'
 
-/** Counts the requests that node:http reads, and has the connection of the last one as the server sees it. */
+/** Counts the requests that node:http parses, and records the server-side socket of the last request. */
 function watchReads(context: TestContext): { count: number; socket: Socket | undefined } {
   const reads: ReturnType<typeof watchReads> = { count: 0, socket: undefined }
   const onRead = (message: unknown) => {
@@ -36,7 +36,7 @@ function watchReads(context: TestContext): { count: number; socket: Socket | und
   return reads
 }
 
-/** Requests for `/wait/…` as they arrive, each with what answers it. */
+/** A pending request for `/wait/…`, with the function that responds to it. */
 interface Waiting {
   readonly request: ApiRequest
   readonly answer: (answer: ApiResponse) => void
@@ -72,7 +72,7 @@ async function serve(context: TestContext, options: Partial<HttpServerOptions> =
   const server = new HttpServer({ ...base, routes, ...options })
   context.after(() => server.close())
   const { port } = await server.listen({ host: '127.0.0.1', port: 0 })
-  /** The next request for `/wait/` that arrives. */
+  /** Waits for the next request for `/wait/`. */
   const next = async (): Promise<Waiting> => {
     if (waiting.length === 0) await new Promise<void>((resolve) => arrivals.push(resolve))
     const first = waiting.shift()
@@ -82,7 +82,7 @@ async function serve(context: TestContext, options: Partial<HttpServerOptions> =
   return { server, port, waiting, next }
 }
 
-/** A connection whose first request is answered: the next ones need no node:http. */
+/** Opens a connection and completes its first request, so that later requests bypass node:http. */
 async function opened(context: TestContext, port: number) {
   const client = await open(port)
   context.after(() => client.socket.destroy())
@@ -93,7 +93,7 @@ async function opened(context: TestContext, port: number) {
 
 const withoutDate = (head: string) => head.replace(/Date: .*/, 'Date')
 
-test('every answer has the bytes that node:http writes', async (context) => {
+test('every response has the same bytes that node:http writes', async (context) => {
   let degraded: string | undefined
   const reads = watchReads(context)
   const { port } = await serve(context, {
@@ -130,7 +130,7 @@ test('every answer has the bytes that node:http writes', async (context) => {
   }
 })
 
-test('where the configuration has a header that node:http writes itself, it writes all answers', async (context) => {
+test('node:http writes all responses if the configuration sets a header that node:http generates itself', async (context) => {
   const { port } = await serve(context, { responseHeaders: { Date: 'today' } })
   const { ask } = await opened(context, port)
   for (let times = 0; times < 2; times++) {
@@ -139,7 +139,7 @@ test('where the configuration has a header that node:http writes itself, it writ
   }
 })
 
-test('a text that cannot stand in a header ends its connection, and no other', async (context) => {
+test('an invalid header value closes its own connection only', async (context) => {
   const { port } = await serve(context)
   const client = await opened(context, port)
   const other = await opened(context, port)
@@ -148,7 +148,7 @@ test('a text that cannot stand in a header ends its connection, and no other', a
   assert.equal((await other.ask(put('/echo', 'x'))).body, 'x')
 })
 
-test('what is sent before an answer waits for it, however much it is', async (context) => {
+test('pipelined data waits for the pending response, however large it is', async (context) => {
   const { port, next, waiting } = await serve(context)
   const client = await opened(context, port)
   client.socket.write(get('/wait/first'))
@@ -173,7 +173,7 @@ test('what is sent before an answer waits for it, however much it is', async (co
   assert.equal((await client.next()).body, 'last')
 })
 
-test('what waits for an answer is not read by whoever brings that, but after it', async (context) => {
+test('a pipelined request is parsed after the previous response is delivered, not inside deliver()', async (context) => {
   const callers: ReadCaller[] = []
   const plan = {
     cachedResponse: () => undefined,
@@ -198,7 +198,7 @@ test('what waits for an answer is not read by whoever brings that, but after it'
   assert.equal((await client.next()).body, 'second')
 })
 
-/** Connections that have asked before, as the client and as the server sees them, of a server with a write under way. */
+/** Sets up a server with a write in flight and two more warmed-up connections, with their client and server sockets. */
 async function besideWrite(context: TestContext) {
   const reads = watchReads(context)
   const served = await serve(context)
@@ -212,10 +212,10 @@ async function besideWrite(context: TestContext) {
   return { ...served, one, other, busy: await served.next() }
 }
 
-/** Has bytes arrive in this very turn of the event loop. */
+/** Delivers bytes in the current event-loop tick. */
 const arrive = (socket: Socket, text: string) => socket.emit('data', Buffer.from(text))
 
-test('beside a write under way, further ones begin once all is read; reads and a write that is alone at once', async (context) => {
+test('while a write is in flight, further writes start after all sockets are read; reads and a lone write start immediately', async (context) => {
   const { one, other, busy, waiting, next } = await besideWrite(context)
   arrive(one.theirs, put('/wait/write', 'x'))
   arrive(other.theirs, get('/wait/read'))
@@ -230,7 +230,7 @@ test('beside a write under way, further ones begin once all is read; reads and a
   waiting[0]?.answer(textResponse(200, ''))
 })
 
-test('what follows a write that waits for others comes after it, however it is cut', async (context) => {
+test('requests after a deferred write are served after it, however the bytes are split', async (context) => {
   const { one, busy } = await besideWrite(context)
   const text = put('/echo', 'first') + put('/echo', 'second')
   for (const piece of [text.slice(0, 20), text.slice(20, -3), text.slice(-3)]) arrive(one.theirs, piece)
@@ -238,13 +238,13 @@ test('what follows a write that waits for others comes after it, however it is c
   busy.answer(textResponse(200, ''))
 })
 
-test('a write that waits for others is answered though the end of TLS comes with it', async (context) => {
+test('a deferred write gets its response even if the TLS close arrives with it', async (context) => {
   const { server, busy } = await besideWrite(context)
   const ca = createCertificateAuthority()
   const issued = createCertificate({ ca, commonName: 'localhost', dnsNames: ['localhost'], ipAddresses: [] })
   const tls = { cert: issued.certPem, key: issued.keyPem, requestCert: false, rejectUnauthorized: false }
   const { port } = await server.listen({ host: '127.0.0.1', port: 0, tls })
-  // The second is more than is taken from a connection that waits.
+  // The second body exceeds the amount that is buffered for a waiting connection.
   for (const body of ['last', 'x'.repeat(70_000)]) {
     const socket = connectTls({ host: '127.0.0.1', port, servername: 'localhost', ca: ca.certPem })
     socket.write(put('/echo', 'first'))
@@ -255,7 +255,7 @@ test('a write that waits for others is answered though the end of TLS comes with
   busy.answer(textResponse(200, ''))
 })
 
-test('a connection whose write waits for others is not idle', async (context) => {
+test('a connection with a deferred write is not idle', async (context) => {
   const { one, busy } = await besideWrite(context)
   arrive(one.theirs, put('/echo', 'in time'))
   one.theirs.emit('timeout')
@@ -263,13 +263,13 @@ test('a connection whose write waits for others is not idle', async (context) =>
   busy.answer(textResponse(200, ''))
 })
 
-test('a server that ends answers a write that waits for others, and does not wait for one that is gone', async (context) => {
+test('a closing server responds to a deferred write, and does not wait for a disconnected client', async (context) => {
   const { server, one, other, busy } = await besideWrite(context)
   arrive(one.theirs, put('/echo', 'late'))
   arrive(other.theirs, put('/wait/gone', 'x'))
   other.theirs.destroy()
   busy.answer(textResponse(200, ''))
-  // The answer above is written now, so that nothing else is due.
+  // Let the response above be written, so that nothing else is pending.
   await Promise.resolve()
   const startedMs = systemClock.nowMs()
   await server.close()
@@ -277,7 +277,7 @@ test('a server that ends answers a write that waits for others, and does not wai
   assert.ok(systemClock.nowMs() - startedMs < 5_000)
 })
 
-test('who leaves before the answer aborts its request, by ending the connection or by breaking it', async (context) => {
+test('a client that closes or resets the connection before the response aborts its request', async (context) => {
   const { port, next } = await serve(context)
   for (const leave of [(socket: Socket) => socket.end(), (socket: Socket) => socket.resetAndDestroy()]) {
     for (const asksMore of [false, true]) {
@@ -296,7 +296,7 @@ test('who leaves before the answer aborts its request, by ending the connection 
   }
 })
 
-test('the signal of an answered request is not aborted when its connection ends', async (context) => {
+test('the signal of a completed request is not aborted when its connection closes', async (context) => {
   const { port, next } = await serve(context)
   const client = await opened(context, port)
   client.socket.write(get('/wait/a'))
@@ -311,7 +311,7 @@ test('the signal of an answered request is not aborted when its connection ends'
   assert.equal(signal.aborted, false)
 })
 
-test('the time for which an idle connection is kept ends none that waits for an answer, but the same one later', async (context) => {
+test('the keep-alive timeout spares a connection that awaits a response, and closes it once it is idle', async (context) => {
   const reads = watchReads(context)
   const { port, next } = await serve(context)
   const client = await opened(context, port)
@@ -324,7 +324,7 @@ test('the time for which an idle connection is kept ends none that waits for an 
   await once(client.socket, 'close')
 })
 
-test('who ends a connection, but leaves unread what came before, is closed in time', async (context) => {
+test('a client that half-closes with unread responses is closed after the timeout', async (context) => {
   const reads = watchReads(context)
   const { port, next } = await serve(context)
   const client = connect(port, '127.0.0.1')
@@ -351,7 +351,7 @@ test('who ends a connection, but leaves unread what came before, is closed in ti
   assert.ok(socket.destroyed)
 })
 
-test('who has passed a connection on is told when it is free', async (context) => {
+test('the owner of a handed-over connection is notified when the connection is idle', async (context) => {
   const { port, server, next } = await serve(context, { isShared: true })
   let answered = 0
   const passing = createServer((socket) => server.take(socket, port, () => answered++)).listen(0, '127.0.0.1')
@@ -371,7 +371,7 @@ test('who has passed a connection on is told when it is free', async (context) =
   assert.equal(answered, 2)
 })
 
-test('a server that ends answers what was asked, says that the connection ends, and takes nothing more on it', async (context) => {
+test('a closing server finishes pending requests, sends Connection: close, and accepts no more requests', async (context) => {
   const { port, server, next, waiting } = await serve(context)
   const client = await opened(context, port)
   const idle = await opened(context, port)
@@ -379,7 +379,7 @@ test('a server that ends answers what was asked, says that the connection ends, 
   const write = await next()
   const closed = server.close()
   client.socket.write(put('/wait/more', 'x'))
-  // Longer than reads may take: writes may not be cut off.
+  // Longer than the grace period for reads: writes must not be cut off.
   await new Promise((resolve) => setTimeout(resolve, 700))
   write.answer(jsonResponse('x'.repeat(3_000_000), false))
   const { head, body } = await client.next()
@@ -390,7 +390,7 @@ test('a server that ends answers what was asked, says that the connection ends, 
   if (!idle.socket.closed) await once(idle.socket, 'close')
 })
 
-test('a server that ends cuts off no answer that is still being read, whoever has read its request', async (context) => {
+test('a closing server does not truncate a response that is still being read, on either parsing path', async (context) => {
   const { port, server, next } = await serve(context)
   const first = await open(port)
   context.after(() => first.socket.destroy())
@@ -407,7 +407,7 @@ test('a server that ends cuts off no answer that is still being read, whoever ha
   await closed
 })
 
-test('a server that ends cuts off no answer that was written before and is still being read', async (context) => {
+test('a closing server does not truncate an earlier response that is still being read', async (context) => {
   const { port, server, next } = await serve(context)
   const large = jsonResponse('x'.repeat(12_000_000), false)
   const socket = connect(port, '127.0.0.1')

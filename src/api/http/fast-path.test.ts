@@ -1,6 +1,6 @@
 /**
- * The short way: the same bytes as by node:http, in the right order however requests are cut and mixed, and never for longer
- * than the answer is good.
+ * The HTTP fast path: the same bytes as node:http, in the right order however requests are fragmented and pipelined,
+ * and never an invalidated response.
  */
 import assert from 'node:assert/strict'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
@@ -36,7 +36,7 @@ async function serve(options?: Partial<HttpServerOptions>): Promise<ServedApi> {
   return served
 }
 
-test('an answer has the same bytes on both ways, small or large, zipped or not', async () => {
+test('a response has the same bytes on the fast and the slow path, small or large, gzipped or not', async () => {
   const { port } = await serve({ responseHeaders: { 'X-Own': 'ä' } })
   const client = new HttpClient({ address: `127.0.0.1:${port}` })
   await client.request('PUT', '/v1/kv/large', { body: 'abc'.repeat(20_000) })
@@ -54,7 +54,7 @@ test('an answer has the same bytes on both ways, small or large, zipped or not',
   socket.destroy()
 })
 
-test('who brings no token takes the short way also after the default token has changed', async () => {
+test('requests without a token still use the fast path after the default token changes', async () => {
   let token = 'one'
   const acl = { defaultPolicy: 'allow', defaultToken: () => token, allowLargeBody: async () => {} } as const
   const { port, server } = await serve({ acl })
@@ -67,7 +67,7 @@ test('who brings no token takes the short way also after the default token has c
   socket.destroy()
 })
 
-test('the next answer after a change has the change, whichever connection asks', async () => {
+test('the first response after a write reflects the write, on every connection', async () => {
   const { port } = await serve()
   const connections = await Promise.all([open(port), open(port)])
   for (let version = 0; version < 50; version++) {
@@ -80,12 +80,12 @@ test('the next answer after a change has the change, whichever connection asks',
   for (const { socket } of connections) socket.destroy()
 })
 
-test('requests that come in pieces, many at once or mixed with bodies are answered in their order', async () => {
+test('fragmented, pipelined and body-carrying requests are served in order', async () => {
   const { port } = await serve()
   await sendFragmentedRequests(port, seededRandom(22), 40)
 })
 
-test('who asks for the end of the connection after the answer gets it each time', async () => {
+test('Connection: close is honored every time', async () => {
   const { port } = await serve()
   for (let times = 0; times < 3; times++) {
     const { socket, next } = await open(port)
@@ -97,7 +97,7 @@ test('who asks for the end of the connection after the answer gets it each time'
   }
 })
 
-test('a line that ends with a line feed alone ends no request, so that both ways agree where the next one begins', async () => {
+test('a bare line feed does not terminate a request, so both paths agree on request boundaries', async () => {
   const { port } = await serve()
   const { socket, next, ask } = await open(port)
   await ask(get('/v1/catalog/datacenters'))
@@ -106,7 +106,7 @@ test('a line that ends with a line feed alone ends no request, so that both ways
   socket.destroy()
 })
 
-test('the rest of a head that looks like a known request is none', async () => {
+test('the tail of a request head is not mistaken for a cached request', async () => {
   const { port } = await serve()
   const { socket, ask, next } = await open(port)
   const known = get('/v1/catalog/nodes')
@@ -118,13 +118,13 @@ test('the rest of a head that looks like a known request is none', async () => {
   socket.destroy()
 })
 
-test('the end of a body that looks like a known request is none, though empty lines came before', async () => {
+test('the tail of a body is not mistaken for a cached request, even after leading empty lines', async () => {
   const { port } = await serve()
   const { socket, ask, next } = await open(port)
   const known = get('/v1/catalog/nodes', `X-Long: ${'x'.repeat(200)}\r\n`)
   for (let times = 0; times < 3; times++) await ask(known)
   const head = `POST /v1/catalog/nodes HTTP/1.1\r\nHost: x\r\nContent-Length: ${2 * known.length}\r\n\r\n`
-  // What comes before the end of the head is as long as the known request.
+  // Pad the bytes before the end of the head to the length of the cached request.
   const lines = '\r\n'.repeat((known.length - head.length + 4) / 2)
   assert.equal(lines.length + head.length - 4, known.length)
   assert.match((await ask(lines + head)).head, /405/)
@@ -137,7 +137,7 @@ test('the end of a body that looks like a known request is none, though empty li
   socket.destroy()
 })
 
-test('an HTTPS connection is kept after answers that were read, however long they are not followed by a question', async () => {
+test('an idle HTTPS connection whose responses were read is not closed by the unread timeout', async () => {
   const { server } = await serve({ limits: { unreadTimeoutMs: 50 } })
   const { certPem: cert, keyPem: key } = createCertificate({ ca: createCertificateAuthority(), commonName: 'x' })
   const tls = { cert, key, requestCert: false, rejectUnauthorized: false }
@@ -154,7 +154,7 @@ test('an HTTPS connection is kept after answers that were read, however long the
   socket.destroy()
 })
 
-/** Passes connections on to a server, as a thread does that has accepted them. */
+/** Hands connections over to a server, as a worker thread does after accepting them. */
 async function passOn(use: (passed: { port: number; taken: Socket[]; told: Told[] }) => Promise<void>): Promise<void> {
   const { port, server } = await serve({ isShared: true })
   const taken: Socket[] = []
@@ -174,7 +174,7 @@ interface Told {
   readonly isLent: boolean
 }
 
-test('an idle connection is ended by who has passed it on, and here where that one cannot know that it is idle', () =>
+test('the worker thread closes an idle handed-over connection, and the main thread does when the worker cannot know that it is idle', () =>
   passOn(async ({ port, taken, told }) => {
     const { socket, ask, next } = await open(port)
     const first = get('/v1/catalog/nodes')
@@ -195,7 +195,7 @@ test('an idle connection is ended by who has passed it on, and here where that o
     await once(socket, 'close')
   }))
 
-test('an answer that must not be older than its asker says is lent to nobody', () =>
+test('a response to a max_stale request is not published to worker threads', () =>
   passOn(async ({ port, told }) => {
     const { socket, ask } = await open(port)
     for (const [path, isLent] of [
@@ -212,7 +212,7 @@ test('an answer that must not be older than its asker says is lent to nobody', (
     socket.destroy()
   }))
 
-test('other threads may listen at each address of a port', async () => {
+test('worker threads may listen on each address of a port', async () => {
   const { port, server } = await serve({ isShared: true })
   await server.listen({ host: '127.0.0.2', port })
   assert.deepEqual(
@@ -221,7 +221,7 @@ test('other threads may listen at each address of a port', async () => {
   )
 })
 
-test('a body is not taken for a request after an expectation that cannot be met', async () => {
+test('a body is not parsed as a request after an unsupported Expect header', async () => {
   const { port } = await serve()
   const inner = put('/v1/kv/inner', 'x')
   const head = (length: number) => get('/v1/status/leader', `Content-Length: ${length}\r\n`)
@@ -234,7 +234,7 @@ test('a body is not taken for a request after an expectation that cannot be met'
   assert.equal(federation.dc1.state.read((tx) => tx.kv.get('inner')).value, undefined)
 })
 
-test('a body is not taken for a request when node:http omits its framing header from `headers`', async (context) => {
+test('a body is not parsed as a request when node:http omits its framing header from `headers`', async (context) => {
   // Node 24.11 does that with every header after the 1,000th.
   const omit = (message: unknown) => {
     const { headers } = (message as { request: IncomingMessage }).request
@@ -268,7 +268,7 @@ test('a request is cached only after it has repeated', async () => {
   socket.destroy()
 })
 
-test('without the fast path node:http parses every request, and no port is shared with readers', async (context) => {
+test('without the fast path node:http parses every request, and no port is shared with worker threads', async (context) => {
   let parsed = 0
   const count = () => parsed++
   subscribe('http.server.request.start', count)
@@ -285,13 +285,15 @@ test('without the fast path node:http parses every request, and no port is share
   await sendFragmentedRequests(port, seededRandom(3), 4)
 })
 
-test('no words of a caller make its answer that of others', async () => {
+test("one client's query parameters cannot poison the cached response of other clients", async () => {
   const { port } = await serve()
   const { socket, ask } = await open(port)
   await ask(put('/v1/catalog/register', JSON.stringify({ Node: 'placed', Address: '10.0.0.1' })))
   const Coord = { Vec: Array(8).fill(0), Error: 1, Adjustment: 0, Height: 0.001 }
   await ask(put('/v1/coordinate/update', JSON.stringify({ Node: 'placed', Coord })))
-  await eventually('it is stored', async () => assert.match((await ask(get('/v1/coordinate/nodes'))).body, /placed/))
+  await eventually('the coordinate is stored', async () =>
+    assert.match((await ask(get('/v1/coordinate/nodes'))).body, /placed/),
+  )
   await ask(get('/v1/coordinate/nodes?segment=%20pretty'))
   assert.match((await ask(get('/v1/coordinate/nodes?pretty'))).body, /placed/)
   socket.destroy()

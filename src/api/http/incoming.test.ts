@@ -1,4 +1,6 @@
-/** Who asks, over real sockets: the signal of a request is aborted when its caller leaves, whenever it is asked for. */
+/**
+ * The signal of a request is aborted when the client disconnects, no matter when the signal is first accessed.
+ */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, type Server, type ServerResponse } from 'node:http'
@@ -7,7 +9,7 @@ import { type TestContext, test } from 'node:test'
 import { systemClock } from '#base'
 import { Incoming } from './incoming.ts'
 
-/** A request that waits for its answer. */
+/** Opens a request that has no response yet. */
 async function asked(context: TestContext): Promise<{ socket: Socket; response: ServerResponse; exchange: Incoming }> {
   const server: Server = createServer()
   context.after(() => {
@@ -24,7 +26,7 @@ async function asked(context: TestContext): Promise<{ socket: Socket; response: 
   return { socket, response, exchange }
 }
 
-test('a signal is aborted when the caller leaves before the answer', async (context) => {
+test('the signal is aborted when the client disconnects before the response', async (context) => {
   const { socket, exchange } = await asked(context)
   const { signal } = exchange
   assert.equal(signal.aborted, false)
@@ -32,7 +34,7 @@ test('a signal is aborted when the caller leaves before the answer', async (cont
   await once(signal, 'abort')
 })
 
-test('one that is asked for after the caller has left is aborted already', async (context) => {
+test('a signal first accessed after the client disconnected is already aborted', async (context) => {
   const { socket, response, exchange } = await asked(context)
   const gone = once(response, 'close')
   socket.destroy()
@@ -40,7 +42,7 @@ test('one that is asked for after the caller has left is aborted already', async
   assert.equal(exchange.signal.aborted, true)
 })
 
-test('one that is asked for after the answer is not: nobody left', async (context) => {
+test('a signal first accessed after the response is not aborted', async (context) => {
   const { response, exchange } = await asked(context)
   const over = once(response, 'close')
   response.end('done')

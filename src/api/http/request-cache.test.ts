@@ -1,5 +1,5 @@
 /**
- * Requests known by their bytes: bounded in number and in what their answers hold.
+ * The request cache, keyed by raw request bytes, is bounded by entry count and by response size.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -19,7 +19,7 @@ function answeredBy(plan: { readonly heldBytes: number }): CachedRequest {
 
 const get = (path: string) => `GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`
 
-test('the oldest request goes first, and blocking ones push out none', () => {
+test('the oldest request is evicted first, and blocking queries evict nothing', () => {
   const known = new RequestCache<CachedRequest>()
   for (let n = 0; n <= MAX_CACHED_REQUESTS; n++) known.store(get(`/v1/kv/${n}`), answeredBy({ heldBytes: 1 }))
   for (let n = 1; n <= MAX_CACHED_REQUESTS; n++) known.store(get(`/v1/kv/x?index=${n}`), answeredBy({ heldBytes: 1 }))
@@ -35,7 +35,7 @@ test('long requests are bounded by their bytes', () => {
   assert.ok(known.size > 1_000 && known.size < MAX_REQUEST_BYTES / (2 * path.length), `${known.size} requests`)
 })
 
-test('answers that grow when they are made anew are never held together', () => {
+test('the size limit holds when responses grow on re-rendering', () => {
   const known = new RequestCache<CachedRequest>()
   const plans = Array.from({ length: 1_000 }, () => ({ heldBytes: 0 }))
   for (const heldBytes of [0, 1024 * 1024]) {
@@ -47,7 +47,7 @@ test('answers that grow when they are made anew are never held together', () => 
   assert.ok(held.length <= 64, `${held.length} MB`)
 })
 
-test('many large answers that are asked for once are never held together', () => {
+test('the size limit holds for many large responses that are each requested once', () => {
   const known = new RequestCache<CachedRequest>()
   let most = 0
   for (let n = 0; n < 1_000; n++) {

@@ -1,11 +1,11 @@
 /**
- * Writes that go on together. What connections notice of it is in direct.test.ts.
+ * Batching of concurrent writes. See direct.test.ts for the behavior on connections.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { WriteBatcher } from './request-queue.ts'
 
-test('a write that throws leaves none of the others waiting', (context) => {
+test('a write that throws does not block the rest of its batch', (context) => {
   context.mock.timers.enable({ apis: ['setImmediate'] })
   const gathering = new WriteBatcher()
   const begun: string[] = []

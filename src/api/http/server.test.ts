@@ -1,5 +1,5 @@
 /**
- * The HTTP server over real sockets: blocking reads, wakes of many, restrictions, limits, broken input.
+ * The HTTP server over real sockets: blocking queries, mass wake-ups, restrictions, limits and malformed input.
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
@@ -39,7 +39,7 @@ async function serve(options: Partial<HttpServerOptions> = {}): Promise<number> 
   return port
 }
 
-test('a server that has not started yet refuses everything, as one without a leader does', async () => {
+test('a server that has not started yet rejects all requests with "No cluster leader"', async () => {
   let isServing = false
   const client = new HttpClient({ address: `127.0.0.1:${await serve({ isServing: () => isServing })}` })
   const put = () => client.request('PUT', '/v1/kv/early', { body: 'x' })
@@ -51,7 +51,7 @@ test('a server that has not started yet refuses everything, as one without a lea
   client.close()
 })
 
-test('HTTP is served on a Unix socket, whose file is made anew unless it is somebody else’s', async () => {
+test('HTTP is served on a Unix socket; a stale socket file is replaced, but a live socket or another file is not', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'hanse-socket-'))
   const path = join(folder, 'c.sock')
   const open = async () => {
@@ -73,7 +73,7 @@ test('HTTP is served on a Unix socket, whose file is made anew unless it is some
   assert.ok(existsSync(path))
   await (await open()).close()
   writeFileSync(path, 'precious')
-  await assert.rejects(open(), /there is a file that is no socket/)
+  await assert.rejects(open(), /the path exists and is not a socket/)
   rmSync(folder, { recursive: true })
 })
 
@@ -85,7 +85,7 @@ async function register(name: string, port: number): Promise<void> {
   )
 }
 
-test('a blocking read answers when what it read changes, and not when something else does', async () => {
+test('a blocking query returns when its own data changes, and not for other changes', async () => {
   const port = await serve()
   await register('watched', 1)
   const first = await httpRequest(port, 'GET', '/v1/health/service/watched')
@@ -104,7 +104,7 @@ test('a blocking read answers when what it read changes, and not when something 
   assert.ok(Number(second.headers['x-consul-index']) > Number(index))
 })
 
-test('a blocking read for an index that never comes answers at the end of its wait with the index that is', async () => {
+test('a blocking query for an unreachable index times out with the current index', async () => {
   const port = await serve()
   const now = await httpRequest(port, 'GET', '/v1/catalog/services')
   const later = await httpRequest(port, 'GET', '/v1/catalog/services?index=99999999&wait=20ms')
@@ -112,7 +112,7 @@ test('a blocking read for an index that never comes answers at the end of its wa
   assert.deepEqual(later.body, now.body)
 })
 
-test('default_query_time and max_query_time end a wait, here and in another datacenter', {
+test('default_query_time and max_query_time limit local and forwarded blocking queries', {
   timeout: 30_000,
 }, async (context) => {
   const short = await twoDatacenters({ waits: { defaultMs: 20, maxMs: 40, callMs: 60_000 } })
@@ -147,7 +147,7 @@ test('a thousand watchers of one service are woken by one change with the same b
   assert.match(answers[0]?.body.toString() ?? '', /"Port":2/)
 })
 
-test('block_endpoints, response_headers and allow_write_http_from hold for every route', async () => {
+test('block_endpoints, response_headers and allow_write_http_from apply to every route', async () => {
   const port = await serve({
     blockEndpoints: ['/v1/kv/'],
     responseHeaders: { 'X-Ours': 'yes' },
@@ -161,7 +161,7 @@ test('block_endpoints, response_headers and allow_write_http_from hold for every
   assert.equal((await httpRequest(port, 'GET', '/v1/catalog/nodes')).headers['x-ours'], 'yes')
 })
 
-test('response_headers may say anything: what cannot stand in a header does not cost the answer', async () => {
+test('invalid names and values in response_headers do not break the response', async () => {
   const team = 'Zürich – 東京'
   const port = await serve({
     responseHeaders: {
@@ -178,7 +178,7 @@ test('response_headers may say anything: what cannot stand in a header does not 
   assert.equal(headers['x-lines'], 'a b')
 })
 
-test('a body beyond the limit is 413 also when its length was not announced', async () => {
+test('a body beyond the limit gets 413 even without Content-Length', async () => {
   const port = await serve()
   const answer = await new Promise<string>((resolve) => {
     const socket = connect(port, '127.0.0.1')
@@ -194,7 +194,7 @@ test('a body beyond the limit is 413 also when its length was not announced', as
   assert.match(answer, /^HTTP\/1\.1 413 /)
 })
 
-test('HTTPS serves the same routes, and with a required client certificate only to who has one', async () => {
+test('HTTPS serves the same routes, and rejects clients without a required certificate', async () => {
   const ca = createCertificateAuthority()
   const issued = createCertificate({
     ca,
@@ -224,7 +224,7 @@ test('HTTPS serves the same routes, and with a required client certificate only 
   await assert.rejects(get({ ca: ca.certPem }))
 })
 
-test('a client of HTTPS that shows no TLS within limits.https_handshake_timeout is cut off', {
+test('an HTTPS client that does not start TLS within limits.https_handshake_timeout is disconnected', {
   timeout: 30_000,
 }, async () => {
   const ca = createCertificateAuthority()
@@ -240,7 +240,7 @@ test('a client of HTTPS that shows no TLS within limits.https_handshake_timeout 
   await new Promise((resolve) => silent.once('close', resolve))
 })
 
-test('http_config.max_header_bytes is the most that a request may have of headers, more than usual as well as less', async () => {
+test('http_config.max_header_bytes can raise or lower the header size limit', async () => {
   const headers = (bytes: number) => ({ headers: { 'X-Filler': 'x'.repeat(bytes) } })
   const small = await serve({ maxHeaderBytes: 1_000 })
   assert.equal((await httpRequest(small, 'GET', '/v1/status/leader', headers(500))).status, 200)
@@ -251,28 +251,28 @@ test('http_config.max_header_bytes is the most that a request may have of header
   assert.equal((await httpRequest(large, 'GET', '/v1/status/leader', headers(20_000))).status, 200)
 })
 
-test('a name that cannot stand in a header is answered like any other', async () => {
+test('a name that is not valid in a header gets a normal response', async () => {
   const port = await serve()
   const { status, body } = await httpRequest(port, 'GET', '/v1/agent/health/service/id/%E5%90%8D?format=text')
   assert.equal(status, 404)
   assert.equal(body.toString(), 'ServiceId 名 not found')
 })
 
-test('a token is no part of a plan that is kept: the same question with and without one is answered', async () => {
+test('a cached plan excludes the token: the same query works with the token in a header or in the URL', async () => {
   const port = await serve()
   const headers = { 'X-Consul-Token': 'e95b599e-166e-7d80-08ad-aee76e7ddf19' }
   assert.equal((await httpRequest(port, 'GET', '/v1/catalog/nodes', { headers })).status, 200)
   assert.equal((await httpRequest(port, 'GET', '/v1/catalog/nodes?token=e95b599e')).status, 200)
 })
 
-test('an Enterprise header is refused also where the URL was answered before without it', async () => {
+test('an Enterprise header is rejected even if the URL was served before without it', async () => {
   const port = await serve()
   assert.equal((await httpRequest(port, 'GET', '/v1/catalog/services')).status, 200)
   const refused = await httpRequest(port, 'GET', '/v1/catalog/services', { headers: { 'X-Consul-Namespace': 'x' } })
   assert.equal(refused.status, 400)
 })
 
-test('the keyring lists what can be reached and names what cannot; a change that failed somewhere fails', async () => {
+test('the keyring lists reachable pools and reports unreachable pools; a change fails if any pool fails', async () => {
   const port = await serve()
   const whole = JSON.parse((await httpRequest(port, 'GET', '/v1/operator/keyring')).body.toString())
   assert.equal(whole.length, 3)
@@ -287,7 +287,7 @@ test('the keyring lists what can be reached and names what cannot; a change that
   assert.match(refused.body.toString(), /^1 error occurred:\n\t\* dc2 \(LAN\) error: /)
 })
 
-test('readPath() survives any request target and never gives a path that is unclean', () => {
+test('readPath() handles any request target and never returns an unclean path', () => {
   const random = seededRandom(4)
   const parts = [
     '/',
@@ -317,7 +317,7 @@ test('readPath() survives any request target and never gives a path that is uncl
   }
 })
 
-test('bodies that are no JSON, or other JSON, are refused by name and leave the server as it was', async () => {
+test('malformed or mistyped JSON bodies are rejected with a reason, and the server keeps working', async () => {
   const port = await serve()
   const random = seededRandom(9)
   const sample = '{"Node":"f","Address":"1.1.1.1","Service":{"Service":"s","Port":1,"Tags":["a"]},"Check":{"Name":"c"}}'
@@ -331,7 +331,7 @@ test('bodies that are no JSON, or other JSON, are refused by name and leave the 
   assert.equal((await httpRequest(port, 'GET', '/v1/status/leader')).status, 200)
 })
 
-test('a server that ends takes no connection any more, and answers what was asked: a write to its end, a wait at once', async () => {
+test('a closing server accepts no connections, completes pending writes, and finishes blocking queries immediately', async () => {
   const port = await serve()
   const server = servers.at(-1)
   const index = (await httpRequest(port, 'GET', '/v1/catalog/services')).headers['x-consul-index']
@@ -344,7 +344,7 @@ test('a server that ends takes no connection any more, and answers what was aske
   await once(write.request, 'continue')
   const wait = begin('GET', `/v1/catalog/services?index=${index}&wait=1m`)
   wait.request.end()
-  await eventually('it waits', () => assert.equal(federation.dc1.endpoints.waiterSlots.taken, 1))
+  await eventually('the query blocks', () => assert.equal(federation.dc1.endpoints.waiterSlots.taken, 1))
   const closed = server?.close()
   federation.dc1.endpoints.waiterSlots.finishAll()
   for (const { request, answer } of [wait, write]) {

@@ -1,4 +1,6 @@
-/** Long answers are written while other requests go on, and are the same bytes as if they were written at once. */
+/**
+ * Large responses are rendered in time slices between other requests, with the same bytes as when rendered at once.
+ */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect } from 'node:net'
@@ -14,7 +16,7 @@ import { jsonBytes, jsonListBytes, STEP_ITEMS } from './json-bytes.ts'
 import { get } from './testing/raw-client-fixture.ts'
 import { MAX_PAUSED, type Steps, TIME_SLICE_MS, TimeSlicer } from './time-slicer.ts'
 
-/** A clock by which each step takes a whole moment. */
+/** A clock on which each step takes a whole time slice. */
 function slowClock(): Clock {
   let nowMs = 0
   return {
@@ -34,11 +36,11 @@ function* counting(name: string, steps: number, ended: string[] = []): Steps<str
   return name
 }
 
-test('work that is over within a moment is there at once', () => {
+test('work that fits in one time slice returns synchronously', () => {
   assert.equal(new TimeSlicer(new ManualClock()).run(counting('short', 1_000)), 'short')
 })
 
-test('short work does not wait behind long work, nor long work for ever behind short work', async () => {
+test('short work does not wait behind long work, and long work is not starved', async () => {
   const work = new TimeSlicer(slowClock())
   const ended: string[] = []
   const long = work.run(counting('long', 50, ended))
@@ -48,7 +50,7 @@ test('short work does not wait behind long work, nor long work for ever behind s
   assert.equal(await long, 'long')
 })
 
-test('work that fails after a pause fails alone', async () => {
+test('work that fails after a pause does not affect other work', async () => {
   const work = new TimeSlicer(slowClock())
   function* failing(): Steps<never> {
     yield 1
@@ -59,7 +61,7 @@ test('work that fails after a pause fails alone', async () => {
   assert.equal(await other, 'other')
 })
 
-test('only so much work is half done at a time', async () => {
+test('at most MAX_PAUSED tasks are paused at a time', async () => {
   const work = new TimeSlicer(slowClock())
   const paused = Array.from({ length: MAX_PAUSED }, () => work.run(counting('paused', 3)))
   assert.ok(paused.every((each) => each instanceof Promise))
@@ -67,7 +69,7 @@ test('only so much work is half done at a time', async () => {
   await Promise.all(paused)
 })
 
-test('a list in steps has the bytes of one that is written at once, whatever its length and items', async () => {
+test('a list rendered in steps has the same bytes as when rendered at once, for any length and items', async () => {
   const random = seededRandom(1)
   const work = new TimeSlicer(slowClock())
   const values = [null, '', '<ä>\u2028]', [], {}, { a: [1, { b: ']\n' }] }, 1.5]
@@ -82,7 +84,7 @@ test('a list in steps has the bytes of one that is written at once, whatever its
   }
 })
 
-test('a body that is zipped in steps unzips to the same bytes', async () => {
+test('a body gzipped in steps decompresses to the same bytes', async () => {
   const work = new TimeSlicer(slowClock())
   const text = Buffer.from(
     seededRandom(2)
@@ -95,7 +97,7 @@ test('a body that is zipped in steps unzips to the same bytes', async () => {
   }
 })
 
-/** Serves so many keys under `list/`, by a clock that lets each step pause. */
+/** Serves `keys` keys under `list/`, with a clock that makes every step pause. */
 async function serveList(t: TestContext, keys: number) {
   const federation = await twoDatacenters()
   const { endpoints, state } = federation.dc1
@@ -113,14 +115,14 @@ async function serveList(t: TestContext, keys: number) {
   return { server, state }
 }
 
-test('a long list holds up no write, and shows the data of the moment at which it was asked for', async (t) => {
+test('a long list does not block writes, and shows the data as of the request', async (t) => {
   const keys = 200 * STEP_ITEMS
   const { server, state } = await serveList(t, keys)
   const { toJson } = DirEntry
   for (const [at, query] of ['', '&consistent', '&pretty', '&index=1'].entries()) {
     const isZipped = at % 2 === 1
     const Key = `list/${keys - 1 - at}`
-    // The list has begun when its first entry is shown.
+    // Rendering has begun once the first entry is serialized.
     const { promise: begun, resolve } = Promise.withResolvers<void>()
     const shown = t.mock.method(DirEntry, 'toJson', (entry: DirEntry) => {
       resolve()
@@ -140,7 +142,7 @@ test('a long list holds up no write, and shows the data of the moment at which i
   }
 })
 
-test('who ends its half of the connection with its question gets a long list, and then the end', async (t) => {
+test('a client that half-closes after its request gets the whole long list before the connection closes', async (t) => {
   const { server, state } = await serveList(t, 40 * STEP_ITEMS)
   const { certPem: cert, keyPem: key } = createCertificate({ ca: createCertificateAuthority(), commonName: 'server' })
   const host = '127.0.0.1'
@@ -153,7 +155,7 @@ test('who ends its half of the connection with its question gets a long list, an
     { text: 'GET /v1/kv/list?keys HTTP/1.0\r\n\r\n', answers: 1 },
     { text: list(), answers: 1, isKept: true },
     { text: list() + list('&pretty'), answers: 2 },
-    // Who waits for a change has left by its end.
+    // A half-close cancels a blocking query.
     { text: list() + list('&index=999999999'), answers: 1 },
   ]
   for (const isSecure of [false, true]) {

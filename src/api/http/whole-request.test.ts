@@ -1,6 +1,6 @@
 /**
- * Requests that are read without node:http: read exactly as node:http reads them, to the byte where the next one begins, or not
- * at all.
+ * Requests parsed without node:http are either parsed exactly as node:http does, including the request boundary, or
+ * left to node:http.
  */
 import assert from 'node:assert/strict'
 import { createServer, type IncomingMessage } from 'node:http'
@@ -18,7 +18,7 @@ interface Read {
   readonly body: string
 }
 
-/** What node:http makes of bytes that come on one connection. */
+/** Parses the bytes of one connection with node:http. */
 async function readByNode(bytes: Buffer): Promise<readonly Read[]> {
   const read: Promise<Read>[] = []
   const wholeOf = async (request: IncomingMessage, keepsAlive: boolean): Promise<Read> => {
@@ -111,7 +111,7 @@ const BYTES = '\r\n \t:;,"\0\x7f\xff0Aa#{}|\\^`<>[]%/?'
 
 const pick = (random: Random, of: readonly string[]) => of[random.int(of.length)] ?? ''
 
-/** Most are as programs send them; the others have something odd. */
+/** Generates a request. Most are well-formed; the rest contain an anomaly. */
 function made(random: Random): Buffer {
   const odd = random.float() < 0.5
   const [method, target] = odd ? [pick(random, METHODS), pick(random, TARGETS)] : ['PUT', '/v1/kv/a']
@@ -128,14 +128,14 @@ function made(random: Random): Buffer {
   return Buffer.from(text, 'latin1')
 }
 
-test('what is read is what node:http reads, and the next request begins where it does for node:http', async () => {
+test('parsed requests and their boundaries match node:http', async () => {
   const random = seededRandom(31)
   let read = 0
   for (let run = 0; run < 6_000; run++) if (await compare(made(random))) read++
   assert.ok(read > 500, `only ${read} were read`)
 })
 
-test('each byte of a plain request may be any other', async () => {
+test('parsing matches node:http when any single byte of a plain request is replaced', async () => {
   const plain = Buffer.from('PUT /a HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nb', 'latin1')
   assert.ok(await compare(plain))
   for (let at = 0; at < plain.length; at++) {
@@ -147,7 +147,7 @@ test('each byte of a plain request may be any other', async () => {
   }
 })
 
-test('what is cut, followed by more, or too long is for node:http', () => {
+test('truncated, pipelined and oversized requests are left to node:http', () => {
   const whole = (headers: string, body = '') =>
     Buffer.from(`PUT /a HTTP/1.1\r\nHost: x\r\n${headers}Content-Length: ${body.length}\r\n\r\n${body}`)
   const bytes = whole('', 'body')

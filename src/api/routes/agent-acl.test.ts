@@ -1,5 +1,5 @@
 /**
- * The rights that an agent asks for: for a stream as long as it lasts, and once more before it changes something.
+ * ACL checks of the agent API: continuous for streams, and repeated against current state before any change.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -61,7 +61,7 @@ async function follow(path: string): Promise<Followed> {
 }
 
 for (const path of ['/v1/agent/monitor', '/v1/agent/metrics/stream']) {
-  test(`${path} ends when its token is narrowed or deleted, and not at other changes`, async () => {
+  test(`${path} closes when its token is narrowed or deleted, and not on other changes`, async () => {
     const { state } = federation.dc1
     await state.write((tx) => {
       tx.putAclPolicy(policy('agent_prefix "" { policy = "read" }'))
@@ -69,7 +69,7 @@ for (const path of ['/v1/agent/monitor', '/v1/agent/metrics/stream']) {
     })
     const first = await follow(path)
     await state.write((tx) => tx.putAclPolicy(policy('agent_prefix "" { policy = "write" }')))
-    // By the time it is answered, the first has looked at its new rights.
+    // By the time this response arrives, the first stream has rechecked its permissions.
     const last = await follow(path)
     assert.equal(first.answer.closed, false)
     await state.write((tx) => tx.putAclPolicy(policy('node_prefix "" { policy = "read" }')))
@@ -81,7 +81,7 @@ for (const path of ['/v1/agent/monitor', '/v1/agent/metrics/stream']) {
   })
 }
 
-test('no stream begins for who has left while the primary was asked for the token', async (context) => {
+test('no stream starts if the client disconnects while its token is resolved in the primary', async (context) => {
   const { dc1, dc2 } = federation
   await dc1.state.write((tx) => {
     tx.putAclPolicy(policy('agent_prefix "" { policy = "read" }'))
@@ -98,7 +98,7 @@ test('no stream begins for who has left while the primary was asked for the toke
   )
   const socket = connect(secondary.port, '127.0.0.1').resume()
   await once(socket.end(`GET /v1/agent/monitor HTTP/1.1\r\nHost: a\r\nX-Consul-Token: ${BEARER}\r\n\r\n`), 'close')
-  // By the time this is answered, the server has closed its end, too.
+  // By the time this response arrives, the server has closed its end too.
   await httpRequest(secondary.port, 'GET', '/v1/status/leader')
   left.resolve()
   const { status } = await httpRequest(secondary.port, 'GET', '/v1/agent/metrics', {
@@ -108,7 +108,7 @@ test('no stream begins for who has left while the primary was asked for the toke
   assert.equal(monitor.mock.callCount(), 0)
 })
 
-test('an agent that is behind changes nothing for a token that was deleted a moment ago', async (context) => {
+test('a lagging agent changes nothing for a just-deleted token', async (context) => {
   const acl = { enabled: true, defaultPolicy: 'deny' } as const
   const engine = await openMemory()
   const first = await datacenters(['dc1'], { acl, engine })
@@ -122,9 +122,9 @@ test('an agent that is behind changes nothing for a token that was deleted a mom
   const served = await serveApi(second.of('dc1').endpoints)
   const { index } = await state.write((tx) => tx.deleteAclToken(BEARER))
   const headers = { 'X-Consul-Token': BEARER }
-  // Who only reads is answered from what the agent knows.
+  // Reads are served from the agent's local state.
   assert.equal((await httpRequest(served.port, 'GET', '/v1/agent/self', { headers })).status, 200)
-  // The news arrives once the store is asked for it.
+  // Deliver the pending changes when the agent issues a barrier.
   context.mock.method(engine, 'barrier', () => {
     late.resume()
     return Promise.resolve(index)

@@ -1,5 +1,5 @@
 /**
- * The agent's JSON of services against the recorded one, field by field and in its order.
+ * Compares the agent's service JSON with the recording, including field order.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -14,7 +14,7 @@ test('agentServiceJson() shows a plain service without proxy and with empty tags
   )
 })
 
-test('agentServiceJson() leaves out the datacenter of an upstream that names none', () => {
+test('agentServiceJson() omits an empty upstream datacenter', () => {
   const Upstreams = [
     Upstream.of({ DestinationType: 'service', DestinationName: 'web', LocalBindPort: 5000 }),
     Upstream.of({
@@ -33,7 +33,7 @@ test('agentServiceJson() leaves out the datacenter of an upstream that names non
   )
 })
 
-test('contentHashOf() is the same for the same content and another for another', () => {
+test('contentHashOf() is equal for equal content and differs otherwise', () => {
   const of = (Port: number) => contentHashOf(agentServiceJson(NodeService.of({ ID: 'a', Service: 'a', Port }), 'dc1'))
   assert.equal(of(1), of(1))
   assert.notEqual(of(1), of(2))

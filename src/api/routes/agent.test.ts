@@ -1,5 +1,5 @@
 /**
- * The parts of /v1/agent that no recorded exchange shows: log and metrics as streams and text, waiting on a hash.
+ * Parts of /v1/agent that the recordings lack: log streaming, metrics formats and hash-based blocking queries.
  */
 import assert from 'node:assert/strict'
 import { get } from 'node:http'
@@ -30,7 +30,7 @@ async function serve(agent: Partial<AgentPort>): Promise<number> {
   return port
 }
 
-test('monitor sends lines of the level asked for until the caller leaves', async () => {
+test('monitor streams lines of the requested level until the client disconnects', async () => {
   const sink = new LogSink({ level: 'error', write: () => {} })
   let listeners = 0
   const left = Promise.withResolvers<void>()
@@ -84,21 +84,21 @@ test('metrics are shown as JSON and, where a retention time is set, as Prometheu
   const text = (await httpRequest(port, 'GET', '/v1/agent/metrics?format=prometheus')).body.toString()
   assert.match(text, /# TYPE consul_members gauge\nconsul_members\{pool="lan"\} 3\n/)
   assert.match(text, /consul_rpc_sum 10\nconsul_rpc_count 2\n/)
-  // What Prometheus sends; without it, it would be given JSON wherever its configuration names the path alone.
+  // The Accept header of Prometheus. If it were ignored, a scrape config with only the path would get JSON.
   const Accept = 'application/openmetrics-text;version=1.0.0,text/plain;version=0.0.4;q=0.5,*/*;q=0.1'
   const scraped = await httpRequest(port, 'GET', '/v1/agent/metrics', { headers: { Accept } })
   assert.deepEqual(
     [scraped.headers['content-type'], scraped.body.toString().split('\n')[0]],
     [PLAIN, text.split('\n')[0]],
   )
-  // What a dashboard draws when it asks for `consul_rpc` alone.
+  // The series that a dashboard plots for a plain `consul_rpc` query.
   assert.match(
     text,
     /consul_rpc\{quantile="0.5"\} 4\nconsul_rpc\{quantile="0.9"\} 6\nconsul_rpc\{quantile="0.99"\} 6\n/,
   )
 })
 
-test('agent/service/:id waits until its content is another, or the service is gone', async () => {
+test('agent/service/:id blocks until the content changes or the service is removed', async () => {
   let service: NodeService | undefined = NodeService.of({ ID: 'web', Service: 'web', Port: 1 })
   const callbacks = new Set<() => void>()
   let onEntry = () => {}
@@ -126,7 +126,7 @@ test('agent/service/:id waits until its content is another, or the service is go
   }
   const hashOf = async () => (await httpRequest(port, 'GET', '/v1/agent/service/web')).headers['x-consul-contenthash']
   const parked = async () => {
-    await eventually('the question waits', () => callbacks.size > 0)
+    await eventually('the query blocks', () => callbacks.size > 0)
   }
   const first = httpRequest(port, 'GET', `/v1/agent/service/web?hash=${await hashOf()}&wait=60s`)
   await parked()
@@ -137,7 +137,7 @@ test('agent/service/:id waits until its content is another, or the service is go
   onEntry()
   service = NodeService.of({ ID: 'web', Service: 'web', Port: 3 })
   onEntry()
-  assert.equal(JSON.parse((await entry).body.toString()).Port, 3, 'a config entry says something else')
+  assert.equal(JSON.parse((await entry).body.toString()).Port, 3, 'a config entry changed the service')
   const second = httpRequest(port, 'GET', `/v1/agent/service/web?hash=${await hashOf()}&wait=60s`)
   await parked()
   change(undefined)

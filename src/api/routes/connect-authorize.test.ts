@@ -1,5 +1,6 @@
 /**
- * Who may connect to a connect-native program, recorded from Consul (test/vectors/http-connect.json) and as intentions say.
+ * Authorization of connections to a Connect-native application, as recorded from Consul
+ * (test/vectors/http-connect.json) and by intentions.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -29,7 +30,7 @@ after(async () => {
   await all.close()
 })
 
-test('without intentions the answers are as recorded', async () => {
+test('without intentions the responses match the recording', async () => {
   assert.equal(exchanges.length, 3)
   for (const { request, response } of exchanges) {
     const { status, body } = await httpRequest(port, request.method, request.path, request)
@@ -37,7 +38,7 @@ test('without intentions the answers are as recorded', async () => {
   }
 })
 
-test('an intention decides about callers of all datacenters, or of the one that it names; one about requests, and none about a gateway, lets anybody in', async () => {
+test('an intention applies to callers from all datacenters or from its source datacenter; L7 intentions and gateway identities are denied', async () => {
   const permission = { Action: 'allow', HTTP: { PathPrefix: '/' } }
   const Sources = [
     { Name: 'hr', Action: 'allow', Precedence: 9, Type: 'consul' },

@@ -1,5 +1,5 @@
 /**
- * Who gets a key over the HTTP API: where access control is on, only those who may stand for the service.
+ * Access to leaf private keys over the HTTP API: with ACLs enabled, it requires service:write on the service.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -21,7 +21,7 @@ const KEY = 'the key of web'
 let federation: TwoDatacenters
 let server: ServedApi
 let port = 0
-/** What happens while a leaf is waited for. */
+/** Runs while the request waits for a leaf. */
 let meanwhile: () => Promise<unknown> = async () => {}
 
 before(async () => {
@@ -44,7 +44,7 @@ after(async () => {
   await federation.close()
 })
 
-/** The secret of a token that holds these rules. */
+/** Creates a token with these rules and returns its secret. */
 async function tokenWith(name: string, rules: string): Promise<string> {
   const headers = { 'X-Consul-Token': MANAGEMENT }
   const policy = await httpRequest(port, 'PUT', '/v1/acl/policy', {
@@ -61,7 +61,7 @@ async function tokenWith(name: string, rules: string): Promise<string> {
 
 const LEAF = '/v1/agent/connect/ca/leaf/web'
 
-test('a leaf gives its key to those who may write the service, and to nobody else', async () => {
+test('a leaf key is returned only to tokens with service:write on the service', async () => {
   const reader = await tokenWith('reads', 'service_prefix "" { policy = "read" }')
   const other = await tokenWith('other', 'service "api" { policy = "write" }')
   const spelled = await tokenWith('all-but', 'service_prefix "" { policy = "write" } service "web" { policy = "deny" }')
@@ -81,7 +81,7 @@ test('a leaf gives its key to those who may write the service, and to nobody els
   assert.match(given.body.toString(), new RegExp(KEY))
 })
 
-test('a leaf that was waited for does not go to a token that was deleted meanwhile', async () => {
+test('a leaf is not returned if the token was deleted during the wait', async () => {
   const writer = await tokenWith('writes-until', 'service "web" { policy = "write" }')
   const { endpoints } = federation.dc1
   const headers = { 'X-Consul-Token': MANAGEMENT }

@@ -1,11 +1,11 @@
 /**
- * /v1/kv of a store that is empty.
+ * Responses of /v1/kv for an empty store.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { httpRequest, serveApi, twoDatacenters } from '../testing/fixture.ts'
 
-test('an empty store has an empty list of keys; a prefix that nothing begins with is not found', async () => {
+test('an empty store has an empty key list, and an unmatched prefix gets 404', async () => {
   const federation = await twoDatacenters()
   const server = await serveApi(federation.dc1.endpoints)
   try {

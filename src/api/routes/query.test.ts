@@ -1,5 +1,5 @@
 /**
- * /v1/query over a socket, and the same queries by DNS: forms of bodies, answers and statuses, and who is near.
+ * Prepared queries over /v1/query and DNS: request bodies, responses, status codes and sorting by distance.
  */
 import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
@@ -63,7 +63,7 @@ async function created(body: object): Promise<string> {
   return Object(value).ID
 }
 
-/** The last byte of each A record, in order; the status of an answer without any. */
+/** Returns the last byte of each A record in order, or the rcode if there are none. */
 async function resolve(name: string): Promise<readonly number[] | string> {
   const labels = name.split('.').flatMap((label) => [label.length, ...Buffer.from(label)])
   const query = Buffer.from([0, 1, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0, ...labels, 0, 0, 1, 0, 1])
@@ -76,7 +76,7 @@ async function resolve(name: string): Promise<readonly number[] | string> {
   return Array.from({ length: count }, (_, index) => answer[query.length + 16 * (index + 1) - 1] ?? -1)
 }
 
-test('a query is made, read, changed, explained, executed and deleted', async () => {
+test('a query is created, read, updated, explained, executed and deleted', async () => {
   const Service = { Service: 'web', Near: '_agent', Namespace: '', Failover: { Datacenters: ['dc2'] } }
   const ID = await created({ Name: 'web-q', Service, DNS: { TTL: '5s' } })
   const [, read] = await json('GET', `/v1/query/${ID}`)
@@ -104,7 +104,7 @@ test('a query is made, read, changed, explained, executed and deleted', async ()
   assert.deepEqual(await json('GET', '/v1/query'), [200, []])
 })
 
-test('wrong requests are refused with what is wrong', async () => {
+test('invalid requests are rejected with the reason', async () => {
   const cases: [method: string, path: string, body: object | undefined, status: number, text: RegExp][] = [
     ['POST', '/v1/query', { Nme: 'x' }, 400, /unknown field "Nme"/],
     ['POST', '/v1/query', { Name: 'x' }, 500, /Must provide a Service name/],
@@ -119,7 +119,7 @@ test('wrong requests are refused with what is wrong', async () => {
   }
 })
 
-test('queries answer by DNS: of their name, nearest first to the asker, from another datacenter', async () => {
+test('queries resolve over DNS: by name, nearest to the client first, and with failover', async () => {
   const near = await created({ Name: 'near.web', Service: { Service: 'web', Near: '_ip' } })
   const far = await created({ Name: 'api', Service: { Service: 'api', Failover: { NearestN: 1 } } })
   for (let round = 0; round < 4; round++) {

@@ -1,12 +1,12 @@
 /**
- * /v1/internal/summary over a socket: the numbers that lists of services and nodes show.
+ * /v1/internal/summary over a socket: the counts shown in service and node lists.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ConnectProxyConfig, HealthCheck, Node, NodeService, Upstream } from '#codec'
 import { httpRequest, serveApi, twoDatacenters } from '../testing/fixture.ts'
 
-test('services and nodes are summed up, of this datacenter and of another one', async (t) => {
+test('services and nodes are summarized for the local and a remote datacenter', async (t) => {
   const all = await twoDatacenters()
   t.after(() => all.close())
   const server = await serveApi(all.dc1.endpoints)

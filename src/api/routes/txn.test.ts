@@ -1,5 +1,5 @@
 /**
- * /v1/txn and /v1/session over a socket: bodies that are wrong in some way, and what a body leaves out.
+ * /v1/txn and /v1/session over a socket: invalid bodies, and defaults for omitted fields.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -34,7 +34,7 @@ after(async () => {
 
 const put = (path: string, body: string): Promise<HttpReply> => httpRequest(port, 'PUT', path, { body })
 
-/** Bodies of transactions that are refused as a whole. */
+/** Transaction bodies that are rejected as a whole. */
 const REFUSED: readonly (readonly [body: string, status: number, text: string])[] = [
   ['"x"', 400, 'Failed to parse body: json: cannot unmarshal string into Go value of type api.TxnOps'],
   ['true', 400, 'Failed to parse body: json: cannot unmarshal bool into Go value of type api.TxnOps'],
@@ -52,18 +52,18 @@ const REFUSED: readonly (readonly [body: string, status: number, text: string])[
   ],
 ]
 for (const [body, status, text] of REFUSED) {
-  test(`a transaction is refused with ${status}: ${body.slice(0, 60)}`, async () => {
+  test(`a transaction is rejected with ${status}: ${body.slice(0, 60)}`, async () => {
     const reply = await put('/v1/txn', body)
     assert.deepEqual([reply.status, reply.body.toString()], [status, text])
   })
 }
 
-test('no body, null and an empty list are transactions without operations', async () => {
+test('null and an empty list are empty transactions, and a missing body is rejected', async () => {
   for (const body of ['null', '[]']) assert.equal((await put('/v1/txn', body)).status, 200)
   assert.equal((await put('/v1/txn', '')).status, 400)
 })
 
-test('a transaction goes to the datacenter that is named, and reads say how fresh they are', async () => {
+test('a transaction is routed to the named datacenter, and reads report their consistency', async () => {
   const set = await put('/v1/txn?dc=dc2', '[{"KV": {"Verb": "set", "Key": "k", "Value": "dg=="}}]')
   assert.equal(set.status, 200)
   assert.equal(set.headers['x-consul-knownleader'], undefined)
@@ -105,7 +105,7 @@ const PIECES = [
   '\u{1f600}',
 ]
 
-test('bodies with something wrong anywhere are answered, refused or reported, never with an error of the server (fuzz)', async () => {
+test('corrupted bodies get a result or a specific error, never an internal error (fuzz)', async () => {
   const random = seededRandom(21)
   const session = JSON.stringify({
     Name: 'n',
@@ -125,7 +125,7 @@ test('bodies with something wrong anywhere are answered, refused or reported, ne
     }
     const { status, body: said } = await put(path, body)
     counts.set(status, (counts.get(status) ?? 0) + 1)
-    // Consul's servers answer a session that is refused with 500 and the reason.
+    // Consul's servers reject an invalid session with 500 and the reason.
     const known = path === '/v1/txn' ? [200, 400, 409] : [200, 400, 500]
     assert.ok(known.includes(status), `${status} ${said.toString()} to ${body}`)
     if (status === 500) assert.match(said.toString(), /^(?:Invalid |Session TTL |apply failed: |Cannot create session)/)
@@ -133,7 +133,7 @@ test('bodies with something wrong anywhere are answered, refused or reported, ne
   assert.ok((counts.get(400) ?? 0) > 100 && (counts.get(409) ?? 0) > 5 && counts.has(200), JSON.stringify([...counts]))
 })
 
-/** What a body says of checks and of the delay, and what the session has. */
+/** Request bodies with checks and lock delays, and the resulting session fields. */
 const BODIES: readonly (readonly [body: string, shown: Readonly<Record<string, unknown>>])[] = [
   ['', { Node: 's1', NodeChecks: ['serfHealth'], LockDelay: 15e9, Behavior: 'release', TTL: '' }],
   ['{"LockDelay": 90, "Behavior": "delete"}', { LockDelay: 60e9, Behavior: 'delete' }],
@@ -147,7 +147,7 @@ const BODIES: readonly (readonly [body: string, shown: Readonly<Record<string, u
   ['{"ServiceChecks": [{"ID": "a"}]}', { NodeChecks: ['serfHealth'], ServiceChecks: [{ ID: 'a' }] }],
 ]
 for (const [body, shown] of BODIES) {
-  test(`a session made with ${body || 'no body'} has what was said, and defaults for the rest`, async () => {
+  test(`a session created with ${body || 'no body'} has the given fields and defaults for the rest`, async () => {
     const made = await put('/v1/session/create', body)
     assert.equal(made.status, 200, made.body.toString())
     const { ID } = JSON.parse(made.body.toString())
@@ -156,7 +156,7 @@ for (const [body, shown] of BODIES) {
   })
 }
 
-test('routes of a session without its ID, and bodies that are none, are refused', async () => {
+test('session routes reject a missing ID and malformed bodies', async () => {
   for (const [method, path] of [
     ['PUT', '/v1/session/destroy/'],
     ['PUT', '/v1/session/renew/'],

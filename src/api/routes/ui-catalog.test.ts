@@ -1,6 +1,6 @@
 /**
- * The catalog as web interfaces ask for it, recorded from Consul (test/vectors/http-ui.json): from the recorded nodes come the
- * recorded answers, also when another datacenter is asked.
+ * Catalog endpoints of the web interface, recorded from Consul (test/vectors/http-ui.json): the recorded nodes produce
+ * the recorded responses, also across datacenters.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -25,14 +25,14 @@ interface Exchange {
 const { exchanges }: { exchanges: readonly Exchange[] } = JSON.parse(
   readFileSync(new URL('../../../test/vectors/http-ui.json', import.meta.url), 'utf8'),
 )
-// Without a token the recorded answers are those of somebody who may see nothing.
+// Skip the anonymous requests, whose recorded responses were emptied by ACLs.
 const recorded = exchanges.filter(({ request }) => request.headers !== undefined)
 
 let all: TwoDatacenters
 const servers: HttpServer[] = []
 const ports: number[] = []
 
-/** What the config entries of both gateways were written as. */
+/** The config entries of both recorded gateways. */
 const GATEWAYS = [
   {
     Kind: 'ingress-gateway',
@@ -71,14 +71,14 @@ after(async () => {
   await all.close()
 })
 
-/** Indexes are each server's own, and an error from another datacenter says that it is one. */
+/** Removes indexes, which differ per server, and the prefix of errors from another datacenter. */
 const plain = (text: string) =>
   text
     .replace(/^rpc error making call: /, '')
     .replace(/"(Create|Modify)Index":\d+/g, '"$1Index":0')
     .trim()
 
-test('answers to a web interface are as recorded, of the own datacenter and of another', async () => {
+test('web interface responses match the recording, for the local and a remote datacenter', async () => {
   assert.ok(recorded.length >= 9)
   for (const { request, response } of recorded) {
     if (request.path.startsWith('/v1/health/ingress/')) await registerGateway(INGRESS)
@@ -110,7 +110,7 @@ function registerGateway(gateway: typeof INGRESS | typeof TERMINATING): Promise<
   })
 }
 
-test('what is behind gateways is told to other datacenters, with who may call it', async () => {
+test('other datacenters can read the services linked to a gateway, and their intentions', async () => {
   const { state } = all.dc1
   const entries = [
     { Kind: 'service-defaults', Name: 'mail', Destination: { Addresses: ['mail.example.com'], Port: 25 } },

@@ -1,5 +1,5 @@
 /**
- * Who calls whom, as recorded from Consul (test/vectors/http-topology.json), and for callers who may not see all.
+ * Service topology as recorded from Consul (test/vectors/http-topology.json), and upstreams derived from intentions.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -57,17 +57,17 @@ after(async () => {
   await all.close()
 })
 
-test('the topology of a service is as recorded, and so is what is refused', async () => {
+test('service topology responses and errors match the recording', async () => {
   assert.ok(exchanges.length >= 6)
   for (const { request, response } of exchanges) {
     const { status, body } = await httpRequest(port, request.method, request.path)
-    // The recorded servers deny what no intention allows, these allow it.
+    // The recorded servers deny by default; these servers allow by default.
     const expected = response.body.replace('"DefaultAllow":false', '"DefaultAllow":true')
     assert.deepEqual([status, body.toString().trim()], [response.status, expected], request.path)
   }
 })
 
-test('Internal.ServiceTopology names upstreams of this datacenter; Internal.IntentionUpstreams whom a service may call', async () => {
+test('Internal.ServiceTopology lists local upstreams, and Internal.IntentionUpstreams lists the services that intentions allow', async () => {
   const { endpoints, state } = all.dc1
   const args = ServiceSpecificRequest.of({ ServiceName: 'API' })
   const { ServiceTopology: found } = await endpoints.call(internal.serviceTopology, args)

@@ -1,5 +1,6 @@
 /**
- * Connections that readers pass on end whole, whoever ends them and however, and readers start, die and end with the server.
+ * Connections forwarded by worker threads are fully released however they close, and worker threads start, restart and
+ * stop with the server.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -18,10 +19,10 @@ import { openAtWorker, serversWithWorkers } from './testing/fixture.ts'
 
 const serve = serversWithWorkers()
 
-/** Files and sockets that this process has open. */
+/** Counts the open file descriptors of this process. */
 const openFiles = () => readdirSync('/proc/self/fd').length
 
-test('a connection that the server has ended takes nothing in any thread, though its client never ends it', async () => {
+test('a connection closed by the server holds no descriptor in any thread, even if the client never closes it', async () => {
   const { port, readers } = await serve(1, { limits: { headersTimeoutMs: 200 } })
   const { socket } = await openAtWorker(port, readers, get('/v1/catalog/nodes'))
   socket.destroy()
@@ -39,7 +40,7 @@ test('a connection that the server has ended takes nothing in any thread, though
   assert.ok(openFiles() <= before + 2)
 })
 
-test('who is writing when the server ends gets the answer, whichever thread has the connection', async () => {
+test('a write in progress during shutdown gets its response, on any thread', async () => {
   const { port, close } = await serve(2)
   const connections = await Promise.all(Array.from({ length: 8 }, () => open(port)))
   const request = put('/v1/kv/late', 'x'.repeat(1_000))
@@ -49,14 +50,14 @@ test('who is writing when the server ends gets the answer, whichever thread has 
   }
   await new Promise((resolve) => setTimeout(resolve, 50))
   const closed = close()
-  // Longer than reads have.
+  // Longer than the grace period for reads.
   await new Promise((resolve) => setTimeout(resolve, 1_000))
   const answers = await Promise.all(connections.map(({ ask }) => ask(request.slice(500))))
   assert.deepEqual(new Set(answers.map(({ body }) => body)), new Set(['true']))
   await closed
 })
 
-test('all threads have an answer in the same memory, however many ask for it, and in whatever words', async (context) => {
+test('all threads share one copy of a response body, regardless of client count and request headers', async (context) => {
   const bodies = new Set<number>()
   const original = Worker.prototype.postMessage
   context.mock.method(Worker.prototype, 'postMessage', function (this: Worker, message: ToWorker) {
@@ -77,7 +78,7 @@ function anyTls() {
   return { cert, key, requestCert: false, rejectUnauthorized: false }
 }
 
-test('who ends its half of an HTTPS connection with its question gets the answer from any thread', async () => {
+test('an HTTPS client that half-closes after its request gets the response from any thread', async () => {
   const { port } = await serve(2, { tls: anyTls() })
   for (let times = 0; times < 16; times++) {
     const socket = connectTls({ port, host: '127.0.0.1', rejectUnauthorized: false })
@@ -86,7 +87,9 @@ test('who ends its half of an HTTPS connection with its question gets the answer
   }
 })
 
-test('who ends an HTTPS connection without a question is not waited for', { timeout: 10_000 }, async () => {
+test('an HTTPS connection that the client closes without a request is closed immediately', {
+  timeout: 10_000,
+}, async () => {
   const { port } = await serve(2, { tls: anyTls(), limits: { headersTimeoutMs: 60_000 } })
   for (let times = 0; times < 16; times++) {
     const socket = connectTls({ port, host: '127.0.0.1', rejectUnauthorized: false })
@@ -95,7 +98,7 @@ test('who ends an HTTPS connection without a question is not waited for', { time
   }
 })
 
-test('where no time is set for a TLS handshake no thread cuts one short', async () => {
+test('no thread times out a TLS handshake when the timeout is 0', async () => {
   const { port } = await serve(2, { tls: anyTls(), handshakeTimeoutMs: 0 })
   for (let times = 0; times < 16; times++) {
     const socket = connectTls({ port, host: '127.0.0.1', rejectUnauthorized: false })
@@ -104,13 +107,13 @@ test('where no time is set for a TLS handshake no thread cuts one short', async 
   }
 })
 
-test('connections from one port of a client to two addresses of the server count as two in any thread', async () => {
+test('connections from one client port to two server addresses count as two in any thread', async () => {
   const { port } = await serve(2, { secondHost: '127.0.0.2', maxConnectionsPerClient: 1 })
   for (let client = 10; client < 26; client++) {
     const from = { port, localAddress: `127.0.0.${client}`, localPort: port }
     const sockets = ['127.0.0.1', '127.0.0.2'].map((host) => connect({ ...from, host }))
     await Promise.all(sockets.map((socket) => once(socket, 'connect')))
-    // By the time of an answer to who came later, the main thread has mostly heard of both.
+    // By the time later clients get responses, the main thread has usually been notified of both connections.
     for (let times = 0; times < 3; times++) {
       const later = connect({ port, host: '127.0.0.1' })
       await textOf(later.end(get('/v1/catalog/nodes')))
@@ -137,10 +140,10 @@ test('a thread that dies is replaced', async () => {
   await openAtWorker(port, readers, get('/v1/catalog/nodes'))
 })
 
-test('threads reach the main one where nobody else can, and leave no file', async () => {
+test('worker threads reach the main thread through a private socket, and leave no file behind', async () => {
   const { directory, close } = await serve(1)
   assert.equal(statSync(join(directory, 'readers')).mode & 0o777, 0o700)
-  // As a reader does whose client has left at once.
+  // Behave like a worker thread whose client disconnected immediately.
   await once(
     connect({ path: join(directory, 'readers', 'socket'), allowHalfOpen: true })
       .end()
@@ -151,7 +154,7 @@ test('threads reach the main one where nobody else can, and leave no file', asyn
   assert.equal(existsSync(directory), false)
 })
 
-test('where the data directory holds no sockets the temporary one does, and without any the main thread answers alone', async (context) => {
+test('the socket falls back from the data directory to the temporary directory, and if both fail only the main thread serves', async (context) => {
   const temporary = mkdtempSync(join(tmpdir(), 'hanse-test-'))
   const tooLong = join(temporary, 'x'.repeat(100))
   mkdirSync(tooLong)

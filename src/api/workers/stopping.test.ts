@@ -1,5 +1,5 @@
 /**
- * Readers stop without failing a request, and recover or give way when they cannot reach the main thread.
+ * Worker threads stop without failing a request, and recover or back off when they cannot reach the main thread.
  */
 import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
@@ -36,7 +36,7 @@ async function expectServed(port: number, connections: number): Promise<void> {
   }
 }
 
-test('a stopped reader finishes blocking queries, announces the end of kept connections, and can start again', async () => {
+test('a stopped worker thread finishes blocking queries, sends Connection: close on keep-alive connections, and can restart', async () => {
   const { port, directory, readers, endpoints } = await serve(1)
   const idle = await openAtWorker(port, readers, NODES)
   const blocked = await openAtWorker(port, readers, NODES)
@@ -50,26 +50,26 @@ test('a stopped reader finishes blocking queries, announces the end of kept conn
   assert.match((await idle.ask(put('/v1/kv/drained', 'new'))).head, /200 OK.*Connection: close/s)
   assert.equal((await woken).body, 'new')
   assert.match((await blocked.ask(get('/v1/catalog/services'))).head, /200 OK.*Connection: close/s)
-  await eventually('the thread has ended', () => readers.threads === 0)
+  await eventually('the thread has exited', () => readers.threads === 0)
   assert.deepEqual([readers.sharedBytes, existsSync(join(directory, 'readers'))], [0, false])
   await expectServed(port, 8)
   await readers.start(1)
   ;(await openAtWorker(port, readers, NODES)).socket.destroy()
 })
 
-test('DNS queries that a reader has forwarded are answered although it stops', async () => {
+test('DNS queries that a worker thread has forwarded are answered although it stops', async () => {
   const { dnsPort, readers } = await serve(1)
   const clients = Array.from({ length: 16 }, () => createSocket('udp4'))
   await Promise.all(clients.map((client) => once(client.bind(0, '127.0.0.1'), 'listening')))
   const query = dnsPacket.encode({ id: 1, questions: [{ type: 'A', name: 'consul.service.consul' }] })
   const answers = clients.map((client) => once(client, 'message'))
   for (const client of clients) client.send(query, dnsPort, '127.0.0.1')
-  // The queries leave before this thread can answer one.
+  // Let the queries go out before this thread can answer any.
   await new Promise(process.nextTick)
   readers.stop()
   await Promise.all(answers)
   for (const client of clients) client.close()
-  await eventually('the thread has ended', () => readers.threads === 0)
+  await eventually('the thread has exited', () => readers.threads === 0)
 })
 
 test('a slow client gets the body that it requested, although the response changes while it is sent', async () => {
@@ -85,7 +85,7 @@ test('a slow client gets the body that it requested, although the response chang
   const first = await fill('a')
   const before = readers.servedCount
   slow.socket.write(list)
-  await eventually('the reader serves it', () => readers.servedCount > before)
+  await eventually('the worker thread serves the request', () => readers.servedCount > before)
   await fill('b')
   assert.ok((await slow.next()).body === first, 'the body was overwritten')
   for (const { socket } of [writer, slow]) socket.destroy()
@@ -97,13 +97,13 @@ test('a removed socket is created again, and no connection fails', async () => {
   const kept = await openAtWorker(port, readers, NODES)
   rmSync(join(directory, 'readers'), { recursive: true })
   await expectServed(port, 24)
-  assert.deepEqual(warnings, ['the socket for reader threads is gone; creating it again'])
+  assert.deepEqual(warnings, ['the socket for worker threads is gone; creating it again'])
   assert.match((await kept.ask(get('/v1/catalog/services'))).head, /200 OK/)
   kept.socket.destroy()
   ;(await openAtWorker(port, readers, NODES)).socket.destroy()
 })
 
-test('another program that replaces the socket gets no byte of any request', async () => {
+test('another process that replaces the socket receives no request data', async () => {
   const { port, directory } = await serve(1)
   rmSync(join(directory, 'readers'), { recursive: true })
   mkdirSync(join(directory, 'readers'))
@@ -121,7 +121,7 @@ test('another program that replaces the socket gets no byte of any request', asy
   assert.ok(received !== '' && !received.includes('GET'), received)
 })
 
-test('readers stop before their connections use up the file descriptors, and do not start again at once', async () => {
+test('worker threads stop before their connections exhaust the file descriptors, and do not restart immediately', async () => {
   const { warnings, log } = recordingLog()
   const { port, readers } = await serve(1, { log, fileLimit: 24 })
   const kept: Socket[] = []
@@ -132,7 +132,7 @@ test('readers stop before their connections use up the file descriptors, and do 
   }
   assert.match(warnings.join(), /too many file descriptors/)
   for (const socket of kept) socket.destroy()
-  await eventually('the thread has ended', () => readers.threads === 0)
+  await eventually('the thread has exited', () => readers.threads === 0)
   await readers.start(1)
   assert.equal(readers.count, 0)
   await expectServed(port, 8)
@@ -172,7 +172,7 @@ test('a connection waits while the process is out of file descriptors', async (c
   assert.equal(await textOf(client), 'linked')
 })
 
-test('a connection that cannot be passed on in time gets status 503, and is reported', async (context) => {
+test('a connection that cannot be forwarded in time gets status 503, and is reported', async (context) => {
   const { client, clock, posted } = await linkToFullServer(context, () => true)
   await clock.advance(GIVE_UP_MS)
   assert.match(await textOf(client), /^HTTP\/1.1 503 /)

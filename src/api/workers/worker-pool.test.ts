@@ -1,6 +1,6 @@
 /**
- * Readers: the same answers from any thread that has a connection, never an older one than somebody knows of, and limits and ends as
- * without them.
+ * Worker threads: every thread serves the same responses, never older than an acknowledged write, with the same limits
+ * and shutdown behavior as the main thread.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -19,7 +19,7 @@ import { WorkerHandle } from './worker-handle.ts'
 
 const serve = serversWithWorkers()
 
-test('what one connection has written every other one reads, whichever threads have them', async () => {
+test('a write on one connection is visible on every other connection, on any thread', async () => {
   const { port, readers } = await serve(2)
   const connections = await Promise.all(Array.from({ length: 4 }, () => open(port)))
   // The kernel chooses the thread of a connection, and may leave the workers with few.
@@ -33,16 +33,16 @@ test('what one connection has written every other one reads, whichever threads h
       assert.deepEqual(new Set(bodies), new Set([`${version}`]))
     }
   }
-  assert.ok(readers.servedCount > 500, `readers gave ${readers.servedCount} answers`)
+  assert.ok(readers.servedCount > 500, `worker threads served ${readers.servedCount} responses`)
   for (const { socket } of connections) socket.destroy()
 })
 
-test('requests in pieces, many at once or with bodies are answered in their order by any thread', async () => {
+test('fragmented, pipelined and body-carrying requests are served in order by any thread', async () => {
   const { port } = await serve(2)
   await sendFragmentedRequests(port, seededRandom(7), 40)
 })
 
-test('a server that ends takes no connection any more in any thread, and ends those that are open', async () => {
+test('a closing server stops accepting connections in all threads, and closes open connections', async () => {
   const { port, close } = await serve(2)
   const connections = await Promise.all(Array.from({ length: 12 }, () => open(port)))
   for (const { ask } of connections) await ask(get('/v1/catalog/datacenters'))
@@ -52,7 +52,7 @@ test('a server that ends takes no connection any more in any thread, and ends th
   await assert.rejects(open(port), { code: 'ECONNREFUSED' })
 })
 
-test('the end of a request that comes in pieces is no request that others may send', async () => {
+test('the tail of a fragmented request is not cached as a request that other clients could send', async () => {
   const { port, readers } = await serve(1)
   const secret = 'the answer is for who has sent the first piece, too'
   const request = get('/v1/kv/half?raw', 'User-Agent: Go-http-client/1.1\r\n')
@@ -63,7 +63,8 @@ test('the end of a request that comes in pieces is no request that others may se
   await ask(put('/v1/kv/half', `${secret}!`))
   for (const piece of [request.slice(0, cut), request.slice(cut)]) {
     socket.write(piece)
-    // Holds this thread up, which gets both pieces at once then, unlike the reader.
+    // Block the main thread, so that it receives both fragments at once while the worker thread receives them
+    // separately.
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100)
   }
   assert.equal((await next()).body, `${secret}!`)
@@ -72,7 +73,7 @@ test('the end of a request that comes in pieces is no request that others may se
   socket.destroy()
 })
 
-test('who does not read is closed by any thread, be the answer large or be there many', async () => {
+test('any thread closes a client that does not read, whether one large or many small responses are pending', async () => {
   const { port, readers } = await serve(1, { limits: { unreadTimeoutMs: 200 } })
   const { socket, ask } = await openAtWorker(port, readers, get('/v1/catalog/nodes'))
   for (let at = 0; at < 16; at++) await ask(put(`/v1/kv/long/${at}`, 'x'.repeat(500_000)))
@@ -90,7 +91,7 @@ test('who does not read is closed by any thread, be the answer large or be there
       for (const each of deaf) each.write(request)
       await new Promise((resolve) => setTimeout(resolve, 5))
     }
-    // Who still reads nothing hears of the end when it writes, which keeps the connection for another while.
+    // A client that does not read notices the close only when it writes, and each write restarts the timeout.
     while (deaf.some(({ destroyed }) => !destroyed)) {
       await new Promise((resolve) => setTimeout(resolve, 500))
       for (const each of deaf) if (!each.destroyed) each.write(' ')
@@ -98,7 +99,7 @@ test('who does not read is closed by any thread, be the answer large or be there
   }
 })
 
-test('who waits for a change when the server ends gets the last answer, whichever thread has the connection', async () => {
+test('a blocking query during shutdown gets a final response, on any thread', async () => {
   const { port, http, endpoints, readers, close } = await serve(2)
   const { waiterSlots: places } = endpoints
   const connections = await Promise.all(Array.from({ length: 8 }, () => open(port)))
@@ -116,7 +117,7 @@ test('who waits for a change when the server ends gets the last answer, whicheve
   await close()
 })
 
-test('HTTPS is spoken by all threads, with a new certificate from its renewal on', async () => {
+test('all threads serve HTTPS, and switch to a renewed certificate', async () => {
   const ca = createCertificateAuthority()
   const tlsOf = (commonName: string) => {
     const { certPem: cert, keyPem: key } = createCertificate({ ca, commonName })
@@ -142,7 +143,7 @@ test('HTTPS is spoken by all threads, with a new certificate from its renewal on
   }
 })
 
-test('a reader that cannot listen says so, and what it has opened is closed', async () => {
+test('a worker thread that cannot listen reports the error and closes the ports it opened', async () => {
   const occupied = createServer().listen(0, '127.0.0.1')
   await once(occupied, 'listening')
   const address = occupied.address()
@@ -167,7 +168,7 @@ test('a reader that cannot listen says so, and what it has opened is closed', as
   occupied.close()
 })
 
-test('questions that the main thread has no time for are dropped, not kept in line', () => {
+test('DNS questions are dropped, not queued without limit, while the main thread is busy', () => {
   const posted: FromWorker[] = []
   const reader = new DnsWorker(new Generations(), systemClock, (message) => posted.push(message))
   const socket = reader.socket('127.0.0.1')
@@ -181,7 +182,7 @@ test('questions that the main thread has no time for are dropped, not kept in li
   socket.close()
 })
 
-test('of a datagram that is too long for a question only so much is passed on that this can be seen', () => {
+test('an oversized datagram is forwarded truncated to one byte over the limit', () => {
   const posted: FromWorker[] = []
   const socket = new DnsWorker(new Generations(), systemClock, (message) => posted.push(message)).socket('127.0.0.1')
   socket.emit('message', Buffer.alloc(60_000), { address: '127.0.0.1', port: 9, family: 'IPv4', size: 60_000 })
@@ -192,7 +193,7 @@ test('of a datagram that is too long for a question only so much is passed on th
   socket.close()
 })
 
-test('a reader forgets its oldest answers of DNS when they are too long together', () => {
+test('a worker thread evicts its oldest DNS answers at the size limit', () => {
   const posted: FromWorker[] = []
   const generations = new Generations()
   generations.setAge(0, systemClock)
@@ -214,7 +215,7 @@ test('a reader forgets its oldest answers of DNS when they are too long together
   socket.close()
 })
 
-test('thousands of clients that come at once while the main thread is busy are all answered', async () => {
+test('thousands of clients that connect at once while the main thread is busy are all served', async () => {
   const { port } = await serve(2, { maxConnectionsPerClient: 0 })
   const sockets = Array.from({ length: 2_100 }, () => connect(port, '127.0.0.1'))
   const answered = sockets.map((socket) => {
@@ -232,7 +233,7 @@ test('thousands of clients that come at once while the main thread is busy are a
   for (const socket of sockets) socket.destroy()
 })
 
-/** Asks on many connections from a thread of its own, and says for how long after the start there were answers. */
+/** Script for a client thread that sends requests on many connections and reports how long responses kept arriving. */
 const ASKING = `
   const { connect } = require('node:net')
   const { parentPort, workerData: { port, request } } = require('node:worker_threads')
@@ -255,14 +256,14 @@ const ASKING = `
     }, 3_500)
   }, 1_000)`
 
-test('while the main thread is busy readers go on, for two seconds where other servers change the data', async () => {
+test('worker threads keep serving while the main thread is busy, for at most two seconds if other servers can change the data', async () => {
   for (const hasPeers of [false, true]) {
     const { port, close } = await serve(2, { staleMs: () => (hasPeers ? 0.2 : 0) })
     const worker = new Worker(ASKING, { eval: true, workerData: { port, request: get('/v1/catalog/nodes') } })
     await once(worker, 'message')
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 4_000)
     const [answeredMs] = await once(worker, 'message')
-    assert.ok(hasPeers ? answeredMs < 2_500 : answeredMs > 3_000, `answers for ${answeredMs} ms`)
+    assert.ok(hasPeers ? answeredMs < 2_500 : answeredMs > 3_000, `responses for ${answeredMs} ms`)
     await close()
   }
 })

@@ -1,5 +1,6 @@
 /**
- * Filters on records, with the recorded error texts; patterns beside the platform's engine.
+ * Filter expressions on records, with the recorded error texts, and regular expressions compared with the JavaScript
+ * engine.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -92,7 +93,7 @@ test('compileFilter() evaluates every operator on every kind of field', () => {
   for (const [text, wanted] of cases) assert.equal(compileFilter(text, fields)(record), wanted, text)
 })
 
-test('compileFilter() binds not before and before or, and honours parentheses', () => {
+test('compileFilter() gives "not" precedence over "and", and "and" over "or", and honours parentheses', () => {
   const cases: [text: string, wanted: boolean][] = [
     ['Service.Port == 1 and Service.Port == 2 or Service.ID == redis1', true],
     ['Service.Port == 1 and (Service.Port == 2 or Service.ID == redis1)', false],
@@ -106,7 +107,7 @@ test('compileFilter() binds not before and before or, and honours parentheses', 
   for (const [text, wanted] of cases) assert.equal(compileFilter(text, fields)(record), wanted, text)
 })
 
-test('compileFilter() fails in the recorded words', () => {
+test('compileFilter() fails with the recorded messages', () => {
   const operators = '"!=", "==", "contains", "in", "is", "matches", "not" or [ \\t\\r\\n]'
   const values = '"-", "0", "\\"", "`", [ \\t\\r\\n], [1-9] or [a-zA-Z]'
   assert.equal(fault('ServicePort > 6380'), `1:13 (12): no match found, expected: ${operators}`)
@@ -121,7 +122,7 @@ test('compileFilter() fails in the recorded words', () => {
   assert.equal(fault('Service.Port contains 1'), 'Invalid match operator "In" for selector "Service.Port"')
 })
 
-test('compileFilter() refuses operators, patterns and nesting that cannot work', () => {
+test('compileFilter() rejects invalid operators, patterns and nesting', () => {
   assert.equal(fault('Service.Port matches "1"'), 'Invalid match operator "Matches" for selector "Service.Port"')
   assert.equal(fault('Service.ID is empty'), 'Invalid match operator "Is Empty" for selector "Service.ID"')
   assert.equal(fault('Service == 1'), 'Invalid match operator "Equal" for selector "Service"')
@@ -141,7 +142,7 @@ test('compileFilter() refuses operators, patterns and nesting that cannot work',
   assert.equal(fault('constructor == 1'), 'Selector "constructor" is not valid')
 })
 
-test('checkFilterSyntax() takes any selector and gives the problem without a frame', () => {
+test('checkFilterSyntax() accepts any selector, and reports the problem without a prefix', () => {
   checkFilterSyntax('Anything.At.all == 1')
   assert.throws(
     () => checkFilterSyntax('zz =='),
@@ -152,7 +153,7 @@ test('checkFilterSyntax() takes any selector and gives the problem without a fra
   )
 })
 
-test('a field left out has its zero value, a key left out of a map is missing', () => {
+test('an omitted field has its zero value, and an omitted map key is missing', () => {
   const bare = { Service: { ID: 'x' } }
   assert.equal(compileFilter('notes == "" and Service.Port == 0 and Service.Tags is empty', fields)(bare), true)
   assert.equal(compileFilter('Service.EnableTagOverride == false', fields)(bare), true)
@@ -170,7 +171,7 @@ test('a filter never throws on a record of another shape', () => {
   }
 })
 
-test('compileRegex() agrees with the engine of the platform', () => {
+test('compileRegex() agrees with the JavaScript engine', () => {
   const patterns = [
     '^redis[12]$',
     'a*b+c?',
@@ -243,7 +244,7 @@ test('compileRegex() needs time linear in the text where backtracking explodes',
   assert.equal(compileRegex('(a|a)*(a|aa)*b')(text), false)
 })
 
-test('compileRegex() agrees with the engine of the platform on random patterns and texts', () => {
+test('compileRegex() agrees with the JavaScript engine on random patterns and texts', () => {
   const random = seededRandom(11)
   const pieces = [
     'a',
@@ -277,12 +278,13 @@ test('compileRegex() agrees with the engine of the platform on random patterns a
   }
 })
 
-test('a filter that costs too much for its records is refused, whatever makes it dear', () => {
+test('a filter that is too expensive for its records is rejected, whatever causes the cost', () => {
   const random = seededRandom(5)
   const text = () => Array.from({ length: 2000 }, () => 'ab'[random.int(2)]).join('')
   const records = Array.from({ length: 3000 }, () => ({ Service: { ID: text() } }))
   const ask = (filter: string) => records.filter(compileFilter(filter, fields)).length
-  // Each text leads to other states, each character is compared with a thousand others, there are many patterns.
+  // Sources of cost: each text reaches new states, each character is compared with a thousand others, or there are many
+  // patterns.
   for (const filter of [
     'Service.ID matches "(a|b)*a(a|b){25}c"',
     `Service.ID matches "(?i)[${'xyz'.repeat(300)}]"`,
@@ -299,7 +301,7 @@ test('a filter that costs too much for its records is refused, whatever makes it
   assert.equal(many.filter(compileFilter('Service.ID matches "^web-[0-9]*7$"', fields)).length, 1000)
 })
 
-test('compileRegex() refuses what RE2 refuses and patterns too large', () => {
+test('compileRegex() rejects patterns that RE2 rejects, and oversized patterns', () => {
   const bad = [
     '(',
     ')',

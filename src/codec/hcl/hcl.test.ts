@@ -1,5 +1,5 @@
 /**
- * HCL texts as users write them, wrong ones with their places, and mutated ones.
+ * HCL parsing: typical texts, syntax errors with their positions, and fuzzing.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -64,7 +64,7 @@ test('parseHcl() makes a list of repeated objects and nests labels', () => {
   assert.deepEqual(parse('a = "x"\na = "y"'), { a: 'y' })
 })
 
-test('parseHcl() reads JSON, which is the second syntax of HCL, and tells its places', () => {
+test('parseHcl() reads JSON, the alternative syntax of HCL, and reports source positions', () => {
   const places: [string | number, Position][] = []
   const text = '\ufeff\n{"server": true, "ports": {"http": 1},\n "retry_join": ["a"]}'
   const parsed = parseHcl(text, { file: 'a.hcl', notePlace: (_holder, key, at) => places.push([key, at]) })
@@ -87,7 +87,7 @@ test('parseHcl() keeps names such as __proto__ as plain keys', () => {
   assert.equal(Reflect.get({}, 'polluted'), undefined)
 })
 
-test('parseHcl() says file, line, column and what it expected', () => {
+test('parseHcl() reports file, line, column and what it expected', () => {
   const cases: [text: string, line: number, column: number, problem: string][] = [
     ['key { ', 1, 8, 'object expected closing RBRACE got: EOF'],
     ['a = "x', 1, 5, 'literal not terminated'],
@@ -118,7 +118,7 @@ test('parseHcl() says file, line, column and what it expected', () => {
   }
 })
 
-test('parseHcl() refuses texts too long and too deep', () => {
+test('parseHcl() rejects texts that are too long or too deeply nested', () => {
   assert.equal(fault(' '.repeat(MAX_TEXT_CHARACTERS + 1)).code, 'TEXT_TOO_LARGE')
   assert.match(fault(`a = ${'['.repeat(100_000)}`).message, /nested deeper than 100 levels/)
   assert.match(fault('a {'.repeat(100_000)).message, /nested deeper/)
@@ -132,7 +132,7 @@ test('parseHcl() reads a block repeated two hundred thousand times', () => {
   assert.equal(parsed['a'].length, 200_000)
 })
 
-test('notePlace() is told where keys and elements stood', () => {
+test('notePlace() receives the positions of keys and elements', () => {
   const places = new Map<object, Map<string | number, Position>>()
   const positionOf = (holder: object, key: string | number) => places.get(holder)?.get(key)
   const text = 'a = 1\nports {\n  http = 1\n}\nlist = [\n  "x",\n  "y"]'
@@ -151,7 +151,7 @@ test('notePlace() is told where keys and elements stood', () => {
   assert.equal(positionOf(parsed, 'nope'), undefined)
 })
 
-test('parseHcl() fuzz: mutated and random texts only ever fail with a syntax error and its place', () => {
+test('parseHcl() fuzz: mutated and random texts only ever fail with a syntax error and its position', () => {
   const random = seededRandom(7)
   const seed =
     'service "x" { name = "a\\n\x24{b}" tags = [1, -2.5e3, true] }\n# c\nh = <<-EOF\n  t\nEOF\nk { a = {} }\n'

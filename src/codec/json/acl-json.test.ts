@@ -1,5 +1,5 @@
 /**
- * JSON of the ACL objects: every recorded answer is read and written again to the same text.
+ * JSON of the ACL objects: every recorded response round-trips to the same text.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -16,7 +16,7 @@ const { exchanges } = JSON.parse(
   readFileSync(new URL('../../../test/vectors/http-acl.json', import.meta.url), 'utf8'),
 ) as { exchanges: Exchange[] }
 
-/** Path → the schema of its answer; the first that fits. */
+/** Response schemas by path. The first match wins. */
 const ANSWERS: readonly (readonly [RegExp, codec.Kind<unknown>])[] = [
   [/^\/v1\/acl\/bootstrap/, codec.ACLBootstrapToken],
   [/^\/v1\/acl\/replication/, codec.ACLReplicationStatus],
@@ -36,7 +36,7 @@ function rewritten<T>(kind: codec.Kind<T>, body: string): string {
   return codec.goJson(kind.toJson(kind.fromJson(codec.parseGoJson(body), '', { unknownKeys: 'refuse' })))
 }
 
-test('every recorded ACL answer in JSON is written again to the same text', () => {
+test('every recorded ACL response round-trips to the same JSON text', () => {
   let checked = 0
   for (const { n, request, response } of exchanges) {
     if (response.status !== 200 || response.body === 'true') continue
@@ -45,10 +45,10 @@ test('every recorded ACL answer in JSON is written again to the same text', () =
     assert.equal(rewritten(kind, response.body), response.body, `#${n} ${request.path}`)
     checked++
   }
-  assert.ok(checked >= 50, `only ${checked} answers were checked`)
+  assert.ok(checked >= 50, `only ${checked} responses were checked`)
 })
 
-test('ACLToken.fromJson() refuses a lifetime that is none in the recorded words', () => {
+test('ACLToken.fromJson() rejects an invalid TTL with the recorded message', () => {
   const body = codec.parseGoJson('{"ExpirationTTL": "abc"}')
   assert.throws(() => codec.ACLToken.fromJson(body, '', { unknownKeys: 'refuse' }), {
     message: 'time: invalid duration "abc"',
@@ -60,7 +60,7 @@ test('ACLToken carries a lifetime beyond 2^53 nanoseconds', () => {
   assert.equal(codec.decode(codec.ACLToken, codec.encode(codec.ACLToken, token)).ExpirationTTL, token.ExpirationTTL)
 })
 
-test('an auth method and a binding rule are shown without what they do not have', () => {
+test('the JSON of an auth method and a binding rule omits unset optional fields', () => {
   const method = codec.ACLAuthMethod.of({
     Name: 'k8s',
     Type: 'kubernetes',

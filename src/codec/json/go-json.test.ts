@@ -1,5 +1,5 @@
 /**
- * JSON beside what Go writes and says, as recorded and documented.
+ * JSON compared with Go's output and error messages, as recorded and documented.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -28,7 +28,7 @@ test('goJson() escapes as Go does', () => {
   assert.equal(goJson({ '<k>': 1 }), '{"\\u003ck\\u003e":1}')
 })
 
-test('goJson() writes numbers, bytes, maps and left-out members as Go does', () => {
+test('goJson() writes numbers, bytes, maps and omitted members as Go does', () => {
   assert.equal(
     goJson([1, -0, 1e21, 1e-7, 0.000001, 1.5, 7412515306198788971n]),
     '[1,-0,1e+21,1e-7,0.000001,1.5,7412515306198788971]',
@@ -54,7 +54,7 @@ test('goJson() indents as json.MarshalIndent', () => {
   )
 })
 
-test('goJson() writes the same whether the engine or its own writer does the work', () => {
+test('goJson() writes the same text through JSON.stringify and through the custom writer', () => {
   const samples: unknown[] = [
     { a: '<&>\u2028"\\\u0000\b\f\u001f\u007f', b: [1, 1.5, 1e21, null, undefined, true], c: undefined, '<': {} },
     'x\\ud800',
@@ -65,7 +65,7 @@ test('goJson() writes the same whether the engine or its own writer does the wor
   ]
   for (const indent of [undefined, '    ']) {
     for (const sample of samples) {
-      // A BigInt beside it sends everything through the own writer.
+      // A BigInt forces the whole value through the custom writer.
       const own = goJson([sample, 1n], { indent })
       const fast = goJson([sample, 1], { indent })
       assert.equal(fast, own)
@@ -73,7 +73,7 @@ test('goJson() writes the same whether the engine or its own writer does the wor
   }
 })
 
-test('goJson() refuses what JSON cannot hold', () => {
+test('goJson() rejects values that JSON cannot represent', () => {
   assert.equal(fault(() => goJson(Number.NaN)).message, 'json: unsupported value: NaN')
   assert.equal(fault(() => goJson([Number.NEGATIVE_INFINITY])).message, 'json: unsupported value: -Inf')
   const cycle: Record<string, unknown> = {}
@@ -81,7 +81,7 @@ test('goJson() refuses what JSON cannot hold', () => {
   assert.equal(fault(() => goJson(cycle)).code, 'JSON_ENCODE')
 })
 
-test('parseGoJson() fails in the words of Go', () => {
+test("parseGoJson() fails with Go's error messages", () => {
   const cases: [string, string][] = [
     ['', 'EOF'],
     ['  ', 'EOF'],
@@ -125,7 +125,7 @@ test('parseGoJson() keeps 64-bit integers, odd keys and surrogates', () => {
   ])
 })
 
-test('parseJson() says file, line and column, and knows places of keys', () => {
+test('parseJson() reports file, line and column, and the positions of keys', () => {
   const places = new Map<object, Map<string | number, Position>>()
   const positionOf = (holder: object, key: string | number) => places.get(holder)?.get(key)
   const parsed = parseJson('{\n  "a": [\n    1],\n  "b": {"c": 2}\n}', {
@@ -144,7 +144,7 @@ test('parseJson() says file, line and column, and knows places of keys', () => {
   )
 })
 
-test('parseGoJson() says the same whether the engine or the strict reader does the work (fuzz)', () => {
+test('parseGoJson() gives the same result through JSON.parse and through the strict reader (fuzz)', () => {
   const random = seededRandom(12)
   const seeds = [
     '{"a": [1, -0, 2.5E3, true, null, "x\\u00e9\\n"], "A": {"c": {}, "c": []}, "__proto__": {"x": 1}, "2": 1}',

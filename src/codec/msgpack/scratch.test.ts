@@ -1,4 +1,6 @@
-/** Writers share one buffer, one after the other: neither disturbs the other, and what was finished stays as it is. */
+/**
+ * Msgpack writers reuse one scratch buffer without corrupting each other or finished messages.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MsgpackReader } from './msgpack-reader.ts'
@@ -11,13 +13,13 @@ const written = (text: string) => {
 }
 const read = (bytes: Buffer) => new MsgpackReader(bytes).string()
 
-test('what was finished is not changed by what is written next', () => {
+test('a finished message is not changed by later writes', () => {
   const texts = ['first', 'a second one, which is longer', 'x'.repeat(10_000), 'short']
   const all = texts.map(written)
   assert.deepEqual(all.map(read), texts)
 })
 
-test('a writer that begins while another one writes has a buffer of its own', () => {
+test('a writer that starts while another is active gets its own buffer', () => {
   const outer = new MsgpackWriter()
   outer.string('before')
   const inner = written('within')
@@ -30,7 +32,7 @@ test('a writer that begins while another one writes has a buffer of its own', ()
   assert.deepEqual([inner, late].map(read), ['within', 'later'])
 })
 
-test('a writer that is given up takes its buffer with it, and the next one writes as before', () => {
+test('an abandoned writer keeps its buffer, and the next writer is unaffected', () => {
   const given = new MsgpackWriter()
   given.string('never finished')
   assert.equal(read(written('next')), 'next')
@@ -38,7 +40,7 @@ test('a writer that is given up takes its buffer with it, and the next one write
   assert.equal(read(given.finish()), 'never finished')
 })
 
-test('messages larger than what is kept grow, and are whole', () => {
+test('messages larger than the scratch buffer are written intact', () => {
   const large = Buffer.alloc(1_000_000, 'large')
   const writer = new MsgpackWriter()
   for (let field = 1; field <= 3; field++) writer.raw(large)

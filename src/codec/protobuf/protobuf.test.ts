@@ -1,5 +1,5 @@
 /**
- * Protobuf against recorded gRPC messages, against the encoding's own rules, and against damaged bytes.
+ * Protobuf against recorded gRPC messages, the encoding specification and corrupted bytes.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -34,7 +34,7 @@ interface Frame {
 const file = new URL('../../../test/vectors/grpc-subscribe.json', import.meta.url)
 const recorded: { vectors: { frames: Frame[] }[] } = JSON.parse(readFileSync(file, 'utf8'))
 
-/** The recorded messages of one direction, without the five bytes before each. */
+/** The recorded messages of one direction, without their five-byte gRPC prefix. */
 function recordedMessages(dir: Frame['dir']): Buffer[] {
   return recorded.vectors
     .flatMap(({ frames }) => frames)
@@ -46,7 +46,7 @@ function recordedMessages(dir: Frame['dir']): Buffer[] {
     })
 }
 
-test('SubscribeRequest reads and writes the recorded requests to the byte', () => {
+test('SubscribeRequest round-trips the recorded requests byte for byte', () => {
   const requests = recordedMessages('c2s')
   assert.equal(requests.length, 4)
   for (const bytes of requests) assert.deepEqual(SubscribeRequest.encode(SubscribeRequest.decode(bytes)), bytes)
@@ -58,7 +58,7 @@ test('SubscribeRequest reads and writes the recorded requests to the byte', () =
   )
 })
 
-test('SubscribeEvent reads and writes the recorded events to the byte, and so does the instance in them', () => {
+test('SubscribeEvent round-trips the recorded events and their instances byte for byte', () => {
   const events = recordedMessages('s2c')
   assert.equal(events.length, 8)
   for (const bytes of events) {
@@ -70,13 +70,13 @@ test('SubscribeEvent reads and writes the recorded events to the byte, and so do
   }
 })
 
-test('encodeInstance() gives the recorded bytes for the recorded instance out of our own tables', () => {
+test('encodeInstance() produces the recorded bytes from the equivalent table records', () => {
   for (const bytes of recordedMessages('s2c')) {
     const wanted = SubscribeEvent.decode(bytes).ServiceHealth?.CheckServiceNode
     if (!wanted) continue
     const { Node, Service, Checks } = CheckServiceNodeMessage.decode(wanted)
     assert.ok(Node && Service && Checks)
-    // Through the shape that tables hold, which knows nothing of protobuf.
+    // Convert to the table schema, which is independent of protobuf.
     const ours = CheckServiceNode.of({
       Node: { ...tableNode, ...Node, ...Node.RaftIndex },
       Service: {
@@ -110,7 +110,7 @@ test('EventBatch holds events with their indexes', () => {
   assert.deepEqual(EventBatch.decode(batch).Events, [one, one])
 })
 
-test('integers are written and read as the encoding says, negative ones in ten bytes', () => {
+test('integers are written and read as specified, negative integers in ten bytes', () => {
   const writer = new ProtobufWriter()
   writer.varint(1, 150)
   writer.varint(2, -1)
@@ -127,7 +127,7 @@ test('integers are written and read as the encoding says, negative ones in ten b
   assert.equal(reader.tag(), 0)
 })
 
-test('nested messages are written in place, whatever the length of their length', () => {
+test('nested messages are written in place, for any size of length prefix', () => {
   const inner = message({ text: text(1) })
   const outer = message({ before: count(1), inner: optional(2, inner), after: count(3) })
   for (const length of [0, 1, 100, 125, 126, 127, 128, 16_379, 16_380, 16_381, 16_384, 300_000]) {
@@ -142,20 +142,20 @@ test('nested messages are written in place, whatever the length of their length'
   }
 })
 
-test('maps without a schema keep every kind of value, and a key that names the prototype', () => {
+test('schemaless maps keep every kind of value, and a __proto__ key', () => {
   const type = message({ Config: structField(5) })
   const Config = JSON.parse('{"a":null,"b":[1,"two",2.5,true,{}],"c":{"d":false},"__proto__":{"x":1},"e":""}')
   assert.deepEqual(type.decode(type.encode({ Config })), { Config })
   assert.equal(type.encode({ Config: {} }).length, 0)
 })
 
-test('unknown fields of every kind are passed over', () => {
+test('unknown fields of every wire type are skipped', () => {
   const known = SubscribeRequest.encode({ ...SubscribeRequest.decode(new Uint8Array()), Topic: 2 })
   const unknown = Buffer.from('a00601a1060102030405060708a2060261 62a50601020304'.replaceAll(' ', ''), 'hex')
   assert.equal(SubscribeRequest.decode(Buffer.concat([unknown, known, unknown])).Topic, 2)
 })
 
-test('what is not protobuf is refused with a reason', () => {
+test('invalid protobuf is rejected with a reason', () => {
   const refused = (hex: string, code: string) =>
     assert.throws(() => SubscribeRequest.decode(Buffer.from(hex, 'hex')), { code }, hex)
   refused('08', 'PROTOBUF_TRUNCATED')
@@ -174,14 +174,14 @@ test('what is not protobuf is refused with a reason', () => {
   assert.throws(() => deep.decode(bytes), { code: 'PROTOBUF_INVALID' })
 })
 
-test('decode() of damaged messages throws its own errors only', () => {
+test('decode() throws only PROTOBUF_ errors on corrupted messages', () => {
   const random = seededRandom(20_261_130)
   const all = [...recordedMessages('c2s'), ...recordedMessages('s2c')]
   const types = [SubscribeRequest, SubscribeEvent, CheckServiceNodeMessage, EventBatch]
   for (let round = 0; round < 6_000; round++) {
     let bytes = Buffer.from(all[random.int(all.length)] ?? [])
     if (round % 4 === 0) bytes = Buffer.from(random.bytes(random.int(80)))
-    // The instance itself, in which most of the fields are.
+    // Use the nested instance, which holds most of the fields.
     else if (round % 4 === 1 && bytes.length > 100) bytes = bytes.subarray(8)
     for (let i = 0; i < 1 + random.int(3) && bytes.length > 0; i++) bytes[random.int(bytes.length)] = random.int(256)
     if (random.int(4) === 0) bytes = bytes.subarray(0, random.int(bytes.length + 1))

@@ -1,5 +1,5 @@
 /**
- * Groups as RE2 tells them; the runtime's own engine agrees on patterns that both have.
+ * Capture groups with RE2 semantics, compared with the JavaScript engine on patterns that both support.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -7,7 +7,7 @@ import { seededRandom } from '#base'
 import { RegexCompileError } from './re2-parse.ts'
 import { compileGroups, MAX_GROUP_TEXT } from './regex-groups.ts'
 
-test('compileGroups() tells the whole match and each group, as few or as many characters as the pattern says', () => {
+test('compileGroups() returns the whole match and each group, greedy or lazy as the pattern specifies', () => {
   const cases: [pattern: string, text: string, groups: string[] | undefined][] = [
     ['^geo-db-(.*?)-([^\\-]+?)$', 'geo-db-customer-primary', ['geo-db-customer-primary', 'customer', 'primary']],
     ['(a+)(a*)', 'xaaa', ['aaa', 'aaa', '']],
@@ -28,11 +28,11 @@ test('compileGroups() has limits for pattern and text', () => {
   assert.equal(compileGroups('a')('a'.repeat(MAX_GROUP_TEXT + 1)), undefined)
 })
 
-test('compileGroups() fuzz: agrees with the runtime on random patterns of what both have', () => {
+test('compileGroups() fuzz: agrees with the JavaScript engine on random patterns that both support', () => {
   const random = seededRandom(11)
   const pick = (from: string) => from[random.int(from.length)] ?? ''
   const piece = (depth: number): string => {
-    // Groups are not repeated: what an empty one does again and again, the two tell differently.
+    // Groups are never repeated, because the engines differ on repetitions of an empty group.
     if (depth < 3 && random.int(3) === 0) return `(${pattern(depth + 1)})`
     return pick('abc.') + (random.int(3) === 0 ? `${pick('?*+')}${random.int(2) === 0 ? '?' : ''}` : '')
   }

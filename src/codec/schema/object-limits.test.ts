@@ -1,5 +1,6 @@
 /**
- * What few bytes may become: each decoder counts what it makes, because a byte or two can stand for a whole record.
+ * Decoder amplification limits: each decoder counts the objects it creates, because one or two bytes can expand to a
+ * whole record.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -30,7 +31,7 @@ function msgpackList(count: number, item: number): Buffer {
   return bytes
 }
 
-test('a request in msgpack holds a bounded number of records, be they nil or empty', () => {
+test('a msgpack request holds a bounded number of records, even if they are nil or empty', () => {
   const checks = list(HealthCheck)
   assert.equal(decode(checks, msgpackList(records, 0xc0), MSGPACK_REQUEST_LIMITS)?.length, records)
   const refused = { code: 'MSGPACK_LIMIT', message: /number of records .* above the limit of 16384/ }
@@ -41,11 +42,11 @@ test('a request in msgpack holds a bounded number of records, be they nil or emp
       message: /number of values/,
     })
   }
-  // An answer holds whole tables.
+  // Responses can contain whole tables, so the limit does not apply.
   assert.equal(decode(checks, msgpackList(records + 1, 0xc0))?.length, records + 1)
 })
 
-test('a request in msgpack holds a bounded number of values without a schema, counted over all lists and maps', () => {
+test('a msgpack request holds a bounded number of schemaless values, counted over all lists and maps', () => {
   const nested = Buffer.concat([Buffer.from([0x92]), msgpackList(values / 2, 0xc0), msgpackList(values / 2, 0xc0)])
   for (const kind of [any, list(any), list(list(any))]) {
     assert.throws(() => decode(kind, nested, MSGPACK_REQUEST_LIMITS), { code: 'MSGPACK_LIMIT' })
@@ -55,12 +56,12 @@ test('a request in msgpack holds a bounded number of values without a schema, co
   })
 })
 
-test('one message after the other is counted from zero', () => {
+test('the count restarts for each message', () => {
   const one = encode(RegisterRequest, RegisterRequest.of({ Node: 'a' }))
   for (let each = 0; each < 2 * records; each++) decode(RegisterRequest, one, MSGPACK_REQUEST_LIMITS)
 })
 
-test('a message in protobuf holds a bounded number of messages', () => {
+test('a protobuf message holds a bounded number of nested messages', () => {
   const item = message({ Name: text(1) })
   const all = message({ Items: messages(1, item) })
   const empties = (count: number) => Buffer.alloc(2 * count, Buffer.from([0x0a, 0x00]))
@@ -69,7 +70,7 @@ test('a message in protobuf holds a bounded number of messages', () => {
   assert.equal(all.decode(empties(1000)).Items?.length, 1000)
 })
 
-test('a body in JSON holds a bounded number of objects and lists, unless the reader says otherwise', () => {
+test('a JSON body holds a bounded number of objects and lists, unless the limit is overridden', () => {
   const empties = (count: number) => `[${Array(count).fill('{}').join()}]`
   assert.ok(parseGoJson(empties(MAX_JSON_OBJECTS - 1)))
   assert.throws(() => parseGoJson(empties(MAX_JSON_OBJECTS)), {
@@ -79,7 +80,7 @@ test('a body in JSON holds a bounded number of objects and lists, unless the rea
   assert.ok(parseGoJson(empties(MAX_JSON_OBJECTS), Number.POSITIVE_INFINITY))
 })
 
-test('a text in HCL holds a bounded number of values', () => {
+test('an HCL text holds a bounded number of values', () => {
   const source = { file: 'rules' }
   const refused = { code: 'HCL_SYNTAX', message: /more than 500000 values/ }
   assert.throws(() => parseHcl('a{}'.repeat(MAX_TEXT_VALUES + 1), source), refused)

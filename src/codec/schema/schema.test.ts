@@ -1,5 +1,5 @@
 /**
- * Records as their schema reads them, whatever a peer sends.
+ * Decoding records by schema from unusual peer input.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -14,7 +14,7 @@ const name = (value: string): SentField => ['Name', (writer) => writer.string(va
 const active = (value: boolean): SentField => ['Active', (writer) => writer.bool(value)]
 const target = (Name: string): SentField => ['Target', (writer) => Inner.write(writer, Inner.of({ Name }))]
 
-/** The record that a peer sends with these fields in this order. */
+/** Decodes a record that a peer sends with these fields in this order. */
 function received(...fields: readonly SentField[]) {
   const writer = new MsgpackWriter()
   writer.mapHeader(fields.length)
@@ -25,7 +25,7 @@ function received(...fields: readonly SentField[]) {
   return decode(Outer, writer.finish())
 }
 
-test('of fields that are sent twice the last one counts, also where it is empty', () => {
+test('the last duplicate of a field wins, even if it is empty', () => {
   assert.deepEqual(received(name('a'), active(true), name('')), Outer.of({ Active: true }))
   assert.deepEqual(received(name('a'), name('')), Outer.of())
   assert.deepEqual(received(name('a'), active(true), name(''), target('')), Outer.of({ Active: true }))
@@ -33,7 +33,7 @@ test('of fields that are sent twice the last one counts, also where it is empty'
   assert.equal(received(target(''), name('b'), target('x')).Target.Name, 'x')
 })
 
-test('what records have in common nobody can change', () => {
+test('default values shared between records are frozen', () => {
   const made = [
     NodeService.of({ ID: 'a' }),
     NodeService.zero(),

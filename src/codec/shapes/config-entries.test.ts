@@ -1,8 +1,8 @@
 /**
  * Config entries against recorded bodies: decoded, and encoded again to the same bytes.
  *
- * Two things differ by nature and are evened out first: Go writes the keys of its opaque maps in any order, and a
- * delete names the kind only before the entry, not in it.
+ * Two inherent differences are normalized first: Go writes the keys of opaque maps in any order, and a delete carries
+ * the kind only before the entry, not in it.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -74,7 +74,7 @@ function vector<T>(name: string): T {
   return JSON.parse(readFileSync(new URL(`../../../test/vectors/${name}`, import.meta.url), 'utf8'))
 }
 
-/** The same bytes with the keys of all maps sorted, inside raw strings that hold maps too. */
+/** Re-encodes with the keys of all maps sorted, including maps embedded in raw strings. */
 function sorted(encoded: Buffer): string {
   const writer = new MsgpackWriter()
   const reader = new MsgpackReader(encoded)
@@ -134,7 +134,7 @@ test('every recorded call about entries, intentions and chains is encoded to its
   for (const call of [...calls, ...second.captured, ...second.hand_made]) {
     const shapes = SHAPES[call.method]
     if (!shapes) continue
-    // Kind "" inside the entry of a delete becomes the kind that stands before it.
+    // The empty Kind inside the entry of a delete is replaced with the kind that precedes the entry.
     const request = call.request_body_hex.replace('a44b696e64a0b5', 'a44b696e64b0736572766963652d64656661756c7473b5')
     if (call.method === 'ConfigEntry.Delete') {
       assert.equal(
@@ -150,7 +150,7 @@ test('every recorded call about entries, intentions and chains is encoded to its
   assert.deepEqual([...seen].sort(), Object.keys(SHAPES).sort())
 })
 
-test('ConfigEntry.ListAll: an entry of a kind that is not known here spoils no other', () => {
+test('ConfigEntry.ListAll: an entry of an unknown kind does not affect other entries', () => {
   const recorded = Buffer.from(bodies.find(({ method }) => method === 'ConfigEntry.ListAll')!.body_hex, 'hex')
   const known = decode(IndexedGenericConfigEntries, recorded)
   const inner = new MsgpackReader(recorded).raw()
@@ -164,7 +164,7 @@ test('ConfigEntry.ListAll: an entry of a kind that is not known here spoils no o
   assert.deepEqual(decode(IndexedGenericConfigEntries, wrapped.finish()), known)
 })
 
-test('an entry of each kind is the same after its JSON and after its bytes', () => {
+test('an entry of each kind round-trips through JSON and msgpack', () => {
   for (const kind of CONFIG_ENTRY_KINDS) {
     const { entry, problems } = configEntryFromJson(kind, { Kind: kind, ...(kind === 'mesh' ? {} : { Name: 'x' }) })
     assert.deepEqual(problems, { unknown: [], errors: [] }, kind)
@@ -173,7 +173,7 @@ test('an entry of each kind is the same after its JSON and after its bytes', () 
   }
 })
 
-test('bound-api-gateway: service names are keys that are maps, and text in JSON', () => {
+test('bound-api-gateway: service name keys are maps in msgpack and strings in JSON', () => {
   const { entry } = configEntryFromJson('bound-api-gateway', {
     Name: 'x',
     Services: { web: [{ Kind: 'k', Name: 'r' }] },
@@ -189,7 +189,7 @@ test('durations are read as text; outlier detection and cookies show them in nan
     const { entry, problems } = configEntryFromJson(kind, { Name: 'x', ...given })
     assert.deepEqual(problems, { unknown: [], errors: [] })
     const json = JSON.stringify(configEntryToJson(entry))
-    assert.deepEqual(configEntryFromJson(kind, parseGoJson(json)).entry, entry, 'what is shown can be written again')
+    assert.deepEqual(configEntryFromJson(kind, parseGoJson(json)).entry, entry, 'the output can be read back')
     return json
   }
   const PassiveHealthCheck = { Interval: '10s', BaseEjectionTime: '8760h' }
@@ -205,13 +205,13 @@ test('a 64-bit hash keeps all its digits', () => {
   assert.equal(decodeConfigEntry('service-defaults', encodeConfigEntry(entry)).Hash, 16406478318221243175n)
 })
 
-test('split weights travel as 32-bit floats and show the decimal that was written', () => {
+test('split weights are encoded as 32-bit floats and rendered as the original decimal', () => {
   const { entry } = configEntryFromJson('service-splitter', { Name: 'x', Splits: [{ Weight: 33.3 }, { Weight: 66.7 }] })
   assert.ok(encodeConfigEntry(entry).includes(Buffer.from('a6576569676874ca42053333', 'hex')))
   assert.match(JSON.stringify(configEntryToJson(entry)), /"Weight":33.3}.*"Weight":66.7}/)
 })
 
-test('fuzz: broken bodies give a codec error and nothing else', () => {
+test('fuzz: corrupted bodies throw only codec errors', () => {
   const random = seededRandom(20_261_123)
   for (let round = 0; round < 3000; round++) {
     const { method, side, body_hex } = bodies[random.int(bodies.length)]!
@@ -228,7 +228,7 @@ test('fuzz: broken bodies give a codec error and nothing else', () => {
   }
 })
 
-test('an entry that cannot be read is told by kind and name, and the others are read on', () => {
+test('an undecodable entry is reported with its kind and name, and the other entries are still decoded', () => {
   const writer = new MsgpackWriter()
   writer.int(3)
   for (const [kind, name, timeout] of [

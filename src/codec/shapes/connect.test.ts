@@ -1,5 +1,5 @@
 /**
- * The certificate authority's shapes against every recorded body: wire bytes and JSON text come back as they were.
+ * Connect CA schemas against every recorded body: wire bytes and JSON text round-trip unchanged.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -43,7 +43,7 @@ function vector<T>(name: string): T {
   return JSON.parse(readFileSync(new URL(`../../../test/vectors/${name}`, import.meta.url), 'utf8'))
 }
 
-/** Length of the bytes and each byte's count: equal for maps whose keys only came in another order. */
+/** Sorts the bytes, so that maps that differ only in key order compare equal. */
 function census(bytes: Buffer): string {
   return Buffer.from(bytes).sort().toString('hex')
 }
@@ -64,7 +64,7 @@ test('every recorded ConnectCA request and reply encodes to its bytes', () => {
       const recorded = Buffer.from(hex, 'hex')
       const again = encode(kind, decode(kind, recorded))
       assert.equal(census(again), census(recorded), call.method)
-      // Maps with free keys (`Config`) come in any order; everything else to the byte.
+      // Free-form maps (`Config`) have no fixed key order; everything else must match byte for byte.
       if (kind !== CAConfiguration) assert.equal(again.toString('hex'), hex, call.method)
       checked++
     }
@@ -77,7 +77,7 @@ function assertSameJson(kind: Kind<unknown>, text: string, what: string): void {
   assert.equal(JSON.stringify(kind.toJson(value)), text, what)
 }
 
-test('every recorded answer of /v1/connect/ca and /v1/agent/connect/ca is the same JSON text after reading it', () => {
+test('every recorded response of /v1/connect/ca and /v1/agent/connect/ca round-trips to the same JSON text', () => {
   let checked = 0
   for (const { path, method, status, response_body } of identities.http) {
     if (status !== 200 || method !== 'GET' || !path.includes('/ca/')) continue
@@ -92,5 +92,5 @@ test('every recorded answer of /v1/connect/ca and /v1/agent/connect/ca is the sa
     assertSameJson(IssuedCert, JSON.stringify({ SerialNumber, CertPEM: 'x', ...rest }), name)
     checked++
   }
-  assert.ok(checked >= 12, `only ${checked} answers were checked`)
+  assert.ok(checked >= 12, `only ${checked} responses were checked`)
 })

@@ -1,5 +1,5 @@
 /**
- * The shapes against recorded bodies: each is decoded by its schema and encoded again to the same bytes.
+ * Schemas against recorded bodies: each body is decoded and encoded again to the same bytes.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -14,7 +14,7 @@ interface Call {
   readonly response_header: { readonly Error: string }
 }
 
-/** Method → its argument's and reply's schema. */
+/** Argument and reply schemas by method. */
 const SHAPES: Record<string, readonly [Kind<unknown>, Kind<unknown>]> = {
   'ACL.AuthMethodDelete': [codec.ACLAuthMethodDeleteRequest, codec.bool],
   'ACL.AuthMethodList': [codec.ACLAuthMethodListRequest, codec.ACLAuthMethodListResponse],
@@ -108,7 +108,7 @@ function vector<T>(name: string): T {
   return JSON.parse(readFileSync(new URL(`../../../test/vectors/${name}`, import.meta.url), 'utf8'))
 }
 
-/** Go writes the keys of its maps in any order; this is the same value with all keys sorted, as we write them. */
+/** Re-encodes with all map keys sorted, as Hanse writes them. Go writes map keys in any order. */
 function sorted(encoded: Buffer): Buffer {
   const writer = new MsgpackWriter()
   writeFloatsAsRead(writer, new MsgpackReader(encoded))
@@ -142,7 +142,10 @@ function writeFloatsAsRead(writer: MsgpackWriter, reader: MsgpackReader): void {
   }
 }
 
-/** A peer whose local zone is +00:00 writes that zone into its times (0); we write UTC (-1): the same instant. */
+/**
+ * A peer whose local zone is +00:00 encodes that offset in its times (0), whereas Hanse encodes UTC (-1). Both are the
+ * same instant.
+ */
 function utc(scalar: Buffer): Buffer {
   const isTime = scalar.length === 16 && scalar[0] === 0xaf && scalar[1] === 1
   return isTime && scalar.readInt16BE(14) === 0 ? Buffer.concat([scalar.subarray(0, 14), Buffer.of(255, 255)]) : scalar
@@ -187,7 +190,7 @@ test('writeValue() encodes plain values as the recorded dialect does', () => {
   assert.ok(checked > 25)
 })
 
-test('a reader fed damaged messages throws its own errors only', () => {
+test('decoding corrupted messages throws only MSGPACK_ errors', () => {
   const bodies = calls.map((call) => Buffer.from(call.response_body_hex, 'hex'))
   let seed = 7
   const next = (below: number) => {

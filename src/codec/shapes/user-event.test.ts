@@ -1,10 +1,12 @@
-/** User events in gossip's form: the recorded bytes, and nothing but an event or an error from any others. */
+/**
+ * The gossip encoding of user events: recorded bytes, round trips and fuzzing.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HanseError, seededRandom } from '#base'
 import { decodeUserEvent, encodeUserEvent, UserEvent } from './user-event.ts'
 
-/** Of an Internal.EventFire that was recorded between two real datacenters. */
+/** From an Internal.EventFire that was recorded between two real datacenters. */
 const RECORDED =
   '84a24944d92461316435663631652d633665332d316536382d636539392d383461343237646261356131a16ea66465706c6f79a170c4077061796c6f6164a17601'
 
@@ -20,7 +22,7 @@ test('a user event is written as recorded, and read back', () => {
   assert.deepEqual(decodeUserEvent(Buffer.from(RECORDED, 'hex')), event)
 })
 
-test('a user event of any lengths comes back, filters and long texts too', () => {
+test('a user event round-trips with fields of any length, including filters', () => {
   for (const length of [0, 1, 31, 32, 255, 256, 400]) {
     const text = 'x'.repeat(length)
     const Payload = length === 0 ? null : Buffer.alloc(length, 7)
@@ -29,7 +31,7 @@ test('a user event of any lengths comes back, filters and long texts too', () =>
   }
 })
 
-test('bytes that are no user event give an error of the codec, or an event (fuzz)', () => {
+test('corrupted bytes decode to an event or throw a codec error (fuzz)', () => {
   const random = seededRandom(41)
   const good = Buffer.from(RECORDED, 'hex')
   let refused = 0

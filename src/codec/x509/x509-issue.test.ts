@@ -1,5 +1,5 @@
 /**
- * Certificates of the mesh against recorded ones: what is signed is the same to the byte, for every kind.
+ * Mesh certificates against recorded certificates: the signed content matches byte for byte, for every kind.
  */
 import assert from 'node:assert/strict'
 import { generateKeyPairSync, X509Certificate } from 'node:crypto'
@@ -27,10 +27,10 @@ const entries: readonly Entry[] = JSON.parse(readFileSync(file, 'utf8')).certifi
 const recorded = [...new Set(entries.flatMap(({ certificates }) => certificates ?? []))]
 const certificates = recorded.map((pem) => new X509Certificate(pem))
 
-/** The template that a recorded certificate must have been made from; nothing is taken from its extensions but names. */
+/** Reconstructs the template of a recorded certificate. Only the names are taken from its extensions. */
 function templateOf(certificate: X509Certificate): MeshCertificate {
   const facts = summarizeCertificate(certificate)
-  // Which of both a name without parts is depends on the release of Node.
+  // An empty subject is undefined or '', depending on the Node.js release.
   const isNamed = (certificate.subject ?? '') !== ''
   const selfSigned = isNamed && certificate.subject === certificate.issuer
   const crossSigned = isNamed && certificate.ca && !selfSigned

@@ -1,5 +1,6 @@
 /**
- * Certificate requests: recorded ones, OpenSSL's and our own are read; changed, foreign and oversized ones are refused.
+ * Certificate signing requests (CSRs): recorded, OpenSSL and Hanse requests are parsed; tampered, unsupported and
+ * oversized requests are rejected.
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
@@ -41,7 +42,7 @@ function codeOf(task: () => unknown): string {
   }
 }
 
-test('parseCertificateRequest() reads every recorded request: names, authority, empty subject', () => {
+test('parseCertificateRequest() reads every recorded request: names, CA flag, empty subject', () => {
   const read = recorded.map(parseCertificateRequest)
   assert.deepEqual(
     read.map(({ uris, authority }) => ({ uris, authority })),
@@ -58,7 +59,7 @@ test('parseCertificateRequest() reads every recorded request: names, authority, 
   }
 })
 
-test('createCertificateRequest() asks in the recorded form, to the byte but for key and signature', () => {
+test('createCertificateRequest() matches the recorded requests byte for byte, except for key and signature', () => {
   for (const pem of recorded) {
     const { uris, authority } = parseCertificateRequest(pem)
     const made = createCertificateRequest({ key: p256(), uris, authority })
@@ -71,7 +72,7 @@ test('createCertificateRequest() asks in the recorded form, to the byte but for 
   }
 })
 
-test('parseCertificateRequest() reads what OpenSSL makes, with RSA too, and tells DNS, IP and other names apart', () => {
+test('parseCertificateRequest() reads OpenSSL requests, including RSA, and distinguishes DNS, IP and other names', () => {
   const san = 'subjectAltName=URI:spiffe://x/a,DNS:localhost,IP:127.0.0.1,IP:::1,email:a@b.c'
   for (const key of [
     ['-newkey', 'rsa:2048'],
@@ -87,18 +88,18 @@ test('parseCertificateRequest() reads what OpenSSL makes, with RSA too, and tell
   }
 })
 
-test('parseCertificateRequest() refuses a request that its key did not sign', () => {
+test('parseCertificateRequest() rejects a request that its key did not sign', () => {
   const [first, second] = [derOf(recorded[2]!), derOf(recorded[3]!)]
   const other = derItems(derItems(second)[0]!.content)[2]!.whole
   const parts = derItems(derItems(first)[0]!.content)
   const body = Buffer.concat([parts[0]!.whole, parts[1]!.whole, other])
   const outer = Buffer.concat([Buffer.from([0x30, 0x82, body.length >> 8, body.length & 0xff]), body])
   assert.throws(() => parseCertificateRequest(pemText('CERTIFICATE REQUEST', outer)), {
-    message: 'cannot read certificate request: its signature was not made with its own key',
+    message: 'cannot read certificate request: its signature does not verify with its public key',
   })
 })
 
-test('parseCertificateRequest() refuses weak keys, foreign curves, too many names and too long texts', () => {
+test('parseCertificateRequest() rejects weak keys, unsupported curves, too many names and oversized input', () => {
   const make = (...args: string[]) =>
     execFileSync('openssl', ['req', '-new', '-nodes', '-keyout', '/dev/null', '-subj', '/', ...args], {
       stdio: 'pipe',
@@ -122,7 +123,7 @@ test('parseCertificateRequest() refuses weak keys, foreign curves, too many name
   assert.throws(() => parseCertificateRequest('zz'), { message: 'no PEM-encoded data found', status: 500 })
 })
 
-test('parseCertificateRequest() answers changed bytes and text with its own errors only', () => {
+test('parseCertificateRequest() throws only X509_ errors on corrupted input', () => {
   const random = seededRandom(11)
   for (let round = 0; round < 600; round++) {
     const der = derOf(recorded[round % recorded.length]!)

@@ -1,5 +1,5 @@
 /**
- * Certificates made here, judged by OpenSSL and by a real TLS handshake; files that do not fit; changed bytes.
+ * Generated certificates, verified by OpenSSL and by a real TLS handshake; mismatched files; corrupted bytes.
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
@@ -80,7 +80,7 @@ test('createCertificateAuthority() and createCertificate() are accepted by OpenS
   assert.match(leafText, /CA:FALSE/)
 })
 
-test('createCertificateAuthority() with a name constraint refuses names outside the domain', () => {
+test('createCertificateAuthority() with a name constraint rejects names outside the domain', () => {
   const bound = createCertificateAuthority({
     domain: 'consul',
     nameConstraint: true,
@@ -101,7 +101,7 @@ test('createCertificateAuthority() with a name constraint refuses names outside 
   assert.throws(() => verify('server.dc1.other'), /permitted subtree violation/)
 })
 
-test('createCertificate() signs with an RSA authority as well', () => {
+test('createCertificate() also signs with an RSA CA', () => {
   if (!hasOpenssl()) return
   const key = join(directory, 'rsa.key')
   const cert = join(directory, 'rsa.pem')
@@ -116,7 +116,7 @@ test('createCertificate() signs with an RSA authority as well', () => {
   assert.match(execFileSync('openssl', ['verify', '-CAfile', cert, file('c.pem', made.certPem)]).toString(), /OK/)
 })
 
-test('createCertificate() makes pairs that two ends of a mutual TLS connection accept', async () => {
+test('createCertificate() creates key pairs that both ends of an mTLS connection accept', async () => {
   const server = createServer({ ca: ca.certPem, cert: leaf.certPem, key: leaf.keyPem, requestCert: true })
   server.on('secureConnection', (socket) => socket.end(socket.authorized ? 'welcome' : 'stranger'))
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
@@ -155,10 +155,13 @@ test('createCertificate() writes dates after 2049 so that they are read back', (
   assert.equal(new Date(summarizeCertificate(new X509Certificate(far.certPem)).notAfterMs).getUTCFullYear(), 2051)
 })
 
-test('createCertificate() names the argument that cannot be in a certificate', () => {
+test('createCertificate() names the invalid argument', () => {
   const make = (more: object) => () => createCertificate({ ca, commonName: 'x', ...more })
-  assert.throws(make({ days: 0 }), /cannot make certificate with days "0": must be 1 to/)
-  assert.throws(make({ ipAddresses: ['nowhere'] }), /cannot make certificate with IP address "nowhere": it is none/)
+  assert.throws(make({ days: 0 }), /cannot create certificate with days "0": must be 1 to/)
+  assert.throws(
+    make({ ipAddresses: ['nowhere'] }),
+    /cannot create certificate with IP address "nowhere": not a valid IP address/,
+  )
   assert.throws(make({ dnsNames: ['a b'] }), /DNS name "a b"/)
   assert.throws(() => createCertificate({ ca: leaf, commonName: 'x' }), /is not a certificate authority/)
   const other = createCertificateAuthority({})
@@ -174,7 +177,7 @@ test('createCertificate() names the argument that cannot be in a certificate', (
   )
 })
 
-test('a private key with a passphrase is named as that, in both forms of PEM and wherever a key is read', () => {
+test('a passphrase-protected private key is reported as encrypted, in both PEM formats and wherever a key is read', () => {
   const key = createPrivateKey(ca.keyPem)
   const secret = { cipher: 'aes-128-cbc', passphrase: 'x' }
   for (const type of ['pkcs8', 'sec1'] as const) {
@@ -190,7 +193,7 @@ test('a private key with a passphrase is named as that, in both forms of PEM and
   }
 })
 
-test('checkTlsIdentity() accepts an identity that fits and names what does not', () => {
+test('checkTlsIdentity() accepts a valid identity and reports each kind of problem', () => {
   const other = createCertificateAuthority({})
   const nowMs = systemClock.wallMs()
   const identity = { caPem: ca.certPem, ...leaf }
@@ -203,10 +206,11 @@ test('checkTlsIdentity() accepts an identity that fits and names what does not',
   const torn = '-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n'
   assert.equal(check({ certPem: torn }), 'X509_BAD_CERTIFICATE')
   const undated = new X509Certificate(leaf.certPem).raw
-  // The month of the first of two UTCTimes, of thirteen bytes each: what stands before may hold any two bytes by chance.
+  // Corrupt the month of the first UTCTime. The search includes the SEQUENCE header of both 13-byte times, because any
+  // two-byte pattern may occur randomly earlier in the certificate.
   undated.write('77', undated.indexOf(Buffer.from([0x30, 0x1e, 0x17, 0x0d])) + 6)
   const undatedPem = `-----BEGIN CERTIFICATE-----\n${undated.toString('base64')}\n-----END CERTIFICATE-----\n`
-  // More than once: what Node makes of such a time depends on what was in memory before.
+  // Repeat, because how Node.js parses such a time depends on previous memory contents.
   for (let round = 0; round < 500; round++) assert.equal(check({ certPem: undatedPem }), 'X509_BAD_CERTIFICATE')
   assert.equal(check({ keyPem: other.keyPem }), 'X509_KEY_MISMATCH')
   assert.equal(check({ caPem: other.certPem }), 'X509_UNKNOWN_CA')
@@ -218,21 +222,21 @@ test('checkTlsIdentity() accepts an identity that fits and names what does not',
   assert.equal(check({}, { names: ['server.dc2.consul'] }), 'X509_MISSING_NAME')
 })
 
-test('nameCovers() lets a star stand for exactly one label', () => {
+test('nameCovers() matches a wildcard against exactly one label', () => {
   assert.ok(nameCovers('*.server.dc1.consul', 's1.server.dc1.consul'))
   assert.ok(nameCovers('Server.dc1.consul', 'server.DC1.consul'))
   assert.ok(!nameCovers('*.server.dc1.consul', 'server.dc1.consul'))
   assert.ok(!nameCovers('*.server.dc1.consul', 'a.b.server.dc1.consul'))
 })
 
-test('splitPem() finds every block of a chain and leaves out other text', () => {
+test('splitPem() finds every block of a chain and skips other text', () => {
   const text = `subject=CN x\n${leaf.certPem}\nmore\n${ca.certPem}${leaf.keyPem}`
   assert.deepEqual(splitPem(text), [leaf.certPem, ca.certPem])
   assert.equal(certificatesFromPem(text, 'chain.pem').length, 2)
   assert.deepEqual(splitPem('-----BEGIN CERTIFICATE-----\nAAA'), [])
 })
 
-test('certificateNames() and derItems() answer changed bytes with X509_BAD_DER or a value, never another error', () => {
+test('certificateNames() and derItems() throw only X509_BAD_DER on corrupted bytes', () => {
   const random = seededRandom(7)
   const der = new X509Certificate(leaf.certPem).raw
   assert.equal(certificateNames(der).subjectKeyId?.length, 32)

@@ -1,5 +1,5 @@
 /**
- * Every operation asked without a token, with a wrong one, a too narrow one and the right one.
+ * ACL enforcement of every operation with no token, an unknown token, an insufficient token and a valid token.
  */
 import assert from 'node:assert/strict'
 import { after, before, beforeEach, test } from 'node:test'
@@ -28,10 +28,10 @@ const RIGHT = 'aaaaaaaa-0000-4000-8000-00000000000a'
 const NARROW = 'bbbbbbbb-0000-4000-8000-00000000000b'
 const WRONG = 'cccccccc-0000-4000-8000-00000000000c'
 const NARROW_POLICY = 'dddddddd-0000-4000-8000-00000000000d'
-/** Stands in everything that only the right token may see. */
+/** Marker contained in all data that only the valid token may see. */
 const SEEN = 'only-for-some'
 
-/** Arguments that name what is there, where an operation needs some to get as far as its rights. */
+/** Arguments that name existing objects, for operations that need them to reach the ACL check. */
 const FIELDS = {
   Node: SEEN,
   Name: SEEN,
@@ -68,7 +68,7 @@ before(async () => {
 
 after(() => dc.close())
 
-/** Anew for each: the right token may have taken it away. */
+/** Recreated for each test, since a call with the valid token may have deleted the data. */
 beforeEach(async () => {
   await dc.of('dc1').state.write((tx) => {
     tx.putNode(Node.of({ Node: SEEN, Address: '10.0.0.2' }))
@@ -97,22 +97,23 @@ async function ask(operation: AnyOperation, token: string): Promise<string> {
 const REFUSED = /^refused .*Permission denied/
 const REFUSED_ERROR = { code: 'PERMISSION_REFUSED' }
 
-test('every operation says who may do it, or why everyone may', () => {
+test('every operation declares its ACL check, or a reason why it is public', () => {
   for (const { name, authorize, publicReason, ...rest } of allOperations) {
     const filter = 'filter' in rest ? rest.filter : undefined
-    assert.ok(authorize !== undefined || filter !== undefined || publicReason !== undefined, `${name} is open`)
-    if (publicReason !== undefined) assert.equal(authorize ?? filter, undefined, `${name} is open and is not`)
+    assert.ok(authorize !== undefined || filter !== undefined || publicReason !== undefined, `${name} has no ACL check`)
+    if (publicReason !== undefined)
+      assert.equal(authorize ?? filter, undefined, `${name} is public but also has an ACL check`)
   }
 })
 
-/** Who may do these depends on what the arguments say; the tests of their own files ask with such arguments. */
+/** The required permissions depend on the arguments, so these operations are covered by their own test files. */
 const BY_ARGUMENTS =
   /^(?:ConfigEntry|Intention)\.|^(?:AutoEncrypt|ConnectCA)\.Sign$|^PreparedQuery\.(?:Apply|Explain|Get)$|^Internal\.GatewayIntentions$|^Hanse\.(?:Own)?Proxies$/
 
 const guarded = allOperations.filter(({ publicReason, name }) => publicReason === undefined && !BY_ARGUMENTS.test(name))
 
 for (const operation of guarded) {
-  test(`${operation.name} refuses or shows nothing to nobody, a wrong and a too narrow token, and serves the right one`, async () => {
+  test(`${operation.name} denies or filters out anonymous, unknown and insufficient tokens, and serves a valid token`, async () => {
     assert.match(await ask(operation, WRONG), /^refused .*ACL not found/)
     for (const token of ['', NARROW]) {
       const said = await ask(operation, token)
@@ -123,7 +124,7 @@ for (const operation of guarded) {
   })
 }
 
-test('an event needs the right on the name that its receivers will read', async () => {
+test('firing an event requires permission on the event name that receivers will see', async () => {
   const { endpoints, state, events } = dc.of('dc1')
   const [ID, bearer] = ['eeeeeeee-0000-4000-8000-00000000000e', 'ffffffff-0000-4000-8000-00000000000f']
   await state.write((tx) => {
@@ -146,7 +147,7 @@ test('an event needs the right on the name that its receivers will read', async 
   assert.equal(events.length, before + 1)
 })
 
-test('the operations that everyone may do are these', () => {
+test('only the listed operations are public', () => {
   const open = allOperations.flatMap(({ name, publicReason }) => (publicReason === undefined ? [] : [name]))
   const known = [
     'ACL.Authorize',
@@ -167,7 +168,7 @@ test('the operations that everyone may do are these', () => {
     'Status.Ping',
     'Status.RaftStats',
     'ConnectCA.Roots',
-    // Judged by what they find: prepared-query.test.ts, session.test.ts, txn.test.ts.
+    // Authorized against the objects they access: see prepared-query.test.ts, session.test.ts, txn.test.ts.
     'PreparedQuery.Execute',
     'PreparedQuery.ExecuteRemote',
     'Session.Renew',

@@ -1,6 +1,6 @@
 /**
- * Logins end to end: an auth method, a binding rule, an identity provider (keys made here; an HTTPS server that answers
- * as the Kubernetes API does), the token, its use in two datacenters, and its end.
+ * End-to-end ACL login: auth method, binding rule, identity provider (locally generated keys, or an HTTPS server that
+ * mimics the Kubernetes API), use of the token in two datacenters, and logout.
  */
 import assert from 'node:assert/strict'
 import { createSign, generateKeyPairSync } from 'node:crypto'
@@ -82,7 +82,7 @@ function jwt(claims: object): string {
   return `${signed}.${signature.toString('base64url')}`
 }
 
-test('a JWT login gives a token that is good at once in both datacenters, and a logout ends it', () =>
+test('a JWT login returns a token that is valid immediately in both datacenters, and a logout revokes it', () =>
   withFederation(async (all) => {
     const [dc1, dc2] = [all.of('dc1'), all.of('dc2')]
     await method(dc1, JWT_METHOD, `\${value.name}`)
@@ -94,13 +94,13 @@ test('a JWT login gives a token that is good at once in both datacenters, and a 
       await registers(where, token.SecretID, 'web')
       await assert.rejects(registers(where, token.SecretID, 'api'), { code: 'PERMISSION_DENIED' })
     }
-    // From the secondary, where the token never was written.
+    // Log out in the secondary, which never stored the token.
     assert.equal(await dc2.endpoints.call(acl.logout, { Token: token.SecretID, Datacenter: '' }), true)
     await assert.rejects(registers(dc1, token.SecretID, 'web'), { code: 'ACL_NOT_FOUND' })
     await assert.rejects(dc1.endpoints.call(acl.logout, { Token: token.SecretID, Datacenter: '' }), { status: 401 })
   }))
 
-test('an auth method is one whatever the case of its name, and a login makes names in lower case', () =>
+test('auth method names are case-insensitive, and a login binds lower-case names', () =>
   withFederation(async (all) => {
     const dc1 = all.of('dc1')
     const call = { ...asManager, RequireConsistent: true }
@@ -123,7 +123,7 @@ test('an auth method is one whatever the case of its name, and a login makes nam
     assert.deepEqual(dc1.state.read((tx) => [tx.aclAuthMethods.all(), tx.aclBindingRules.all()]).value, [[], []])
   }))
 
-test('a login is refused for a wrong issuer, a wrong audience and another key, and leaves no token', () =>
+test('a login with a wrong issuer, audience or signing key is denied and creates no token', () =>
   withFederation(async (all) => {
     const dc1 = all.of('dc1')
     await method(dc1, JWT_METHOD, `\${value.name}`)
@@ -135,7 +135,7 @@ test('a login is refused for a wrong issuer, a wrong audience and another key, a
     assert.equal(dc1.state.read((tx) => tx.aclTokens.all().length).value, before)
   }))
 
-test('an auth method goes with its binding rules and the tokens that came through it', () =>
+test('deleting an auth method deletes its binding rules and the tokens it issued', () =>
   withFederation(async (all) => {
     const dc1 = all.of('dc1')
     await method(dc1, JWT_METHOD, `\${value.name}`)
@@ -148,7 +148,10 @@ test('an auth method goes with its binding rules and the tokens that came throug
 
 const ca = createCertificateAuthority({ days: 1, domain: 'test' }, dependencies)
 
-/** Knows one service account. @param asked - called at each review; it is answered when the promise resolves */
+/**
+ * Runs a fake Kubernetes API with one service account.
+ * @param asked - called for each TokenReview; the response is sent when the promise resolves
+ */
 async function kubernetes(use: (url: string) => Promise<void>, asked = async () => {}): Promise<void> {
   const names = { commonName: 'kube', dnsNames: ['localhost'], ipAddresses: ['127.0.0.1'], uris: [], days: 1 }
   const pair = createCertificate({ ca, ...names, serverAuth: true, clientAuth: false }, dependencies)
@@ -168,7 +171,7 @@ async function kubernetes(use: (url: string) => Promise<void>, asked = async () 
   }
 }
 
-test('a Kubernetes login in a secondary gives a token of that datacenter', () =>
+test('a Kubernetes login in a secondary returns a local token', () =>
   withFederation((all) =>
     kubernetes(async (Host) => {
       const dc2 = all.of('dc2')
@@ -182,7 +185,7 @@ test('a Kubernetes login in a secondary gives a token of that datacenter', () =>
     }),
   ))
 
-test('a datacenter that was the primary gives tokens of its own to those who log in as before', () =>
+test('a former primary issues local tokens for logins through its existing auth methods', () =>
   withFederation(async (all) => {
     const [dc1, dc2] = [all.of('dc1'), all.of('dc2')]
     await method(dc1, JWT_METHOD, `\${value.name}`)
@@ -191,11 +194,11 @@ test('a datacenter that was the primary gives tokens of its own to those who log
       for (const each of held[0]) tx.putAclAuthMethod(each)
       for (const each of held[1]) tx.putAclBindingRule(each)
     })
-    // A global token that the primary does not have would be deleted as soon as tokens are copied.
+    // A global token that the primary lacks would be deleted by the next token replication.
     assert.equal((await login(dc2, jwt({ name: 'web' }))).Local, true)
   }))
 
-test('an identity provider is asked about so many logins at a time, however many come', async () => {
+test('concurrent requests to an identity provider are limited, however many logins arrive', async () => {
   let asking = 0
   let most = 0
   const full = Promise.withResolvers<void>()

@@ -1,5 +1,5 @@
 /**
- * What a policy, role or token would allow: decided as requests are, before anything is written.
+ * Preview of what a policy, role or token would allow, evaluated like real requests before anything is written.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -10,7 +10,7 @@ import { preview } from './preview.ts'
 const POLICY = 'bbbbbbbb-0000-4000-8000-00000000000b'
 const DENIES = 'dddddddd-0000-4000-8000-00000000000d'
 
-test('a preview merges rules, policies of this datacenter and identities, and answers by the same decisions', async (context) => {
+test('a preview merges rules, policies valid in this datacenter and identities, and evaluates them like real requests', async (context) => {
   const all = await federation(['dc1'], { acl: { enabled: true, defaultPolicy: 'deny' } })
   context.after(() => all.close())
   const { endpoints, state } = all.of('dc1')

@@ -1,5 +1,5 @@
 /**
- * Who gets the secret of a token: that of the first token whoever asks first, those of all others who may write ACLs.
+ * Access to token secrets: the first bootstrap call gets the initial token, and all other secrets require acl:write.
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
@@ -33,7 +33,7 @@ async function guarded(context: TestContext, initialManagement: string, reset?: 
 const bootstrap = ({ endpoints }: Datacenter) =>
   endpoints.call(bootstrapTokens, ACLInitialTokenBootstrapRequest.of({ Datacenter: 'dc1' }))
 
-test('whoever asks first gets the bootstrap token, and nobody after that but with the reset index', async (context) => {
+test('only the first bootstrap call returns a token, unless the reset index is provided', async (context) => {
   let written = 0
   const dc1 = await guarded(context, '', () => written)
   const { SecretID } = await bootstrap(dc1)
@@ -43,16 +43,16 @@ test('whoever asks first gets the bootstrap token, and nobody after that but wit
   assert.notEqual((await bootstrap(dc1)).SecretID, SecretID)
   assert.ok(
     (await dc1.endpoints.permissionsOf(SecretID)).allows.aclWrite(),
-    'the first one is good until it is deleted',
+    'the first token stays valid until it is deleted',
   )
 })
 
-test('where the configuration names the first token nobody gets one by asking first', async (context) => {
+test('bootstrap is rejected when the configuration sets the initial management token', async (context) => {
   const dc1 = await guarded(context, 'aaaaaaaa-0000-4000-8000-00000000000a')
   await assert.rejects(bootstrap(dc1), { code: 'BOOTSTRAP_DONE' })
 })
 
-/** Two tokens: one may read ACLs, the other may write them. */
+/** Creates two tokens, with acl:read and acl:write. */
 async function readerAndWriter({ state }: Datacenter): Promise<readonly [reader: string, writer: string]> {
   const [reader, writer] = ['bbbbbbbb-0000-4000-8000-00000000000b', 'cccccccc-0000-4000-8000-00000000000c']
   await state.write((tx) => {
@@ -67,7 +67,7 @@ async function readerAndWriter({ state }: Datacenter): Promise<readonly [reader:
   return [reader, writer]
 }
 
-test('who may read ACLs sees tokens without their secrets, who may write them sees those too', async (context) => {
+test('acl:read sees tokens with redacted secrets, and acl:write sees the secrets', async (context) => {
   const dc1 = await guarded(context, '')
   const [reader, writer] = await readerAndWriter(dc1)
   const seen = async (Token: string) => {
@@ -79,11 +79,11 @@ test('who may read ACLs sees tokens without their secrets, who may write them se
   assert.deepEqual(await seen(writer), [writer, writer])
 })
 
-test('who may only read ACLs does not see with which token an auth method asks Kubernetes', async (context) => {
+test('acl:read does not reveal the service account JWT of a Kubernetes auth method', async (context) => {
   const dc1 = await guarded(context, '')
   const [reader, writer] = await readerAndWriter(dc1)
   const Config = { Host: 'https://k8s.test', CACert: createCertificateAuthority({}).certPem }
-  // Keys are read in any spelling.
+  // Config keys are case-insensitive.
   for (const key of ['ServiceAccountJWT', 'serviceaccountjwt']) {
     const AuthMethod = ACLAuthMethod.of({
       Name: 'k8s',

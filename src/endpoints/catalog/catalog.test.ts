@@ -1,5 +1,6 @@
 /**
- * Catalog and health beyond the transcript: tags, metadata, distance, mesh proxies, registrations that are refused.
+ * Catalog and health behavior that the recorded transcript lacks: tags, metadata, distance, mesh proxies and rejected
+ * registrations.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -46,14 +47,14 @@ test('Health.ServiceNodes filters by health: all, without critical, passing only
   assert.equal(await ids({ HealthFilterType: 2 }), 'web1')
 })
 
-test('tags must all be there, without regard to case; an old caller sends one in ServiceTag', async () => {
+test('all tags must match, case-insensitively; older clients send a single tag in ServiceTag', async () => {
   assert.equal(await ids({ TagFilter: true, ServiceTags: ['primary', 'V1'] }), 'web1')
   assert.equal(await ids({ TagFilter: true, ServiceTags: ['primary', 'v2'] }), '')
   assert.equal(await ids({ TagFilter: true, ServiceTag: 'v1' }), 'web1 web2')
-  assert.equal(await ids({ ServiceTags: ['v1'] }), 'web1 web2 web3', 'without TagFilter nothing is asked')
+  assert.equal(await ids({ ServiceTags: ['v1'] }), 'web1 web2 web3', 'tags are ignored without TagFilter')
 })
 
-test('an address that stands for all is no address of a service, unless it has been', async () => {
+test('a wildcard address is rejected as a service address, unless the service already has it', async () => {
   const Service = NodeService.of({ ID: 'any', Service: 'any', Address: '0.0.0.0' })
   await assert.rejects(register({ Node: 'any', Service }), { message: 'Invalid service address' })
   await dc1.state.write((tx) => {
@@ -70,18 +71,18 @@ test('node metadata must all match', async () => {
   assert.equal(await ids({ NodeMetaFilters: { rack: 'n2', zone: 'a' } }), '')
 })
 
-test('Connect gives the proxies of a service; nothing is behind ingress gateways and peers', async () => {
+test('Connect returns the proxies of a service; ingress and peer queries return nothing', async () => {
   assert.equal(await ids({ Connect: true }), 'web1-proxy')
   assert.equal(await ids({ Ingress: true }), '')
   assert.equal(await ids({ PeerName: 'elsewhere' }), '')
 })
 
-test('near sorts by distance, unknown places last, and neither index nor watch follows coordinates', async () => {
+test('near sorts by distance with unknown coordinates last, and coordinate updates affect neither index nor watch', async () => {
   const at = (x: number) => Coordinate.of({ Vec: [x, 0, 0, 0, 0, 0, 0, 0], Error: 1, Height: 0.00001 })
   const place = (Node: string, x: number) =>
     dc1.endpoints.call(coordinate.update, coordinate.update.args.of({ Node, Coord: at(x) }))
   const Source = QuerySource.of({ Datacenter: 'dc1', Node: 'n3' })
-  assert.equal(await ids({ Source }), 'web1 web2 web3', 'an asker without a place')
+  assert.equal(await ids({ Source }), 'web1 web2 web3', 'the source node has no coordinate')
   await place('n3', 0)
   await place('n2', 0.01)
   const near = health.serviceNodes.args.of({ ServiceName: 'web', Source })
@@ -102,7 +103,7 @@ test('near sorts by distance, unknown places last, and neither index nor watch f
   )
 })
 
-test('Coordinate.Update passes over a node that is not in the catalog and refuses what is no place', async () => {
+test('Coordinate.Update ignores a node that is not in the catalog and rejects invalid coordinates', async () => {
   const before = dc1.state.index
   const Coord = Coordinate.of({ Vec: [0, 0, 0, 0, 0, 0, 0, 0], Error: 1 })
   await dc1.endpoints.call(coordinate.update, coordinate.update.args.of({ Node: 'nobody', Coord }))
@@ -114,7 +115,7 @@ test('Coordinate.Update passes over a node that is not in the catalog and refuse
   }
 })
 
-test('Catalog.Register refuses with the words that clients know, and changes nothing', async () => {
+test('Catalog.Register rejects invalid requests with the messages that clients expect, and changes nothing', async () => {
   const before = dc1.state.index
   const refused: readonly (readonly [Partial<RegisterRequest>, string])[] = [
     [{ Node: '' }, 'Must provide node'],
@@ -144,13 +145,13 @@ test('Catalog.Register refuses with the words that clients know, and changes not
   assert.equal(dc1.state.index, before)
 })
 
-test('Catalog.Register moves no index when everything is there already', async () => {
+test('Catalog.Register does not advance the index when nothing changes', async () => {
   const before = dc1.state.index
   await instance('n1', { ID: 'web1', Service: 'web', Tags: ['Primary', 'v1'] }, 'passing')
   assert.equal(dc1.state.index, before)
 })
 
-test('a node that is alive keeps its name against another ID', async () => {
+test('the name of a live node cannot be taken by another node ID', async () => {
   const ID = '11111111-0000-4000-8000-000000000001'
   const alive = HealthCheck.of({ CheckID: 'serfHealth', Name: 'Serf Health Status', Status: 'passing' })
   await register({ Node: 'alive', ID, Check: alive })
@@ -160,11 +161,11 @@ test('a node that is alive keeps its name against another ID', async () => {
   })
   await register({ Node: 'alive', Check: { ...alive, Status: 'critical' } })
   const nodes = await dc1.endpoints.call(catalog.listNodes, catalog.listNodes.args.of({ Filter: 'Node == alive' }))
-  assert.equal(nodes.Nodes?.[0]?.ID, ID, 'a registration without an ID keeps it')
+  assert.equal(nodes.Nodes?.[0]?.ID, ID, 'a registration without an ID keeps the existing ID')
   await register(taker)
 })
 
-test('a node that is registered with another name keeps all that runs on it', async () => {
+test('a renamed node keeps all its services and checks', async () => {
   const ID = '11111111-2222-4333-8444-555555555555'
   const count = 60
   await register({ Node: 'old-name', ID })
@@ -181,7 +182,7 @@ test('a node that is registered with another name keeps all that runs on it', as
   ])
 })
 
-test('Internal.ServiceDump gives the mesh gateways with their checks', async () => {
+test('Internal.ServiceDump returns the mesh gateways with their checks', async () => {
   const args = internal.serviceDump.args.of({ ServiceKind: 'mesh-gateway', UseServiceKind: true, NodesOnly: true })
   const { Nodes, Gateways } = await dc1.endpoints.call(internal.serviceDump, args)
   assert.deepEqual(
@@ -191,7 +192,7 @@ test('Internal.ServiceDump gives the mesh gateways with their checks', async () 
   assert.deepEqual(Gateways, [])
 })
 
-test('Internal.NodeDump and NodeInfo give nodes with all that runs on them', async () => {
+test('Internal.NodeDump and NodeInfo return nodes with their services', async () => {
   const dump = await dc1.endpoints.call(internal.nodeDump, internal.nodeDump.args.of({ Filter: 'Meta.rack == n2' }))
   assert.deepEqual(
     dump.Dump?.map(({ Node, Services }) => [Node, Services?.map(({ ID }) => ID)]),
@@ -222,7 +223,7 @@ test('Internal.CatalogOverview counts nodes, instances and checks by their worst
   assert.equal(Nodes?.[0]?.Total, 4)
 })
 
-test('Internal.EventFire hands the event over as it came', async () => {
+test('Internal.EventFire passes the event on unchanged', async () => {
   const args = internal.eventFire.args.of({ Name: 'deploy', Payload: Buffer.from([1, 2]) })
   assert.equal((await dc1.endpoints.call(internal.eventFire, args)).Index, 1)
   assert.deepEqual(dc1.events, [{ name: 'deploy', payload: Buffer.from([1, 2]) }])

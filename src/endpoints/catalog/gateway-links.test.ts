@@ -1,4 +1,6 @@
-/** Which gateways are before a service, asked from the service's side, as config entries say. */
+/**
+ * Lookup of the gateways that config entries link to a service.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Node, NodeService } from '#codec'
@@ -23,7 +25,7 @@ const ENTRIES = [
   { Kind: 'terminating-gateway', Name: 'gone-exit', Services: [{ Name: 'GONE' }] },
 ]
 
-test('"*" means each ordinary service that speaks the listener\'s protocol, seen from the gateway and from the service', async (context) => {
+test('"*" matches every ordinary service with the listener\'s protocol, in lookups by gateway and by service', async (context) => {
   const all = await federation(['dc1'])
   context.after(() => all.close())
   const { state } = all.of('dc1')

@@ -1,4 +1,6 @@
-/** A registration at a server that is behind: all of it holds afterwards, also what seemed to be there already. */
+/**
+ * A registration on a lagging server is applied in full, including parts that looked unchanged in its stale state.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { HealthCheck } from '#codec'
@@ -13,7 +15,7 @@ function register(server: Federation, statuses: Readonly<Record<string, string>>
   return server.of('dc1').endpoints.call(catalog.register, args)
 }
 
-test('a check that another server has just changed is written, though it seems to be as it is registered', async (t) => {
+test('a check that another server just changed is written, although it looks unchanged locally', async (t) => {
   const inner = await openMemory()
   const first = await federation(['dc1'], { engine: inner })
   await register(first, { disk: 'critical', load: 'passing' })

@@ -1,6 +1,6 @@
 /**
- * What a token may bring into the catalog: the same by Catalog.Register and by a transaction, and what is refused leaves
- * everything as it was.
+ * ACL checks for catalog registration: Catalog.Register and transactions enforce the same rules, and a denied request
+ * changes nothing.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -33,7 +33,7 @@ const SERVER_ID = '11111111-0000-4000-8000-000000000001'
 const READS = 'service_prefix "" { policy = "read" } node_prefix "" { policy = "read" }'
 const RULES = {
   [EVIL]: `${READS} service "evil" { policy = "write" } node "evil" { policy = "write" }`,
-  // As Consul's charts and our guide give it to mesh gateways.
+  // The policy that Consul's charts and our guide give to mesh gateways.
   [GATEWAY]: `${READS} agent_prefix "" { policy = "read" } service "mesh-gateway" { policy = "write" }`,
   [MESH]: `${READS} mesh = "write" service "edge" { policy = "write" }`,
   [ALL_BUT]: `service_prefix "" { policy = "write" } service "payroll" { policy = "deny" }
@@ -63,7 +63,7 @@ const proxyOf = (DestinationServiceName: string) => ConnectProxyConfig.of({ Dest
 const service = (given: Partial<NodeService>) => NodeService.of({ ID: 'new', Service: 'evil', ...given })
 const check = (given: Partial<HealthCheck>) => HealthCheck.of({ CheckID: 'new', Status: 'passing', ...given })
 
-/** On the server's node, which stays as it is. */
+/** Registers on the server's node without updating the node. */
 const onServer = (given: Partial<RegisterRequest>) => RegisterRequest.of({ Node: 's1', SkipNodeUpdate: true, ...given })
 const onEvil = (given: Partial<RegisterRequest>) => RegisterRequest.of({ Node: 'evil', SkipNodeUpdate: true, ...given })
 
@@ -71,9 +71,9 @@ type Case = readonly [what: string, token: string, request: RegisterRequest, per
 
 const REFUSED: readonly Case[] = [
   ["another's service", EVIL, onServer({ Service: service({ Service: 'payroll' }) }), `'service:write' on "payroll"`],
-  ["the ID of another's service", EVIL, onServer({ Service: service({ ID: 'payroll-1' }) }), `on "payroll"`],
+  ['the ID of another service', EVIL, onServer({ Service: service({ ID: 'payroll-1' }) }), `on "payroll"`],
   [
-    "a sidecar of another's service",
+    'a sidecar for another service',
     EVIL,
     onEvil({ Service: service({ Kind: 'connect-proxy', Proxy: proxyOf('payroll') }) }),
     `'service:write' on "payroll"`,
@@ -81,13 +81,13 @@ const REFUSED: readonly Case[] = [
   ['a mesh gateway', EVIL, onEvil({ Service: service({ Kind: 'mesh-gateway' }) }), "'mesh:write'"],
   ["the ID of another service's check", EVIL, onServer({ Check: check({ CheckID: 'c1' }) }), `on "payroll"`],
   [
-    "another service's check as one of its own",
+    "another service's check claimed as its own",
     EVIL,
     onServer({ Service: service({}), Check: check({ CheckID: 'c1', ServiceID: 'new' }) }),
     `'service:write' on "payroll"`,
   ],
   [
-    'whether a server is alive, as a check of its service',
+    "a server's serfHealth check claimed as a service check",
     EVIL,
     onServer({ Service: service({}), Checks: [check({ CheckID: 'serfHealth', ServiceID: 'new' })] }),
     `'node:write' on "s1"`,
@@ -99,22 +99,32 @@ const REFUSED: readonly Case[] = [
     RegisterRequest.of({ Node: 'evil', Address: '10.0.0.66', ID: SERVER_ID }),
     `'node:write' on "s1"`,
   ],
-  ['another address of a server', EVIL, RegisterRequest.of({ Node: 's1', Address: '10.0.0.66' }), `on "s1"`],
+  ['a new address for a server', EVIL, RegisterRequest.of({ Node: 's1', Address: '10.0.0.66' }), `on "s1"`],
   [
-    'a denied service in another spelling',
+    'a denied service in different letter case',
     ALL_BUT,
     onEvil({ Service: service({ Service: 'PAYROLL' }) }),
     `'service:write' on "PAYROLL"`,
   ],
-  ['a denied node in another spelling', ALL_BUT, RegisterRequest.of({ Node: 'S1', Address: '10.0.0.1' }), `on "S1"`],
-  ['a gateway for a workload', GATEWAY, onEvil({ Service: service({ Kind: 'mesh-gateway' }) }), `on "evil"`],
+  [
+    'a denied node in different letter case',
+    ALL_BUT,
+    RegisterRequest.of({ Node: 'S1', Address: '10.0.0.1' }),
+    `on "S1"`,
+  ],
+  [
+    'a mesh gateway named after a workload',
+    GATEWAY,
+    onEvil({ Service: service({ Kind: 'mesh-gateway' }) }),
+    `on "evil"`,
+  ],
 ]
 
 const ALLOWED: readonly Case[] = [
   ['a service on any node', EVIL, onServer({ Service: service({}), Check: check({ ServiceID: 'new' }) }), ''],
   ['its own sidecar', EVIL, onEvil({ Service: service({ Kind: 'connect-proxy', Proxy: proxyOf('evil') }) }), ''],
   ['its own node', EVIL, RegisterRequest.of({ Node: 'evil', Address: '10.0.0.67' }), ''],
-  ['whether its own node is alive', EVIL, onEvil({ Check: check({ CheckID: 'serfHealth' }) }), ''],
+  ['the serfHealth check of its own node', EVIL, onEvil({ Check: check({ CheckID: 'serfHealth' }) }), ''],
   [
     'a mesh gateway',
     GATEWAY,
@@ -122,14 +132,14 @@ const ALLOWED: readonly Case[] = [
     '',
   ],
   [
-    'a mesh gateway of another name',
+    'a mesh gateway with a custom name',
     MESH,
     onEvil({ Service: service({ ID: 'edge', Kind: 'mesh-gateway', Service: 'edge' }) }),
     '',
   ],
 ]
 
-/** The same as operations of one transaction. */
+/** Converts a registration to the equivalent transaction operations. */
 function asTransaction({ Node: name, ID, Address, SkipNodeUpdate, Service, Check, Checks }: RegisterRequest): TxnOp[] {
   const node = TxnNodeOp.of({ Verb: 'set', Node: Node.of({ Node: name, ID, Address }) })
   const checks = [...(Checks ?? []), ...(Check === null ? [] : [Check])]
@@ -140,7 +150,7 @@ function asTransaction({ Node: name, ID, Address, SkipNodeUpdate, Service, Check
   ]
 }
 
-/** What refuses it; empty where it is done. */
+/** Returns the error message, or an empty string on success. */
 async function byRegister(request: RegisterRequest, Token: string): Promise<string> {
   return all
     .of('dc1')
@@ -158,7 +168,7 @@ const WAYS = { 'Catalog.Register': byRegister, 'Txn.Apply': byTransaction }
 
 for (const [way, send] of Object.entries(WAYS)) {
   for (const [what, token, request, permission] of REFUSED) {
-    test(`${way} refuses ${what} to who has no right to it`, async () => {
+    test(`${way} denies ${what} without the permission`, async () => {
       const { state } = all.of('dc1')
       const before = state.index
       const said = await send(request, token)
@@ -168,11 +178,11 @@ for (const [way, send] of Object.entries(WAYS)) {
     })
   }
   for (const [what, token, request] of ALLOWED) {
-    test(`${way} takes ${what} from who may`, async () => assert.equal(await send(request, token), ''))
+    test(`${way} accepts ${what} with the permission`, async () => assert.equal(await send(request, token), ''))
   }
 }
 
-test('Catalog.Deregister takes from a node what is one’s own, and nothing else', async () => {
+test("Catalog.Deregister removes the token's own services from a node, and nothing else", async () => {
   const { endpoints, state } = all.of('dc1')
   await state.write((tx) => tx.putService('s1', service({ ID: 'mine' })))
   const before = state.index
@@ -187,7 +197,7 @@ test('Catalog.Deregister takes from a node what is one’s own, and nothing else
     await assert.rejects(endpoints.call(deregister, request), { code: 'PERMISSION_DENIED' })
   }
   for (const Verb of ['delete', 'delete-cas']) {
-    // A service of its own on the node gives no right to delete the node, which would take all others along.
+    // Owning a service on the node does not permit deleting the node, which would also delete all other services.
     const gone = TxnOp.of({ Node: TxnNodeOp.of({ Verb, Node: Node.of({ Node: 's1' }) }) })
     const { Errors } = await endpoints.call(apply, TxnRequest.of({ Ops: [gone], Token: EVIL }))
     assert.match(Errors?.[0]?.What ?? '', /'node:write' on "s1"/)
@@ -197,7 +207,7 @@ test('Catalog.Deregister takes from a node what is one’s own, and nothing else
   assert.equal(state.read((tx) => tx.services.get('s1', 'mine')).value, undefined)
 })
 
-test('Catalog.Deregister takes a node with all that runs on it from who may write the node', async () => {
+test('Catalog.Deregister with node:write removes a node with all its services', async () => {
   const { endpoints, state } = all.of('dc1')
   await state.write((tx) => tx.putService('evil', service({ ID: 'payroll-3', Service: 'payroll' })))
   const services = () => state.read((tx) => tx.services.ofNode('evil').length).value

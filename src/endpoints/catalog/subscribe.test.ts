@@ -1,5 +1,5 @@
 /**
- * Subscriptions over real tables: snapshot, changes, rights, other datacenters, and requests that are refused.
+ * Streaming subscriptions over real tables: snapshot, changes, ACLs, other datacenters and rejected requests.
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
@@ -32,7 +32,7 @@ async function datacenter(context: TestContext, options: FederationOptions = {})
   return all.of('dc1')
 }
 
-/** A call that says nothing. */
+/** An empty gRPC call. */
 const CALL: GrpcCall = {
   path: SUBSCRIBE_PATH,
   message: Buffer.alloc(0),
@@ -42,7 +42,7 @@ const CALL: GrpcCall = {
   remote: { address: '', port: 0 },
 }
 
-/** One subscription: what it says, as short text, message by message. */
+/** Opens a subscription and renders each message as a short string. */
 function subscribe(context: TestContext, { endpoints }: Datacenter, request: Partial<SubscribeRequest>) {
   const caller = new AbortController()
   context.after(() => caller.abort())
@@ -82,7 +82,7 @@ const service = (ID: string, more: Partial<NodeService> = {}) => NodeService.of(
 const health = (on: string, Status: string) =>
   HealthCheck.of({ Node: on, CheckID: 'c', Status, ServiceID: 'w1', ServiceName: 'web' })
 
-test('a subscription tells every instance, the end of the snapshot, and then each change', async (context) => {
+test('a subscription sends every instance, the end of the snapshot, and then each change', async (context) => {
   const dc = await datacenter(context)
   await dc.state.write((tx) => [tx.putNode(node('n1')), tx.putService('n1', service('w1')), tx.putNode(node('n2'))])
   const { next, several } = subscribe(context, dc, WEB)
@@ -97,7 +97,7 @@ test('a subscription tells every instance, the end of the snapshot, and then eac
   assert.equal((await Promise.all([next(), all]))[0], '[-n1/w1 critical, +n2/w3]')
 })
 
-test('each event carries a higher index than the one before, a snapshot one index', async (context) => {
+test('each event has a higher index than the previous event, and all events of a snapshot share one index', async (context) => {
   const dc = await datacenter(context)
   await dc.state.write((tx) => [tx.putNode(node('n1')), tx.putService('n1', service('w1'))])
   await dc.state.write((tx) => tx.putService('n1', service('w2')))
@@ -109,7 +109,7 @@ test('each event carries a higher index than the one before, a snapshot one inde
   assert.ok(later > (snapshot[0] ?? 0))
 })
 
-test('topic ServiceHealthConnect tells sidecars by the name of what they stand for', async (context) => {
+test('topic ServiceHealthConnect selects sidecars by their destination service', async (context) => {
   const dc = await datacenter(context)
   const sidecar = NodeService.of({
     Kind: 'connect-proxy',
@@ -126,17 +126,17 @@ test('topic ServiceHealthConnect tells sidecars by the name of what they stand f
   assert.deepEqual(await several(2), ['+n1/web-proxy', 'end of snapshot'])
 })
 
-test('a service that nobody has is an empty snapshot; one that comes back with an index gets a new one', async (context) => {
+test('an unknown service yields an empty snapshot; a client that resumes with an index gets a new snapshot', async (context) => {
   const dc = await datacenter(context)
   assert.equal(await subscribe(context, dc, WEB).next(), 'end of snapshot')
   await dc.state.write((tx) => [tx.putNode(node('n1')), tx.putService('n1', service('w1'))])
   const again = subscribe(context, dc, { ...WEB, Index: 1 })
   assert.deepEqual(await again.several(3), ['new snapshot', '+n1/w1', 'end of snapshot'])
-  // As servers of 1.10 name the service.
+  // Servers of 1.10 pass the service name in `Key`.
   assert.equal(await subscribe(context, dc, { Topic: 1, Key: 'web' }).next(), '+n1/w1')
 })
 
-test('many changes at once are told in messages that clients take', async (context) => {
+test('a large batch of changes is split into messages within the size limit of clients', async (context) => {
   const dc = await datacenter(context)
   const { next, events } = subscribe(context, dc, WEB)
   assert.equal(await next(), 'end of snapshot')
@@ -160,11 +160,11 @@ test('many changes at once are told in messages that clients take', async (conte
   }
   assert.equal(told, many.length)
   assert.ok(indexes.length > 1)
-  // Only the last one has the new index.
+  // Only the last message has the new index.
   assert.equal(indexes.filter((index) => index === indexes.at(-1)).length, 1)
 })
 
-test('a subscription for another datacenter is followed there', async (context) => {
+test('a subscription for another datacenter watches that datacenter', async (context) => {
   const all = await federation(['dc1', 'dc2'])
   context.after(() => all.close())
   const { state } = all.of('dc2')
@@ -174,7 +174,7 @@ test('a subscription for another datacenter is followed there', async (context) 
   assert.equal((await Promise.all([next(), state.write((tx) => tx.deleteService('n1', 'w1'))]))[0], '-n1/w1')
 })
 
-test('a subscription that its caller ends waits no longer', async (context) => {
+test('a subscription stops waiting when the client cancels it', async (context) => {
   const dc = await datacenter(context)
   const { next, cancel } = subscribe(context, dc, WEB)
   assert.equal(await next(), 'end of snapshot')
@@ -186,9 +186,9 @@ test('a subscription that its caller ends waits no longer', async (context) => {
 const refusals: readonly (readonly [string, Partial<SubscribeRequest>, number, RegExp])[] = [
   ['no topic', { NamedSubject: NAMED }, 3, /^Cannot subscribe to topic 0 \(Unknown\)/],
   ['a topic that is not served', { ...WEB, Topic: 3 }, 12, /^Cannot subscribe to topic 3 \(MeshConfig\): only/],
-  ['a topic that nobody knows', { ...WEB, Topic: 99 }, 12, /^Cannot subscribe to topic 99 \(unknown\)/],
-  ['no service', { Topic: 1 }, 3, /needs the name of one service$/],
-  ['every service', { ...WEB, WildcardSubject: true }, 3, /needs the name of one service$/],
+  ['an unknown topic', { ...WEB, Topic: 99 }, 12, /^Cannot subscribe to topic 99 \(unknown\)/],
+  ['no service', { Topic: 1 }, 3, /a single service name is required$/],
+  ['every service', { ...WEB, WildcardSubject: true }, 3, /a single service name is required$/],
   [
     'a namespace',
     { Topic: 1, NamedSubject: { ...NAMED, Namespace: 'a' } },
@@ -198,7 +198,7 @@ const refusals: readonly (readonly [string, Partial<SubscribeRequest>, number, R
   ['an unknown datacenter', { ...WEB, Datacenter: 'dc9' }, 5, /^No path to datacenter$/],
 ]
 
-test('what cannot be subscribed to is refused with a status and a reason', async (context) => {
+test('an invalid subscription is rejected with a status and a reason', async (context) => {
   const dc = await datacenter(context)
   for (const [what, request, status, text] of refusals) {
     await assert.rejects(subscribe(context, dc, request).next(), { status, message: text }, what)
@@ -218,7 +218,7 @@ const NARROW = 'bbbbbbbb-0000-4000-8000-00000000000b'
 const READS = 'dddddddd-0000-4000-8000-00000000000d'
 const READS_OTHER = 'eeeeeeee-0000-4000-8000-00000000000e'
 
-test('a token sees what it may read, an unknown one is refused, and a change of rights aborts', async (context) => {
+test('results are filtered by token, an unknown token is denied, and a permission change aborts the stream', async (context) => {
   const dc = await datacenter(context, { acl: { enabled: true, defaultPolicy: 'deny' } })
   const { state } = dc
   await seedAcls(state, { clock: systemClock, random: systemRandom }, { primary: true, initialManagement: '' })
@@ -245,13 +245,13 @@ test('a token sees what it may read, an unknown one is refused, and a change of 
   await assert.rejects(stranger.next(), { status: 7, message: 'ACL not found' })
 
   const waiting = reader.next()
-  // Written again with the same policy.
+  // Rewrite the token with the same policy.
   await token(READER, READS)
   await state.write((tx) => tx.putService('n1', service('w2')))
   assert.equal(await waiting, '+n1/w2')
 
-  // Nothing but the rights changes from here on.
-  const closed = { status: 10, message: /rights of its token have changed$/ }
+  // From here on, only permissions change.
+  const closed = { status: 10, message: /permissions of its token have changed$/ }
   await Promise.all([assert.rejects(reader.next(), closed), token(READER, READS_OTHER)])
   const narrow = subscribe(context, dc, { ...WEB, Token: NARROW })
   assert.equal(await narrow.next(), 'end of snapshot')
@@ -262,7 +262,7 @@ test('a token sees what it may read, an unknown one is refused, and a change of 
   })
 })
 
-test('a subscription ends when its token does, though nothing else happens', async (context) => {
+test('an idle subscription is closed when its token expires', async (context) => {
   const clock = new ManualClock(0, Date.parse('2026-11-30T00:00:00Z'))
   const dc = await datacenter(context, { clock, acl: { enabled: true, defaultPolicy: 'deny' } })
   const { state, endpoints } = dc
@@ -279,7 +279,7 @@ test('a subscription ends when its token does, though nothing else happens', asy
   await assert.rejects(async () => endpoints.permissionsOf(READER), { code: 'ACL_NOT_FOUND' })
 })
 
-test('damaged requests get a snapshot or a status, nothing else', async (context) => {
+test('malformed requests always get a snapshot or a gRPC status', async (context) => {
   const { endpoints } = await datacenter(context)
   const random = seededRandom(20_261_131)
   const good = SubscribeRequest.encode({ ...NOTHING, ...WEB, Token: READER, Index: 300, Datacenter: 'dc1' })

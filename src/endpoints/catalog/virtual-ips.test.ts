@@ -1,4 +1,6 @@
-/** Who gets a virtual address, for how long, and that no two services share one. */
+/**
+ * Virtual IP allocation: which services get an IP, when it is released, and uniqueness.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { silentLogger, systemClock } from '#base'
@@ -19,7 +21,7 @@ import { eventually } from '../../../test/support/eventually.ts'
 import { catalog, discoveryChain, internal, reconcileVirtualIps } from '../index.ts'
 import { federation } from '../testing/fixture.ts'
 
-test('services of the mesh have an address each, until nothing of their name is left', async (context) => {
+test('each mesh service has a virtual IP until nothing refers to its name', async (context) => {
   const all = await federation(['dc1', 'dc2'])
   const { state, endpoints } = all.of('dc1')
   const stop = reconcileVirtualIps(state, { clock: systemClock, log: silentLogger })
@@ -29,7 +31,8 @@ test('services of the mesh have an address each, until nothing of their name is 
   })
   const addresses = () =>
     Object.fromEntries(state.read((tx) => tx.virtualAddresses.all()).value.map((one) => [one.Service, one.Address]))
-  const has = (expected: object) => eventually('addresses are given out', () => assert.deepEqual(addresses(), expected))
+  const has = (expected: object) =>
+    eventually('virtual IPs are allocated', () => assert.deepEqual(addresses(), expected))
   const sidecarOf = (service: string) =>
     NodeService.of({
       ...{ Kind: 'connect-proxy', ID: `${service}-proxy`, Service: `${service}-proxy`, Port: 21_000 },
@@ -60,7 +63,7 @@ test('services of the mesh have an address each, until nothing of their name is 
   assert.deepEqual(Chain?.AutoVirtualIPs, ['240.0.0.2'])
 })
 
-test('many services at once have different addresses', async (context) => {
+test('many services added at once get distinct virtual IPs', async (context) => {
   const all = await federation(['dc1'])
   const { state } = all.of('dc1')
   const names = Array.from({ length: 300 }, (_, index) => `s${index}`)
@@ -72,14 +75,14 @@ test('many services at once have different addresses', async (context) => {
     stop()
     return all.close()
   })
-  await eventually('all have one', () => {
+  await eventually('all services have a virtual IP', () => {
     const given = state.read((tx) => tx.virtualAddresses.all()).value.map(({ Address }) => Address)
     assert.equal(new Set(given).size, names.length)
-    assert.ok(given.includes('240.0.1.44'), 'the last one is the 300th')
+    assert.ok(given.includes('240.0.1.44'), 'the last IP is the 300th')
   })
 })
 
-test('instances show their virtual addresses from their registration on, as recorded', async (context) => {
+test('instances show their virtual IPs as soon as they are registered, as recorded', async (context) => {
   const all = await federation(['dc1', 'dc2'])
   const { state, endpoints } = all.of('dc1')
   context.after(() => all.close())
@@ -118,7 +121,7 @@ test('instances show their virtual addresses from their registration on, as reco
   const stop = reconcileVirtualIps(state, { clock: systemClock, log: silentLogger })
   context.after(stop)
   await link('redis', 'web')
-  await eventually('the gateway shows what is behind it', async () => {
+  await eventually('the gateway shows its linked services', async () => {
     const expected = {
       'consul-virtual:redis': { Address: '240.0.0.3', Port: 0 },
       'consul-virtual:web': { Address: '240.0.0.1', Port: 0 },
@@ -126,12 +129,12 @@ test('instances show their virtual addresses from their registration on, as reco
     assert.deepEqual(await tagsOf('tg'), [expected])
   })
   await link('web')
-  await eventually('and no longer what is not', async () => {
+  await eventually('the gateway drops the unlinked service', async () => {
     assert.deepEqual(await tagsOf('tg'), [{ 'consul-virtual:web': { Address: '240.0.0.1', Port: 0 } }])
   })
 })
 
-test('an address that a service is given is taken from who had it, and stands in the discovery chain', async (context) => {
+test('a manually assigned virtual IP moves from its previous service and appears in the discovery chain', async (context) => {
   const all = await federation(['dc1', 'dc2'])
   context.after(() => all.close())
   const { state, endpoints } = all.of('dc1')

@@ -1,4 +1,6 @@
-/** Whom a transparent proxy may call, here and elsewhere, and that nobody is told of more. */
+/**
+ * Upstreams that a transparent proxy may call, in local and remote datacenters, without disclosing any others.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { silentLogger, systemClock } from '#base'
@@ -20,7 +22,7 @@ import { type Datacenter, type FederationOptions, federation } from '../testing/
 const TOKEN = 'aaaaaaaa-0000-4000-8000-00000000000a'
 const OF_OTHERS = 'bbbbbbbb-0000-4000-8000-00000000000b'
 
-/** dc1 with web and db, and what it knows of dc2, which has api and db. */
+/** Runs dc1 with web and db, plus the federation state of dc2, which has api and db. */
 async function datacenter(options: FederationOptions, run: (dc1: Datacenter) => Promise<void>): Promise<void> {
   const all = await federation(['dc1'], options)
   const dc1 = all.of('dc1')
@@ -36,7 +38,7 @@ async function datacenter(options: FederationOptions, run: (dc1: Datacenter) => 
       tx.putFederationState(FederationState.of({ Datacenter: 'dc1', Services: ['db', 'web'] }))
       tx.putFederationState(FederationState.of({ Datacenter: 'dc2', Services: ['api', 'db'] }))
     })
-    await eventually('all have an address', () =>
+    await eventually('all services have a virtual IP', () =>
       assert.equal(dc1.state.read((tx) => tx.virtualAddresses.all()).value.length, 4),
     )
     await run(dc1)
@@ -55,7 +57,7 @@ async function callable({ endpoints }: Datacenter, ServiceName: string, token = 
 const intention = (Name: string, source: string, Action: string) =>
   entryFromValue({ Kind: 'service-intentions', Name, Sources: [{ Name: source, Action, Precedence: 9 }] })
 
-test('a service may call all others of the mesh, here and elsewhere, but those that it is denied', async () => {
+test('a service may call all other mesh services, local and remote, except where an intention denies it', async () => {
   await datacenter({}, async (dc1) => {
     const [api, db, dbElsewhere] = ['api dc2 240.0.0.3', 'db dc1 240.0.0.1', 'db dc2 240.0.0.4']
     assert.deepEqual(await callable(dc1, 'web'), [api, db, dbElsewhere])
@@ -67,14 +69,14 @@ test('a service may call all others of the mesh, here and elsewhere, but those t
       endpoints.call(catalog.virtualIpForService, ServiceSpecificRequest.of({ ServiceName }))
     assert.equal(await addressOf('api?dc=dc2'), '240.0.0.3')
     await state.write((tx) => tx.putFederationState(FederationState.of({ Datacenter: 'dc2', Services: ['db'] })))
-    await eventually('what is gone elsewhere has no address', async () =>
+    await eventually('a removed remote service loses its virtual IP', async () =>
       assert.equal(await addressOf('api?dc=dc2'), ''),
     )
-    assert.equal(await addressOf('db?dc=dc2'), '240.0.0.4', 'the others keep theirs')
+    assert.equal(await addressOf('db?dc=dc2'), '240.0.0.4', 'other services keep their virtual IPs')
   })
 })
 
-test('where calls are denied, only those count that an intention allows, and of these what the token may read', async () => {
+test('with default deny, only upstreams that an intention allows and the token may read are returned', async () => {
   await datacenter({ acl: { enabled: true, defaultPolicy: 'deny' } }, async (dc1) => {
     await dc1.state.write((tx) => {
       for (const [ID, Rules] of [
@@ -90,7 +92,7 @@ test('where calls are denied, only those count that an intention allows, and of 
       tx.putConfigEntry(intention('api', 'web', 'allow'))
       tx.putConfigEntry(intention('db', 'other', 'allow'))
     })
-    // The entry gives the name an address here as well.
+    // The entry also allocates a local virtual IP for the name.
     await eventually('api may be called', async () =>
       assert.deepEqual(await callable(dc1, 'web', TOKEN), ['api dc1 240.0.0.5', 'api dc2 240.0.0.3']),
     )
@@ -102,7 +104,7 @@ test('where calls are denied, only those count that an intention allows, and of 
   })
 })
 
-test('settings of the called service come with it', async () => {
+test('each upstream includes the settings of its service', async () => {
   await datacenter({}, async (dc1) => {
     await dc1.state.write((tx) => {
       const Destination = { Addresses: ['db.example.com'], Port: 5432 }

@@ -1,5 +1,5 @@
 /**
- * Intentions about callers of one datacenter, written where not every server of the federation knows such.
+ * Intentions with a source datacenter, in a federation where some servers do not support them.
  */
 import assert from 'node:assert/strict'
 import { after, before, beforeEach, test } from 'node:test'
@@ -57,7 +57,7 @@ const sources = () =>
     .read((tx) => tx.configEntries.get('service-intentions', 'api'))
     .value?.Sources?.map((each) => [each?.Name, each?.Datacenter, each?.Action])
 
-test('one is written, read, checked and removed beside that about callers of all, from any datacenter', async () => {
+test('an intention with a source datacenter is written, read, checked and deleted alongside the unscoped intention, from any datacenter', async () => {
   await change(dc2, 'upsert', { SourceDatacenter: 'DC2' })
   await change(dc2, 'upsert', { Action: 'deny' })
   assert.deepEqual(sources(), [
@@ -74,14 +74,14 @@ test('one is written, read, checked and removed beside that about callers of all
   const Exact = { ...names, ...rest, SourcePeer: '', SourceSamenessGroup: '', SourceDatacenter: 'dc2' }
   const found = await dc1.endpoints.call(intention.get, IntentionQueryRequest.of({ Exact }))
   assert.equal(found.Intentions?.[0]?.Action, 'allow')
-  // Rights are asked for the intention with the ID, so it is the one that is read.
+  // The ACL check applies to the intention with the ID, so the ID takes precedence in the lookup.
   const both = IntentionQueryRequest.of({ IntentionID: '0'.repeat(36), Exact })
   await assert.rejects(dc1.endpoints.call(intention.get, both), { code: 'INTENTION_NOT_FOUND' })
   await change(dc2, 'delete', { SourceDatacenter: 'dc2' })
   assert.deepEqual(sources(), [['web', '', 'deny']])
 })
 
-test('a new one is refused while a server cannot enforce it, and the error names that server', async () => {
+test('a new intention with a source datacenter is rejected while a server cannot enforce it, and the error names that server', async () => {
   all.unaware.push(CONSUL, EARLIER)
   const refused =
     /callers "web" of datacenter "dc2": .* "c1" of "dc3" \(Consul 1\.21\.4\), "s1" of "dc1" \(an earlier release\)/
@@ -92,7 +92,7 @@ test('a new one is refused while a server cannot enforce it, and the error names
   assert.equal(await write(dc1, source('web', '', 'allow')), true)
 })
 
-test('one from before such a server joined stays, and can be changed and removed', async () => {
+test('an intention created before such a server joined is kept, and can be changed and deleted', async () => {
   await write(dc1, source('web', 'dc2', 'allow'))
   all.unaware.push(CONSUL)
   await write(dc1, source('web', 'dc2', 'deny'), source('shop', '', 'allow'))
@@ -101,20 +101,20 @@ test('one from before such a server joined stays, and can be changed and removed
   assert.deepEqual(sources(), [['shop', '', 'allow']])
 })
 
-test('a datacenter of which no server has been heard yet may be one that cannot enforce it', async () => {
+test('a datacenter whose servers have not been seen yet counts as unable to enforce it', async () => {
   await dc1.state.write((tx) => tx.putFederationState(FederationState.of({ Datacenter: 'dc3' })))
   all.unheard.push('dc3')
-  const refused = /cannot enforce it: those of "dc3" \(not heard of yet\)/
+  const refused = /cannot enforce it: the servers of "dc3" \(not seen yet\)/
   await assert.rejects(write(dc1, source('web', 'dc2', 'allow')), refused)
   await assert.rejects(change(dc2, 'upsert', { SourceDatacenter: 'dc2' }), refused)
   all.unheard.push('dc1')
   const before = dc2.sent.length
-  await assert.rejects(change(dc2, 'upsert', { SourceDatacenter: 'dc2' }), /those of "dc1" \(not heard of yet\)/)
+  await assert.rejects(change(dc2, 'upsert', { SourceDatacenter: 'dc2' }), /the servers of "dc1" \(not seen yet\)/)
   assert.equal(dc2.sent.length, before)
   assert.equal(sources(), undefined)
 })
 
-test('nothing of the kind is sent to a primary that would take it for all callers', async () => {
+test('an intention with a source datacenter is not forwarded to a primary that would apply it to all callers', async () => {
   await write(dc1, source('web', '', 'allow'))
   all.unaware.push(EARLIER)
   const before = dc2.sent.length

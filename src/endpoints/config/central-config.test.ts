@@ -1,5 +1,5 @@
 /**
- * `merge-central-config` in catalog and health: a proxy with what config entries say about it.
+ * `merge-central-config` in catalog and health: a proxy merged with the config entries that apply to it.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -31,7 +31,7 @@ after(() => all.close())
 const apply = (Entry: ConfigEntry) =>
   dc1.endpoints.call(configEntry.apply, { ...ConfigEntryRequest.zero(), Kind: Entry.Kind, Op: 'upsert', Entry })
 
-test('merge-central-config shows a proxy as it runs, its registration above what entries say', async () => {
+test('merge-central-config shows the effective proxy, where the registration overrides config entries', async () => {
   await apply(ProxyDefaults.of({ Name: 'global', Config: { protocol: 'http', x: 1 }, MeshGateway: { Mode: 'local' } }))
   await apply(ServiceDefaults.of({ Name: 'web', Protocol: 'grpc', MaxInboundConnections: 5 }))
   const proxy = ConnectProxyConfig.of({

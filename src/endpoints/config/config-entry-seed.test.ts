@@ -1,5 +1,5 @@
 /**
- * Config entries of the configuration: written where they are missing, and never over what others wrote.
+ * Bootstrap config entries are written when missing and never overwrite existing entries.
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
@@ -14,7 +14,7 @@ const { state } = datacenters.of('dc1')
 const entryOf = (kind: ConfigEntryKind, value: object) => configEntryFromJson(kind, { Kind: kind, ...value }).entry
 const defaults = (mode: string) => entryOf('proxy-defaults', { Name: 'global', MeshGateway: { Mode: mode } })
 
-test('seedConfigEntries() writes what is missing, keeps what is there, and goes on after one that does not fit', async () => {
+test('seedConfigEntries() writes missing entries, keeps existing entries, and continues after an invalid entry', async () => {
   const lines: string[] = []
   const log = new LogSink({ level: 'info', write: (line) => void lines.push(line) }).logger('agent')
   const splitter = entryOf('service-splitter', { Name: 'web', Splits: [{ Weight: 100 }] })
@@ -24,7 +24,7 @@ test('seedConfigEntries() writes what is missing, keeps what is there, and goes 
     state.read((tx) => tx.configEntries.all().map(({ Kind, ModifyIndex }) => [Kind, ModifyIndex])).value
   const written = read()
   assert.deepEqual(written.map(([kind]) => kind).sort(), ['proxy-defaults', 'service-defaults'])
-  assert.match(lines.join(''), /config entry was refused.*service-splitter/)
+  assert.match(lines.join(''), /rejected a bootstrap config entry.*service-splitter/)
 
   await seedConfigEntries(state, { entries: [defaults('remote')], datacenter: 'dc1', log })
   assert.deepEqual(read(), written)

@@ -1,6 +1,6 @@
 /**
- * ConfigEntry.*, Intention.* and DiscoveryChain.Get over two datacenters with real state: where they run, on what
- * conditions they write, who may use them, what wakes who waits.
+ * ConfigEntry.*, Intention.* and DiscoveryChain.Get over two datacenters with real state: routing, conditional writes,
+ * ACLs and blocking queries.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -60,7 +60,7 @@ const get = async (where: Datacenter, Kind: string, Name: string, Datacenter = '
   (await where.endpoints.call(configEntry.get, ConfigEntryQuery.of({ Kind, Name, Datacenter }))).Entry
 const web = (more: Partial<ServiceDefaults> = {}) => ServiceDefaults.of({ Name: 'web', Protocol: 'http', ...more })
 
-test('durations of a year and of all 64 bits are kept and copied to the nanosecond', async () => {
+test('durations of a year and of the full 64 bits are stored and transferred with nanosecond precision', async () => {
   const RequestTimeout = 2n ** 63n - 1n
   const resolver = ServiceResolver.of({ Name: 'slow', ConnectTimeout: 31_536_000_000_000_001n, RequestTimeout })
   await apply(dc2, resolver)
@@ -74,7 +74,7 @@ test('durations of a year and of all 64 bits are kept and copied to the nanoseco
   assert.deepEqual(entry, there)
 })
 
-test('Apply writes in the primary, whichever datacenter is asked, and keeps the entry normalised and with a hash', async () => {
+test('Apply writes to the primary from any datacenter, and stores the entry normalised and with a hash', async () => {
   assert.equal(await apply(dc2, web({ Protocol: 'HTTP' })), true)
   const entry = await get(dc1, 'service-defaults', 'web')
   assert.ok(entry?.Kind === 'service-defaults')
@@ -84,7 +84,7 @@ test('Apply writes in the primary, whichever datacenter is asked, and keeps the 
   assert.deepEqual(await get(dc2, 'service-defaults', 'web', 'dc1'), entry)
 })
 
-test('Apply with cas writes only over the index that it names, and over nothing for 0', async () => {
+test('Apply with cas writes only if the index matches, and index 0 only creates', async () => {
   assert.equal(await apply(dc1, web(), 'upsert-cas'), true)
   assert.equal(await apply(dc1, web({ Protocol: 'grpc' }), 'upsert-cas'), false)
   const { ModifyIndex } = (await get(dc1, 'service-defaults', 'web')) ?? web()
@@ -93,7 +93,7 @@ test('Apply with cas writes only over the index that it names, and over nothing 
   assert.equal(await apply(dc1, web({ ModifyIndex }), 'delete-cas'), false)
 })
 
-test('the routes of an API gateway are bound by each write, wherever it is made, and gone with the gateway', async () => {
+test('every write, in any datacenter, rebinds the routes of an API gateway, and deleting the gateway removes the bindings', async () => {
   const make = (kind: 'api-gateway' | 'tcp-route', given: object) => configEntryFromJson(kind, given).entry
   const gateway = make('api-gateway', { Name: 'edge', Listeners: [{ Name: 'raw', Port: 9000, Protocol: 'tcp' }] })
   const route = make('tcp-route', { Name: 'db', Parents: [{ Name: 'edge' }], Services: [{ Name: 'db' }] })
@@ -113,14 +113,14 @@ test('the routes of an API gateway are bound by each write, wherever it is made,
   assert.equal(await routes(), null)
 })
 
-test('Apply of what is there already moves no index', async () => {
+test('Apply of an unchanged entry does not advance the index', async () => {
   await apply(dc1, web())
   const before = await get(dc1, 'service-defaults', 'web')
   assert.equal(await apply(dc1, web()), true)
   assert.deepEqual(await get(dc1, 'service-defaults', 'web'), before)
 })
 
-test('of many writers with the same cas one wins, and checks hold though others write meanwhile', async () => {
+test('one of many concurrent cas writers wins, and validation holds under concurrent writes', async () => {
   const writes = Array.from({ length: 20 }, (_, at) => apply(dc1, web({ MaxInboundConnections: at + 1 }), 'upsert-cas'))
   assert.equal((await Promise.all(writes)).filter(Boolean).length, 1)
   const redirect = (Name: string, Service: string) =>
@@ -136,7 +136,7 @@ function redirectTo(Service: string): NonNullable<ServiceResolver['Redirect']> {
   return { ...base, Service }
 }
 
-test('an entry that is invalid, or would break a chain, is refused and nothing is written', async () => {
+test('an entry that is invalid or would break a discovery chain is rejected, and nothing is written', async () => {
   await assert.rejects(apply(dc1, web({ Name: '' })), /Name is required/)
   await assert.rejects(apply(dc2, web({ Name: '' })), /rpc error making call: Name is required/)
   await assert.rejects(apply(dc1, web(), 'twist'), /Invalid config entry operation "twist"/)
@@ -149,7 +149,7 @@ test('an entry that is invalid, or would break a chain, is refused and nothing i
   )
 })
 
-test('Delete removes an entry, one that is not there too; with cas only the index that it names', async () => {
+test('Delete removes an entry and is idempotent; with cas, only if the index matches', async () => {
   const remove = (entry: ConfigEntry, op: string) => dc1.endpoints.call(configEntry.destroy, request(entry, op))
   await apply(dc1, web())
   assert.deepEqual(await remove(web({ ModifyIndex: 1 }), 'delete-cas'), { Deleted: false })
@@ -158,7 +158,7 @@ test('Delete removes an entry, one that is not there too; with cas only the inde
   assert.equal(await get(dc1, 'service-defaults', 'web'), null)
 })
 
-test('ListAll answers only the kinds that the caller knows, and old ones who knows none', async () => {
+test('ListAll returns only the requested kinds, and the legacy kinds if none are requested', async () => {
   const [mesh, proxy] = [Mesh.of({}), ProxyDefaults.of({ Name: 'global' })]
   for (const entry of [web(), mesh, proxy]) await apply(dc1, entry)
   const kinds = async (Kinds: readonly string[] | null) => {
@@ -170,7 +170,7 @@ test('ListAll answers only the kinds that the caller knows, and old ones who kno
   assert.deepEqual(await kinds(null), ['proxy-defaults', 'service-defaults'])
 })
 
-test('a read of one entry waits for that entry alone, and hears of its deletion', async () => {
+test('a blocking query for one entry wakes only for that entry, including its deletion', async () => {
   await apply(dc1, web())
   const ask = (MinQueryIndex: number) =>
     dc1.endpoints.call(configEntry.get, ConfigEntryQuery.of({ Kind: 'service-defaults', Name: 'web', MinQueryIndex }))
@@ -188,7 +188,7 @@ test('a read of one entry waits for that entry alone, and hears of its deletion'
   assert.ok(reply.Index > Index)
 })
 
-test('ResolveServiceConfig merges what is said of all, of the service and of its upstreams', async () => {
+test('ResolveServiceConfig merges proxy defaults, service defaults and upstream defaults', async () => {
   await apply(
     dc1,
     ProxyDefaults.of({ Name: 'global', Config: { protocol: 'http', x: 1 }, MeshGateway: { Mode: 'local' } }),
@@ -207,7 +207,7 @@ test('ResolveServiceConfig merges what is said of all, of the service and of its
   assert.equal(other.UpstreamConfigs?.[0]?.Config?.protocol, 'grpc')
 })
 
-test('an intention is set, found, matched, decided and removed in the primary by way of a secondary', async () => {
+test('an intention is upserted, listed, matched and deleted in the primary through a secondary', async () => {
   const given = Intention.of({ SourceName: 'front', DestinationName: 'web', Action: 'deny' })
   const change = (where: Datacenter, Op: string, Intention: Intention) =>
     where.endpoints.call(intention.apply, IntentionRequest.of({ Op, Intention }))
@@ -235,7 +235,7 @@ test('an intention is set, found, matched, decided and removed in the primary by
   assert.equal(await get(dc1, 'service-intentions', 'web'), null)
 })
 
-test('an intention says who made its entry: what a custom resource makes is changed there', async () => {
+test('an intention carries the external-source metadata of its config entry', async () => {
   const Meta = { 'external-source': 'kubernetes' }
   const Sources = [SourceIntention.of({ Name: 'front', Action: 'allow', Type: 'consul' })]
   await apply(dc1, ServiceIntentions.of({ Name: 'web', Sources, Meta }))
@@ -243,7 +243,7 @@ test('an intention says who made its entry: what a custom resource makes is chan
   assert.deepEqual(Intentions?.[0]?.Meta, Meta)
 })
 
-test('intentions of the old kind have an ID, keep their time of creation, and are found by it', async () => {
+test('legacy intentions have an ID, are found by it, and keep their creation time', async () => {
   const change = (Op: string, given: Partial<Intention>) =>
     dc1.endpoints.call(intention.apply, IntentionRequest.of({ Op, Intention: Intention.of(given) }))
   const pair = { SourceName: 'front', DestinationName: 'old', Action: 'allow' }
@@ -264,7 +264,7 @@ test('intentions of the old kind have an ID, keep their time of creation, and ar
   await assert.rejects(change('twist', pair), /Invalid intention operation "twist"/)
 })
 
-test('a chain is compiled for the datacenter that is asked, or the one that it is to be evaluated for', async () => {
+test('a discovery chain is compiled for the target datacenter, or for EvaluateInDatacenter', async () => {
   const ask = async (where: Datacenter, given: Partial<DiscoveryChainRequest> = {}) =>
     (await where.endpoints.call(discoveryChain.get, DiscoveryChainRequest.of({ Name: 'web', ...given }))).Chain
   assert.equal((await ask(dc1))?.Datacenter, 'dc1')
@@ -279,7 +279,7 @@ function rightsOf(rules: string): AclPermissions {
   return new AclPermissions('a', authorizer, rules, true)
 }
 
-test('service rights open the entries of a service, mesh rights those for all, and leading to others needs to see them', () => {
+test('service permissions cover the entries of a service, mesh permissions cover global entries, and a redirect requires read on its target', () => {
   const service = rightsOf('service "web" { policy = "write" intentions = "read" }')
   requireWrite(web(), service)
   requireRead('service-defaults', 'web', service)
@@ -301,7 +301,7 @@ interface Call {
   readonly request_body_hex: string
 }
 
-test('recorded calls of a real secondary and of real agents are answered in their own form', async () => {
+test('recorded calls from a real secondary and real agents get well-formed responses', async () => {
   await apply(dc1, web())
   await apply(dc1, ProxyDefaults.of({ Name: 'global', Config: { protocol: 'http' } }))
   const file = (name: string) =>
@@ -322,7 +322,7 @@ test('recorded calls of a real secondary and of real agents are answered in thei
       assert.deepEqual(encode(operation.reply, decode(operation.reply, reply)), reply)
       answered++
     } catch (error) {
-      assert.match(String(error), /the caller has gone$|Intention not found$/, method)
+      assert.match(String(error), /the client cancelled the request$|Intention not found$/, method)
     }
   }
   assert.ok(answered >= 4, `${answered} answered`)

@@ -1,5 +1,5 @@
 /**
- * The key/value store beyond the transcript: conditions, limits, prefixes.
+ * Key/value behavior that the recorded transcript lacks: check-and-set, limits and prefixes.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -28,7 +28,7 @@ async function keys(Prefix: string, Seperator = ''): Promise<readonly string[] |
   return (await dc1.endpoints.call(kvs.listKeys, kvs.listKeys.args.of({ Prefix, Seperator }))).Keys
 }
 
-test('cas and delete-cas write only where the index is the one given; 0 is a key that is not there', async () => {
+test('cas and delete-cas write only if the index matches; 0 means that the key does not exist', async () => {
   assert.equal(await apply('cas', { Key: 'c', ...value('1') }), true)
   const first = await entry('c')
   assert.ok(first)
@@ -50,14 +50,14 @@ test('of many cas writers of one key exactly one wins', async () => {
   assert.equal((await entry('race'))?.Value?.toString(), String(results.indexOf(true)))
 })
 
-test('delete-tree takes a prefix of any size and nothing else', async () => {
+test('delete-tree deletes a prefix of any size and nothing else', async () => {
   await Promise.all(Array.from({ length: 300 }, (_, i) => apply('set', { Key: `tree/${i}`, ...value('x') })))
   await apply('set', { Key: 'tree', ...value('stays') })
   await apply('delete-tree', { Key: 'tree/' })
   assert.deepEqual(await keys('tree'), ['tree'])
 })
 
-test('listKeys cuts at the separator, each result once', async () => {
+test('listKeys truncates keys at the separator and removes duplicates', async () => {
   for (const Key of ['d/a', 'd/b/1', 'd/b/2', 'd/c']) await apply('set', { Key })
   assert.deepEqual(await keys('d/', '/'), ['d/a', 'd/b/', 'd/c'])
   assert.deepEqual(await keys('d', '/'), ['d/'])
@@ -69,7 +69,7 @@ test('the flags of a key keep all 64 bits', async () => {
   assert.equal((await entry('flags'))?.Flags, 18_446_744_073_709_551_615n)
 })
 
-test('a missing key can be waited for, and its deletion too', async () => {
+test('a blocking query wakes for the creation and the deletion of a key', async () => {
   const { Index } = await dc1.endpoints.call(kvs.get, kvs.get.args.of({ Key: 'w' }))
   const coming = dc1.endpoints.call(kvs.get, kvs.get.args.of({ Key: 'w', MinQueryIndex: Index }))
   await apply('set', { Key: 'w', ...value('here') })
@@ -82,7 +82,7 @@ test('a missing key can be waited for, and its deletion too', async () => {
   assert.ok(gone.Index > there.Index)
 })
 
-test('writes that cannot be done are refused by name and change nothing', async () => {
+test('invalid writes are rejected with a specific error and change nothing', async () => {
   const before = dc1.state.index
   await assert.rejects(apply('set', { Key: '' }), { message: 'Must provide key' })
   await assert.rejects(apply('nope', { Key: 'k' }), { message: 'Invalid KVS operation "nope"' })

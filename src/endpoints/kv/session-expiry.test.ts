@@ -1,6 +1,6 @@
 /**
- * The leader's duty for sessions, on two servers over one store, each with a clock of its own: nothing ends early,
- * whoever leads and whatever the clocks say, and everything ends.
+ * The leader's session expiry task, on two servers with one store and separate clocks. Every session expires, and none
+ * expires early, regardless of leader changes and clock differences.
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
@@ -43,13 +43,13 @@ const session = (id: string, more: Partial<Session> = {}): Session =>
 
 const lock = (state: State, Session: string) => state.write((tx) => tx.lockKv(DirEntry.of({ Key: 'k', Session })))
 
-/** A server that leads: its duty, and its time. */
+/** Runs the expiry task on a server, with its own manual clock. */
 function leader(t: TestContext, state: State, startMs = 0, log: Logger = silentLogger) {
   const clock = new ManualClock(startMs)
   const stop = expireSessions(state, { clock, log })
   t.after(stop)
   let settled = 0
-  /** Waits for what the duty writes at this tick: the store gets these writes after it. */
+  /** Waits for the task's writes of this tick: the store orders these writes after them. */
   const settle = async () => {
     for (let i = 0; i < 2; i++) await state.write((tx) => tx.putKv(DirEntry.of({ Key: 'settled', Flags: ++settled })))
   }
@@ -69,7 +69,7 @@ async function isThere(state: State, id: string): Promise<boolean> {
 
 const isGone = (state: State, id: string) => async () => !(await isThere(state, id))
 
-test('a session lives while it is renewed, at whichever server, and ends between its TTL and twice that after', async (t) => {
+test('a session lives while it is renewed on any server, and expires one to two TTLs after the last renewal', async (t) => {
   const { states } = await servers(t)
   const [one, two] = states
   await two.write((tx) => tx.putSession(session(ID, { TTL: '10s' })))
@@ -83,11 +83,11 @@ test('a session lives while it is renewed, at whichever server, and ends between
   }
   await run(10_000)
   await eventually('the session is gone', isGone(two, ID))
-  assert.equal(await isThere(two, NEXT), true, 'one without a TTL lives on')
+  assert.equal(await isThere(two, NEXT), true, 'a session without a TTL does not expire')
   assert.deepEqual(two.read((tx) => tx.sessions.renewals()).value, [])
 })
 
-test('a new leader gives a session its full TTL from when it takes over', async (t) => {
+test('a new leader restarts the TTL of a session when it takes over', async (t) => {
   const { states } = await servers(t)
   const [one, two] = states
   await one.write((tx) => tx.putSession(session(ID, { TTL: '10s' })))
@@ -101,7 +101,7 @@ test('a new leader gives a session its full TTL from when it takes over', async 
   await eventually('the session is gone', isGone(one, ID))
 })
 
-test('a leader that stood still gives every session its full TTL again', async (t) => {
+test('a leader that stalled restarts the TTL of every session', async (t) => {
   const { states } = await servers(t)
   const [one] = states
   await one.write((tx) => tx.putSession(session(ID, { TTL: '10s' })))
@@ -122,7 +122,7 @@ test('a leader that stood still gives every session its full TTL again', async (
   assert.equal(await isThere(one, ID), true)
 })
 
-test('a session that cannot be ended keeps no other waiting, is tried again, and the log says so', async (t) => {
+test('a session that fails to expire does not block others, is retried, and is logged', async (t) => {
   const { engine, states } = await servers(t)
   let broken = true
   const refusing: Engine = {
@@ -155,13 +155,13 @@ test('a session that cannot be ended keeps no other waiting, is tried again, and
   await eventually('the other session is gone', isGone(state, other))
   assert.equal(await isThere(state, ID), true)
   await run(4_000)
-  assert.deepEqual(warnings, [ID], 'it is not tried again at once')
+  assert.deepEqual(warnings, [ID], 'the expiry is not retried immediately')
   broken = false
   await run(10_000)
   await eventually('the session is gone', isGone(state, ID))
 })
 
-test('a session that was renewed when it had lost locks already ends with all of them', async (t) => {
+test('a session renewed after it has already lost locks still expires and releases all of them', async (t) => {
   const { states } = await servers(t)
   const [one] = states
   await one.write((tx) => tx.putSession(session(ID, { TTL: '10s' })))
@@ -177,7 +177,7 @@ test('a session that was renewed when it had lost locks already ends with all of
   assert.deepEqual(one.read((tx) => tx.sessions.holders()).value, [])
 })
 
-test('a lock-delay holds at every server and over a change of leader, for its full time each', async (t) => {
+test('a lock-delay applies on every server, and restarts in full after a leader change', async (t) => {
   const { states } = await servers(t)
   const [one, two] = states
   await one.write((tx) => tx.putSession(session(ID, { LockDelay: 15e9 })))
@@ -195,7 +195,7 @@ test('a lock-delay holds at every server and over a change of leader, for its fu
   await eventually('the lock is free', async () => (await lock(one, NEXT)).value)
 })
 
-test('what a server wrote that knows no sessions is repaired: sessions of critical checks, locks of no session', async (t) => {
+test('data from a server without session support is repaired: sessions with critical checks, and locks without a session', async (t) => {
   const { engine, states } = await servers(t)
   const [one] = states
   await one.write((tx) => tx.putSession(session(ID, { NodeChecks: [] })))
@@ -220,7 +220,7 @@ test('what a server wrote that knows no sessions is repaired: sessions of critic
   assert.equal(one.read((tx) => tx.kv.get('orphan')).value?.Session, '')
 })
 
-test('Deadlines.due() starts anew with a new version, forgets what is gone, and says what is over until it goes', () => {
+test('Deadlines.due() restarts on a new version, forgets removed items, and reports expired items until they are removed', () => {
   const deadlines = new Deadlines()
   const a = { key: 'a', version: 1, durationMs: 10 }
   assert.deepEqual(deadlines.due([a], 100), [])
@@ -229,5 +229,5 @@ test('Deadlines.due() starts anew with a new version, forgets what is gone, and 
   assert.deepEqual(deadlines.due([{ ...a, version: 2 }], 118), [])
   for (const nowMs of [119, 200]) assert.deepEqual(deadlines.due([{ ...a, version: 2 }], nowMs), [{ ...a, version: 2 }])
   assert.deepEqual(deadlines.due([], 200), [])
-  assert.deepEqual(deadlines.due([{ ...a, version: 2 }], 300), [], 'it came back')
+  assert.deepEqual(deadlines.due([{ ...a, version: 2 }], 300), [], 'a re-added item gets a new deadline')
 })

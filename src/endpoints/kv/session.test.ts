@@ -1,5 +1,5 @@
 /**
- * Sessions and the locks they hold: what makes them, what ends them, and what is left then.
+ * Sessions and their locks: creation, invalidation, and the state that remains afterwards.
  */
 import assert from 'node:assert/strict'
 import { after, before, beforeEach, test } from 'node:test'
@@ -32,7 +32,7 @@ before(async () => {
 })
 after(() => all.close())
 
-/** Each test has a node of its own: alive, with a service that has a check. */
+/** Each test gets its own live node, with a service that has a check. */
 beforeEach(async () => {
   node = `n${++nodes}`
   await check('serfHealth', 'passing')
@@ -65,7 +65,7 @@ async function entry(Key: string): Promise<DirEntry | undefined> {
   return (await dc1.endpoints.call(kvs.get, kvs.get.args.of({ Key: `${node}/${Key}` }))).Entries?.[0]
 }
 
-test('a session is refused with the words that clients know', async () => {
+test('an invalid session is rejected with the message that clients expect', async () => {
   const refusals: readonly (readonly [Partial<Session>, string])[] = [
     [{ Node: '' }, 'Must provide Node'],
     [{ Node: 'ghost' }, 'apply failed: Missing node registration'],
@@ -91,7 +91,7 @@ test('a session is refused with the words that clients know', async () => {
   assert.equal((await dc1.endpoints.call(session.list, SessionSpecificRequest.of())).Sessions, null)
 })
 
-test('the shortest TTL is that of session_ttl_min, and the refusal names it', async (context) => {
+test('the minimum TTL is session_ttl_min, and the error includes it', async (context) => {
   const strict = await federation(['dc1'], { minSessionTtlMs: 1_500 })
   context.after(() => strict.close())
   const { endpoints } = strict.of('dc1')
@@ -104,7 +104,7 @@ test('the shortest TTL is that of session_ttl_min, and the refusal names it', as
   })
 })
 
-test('a session is shown as it was made, in lists too, whatever the case of the names that ask', async () => {
+test('a session is returned as created, also in lists, and lookups are case-insensitive', async () => {
   const ID = await create({ Name: 'mine', LockDelay: 1e9, TTL: '10s', Node: node.toUpperCase() })
   const shown = await read(ID.toUpperCase())
   assert.deepEqual(
@@ -125,7 +125,7 @@ test('a session is shown as it was made, in lists too, whatever the case of the 
   assert.equal((await read(await create({ TTL: '0s' })))?.TTL, '', 'no TTL')
 })
 
-test('a renewal shows the session, moves no index and wakes nobody who waits for it', async () => {
+test('a renewal returns the session, does not advance the index and wakes no blocking query', async () => {
   const SessionID = await create({ TTL: '10s' })
   const before = await dc1.endpoints.call(session.get, SessionSpecificRequest.of({ SessionID }))
   const watched = dc1.state.read((tx) => tx.sessions.all())
@@ -136,7 +136,7 @@ test('a renewal shows the session, moves no index and wakes nobody who waits for
   assert.equal(gone.Sessions, null)
 })
 
-test('one holder at a time: acquired again by the holder, refused to others, released by the holder only', async () => {
+test('a lock has one holder: the holder can re-acquire it, others cannot, and only the holder can release it', async () => {
   const [one, two] = [await create(), await create()]
   assert.equal(await kv('lock', 'k', one, 'first'), true)
   assert.equal(await kv('lock', 'k', one, 'again'), true)
@@ -147,7 +147,7 @@ test('one holder at a time: acquired again by the holder, refused to others, rel
   assert.deepEqual(shownLock(await entry('k')), { value: 'bye', session: '', lockIndex: 1 })
   assert.equal(await kv('unlock', 'k', one), false, 'held by nobody')
   assert.equal(await kv('unlock', 'none', one), false, 'not there')
-  assert.equal(await kv('lock', 'k', two), true, 'a lock that was given back has no delay')
+  assert.equal(await kv('lock', 'k', two), true, 'a released lock has no lock-delay')
   assert.equal((await entry('k'))?.LockIndex, 2)
 })
 
@@ -155,7 +155,7 @@ function shownLock(found: DirEntry | undefined) {
   return { value: found?.Value?.toString(), session: found?.Session, lockIndex: found?.LockIndex }
 }
 
-test('locks are advisory: anyone may set, cas or delete a locked key; it stays locked but where it is deleted', async () => {
+test('locks are advisory: any client may set, cas or delete a locked key, and only a delete removes the lock', async () => {
   const id = await create()
   await kv('lock', 'k', id)
   await kv('set', 'k', 'a session that is ignored', 'set')
@@ -170,7 +170,7 @@ test('locks are advisory: anyone may set, cas or delete a locked key; it stays l
   assert.equal((await entry('k'))?.LockIndex, 1)
 })
 
-/** What ends a session with these checks, and what does not. */
+/** Events, and whether each invalidates a session with the given checks. */
 const ENDS: readonly (readonly [string, Partial<Session>, () => Promise<unknown>, boolean])[] = [
   ['its check turns critical', {}, () => check('serfHealth', 'critical'), true],
   ['its check warns', {}, () => check('serfHealth', 'warning'), false],
@@ -187,7 +187,7 @@ const ENDS: readonly (readonly [string, Partial<Session>, () => Promise<unknown>
   ['another service is deregistered', {}, () => deregister({ ServiceID: 'web' }), false],
 ]
 for (const [what, given, happen, ends] of ENDS) {
-  test(`when ${what}, a session ${ends ? 'ends and lets its locks go' : 'lives on'}`, async () => {
+  test(`when ${what}, a session ${ends ? 'is invalidated and releases its locks' : 'stays valid'}`, async () => {
     const id = await create({ LockDelay: 0, ...given })
     await kv('lock', 'k', id)
     const waiting = dc1.state.read((tx) => tx.kv.get(`${node}/k`))
@@ -198,7 +198,7 @@ for (const [what, given, happen, ends] of ENDS) {
   })
 }
 
-test('with behavior "delete" the keys of an ended session go', async () => {
+test('with behavior "delete", the keys of an invalidated session are deleted', async () => {
   const id = await create({ Behavior: 'delete' })
   await kv('lock', 'k', id)
   await kv('set', 'other', '')
@@ -208,7 +208,7 @@ test('with behavior "delete" the keys of an ended session go', async () => {
   await apply('destroy', { ID: id })
 })
 
-test('a lock that an ended session held cannot be taken until its delay is over; one it had given back can', async () => {
+test('lock-delay applies to locks that an invalidated session held, but not to locks it had released', async () => {
   const [id, next] = [await create({ LockDelay: 15e9 }), await create()]
   await kv('lock', 'held', id)
   await kv('lock', 'back', id)
@@ -221,7 +221,7 @@ test('a lock that an ended session held cannot be taken until its delay is over;
   assert.equal(await kv('lock', 'held', next), true)
 })
 
-test('a session with more locks than a transaction holds ends with all of them', async () => {
+test('a session with more locks than fit in one transaction is invalidated with all of them', async () => {
   for (const Behavior of ['release', 'delete']) {
     const id = await create({ Behavior })
     const names = Array.from({ length: 200 }, (_, i) => `${Behavior}/${i}`)
@@ -235,12 +235,12 @@ test('a session with more locks than a transaction holds ends with all of them',
     assert.equal(
       dc1.state.read((tx) => tx.lockDelays.get(`${node}/${Behavior}/7`)).value,
       undefined,
-      'no delay was asked for',
+      'no lock-delay was requested',
     )
   }
 })
 
-test('a node with more sessions than a transaction holds is deregistered with all of them', async () => {
+test('a node with more sessions than fit in one transaction is deregistered with all of them', async () => {
   await Promise.all(Array.from({ length: 150 }, () => create({ TTL: '10s' })))
   await deregister({})
   const args = session.nodeSessions.args.of({ Node: node })
@@ -248,7 +248,7 @@ test('a node with more sessions than a transaction holds is deregistered with al
   assert.deepEqual(dc1.state.read((tx) => tx.nodes.get(node)).value, undefined)
 })
 
-test('a session is made, renewed and destroyed with session:write on its node, and seen with session:read', async (t) => {
+test('creating, renewing and destroying a session requires session:write on its node, and reading it requires session:read', async (t) => {
   const guarded = await federation(['dc1'], { acl: { enabled: true, defaultPolicy: 'deny' } })
   t.after(() => guarded.close())
   const { endpoints, state } = guarded.of('dc1')

@@ -1,5 +1,5 @@
 /**
- * Transactions: every verb and how it fails, all or nothing, who may do what, and bytes that are none.
+ * Transactions: every verb and its errors, atomicity, ACLs and malformed input.
  */
 import assert from 'node:assert/strict'
 import { after, before, beforeEach, test } from 'node:test'
@@ -27,7 +27,7 @@ import { type Datacenter, type Federation, federation } from '../testing/fixture
 const ROOT = 'aaaaaaaa-0000-4000-8000-00000000000a'
 const SOME = 'bbbbbbbb-0000-4000-8000-00000000000b'
 const SESSION = 'cccccccc-0000-4000-8000-00000000000c'
-/** What the lesser token may do. */
+/** Rules of the restricted token. */
 const RULES = `
   key_prefix "mine/" { policy = "write" }
   key "seen" { policy = "read" }
@@ -94,7 +94,7 @@ const value = (text: string) => ({ Value: Buffer.from(text) })
 
 const entry = (key: string) => dc1.state.read((tx) => tx.kv.get(key)).value
 
-/** Operations on what beforeEach() made, and why each is refused. */
+/** Failing operations on the data from beforeEach(), with the expected errors. */
 const REFUSED: readonly (readonly [string, TxnOp, string | RegExp])[] = [
   ['get', kv('get', 'none'), 'key "none" doesn\'t exist'],
   [
@@ -161,12 +161,12 @@ const REFUSED: readonly (readonly [string, TxnOp, string | RegExp])[] = [
   ['check of no service', onCheck('set', 'c9', { ServiceID: 'db' }), 'Missing service registration'],
   ['check unknown', onCheck('zzz', 'c1'), 'unknown Check operation: zzz'],
   ['session unknown', onSession('create', SESSION), 'unknown Session operation: create'],
-  ['intention', TxnOp.of({ Intention: {} }), 'intentions are not written by transactions'],
+  ['intention', TxnOp.of({ Intention: {} }), 'transactions do not support intentions'],
 ]
 const exactly = (text: string) => new RegExp(`^${text.replaceAll(/[^\w ]/g, (each) => `\\${each}`)}$`)
 
 for (const [what, op, why] of REFUSED) {
-  test(`a transaction with an operation that cannot be done (${what}) changes nothing and says why`, async () => {
+  test(`a transaction with a failing operation (${what}) changes nothing and reports the reason`, async () => {
     const before = dc1.state.index
     const { results, errors } = await apply([kv('set', 'other', value('x')), op, kv('set', 'third', value('y'))])
     assert.equal(results, null)
@@ -179,7 +179,7 @@ for (const [what, op, why] of REFUSED) {
   })
 }
 
-test('reads see what the transaction wrote before, and everything written has the index it was committed at', async () => {
+test("reads see the transaction's earlier writes, and all writes carry the commit index", async () => {
   const { results } = await apply([
     kv('set', 'new', value('1')),
     kv('get', 'new'),
@@ -217,7 +217,7 @@ test('reads see what the transaction wrote before, and everything written has th
   assert.ok((results?.[2]?.KV?.ModifyIndex ?? index) < index)
 })
 
-test('conditions that are met let it pass: indexes, sessions, locks', async () => {
+test('a transaction commits when its conditions are met: indexes, sessions, locks', async () => {
   const [k, node, service, check] = dc1.state.read(
     (tx) => [tx.kv.get('k'), tx.nodes.get('n1'), tx.services.get('n1', 'web'), tx.checks.get('n1', 'c1')] as const,
   ).value
@@ -242,7 +242,7 @@ test('conditions that are met let it pass: indexes, sessions, locks', async () =
   assert.equal(dc1.state.read((tx) => tx.nodes.get('n1')).value?.Address, '10.9.9.9')
 })
 
-test('a check that turns critical, or a session that is deleted, lets locks go in the same transaction', async () => {
+test('a check that turns critical, or a deleted session, releases locks in the same transaction', async () => {
   await apply([onCheck('set', 'c1', { Name: 'c', Status: 'critical', ServiceID: 'web' })])
   assert.equal(entry('locked')?.Session, '')
   await dc1.state.write((tx) => {
@@ -256,7 +256,7 @@ test('a check that turns critical, or a session that is deleted, lets locks go i
   assert.equal(dc1.state.read((tx) => tx.sessions.get(SESSION)).value, undefined)
 })
 
-test('a session is ended by itself however much its locks hold, and with something else only whole', async () => {
+test('a session delete on its own succeeds at any size of locked values; with other operations it must fit in one commit', async () => {
   for (const Key of ['a', 'b', 'c']) {
     const Value = Buffer.alloc(500_000, Key)
     await dc1.state.write((tx) => tx.lockKv(DirEntry.of({ Key, Session: SESSION, Value })))
@@ -271,7 +271,7 @@ test('a session is ended by itself however much its locks hold, and with somethi
   assert.equal(dc1.state.read((tx) => tx.sessions.get(SESSION)).value, undefined)
 })
 
-test('deletions show nothing, also of what is not there', async () => {
+test('deletes return no results, also for missing objects', async () => {
   const { errors, results } = await apply([
     kv('delete', 'none'),
     kv('delete-cas', 'none', { ModifyIndex: 9 }),
@@ -294,7 +294,7 @@ test('a node is found by its ID before its name', async () => {
   assert.equal(dc1.state.read((tx) => tx.nodes.get('n2')).value, undefined)
 })
 
-test('128 operations of each sort fit, and large trees; what does not is refused whole, in rounds it is never done', async () => {
+test('128 operations of each kind and large trees fit; a larger transaction is rejected whole and never split', async () => {
   const names = Array.from({ length: 128 }, (_, i) => `many/${i}/x/y`)
   assert.equal((await apply(names.map((name) => kv('set', name, value('x'))))).errors, null)
   for (const verb of ['lock', 'unlock']) {
@@ -318,12 +318,12 @@ test('128 operations of each sort fit, and large trees; what does not is refused
   assert.equal(dc1.state.read((tx) => tx.kv.keys('large/')).value.length, 600)
   const waiting = dc1.state.read((tx) => tx.kv.get(names[0] ?? ''))
   assert.equal((await apply(names.slice(1).map((name) => kv('delete', name)))).errors, null)
-  assert.equal(waiting.watch.fired, false, 'nobody else is woken')
+  assert.equal(waiting.watch.fired, false, 'watches on other keys do not fire')
   const gone = dc1.state.read((tx) => tx.kv.get(names[1] ?? ''))
   assert.deepEqual([gone.value, gone.index], [undefined, dc1.state.index])
 })
 
-/** What the lesser token is refused. */
+/** Operations denied to the restricted token. */
 const DENIED: readonly (readonly [TxnOp, string])[] = [
   [kv('set', 'k', value('x')), `'key:write' on "k"`],
   [kv('delete-tree', 'mine'), `'key:write' on "mine"`],
@@ -348,7 +348,7 @@ const DENIED: readonly (readonly [TxnOp, string])[] = [
   [onCheck('get', 'c1'), `'service:read' on "web"`],
   [onSession('delete', SESSION), `'session:write' on "n1"`],
 ]
-test('what a token may not do is refused by operation, and a refusal says nothing of the rest', async () => {
+test('an ACL denial is reported for its operation, and reveals nothing about the other operations', async () => {
   const before = dc1.state.index
   for (const [op, permission] of DENIED) {
     const { errors } = await apply([kv('set', 'mine/x', value('x')), op, kv('get', 'mine/none')], SOME)
@@ -363,7 +363,7 @@ test('what a token may not do is refused by operation, and a refusal says nothin
   })
 })
 
-test('what a token may do is done, and trees show it what it may see', async () => {
+test('permitted operations are applied, and get-tree is filtered by the token', async () => {
   await dc1.state.write((tx) => tx.putKv(DirEntry.of({ Key: 'seen' })))
   const { errors, results } = await apply(
     [
@@ -382,7 +382,7 @@ test('what a token may do is done, and trees show it what it may see', async () 
   assert.equal((await read([onNode('get', 'n1'), kv('get', 'seen')], SOME)).results?.length, 2)
 })
 
-test('transactions that move money between keys, many at a time, never lose any', async () => {
+test('concurrent transfers between keys preserve the total', async () => {
   const accounts = ['a', 'b', 'c', 'd']
   await apply(accounts.map((name) => kv('set', `bank/${name}`, value('100'))))
   const random = seededRandom(5)
@@ -406,7 +406,7 @@ test('transactions that move money between keys, many at a time, never lose any'
   assert.ok(moved > 0)
 })
 
-test('bytes that are no transaction are refused, or answered, and nothing else breaks (fuzz)', async () => {
+test('corrupted transactions get a response or a HanseError (fuzz)', async () => {
   const random = seededRandom(11)
   const whole = encode(TxnRequest, TxnRequest.of({ Token: ROOT, Ops: REFUSED.slice(0, 20).map(([, op]) => op) }))
   let refused = 0

@@ -1,5 +1,5 @@
 /**
- * Federation states: written in the primary, stamped, deleted, and what each side shows of them.
+ * Federation states: writes in the primary, timestamps, deletion, and reads in primary and secondary.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
@@ -28,7 +28,7 @@ const gateway = CheckServiceNode.of({
   Service: NodeService.of({ Kind: 'mesh-gateway', ID: 'gw', Service: 'mesh-gateway', Port: 8443 }),
 })
 
-test('FederationState.Apply from a secondary is stored in the primary, stamped where it had no time', async () => {
+test('FederationState.Apply from a secondary is stored in the primary, and a missing timestamp is set', async () => {
   assert.equal(await apply(dc2, 'upsert', FederationState.of({ Datacenter: 'dc2', MeshGateways: [gateway] })), true)
   const [state] = (await list(dc1)).States ?? []
   assert.equal(state?.Datacenter, 'dc2')
@@ -36,7 +36,7 @@ test('FederationState.Apply from a secondary is stored in the primary, stamped w
   assert.equal(state?.PrimaryModifyIndex, state?.ModifyIndex)
 })
 
-test('FederationState.ListMeshGateways shows datacenters that have some, in a secondary from its own copy', async () => {
+test('FederationState.ListMeshGateways lists datacenters with gateways; a secondary uses its own replica', async () => {
   await apply(dc1, 'upsert', FederationState.of({ Datacenter: 'dc1' }))
   assert.deepEqual(Object.keys((await gateways(dc1)).DatacenterNodes ?? {}), ['dc2'])
   assert.deepEqual((await gateways(dc2)).DatacenterNodes, {})
@@ -47,17 +47,17 @@ test('FederationState.ListMeshGateways shows datacenters that have some, in a se
   assert.equal((await list(dc2)).States?.[0]?.PrimaryModifyIndex, 77)
 })
 
-test('a secondary says that the primary cannot be reached and writes nothing of its own', async () => {
+test('a secondary reports an unreachable primary and writes nothing locally', async () => {
   all.silent.add('dc1')
   const before = dc2.state.index
   const state = FederationState.of({ Datacenter: 'dc2' })
   await assert.rejects(apply(dc2, 'upsert', state), /^\w*Error: Remote DC has no server currently reachable/)
   assert.equal(dc2.state.index, before)
-  assert.equal((await list(dc2)).States?.length, 1, 'reads go on')
+  assert.equal((await list(dc2)).States?.length, 1, 'reads still work')
   all.silent.delete('dc1')
 })
 
-test('a datacenter that is taken for the primary says who it is, instead of passing the call round', async () => {
+test('a datacenter mistaken for the primary returns an error instead of forwarding in a loop', async () => {
   const shape = federationState.apply.args
   const args = shape.of({ Op: 'upsert', Datacenter: 'dc2', State: FederationState.of({ Datacenter: 'dc3' }) })
   await assert.rejects(
@@ -68,7 +68,7 @@ test('a datacenter that is taken for the primary says who it is, instead of pass
   )
 })
 
-test('a second datacenter of a name is refused, and both are named, while a server of the first one lives', async () => {
+test('a second datacenter with the same name is rejected while a server of the first is alive, and the error names both', async () => {
   const server = (ID: string, Address: string) => ({ ID, Name: 's1', Address })
   const [first, again, second] = [
     server('a', '10.0.0.1:8300'),
@@ -83,15 +83,15 @@ test('a second datacenter of a name is refused, and both are named, while a serv
     message:
       /"dc4" is taken: it belongs to "s1" at 10.0.0.1:8300, "s1" at 10.0.0.2:8300; refused: "s1" at 10.9.0.1:8300$/,
   })
-  await assert.rejects(told(), /"dc4" is taken: .*servers that do not say who they are$/)
-  // Its servers are replaced one after the other.
+  await assert.rejects(told(), /"dc4" is taken: .*unidentified servers$/)
+  // Replace the datacenter's servers one at a time.
   await told(again)
   all.alive.set('dc4', ['c'])
   await told(second)
   await apply(dc1, 'delete', FederationState.of({ Datacenter: 'dc4' }))
 })
 
-test('FederationState.Apply deletes, and refuses what it does not know', async () => {
+test('FederationState.Apply deletes, and rejects invalid requests', async () => {
   assert.equal(await apply(dc1, 'delete', FederationState.of({ Datacenter: 'dc2' })), true)
   assert.deepEqual((await gateways(dc1)).DatacenterNodes, {})
   await assert.rejects(apply(dc1, 'merge', FederationState.of({ Datacenter: 'dc2' })), /operation "merge"/)

@@ -1,5 +1,5 @@
 /**
- * Tokens of a datacenter get links to the copies in the primary, however many policies they have together.
+ * Relinking of local tokens to the policy copies in the primary, for any total number of policies.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -15,7 +15,7 @@ const id = (n: number) => `${n}`.padStart(8, '0').concat('-1111-4111-8111-111111
 const TOKENS = 20
 const POLICIES_EACH = 60
 
-test('tokens are linked to more policies than a transaction can look at', async () => {
+test('tokens are linked to more policies than one transaction can read', async () => {
   const one = await federation(['dc1'])
   const { state } = one.of('dc1')
   const all = Array.from({ length: TOKENS * POLICIES_EACH }, (_, n) => n)

@@ -1,10 +1,12 @@
-/** The roots of peers, as client agents ask for them: again and again. */
+/**
+ * Peer trust bundle requests, which client agents repeat in a loop.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualClock } from '#base'
 import { REPEAT_DELAY_MS, TrustBundles } from './trust-bundles.ts'
 
-test('TrustBundles answers each question at once, and one that comes again after a time', async () => {
+test('TrustBundles responds to a first request immediately, and delays a repeated request', async () => {
   const clock = new ManualClock()
   const bundles = new TrustBundles(clock)
   const ended = new AbortController()

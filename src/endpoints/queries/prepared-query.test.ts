@@ -1,5 +1,5 @@
 /**
- * Prepared queries over three datacenters: who may write and see them, what they find, and where else they look.
+ * Prepared queries over three datacenters: ACLs, results and failover.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -93,7 +93,7 @@ const idsOf = ({ Nodes }: Awaited<ReturnType<typeof execute>>) => (Nodes ?? []).
 
 const DENIED = /Permission denied/
 
-test('a query is written with the right on its name, the old one included', async () => {
+test('writing a query requires permission on its name, and on its previous name', async () => {
   await assert.rejects(apply('create', { Name: 'other' }, WEB_QUERIES), DENIED)
   await assert.rejects(apply('create', { Name: 'web-a' }, ''), DENIED)
   const ID = await apply('create', { Name: 'web-a' }, WEB_QUERIES)
@@ -110,7 +110,7 @@ test('a query is written with the right on its name, the old one included', asyn
   await apply('delete', { ID: other })
 })
 
-test('a query without a name is made by who may write its session, changed by who knows its ID, and ends with it', async () => {
+test('an unnamed query is created with session:write, updated by its ID alone, and deleted with its session', async () => {
   const { state } = all.of('dc1')
   const ID = '11111111-2222-4333-8444-555555555555'
   await assert.rejects(apply('create', {}), /Must be bound to a session/)
@@ -124,7 +124,7 @@ test('a query without a name is made by who may write its session, changed by wh
   await assert.rejects(execute(query), { code: 'QUERY_NOT_FOUND', status: 404, message: 'Query not found' })
 })
 
-test('lists show what the token may read, and the token of a query only to those who may write tokens', async () => {
+test("lists are filtered by the token, and a query's token is redacted without acl:write", async () => {
   const { endpoints } = all.of('dc1')
   const [web, other] = [
     await apply('create', { Name: 'web-t', Token: READS_WEB }),
@@ -150,14 +150,14 @@ test('lists show what the token may read, and the token of a query only to those
   await assert.rejects(explain(READS_WEB), DENIED)
   await assert.rejects(apply('update', { ID: web, Name: 'web-t', Token: '<hidden>' }), /Bad Token '<hidden>'/)
 
-  // Whoever executes it sees with the token of the query, else with their own.
+  // A query executes with its stored token if it has one, otherwise with the client's token.
   assert.deepEqual(idsOf(await execute('web-t', { Token: '' })), ['web1', 'web2'])
   assert.deepEqual(idsOf(await execute('o', { Token: '' })), [])
   assert.deepEqual(idsOf(await execute('o', { Token: READS_WEB })), ['web1', 'web2'])
   for (const ID of [web, other]) await apply('delete', { ID })
 })
 
-test('execute() gives what the query asks for: health, tags, metadata, number and distance', async () => {
+test('execute() applies the criteria of the query: health, tags, metadata, limit and distance', async () => {
   const cases: [service: Partial<ServiceQuery>, expected: string[]][] = [
     [{}, ['web1', 'web2']],
     [{ OnlyPassing: true }, ['web1']],
@@ -201,7 +201,7 @@ test('execute() gives what the query asks for: health, tags, metadata, number an
   await apply('delete', { ID })
 })
 
-test('execute() looks into other datacenters in order, each once, and goes past those that do not answer', async () => {
+test('execute() fails over to other datacenters in order, once each, and skips unreachable datacenters', async () => {
   const { sent } = all.of('dc1')
   const run = async (failover: Partial<QueryFailoverOptions>, Token = MANAGEMENT) => {
     const Failover = QueryFailoverOptions.of(failover)
@@ -221,12 +221,12 @@ test('execute() looks into other datacenters in order, each once, and goes past 
   assert.deepEqual(await run({ Datacenters: ['dc2', 'dc3'] }), ['dc3', 2, 'api5', 'dc2,dc3'])
   assert.deepEqual(await run({ Datacenters: ['dc2'] }), ['dc1', 1, '', 'dc2'])
   all.silent.clear()
-  // A token that is good only here sees nothing elsewhere, and does not leave.
+  // A local token sees nothing in other datacenters, and is never sent there.
   assert.deepEqual(await run({ Datacenters: ['dc3'] }, LOCAL), ['dc3', 1, '', 'dc3'])
   assert.ok(!sent.some(({ body }) => body.includes(LOCAL)))
 })
 
-test('a query of a Consul datacenter that fails over here, as recorded, finds what is here', async (context) => {
+test('a recorded failover query from a Consul datacenter finds the local instances', async (context) => {
   const vectors = JSON.parse(
     readFileSync(new URL('../../../test/vectors/rpc-cross-dc-2.json', import.meta.url), 'utf8'),
   )
@@ -251,7 +251,7 @@ test('a query of a Consul datacenter that fails over here, as recorded, finds wh
   assert.deepEqual(idsOf(await ask()), ['redis-primary'])
 })
 
-test('a template answers for all names that begin like it, the longest first, and a query of that name before it', async () => {
+test('a template matches names by the longest prefix, and a query with the exact name takes precedence', async () => {
   const Template = QueryTemplateOptions.of({ Type: 'name_prefix_match' })
   const ids = [
     await apply('create', { Template, Service: { Service: '\x24{name.full}' } }),
@@ -266,7 +266,7 @@ test('a template answers for all names that begin like it, the longest first, an
   await assert.rejects(execute('web'), { code: 'QUERY_NOT_FOUND' })
 })
 
-test('apply() refuses queries that could not be executed', async () => {
+test('apply() rejects queries that could not be executed', async () => {
   const id = '11111111-2222-4333-8444-555555555555'
   const cases: [query: Written, message: RegExp][] = [
     [{ Service: { Service: '' } }, /Must provide a Service name/],

@@ -1,5 +1,5 @@
 /**
- * Templates of prepared queries: as the reference shows them, wrong ones, and random ones.
+ * Prepared query templates: documented examples, invalid templates and fuzzing.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -14,7 +14,7 @@ const template = (Name: string, service: Partial<ServiceQuery>, more: Partial<Qu
     Service: ServiceQuery.of(service),
   })
 
-test('renderTemplate() fills in names and groups, and takes out tags that are empty then if it is told to', () => {
+test('renderTemplate() interpolates names and groups, and drops empty tags with RemoveEmptyTags', () => {
   const Regexp = '^geo-db-(.*?)-([^\\-]+?)$'
   const geo = template(
     'geo-db',
@@ -36,7 +36,7 @@ test('renderTemplate() fills in names and groups, and takes out tags that are em
   assert.deepEqual([Service, Near, NodeMeta], ['web', '|web|', { of: '\x24{name.full}' }])
 })
 
-test('checkTemplate() refuses what could never be filled in', () => {
+test('checkTemplate() rejects templates that could never be rendered', () => {
   const cases: [query: PreparedQuery, message: RegExp][] = [
     [template('a', { Service: '\x24{name.fool}' }), /"name\.fool" is not known; known are name\.full/],
     [template('a', { Service: 'x\x24{name.full' }), /a "}" is missing/],
@@ -49,7 +49,7 @@ test('checkTemplate() refuses what could never be filled in', () => {
   for (const [query, message] of cases) assert.throws(() => checkTemplate(query), message)
 })
 
-test('templates fuzz: what is taken can be filled in with any name', () => {
+test('fuzz: every accepted template renders with any name', () => {
   const random = seededRandom(2)
   const pieces = [
     '\x24{',

@@ -1,4 +1,6 @@
-/** Snapshots of a datacenter: who may, what is refused with nothing changed, how many at a time, and by the wire. */
+/**
+ * Datacenter snapshots: ACLs, rejected restores that change nothing, the concurrency limit and the wire protocol.
+ */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { duplexPair, Readable } from 'node:stream'
@@ -62,7 +64,7 @@ function archiveOf(records: readonly SnapshotRecord[], change: Partial<SnapshotM
   return buffer(writeArchive({ ...metaOf(facts, 0), ...change }, { chunks, sum }, 0, () => {}))
 }
 
-test('save() and restore() take a datacenter back to where it was, and its index on', async () => {
+test('save() and restore() roll a datacenter back while its index keeps increasing', async () => {
   await put('dc1', 'k', 'before')
   const { index, bytes } = await saved('dc1')
   const meta = await readArchive(Readable.from([bytes]))
@@ -76,7 +78,7 @@ test('save() and restore() take a datacenter back to where it was, and its index
   assert.ok(world.of('dc1').state.index > shown)
 })
 
-test('a snapshot holds tokens with their secrets, and a restore makes those good again that were deleted', async () => {
+test('a snapshot contains tokens with their secrets, and a restore revives deleted tokens', async () => {
   const { state, endpoints } = world.of('dc1')
   const gone = 'cccccccc-0000-4000-8000-00000000000c'
   await state.write((tx) => tx.putAclToken(ACLToken.of({ AccessorID: gone, SecretID: gone })))
@@ -87,7 +89,7 @@ test('a snapshot holds tokens with their secrets, and a restore makes those good
   assert.equal((await endpoints.permissionsOf(gone)).accessor, gone)
 })
 
-test('who may not manage ACLs may neither save nor restore', async () => {
+test('save and restore require acl:write', async () => {
   const { snapshots } = world.of('dc1').endpoints
   const text =
     "Permission denied: anonymous token lacks permission 'acl:write'. The anonymous token is used implicitly when a request does not specify a token."
@@ -97,7 +99,7 @@ test('who may not manage ACLs may neither save nor restore', async () => {
   await assert.rejects(snapshots.save(options('', 'unknown')), { code: 'ACL_NOT_FOUND' })
 })
 
-test('restore() refuses what is no snapshot of this datacenter and version, and nothing is changed', async () => {
+test('restore() rejects anything but a valid snapshot of this datacenter and schema, and changes nothing', async () => {
   await put('dc1', 'kept', 'yes')
   const { bytes } = await saved('dc1')
   const { bytes: other } = await saved('dc2')
@@ -109,15 +111,11 @@ test('restore() refuses what is no snapshot of this datacenter and version, and 
     ['no archive', Buffer.from('not an archive'), 'SNAPSHOT_NO_ARCHIVE'],
     ['cut', bytes.subarray(0, bytes.length - 20), 'SNAPSHOT_DAMAGED'],
     ['altered', flipped, /^SNAPSHOT_/],
-    ['of another datacenter', other, 'SNAPSHOT_OF_ANOTHER_DATACENTER'],
-    ['of a newer schema', await archiveOf([], { Schema: 3 }), 'SNAPSHOT_NEWER'],
-    ['of a newer schema inside', await archiveOf(header('{"schema":3,"indexBase":0}')), 'SNAPSHOT_UNREADABLE'],
-    ['with a header that is none', await archiveOf(header('{}')), 'SNAPSHOT_UNREADABLE'],
-    [
-      'with a record that is none',
-      await archiveOf([{ key: 'kv/a', value: Buffer.from([0xc1]) }]),
-      'SNAPSHOT_UNREADABLE',
-    ],
+    ['from another datacenter', other, 'SNAPSHOT_OF_ANOTHER_DATACENTER'],
+    ['newer schema', await archiveOf([], { Schema: 3 }), 'SNAPSHOT_NEWER'],
+    ['newer schema in the state header', await archiveOf(header('{"schema":3,"indexBase":0}')), 'SNAPSHOT_UNREADABLE'],
+    ['invalid header', await archiveOf(header('{}')), 'SNAPSHOT_UNREADABLE'],
+    ['invalid record', await archiveOf([{ key: 'kv/a', value: Buffer.from([0xc1]) }]), 'SNAPSHOT_UNREADABLE'],
   ]
   const { index } = world.of('dc1').state
   for (const [what, archive, code] of cases) {
@@ -132,7 +130,7 @@ test('restore() refuses what is no snapshot of this datacenter and version, and 
   assert.equal(get('dc1', 'kept'), 'yes')
 })
 
-test('a snapshot of another datacenter is saved, and restored, there', async () => {
+test('save and restore are forwarded to another datacenter', async () => {
   await put('dc2', 'there', '1')
   const { index, bytes } = await saved('dc1', 'dc2')
   assert.equal((await readArchive(Readable.from([bytes]))).Datacenter, 'dc2')
@@ -147,7 +145,7 @@ test('a snapshot of another datacenter is saved, and restored, there', async () 
   await assert.rejects(snapshots.save(options('dc9')), { code: 'NO_PATH_TO_DATACENTER' })
 })
 
-test('who asks for a snapshot keeps its half of the stream open until the answer is there', async () => {
+test('a snapshot client keeps its half of the stream open until the response arrives', async () => {
   const [ours, theirs] = duplexPair()
   let ended = false
   theirs.once('end', () => {
@@ -170,7 +168,7 @@ test('who asks for a snapshot keeps its half of the stream open until the answer
   await answering
 })
 
-test('no more snapshots than MAX_CONCURRENT_SNAPSHOTS are at work, and each that ends makes room', async () => {
+test('at most MAX_CONCURRENT_SNAPSHOTS snapshots run at once, and each frees its slot when it finishes', async () => {
   const { snapshots } = world.of('dc1').endpoints
   const stuck = Array.from({ length: MAX_CONCURRENT_SNAPSHOTS }, () => new Readable({ read() {} }))
   for (const source of stuck) source.on('error', () => {})
@@ -187,16 +185,16 @@ test('no more snapshots than MAX_CONCURRENT_SNAPSHOTS are at work, and each that
   await saved('dc1')
 })
 
-test('a sender that stands still is given up', async () => {
+test('a restore from a stalled sender times out', async () => {
   const clock = new ManualClock()
   const still = await federation(['dc1'], { clock })
   const restoring = still.of('dc1').endpoints.snapshots.restore(options(), new Readable({ read() {} }))
   let over = false
-  const refused = assert.rejects(restoring, { code: 'SNAPSHOT_DAMAGED', message: /stood still/ }).finally(() => {
+  const refused = assert.rejects(restoring, { code: 'SNAPSHOT_DAMAGED', message: /stalled/ }).finally(() => {
     over = true
   })
-  // The file on disk is opened first.
-  await eventually('it is given up', () => {
+  // The restore opens its file on disk before it starts the timer.
+  await eventually('the restore times out', () => {
     clock.advance(SNAPSHOT_IDLE_TIMEOUT_MS)
     return over
   })
@@ -204,7 +202,7 @@ test('a sender that stands still is given up', async () => {
   await still.close()
 })
 
-test('the stream of another server is answered as recorded, and refused in words', async () => {
+test('a snapshot stream from another server gets the recorded response, and errors as text', async () => {
   const ask = async (request: Buffer, body?: AsyncIterable<Uint8Array>) => {
     const [ours, theirs] = duplexPair()
     const serving = serveSnapshot(world.of('dc1').endpoints.snapshots, theirs, silentLogger)
