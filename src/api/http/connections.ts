@@ -86,7 +86,7 @@ export class Connections {
     const open = this.#open.get(client) ?? 0
     const { perClient } = this.#options
     if (perClient > 0 && open >= perClient) {
-      this.#recordRejection(socket, 'too many connections from this client')
+      this.#recordRejection(socket, 'too many connections of this client')
       return TOO_MANY_CONNECTIONS_RESPONSE
     }
     this.#open.set(client, open + 1)
@@ -105,7 +105,7 @@ export class Connections {
   queuePipelined(socket: Socket, response: ServerResponse, answer: () => void): void {
     const waiting = (this.#pipelined.get(socket) ?? 0) + 1
     if (waiting > this.#options.limits.pipelined) {
-      if (!socket.destroyed) this.#recordRejection(socket, 'too many pipelined requests')
+      if (!socket.destroyed) this.#recordRejection(socket, 'too many requests before an answer')
       socket.destroy()
       return
     }
@@ -123,7 +123,7 @@ export class Connections {
     response.setTimeout(this.#options.limits.unreadTimeoutMs, () => {
       // A stream with nothing to send is also idle, and must stay open.
       if (response.writableLength === 0) return
-      this.#recordRejection(socket, 'client is not reading the response')
+      this.#recordRejection(socket, 'an answer is not read')
       socket.destroy()
     })
     // This must run before Node.js sets the keep-alive timeout.
@@ -136,7 +136,7 @@ export class Connections {
     if (!socket.writableNeedDrain) return
     const { unreadTimeoutMs } = this.#options.limits
     const onTimeout = () => {
-      this.#recordRejection(socket, 'client is not reading the response')
+      this.#recordRejection(socket, 'an answer is not read')
       socket.destroy()
     }
     socket.setTimeout(unreadTimeoutMs, onTimeout)
@@ -147,6 +147,7 @@ export class Connections {
     })
   }
 
+  /** `reason` is a metric label value that alerts may match on, so it must stay stable. */
   #recordRejection(socket: Socket, reason: string): void {
     this.#options.metrics.count('hanse.http.connections_refused', 1, { reason })
     const from = formatHostPort(socket.remoteAddress ?? 'unknown', socket.remotePort ?? 0)
