@@ -35,8 +35,8 @@ after(async () => {
 
 test('a request without a token sees the default token with a redacted secret; presenting the token reveals the secret', async () => {
   for (const query of ['', '?expanded']) {
-    const lent = JSON.parse(String((await httpRequest(port, 'GET', `/v1/acl/token/self${query}`)).body))
-    assert.deepEqual([lent.Description, lent.SecretID], ['agent', HIDDEN_SECRET])
+    const fallback = JSON.parse(String((await httpRequest(port, 'GET', `/v1/acl/token/self${query}`)).body))
+    assert.deepEqual([fallback.Description, fallback.SecretID], ['agent', HIDDEN_SECRET])
     const headers = { 'X-Consul-Token': AGENTS }
     const own = JSON.parse(String((await httpRequest(port, 'GET', `/v1/acl/token/self${query}`, { headers })).body))
     assert.equal(own.SecretID, AGENTS)

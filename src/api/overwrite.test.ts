@@ -110,7 +110,10 @@ for (const from of ['dc1', 'dc2'] as const) {
 
       const stale = await call('PUT', `${at}cas=${read.ModifyIndex}`, { ...first, Description: 'corrected' })
       assert.equal(stale.status, 409, stale.text)
-      assert.match(stale.text, new RegExp(`Cannot write ${what} .* over index ${read.ModifyIndex}: it has index`))
+      assert.match(
+        stale.text,
+        new RegExp(`Cannot write ${what} .* over index ${read.ModifyIndex}: its current index is`),
+      )
       assert.deepEqual((await call('GET', at)).value, left)
 
       const writes = Array.from({ length: WRITERS }, (_, writer) =>
@@ -151,10 +154,10 @@ for (const from of ['dc1', 'dc2'] as const) {
     const intention = '/v1/connect/intentions/exact?source=a&destination=b'
     const put = (more: string, token?: string) => call('PUT', `${intention}${more}`, { Action: 'allow' }, token)
     assert.equal((await put('&cas=0', SecretID)).status, 403)
-    assert.match((await put('&cas=7')).text, /over index 7: there is none/)
+    assert.match((await put('&cas=7')).text, /over index 7: it does not exist/)
     assert.match((await put('&cas=-1')).text, /parsing "-1": invalid syntax/)
     assert.equal((await put('&cas=0')).status, 200)
-    assert.match((await put('&cas=0')).text, /over index 0: it has index \d+/)
+    assert.match((await put('&cas=0')).text, /over index 0: its current index is \d+/)
     assert.equal((await put('', SecretID)).status, 403)
     assert.equal((await put('')).status, 200)
     await call('DELETE', intention)

@@ -7,15 +7,15 @@ import { test } from 'node:test'
 import { Worker } from 'node:worker_threads'
 
 /**
- * Runs code in a thread after outliveFailures().
+ * Runs code in a thread after surviveUncaughtErrors().
  * @returns the reported errors, and the error that terminated the thread, if any
  */
 function told(code: string, holdsData: boolean): Promise<{ readonly told: readonly string[]; readonly end: string }> {
   const module = JSON.stringify(new URL('./failures.ts', import.meta.url).href)
   const text = `
     const { parentPort } = require('node:worker_threads')
-    import(${module}).then(({ outliveFailures }) => {
-      outliveFailures((what, thrown) => parentPort.postMessage(thrown.code ?? thrown.message), { holdsData: ${holdsData} })
+    import(${module}).then(({ surviveUncaughtErrors }) => {
+      surviveUncaughtErrors((what, thrown) => parentPort.postMessage(thrown.code ?? thrown.message), { holdsData: ${holdsData} })
       parentPort.once('message', () => {})
       setImmediate(() => { ${code} })
     })`
@@ -59,8 +59,8 @@ test('any other error terminates a thread that holds data, and no error terminat
 test('a process that holds data crashes normally on any other error: status 1, the error on stderr, and the exit event', async () => {
   const module = JSON.stringify(new URL('./failures.ts', import.meta.url).href)
   const code = `
-    import(${module}).then(({ outliveFailures }) => {
-      outliveFailures(() => {}, { holdsData: true })
+    import(${module}).then(({ surviveUncaughtErrors }) => {
+      surviveUncaughtErrors(() => {}, { holdsData: true })
       process.on('exit', () => console.log('programs are ended'))
       setImmediate(() => { throw new TypeError('half changed') })
     })`

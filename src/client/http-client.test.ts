@@ -114,7 +114,7 @@ test('get() tolerates responses from other versions, and names a field that it c
       assert.equal(entry?.Flags, 2n ** 64n - 1n)
       const refused = (text: string) => (error: unknown) =>
         codeOf(error) === 'API_ANSWER_SHAPE' && messageOf(error).endsWith(`: unexpected response: ${text}`)
-      await assert.rejects(client.get(SERVICES), refused('it is array, not object'))
+      await assert.rejects(client.get(SERVICES), refused('the body is array, not object'))
       await assert.rejects(client.get(KEYRING), refused('[0].WAN is string, not bool'))
     },
   )

@@ -47,7 +47,7 @@ test('incomplete requests are buffered up to a limit, then the largest is reject
     ours.write(unfinished(bytes))
     return ours
   })
-  assert.match(await answer(streams[1] ?? assert.fail()), /fill the 1000000 bytes/)
+  assert.match(await answer(streams[1] ?? assert.fail()), /exceed the memory limit of 1000000 bytes/)
   assert.equal(full(), 1)
   assert.ok(memory.totalBytes > 700_000 && memory.totalBytes < 701_000)
   for (const stream of streams) stream.resume().end()

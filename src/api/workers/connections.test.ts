@@ -67,7 +67,7 @@ test('all threads share one copy of a response body, regardless of client count 
   const { port } = await serve(2)
   const connections = await Promise.all(Array.from({ length: 8 }, () => open(port)))
   for (let times = 0; times < 3; times++) {
-    await Promise.all(connections.map(({ ask }, at) => ask(get('/v1/catalog/services', `X-Asker: ${at % 4}\r\n`))))
+    await Promise.all(connections.map(({ ask }, at) => ask(get('/v1/catalog/services', `X-Client: ${at % 4}\r\n`))))
   }
   for (const { socket } of connections) socket.destroy()
   assert.equal(bodies.size, 1)

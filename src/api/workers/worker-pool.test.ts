@@ -207,8 +207,8 @@ test('a worker thread evicts its oldest DNS answers at the size limit', () => {
   }
   for (let id = 1; id <= 4_000; id++) {
     ask(id)
-    const lent = { cacheHandle: generations.of(id), isBalanced: false }
-    reader.onResponded({ kind: 'datagram', id, answer: new Uint8Array(16_384), shared: lent })
+    const entry = { cacheHandle: generations.of(id), isBalanced: false }
+    reader.onResponded({ kind: 'datagram', id, answer: new Uint8Array(16_384), shared: entry })
   }
   assert.equal(ask(4_000), 4_000)
   assert.equal(ask(1), 4_001)

@@ -193,7 +193,7 @@ const refusals: readonly (readonly [string, Partial<SubscribeRequest>, number, R
     'a namespace',
     { Topic: 1, NamedSubject: { ...NAMED, Namespace: 'a' } },
     3,
-    /namespace "a": there is only "default"$/,
+    /namespace "a": only "default" is supported$/,
   ],
   ['an unknown datacenter', { ...WEB, Datacenter: 'dc9' }, 5, /^No path to datacenter$/],
 ]

@@ -84,7 +84,7 @@ test('an intention with a source datacenter is written, read, checked and delete
 test('a new intention with a source datacenter is rejected while a server cannot enforce it, and the error names that server', async () => {
   all.unaware.push(CONSUL, EARLIER)
   const refused =
-    /callers "web" of datacenter "dc2": .* "c1" of "dc3" \(Consul 1\.21\.4\), "s1" of "dc1" \(an earlier release\)/
+    /source "web" in datacenter "dc2": .* "c1" in "dc3" \(Consul 1\.21\.4\), "s1" in "dc1" \(an earlier release\)/
   await assert.rejects(write(dc1, source('web', 'dc2', 'allow')), refused)
   await assert.rejects(change(dc1, 'upsert', { SourceDatacenter: 'dc2' }), refused)
   await assert.rejects(change(dc1, 'create', { SourceDatacenter: 'dc2' }), refused)
@@ -96,7 +96,7 @@ test('an intention created before such a server joined is kept, and can be chang
   await write(dc1, source('web', 'dc2', 'allow'))
   all.unaware.push(CONSUL)
   await write(dc1, source('web', 'dc2', 'deny'), source('shop', '', 'allow'))
-  await assert.rejects(write(dc1, source('web', 'dc2', 'deny'), source('shop', 'dc2', 'allow')), /callers "shop"/)
+  await assert.rejects(write(dc1, source('web', 'dc2', 'deny'), source('shop', 'dc2', 'allow')), /source "shop"/)
   await change(dc2, 'delete', { SourceDatacenter: 'dc2' })
   assert.deepEqual(sources(), [['shop', '', 'allow']])
 })
@@ -119,9 +119,9 @@ test('an intention with a source datacenter is not forwarded to a primary that w
   all.unaware.push(EARLIER)
   const before = dc2.sent.length
   for (const Op of ['upsert', 'delete']) {
-    await assert.rejects(change(dc2, Op, { SourceDatacenter: 'dc2' }), /cannot enforce it: "s1" of "dc1"/)
+    await assert.rejects(change(dc2, Op, { SourceDatacenter: 'dc2' }), /cannot enforce it: "s1" in "dc1"/)
   }
-  await assert.rejects(write(dc2, source('web', 'dc2', 'allow')), /cannot enforce it: "s1" of "dc1"/)
+  await assert.rejects(write(dc2, source('web', 'dc2', 'allow')), /cannot enforce it: "s1" in "dc1"/)
   assert.equal(dc2.sent.length, before)
   assert.deepEqual(sources(), [['web', '', 'allow']])
 })
