@@ -38,7 +38,7 @@ test('renderTemplate() interpolates names and groups, and drops empty tags with 
 
 test('checkTemplate() rejects templates that could never be rendered', () => {
   const cases: [query: PreparedQuery, message: RegExp][] = [
-    [template('a', { Service: '\x24{name.fool}' }), /"name\.fool" is not known; known are name\.full/],
+    [template('a', { Service: '\x24{name.fool}' }), /unknown expression "name\.fool"; supported: name\.full/],
     [template('a', { Service: 'x\x24{name.full' }), /a "}" is missing/],
     [template('a', { Service: 'x' }, { Regexp: '(' }), /Regexp: missing closing \)/],
     [template('a', { Service: 'x' }, { Regexp: 'a{900}b{900}' }), /Regexp: expression too large/],
