@@ -97,7 +97,7 @@ test('an invalid watch is rejected with its key and line, without revealing secr
     ],
     [
       `watches = [${Array.from({ length: MAX_WATCHES + 1 }, () => `{ type = "nodes" ${script} }`).join(',')}]`,
-      /"watches" at .*: there are 65, the limit is 64/,
+      /"watches" at .*: there are 65 watches, but the limit is 64/,
     ],
   ]
   for (const [text, message] of cases) {

@@ -104,7 +104,7 @@ test('diagnoseReplicationFailure() warns about revocations where ACLs or intenti
     { 'acl-tokens': 'ACL not found', 'config-entries': 'ACL not found' },
     SECONDARY,
   )
-  assert.match(both.Message, /revocations of intentions and ACLs are not applied/)
+  assert.match(both.Message, /revocations of intentions and ACLs .* are not applied/)
 })
 
 test('diagnoseReplaced() names the previously replicated cluster, if it had a different ID', () => {

@@ -200,7 +200,7 @@ test('a route that Envoy would reject, or with a field that is not implemented, 
 
 test('a route with an unsupported field that restricts nothing is served, and its status names the field', () => {
   const rules: readonly (readonly [object, RegExp])[] = [
-    [{ sessionPersistence: { type: 'Cookie' } }, /FieldsIgnored: no effect: spec.rules\[0].sessionPersistence$/],
+    [{ sessionPersistence: { type: 'Cookie' } }, /FieldsIgnored: ignored fields: spec.rules\[0].sessionPersistence$/],
     [{ retry: { backoff: '1s' } }, /FieldsIgnored: .*retry.backoff$/],
     [{ backendRefs: [{ name: 'cart', port: 9000 }] }, /^ResolvedRefs BackendNotFound: .* has no port 9000/],
   ]
