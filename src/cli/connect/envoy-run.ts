@@ -60,7 +60,7 @@ export interface EnvoySettings {
   readonly adminLog?: string
   /** The address of the readiness endpoint. */
   readonly ready?: HostPort
-  readonly answersLifecycle: boolean
+  readonly servesLifecycle: boolean
   readonly prometheus: ReturnType<typeof prometheusSettings>
   readonly omitDeprecatedTags: boolean
 }
@@ -99,7 +99,7 @@ function settingsOf(flags: Flags, proxy: ProxyService): EnvoySettings {
     prometheus: prometheusSettings(flags),
     admin: adminAddress(flags),
     adminLog: flags.string('admin-access-log-path'),
-    answersLifecycle: flags.bool('answer-lifecycle'),
+    servesLifecycle: flags.bool('answer-lifecycle'),
     omitDeprecatedTags: flags.bool('omit-deprecated-tags'),
   }
 }

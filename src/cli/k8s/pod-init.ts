@@ -174,7 +174,7 @@ async function fetchBootstrap(
       admin: socket ?? { host: '127.0.0.1', port: ADMIN_PORT + index },
       // The kubelet probes the pod's primary IP, which is the registered one.
       ready: { host: isIPv6(proxy.Address) ? '::' : '0.0.0.0', port: READY_PORT + index },
-      answersLifecycle: flags.bool('answer-lifecycle'),
+      servesLifecycle: flags.bool('answer-lifecycle'),
       prometheus: prometheusSettings(flags),
       omitDeprecatedTags: false,
     })

@@ -121,8 +121,8 @@ export class ApiGateways {
     ]
     const labelSelector = `component=${KIND},release=${release}`
     this.#pods = new Informer({ resource: PODS, namespace, labelSelector, onChange }, dependencies)
-    const isKept = (secret: Secret) => ['tls.crt', 'tls.key'].every((key) => secretValue(secret, key) !== undefined)
-    const which = { namespace, fieldSelector: EXCLUDE_HELM_SECRETS, pageSize: SECRETS_PAGE_SIZE, isKept }
+    const filter = (secret: Secret) => ['tls.crt', 'tls.key'].every((key) => secretValue(secret, key) !== undefined)
+    const which = { namespace, fieldSelector: EXCLUDE_HELM_SECRETS, pageSize: SECRETS_PAGE_SIZE, filter }
     this.#certificates = new Informer<Secret>({ resource: SECRETS, ...which, onChange }, dependencies)
   }
 

@@ -51,13 +51,13 @@ export class Secrets {
     const onChange = () => {
       for (const listener of this.#listeners) listener()
     }
-    const isKept = ({ metadata }: Secret) => source.includes(metadata.name)
+    const filter = ({ metadata }: Secret) => source.includes(metadata.name)
     const which = {
       resource: SECRETS,
       namespace,
       fieldSelector: EXCLUDE_HELM_SECRETS,
       pageSize: SECRETS_PAGE_SIZE,
-      isKept,
+      filter,
     }
     this.#cache = new Informer({ ...which, onChange }, dependencies)
   }

@@ -191,7 +191,7 @@ function adminPathListeners({ ready, servesLifecycle, prometheus }: BootstrapOpt
     ...shown('envoy_metrics_listener', 'envoy_metrics', stats, { prefix: '/stats' }, '/stats'),
     ...shown('envoy_ready_listener', 'envoy_ready', ready, { path: '/ready' }, '/ready').map((each) =>
       // Jobs call 127.0.0.1, in IPv6 pods too.
-      servesLifecycle === true ? { ...each, besides: LIFECYCLE, acceptsIPv4: true } : each,
+      servesLifecycle === true ? { ...each, extraRoutes: LIFECYCLE, acceptsIPv4: true } : each,
     ),
   ]
 }
