@@ -233,7 +233,7 @@ test('an update reads from the primary, and does not restore permissions that ar
   const self = { Config: { Datacenter: 'dc2', PrimaryDatacenter: 'dc1', NodeName: 's1', Version: '1.21.0' } }
   const answers: CannedResponses = {
     [`GET ${role}?dc=dc1`]: [{ body: r1 }, { body: without }],
-    [`PUT ${role}?cas=37`]: refused(409, 'Cannot write role "r1" over index 37: it has index 41'),
+    [`PUT ${role}?cas=37`]: refused(409, 'Cannot write role "r1" over index 37: its current index is 41'),
     [`PUT ${role}?cas=41`]: { body: without },
   }
   // Without agent:read, the replication status identifies the primary.
@@ -251,7 +251,7 @@ test('an update reads from the primary, and does not restore permissions that ar
   const busy = { ...answers, [`GET ${role}?dc=dc1`]: { body: r1 }, 'GET /v1/agent/self': { body: self } }
   const ran = await runCommand(['acl', 'role', 'update', '-id', R1, '-description', 'x'], { answers: busy })
   assert.equal(ran.status, 1)
-  assert.match(ran.stderr, /it has index 41/)
+  assert.match(ran.stderr, /its current index is 41/)
 })
 
 test('hanse acl auth-method update with one Kubernetes flag keeps the other settings', async () => {

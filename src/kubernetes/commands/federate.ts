@@ -77,7 +77,7 @@ export async function federate(options: FederateOptions, dependencies: FederateD
   // them.
   const present = await valuesOfRelease(options.release, secondary.tools)
   print(
-    `5. Installing "${secondary.datacenter}" in ${secondary.tools.name}; the primary verifies its logins at ${apiUrl}`,
+    `5. Installing "${secondary.datacenter}" in ${secondary.tools.name}; the primary will validate this cluster's ServiceAccount tokens at ${apiUrl}`,
   )
   if (hasOwnKeys(present)) print("   Its CA and gossip key are replaced by the primary's, which all datacenters share")
   const values = secondaryValues(present, { datacenter: secondary.datacenter, secret, secretName, apiUrl })

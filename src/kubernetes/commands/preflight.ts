@@ -304,7 +304,7 @@ async function checkSecondary(
     else if (answer.is === 'right') findings.push(ok('primary', `reachable through its mesh gateways: ${gateways}`))
     else {
       const hint =
-        "this cluster's pods must be able to reach the primary; if its gateway addresses have changed, apply its federation secret again"
+        "this cluster's pods must be able to reach the primary; if the primary's gateway addresses have changed, copy the federation secret from the primary again"
       findings.push(warning('primary', `not reachable from this machine at ${gateways}`, hint))
     }
   }
