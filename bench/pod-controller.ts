@@ -2,7 +2,7 @@
  * Runs the controller's pod tasks in a separate process, for bench/pods.ts.
  */
 import { readFileSync } from 'node:fs'
-import { type PodTasksOptions, startPodTasks } from '../src/kubernetes/testing/pod-duties-fixture.ts'
+import { type PodTasksOptions, startPodTasks } from '../src/kubernetes/testing/pod-tasks-fixture.ts'
 
 /** Resource usage so far, sent in reply to each message. */
 export interface Used {

@@ -11,7 +11,7 @@ import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { federation } from '../endpoints/testing/datacenters-fixture.ts'
 import { PrimaryIdentity } from './replication/primary-identity.ts'
-import { createReplicators } from './replication/testing/copies-fixture.ts'
+import { createReplicators } from './replication/testing/replication-fixture.ts'
 
 const [FORMER, PRIMARY] = ['11111111-1111-1111-1111-111111111111', '22222222-2222-2222-2222-222222222222']
 const denial = storedEntry(

@@ -18,8 +18,8 @@ import {
   dependencies,
   type ReplicatingPair,
   replicatingPair,
-} from './replication/testing/copies-fixture.ts'
-import { authorityOf } from './testing/authority-fixture.ts'
+} from './replication/testing/replication-fixture.ts'
+import { authorityOf } from './testing/ca-fixture.ts'
 
 const CLUSTER = '11111111-1111-1111-1111-111111111111'
 const Configuration = CAConfiguration.of({ Provider: 'consul' })

@@ -25,7 +25,7 @@ import {
   type ReplicatingPair,
   replicatingPair,
   tokenReplicationAcl,
-} from './replication/testing/copies-fixture.ts'
+} from './replication/testing/replication-fixture.ts'
 
 const Token = '00000000-0000-0000-0000-00000000bbbb'
 const CLUSTER = '11111111-1111-1111-1111-111111111111'

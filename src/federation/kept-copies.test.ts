@@ -26,7 +26,7 @@ import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { type Datacenter, type Federation, federation } from '../endpoints/testing/datacenters-fixture.ts'
 import type { Replicators } from './replication/replicators.ts'
-import { createReplicators } from './replication/testing/copies-fixture.ts'
+import { createReplicators } from './replication/testing/replication-fixture.ts'
 
 const Token = '00000000-0000-0000-0000-00000000bbbb'
 const id = (n: number) => `${n}`.repeat(8).concat('-1111-4111-8111-111111111111')

@@ -11,7 +11,7 @@ import { entryFromValue, normalizeEntry, storedEntry } from '#mesh'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { federation } from '../endpoints/testing/datacenters-fixture.ts'
-import { createReplicators } from './replication/testing/copies-fixture.ts'
+import { createReplicators } from './replication/testing/replication-fixture.ts'
 
 const Token = '00000000-0000-0000-0000-00000000bbbb'
 const id = (n: number) => `${n}`.padStart(8, '0').concat('-1111-4111-8111-111111111111')

@@ -20,7 +20,7 @@ import { connectCa, Endpoints, type ForwardRequest, internal, NO_ACLS, type Rout
 import { State } from '#state'
 import { openMemory } from '#store'
 import { eventually } from '../../test/support/eventually.ts'
-import { createReplicators, dependencies, tokenReplicationAcl } from './replication/testing/copies-fixture.ts'
+import { createReplicators, dependencies, tokenReplicationAcl } from './replication/testing/replication-fixture.ts'
 
 interface Recorded {
   readonly method: string

@@ -10,7 +10,7 @@ import { followPrimary } from '#endpoints'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { PrimaryIdentity } from './replication/primary-identity.ts'
-import { dependencies, type ReplicatingPair, replicatingPair } from './replication/testing/copies-fixture.ts'
+import { dependencies, type ReplicatingPair, replicatingPair } from './replication/testing/replication-fixture.ts'
 
 const [FORMER, OTHER] = ['11111111-1111-1111-1111-111111111111', '22222222-2222-2222-2222-222222222222']
 

@@ -15,7 +15,7 @@ import {
   type ReplicatingPair,
   replicatingPair,
   tokenReplicationAcl,
-} from './replication/testing/copies-fixture.ts'
+} from './replication/testing/replication-fixture.ts'
 
 const Token = '00000000-0000-0000-0000-00000000bbbb'
 const READ_ONLY = '00000000-0000-0000-0000-000000000002'

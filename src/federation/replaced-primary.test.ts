@@ -14,7 +14,7 @@ import {
   type ReplicatingPair,
   replicatingPair,
   tokenReplicationAcl,
-} from './replication/testing/copies-fixture.ts'
+} from './replication/testing/replication-fixture.ts'
 
 const REPLICATION = '00000000-0000-0000-0000-00000000bbbb'
 const [OLD, NEW] = ['11111111-1111-1111-1111-111111111111', '22222222-2222-2222-2222-222222222222']

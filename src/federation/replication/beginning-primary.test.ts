@@ -11,7 +11,7 @@ import { eventually } from '../../../test/support/eventually.ts'
 import { type Datacenter, type Federation, federation } from '../../endpoints/testing/datacenters-fixture.ts'
 import { PrimaryIdentity } from './primary-identity.ts'
 import type { Replicators } from './replicators.ts'
-import { createReplicators } from './testing/copies-fixture.ts'
+import { createReplicators } from './testing/replication-fixture.ts'
 
 const CLUSTER = '22222222-2222-2222-2222-222222222222'
 let both: Federation

@@ -12,7 +12,7 @@ import { StoredRoots } from '#state'
 import { eventually } from '../../../test/support/eventually.ts'
 import { type Datacenter, type Federation, federation } from '../../endpoints/testing/datacenters-fixture.ts'
 import type { Replicators } from './replicators.ts'
-import { createReplicators } from './testing/copies-fixture.ts'
+import { createReplicators } from './testing/replication-fixture.ts'
 
 const MANAGEMENT = '00000000-0000-0000-0000-00000000bbbb'
 const POLICY = 'dddddddd-0000-4000-8000-00000000000d'

@@ -12,8 +12,8 @@ import { seedAcls } from '#endpoints'
 import type { ReadTx, WriteTx } from '#state'
 import { eventually } from '../../../test/support/eventually.ts'
 import { federation } from '../../endpoints/testing/datacenters-fixture.ts'
-import { allowed, id, POLICIES, ROLES, randomAclGenerator, rulesOf } from '../testing/chance-fixture.ts'
-import { createReplicators } from './testing/copies-fixture.ts'
+import { allowed, id, POLICIES, ROLES, randomAclGenerator, rulesOf } from '../testing/random-fixture.ts'
+import { createReplicators } from './testing/replication-fixture.ts'
 
 const MANAGEMENT = '00000000-0000-0000-0000-00000000bbbb'
 const acl = {

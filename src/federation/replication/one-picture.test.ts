@@ -14,7 +14,7 @@ import type { KeyValueRecord } from '#store'
 import { eventually } from '../../../test/support/eventually.ts'
 import { type Datacenter, type Federation, federation } from '../../endpoints/testing/datacenters-fixture.ts'
 import type { Replicators } from './replicators.ts'
-import { createReplicators } from './testing/copies-fixture.ts'
+import { createReplicators } from './testing/replication-fixture.ts'
 
 const MANAGEMENT = '00000000-0000-0000-0000-00000000bbbb'
 const id = (n: number) => `${n}`.padStart(8, '0').concat('-1111-4111-8111-111111111111')

@@ -10,7 +10,7 @@ import { followPrimary, seedAcls } from '#endpoints'
 import { StoredRoots, type WriteTx } from '#state'
 import { eventually } from '../../../test/support/eventually.ts'
 import { federation } from '../../endpoints/testing/datacenters-fixture.ts'
-import { createReplicators, dependencies, tokenReplicationAcl } from './testing/copies-fixture.ts'
+import { createReplicators, dependencies, tokenReplicationAcl } from './testing/replication-fixture.ts'
 
 const id = (n: number) => `aaaaaaaa-0000-4000-8000-${String(n).padStart(12, '0')}`
 const [MANAGEMENT, REPLICATION, SERVICE, OTHER, LOCAL, POLICY, ROLE] = [id(1), id(2), id(3), id(4), id(5), id(6), id(7)]

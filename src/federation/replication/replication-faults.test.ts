@@ -26,7 +26,7 @@ import { PrimaryIdentity } from './primary-identity.ts'
 import { Replicator } from './replication.ts'
 import { ReplicationTerm } from './replication-term.ts'
 import { Replicators } from './replicators.ts'
-import { createReplicators } from './testing/copies-fixture.ts'
+import { createReplicators } from './testing/replication-fixture.ts'
 
 const MANAGEMENT = '00000000-0000-0000-0000-00000000aaaa'
 const LEAVER = '11111111-1111-1111-1111-111111111111'

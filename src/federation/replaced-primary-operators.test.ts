@@ -28,8 +28,8 @@ import {
   type ReplicatingPair,
   replicatingPair,
   tokenReplicationAcl,
-} from './replication/testing/copies-fixture.ts'
-import { authorityOf } from './testing/authority-fixture.ts'
+} from './replication/testing/replication-fixture.ts'
+import { authorityOf } from './testing/ca-fixture.ts'
 
 const id = (digit: number) => `aaaaaaaa-0000-4000-8000-00000000000${digit}`
 const CLUSTER = '11111111-1111-1111-1111-111111111111'

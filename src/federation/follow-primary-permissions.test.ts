@@ -10,8 +10,8 @@ import { followPrimary, seedAcls } from '#endpoints'
 import { type ReadTx, StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { federation } from '../endpoints/testing/datacenters-fixture.ts'
-import { createReplicators } from './replication/testing/copies-fixture.ts'
-import { allowed, id, POLICIES, ROLES, randomAclGenerator, rulesOf } from './testing/chance-fixture.ts'
+import { createReplicators } from './replication/testing/replication-fixture.ts'
+import { allowed, id, POLICIES, ROLES, randomAclGenerator, rulesOf } from './testing/random-fixture.ts'
 
 const [SHARED, OWN] = ['00000000-0000-0000-0000-00000000bbbb', '00000000-0000-0000-0000-00000000cccc']
 const CLUSTER = '11111111-1111-1111-1111-111111111111'
