@@ -1,6 +1,6 @@
 /**
- * The managed etcd member that runs next to a server. It forms a cluster with the datacenter's other servers, is
- * supervised while the server runs, and is removed when the server leaves.
+ * The managed etcd member that is co-located with a server. For high availability it forms a cluster with the
+ * datacenter's other servers. It is supervised while the server runs, and removed when the server leaves.
  *
  * peers.ts discovers the other servers through gossip. bootstrap.ts and joining.ts create or join the cluster.
  * record.ts persists the member's identity.

@@ -1,5 +1,6 @@
 /**
- * Saves a datacenter to a snapshot archive and restores it from one, locally or in another datacenter.
+ * Backup and disaster recovery: saves a datacenter to a snapshot archive and restores it from one, locally or in
+ * another datacenter.
  *
  * Snapshots are streams, so they are not in the operation registry. A save is spooled to disk first, so that a slow
  * reader does not block writes. A restore is spooled and fully verified first, so that a bad archive changes nothing.
