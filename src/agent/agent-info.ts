@@ -125,7 +125,10 @@ export function agentSelf(facts: AgentSelfInputs): AgentSelf {
   }
 }
 
-/** Returns the data needed to start Envoy: the supported versions and the xDS ports. `Port` prefers the TLS port. */
+/**
+ * Returns the data needed to start Envoy: the supported versions and the xDS ports. `Port` is the TLS port if that is
+ * open, otherwise the plaintext port.
+ */
 function xdsInfo({ grpc, grpcTls }: GrpcAddresses): AgentSelf['xDS'] {
   const Ports = { Plaintext: portOf(grpc), TLS: portOf(grpcTls) }
   const Port = Ports.TLS < 0 ? Ports.Plaintext : Ports.TLS

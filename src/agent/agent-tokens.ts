@@ -2,9 +2,10 @@
  * The agent's own ACL tokens, from the configuration or set through the HTTP API, with optional persistence across
  * restarts.
  *
- * A token set through the API takes precedence, so that a replaced token does not come back. With persistence, it
- * applies until it is set again. Without persistence, it applies until the configured token changes. The token file is
- * readable only by its owner, and tokens never appear in messages.
+ * A token set through the API takes precedence over the configured token, so that a reload does not restore a token
+ * that was replaced. With persistence, the API token applies until the API sets another. Without persistence, the API
+ * token applies until the configured token changes. The token file is readable only by its owner, and tokens never
+ * appear in messages.
  */
 import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -124,8 +125,9 @@ export class AgentTokens {
 }
 
 /**
- * Reads the persisted tokens. A file without the format marker also contains tokens that were configured when it was
- * written, so currently configured tokens take precedence over its entries.
+ * Reads the persisted tokens. A file in the old format, without the format marker, mixes tokens set through the API
+ * with tokens from the configuration of that time. The currently configured tokens therefore take precedence over the
+ * entries of such a file.
  */
 function readPersistedTokens(path: string, configured: Tokens, log: Logger): Tokens {
   try {

@@ -1,9 +1,10 @@
 /**
  * Tracks the expiry of the certificates that this server depends on: mesh roots and intermediates, its own certificates
- * (RPC, HTTPS), and its services' leaf certificates. Expiry appears in the federation status and as gauges, in seconds
- * from now.
+ * (RPC, HTTPS, gRPC), and its services' leaf certificates. Expiry appears in the federation status and as gauges, in
+ * seconds from now.
  *
- * `hanse.certificate.expiry` covers every certificate. The gauges with Consul's names cover only the active ones.
+ * `hanse.certificate.expiry` covers every certificate. The gauges with Consul's names cover only the active
+ * certificates.
  */
 import { type Clock, codeOf, type Labels, type Logger, type Metrics, messageOf } from '#base'
 import { CertificateExpiries, type CertificateExpiry } from '#ca'
@@ -102,7 +103,7 @@ export class CertificateMonitor {
     const root = active('root')
     const consuls = {
       'consul.mesh.active-root-ca.expiry': root,
-      // The primary signs with its root.
+      // The primary datacenter has no intermediate: it signs with its root.
       'consul.mesh.active-signing-ca.expiry': active('intermediate') ?? root,
       'consul.agent.tls.cert.expiry': active('server'),
     }

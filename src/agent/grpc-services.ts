@@ -34,7 +34,8 @@ export function startGrpcServices(
     ])
   }
   const loaded = loadedOnce(load)
-  // Not a generator with `yield*`, which would retain each Envoy's last response until the next one.
+  // This is deliberately not a generator with `yield*`. A generator would keep each Envoy's last response in memory
+  // until the next response.
   const serve = async (call: GrpcCall) => {
     const methods = await loaded()
     const method = methods.get(call.path)
@@ -61,7 +62,10 @@ function loadedOnce<T>(load: () => Promise<T>): () => Promise<T> {
   }
 }
 
-/** Uses the standard gRPC server wording, because clients detect features by this text. */
+/**
+ * Returns the error message for an unknown method. It uses the standard gRPC server wording, because clients detect
+ * features by this text.
+ */
 function unknown(path: string, methods: ReadonlyMap<string, unknown>): string {
   const [, service = '', method = ''] = path.split('/')
   const isKnown = [...methods.keys()].some((each) => each.startsWith(`/${service}/`))

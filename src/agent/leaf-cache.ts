@@ -29,13 +29,16 @@ import type { State } from '#state'
 const EVICT_AFTER_MS = 24 * 3_600_000
 const MAX_TICK_MS = 60_000
 const MIN_TICK_MS = 100
-/** How long a request for a new leaf waits while the CA is unavailable. RPCs wait equally long for a leader. */
+/**
+ * How long a request for a new leaf waits while the CA is unavailable. This equals the time that RPCs wait for a
+ * leader.
+ */
 const CA_WAIT_MS = 7_000
 
 /** A leaf requested within this time counts as in use and is not evicted. Active clients poll more often than this. */
 const IN_USE_MS = 15 * 60_000
 
-/** A leaf certificate, with the index for a blocking query on its successor. */
+/** A leaf certificate, with the index that a blocking query passes to wait for the next certificate. */
 export interface LeafResult {
   readonly certificate: IssuedCert
   readonly index: number
@@ -84,7 +87,8 @@ function wakeAll(waiting: Iterable<() => void>): void {
 }
 
 /**
- * Returns how long to withhold an error from clients waiting for a first leaf, because the CA may only be restarting.
+ * Returns the time until which an error is withheld from clients waiting for a first leaf. The CA may only be
+ * restarting.
  */
 function heldUntilMs(error: HanseError, { firstRequestedMs }: LeafRequest): number {
   return caError.is(error, 'CA_NOT_READY') ? firstRequestedMs + CA_WAIT_MS : Number.NEGATIVE_INFINITY
@@ -204,9 +208,9 @@ export class LeafCache {
   }
 
   /**
-   * Evicts the least recently used (LRU) leaf of the requester that holds the most.
+   * Evicts the least recently used (LRU) leaf of the requester that holds the most leaves.
    *
-   * @throws CA_TOO_MANY_LEAFS if that leaf is in use, unless its requester holds at least two more than `client`
+   * @throws CA_TOO_MANY_LEAFS if that leaf is in use, unless its requester holds at least two more leaves than `client`
    */
   #evictOne(client: string): void {
     const uri = this.#slots.next ?? ''

@@ -70,7 +70,7 @@ export async function openPorts(
 
 /**
  * Opens the gRPC listeners. A port that is enabled only by default stays closed if it cannot be bound, so that several
- * servers can run on one host without configuring it.
+ * servers can run on one host without configuring their gRPC ports.
  *
  * @throws LISTEN_IN_USE, LISTEN_FAILED, SOCKET_FAILED for an explicitly configured port
  */

@@ -2,8 +2,8 @@
  * Classifies the differences between two configurations into those that a reload applies and those that require a
  * restart.
  *
- * The key table records this per key (`reload`). This file does so per RuntimeConfig field, because components hold
- * those fields.
+ * The key table records reloadability per configuration key (`reload`). This file records it per RuntimeConfig field,
+ * because those fields are what the components use.
  */
 import type { RuntimeConfig } from './config/runtime.ts'
 

@@ -15,7 +15,8 @@ export interface ShutdownDependencies {
 }
 
 /**
- * Stops a server. It is created at the beginning of startup, because other servers may remove this one while it starts.
+ * Stops a server. This object is created at the beginning of startup, because the other servers may remove this server
+ * from etcd while it is still starting.
  */
 export class Shutdown {
   readonly #dependencies: ShutdownDependencies

@@ -1,8 +1,8 @@
 /**
  * Buffers the last 256 user events whose node, service and tag filters match this agent.
  *
- * Filters are regular expressions from the event's sender, so they are matched in linear time. An event with an invalid
- * filter or payload is counted and dropped.
+ * Filters are untrusted regular expressions from the event's sender, so they are matched by a linear-time engine. An
+ * event with an invalid filter or payload is counted and dropped.
  *
  * Source: docs/protocol/gossip.md §15.
  */
@@ -45,7 +45,7 @@ export class UserEvents {
     return this.#buffered
   }
 
-  /** Calls the callback for each buffered event. The returned function unsubscribes. */
+  /** Calls the callback whenever an event is added to the buffer. The returned function unsubscribes. */
   onEvent(callback: () => void): () => void {
     const own = () => callback()
     this.#listeners.add(own)

@@ -5,19 +5,25 @@
 import type { DnsServer, HttpServer, WorkerPool } from '#api'
 import { type Clock, CORES, cgroupLimits, eventLoopUtilization, type Logger, residentBytes } from '#base'
 
-/** With more workers, the main thread would have no time left for the requests that they cannot serve. */
+/**
+ * Upper limit for automatic scaling. With more workers, the main thread would have no time left for the requests that
+ * the workers cannot serve.
+ */
 const MAX_AUTOMATIC_WORKERS = 15
 export const SCALING_INTERVAL_MS = 5_000
 /** Workers stop after this long without load. */
 export const IDLE_MS = 30_000
 /** Resident memory of one worker under load. An empty Node worker thread uses 7 to 10 MiB. */
 export const WORKER_MEMORY_BYTES = 12 * 1024 * 1024
-/** Workers may add this fraction to the memory that the server uses without them. */
+/** Workers may increase the server's memory use by this fraction of what the server uses without workers. */
 const MEMORY_SHARE = 0.5
 /** No worker is started beyond this fraction of the cgroup's memory limit. */
 const LIMIT_SHARE = 0.75
 
-/** Workers start when the main thread's utilization and the cached reads per second both reach these values. */
+/**
+ * Default thresholds. Workers start when the main thread's utilization reaches `busyShare` and the cached reads per
+ * second reach `startPerS`.
+ */
 const AUTOMATIC = { busyShare: 0.6, startPerS: 1_000, stopPerS: 500 }
 /** If `performance.reader_threads` is set, workers start for any sustained load. */
 const CONFIGURED = { busyShare: 0, startPerS: 100, stopPerS: 10 }
@@ -105,8 +111,8 @@ class MemoryBudget {
   readonly #resources: Resources
   readonly #startBytes: number
   /**
-   * The allocator may retain an exited thread's memory for the next thread. That must not count as the server's own
-   * memory.
+   * The number of threads whose memory may still be resident. The allocator may retain an exited thread's memory for
+   * the next thread, and that memory must not count as the server's own.
    */
   #peakThreads = 0
 

@@ -1,7 +1,8 @@
 /**
  * Health checks that run a command on this host: script checks, and `systemctl` for OS service checks.
  *
- * On timeout, the command and all its descendants are killed. That is logged, as is a kill by another process.
+ * On timeout, the command and all its descendants are killed. A script check logs a warning if it times out or if
+ * another process kills it.
  */
 import { FirstBytes, type ProgramExit, runProgram } from '#base'
 import type { AgentCheckType } from '#codec'

@@ -191,12 +191,12 @@ export function checkArgs(command: Command, args: readonly string[]): void {
   throw cliError('ARGUMENT_COUNT', { name: command.name, wanted: String(wanted), given: args.length, usage })
 }
 
-/** A shorter input is not treated as a prefix of a known word. */
+/** Minimum length that a mistyped word needs to be matched as a prefix of a known word. */
 const MIN_PREFIX_CHARACTERS = 3
 
 /**
- * Suggests a correction for a typo: the known word with the smallest edit distance, or, if none is close enough, a
- * known word with this prefix.
+ * Suggests a correction for a typo: the known word with the smallest edit distance or, if none is close enough, a known
+ * word that starts with `word`.
  */
 export function closestMatch(word: string, known: readonly string[]): string {
   const begins = word.length < MIN_PREFIX_CHARACTERS ? undefined : known.find((each) => each.startsWith(word))

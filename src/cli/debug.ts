@@ -24,7 +24,10 @@ const INTERVAL_MS = 30_000
 const MAX_LOG_BYTES = 256 * 1024 * 1024
 const NS_PER_MS = 1e6
 const MS_PER_S = 1000
-/** Tar entry names are limited to 100 ASCII characters. This leaves room for the file names. */
+/**
+ * Maximum length of the directory name in the archive. Tar entry names are limited to 100 ASCII characters, and this
+ * limit leaves room for the file names.
+ */
 const MAX_FOLDER_CHARACTERS = 64
 const OWNER_ONLY = { file: 0o600, directory: 0o700 }
 

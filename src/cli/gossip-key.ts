@@ -1,6 +1,6 @@
 /**
  * Warns in advance that a server will ignore the configured gossip key in favour of the keyring in its data directory.
- * Otherwise the only symptom would be that other members cannot join.
+ * Without the warning, the only symptom would be that other members cannot join.
  */
 import { messageOf } from '#base'
 

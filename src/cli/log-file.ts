@@ -51,7 +51,10 @@ export class LogFile {
     return (bytes > 0 && this.#bytes + more > bytes) || (afterMs > 0 && this.#clock.nowMs() - this.#sinceMs >= afterMs)
   }
 
-  /** If the rename fails, logging continues in the same file: keeping the log matters more than its size. */
+  /**
+   * Rotates the log file. If the rename fails, logging continues in the same file, because losing lines is worse than
+   * exceeding the size limit.
+   */
   #rotate(): void {
     const { dir, name, ext } = parse(this.#path)
     const stamp = new Date(this.#clock.wallMs()).toISOString().replaceAll(':', '-')

@@ -19,7 +19,7 @@ export function writePidFile(path: string): PidFile {
   const before = read()
   write(own)
   const remove = () => {
-    // Another server may have started since.
+    // Remove the file only if it still has this process's ID. Another server may have overwritten it.
     if (read() === own) rmSync(path, { force: true })
   }
   return { remove, restore: () => (before === undefined || read() !== own ? remove() : write(before)) }

@@ -143,8 +143,8 @@ export async function runProcess({ isHungUp }: { readonly isHungUp: boolean }): 
   stderr.on('error', () => {
     // There is no stream left to report this on.
   })
-  // The clock's timers are unref'd. Without this timer, a command that only waits (for example for an agent) would exit
-  // early.
+  // The clock's timers are unref'd, so they do not keep the process alive. Without this timer, a command that only
+  // waits (for example for an agent) would exit early.
   const running = setInterval(() => {}, LONGEST_TIMER_MS)
   const status = await run(words, { env, stdin, stdout, stderr, signal })
   clearInterval(running)

@@ -1,6 +1,7 @@
 /**
- * Read-modify-write with check-and-set. A record is read in the datacenter that accepts its writes, because a replica
- * may lag. An update therefore never restores something that another client removed concurrently.
+ * Read-modify-write with check-and-set. A record is read from the datacenter that handles writes to that record,
+ * because a replicated copy may lag. An update therefore never restores something that another client removed
+ * concurrently.
  */
 import { HanseError } from '#base'
 import { AGENT_SELF, clientError, type Query } from '#client'
@@ -21,7 +22,8 @@ export const FRESH_READ: Query = { stale: false }
  */
 export async function primaryReadQuery(agent: AgentApi): Promise<Query> {
   const doing = 'Error finding the primary datacenter'
-  // The first request needs agent:read. The second needs no permission, and works in secondaries with ACLs enabled.
+  // Two ways to find the primary datacenter. /v1/agent/self needs agent:read. /v1/acl/replication needs no ACL
+  // permission, and works in secondaries with ACLs enabled.
   const ways = [
     async () => (await agent.get(doing, AGENT_SELF, FRESH_READ)).Config.PrimaryDatacenter,
     async () => (await agent.get(doing, REPLICATION, FRESH_READ)).SourceDatacenter,

@@ -22,7 +22,9 @@ function named(name: string, coordinate: Coordinate | null): readonly Named[] {
   return coordinate === null ? [] : [{ name, coordinate }]
 }
 
-/** Returns the coordinates of the LAN nodes or, for the WAN, of all servers named `node.datacenter`. */
+/**
+ * Returns the coordinates of the LAN nodes or, for the WAN, of all servers. WAN names have the form `node.datacenter`.
+ */
 async function coordinates(agent: AgentApi, wan: boolean): Promise<readonly Named[]> {
   if (!wan) {
     const nodes = await agent.get(ERROR_PREFIX, NODES)

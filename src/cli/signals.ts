@@ -20,7 +20,8 @@ interface HangupOptions {
 /**
  * Installs the signal handlers.
  *
- * @returns an AbortSignal that the first signal aborts. A second signal, at least one second later, exits the process.
+ * @returns an AbortSignal that is aborted by the first stop signal. A second stop signal, at least one second later,
+ *   exits the process.
  */
 export function installSignalHandlers({ isService, isHungUp }: HangupOptions): AbortSignal {
   const abort = new AbortController()
@@ -33,8 +34,8 @@ export function installSignalHandlers({ isService, isHungUp }: HangupOptions): A
       abort.abort(new Error(`stopped by ${signal}`))
       return
     }
-    // Ctrl-C reaches the whole process group, and `hanse up` then signals this process again. That is not a request to
-    // exit immediately.
+    // Under `hanse up`, Ctrl-C reaches the whole process group, and `hanse up` then signals this process again. That
+    // second signal is not a request to exit immediately.
     if (!started && systemClock.nowMs() - sinceMs >= SIGNAL_DEBOUNCE_MS) process.exit(STATUS_INTERRUPTED)
   }
   for (const signal of STOP_SIGNALS) process.on(signal, () => stop(signal))

@@ -27,7 +27,8 @@ are free and its directories are writable.`,
   },
   rawArgs: true,
   async run({ args: words, print, warn, signal }) {
-    // Use the agent's own loader, so that both accept the same files. It is imported only when needed.
+    // Use the agent's loader, so that this command accepts the same files as the agent. The loader is imported only
+    // when needed.
     const {
       checkNotConsulData,
       checkRequiredBinaries: checkPrograms,

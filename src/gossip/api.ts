@@ -159,7 +159,10 @@ export interface GossipPool {
    * @param options.ignoreOld - do not replay user events from before the join
    */
   join(addresses: readonly string[], options?: { ignoreOld?: boolean }): Promise<JoinResult>
-  /** Leaves gracefully and waits for the leave to propagate. The pool responds until shutdown(). */
+  /**
+   * Leaves gracefully and waits for the leave to propagate. The pool continues to respond to other members until
+   * shutdown().
+   */
   leave(): Promise<void>
   /** @throws HanseError GOSSIP_UNKNOWN_NODE */
   forceLeave(name: string, options?: { prune?: boolean }): Promise<void>

@@ -34,7 +34,10 @@ export async function startGossip(options: GossipOptions): Promise<Gossip> {
   return client.start()
 }
 
-/** The thread allocates little; without this limit V8 reserves several times as much memory for it. */
+/**
+ * Limit of the gossip thread's young generation heap. The thread allocates little, and without this limit V8 reserves
+ * several times as much memory.
+ */
 const YOUNG_GENERATION_MB = 3
 /** Maximum number of warnings per pool in ten seconds. */
 const MAX_WARNINGS = 16

@@ -40,7 +40,10 @@ import { duplicateDatacenterServers } from './wan/duplicate-datacenter.ts'
 import { GatewayStream } from './wan/gateway-stream.ts'
 import { splitWanName } from './wan/wan-route.ts'
 
-/** How often counters and coordinates are sent to the main thread. They are batched, because each message wakes it. */
+/**
+ * How often counters and coordinates are sent to the main thread. They are batched, because each message wakes the main
+ * thread.
+ */
 const STATS_INTERVAL_MS = 5_000
 const DUPLICATE_CHECK_INTERVAL_MS = 10_000
 const DUPLICATE_REPORT_EVERY = 6
@@ -55,7 +58,10 @@ class GossipThread {
   readonly #coordinates: Readonly<Record<PoolName, Map<string, Coordinate>>> = { lan: new Map(), wan: new Map() }
   /** Serializes the writes of keyring files. */
   #saving: Promise<void> = Promise.resolve()
-  /** The number of consecutive checks that found each server of another datacenter with this one's name. */
+  /**
+   * Servers that seem to belong to another datacenter with the same name as this datacenter, each with the number of
+   * consecutive checks that found it.
+   */
   #duplicates = new Map<string, number>()
   // Outbound streams have even IDs; inbound streams, accepted by the main thread, have odd IDs.
   #nextStream = 2
@@ -238,8 +244,8 @@ class GossipThread {
   }
 
   /**
-   * Reports servers of another datacenter with this one's name: on the second check, since LAN gossip may lag, and then
-   * once a minute.
+   * Reports servers that belong to another datacenter with the same name as this datacenter. A server is first reported
+   * on the second check, since LAN gossip may lag, and then once a minute.
    */
   #reportDuplicateDatacenter(): void {
     const wan = this.#pools.get('wan')?.core.members() ?? []
@@ -292,7 +298,7 @@ if (parentPort) {
   const thread = new GossipThread(workerData as ThreadOptions, parentPort)
   parentPort.on('message', (message: ToThread) => thread.receive(message))
   void thread.start()
-  // Flush now, as the agent does, so that another server that starts while this one runs need not compile this thread's
-  // code.
+  // Write the V8 compile cache now instead of at exit, as the main thread does. Another server that starts while this
+  // server runs then need not compile the gossip thread's code.
   flushCompileCache()
 }

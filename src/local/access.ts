@@ -130,7 +130,7 @@ export async function revocationOf(client: HttpClient): Promise<string | undefin
   return granting ? undefined : 'the token has no permissions left'
 }
 
-/** Describes what fails without a token, and how to recover. */
+/** Describes what fails when the token of `owner` is lost, and how to recover. */
 export function describeTokenLoss(owner: TokenOwner): { readonly effect: string; readonly remedy: string } {
   const effect = {
     bootstrap: 'the federation cannot be started without it',

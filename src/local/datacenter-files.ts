@@ -169,8 +169,8 @@ function amendConfigs(plan: DatacenterPlan, amend: (key: string, value: string) 
 }
 
 /**
- * Updates the paths in the server configurations after the directory was moved or copied. Paths outside it were chosen
- * by the user and are unchanged.
+ * Updates the paths in the server configurations after the data directory was moved or copied. Paths outside that
+ * directory were chosen by the user and are unchanged.
  */
 export function relocateConfigs(plan: DatacenterPlan, formerRoot: string, root: string): void {
   amendConfigs(plan, (_, value) => (value.startsWith(formerRoot + sep) ? root + value.slice(formerRoot.length) : value))

@@ -48,7 +48,9 @@ const STEP_TIMEOUT_MS = 60_000
 const POLL_MS = 25
 const DEMO = fileURLToPath(new URL('./demo-service.ts', import.meta.url))
 
-/** No draining is needed: all datacenters stop together, so no callers remain. */
+/**
+ * Arguments that start a built-in proxy. No draining is needed: all datacenters stop together, so no callers remain.
+ */
 const BUILT_IN = ['proxy', '-drain-timeout=0s']
 const sidecarOf = (datacenter: string) => `hello-${datacenter}-sidecar-proxy`
 
@@ -237,7 +239,8 @@ export class FederationRun {
       const { effect, remedy } = describeTokenLoss(owner)
       const path = filesOf(plan).token(owner)
       const reason = `${how}, and ${effect}`
-      // Servers persist these two tokens themselves, and the user may have replaced them.
+      // Only warn for the replication and DNS tokens: servers persist these themselves, and the user may have replaced
+      // them on the servers.
       if (owner !== 'replication' && owner !== 'dns') throw localError('UP_REVOKED', { path, reason, remedy })
       this.#options.progress(`WARNING: the token in "${path}": ${reason}\nhint: ${remedy}`)
     }
@@ -355,7 +358,8 @@ export class FederationRun {
     args: readonly string[],
     env: Readonly<Record<string, string | undefined>>,
   ): LocalProcess {
-    // An interrupted startup continues briefly in the background, and nothing would stop the processes that it starts.
+    // An interrupted startup continues briefly in the background. It must not start more processes, because nothing
+    // would stop them.
     if (this.#stopping) throw new Error('the federation is being stopped')
     return startProcess({ name: `${name} of ${plan.name}`, command, args, logFile: filesOf(plan).log(name), env })
   }
@@ -394,8 +398,8 @@ export class FederationRun {
   }
 
   /**
-   * ACLs deny all calls by default, so allow every caller to reach the demo services, unless they already have
-   * intentions. An intention for a specific caller takes precedence over these.
+   * Creates a wildcard intention for each demo service that has no intentions yet, because the default ACL policy
+   * denies all calls. An intention for a specific caller takes precedence over the wildcard.
    */
   async #allowCalls(primary: DatacenterPlan): Promise<void> {
     for (const { name } of this.#options.plan.datacenters) {

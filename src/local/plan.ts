@@ -22,7 +22,7 @@ export interface ServerPorts {
   readonly gateway: number
 }
 
-/** The ports of a datacenter's first server, plus those of its single-instance processes. */
+/** The ports of a datacenter's first server, plus those of its demo service and sidecar. */
 export interface DatacenterPorts extends ServerPorts {
   readonly demo: number
   /** The inbound mTLS listener of the demo service's sidecar. */
@@ -85,7 +85,7 @@ export const PORT_USES: readonly (keyof DatacenterPorts)[] = [...SERVER_PORT_USE
 export const MAX_DATACENTERS = 16
 /** Maximum number of servers per datacenter on one host. */
 export const MAX_SERVERS = 7
-/** With -base-port, the datacenters' port ranges are a multiple of this apart. */
+/** With -base-port, the distance between two datacenters' first ports is a multiple of this number. */
 const BASE_PORT_STEP = 20
 const PLAN_FILE = 'plan.json'
 
@@ -100,13 +100,16 @@ export function parseDatacenters(text: string): readonly string[] {
   return names
 }
 
-/** Returns the datacenter that the demo service of `plan` calls. Each calls the next, and the last calls the first. */
+/**
+ * Returns the datacenter that the demo service of `plan` calls. Each datacenter calls the next one, and the last calls
+ * the first.
+ */
 export function upstreamDatacenterOf({ datacenters }: LocalPlan, plan: DatacenterPlan): DatacenterPlan {
   const next = datacenters[(datacenters.indexOf(plan) + 1) % datacenters.length]
   return next ?? plan
 }
 
-/** Two gateways, so that one can fail together with its server. */
+/** Two gateways, so that one remains if the other fails together with its server. */
 const MAX_GATEWAYS = 2
 
 /** Returns the servers that have a mesh gateway. */

@@ -1,8 +1,8 @@
 /**
  * Starts, monitors and stops the child processes of a local federation, each with its own log file.
  *
- * Each child's standard input is a pipe from this process, and the child stops when it closes. No child is left behind,
- * even if this process is killed.
+ * Each child's standard input is a pipe from this process, and the child stops when that pipe closes. No child is left
+ * behind, even if this process is killed.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, openSync, readFileSync } from 'node:fs'

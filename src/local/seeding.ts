@@ -19,8 +19,8 @@ export function markSeeded(plan: DatacenterPlan): void {
 }
 
 /**
- * Whether all of a datacenter's servers start without data. Data behind a symlink or in a custom location may only be
- * unavailable, and does not count as missing.
+ * Whether all of a datacenter's servers start without data. Data behind a symlink or in a custom location does not
+ * count as missing, because it may be only temporarily unavailable.
  */
 export function isEmptied(plan: DatacenterPlan): boolean {
   return serversOf(plan).every((_, position) => {
@@ -31,11 +31,12 @@ export function isEmptied(plan: DatacenterPlan): boolean {
 }
 
 /**
- * Returns the datacenters that this start must not seed, which is none if all data was deleted. Deleting only a
- * secondary's data changes nothing, because the primary has all tokens. The markers are never reset, because the old
- * data might be restored later.
+ * Returns the datacenters that are already seeded and must not be seeded again. If the data of all datacenters was
+ * deleted, returns none. Deleting only a secondary's data does not change the result, because the primary has all
+ * tokens. The markers are never reset, because the old data might be restored later.
  *
- * @throws UP_PRIMARY_EMPTIED if only a secondary has data, which it would not discard
+ * @throws UP_PRIMARY_EMPTIED if the primary's data is gone but a secondary still has data, which that secondary would
+ *   not discard
  */
 export function seededAmong(datacenters: readonly DatacenterPlan[]): readonly DatacenterPlan[] {
   const [primary] = datacenters

@@ -143,7 +143,8 @@ export async function verifyCall(plan: LocalPlan, at: DatacenterPlan, options: V
     options.print(known.output.trimEnd())
     return false
   }
-  // An earlier run was interrupted between creating and deleting the intention, and its servers stopped first.
+  // The deny intention is left over if an earlier run was interrupted after creating it, and the servers stopped before
+  // it was deleted.
   const leftOver = existsSync(denial) && /^Action: +deny$/m.test(known.output)
   if (leftOver && (await runAndPrint(at, ['intention', 'delete', ...pair], options)).code !== 0) return false
   // A stale marker would make a later run delete an intention that the user creates in the meantime.

@@ -20,7 +20,7 @@ export function buildAcl(reader: TreeReader): AclConfig {
     ),
     enableTokenReplication: reader.bool(
       named('enable_token_replication', 'enable_acl_replication'),
-      // In the legacy configuration, setting the token alone enabled replication.
+      // In the legacy configuration, setting `acl_replication_token` was enough to enable replication.
       reader.text('acl_replication_token') !== '',
     ),
     enableTokenPersistence: reader.bool('acl.enable_token_persistence'),

@@ -9,8 +9,8 @@ import { type ConfigProblems, configError } from './errors.ts'
 import type { TreeReader } from './read.ts'
 
 /**
- * Matches Consul's `cluster_id` key, which determines the trust domain. It is immutable, so it is not part of the CA
- * configuration.
+ * Matches Consul's `cluster_id` key, which determines the trust domain. The cluster ID can never change, so it is not
+ * part of the CA configuration.
  */
 const isClusterId = (name: string): boolean => /^cluster_?id$/i.test(name)
 /** The cluster ID is the first label of a DNS name in certificates. */

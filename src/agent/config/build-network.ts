@@ -33,7 +33,7 @@ const PORT_NAMES: readonly PortName[] = ['http', 'https', 'dns', 'grpc', 'grpcTl
 const GRPC_PORT = 8502
 const GRPC_TLS_PORT = 8503
 
-/** The port numbers, and the ports that are opened by default but that the server can run without. */
+/** The port numbers, and the optional ports: those that are opened by default but that the server can run without. */
 export interface PortChoice {
   readonly ports: PortsConfig
   readonly optionalPorts: readonly PortName[]

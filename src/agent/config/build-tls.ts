@@ -1,6 +1,6 @@
 /**
  * Builds and validates the TLS settings of each interface. An interface's own keys take precedence over `tls.defaults`,
- * and those over the legacy top-level keys.
+ * which in turn takes precedence over the legacy top-level keys.
  */
 import { CIPHER_SUITES } from '#net'
 import type { TreeReader } from './read.ts'
@@ -87,7 +87,8 @@ export function validateTls({ tls, ports, optionalPorts }: RuntimeConfig, reader
   const served = [
     ['internal_rpc', tls.internalRpc] as const,
     ...(ports.https < 0 ? [] : [['https', tls.https] as const]),
-    // A port that is merely open by default is not an error. Without a CA, it rejects all clients.
+    // Skip the gRPC TLS port if it is open only by default. A missing CA is then not a configuration error: the port
+    // just rejects all clients.
     ...(ports.grpcTls < 0 || optionalPorts.includes('grpcTls') ? [] : [['grpc', tls.grpc] as const]),
   ]
   // Without a configured CA, Node would trust every public CA.

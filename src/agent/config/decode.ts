@@ -66,7 +66,8 @@ export function decodeTree(source: TextObject, table: KeyTable, context: DecodeC
       context.warnings.push(`Key "${fullKey}" is given at ${earlier} and again at ${place}: ${outcome}`)
     }
     if (isReplaced && !merges) continue
-    // In a duplicate section that a JSON parser would discard, errors are only warnings.
+    // A JSON parser would discard a section that a later duplicate replaces, so errors in such a section are only
+    // warnings.
     const problems = isReplaced ? new ConfigProblems() : context.problems
     const decoded = decodeKey(value, spec, { ...context, problems }, fullKey, place)
     if (isReplaced) context.warnings.push(...problems.messages)
@@ -88,7 +89,7 @@ function decodeKey(
   if (spec.status === 'known' && value !== spec.always?.value) noteUnused(key, place, spec, context)
   const decoded = decodeValue(value, spec, { ...context, ...(spec.status === 'known' ? { warnings: [] } : {}) }, key)
   if (decoded !== undefined) return decoded
-  // An unquoted all-digit token parses as a number. Do not print it.
+  // An unquoted secret that consists only of digits parses as a number. Keep its value out of the message.
   const got = spec.kind === 'string' && spec.secret && typeof value === 'number' ? 'a number' : describeType(value)
   context.problems.add(configError('CONFIG_WRONG_TYPE', { key, place, expected: EXPECTED[spec.kind], got }))
   return undefined

@@ -72,7 +72,10 @@ const CHECK_KINDS: readonly string[] = [
   ...['alias_service', 'alias_node', 'docker_container_id'],
 ]
 
-/** Removes checks that use only Consul's legacy `script` key, and reports the replacement. */
+/**
+ * Removes checks that use only Consul's legacy `script` key, and reports an error for each that tells the user to use
+ * `args`.
+ */
 function withoutScripts(checks: readonly Tree[], problems: ConfigProblems): Tree[] {
   return checks.filter((check) => {
     if (check['script'] === undefined || CHECK_KINDS.some((kind) => check[kind] !== undefined)) return true

@@ -150,8 +150,8 @@ export function parseAgentFlags(args: readonly string[]): AgentFlags {
 /**
  * Separates agent flags from positional arguments, for commands that accept both.
  *
- * @param isOther - decides whether the word after an empty `-name=` is a positional argument. If not, it stays with the
- *   flags, whose errors never print it.
+ * @param isOther - decides whether the word after an empty `-name=` is a positional argument. If not, the word may be a
+ *   secret, so it is returned with the flags: errors from flag parsing never print it.
  */
 export function separateFlags(
   words: readonly string[],

@@ -1,9 +1,9 @@
 /**
- * Consul configuration keys that Hanse ignores. They are accepted with a warning, so that one file works for both
- * during a migration.
+ * Consul configuration keys that Hanse ignores. They are accepted with a warning, so that the same file works for
+ * Consul and Hanse during a migration.
  *
- * None of them controls access, encryption or verification. Such keys are either implemented, or `always()` explains
- * why the server rejects them.
+ * No ignored key controls access, encryption or verification. A security-related key is either implemented, or declared
+ * with `always()`, which explains why the server rejects other values.
  *
  * Source: the public configuration reference of Consul 1.21 and its pages on older versions.
  */

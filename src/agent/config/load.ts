@@ -113,8 +113,8 @@ function namedFiles({ tls, store }: RuntimeConfig): string[] {
 const ANYBODY_BOOTSTRAPS = 'anyone could bootstrap the ACL system'
 
 /**
- * Keys that leave the server less secure if they are empty, with the consequence. Any other missing token only reduces
- * permissions.
+ * Keys that leave the server less secure if they are empty, each mapped to the consequence. The other token keys are
+ * not listed, because a missing token there only reduces permissions.
  */
 const INSECURE_IF_EMPTY: ReadonlyMap<string, string> = new Map([
   ['encrypt', 'gossip would not be encrypted'],

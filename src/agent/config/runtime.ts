@@ -217,7 +217,10 @@ export interface RuntimeConfig {
   readonly listen: ListenAddresses
   readonly unixSockets: UnixSocketsConfig
   readonly ports: PortsConfig
-  /** Ports that are open only by default. The server runs without them if they cannot be bound. */
+  /**
+   * Ports that are open by default, without having been configured. The server runs without them if they cannot be
+   * bound.
+   */
   readonly optionalPorts: readonly PortName[]
 
   readonly domain: string

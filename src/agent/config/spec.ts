@@ -23,7 +23,7 @@ export type ConfigKind =
 export interface KeySpec {
   readonly kind: ConfigKind
   /**
-   * `used`: the key has an effect. `known`: a Consul key that is ignored with a warning, which is never
+   * `used`: the key has an effect. `known`: a Consul key that Hanse ignores with a warning. An ignored key is never
    * security-relevant.
    */
   readonly status: 'used' | 'known'
@@ -46,8 +46,8 @@ export interface KeySpec {
 export interface FixedSetting {
   readonly value: string | number | boolean
   /**
-   * If set, any other value is an error with this reason, because it requests a restriction that Hanse does not
-   * implement.
+   * If set, configuring any other value is an error, and this text is the reason. It is used where the other value
+   * requests a restriction that Hanse does not implement.
    */
   readonly refused?: string
 }

@@ -326,7 +326,7 @@ const MINIMUMS: Readonly<Record<string, number>> = {
   retry_max: 0,
 }
 
-/** Minimum loop interval. Anything shorter would busy-loop. */
+/** Minimum value of the `INTERVALS` settings. Anything shorter would busy-loop. */
 const MIN_INTERVAL_MS = 10
 const INTERVALS = ['retry_interval'] as const
 
@@ -338,7 +338,9 @@ const TIMEOUTS = [
   'reconnect_timeout_wan',
 ] as const
 
-/** The main thread cannot keep more worker threads supplied. */
+/**
+ * Upper limit of `performance.reader_threads`. The main thread cannot supply more worker threads than this with data.
+ */
 const MAX_WORKER_THREADS = 64
 
 function validateValues(rules: ValidationContext): void {

@@ -2,8 +2,8 @@
  * Watches configuration, certificate and key files, and reports a change once the files are stable (debounce).
  *
  * The files are polled, because Kubernetes updates a Secret's files by swapping a parent symlink, which file system
- * events do not report. A partially written file is often valid but incomplete: `render > tls.hcl` truncates the file
- * first, which would disable TLS.
+ * events do not report. The debounce is needed because a partially written file is often valid but incomplete. For
+ * example, `render > tls.hcl` truncates the file first, and loading the empty file would disable TLS.
  */
 import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
@@ -15,8 +15,8 @@ const POLL_INTERVAL_MS = 2_000
 const DEBOUNCE_MS = 500
 
 /**
- * The files of a directory whose content is watched. Other files are tracked only by name, or a log file would prevent
- * the directory from ever being stable.
+ * Matches the files in a directory that are watched for content changes. Other files are tracked only by name, because
+ * a log file would otherwise prevent the directory from ever being stable.
  */
 const READ_IN_DIRECTORY = /\.(json|hcl|pem|crt)$/
 
@@ -38,7 +38,7 @@ export interface WatchedFiles extends Timer {
    * `load` returns.
    *
    * @throws HanseError CONFIG_FILE_UNREADABLE if the read was triggered by `changed()` and a file has changed again
-   *   since
+   *   since that notification
    */
   read<T extends { readonly files: readonly string[] }>(load: () => T): T
 }
@@ -71,7 +71,7 @@ class FilePoller implements WatchedFiles {
   /** The last state that was reported or read, so that each change is reported once. */
   #known: FileStates
   #previous: FileStates
-  /** The state for which `changed()` was called, until it is read. */
+  /** The state for which `changed()` was last called. The next `read()` clears it. */
   #due: FileStates | undefined
 
   constructor(paths: readonly string[], clock: Clock, listener: FileListener) {

@@ -1,6 +1,7 @@
 /**
- * Opens a server's store and in-memory state, and identifies its data set. A datacenter must have exactly one data set,
- * so a server checks with its peers before it initializes a new one.
+ * Opens a server's store and in-memory state, and identifies its data set: the stored state of the datacenter, which
+ * gets a random ID when it is first created. A datacenter must have exactly one data set, so a server checks with its
+ * peers before it initializes a new one.
  */
 import { sleep, uuid } from '#base'
 import { DataSet } from '#codec'
@@ -48,7 +49,8 @@ export async function openStandaloneStore(
   }
   if (usesManagedEtcd(options.config)) return undefined
   const store = started.add(await openStore(options, dependencies), (opened) => opened.close())
-  // Check before gossip starts, which would join with the Consul server's identity and overwrite its files.
+  // Check for a Consul server's data before gossip starts. Gossip would join with that server's identity and
+  // overwrite its files.
   if (options.config.store.kind === 'named-etcd') await checkExternalStore(store.engine, options.dataDir)
   return store
 }
@@ -91,7 +93,8 @@ async function openSharedStore(
   oneDataSet: DataSetGuard,
 ): Promise<OpenStore> {
   const isNew = etcdRecordState(options.dataDir) === 'none'
-  // A server that migrates its data into the new store conflicts with any peer that has data, even in etcd.
+  // A server that migrates its existing data into the new store conflicts with any peer that has data, even if the
+  // peer's data is already in etcd.
   const joins = options.moveFrom === undefined
   const conflict = isNew ? await oneDataSet.findConflict({ joins }) : undefined
   if (conflict) throw conflict
@@ -135,8 +138,8 @@ async function dataSetOf(
     if (shared) return shared
     if (conflict) throw conflict
   }
-  // An empty store counts as new, however old its directory is. Otherwise it would shut down the servers that have the
-  // datacenter's real data.
+  // An empty store counts as created now, however old its data directory is. The older data set wins a conflict, so an
+  // empty store with an old date would shut down the servers that have the datacenter's real data.
   const SinceMs = (isEmpty ? undefined : dataDirCreatedMs(dataDir)) ?? clock.wallMs()
   const begun = DataSet.of({ ID: uuid(random), SinceMs })
   const { value } = await state.write((tx) => {

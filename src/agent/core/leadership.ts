@@ -136,7 +136,8 @@ export class Leadership {
     void this.#settled.promise.then(() => {
       settled = true
     })
-    // A store used only by this process grants the lease immediately, so startup does not wait.
+    // Wait for a leader. With a store that only this process uses, the lease is granted immediately, so startup is not
+    // delayed.
     while (!this.#stop.signal.aborted && clock.nowMs() - startedMs < START_TIMEOUT_MS) {
       await Promise.race([this.#settled.promise, sleep(clock, START_POLL_MS, this.#stop.signal).catch(() => undefined)])
       if (settled) return

@@ -76,8 +76,8 @@ export async function startServerCore(
   const network = await startNetwork(options, dependencies, started)
   const { gossip, rpcAddress, calls } = network
   const { store, state, mustStop } = await openData(options, dependencies, { ...network, ownStore }, started)
-  // Only after the store is open: a second server using the same directory fails there, and must not overwrite the
-  // first server's token.
+  // Write the recovery token only after the store is open. A second server on the same data directory fails to open the
+  // store, so it cannot overwrite the first server's token.
   const recoveryToken = acl.enabled ? makeRecoveryToken(options.dataDir, dependencies.random, log.named('acl')) : ''
   const { engine, members = NO_MEMBERS } = store
 

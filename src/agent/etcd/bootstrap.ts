@@ -1,31 +1,35 @@
 /**
  * The protocol by which a datacenter's first servers agree to bootstrap an etcd cluster, and by which later servers
- * find it. No I/O.
+ * find that cluster. No I/O.
  *
- * Each server gossips a proposal: a digest of all the servers that it sees. When every server that it sees has the same
- * proposal, it bootstraps etcd with exactly the first `expect` of them by name. A server that sees others bootstrapping
- * takes part if it is one of those members. All other servers join once etcd is running.
+ * Each server gossips a proposal: a digest of all the servers that it sees. Once all of those servers gossip the same
+ * proposal, the first `expect` of them, sorted by name, bootstrap etcd. A server that sees a bootstrap in progress
+ * takes part if it is one of the chosen members. All other servers join once etcd is running.
  *
  * A server's view may be stale, so a proposal must be binding:
  *
  * - Each server has a nonce that changes whenever its view changes, and the digest covers all nonces. Once a server
- *   makes a new proposal, it no longer counts towards the previous one, which has its old nonce.
- * - A server that no longer sees a majority of the members of an earlier proposal makes no new proposal, because those
+ *   makes a new proposal, that server no longer counts towards the previous proposal, which covers the old nonce.
+ * - A server makes no new proposal if a majority of the members of an earlier proposal have disappeared, because those
  *   members may have bootstrapped etcd.
  *
  * So if two proposals share a server, at most one of them reaches etcd quorum. Servers that have never seen each other
- * can still split: as with Consul, `bootstrap_expect` should be more than half of the servers.
+ * can still form separate clusters: as with Consul, `bootstrap_expect` should be more than half of the servers.
  *
- * etcd derives cluster and member IDs from the initial cluster token. The token starts with a digest of the members,
- * which tells a server whether it is one of them, and ends with a unique part of the proposal. Without that part, a
- * member of a lost cluster could be elected, with its old log, in a new cluster that has the same names.
+ * etcd derives cluster and member IDs from the initial cluster token. The token starts with a digest of the member
+ * list, from which a server can determine whether it is a member. The token ends with characters of the proposal, which
+ * make it unique. Without that suffix, a member of a lost cluster could be elected, with its old log, in a new cluster
+ * that has the same member names.
  */
 import { createHash } from 'node:crypto'
 import type { EtcdCandidate } from './candidates.ts'
 
 /** Maximum number of past proposals to retain. */
 const MAX_PROPOSALS = 64
-/** Prefix of every nonce, except in earlier releases, whose token is only the digest of the members. */
+/**
+ * Prefix of every nonce. Servers of earlier releases omit it, and their cluster token is only the digest of the
+ * members, without the unique suffix.
+ */
 const NONCE_MARK = '+'
 const UNIQUE_CHARACTERS = 8
 
@@ -115,9 +119,9 @@ export class EtcdBootstrap {
   }
 
   /**
-   * Joins a bootstrap that other servers have already begun, if this server is one of its members. This server must
-   * have made that proposal, or would make it now (after a restart), and must have made no later proposal that could
-   * succeed without those servers.
+   * Joins a bootstrap that other servers have already begun, if this server is one of its members. There are two more
+   * conditions. This server must have made the same proposal, or would make it now (after a restart). It must also have
+   * made no later proposal that could succeed without the bootstrapping servers.
    */
   #adopted(bootstrapping: readonly EtcdCandidate[], own: Proposal): BootstrapDecision | undefined {
     const [token = '', ...different] = new Set(bootstrapping.map(({ proposal }) => proposal))

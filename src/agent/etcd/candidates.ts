@@ -27,8 +27,8 @@ export interface EtcdCandidate {
 }
 
 /**
- * Encodes the tag compactly, because all tags share 512 bytes. The peer URL is sent as a port, since it has the client
- * URL's host.
+ * Encodes the tag compactly, because all tags share 512 bytes. Only the port of the peer URL is sent, since its host is
+ * the same as in the client URL.
  */
 export function tagOf({ phase, clientUrl, peerUrl, nonce, proposal }: Omit<EtcdCandidate, 'name'>): string {
   return [phase, clientUrl, /\d+$/.exec(peerUrl)?.[0] ?? '', nonce, proposal].join(' ')
@@ -44,8 +44,8 @@ export function candidatesAmong(members: readonly Member[], datacenter: string):
 }
 
 /**
- * Whether this server is responsible for reconciling etcd membership. That is the capable member with the lowest client
- * URL.
+ * Whether this server is responsible for reconciling etcd membership. Among the etcd members whose release supports
+ * reconciling, the one with the lowest client URL is responsible.
  *
  * @param others - all members of the LAN pool except this server
  */

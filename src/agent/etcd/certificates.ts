@@ -1,6 +1,7 @@
 /**
- * mTLS with etcd. The managed etcd member uses the server's RPC certificate, which is validated before etcd starts,
- * because peers would report only a failed handshake. An external etcd has its own TLS settings.
+ * mTLS with etcd. The managed etcd member uses the server's RPC certificate. That certificate is validated before etcd
+ * starts, because with an invalid certificate the peers would report only a failed handshake. An external etcd has its
+ * own TLS settings.
  */
 import { X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'

@@ -2,7 +2,8 @@
  * Adds this server's member to a running etcd cluster, first as a learner and then as a voter.
  *
  * etcd admits one learner at a time, and rejects additions while too few members are running. Both conditions are
- * transient, so the request is retried. Another learner is removed only if its server is permanently gone.
+ * transient, so the request is retried. Another server's learner that blocks the join is removed only if that server is
+ * permanently gone.
  */
 
 import { type Clock, type Logger, messageOf } from '#base'
@@ -13,7 +14,7 @@ import type { EtcdPeers } from './peers.ts'
 
 /** Delay between retries of a request that etcd rejected. */
 const RETRY_MS = 300
-/** How long a learner that no server claims may block the join before it is removed. */
+/** How long a learner that belongs to no live server may block the join before the learner is removed. */
 const ABANDONED_MS = 30_000
 /** How often the wait is logged. */
 const LOG_INTERVAL_MS = 10_000
@@ -21,7 +22,7 @@ const LOG_INTERVAL_MS = 10_000
 const READY_POLL_MS = 100
 /** Timeout of one readiness request. */
 const READY_TIMEOUT_MS = 2_000
-/** Timeout of one membership request. The next attempt uses the then current endpoints. */
+/** Timeout of one membership request. The next attempt looks up the endpoints again. */
 const CALL_TIMEOUT_MS = 5_000
 
 export interface JoiningDependencies {
@@ -33,7 +34,7 @@ export interface JoiningDependencies {
 }
 
 /**
- * Adds a server as a learner, replacing any previous member of that server whose data was lost.
+ * Adds a server as a learner. If the server was a member before and has lost its data, the old member is removed first.
  *
  * @returns all members
  * @throws ETCD_ADDRESS_TAKEN, ETCD_NAME_TAKEN; the signal's reason
@@ -88,8 +89,8 @@ async function attempt(self: InitialMember, { peers, membership, log, signal }: 
 }
 
 /**
- * Checks a member that has this server's name but another address. If it is running, it belongs to another server.
- * Otherwise it is this server's previous member.
+ * Checks a member that has this server's name but another address. If that member is running, it belongs to another
+ * server. Otherwise it is this server's previous member.
  *
  * @throws ETCD_NAME_TAKEN
  */
@@ -105,8 +106,9 @@ async function rejectDuplicateName(
 }
 
 /**
- * Verifies that the member whose data this server has is not also running elsewhere, as after cloning a machine. It
- * would vote twice, and committed data could be lost. If no member is reachable, no duplicate is voting either.
+ * Verifies that this server's etcd member is not also running elsewhere, as it would be after a machine is cloned. The
+ * member would then vote twice, and committed data could be lost. The check passes if no member is reachable, because
+ * then no duplicate is voting either.
  *
  * @throws ETCD_NAME_TAKEN; the signal's reason
  */
@@ -195,8 +197,8 @@ async function promoteAndUpdate(
   const members = await membership.list(call)
   const own = members.find((each) => each.name === name) ?? members.find(isNew)
   if (own && own.peerUrl !== peerUrl) {
-    // Another server may have replaced this one under the same name. But the old address may also still route to this
-    // server's own member.
+    // If the member responds at its old address, another server may have replaced this server under the same name. But
+    // the old address may also still route to this server, so check whether the local etcd is that same member.
     if ((await membership.isRunning(own, call)) && !(await membership.isRunning({ ...own, clientUrl }, call))) {
       throw agentError('ETCD_NAME_TAKEN', { name, peerUrl: own.peerUrl })
     }

@@ -34,8 +34,8 @@ export interface ManagedEtcdOptions {
   readonly nodeId: string
   readonly identity: () => TlsIdentity | undefined
   /**
-   * Migrates this server's existing data into the new etcd, before any other server may use it. If set, this server
-   * bootstraps etcd alone and the others join.
+   * Migrates this server's existing data into the new etcd, before any other server may use that etcd. If set, this
+   * server bootstraps etcd alone and the others join.
    */
   readonly fill?: ((clientUrl: string, identity: () => EtcdIdentity | undefined) => Promise<void>) | undefined
 }

@@ -19,7 +19,10 @@ export interface EtcdOwner {
 export interface EtcdRecord extends EtcdOwner {
   /** The bootstrap that the member took part in. Undefined if it joined an existing cluster. */
   readonly bootstrap: { readonly members: readonly InitialMember[]; readonly token: string } | undefined
-  /** Whether the member has voted. From then on, its data contains commitments and must not be lost. */
+  /**
+   * Whether the member has become a voter. From then on, other members rely on its votes and log entries, so its data
+   * must not be lost.
+   */
   readonly begun: boolean
   /** The member's last peer URL. Undefined in records from earlier releases. */
   readonly peerUrl?: string | undefined

@@ -1,15 +1,16 @@
 /**
- * Leader task that upgrades the store's schema version once every server in the datacenter supports it.
+ * Leader task that upgrades the store's schema version once every server in the datacenter supports the new version.
  *
- * Until then, servers of the previous release keep running alongside this one, which allows a rolling upgrade.
- * Afterwards, they refuse to open the store and report the required release, instead of failing on an unknown record.
+ * Until then, servers of the previous release can run alongside servers of this release, which allows a rolling
+ * upgrade. Afterwards, the older servers refuse to open the store and report the required release, instead of failing
+ * on an unknown record.
  */
 import { type Clock, type Logger, messageOf } from '#base'
 import { asServer } from '#federation'
 import type { GossipPool, Member } from '#gossip'
 import { SCHEMA, type State } from '#state'
 
-/** Also the delay before the first check, because a new leader may not know all servers yet. */
+/** Interval between checks. The first check also waits this long, because a new leader may not know all servers yet. */
 const INTERVAL_MS = 30_000
 
 /**

@@ -2,12 +2,13 @@
  * Autopilot's dead server cleanup: a leader task that removes dead servers from the gossip pools, the catalog and the
  * store once they have been replaced. Otherwise they would remain for the reconnect timeout of three days.
  *
- * A server is dead once it has been failed for the stabilization time. It is removed only if the expected number of
- * servers (`bootstrap_expect` or MinQuorum) have been alive for that time and outnumber the dead. A server that is
- * merely restarting therefore stays a member.
+ * A server is dead once it has been failed for the stabilization time. A dead server is removed only if the expected
+ * number of servers (`bootstrap_expect` or MinQuorum) have been alive for that time and outnumber the dead servers. A
+ * server that is merely restarting therefore stays a member.
  *
  * A server can be missing from the pool and still be a store member, because gossip reaped it or has not seen it since
- * all servers restarted. Its member is removed by the same rule, after a longer delay that gives it time to rejoin.
+ * all servers restarted. Such a store member is removed by the same rule, but after a longer delay that gives the
+ * server time to rejoin.
  *
  * Source: Consul's documentation of autopilot, "dead server cleanup".
  */
@@ -17,7 +18,7 @@ import { type DatacenterServer, operator, type ServersPort } from '#endpoints'
 import type { State } from '#state'
 import type { StoreMembers } from '#store'
 
-/** Each run queries every server and the store. */
+/** Interval between cleanup runs. Each run queries every server and the store. */
 const INTERVAL_MS = 10_000
 /** How long a store member must be missing from the pool before it is removed. */
 export const MISSING_MS = 60_000

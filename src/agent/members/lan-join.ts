@@ -13,8 +13,8 @@ export interface LanJoin {
 }
 
 /**
- * Initial backoff. In Kubernetes, the DNS names of pods that start together resolve only a moment later, and without a
- * short first retry they would all wait a full `retry_interval`.
+ * Initial backoff. In Kubernetes, the DNS names of pods that start together resolve only a moment later. Without a
+ * short first retry, all of those servers would wait a full `retry_interval`.
  */
 const INITIAL_BACKOFF_MS = 500
 
@@ -31,9 +31,12 @@ type JoinedPool = Pick<GossipPool, 'localName' | 'members' | 'join'>
  * Joins the `start_join` addresses once, and retries the `retry_join` addresses until a join succeeds. Backoff grows up
  * to `retry_interval`, and retrying stops after the time that `retry_max` attempts at that interval would take.
  *
- * A join succeeds only if it lasts one `retry_interval`. The member that responded may leave before it has gossiped any
- * other member, and gossip reconnects only to failed members. A server that becomes isolated later does not retry: by
- * then those addresses may belong to servers with other data, and one of two such servers shuts down when they meet.
+ * A join counts as successful only if this server still sees a live member one `retry_interval` later. The member that
+ * responded may leave before it has gossiped any other member, and gossip reconnects only to failed members, not to
+ * members that left.
+ *
+ * A server that becomes isolated later does not retry. By then the join addresses may belong to servers with a
+ * different data set, and when two such servers meet, one of them shuts down.
  */
 export function joinLan(lan: JoinedPool, config: JoinSettings, { clock, random, log }: JoinDependencies): LanJoin {
   const stop = new AbortController()

@@ -6,8 +6,8 @@
  * a restore. Only differences are written. The node of a member that left or was reaped is deregistered.
  *
  * A node that has not been a member since this process started is not assumed to be gone, because the pool may not have
- * re-formed yet. It is marked unreachable after a while, and deregistered when a failed member would be, even if the
- * servers restart in between.
+ * re-formed yet. Such a node is marked unreachable after a grace period. Like a failed member, it is deregistered after
+ * the reconnect timeout, even if the servers restart in between.
  */
 import { type Clock, foldCase, type Logger, messageOf, sleep, type Timer } from '#base'
 import { DeregisterRequest, type Node } from '#codec'
@@ -33,8 +33,8 @@ const BATCH_SIZE = 100
 /** How long a catalog node may be missing from the pool before it is marked as failed. */
 const MISSING_GRACE_MS = 30_000
 /**
- * How long the current leader must itself see a node missing before removing it, even if an earlier leader marked it
- * long ago.
+ * How long the current leader must itself see a node missing before removing it, even if an earlier leader marked the
+ * node unreachable long ago.
  */
 const REMOVAL_GRACE_MS = 10 * 60_000
 
@@ -61,7 +61,10 @@ export class MemberReconciler {
   #cancelEvents: () => void = () => {}
   /** Work queue: members that changed in gossip or need a retry. */
   #changed = new Set<string>()
-  /** Maps a case-folded name to the member last seen with it by this process, even after that member was reaped. */
+  /**
+   * Maps a case-folded name to the name of the member that this process last saw under it. Entries remain after the
+   * member is reaped.
+   */
   readonly #seen = new Map<string, string>()
   /** Catalog nodes that have not been members during this leadership term, and when each was first found missing. */
   readonly #missing = new Map<string, number>()
@@ -180,8 +183,8 @@ export class MemberReconciler {
   }
 
   /**
-   * Reconciles the named nodes. Present members go first, because one may take over registrations from a departed
-   * member's name.
+   * Reconciles the named nodes. Present members go first, because a renamed member may take over the registrations
+   * under its old name before that name is deregistered.
    *
    * @returns whether all succeeded. A failure does not block other nodes and is retried.
    */
@@ -214,7 +217,8 @@ export class MemberReconciler {
     const member = this.#dependencies.lan.member(name)
     const isOurs = foldCase(name) === foldCase(this.#own.name)
     if (!this.#leading && !isOurs) return
-    // A leaving member either leaves soon or was marked by mistake. Until then, its services are unchanged.
+    // A member with status `leaving` either leaves soon or was marked by mistake. Leave its node and services unchanged
+    // until the status changes.
     if (member?.status === 'leaving') return
     if (member && isPresent(member)) return this.#register(member)
     // Never deregister this server's own node: its next start restores its services from the catalog.
@@ -236,9 +240,9 @@ export class MemberReconciler {
   }
 
   /**
-   * Updates a catalog node's ID to match the member that now has its name, as after an agent reinstall. Gossip has
-   * already accepted the change, and never lets a member take a live member's name. The catalog would otherwise reject
-   * the registration, and with it every later status change, including failure.
+   * Updates a catalog node's ID to match the member that now has the node's name, as after an agent reinstall. This is
+   * safe because gossip has already accepted the new ID, and gossip never lets a member take a live member's name.
+   * Without the update, the catalog would reject the registration and every later status change, including failure.
    */
   async #updateNodeId({ name, tags }: Member): Promise<void> {
     const { state, log } = this.#dependencies
@@ -248,7 +252,8 @@ export class MemberReconciler {
     if (before === undefined || !isAnother(before)) return
     await state.write((tx) => {
       const node = tx.nodes.get(name)
-      // A renamed host already has a node with this ID. The registration will move its services and checks.
+      // If the host was renamed, the catalog already has another node with this ID. The registration will move that
+      // node's services and checks.
       const isElsewhere = tx.nodes.byId(id) !== undefined
       if (node !== undefined && isAnother(node)) tx.putNode({ ...node, ID: isElsewhere ? '' : id })
     })

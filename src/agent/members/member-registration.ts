@@ -91,7 +91,10 @@ function healthOf(Node: string, alive: boolean): HealthCheck {
 
 const MISSING_SINCE = 'not found in the LAN pool since '
 
-/** Returns a registration that only marks a node as unreachable, and records since when for later leaders. */
+/**
+ * Returns a registration that only marks a node as unreachable. The check's notes record since when, so that later
+ * leaders know how long the node has been missing.
+ */
 export function unreachableRegistration({ Node, ID, Address }: Node, sinceWallMs: number): RegisterRequest {
   const Check = { ...healthOf(Node, false), Notes: `${MISSING_SINCE}${new Date(sinceWallMs).toISOString()}` }
   return RegisterRequest.of({ Node, ID, Address, SkipNodeUpdate: true, Check })

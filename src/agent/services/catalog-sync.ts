@@ -19,7 +19,10 @@ const FULL_SYNC_INTERVAL_MS = 60_000
 const RETRY: BackoffLimits = { minMs: 250, maxMs: 15_000 }
 /** Maximum number of concurrent registrations. */
 const MAX_CONCURRENT_WRITES = 32
-/** Small enough that a registration fits in one store transaction, even with the longest outputs. */
+/**
+ * Checks per registration request. The number is small enough that a registration fits in one store transaction, even
+ * with the longest check outputs.
+ */
 const CHECKS_PER_SYNC_REQUEST = 16
 
 /** The agent's local state, which is the source of truth for the catalog. */

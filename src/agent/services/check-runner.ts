@@ -21,7 +21,7 @@ import { LimitedLog } from '#net'
 import type { CheckSpec } from './definitions.ts'
 import { ProbeLimiter } from './probe-limiter.ts'
 
-/** Maximum concurrent probes, of which one service may use at most half. Further probes wait for a slot. */
+/** Maximum number of concurrent probes. One service may use at most half of them. Further probes wait for a slot. */
 export const MAX_CONCURRENT_PROBES = 512
 /** Minimum interval between two probes of a check. */
 const MIN_INTERVAL_MS = 1_000
@@ -55,7 +55,10 @@ interface Running {
   readonly stop: AbortController
   readonly startedMs: number
   timer: Timer | undefined
-  /** Whether the check runs at its own jittered offset within the interval, as it does after its first success. */
+  /**
+   * Whether the check already runs at its own jittered offset within the interval. A check gets that offset after its
+   * first success.
+   */
   isSpread: boolean
   successes: number
   failures: number
@@ -180,7 +183,8 @@ export class CheckRunner {
     if (!stop.signal.aborted) {
       const wasSpread = running.isSpread
       this.#probeAfter(running, this.#pauseMs(running, result))
-      // Count all early failures as one, because thresholds assume results that are one interval apart.
+      // Count all failures of the fast initial retries as one, because the thresholds assume results that are one
+      // interval apart.
       if (wasSpread || running.failures === 0 || result.status !== 'critical') this.#applyThresholds(running, result)
     }
     this.#fillSlots()
@@ -189,8 +193,8 @@ export class CheckRunner {
   /**
    * Returns the delay until the next probe.
    *
-   * Checks registered together, as at startup, would otherwise stay synchronized. So after its first success, or after
-   * a long series of failures, each check's next run is brought forward by a random jitter.
+   * After a check's first success, or after a long series of failures, its next run is brought forward once by a random
+   * jitter. Without the jitter, checks that are registered together, as at startup, would stay synchronized.
    */
   #pauseMs(running: Running, result: ProbeResult): number {
     const intervalMs = Math.max(MIN_INTERVAL_MS, running.spec.type.Interval / NS_PER_MS)

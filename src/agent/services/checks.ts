@@ -162,7 +162,7 @@ export class LocalChecks {
 
   /**
    * Updates the checks after a service was added, removed or changed. Checks carry the service's name and tags, and
-   * aliases depend on it.
+   * alias checks depend on the service.
    */
   serviceChanged(id: string): void {
     const service = this.#dependencies.service(id)
@@ -200,8 +200,8 @@ export class LocalChecks {
   }
 
   /**
-   * Restores check states from the catalog after a restart. Each applies until the first probe result or the next TTL
-   * expiry, so that an agent restart does not make a healthy service critical.
+   * Restores check states from the catalog after a restart, so that an agent restart does not make a healthy service
+   * critical. A restored state applies until the check's first probe result or next TTL expiry.
    */
   resume(records: readonly HealthCheck[]): void {
     for (const { CheckID, Type, ServiceID, Status, Output } of records) {
@@ -240,8 +240,10 @@ export class LocalChecks {
   }
 
   /**
-   * Removes an entry from the indexes. @param next - its replacement, which keeps the position if the service is the
-   * same
+   * Removes an entry from the indexes.
+   *
+   * @param next - the record that replaces the entry. If it has the same service, it keeps the entry's position in that
+   *   service's list.
    */
   #unindex(entry: CheckEntry, next?: HealthCheck): void {
     const { CheckID, ServiceID } = entry.record
@@ -285,8 +287,8 @@ export class LocalChecks {
   }
 
   /**
-   * Reports a change and updates the dependent aliases. Each alias goes straight to its final state, so none changes
-   * twice.
+   * Reports a change and updates the alias checks that depend on the service. Each alias is set directly to its final
+   * state, so no alias changes twice.
    */
   #changed(serviceId: string, syncNow = true): void {
     this.#dependencies.onChange(serviceId, syncNow)

@@ -33,8 +33,8 @@ export interface CheckSpec {
   readonly serviceId: string
   readonly type: AgentCheckType
   /**
-   * Set if the check was registered separately from a service. Its record then shows its interval and timeout even if
-   * they are 0.
+   * Set if the check was registered separately from a service. The catalog record of such a check shows the interval
+   * and timeout even if they are 0.
    */
   readonly alone?: true
 }

@@ -1,9 +1,9 @@
 /**
- * Routes health checks through a service's sidecar if it exposes them (`proxy.expose.checks`), because the application
- * may listen on an address that the agent cannot reach.
+ * Routes a service's health checks through its sidecar if the sidecar exposes checks (`proxy.expose.checks`). The
+ * application may listen on an address that the agent cannot reach.
  *
- * Each check gets its own sidecar port. The port is stored in the check's catalog record, which tells the sidecar what
- * to listen on.
+ * Each check gets its own sidecar port. The port is stored in the check's catalog record, from which the sidecar learns
+ * which port to listen on.
  */
 import { formatHostPort, type Logger } from '#base'
 import { HealthCheckDefinition, type NodeService } from '#codec'
@@ -103,7 +103,10 @@ export class ExposedChecks {
     return { host, port }
   }
 
-  /** Prefers the port that the check had before a restart, because its sidecar already listens there. */
+  /**
+   * Picks a free exposed port. Prefers the port that the check had before a restart, because the sidecar already
+   * listens there.
+   */
   #freePort({ id }: CheckSpec): number | undefined {
     for (const other of this.#ports.keys()) if (!this.#dependencies.hasCheck(other)) this.#ports.delete(other)
     const services = this.#dependencies.services()

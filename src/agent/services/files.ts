@@ -23,7 +23,7 @@ const LAST_ALIVE = 'last-alive'
 export class LocalFiles {
   readonly #root: string
   readonly #log: Logger
-  /** Paths of the existing files. This avoids a system call for most removals, which have no file. */
+  /** Paths of the existing files. Most removed records have no file, and this set avoids a system call for them. */
   readonly #present = new Set<string>()
 
   /** @throws LOCAL_FILE_UNWRITABLE */
@@ -67,8 +67,8 @@ export class LocalFiles {
   }
 
   /**
-   * Loads every record of a kind with `parse`. Invalid files are renamed. Disallowed script checks are skipped but
-   * kept.
+   * Loads every record of a kind with `parse`. Invalid files are renamed. A file with a disallowed script check is
+   * skipped, but stays in place.
    */
   load<T>(kind: RecordKind, parse: (json: unknown) => T): readonly T[] {
     const directory = join(this.#root, kind)

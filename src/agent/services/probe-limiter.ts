@@ -1,9 +1,9 @@
 /**
  * A fair concurrency limiter for probes, so that one service's slow checks do not delay those of other services.
  *
- * A service may hold as many slots as remain free. One service alone gets half of the slots, two get a third each, and
- * some always stay free for a service that has none. No running probe is ever aborted. Waiting services get slots in
- * round-robin order.
+ * A service gets another slot only while it holds fewer slots than remain free. A single busy service therefore gets
+ * half of the slots, two get a third each, and some slots always stay free for a service that has none. No running
+ * probe is ever aborted. Waiting services get slots in round-robin order.
  */
 
 export class ProbeLimiter<T> {

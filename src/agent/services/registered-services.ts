@@ -128,7 +128,7 @@ export class RegisteredServices {
     return () => this.#listeners.delete(callback)
   }
 
-  /** @throws the errors of `Registry.register()` and of the authorization callback, without changing anything */
+  /** @throws the errors of `LocalRegistry.register()` and of the authorization callback, without changing anything */
   registerService(
     definition: AgentServiceDefinition,
     options: { readonly replaceExistingChecks: boolean; readonly authorize?: AuthorizeRegistration },
@@ -141,7 +141,9 @@ export class RegisteredServices {
     return this.#change(() => this.#registry.deregister(id))
   }
 
-  /** @throws the errors of `Registry.registerCheck()` and of the authorization callback, without changing anything */
+  /**
+   * @throws the errors of `LocalRegistry.registerCheck()` and of the authorization callback, without changing anything
+   */
   registerCheck(definition: AgentCheckDefinition, authorize?: AuthorizeRegistration): Promise<void> {
     return this.#change(() => this.#touched?.add(this.#registry.registerCheck(definition, authorize)))
   }

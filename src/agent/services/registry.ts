@@ -52,7 +52,8 @@ export interface RegistryDependencies {
 export const MAX_DOWNTIME_MS = 5 * 60_000
 
 /**
- * Rejects an invalid definition. A script check that passed validation may still need a restart, and the error says so.
+ * Throws for an invalid definition. A script check can pass configuration validation and still be rejected here,
+ * because enabling script checks requires a restart. The error then says so.
  */
 const rejectDefinition: OnFault = ({ Name = '' }, error) => {
   throw apiError.is(error, 'SCRIPTS_DISABLED') ? servicesError('PROGRAMS_NEED_RESTART', { name: String(Name) }) : error
@@ -108,7 +109,8 @@ export class LocalRegistry {
    */
   load(definitions: Definitions): void {
     const rules = this.#rules('http')
-    // A file with an invalid definition is renamed like a corrupt one. A disallowed script check is skipped but kept.
+    // A file with an invalid definition is renamed, as a corrupt file is. A file with a disallowed script check is
+    // skipped, but stays in place.
     this.#files.load('services', (json) => {
       this.#applyPlans(this.services.plan(serviceFromJson(json, rules), 'http', rules), 'as defined')
     })
@@ -302,8 +304,8 @@ export class LocalRegistry {
   }
 
   /**
-   * Lets the configuration take over a service: removes its persisted file and the checks that were registered with it
-   * over HTTP.
+   * Lets the configuration take over a service that was registered over HTTP: removes the service's persisted file and
+   * the checks that were registered together with the service.
    */
   #takeOver(id: string, wantedChecks: ReadonlySet<string>): void {
     this.#files.remove('services', id)
@@ -354,7 +356,8 @@ export class LocalRegistry {
   }
 
   /**
-   * Detaches a sidecar that is removed or replaced directly, so that its parent does not restore it after a restart.
+   * Removes a sidecar from its parent service's definition when the sidecar is deregistered or replaced directly.
+   * Otherwise a restart would restore the sidecar from that definition.
    */
   #detach(entry: ServiceEntry | undefined): void {
     const parent = entry?.parent === undefined ? undefined : this.services.get(entry.parent)

@@ -67,7 +67,8 @@ export class LocalServices {
     const definition = withDefaultPort(given)
     const id = definition.ID || definition.Name
     const sidecar = this.#sidecarFor(definition, reserved)
-    // An HTTP registration without a sidecar preserves the existing sidecar. A configuration without one removes it.
+    // An HTTP registration without a sidecar preserves the existing sidecar. A definition in the configuration without
+    // a sidecar removes the existing sidecar.
     const before = origin === 'http' && !sidecar && this.sidecarOf(id) ? this.#entries.get(id) : undefined
     const whole = before ? withSidecarOf(definition, before.definition) : withSidecarPort(definition, sidecar?.Port)
     const plan = (of: AgentServiceDefinition, parent: string | undefined): ServicePlan => ({
@@ -88,7 +89,7 @@ export class LocalServices {
     return sidecarOf(definition, taken, this.#entries.get(id)?.service.Port)
   }
 
-  /** Whether a definition has the same tags as the one that it replaces, or replaces none. */
+  /** Whether a definition has the same tags as the definition that it replaces. Also true for a new service. */
   hasSameTags({ service, definition }: ServiceEntry): boolean {
     const before = this.#entries.get(service.ID)
     return before === undefined || isDeepStrictEqual(before.definition.Tags, definition.Tags)

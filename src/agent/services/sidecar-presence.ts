@@ -1,10 +1,10 @@
 /**
  * Tracks whether this agent's sidecars are still polling for their proxy config, and adds the `Sidecar Rules` check to
- * a sidecar that has stopped.
+ * a sidecar that has stopped polling.
  *
- * A sidecar that has lost its ACL permissions keeps using its last config for a while, and is not permitted to report
- * that itself. So the agent detects the missing requests. Like a maintenance check, this check exists only while there
- * is a problem.
+ * A sidecar whose token has lost its ACL permissions keeps using its last config for a while, and can no longer update
+ * its own health checks. The agent therefore detects that the requests have stopped. Like a maintenance check, this
+ * check exists only while there is a problem.
  */
 import { type Clock, type Logger, messageOf, type Timer } from '#base'
 import { HealthCheck, type NodeService } from '#codec'

@@ -1,5 +1,5 @@
 /**
- * A server's data directory. A failed start leaves it as it was: missing, empty or with its existing data.
+ * A server's data directory. A failed start leaves the directory as it was: missing, empty or with its existing data.
  */
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmdirSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -15,8 +15,8 @@ export interface DataDirectory {
   /** Marks the contents as known to other servers, so that they are kept even if the start fails. */
   keep(): void
   /**
-   * Removes the files that a failed start created. Does nothing if there was data before, or if other servers depend on
-   * it.
+   * Removes the files that a failed start created. Does nothing if the directory had data before, or if other servers
+   * depend on its contents.
    */
   rollBack(): void
 }

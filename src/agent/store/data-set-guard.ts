@@ -1,11 +1,11 @@
 /**
- * Split-brain detection: a datacenter must have exactly one data set. Servers with different data sets would have two
- * CAs, two leaders, and keys known to only one side. The server with the newer data set therefore shuts down and
- * reports why.
+ * Split-brain detection: a datacenter must have exactly one data set, that is, one store with one identity. Servers
+ * with different data sets would have two CAs, two leaders, and keys known to only one side. The server with the newer
+ * data set therefore shuts down and reports why.
  *
  * Gossip only determines which servers to query. The decision is based on an RPC, which authenticates the server by its
- * certificate, so a member that merely claims to be a server cannot stop another. A server that does not respond, or
- * reports a different data set, is queried again, because both servers may still be starting.
+ * certificate. A gossip member that merely claims to be a server therefore cannot shut a server down. A server that
+ * does not respond, or reports a different data set, is queried again, because both servers may still be starting.
  */
 import { type Clock, formatHostPort, type HanseError, type Logger, messageOf, sleep, type Timer } from '#base'
 import { DataSet, decode, EmptyReadRequest, encode } from '#codec'
@@ -161,8 +161,8 @@ export class DataSetGuard {
 }
 
 /**
- * Returns whether a data set is older than another. For two of the same millisecond, both servers must name the same
- * one.
+ * Returns whether a data set is older than another. If both were created in the same millisecond, the ID breaks the
+ * tie, so that both servers reach the same result.
  */
 function isOlder(theirs: DataSet, own: DataSet): boolean {
   return theirs.SinceMs === own.SinceMs ? theirs.ID < own.ID : theirs.SinceMs < own.SinceMs

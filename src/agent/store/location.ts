@@ -30,8 +30,9 @@ function hasOnlyConsulData(dataDir: string): boolean {
 }
 
 /**
- * Rejects the data directory of a Consul server. Hanse cannot read it, and would start an empty datacenter with that
- * server's identity, which secondaries would then replicate. A directory in which Hanse has already run is accepted.
+ * Rejects the data directory of a Consul server. Hanse cannot read Consul's data, so it would start an empty datacenter
+ * with that server's identity, and secondaries would then replicate the empty state. A directory in which Hanse has
+ * already run is accepted.
  *
  * @returns a warning if the outcome depends on the external etcd; see `checkExternalStore()`
  * @throws DATA_OF_CONSUL

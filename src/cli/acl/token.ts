@@ -112,7 +112,7 @@ function bodyOf(token: ACLToken): object {
   return body
 }
 
-/** The older equivalents of the -append-… flags: they add the given links to the existing ones. */
+/** The -merge-… flags, which predate the -append-… flags. They add the given links to the existing ones. */
 const MERGE_FLAGS: FlagSpecs = Object.fromEntries(
   ['policies', 'roles', 'service-identities', 'node-identities'].map((kind): [string, FlagSpecs[string]] => [
     `merge-${kind}`,

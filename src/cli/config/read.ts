@@ -20,7 +20,8 @@ export const command: Command = {
       if (typeof found !== 'object' || found === null) {
         throw cliError('REQUEST_FAILED', { doing, reason: 'the response is not a config entry', hint: '' })
       }
-      // Omit `Hash`: the store uses it to compare entries, and it would get in the way when the output is written back.
+      // Omit `Hash`, which the store uses to compare entries. The field would get in the way when the output is passed
+      // to `config write`.
       const shown = Object.entries(found).filter(([key]) => key !== 'Hash')
       print(goJson(Object.fromEntries(shown), { indent: '    ' }))
       return 0

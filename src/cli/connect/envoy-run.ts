@@ -66,7 +66,7 @@ export interface EnvoySettings {
 }
 
 /**
- * Returns the Envoy bootstrap JSON for a registered proxy. It contains the ACL token of `http`.
+ * Returns the Envoy bootstrap JSON for a registered proxy. The JSON contains the ACL token from the `http` options.
  *
  * @param context - its `-grpc-*` flags and CONSUL_GRPC_* variables select the xDS server
  * @throws the errors of xdsServer()
@@ -205,13 +205,13 @@ async function registerGateway(flags: Flags, agent: AgentApi, kind: string | und
 
 /**
  * Returns the proxy configuration that makes Envoy also listen on the WAN address, or undefined if Envoy cannot bind
- * it.
+ * that address.
  */
 async function wanBindConfig(kind: string, lan: HostPort, wan: HostPort, flags: Flags) {
   const how = await envoyWanBind(lan, wan, !flags.bool('bootstrap'))
   if (how === 'bind') return { envoy_gateway_bind_tagged_addresses: true }
-  // Use a separate key: servers without freebind support ignore it, instead of sending a listener that Envoy would
-  // reject.
+  // Freebind uses a separate configuration key. Servers without freebind support then ignore the key, instead of
+  // sending a listener that Envoy would reject.
   return how === 'freebind' && kind === 'mesh-gateway' ? { [FREEBIND_WAN]: true } : undefined
 }
 

@@ -1,8 +1,8 @@
 /**
  * Installs transparent proxy redirection rules in a network namespace, using nftables or falling back to iptables.
  *
- * IPv6 traffic must never bypass the sidecar. If the kernel cannot redirect it, it is blocked. If the kernel can do
- * neither, installation fails unless the namespace has no IPv6 address.
+ * IPv6 traffic must never bypass the sidecar, so it is blocked if the kernel cannot redirect it. If the kernel can
+ * neither redirect nor block IPv6, installation fails unless the namespace has no IPv6 address.
  */
 import { accessSync, constants } from 'node:fs'
 import { delimiter, join } from 'node:path'
@@ -81,8 +81,8 @@ class PacketFilter {
     const rules = nftRules(this.#wanted, families)
     const run = (input: string) => this.#run(['nft', '-f', '-'], input)
     if (families.some(({ family }) => family === 'ip6')) return run(rules)
-    // Also delete the IPv6 rules of an earlier run. If the kernel cannot do that, it has no such rules, so retry
-    // without the deletion.
+    // Also delete the IPv6 rules of an earlier run. If that fails, the kernel does not support such rules and none can
+    // exist, so retry without the deletion.
     return (await run(NFT_WITHOUT_IPV6 + rules)) && run(rules)
   }
 
@@ -92,7 +92,7 @@ class PacketFilter {
       const problem = await this.#run([`${IPTABLES[rules.family]}-restore`, '-w', '--noflush'], input)
       if (problem !== undefined) return problem
     }
-    // An earlier run may have treated IPv6 differently.
+    // Remove the IPv6 rules of an earlier run that used a different action (redirect or block).
     for (const action of ACTIONS) {
       if (families.some((rules) => rules.family === 'ip6' && rules.action === action)) continue
       const missing = await this.#missingJumps({ family: 'ip6', action })

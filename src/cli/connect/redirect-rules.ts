@@ -3,8 +3,9 @@
  * sidecar.
  *
  * Outbound connections go to the sidecar's outbound port, unless the sidecar itself opens them. Inbound connections go
- * to its inbound port. Loopback traffic is not redirected. Neither are established connections, which conntrack first
- * sees in mid-stream and would treat as new. Rules are replaced atomically.
+ * to the sidecar's inbound port. Loopback traffic is not redirected. Connections that are already established are
+ * explicitly exempt, because conntrack first sees them in mid-stream and would treat them as new. Rules are replaced
+ * atomically.
  */
 import { isIPv6 } from 'node:net'
 
@@ -15,7 +16,7 @@ export interface Redirection {
   readonly withoutInboundPorts: readonly number[]
   readonly withoutOutboundPorts: readonly number[]
   readonly withoutNetworks: readonly string[]
-  /** Includes the sidecar's user. */
+  /** Users whose traffic is not redirected, including the sidecar's user. */
   readonly withoutUsers: readonly string[]
   /** The target of DNS queries that are sent over IPv4. */
   readonly dns?: { readonly address: string; readonly port: number }
@@ -127,8 +128,8 @@ export function iptablesRules(wanted: Redirection, { family, action }: FamilyRul
     ...emptyChains(action),
     ...outbound.map((rule) => `-A ${TABLE_NAME}_out ${rule}`),
     ...inbound.map((rule) => `-A ${TABLE_NAME}_in ${rule}`),
-    // Insert filter jumps first: a host firewall usually has ACCEPT rules, so a jump at the end of the chain would
-    // never be reached.
+    // Put jumps at the start of filter chains: a host firewall usually has ACCEPT rules, so a jump at the end of the
+    // chain would never be reached.
     ...jumps.map((jump) => `${isBlocked ? '-I' : '-A'} ${jump}`),
     'COMMIT',
   ])

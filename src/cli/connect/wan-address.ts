@@ -36,7 +36,8 @@ export function needsWanListener(bind: HostPort, wan: HostPort): boolean {
 
 /**
  * Decides how Envoy binds the WAN address. Envoy rejects a listener that it cannot bind, so `freebind` is chosen only
- * if the port is free and permitted. Behind a load balancer it may be neither.
+ * if the port is unused and Envoy has the privileges to bind it. If the WAN address belongs to a load balancer, neither
+ * is guaranteed on this host.
  *
  * @param runsAsThisUser - false if only the bootstrap is printed, in which case Envoy may lack this process's
  *   privileges

@@ -4,7 +4,7 @@
 import type { FederationStatus } from '#client'
 import { columns } from '../columns.ts'
 
-/** -format=json includes all changes. */
+/** Row limit of the changes table. -format=json includes all changes. */
 const MAX_CHANGES_SHOWN = 5
 const KILO = 1_000
 

@@ -67,7 +67,10 @@ function filesOf(secret: FederationSecret, datacenter: string, flags: Flags): re
   ]
 }
 
-/** Loads the server configuration from a directory. Returns undefined if it is not complete yet. */
+/**
+ * Loads the server configuration from a directory. Returns undefined if loading fails, for example because the
+ * configuration is not complete yet.
+ */
 async function configOf(directory: string): Promise<LoadedConfig['config'] | undefined> {
   const { loadConfig } = await import('#agent')
   try {
@@ -78,8 +81,8 @@ async function configOf(directory: string): Promise<LoadedConfig['config'] | und
 }
 
 /**
- * Returns a warning if the joining datacenter already has data. Only the server may open its store, so only the server
- * can report which objects would be lost.
+ * Returns a warning if the joining datacenter already has data. The warning cannot list the objects that would be lost,
+ * because only the server may open its store.
  */
 async function existingDataWarning(dataDir: string | undefined): Promise<string | undefined> {
   const { hasServerData } = await import('#agent')

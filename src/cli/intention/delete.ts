@@ -17,7 +17,8 @@ export const command: Command = {
   run(context) {
     const { path, query } = intentionLocation(context)
     return withAgent(context, async (agent) => {
-      // An agent without support for this flag would delete the intention that applies to all source datacenters.
+      // Look the intention up first, which fails if the agent does not support -source-datacenter. Such an agent would
+      // delete the intention that applies to all source datacenters.
       if (context.flags.has('source-datacenter')) await findIntention(agent, ERROR_PREFIX, context)
       await agent.send(ERROR_PREFIX, 'DELETE', path, { query })
       context.print('Intention deleted.')

@@ -156,7 +156,10 @@ function required({ flags }: CommandContext, name: string): string {
 const withToken = (http: HttpClientOptions, token: string): HttpClientOptions =>
   token === '' ? http : { ...http, token }
 
-/** Returns the Envoy bootstrap JSON for one proxy. `index` is its position in the pod, and offsets its ports. */
+/**
+ * Returns the Envoy bootstrap JSON for one proxy. `index` is the proxy's position in the pod, and is added to the admin
+ * and readiness port numbers.
+ */
 async function fetchBootstrap(
   context: CommandContext,
   http: HttpClientOptions,
@@ -191,9 +194,9 @@ function write(path: string, text: string): void {
 }
 
 /**
- * Checks whether an earlier run already installed the redirection rules, its last step, in this network namespace. This
- * run could not repeat any step then: its requests would be redirected to Envoy, which starts only after this container
- * exits.
+ * Checks whether an earlier run already completed its last step, installing the redirection rules, in this network
+ * namespace. If so, the current run must not repeat any step: its requests would be redirected to Envoy, which starts
+ * only after this container exits.
  */
 async function isInitialized(context: CommandContext, folder: string, address: string): Promise<boolean> {
   const { flags, signal } = context
@@ -206,7 +209,7 @@ async function isInitialized(context: CommandContext, folder: string, address: s
     const port = Number(url.port) || (url.protocol === 'https:' ? 443 : 80)
     called.push({ host: url.hostname.replace(/^\[|\]$/g, ''), port })
   }
-  // Probe both addresses, because the pod may exclude either from redirection.
+  // Probe both the servers' address and the redirector's address, because the pod may exclude either from redirection.
   if (redirector !== undefined) called.push({ host: redirector, port: flags.number('redirector-port') ?? 0 })
   for (const each of called) if (await retryUntilSuccess(context, () => isRedirectedToProxy(each, signal))) return true
   return false

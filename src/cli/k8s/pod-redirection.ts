@@ -16,8 +16,8 @@ const CONNECT_TIMEOUT_MS = 5_000
 const ACCEPT_DELAY_MS = 100
 
 /**
- * Listens on the proxy's outbound port, connects to `called`, and checks whether the connection arrives at that
- * listener.
+ * Listens on the proxy's outbound port, opens a probe connection to the address `called`, and checks whether the
+ * connection arrives at that listener.
  *
  * @throws if the connection fails, which leaves the result unknown
  */

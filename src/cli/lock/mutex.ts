@@ -1,8 +1,8 @@
 /**
  * A distributed mutex: the key `<prefix>/.lock`, acquired by a session, as in Consul's leader election pattern.
  *
- * The key's flags distinguish a lock from a semaphore with the same name. They match those of Consul's clients, which
- * may compete for the same lock.
+ * The key's Flags value distinguishes a lock from a semaphore with the same name. Consul's clients use the same value,
+ * so they can compete for the same lock.
  */
 import type { DirEntry } from '#codec'
 import { cliError } from '../errors.ts'

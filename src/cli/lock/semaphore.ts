@@ -23,7 +23,7 @@ interface Slots {
   readonly Holders: readonly string[]
 }
 
-/** The lock entry, and those of its holders that still have a session. */
+/** The semaphore's `.lock` entry, and the slot holders that still have a session. */
 interface SemaphoreState {
   readonly entry: DirEntry | undefined
   readonly slots: Slots

@@ -88,7 +88,8 @@ Other agent settings in the files are ignored. An existing service with the same
       if (OWN_FLAGS.some((name) => flags.has(name))) {
         throw cliError('ARGUMENTS', { message: 'Specify either service definition files or service flags, not both' })
       }
-      // Use the agent's own parser, so that both accept the same files. It is imported only when needed.
+      // Use the agent's parser, so that this command accepts the same files as the agent. The parser is imported only
+      // when needed.
       const { readServiceFiles } = await import('#agent')
       const { services, warnings } = readServiceFiles(args)
       for (const warning of warnings) warn(warning)

@@ -1,7 +1,8 @@
 /**
  * `hanse snapshot decode`: prints the records of a snapshot file as JSON lines, without a server.
  *
- * The file is read twice, so that nothing is printed if corruption is detected only at its end.
+ * The file is read twice, first to verify it and then to print it. Nothing is therefore printed for a corrupt file,
+ * even if the corruption is detected only at the end.
  */
 import { messageOf } from '#base'
 import { type SnapshotRecord, typeOf } from '#snapshot'

@@ -67,8 +67,8 @@ works or why it fails, followed by a suggested fix. Steps that the token is not 
       method: flags.string('method'),
       path: flags.string('path'),
       header: flags.list('header'),
-      // Here -datacenter names the destination. The request itself goes to the agent's datacenter, where the caller
-      // runs.
+      // In this command, -datacenter names the destination's datacenter. The request itself goes to the agent's
+      // datacenter, where the calling service runs.
       dc: '',
     }
     return withAgent(context, async (agent) => {

@@ -134,7 +134,7 @@ function upstreamsIn({ configs }: ReturnType<typeof CONFIG.kind.of>): readonly E
         const ips = valuesOf(chain, 'address_prefix')
         return ips.length === 0 ? [] : [{ id: '', ips, clusters: clustersIn(chain, routes) }]
       })
-      // The filter chain of an upstream is repeated for each port that a destination has.
+      // Deduplicate, because an upstream's filter chain is repeated for each port of the destination.
       return [...new Map(upstreams.map((each) => [JSON.stringify(each), each])).values()]
     }
     if (NON_UPSTREAM_LISTENERS.test(name)) return []

@@ -1,8 +1,8 @@
 /**
  * Persists a pool's keyring in a file that only its owner can read.
  *
- * Once the file exists it takes precedence, because keys are rotated through gossip; the configured key only seeds the
- * keyring.
+ * Once the file exists, it takes precedence over the configured key, because keys are rotated through gossip. The
+ * configured key only seeds the keyring.
  *
  * Source: docs/protocol/gossip.md §12.
  */

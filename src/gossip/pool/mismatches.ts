@@ -10,8 +10,8 @@ export const MISMATCH_INTERVAL_MS = 60_000
 /** Maximum number of mismatches tracked. The oldest is evicted, and may then be reported again. */
 export const MAX_MISMATCHES = 1000
 /**
- * How many times this node's name must be claimed, despite refutations, to count as a name conflict rather than stale
- * gossip.
+ * How many times another node must claim this node's name, despite refutations, before the claims count as a name
+ * conflict rather than stale gossip.
  */
 const FOREIGN_CLAIMS = 3
 

@@ -1,8 +1,8 @@
 /**
  * The I/O-free core of one gossip pool: a state machine that takes inputs and returns effects.
  *
- * It has no sockets, clock, disk or randomness of its own. pool.ts drives it in production, and simulations drive
- * hundreds of them. Requests (join, leave, queries) complete through a callback, in the same step or a later one.
+ * The core has no sockets, clock, disk or randomness of its own. pool.ts drives it in production, and simulations drive
+ * hundreds of cores. Requests (join, leave, queries) complete through a callback, in the same step or a later one.
  *
  * Source: docs/protocol/gossip.md §8, §11.
  */
@@ -154,8 +154,8 @@ export class PoolCore {
   // Requests.
 
   /**
-   * Runs a push/pull with each address in turn, then broadcasts a join intent. Rejoining existing members only syncs
-   * state, and needs no broadcast.
+   * Runs a push/pull with each address in turn, then broadcasts a join intent. If this node has joined before and every
+   * target is already a member, the join only syncs state and needs no broadcast.
    */
   join(targets: readonly Destination[], ignoreOld: boolean, done: (result: JoinResult) => void): void {
     if (this.#serf.state !== 'alive') {
@@ -204,8 +204,8 @@ export class PoolCore {
   }
 
   /**
-   * Broadcasts the leave intent first, so that peers do not see a failure; then SWIM's leave message; then waits for
-   * both to propagate.
+   * Broadcasts the leave intent first, so that peers do not see a failure. Then broadcasts SWIM's leave message, and
+   * waits for both to propagate.
    */
   #beginLeave(): void {
     const serf = this.#serf

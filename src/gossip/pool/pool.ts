@@ -29,8 +29,8 @@ import { networkErrorText, readMessage } from './stream-io.ts'
 import type { Transport } from './transport.ts'
 
 /**
- * Maximum number of inbound streams. When it is exceeded, the oldest stream of the network with the most streams is
- * evicted.
+ * Maximum number of inbound streams. Streams are grouped by source network. When the limit is exceeded, the oldest
+ * stream of the largest group is evicted.
  */
 export const MAX_INCOMING_STREAMS = 128
 /**
@@ -101,7 +101,10 @@ export class Pool {
     this.#run((nowMs) => this.core.act(nowMs, request))
   }
 
-  /** Executes the core's effects. The thread survives an exception, so the next tick is scheduled even then. */
+  /**
+   * Executes the core's effects. An exception does not end the gossip thread, so the next tick must be scheduled even
+   * after one.
+   */
   #run(work: (nowMs: number) => readonly Effect[]): void {
     try {
       for (const effect of work(this.#dependencies.clock.nowMs())) this.#execute(effect)

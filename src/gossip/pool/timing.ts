@@ -64,7 +64,7 @@ export const TIMING: Readonly<Record<TimingProfile, GossipTiming>> = {
     gossipNodes: 3,
     gossipToTheDeadMs: 30_000,
   },
-  // Consul gossips to 3 nodes in the WAN too, although memberlist's WAN profile uses 4.
+  // Consul gossips to 3 nodes in the WAN pool, as in the LAN pool, although memberlist's WAN profile uses 4.
   wan: {
     ...COMMON,
     tcpTimeoutMs: 30_000,
@@ -94,7 +94,7 @@ export const TIMING: Readonly<Record<TimingProfile, GossipTiming>> = {
   },
 }
 
-/** A profile with overrides; undefined ones are ignored. */
+/** Returns a timing profile with overrides applied. Undefined overrides are ignored. */
 export function gossipTiming(profile: TimingProfile, overrides: Partial<GossipTiming> = {}): GossipTiming {
   const given = Object.entries(overrides).filter(([, value]) => value !== undefined)
   return { ...TIMING[profile], ...Object.fromEntries(given) }

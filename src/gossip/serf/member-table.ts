@@ -21,9 +21,9 @@ interface SerfMember {
   versions: Buffer
   status: MemberStatus
   statusLTime: number
-  /** When it left or failed, on the monotonic clock. */
+  /** When the member left or failed, on the monotonic clock. */
   goneMs: number
-  /** When it started leaving, on the monotonic clock. */
+  /** When the member started leaving, on the monotonic clock. */
   leavingMs: number
 }
 
@@ -35,7 +35,10 @@ interface BufferedIntent {
 
 /** Maximum number of buffered intents for unknown nodes. */
 export const MAX_BUFFERED_INTENTS = 4096
-/** More than twice as long as a leave takes. */
+/**
+ * How long a member that still acks probes may stay in status `leaving`. This is more than twice as long as a leave
+ * takes.
+ */
 export const MAX_LEAVING_MS = 30_000
 /** Tag with a Go duration that overrides how long this member may be gone before it is reaped. */
 const RECONNECT_TIMEOUT_TAG = 'rc_tm'
@@ -168,9 +171,9 @@ export class MemberTable {
   }
 
   /**
-   * Handles a probe ack. A member that has been leaving for longer than a leave takes is reset to alive: its intent was
-   * a delayed one from before a restart, with a Lamport time that the rejoin did not exceed, and no message would ever
-   * undo it.
+   * Handles a probe ack. A member that still acks after being `leaving` for longer than a leave takes is reset to
+   * alive. Its leave intent must have been sent before a restart and delivered late. If the Lamport time of the rejoin
+   * did not exceed that of the intent, no message would ever undo the intent.
    */
   nodeAcked(node: NodeRecord): void {
     const member = this.#members.get(node.name)
@@ -256,9 +259,9 @@ export class MemberTable {
   }
 
   /**
-   * Broadcasts a leave intent for this node or, on force-leave, for another. It is also sent directly to all live
-   * members: one that misses the intent would see a failure, and one that misses a prune would retain the member
-   * indefinitely.
+   * Broadcasts a leave intent for this node or, on force-leave, for another node. The intent is also sent directly to
+   * all live members. A member that missed the intent would see a failure instead of a leave, and a member that missed
+   * a prune would retain the pruned node indefinitely.
    */
   broadcastLeave(node: string, prune: boolean, onSent?: () => void): void {
     const { clock, intents, swim } = this.#context

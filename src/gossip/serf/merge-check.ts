@@ -1,6 +1,6 @@
 /**
- * Pool admission rules. LAN members must be in this datacenter, have unique node IDs and, if they advertise CAs, share
- * one with this node. WAN members must be servers.
+ * Pool admission rules. LAN members must be in this datacenter and have unique node IDs. If they advertise trusted CAs,
+ * they must have a CA in common with this node. WAN members must be servers.
  *
  * Checked on every alive message and before a join's push/pull is merged. No I/O.
  *

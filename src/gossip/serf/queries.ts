@@ -37,7 +37,7 @@ export const MAX_QUERIES_PER_SLOT = 256
 export const MAX_OPEN_QUERIES = 1024
 export const MAX_RELAY_FACTOR = 5
 const QUERY_TIMEOUT_MULT = 16
-/** The lowest maximum memberlist protocol version with which a member can relay responses. */
+/** A member can relay responses if it supports at least this memberlist protocol version. */
 const RELAY_VERSION = 5
 const INTERNAL_PREFIX = '_serf_'
 const NO_BYTES = Buffer.alloc(0)

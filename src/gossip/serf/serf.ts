@@ -124,8 +124,8 @@ export class Serf implements SwimDelegate {
   }
 
   /**
-   * Applied only to single nodes, not to a whole push/pull: one member outside the allowed networks must not block a
-   * join with peers that know it.
+   * Applied only to single nodes, not to a whole push/pull. Otherwise one member outside the allowed networks would
+   * block a join with every peer that knows that member.
    */
   #checkAllowedNetworks({ address }: NodeClaim, node: CheckedNode): MergeRejection | undefined {
     const { allowed, identity } = this.#options
@@ -153,7 +153,10 @@ export class Serf implements SwimDelegate {
     return reason
   }
 
-  /** After a restart, stale gossip may claim this node's name briefly. A real conflict continues to claim it. */
+  /**
+   * Reports a name conflict only if the claims repeat. After a restart, stale gossip may claim this node's name
+   * briefly, whereas a conflicting node continues to claim it.
+   */
   #checkOwnName(node: CheckedNode, incarnation: number): void {
     const me = this.swim.membership.local
     const id = node.tags['id']
@@ -163,9 +166,9 @@ export class Serf implements SwimDelegate {
   }
 
   /**
-   * Uses the node ID to distinguish a node that restarted at another address from a different node; Consul instead
-   * waits until the old address has been dead for 30 s. A node that repeatedly claims this node's name is a different
-   * one despite its ID: its data directory was copied.
+   * Uses the node ID to distinguish a node that restarted at another address from a different node. Consul instead
+   * waits until the old address has been dead for 30 s. A node that repeatedly claims this node's name counts as a
+   * different node even if it has the same ID, which happens when a data directory is copied.
    */
   sameNode(existing: NodeRecord, claim: NodeClaim): boolean {
     const id = tagsOf(existing.meta)['id']
@@ -255,8 +258,9 @@ export class Serf implements SwimDelegate {
     if (state.QueryLTime > 0) queryClock.witness(state.QueryLTime - 1)
     const left = new Set(state.LeftMembers ?? [])
     const times = state.StatusLTimes ?? {}
-    // This list only moves failed members to left. SWIM decides for live members, because the list may predate their
-    // rejoin regardless of its Lamport times. This node's own name is passed on so that it is refuted.
+    // The peer's list of left members is used only to move failed members to `left`. The status of live members is left
+    // to SWIM, because the list may predate their rejoin, whatever its Lamport times are. If the list names this node,
+    // the entry is processed so that this node refutes it.
     for (const Node of left) {
       if (Node !== this.context.name && this.members.statusOf(Node) !== 'failed') continue
       this.members.leaveIntent({ LTime: (times[Node] ?? 0) + 1, Node, Prune: false })

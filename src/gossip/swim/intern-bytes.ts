@@ -7,7 +7,10 @@
 
 /** Maximum number of interned values. When it is reached the table is cleared, so equal bytes may be stored twice. */
 const MAX_INTERNED_VALUES = 16_384
-/** The maximum size of valid tags. Longer data from peers, including rejected ones, must not be retained. */
+/**
+ * The maximum size of valid tags. Longer values are not interned, because the table must not retain oversized data from
+ * peers, including from peers that are then rejected.
+ */
 const MAX_INTERNED_BYTES = 512
 
 const interned = new Map<string, Buffer>()

@@ -2,8 +2,9 @@
  * SWIM's membership state machine: applies alive, suspect and dead messages, and decides which to accept and
  * rebroadcast.
  *
- * Incarnation numbers order the claims about a node, and only the node itself increments its own, to refute a claim. No
- * I/O: timers are scheduled on the runtime, and effects go through the broadcast queue and the delegate.
+ * Incarnation numbers order the claims about a node. Only the node itself increments its incarnation number, which it
+ * does to refute a claim. No I/O: timers are scheduled on the runtime, and effects go through the broadcast queue and
+ * the delegate.
  *
  * Source: SWIM (Das et al., 2002) §4.2; docs/protocol/gossip.md §8.
  */
@@ -194,7 +195,8 @@ export class Membership {
   }
 
   /**
-   * Merges the node states of a push/pull. A dead node is only marked as suspect, since that state may be stale.
+   * Merges the node states of a push/pull. A node that the peer reports as dead is only marked as suspect, since the
+   * peer's state may be stale.
    *
    * @param rebroadcast - whether to rebroadcast alive nodes
    */

@@ -25,7 +25,7 @@ export const MESSAGE = {
   label: 244,
 } as const
 
-/** Validated as 16 bits, because sending to an out-of-range port would crash the thread. */
+/** A port number, validated as 16 bits because sending to an out-of-range port would crash the thread. */
 export const port: Kind<number> = {
   ...uint,
   read: (reader, depth) => {

@@ -39,7 +39,7 @@ export class PacketSender {
     this.#context = context
   }
 
-  /** Sends a message without piggybacking. `crc` is only for nodes in the node table. */
+  /** Sends a message without piggybacking. Set `crc` only if the recipient is in the node table. */
   send(to: Destination, message: Buffer, options: { crc: boolean } = { crc: false }): void {
     const { layers, runtime } = this.#context
     runtime.emit({ kind: 'send', to, bytes: sealPacket(message, layers, runtime.random, options) })
@@ -64,8 +64,8 @@ export class PacketSender {
   /**
    * Sends a message directly to every live member, up to MAX_DIRECT_RECIPIENTS.
    *
-   * Used for a node's final message: a broadcast goes to only a few random nodes, some of them dead, and a node that
-   * has left cannot retransmit it.
+   * Used for a node's final message. A broadcast is not enough for that: it goes to only a few random nodes, some of
+   * which may be dead, and a node that has left cannot retransmit.
    */
   sendToAll(message: Buffer): void {
     const { nodes, name } = this.#context

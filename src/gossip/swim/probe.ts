@@ -19,7 +19,7 @@ import type { SwimContext } from './swim-context.ts'
 
 const NO_BYTES = Buffer.alloc(0)
 const MAX_SEQ = 0xffff_ffff
-/** The lowest maximum memberlist protocol versions with which a node supports TCP pings and nacks. */
+/** A node supports TCP pings and nacks, respectively, if it supports at least these memberlist protocol versions. */
 const STREAM_PING_VERSION = 3
 const NACK_VERSION = 4
 /** Maximum number of pings awaiting an ack; further indirect pings are ignored. */
@@ -128,7 +128,8 @@ export class Prober {
     const rttMs = runtime.nowMs - probe.sentMs
     this.#finish(probe)
     this.#context.awareness.apply(-1)
-    // A later ack came through an indirect ping, so its RTT says nothing about the direct path.
+    // An ack that arrives after the probe timeout came through an indirect ping, so its RTT says nothing about the
+    // direct path.
     if (rttMs <= timing.probeTimeoutMs) delegate.pingDone(probe.node, rttMs, payload)
   }
 

@@ -11,7 +11,7 @@ import type { Membership } from './membership.ts'
 import { AckResp, encodeMessage, MESSAGE, type PushNodeState, VERSION_BYTES } from './messages.ts'
 import type { SwimContext } from './swim-context.ts'
 
-/** The largest pool whose members a joining node rebroadcasts. */
+/** A joining node rebroadcasts the members that it learns only if the pool has at most this many nodes. */
 const MAX_REBROADCAST_NODES = 128
 
 /** Options of a push/pull. On a join, both sides run the pool admission checks. */

@@ -83,8 +83,8 @@ export class Swim {
       if (node.name === name || node.state === 'left') return false
       return node.state !== 'dead' || node.stateChangedMs > freshMs
     })
-    // A lone node stops, since a join queues a new broadcast. In a small pool the random pick may be empty, so continue
-    // then.
+    // A lone node stops gossiping, since a later join queues a new broadcast and restarts the loop. In a small pool the
+    // random pick may find no target although there are other nodes, so the loop continues in that case.
     const isMore = targets.length > 0 ? targets.every((node) => this.sender.gossipTo(node)) : nodes.liveCount() > 1
     if (isMore) this.#gossipAfter(timing.gossipIntervalMs)
   }
@@ -92,7 +92,8 @@ export class Swim {
   /**
    * Handles a decrypted packet.
    *
-   * @throws HanseError GOSSIP_PACKET, MSGPACK_… for invalid data; messages before it have already been applied
+   * @throws HanseError GOSSIP_PACKET, MSGPACK_… for invalid data; the packet's earlier messages have already been
+   *   applied
    */
   receive(packet: Buffer, from: Destination): void {
     eachMessage(packet, (type, body) => this.#message(type, body, from))

@@ -7,7 +7,7 @@ import type { WanCarrier } from '../api.ts'
 import { type GatewayStreamMessage, ownBytes, type ToThread } from '../thread-messages.ts'
 import { MAX_STREAM_BYTES } from '../wire/stream.ts'
 
-/** Maximum number of concurrent streams in both directions; further ones are closed. */
+/** Maximum number of concurrent streams, counting both directions. Further inbound streams are closed. */
 export const MAX_WAN_STREAMS = 512
 /** Allowance for the label and frame header on top of the largest message. */
 const SLACK_BYTES = 1024

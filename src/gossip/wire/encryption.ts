@@ -58,8 +58,9 @@ function decryptWith(key: GossipKey, envelope: Buffer, aad: Uint8Array): Buffer 
 export const KEY_PROBE_BYTES = HEADER_BYTES + BLOCK_BYTES
 
 /**
- * Whether any key decrypts the envelope's first block to a plausible message start. This rejects a sender without a key
- * before megabytes are buffered; only the final tag authenticates the message.
+ * Whether any key decrypts the envelope's first block to a plausible message start. This lets the reader reject a
+ * sender that has no valid key before buffering megabytes. It is not authentication: only the final tag authenticates
+ * the message.
  *
  * @param begin - the first KEY_PROBE_BYTES
  * @param isPlausible - tests the first decrypted bytes

@@ -83,8 +83,8 @@ export function addLabel(label: string, bytes: Buffer): Buffer {
 }
 
 /**
- * Wraps a message in the packet layers. Like other implementations, use `crc` only for nodes in the sender's node
- * table.
+ * Wraps a message in the packet layers. As in other implementations, `crc` should be set only if the recipient is in
+ * the sender's node table.
  */
 export function sealPacket(message: Buffer, layers: PacketLayers, random: Random, options: { crc: boolean }): Buffer {
   const compressed = compressMessage(message)
