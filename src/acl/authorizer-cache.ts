@@ -1,6 +1,6 @@
 /**
- * An LRU cache with one authorizer per policy set. Tokens with equal permissions share an authorizer, so its object
- * identity can key cached responses for all of them.
+ * An LRU cache with one authorizer per policy set. Tokens with equal permissions share one authorizer object, so
+ * response caches can use that object as their key and serve all of those tokens from one entry.
  */
 import type { ACLPolicy } from '#codec'
 import type { Authorizer, DefaultPolicy } from './authorizer.ts'
@@ -25,8 +25,8 @@ export class AuthorizerCache {
   /**
    * Returns the authorizer for the policies that apply in this datacenter, in any order.
    *
-   * A policy whose rules cannot be parsed (because another version wrote it) is an error. Skipping it could grant too
-   * much, because it may contain deny rules.
+   * A policy whose rules cannot be parsed (because another version wrote it) is an error. Skipping the policy could
+   * grant too much, because it may contain deny rules.
    *
    * @throws HanseError RULES_SYNTAX, RULES_INVALID
    */

@@ -56,8 +56,8 @@ export class Authorizer {
   readonly #aclByDefault: boolean
 
   /**
-   * @param manages - also grants ACL access by default, for a server with ACLs disabled and for the server's own
-   *   requests
+   * @param manages - whether `acl` permissions are also granted by default; true for a server with ACLs disabled and
+   *   for the server's own requests
    */
   constructor(
     scalars: ReadonlyMap<ScalarResource, AccessLevel>,
@@ -79,7 +79,7 @@ export class Authorizer {
     return this.#scalar('acl', WRITES, this.#aclByDefault)
   }
 
-  /** A snapshot contains every secret, so it requires ACL write permission. */
+  /** A snapshot contains every secret, so it requires `acl:write`. */
   snapshot(): boolean {
     return this.aclWrite()
   }
@@ -176,14 +176,17 @@ export class Authorizer {
     return this.#all('service', prefix, READS)
   }
 
-  /** Whether at least one service is writable, which grants read access to data that every mesh service may see. */
+  /**
+   * Whether the token has `service:write` on at least one service, which grants read access to data that every mesh
+   * service may see.
+   */
   serviceWriteAny(): boolean {
     return this.#byDefault || this.#tables.service.written.some(WRITES)
   }
 
   /**
-   * Whether the token has a use for large requests: it can write something, or read keys, many of which fit in one
-   * transaction.
+   * Whether the token may need to send large requests: it has some write permission, or it has `key:read`, because one
+   * transaction can read many keys.
    */
   sendsLargeRequests(): boolean {
     if (this.#byDefault || this.#tables.key.written.some(READS) || [...this.#scalars.values()].some(WRITES)) return true
@@ -225,7 +228,10 @@ export class Authorizer {
     return this.#named('key', key, WRITES)
   }
 
-  /** Whether everything under a prefix may be written or deleted. No rule under the prefix may grant less. */
+  /**
+   * Whether everything under a prefix may be written or deleted. False if any rule under the prefix grants less than
+   * `write`.
+   */
   keyWritePrefix(prefix: string): boolean {
     return this.#all('key', prefix, WRITES)
   }

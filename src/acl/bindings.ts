@@ -1,8 +1,8 @@
 /**
  * ACL binding rules, which determine the policies, roles and identities of a token created by a login.
  *
- * The auth method establishes the identity, and each of its rules with a matching selector adds a link to the new
- * token. If no rule matches, no token is created.
+ * The auth method establishes the identity. Each of the method's binding rules whose selector matches that identity
+ * attaches a policy, role or identity to the new token. If no rule matches, no token is created.
  *
  * Source: docs/protocol/federation.md §11; the public binding rule reference.
  */

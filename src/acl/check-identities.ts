@@ -11,8 +11,8 @@ import { checkTemplatedPolicy } from './templated-policies.ts'
 type Identities = Pick<ACLRole, 'ServiceIdentities' | 'NodeIdentities' | 'TemplatedPolicies'>
 
 /**
- * The owner of the identities. `local` marks a token that exists in one datacenter, for which datacenter lists are
- * invalid.
+ * The token or role that has the identities. `local` marks a local token, which exists in one datacenter, so its
+ * identities must not list datacenters.
  */
 export interface IdentityOwner {
   readonly kind: 'token' | 'role'

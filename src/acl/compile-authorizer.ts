@@ -19,7 +19,10 @@ export interface AuthorizerOptions {
   readonly defaultPolicy: DefaultPolicy
 }
 
-/** Compiles the rules of all of a token's policies. Cache the result per policy set, because it is used often. */
+/**
+ * Compiles the rules of all of a token's policies. Callers should cache the result per policy set, because it is used
+ * often.
+ */
 export function compileAuthorizer(policies: readonly PolicyRules[], options: AuthorizerOptions): Authorizer {
   return new Authorizer(mergedScalars(policies), tablesOf(policies), options.defaultPolicy === 'allow', false)
 }

@@ -46,7 +46,10 @@ const UNKNOWN_CA_CODES = new Set([
   'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
 ])
 
-/** Replaces Node's error for an unknown CA, which suggests Node options. The fix belongs in the auth method. */
+/**
+ * Rewords Node's error for an unknown CA. Node's message suggests Node options, but the fix belongs in the auth
+ * method's configuration.
+ */
 function explainUnknownCa(error: Error, caPem: string | undefined): Error {
   if (!UNKNOWN_CA_CODES.has(codeOf(error) ?? '')) return error
   const trusted = caPem === undefined ? 'a CA that this system trusts' : "the auth method's CA"

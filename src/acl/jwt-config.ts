@@ -29,13 +29,22 @@ export const MAX_CONFIG_KEYS = 64
 export interface JwtConfig {
   readonly keys: JwtKeyLocation
   readonly algorithms: readonly string[]
-  /** The required issuer. If empty, the discovered issuer is required, or any issuer is accepted without discovery. */
+  /**
+   * The required issuer. If empty, the issuer from OIDC discovery is required; without discovery, any issuer is
+   * accepted.
+   */
   readonly boundIssuer: string
   /** A token must have one of these audiences. If the list is empty, a token must have no audience. */
   readonly boundAudiences: readonly string[]
-  /** Maps a claim, or a JSON pointer to one, to the <x> of the variable `value.<x>`. */
+  /**
+   * Maps a claim name, or a JSON pointer to a claim, to the name under which binding rules see its value:
+   * `value.<name>`.
+   */
   readonly claims: ReadonlyMap<string, string>
-  /** Maps a claim, or a JSON pointer to one, to the <x> of the list `list.<x>`. */
+  /**
+   * Maps a claim name, or a JSON pointer to a claim, to the name under which selectors see its list of values:
+   * `list.<name>`.
+   */
   readonly listClaims: ReadonlyMap<string, string>
   readonly leeways: Leeways
 }
@@ -135,8 +144,9 @@ function secureUrl(key: string, url: string): string {
 }
 
 /**
- * A configured key works only with its own algorithms, so all are allowed by default. A fetched key could be of any
- * type, so the default is RS256.
+ * Returns the allowed signature algorithms. With keys in the config, all algorithms are allowed by default, because
+ * each key works only with the algorithms of its type. A fetched key could be of any type, so the default is then
+ * RS256.
  */
 function algorithms(reader: ConfigReader, keys: JwtKeyLocation): readonly string[] {
   const wanted = reader.texts('JWTSupportedAlgs')
@@ -163,7 +173,7 @@ const NS_PER_MS = 1e6
 const LEEWAY_DEFAULT_MS = 150_000
 const SKEW_DEFAULT_MS = 60_000
 
-/** A leeway of 0 selects the default, and a negative value disables it. */
+/** Reads the leeways. A leeway of 0 selects the default, and a negative value means no leeway. */
 function leeways(reader: ConfigReader): Leeways {
   const of = (key: string, defaultMs: number) => {
     const ns = reader.duration(key)

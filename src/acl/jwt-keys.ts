@@ -2,8 +2,8 @@
  * Public keys for verifying JWTs: from the config, from a JWKS URL, or through OIDC discovery.
  *
  * Fetched keys are cached. A token that matches none of them triggers a refetch, so that key rotation is picked up
- * immediately, but at most once per `KEYS_REFETCH_MS`, because anyone can send a token. Concurrent logins share one
- * fetch. Failed fetches back off, and the cached keys stay valid for up to `KEYS_STALE_MS`.
+ * immediately. Because anyone can send such a token, keys are refetched at most once per `KEYS_REFETCH_MS`. Concurrent
+ * logins share one fetch. Failed fetches back off, and the cached keys stay valid for up to `KEYS_STALE_MS`.
  *
  * Source: RFC 7517; OpenID Connect Discovery 1.0 §4.
  */
@@ -29,7 +29,9 @@ export type JwtKeyLocation =
 
 /** How long fetched keys are cached. */
 export const KEYS_CACHE_TTL_MS = 5 * 60_000
-/** How long cached keys are used while the provider is failing. Bounded, because it may have revoked a key. */
+/**
+ * How long cached keys are used while the provider is failing. Bounded, because the provider may have revoked a key.
+ */
 export const KEYS_STALE_MS = 60 * 60_000
 /** Backoff after failed fetches. */
 export const KEYS_RETRY: BackoffLimits = { minMs: 1_000, maxMs: 10_000 }
@@ -93,7 +95,7 @@ export class KeySource {
   readonly #clock: Clock
   #cached: { readonly atMs: number; readonly set: KeySet } | undefined
   #fetching: Promise<KeySet> | undefined
-  /** Set while the last fetch has failed. */
+  /** Set if the last fetch failed. */
   #failure: { readonly error: unknown; readonly pauseMs: number; readonly retryAtMs: number } | undefined
 
   constructor(place: JwtKeyLocation, dependencies: { readonly transport: HttpTransport; readonly clock: Clock }) {

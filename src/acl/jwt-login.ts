@@ -29,7 +29,7 @@ export async function jwtLogin(
   wallMs: number,
 ): Promise<LoginIdentity> {
   const { claims, issuer } = await verifiedClaims(method, config, bearerToken, keys)
-  // OpenID Connect Core §3.1.3.7: the tenants of one provider may share their signing keys.
+  // Check the issuer, because the tenants of one provider may share their signing keys (OpenID Connect Core §3.1.3.7).
   if (config.boundIssuer === '' && issuer !== undefined && claims['iss'] !== issuer) {
     throw refused(method, 'its issuer (iss) does not match the discovery document')
   }

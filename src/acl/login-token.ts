@@ -27,7 +27,7 @@ export interface LoginTokenDependencies {
 /**
  * Builds the token for a login.
  *
- * @param meta - included in the description, which `kubernetes` uses to find a pod's tokens
+ * @param meta - included in the token's description, by which the Kubernetes integration finds a pod's tokens
  * @returns a global token if the method's TokenLocality is global, otherwise a local token
  * @throws HanseError LOGIN_INVALID
  */
@@ -57,7 +57,11 @@ export function loginDescription(meta: Readonly<Record<string, string>> | null):
   return entries.length === 0 ? 'token created via login' : `token created via login: ${goJson(new Map(entries))}`
 }
 
-/** Rejects login meta with too many or too long entries. @throws HanseError LOGIN_INVALID */
+/**
+ * Rejects login meta that has too many entries, or a key or value that is too long.
+ *
+ * @throws HanseError LOGIN_INVALID
+ */
 export function checkLoginMeta(meta: Readonly<Record<string, string>> | null): void {
   const entries = Object.entries(meta ?? {})
   if (entries.length > MAX_LOGIN_META_ENTRIES) {

@@ -123,7 +123,7 @@ export function checkTokenDelete(accessor: string, caller: string): void {
 const UUID_CHARACTERS = 36
 
 /**
- * Rejects a bootstrap secret that is not a UUID. An empty secret is allowed, and one is generated later.
+ * Rejects a bootstrap secret that is not a UUID. An empty secret is allowed, in which case a secret is generated later.
  *
  * @throws HanseError BOOTSTRAP_SECRET_INVALID
  */

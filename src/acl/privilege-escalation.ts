@@ -2,8 +2,8 @@
  * Detects privilege escalation through policy removal: a token can gain permissions when it loses a policy that
  * restricts what its other policies grant.
  *
- * All names between two rules behave the same. It is therefore enough to test each rule's name, plus one longer name
- * with that prefix that no rule matches exactly.
+ * All names that match the same rules get the same decision. It is therefore enough to test two names per rule: the
+ * rule's own name, and a longer name that starts with it and that no rule matches exactly.
  */
 import type { DefaultPolicy } from './authorizer.ts'
 import { compileAuthorizer } from './compile-authorizer.ts'

@@ -59,7 +59,8 @@ export class RuleTable {
       if (at(this.#prefixes, middle, '') <= name) low = middle + 1
       else high = middle
     }
-    // Every matching prefix is either the greatest entry not above `name`, or one of that entry's enclosing prefixes.
+    // Every matching prefix is either the last entry that sorts at or before `name`, or one of that entry's enclosing
+    // prefixes.
     let index = low - 1
     while (index >= 0 && !name.startsWith(at(this.#prefixes, index, ''))) index = at(this.#parents, index, -1)
     return index < 0 ? undefined : this.#levels[index]

@@ -31,7 +31,7 @@ export interface NamedRule {
   readonly policy: AccessLevel
   /** The level for a service's intentions. If missing, it is derived from `policy`. */
   readonly intentions?: AccessLevel
-  /** Set if the level was not written in lower case, in which case it implies no access to intentions. */
+  /** Set if `policy` was not written in lower case. Such a rule implies no access to the service's intentions. */
   readonly silentOnIntentions?: true
 }
 

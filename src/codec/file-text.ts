@@ -32,8 +32,9 @@ export function textOf(bytes: Uint8Array, file: string): string {
 }
 
 /**
- * Decodes certificates, keys or a token. Text between PEM blocks is ignored and may have any encoding. @throws
- * TEXT_ENCODING
+ * Decodes certificates, keys or a token. Text between PEM blocks is ignored and may have any encoding.
+ *
+ * @throws HanseError TEXT_ENCODING
  */
 export function pemTextOf(bytes: Uint8Array, file: string): string {
   const isUtf16 = bytes[0] === 0xff || bytes[0] === 0xfe

@@ -2,8 +2,9 @@
  * Determines which CA signed a client certificate, on a port that trusts both the servers' CA and the mesh CA.
  *
  * Node verifies the certificate but does not report which root it chains to, so the issuer name is used. Mesh
- * certificates are signed by a mesh root or by an intermediate with an empty name. Every other CA has a name (RFC 5280
- * §4.1.2.6) and can sign only under the name in its own certificate.
+ * certificates are signed by a mesh root or by an intermediate with an empty subject. Every other CA has a non-empty
+ * subject (RFC 5280 §4.1.2.6), and the certificates that it signs verify only if they name that subject as their
+ * issuer.
  */
 import { certificatesFromPem } from '#codec'
 
@@ -13,8 +14,9 @@ export type MeshRoots = ReadonlySet<string>
 const certificatesIn = (pem: string) => (pem.trim() === '' ? [] : certificatesFromPem(pem, 'CA'))
 
 /**
- * Extracts the subject names of the mesh roots. @param serversCaPem - a root that also appears here counts as the
- * servers' CA
+ * Extracts the subject names of the mesh roots.
+ *
+ * @param serversCaPem - the servers' CA; a root that appears in both PEM texts counts as the servers' CA
  */
 export function meshRootsIn(meshCaPem: string, serversCaPem: string): MeshRoots {
   const servers = certificatesIn(serversCaPem).map(({ subject }) => subject)

@@ -1,8 +1,8 @@
 /**
  * Dials other servers over TCP or mTLS, with errors that name the address, the server name and the step that failed.
  *
- * The peer's certificate must always chain to our CA. It must also cover `verifyName`, unless the caller explicitly
- * omits that (local datacenter without verify_server_hostname).
+ * The peer's certificate must always chain to our CA. The certificate must also cover `verifyName`, unless the caller
+ * explicitly omits that name (local datacenter without verify_server_hostname).
  *
  * Source: docs/protocol/rpc.md §2 (TLS, ALPN, SNI), §13 (timeouts).
  */
@@ -258,7 +258,8 @@ export function tlsRejection(error: unknown): string | undefined {
 }
 
 /**
- * The issuer of each connection's peer certificate, saved because the socket no longer has it when the error arrives.
+ * The issuer of each connection's peer certificate, saved because the socket no longer has the certificate when the
+ * error arrives.
  */
 const issuers = new WeakMap<Socket, string>()
 

@@ -270,7 +270,7 @@ export function isLocalLimitError(error: unknown): boolean {
 
 /** Thrown by a handler for an unknown RPC method. The stream is closed after the response. */
 export class UnknownMethodError extends Error {
-  /** @param missing - whether the service is unknown or only the method of a known service */
+  /** @param missing - `service` if the whole service is unknown, `method` if only the method is */
   constructor(method: string, missing: 'service' | 'method') {
     super(`rpc: can't find ${missing} ${method}`)
     this.name = 'UnknownMethodError'

@@ -1,9 +1,10 @@
 /**
  * A server's gRPC listeners for proxies and their launchers: plaintext, TLS and Unix sockets.
  *
- * The ports open before the services are ready, because gossip advertises them. No client can starve others:
- * connections that make no call are closed, each client has a connection limit, and at the call limit the client with
- * the most calls loses its oldest. A server that shuts down notifies its clients, which reconnect to another server.
+ * The ports open before the services are ready, because gossip advertises the port numbers. No client can starve
+ * others: connections that make no call are closed, each client has a connection limit, and at the call limit the
+ * oldest call of the client with the most calls is ended. A server that shuts down notifies its clients, which
+ * reconnect to another server.
  */
 import { createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls'
@@ -97,7 +98,12 @@ export class GrpcPorts {
     })
   }
 
-  /** Opens a listener. @returns the bound port @throws LISTEN_IN_USE, LISTEN_FAILED, SOCKET_FAILED */
+  /**
+   * Opens a listener.
+   *
+   * @returns the bound port
+   * @throws LISTEN_IN_USE, LISTEN_FAILED, SOCKET_FAILED
+   */
   async listen(address: GrpcAddress): Promise<{ readonly port: number }> {
     const server = createServer({ noDelay: true, keepAlive: true }, (socket) => this.#accept(socket, address.secure))
     await (address.socket ? listenOnSocket(server, address.socket) : listenOn(server, address))
@@ -216,8 +222,9 @@ export class GrpcPorts {
   }
 
   /**
-   * Runs a call and counts it against the limit. @throws GrpcError at the limit, if no other client has more calls than
-   * this one
+   * Runs a call and counts it against the limit.
+   *
+   * @throws GrpcError at the limit, if this call would give its client at least as many calls as any other client has
    */
   async *#runCall(serve: GrpcServices['serve'], call: GrpcCall, client: string): AsyncGenerator<Buffer> {
     const ended = new AbortController()

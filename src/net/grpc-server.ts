@@ -3,8 +3,8 @@
  * responses.
  *
  * The handler decodes the messages. It yields responses one at a time and is resumed only when the client has read the
- * previous one (backpressure), so a slow client stalls only its own call. A call's signal is aborted when the client
- * cancels, disconnects, or stops answering pings.
+ * previous response (backpressure), so a slow client stalls only its own call. A call's signal is aborted when the
+ * client cancels, disconnects, or stops responding to pings.
  *
  * Source: the gRPC specification "gRPC over HTTP2"; docs/protocol/rpc.md §12.
  */
@@ -90,7 +90,7 @@ export interface GrpcLimits {
   readonly streamedBytes: number
   /** Timeout for receiving a complete request. */
   readonly requestTimeoutMs: number
-  /** The ping interval. A ping that is unanswered when the next is due closes the connection. */
+  /** The ping interval. The connection is closed if a ping has not been acknowledged when the next ping is due. */
   readonly pingMs: number
 }
 

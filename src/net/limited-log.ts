@@ -38,8 +38,8 @@ export class LimitedLog {
   }
 
   /**
-   * Warns only about a problem that lasts ten seconds. Transient problems, such as those at every startup, are logged
-   * at debug level.
+   * Warns only about a problem that has lasted at least ten seconds. Transient problems, such as those at every
+   * startup, are logged at debug level.
    */
   warnIfPersistent(subject: string, message: string, fields: LogFields = {}): void {
     this.#write(subject, (isOngoing) => (isOngoing ? 'warn' : 'debug'), message, fields)
@@ -66,7 +66,10 @@ export class LimitedLog {
   }
 }
 
-/** Returns a logger that writes each warning or error message at most once per interval, for components that clients can make fail. */
+/**
+ * Returns a logger that writes each warning or error message at most once per interval. Use it in components whose
+ * errors clients can trigger.
+ */
 export function limitedLogger(log: Logger, clock: Clock = systemClock): Logger {
   const limited = new LimitedLog(log, clock)
   return {

@@ -33,8 +33,8 @@ const NO_IPV6: ReadonlySet<string | undefined> = new Set(['EAFNOSUPPORT', 'EADDR
  */
 export async function listenOn(server: Server, options: ListenOptions): Promise<void> {
   const { host, backlog, isShared = false } = options
-  // SO_REUSEPORT would also share the port with another process of this user, so first probe it with an exclusive
-  // socket.
+  // SO_REUSEPORT would also share the port with another process of this user, so first check with an exclusive socket
+  // that the port is free.
   const port = isShared ? await freePort(options) : options.port
   server.listen({ host, port, reusePort: isShared, ...(backlog === undefined ? {} : { backlog }) })
   try {

@@ -1,7 +1,8 @@
 /**
  * Tracks accepted connections that have not yet completed their handshake or sent their first request.
  *
- * Each has a fixed deadline, however much it sends, and their number is limited (see pending-slots.ts).
+ * Each connection has a fixed deadline, however much data it sends, and the number of connections is limited (see
+ * pending-slots.ts).
  */
 import type { Socket } from 'node:net'
 import { type Clock, networkOf, type Timer } from '#base'
@@ -22,8 +23,8 @@ export interface PendingConnectionsOptions {
 
 interface PendingConnection extends Pending {
   /**
-   * Cleared once the connection is established or closed, because former Set entries may be garbage-collected late and
-   * sockets are large.
+   * Cleared once the connection is established or closed. Sockets are large, and this object may be garbage-collected
+   * long after it is removed from a Set.
    */
   socket: Socket | undefined
   readonly key: string

@@ -2,8 +2,8 @@
  * The RPC connection pool: yamux sessions to other servers, with reuse of idle streams.
  *
  * A target starts with one connection and gets another when the existing ones reach their call limit. The last
- * connection is reserved for this server's own calls, so that pings, refreshes of known tokens and replication succeed
- * regardless of client load.
+ * connection is reserved for this server's own calls, so that pings, refreshes of cached ACL tokens and replication
+ * succeed regardless of client load.
  *
  * Everything is bounded: connections, calls and idle streams per connection, dial time and call time. At the connection
  * limit, the least recently used idle connection is evicted. A cancelled call resets its stream. A session that is dead

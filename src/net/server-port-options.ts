@@ -15,14 +15,14 @@ export interface ConnectionInfo {
   readonly alpn: string | undefined
   /** The DNS names in the client's certificate. Empty unless our CA signed it. */
   readonly peerNames: readonly string[]
-  /** The URIs in the client's certificate, under the same condition. */
+  /** The URIs in the client's certificate. Empty unless our CA signed it. */
   readonly peerUris: readonly string[]
   /**
    * Whether the certificate is from the client agents' CA, in which case the peer is not a server, regardless of its
    * names.
    */
   readonly clientAgent: boolean
-  /** The client key for connection limits: the certificate if our CA signed it, otherwise the address. */
+  /** Identifies the client for connection limits: by its certificate if our CA signed it, otherwise by its address. */
   readonly client: string
 }
 
@@ -48,11 +48,14 @@ export interface ClientAgents {
 
 /** Connection limits of the port, by connection state. */
 export interface ServerPortLimits {
-  /** Maximum established connections, whose protocol is known. Above it, the client with the most loses its oldest. */
+  /**
+   * Maximum established connections, whose protocol is known. Above this limit, the oldest connection of the client
+   * with the most connections is closed.
+   */
   readonly connections: number
   /**
-   * Maximum established connections per client, or 0 for no limit. A client is an address, or a certificate from our
-   * CA, since one gateway can carry many clients.
+   * Maximum established connections per client, or 0 for no limit. A client is identified by its certificate if our CA
+   * signed it, since one gateway address can carry many clients, and otherwise by its address.
    */
   readonly connectionsPerClient: number
   /** Maximum connections that have not yet selected a protocol. */

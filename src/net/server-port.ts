@@ -2,8 +2,8 @@
  * The server RPC port, which multiplexes RPC, WAN gossip, snapshots and gRPC by a connection's first byte, or by ALPN
  * inside TLS.
  *
- * A refused connection is closed, counted and logged with its reason, rate-limited because unauthenticated clients can
- * trigger it. An accepted connection is passed as a stream to its protocol's handler.
+ * A refused connection is closed, counted and logged with its reason. The log is rate-limited, because unauthenticated
+ * clients can trigger it. An accepted connection is passed as a stream to its protocol's handler.
  *
  * Source: docs/protocol/rpc.md §1 and §2.
  */

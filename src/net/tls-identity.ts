@@ -62,8 +62,9 @@ export function secureContextOf(identity: TlsIdentity): SecureContextOptions {
 }
 
 /**
- * Secure context options for a server that requests client certificates. Session resumption is disabled: each session
- * yields a new ticket, so Node would accept the first handshake's certificate long after it has expired.
+ * Secure context options for a server that requests client certificates. Session resumption is disabled: each resumed
+ * session yields a new ticket, so Node would keep accepting the first handshake's certificate long after the
+ * certificate has expired.
  */
 export function clientAuthContextOf(identity: TlsIdentity): SecureContextOptions {
   return { ...secureContextOf(identity), secureOptions: constants.SSL_OP_NO_TICKET }

@@ -16,7 +16,7 @@ export const ACCEPT_BACKLOG = 256
 export const MAX_STREAMS = 1024
 /** The session is closed if a stream open is not acknowledged within this time. */
 export const STREAM_OPEN_TIMEOUT_MS = 75_000
-/** The session is closed if a ping is not answered within this time. */
+/** The session is closed if a ping is not acknowledged within this time. */
 export const KEEPALIVE_TIMEOUT_MS = 10_000
 export const MAX_WINDOW_BYTES = 0xffff_ffff
 export const MAX_STREAM_ID = 0xffff_ffff
@@ -29,7 +29,7 @@ export interface StreamState {
   consumed: number
   /** Written bytes that the send window does not yet allow to be sent. */
   pending: Buffer | undefined
-  /** The local side has closed the stream. FIN is sent as soon as nothing is pending. */
+  /** The local side has closed the stream, so further writes are ignored. */
   ending: boolean
   finSent: boolean
   finReceived: boolean

@@ -78,8 +78,9 @@ export async function* tarOf(files: readonly TarFile[], mtimeS: number): AsyncGe
 }
 
 /**
- * Validates that a header describes a regular file with the wanted name, and returns its size. @throws
- * SNAPSHOT_DAMAGED, SNAPSHOT_FOREIGN
+ * Validates that a header describes a regular file with the wanted name, and returns the file's size.
+ *
+ * @throws SNAPSHOT_DAMAGED, SNAPSHOT_FOREIGN
  */
 export function readTarHeader(header: Buffer, wanted: string): number {
   const text = ([at, length]: readonly [number, number]) => header.toString('latin1', at, at + length)

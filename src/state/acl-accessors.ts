@@ -167,10 +167,16 @@ export function aclReads(source: Source): AclReads {
   }
 }
 
-/** A binding rule that outlived its auth method would apply to the next method with that name. */
+/**
+ * Guard key for an auth method's binding rules. It prevents a rule from being added while the method is deleted,
+ * because such a rule would apply to the next method with that name.
+ */
 const rulesGuard = (method: string): string => `binding-rules:${method}`
 
-/** Switching to a new primary depends on the list of all local tokens, and a list cannot be a commit condition. */
+/**
+ * Guard key that stands for the list of all local tokens. Switching to a new primary depends on that list, and a list
+ * cannot be a commit condition.
+ */
 const LOCAL_TOKENS_GUARD = 'local-tokens'
 
 export function aclWrites(plan: WritePlan): AclWrites {

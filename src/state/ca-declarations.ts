@@ -1,8 +1,9 @@
 /**
  * Declares the two single-record CA tables: the public roots and the signing CA.
  *
- * They are separate because the signing CA changes with every block of serial numbers, which must not wake blocking
- * queries on the roots, and because it holds a private key. The store's files are for servers only.
+ * The signing CA has its own table for two reasons: its record changes whenever a block of serial numbers is reserved,
+ * which must not wake blocking queries on the roots, and it holds a private key. The store's files are for servers
+ * only.
  */
 import { CAConfiguration, CARoot, list, map, string, struct, uint } from '#codec'
 import { joinKey } from './keys.ts'

@@ -42,14 +42,18 @@ export interface ServicesReader {
   named(name: string): readonly ServiceInstance[]
   /** An empty `kind` selects ordinary services. */
   ofKind(kind: string): readonly ServiceInstance[]
-  /** Proxies whose destination is `name`, and its connect-native instances. */
+  /** Proxies whose destination is `name`, and Connect-native instances of the service `name`. */
   connectFor(name: string): readonly ServiceInstance[]
   all(): readonly ServiceInstance[]
-  /** All instances without their nodes. Looking up the nodes takes most of the time in a large catalog. */
+  /**
+   * All instances without their nodes. This is faster than all(), where looking up the nodes takes most of the time in
+   * a large catalog.
+   */
   records(): readonly NodeService[]
   /**
-   * Only proxies, gateways and Connect-native instances; watches fire only when these change. Do not return its index
-   * to clients: servers of earlier releases leave no tombstone for an instance that drops out of this set.
+   * Only proxies, gateways and Connect-native instances; watches fire only when these change. Do not return this read's
+   * index to clients: servers of earlier releases leave no tombstone for an instance that drops out of this set, so the
+   * index could decrease.
    */
   ofMesh(): readonly NodeService[]
   /**
@@ -110,7 +114,8 @@ export interface CatalogWrites {
   /** Deletes a service instance with its checks, and invalidates sessions that depend on those checks. */
   deleteService(node: string, id: string): boolean
   /**
-   * Puts a check, copying the name and tags from its service. If it turns critical, dependent sessions are invalidated.
+   * Puts a check, copying the name and tags from its service. If the check turns critical, dependent sessions are
+   * invalidated.
    *
    * @throws STATE_MISSING_NODE, STATE_MISSING_SERVICE
    */
@@ -303,8 +308,9 @@ const nodeGuard = (node: string): string => `node:${node}`
 const nodeIdGuard = (id: string): string => `node-id:${id}`
 
 /**
- * A node created by this write needs no guard: any transaction that relies on the guard has also read the node or one
- * of its records, and conflicts on that.
+ * Touches a node's guard when a record is added to the node. This is unnecessary if the same write creates the node:
+ * any transaction that relies on the guard has also read the node or one of its records, and that read already causes a
+ * conflict.
  */
 function addToNode(plan: WritePlan, key: string): void {
   if (!plan.creates(plan.tables().nodes, key)) plan.touchGuard(nodeGuard(key))
@@ -434,8 +440,8 @@ function checkWrites(plan: WritePlan): Pick<CatalogWrites, 'putCheck' | 'deleteC
         invalidateSessionsOfCheck(plan, node.key, key)
       }
       const changed = plan.put(checks, key, complete(check, node))
-      // The check may only appear unchanged. Track the read, so that the commit conflicts if another server has changed
-      // it.
+      // The check may appear unchanged only because this server's tables are stale. Track the read, so that the commit
+      // conflicts if another server has changed the check.
       if (!changed) plan.see(checks.recordTopic(key))
       return changed
     },

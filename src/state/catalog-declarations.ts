@@ -54,7 +54,8 @@ export const servicesTable: TableDeclaration<NodeService> = {
   matchesKey: (service, key) => rawKey(firstPart(key), service.ID) === key,
   indexes: {
     node: { of: (_, key) => [firstPart(key)] },
-    // Covers instances and their nodes. The wider topics also cover their checks.
+    // The `name` topic covers instances and their nodes. The `health` and `connectHealth` topics also cover their
+    // checks.
     name: { of: ({ Service }) => [foldCase(Service)], wider: 'health' },
     kind: { of: ({ Kind }) => [Kind] },
     connect: { of: connectTarget, wider: 'connectHealth' },

@@ -28,13 +28,13 @@ const RELOAD_CODES: ReadonlySet<string> = new Set<ErrorCode<typeof storeError | 
 /** Maximum consecutive loads that find the header changed by another server. */
 const MAX_LOADS = 8
 /**
- * Servers migrate old records one at a time. If all did it at once, conflicts would exhaust some servers' load
- * attempts.
+ * Name of the lease that lets only one server at a time migrate old records. If all servers migrated at once, conflicts
+ * would exhaust the load attempts of some of them.
  */
 const MIGRATION_LEASE = 'migration'
 const MIGRATION_TTL_MS = 15_000
 
-/** Options of the follower. No returned index is below `indexFloor`. */
+/** Options of the follower. The follower never returns an index below `indexFloor`. */
 export interface StoreFollowerOptions {
   readonly engine: Engine
   readonly clock: Clock
@@ -119,7 +119,8 @@ export class StoreFollower {
     const { engine } = this.#options
     const { tables, revision, header, generation } = await this.#load()
     if (this.#closed) return
-    // Compare on every load: after a long disconnection, the stream error does not reveal that a restore happened.
+    // Compare generations on every load, because after a long disconnection the stream error does not reveal that a
+    // restore happened.
     const isReplaced = this.#generation !== undefined && generation !== this.#generation
     this.#generation = generation
     this.#tables = tables
@@ -144,7 +145,7 @@ export class StoreFollower {
     return () => void this.#onReplaced.delete(own)
   }
 
-  /** Reloads until no old-schema records remain and the index base used for loading matches the stored one. */
+  /** Reloads until no old-schema records remain and the index base used for loading matches the stored index base. */
   async #load(): Promise<LoadedTables> {
     let lease: Lease | undefined
     try {
@@ -217,7 +218,10 @@ export class StoreFollower {
     }
   }
 
-  /** Another server may win the race. The next load shows the result. */
+  /**
+   * Writes the header by compare-and-set. A conflict with another server is ignored, because the next load reads
+   * whichever header was stored.
+   */
   async #writeHeader({ revision, ...header }: StoredHeader): Promise<void> {
     await this.#options.engine.commit({
       writes: [{ key: HEADER_KEY, value: encodeHeader(header), expect: revision }],

@@ -6,7 +6,10 @@ import { sortKeyOf } from './keys.ts'
 import type { WritePlan } from './plan.ts'
 import type { ReadSource } from './tables.ts'
 
-/** A missing key or empty prefix still has an index: the index of the last deletion there. */
+/**
+ * Reads KV entries. A missing key, or a prefix without keys, still has an index: the index of the last deletion of that
+ * key or under that prefix.
+ */
 export interface KvReader {
   get(key: string): DirEntry | undefined
   /** Sorted by the bytes of the keys. */

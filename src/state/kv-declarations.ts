@@ -41,7 +41,8 @@ export const kvTable: TableDeclaration<DirEntry> = {
   name: 'kv',
   schema: DirEntry,
   matchesKey: (entry, key) => entry.Key === key,
-  // A key that is unlocked or deleted records its index in the table's slot, which needs no extra key.
+  // When a locked key is unlocked or deleted, the index is recorded in the tombstone slot of the whole table, so no
+  // extra store key is written.
   indexes: { session: { of: ({ Session }) => (Session === '' ? [] : [foldCase(Session)]), slot: () => 'kv' } },
   slots: kvSlots,
   // Copy the value, because the decoded view would keep the whole source message in memory.

@@ -2,8 +2,8 @@
  * Merges the intentions of two services whose names are now treated as equal. Pure.
  *
  * A caller is allowed only if both entries allowed it. If one entry does not mention a caller, the wildcard-destination
- * intentions or the default policy would decide, and those are unknown here. An allow is then dropped, and L7
- * permissions become a deny.
+ * intentions or the default policy would decide, and those are unknown here. In that case the other entry's allow rule
+ * is dropped, and its L7 permissions become a deny rule.
  */
 import { foldCase } from '#base'
 import { type ServiceIntentions, type SourceIntention, sourcesWithoutDatacenters } from '#codec'

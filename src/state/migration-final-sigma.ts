@@ -3,11 +3,12 @@
  * instead of "νίκος".
  *
  * If two names collide, the record already under the new key keeps its name and the other gets a numeric suffix, so
- * nothing is lost. A node's own record is rewritten last, so that it gets the same suffix if the migration is
+ * nothing is lost. A node's own record is rewritten last, so that the node gets the same suffix if the migration is
  * interrupted and rerun.
  *
- * Intentions with a suffixed name apply to no service. The entry that keeps the name is therefore first restricted to
- * what both entries allowed, and its original is saved under a suffixed name.
+ * A service-intentions entry with a suffixed name applies to no service, so its restrictions would be lost. The entry
+ * that keeps the name is therefore first restricted to what both entries allowed, and its original version is saved
+ * under a suffixed name.
  */
 import { foldCase } from '#base'
 import { configEntryName, ServiceIntentions } from '#codec'
@@ -108,8 +109,8 @@ function renamedTo(place: KeyParts, from: string, suffix: string): RenamedRecord
 }
 
 /**
- * Restricts the intentions that keep their name to what the renamed intentions allow, and saves the originals under a
- * suffixed name.
+ * Restricts each intentions entry that keeps its name to what the colliding, renamed entries also allow, and saves the
+ * original entry under a suffixed name.
  */
 function limitIntentions(
   named: readonly ParsedRecord[],
@@ -160,8 +161,8 @@ function sessionsOfRenamed(records: readonly StoredRecord[], suffixOf: (place: K
 }
 
 /**
- * Returns '' or the first free suffix, such as "-2". A holder with the same spelling is the same object, rewritten by
- * an earlier release.
+ * Returns '' or the first free suffix, such as "-2". A name is also free if the record that has it is spelled the same
+ * way: that record is the same object, which an earlier release has since rewritten under the old key.
  *
  * @param first - 2 for a copy, which always needs a suffix
  */

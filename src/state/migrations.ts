@@ -3,8 +3,8 @@
  *
  * Old records are rewritten when the store is loaded, before any request is served. This can take several transactions
  * and can be interrupted, so old records are recognized by their keys, regardless of the header. The store and schema
- * versions are raised first, so that servers of the previous release report that they are too old. A lease serializes
- * the servers; if it is lost, every write is still a compare-and-set on the record that was read.
+ * versions are raised first, so that servers of the previous release fail with a version error. A lease lets one server
+ * migrate at a time. Losing the lease is safe, because every write is a compare-and-set on the record that was read.
  *
  * To add a migration, create a file in this directory, add it to MIGRATIONS, and increment STORE_VERSION.
  */

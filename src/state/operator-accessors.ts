@@ -15,7 +15,7 @@ export interface FederationStatesReader {
 
 export interface OperatorReads {
   readonly federationStates: FederationStatesReader
-  /** Returns undefined if it has never been set. */
+  /** Returns undefined if the autopilot configuration has never been set. */
   autopilotConfig(): AutopilotConfig | undefined
   /** Returns the primary that this secondary replicates from, or undefined before the first contact. */
   followedPrimary(): FollowedPrimary | undefined

@@ -1,6 +1,6 @@
 /**
  * Declares the datacenter-level tables: federation states, and single-record tables for the autopilot configuration,
- * the replicated primary, the replication term and the data set ID.
+ * the primary that this datacenter replicates from, the replication term and the data set ID.
  */
 import { AutopilotConfig, DataSet, FederationState, FollowedPrimary, ReplicationTerm } from '#codec'
 import { joinKey } from './keys.ts'

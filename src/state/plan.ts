@@ -67,7 +67,10 @@ export class WritePlan {
   #conditions = new Map<string, number>()
   /** ACL preconditions of the whole write. Many writes share them, so these keys are not locked in the WriteGate. */
   #preconditions: readonly RecordVersion[] = []
-  /** For each changed existing record, the tombstone slots of the lists that it has left. */
+  /**
+   * For each existing record that this write changes, the tombstone slots of the lists that no longer contain the
+   * record.
+   */
   #tombstones = new Map<string, () => Iterable<string>>()
   #undo: (() => void)[] = []
   /** An upper estimate of the current round's size in bytes. */
@@ -99,8 +102,8 @@ export class WritePlan {
     this.#revision = revision
     this.#resumed = resumed
     this.#whole = whole
-    // Not clear(): V8 links a cleared Map's old storage to its new storage, so every plan would survive the young
-    // generation.
+    // Allocate new Maps instead of calling clear(). V8 links a cleared Map's old storage to its new storage, so every
+    // plan's data would be promoted to the old generation.
     this.#writes = new Map()
     this.#conditions = new Map()
     if (this.#bulk.size > 0) this.#bulk = new Map()
@@ -248,7 +251,8 @@ export class WritePlan {
     const before = this.#writes.get(storedKey) ?? this.#bulk.get(storedKey)
     this.#write(into, storedKey, stored, before ? before.expect : (old?.revision ?? 0))
     if (before || old === undefined) return
-    // The record's final state determines its tombstones. Until then, these count towards the round's size.
+    // The tombstones depend on the record's final state, so they are computed when the plan is closed. A bulk change
+    // also adds the current tombstones now, so that they count towards the round's size.
     this.#tombstones.set(storedKey, () => table.tombstones(old, table.get(key)))
     if (into === this.#bulk) this.#addTombstones(into, table.tombstones(old, next))
   }
@@ -298,8 +302,8 @@ export class WritePlan {
   }
 
   /**
-   * Fits indivisible changes into one transaction. If there are too many keys, a single catch-all tombstone replaces
-   * the individual ones.
+   * Fits changes that cannot be split into rounds into one transaction. If there are too many keys, a single catch-all
+   * tombstone replaces the individual tombstones.
    */
   #fitted(writes: Map<string, Planned>): Map<string, Planned> {
     if (this.#bulk.size > 0 || writes.size <= MAX_TRANSACTION_KEYS) return writes

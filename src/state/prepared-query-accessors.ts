@@ -25,7 +25,7 @@ export interface PreparedQueryReads {
 }
 
 export interface PreparedQueryWrites {
-  /** @throws STATE_SESSION_INVALID; STATE_NAME_TAKEN when another query has its name */
+  /** @throws STATE_SESSION_INVALID; STATE_NAME_TAKEN when another query has the same name */
   putPreparedQuery(query: PreparedQuery): boolean
   deletePreparedQuery(id: string): boolean
 }

@@ -1,10 +1,12 @@
 /**
  * Snapshot support: dumps the stored records as of one index, and prepares dumped records for a restore.
  *
- * A dump contains the stored bytes, so it works with any engine and machine. A restore adapts it to the target store:
- * the data set ID is preserved and records the content's origin, the index base is set so that no index decreases,
- * every missing record counts as just deleted, and certificate serial numbers skip far past any that may have been
- * issued since the dump.
+ * A dump contains the stored bytes, so it works with any engine and machine. A restore adapts the dump to the target
+ * store:
+ * - The target keeps its data set ID, and records which data set the restored data originated in.
+ * - The index base is set so that no index decreases.
+ * - Every record that is missing from the dump counts as just deleted.
+ * - Certificate serial numbers skip far past any that may have been issued since the dump.
  */
 import { sign, verify, X509Certificate } from 'node:crypto'
 import { DataSet, UNKNOWN_ORIGIN } from '#codec'
@@ -83,7 +85,7 @@ export async function* prepareRestoredRecords(
   for await (const batch of records) {
     const next: KeyValueRecord[] = []
     for (const record of batch) {
-      // Both records sort before the data set record.
+      // The signing CA record and the roots record both sort before the data set record.
       if (record.key === AUTHORITY_KEY) authority = authorityIn(record)
       if (dataSet && record.key === ROOTS_KEY && !hasRootKey(rootsIn(record), authority)) {
         lacksRootKey = Boolean(rootsIn(record).Roots?.length)

@@ -2,9 +2,9 @@
  * The list of service names and their tags, maintained incrementally so that watches fire only when a name or tag
  * changes.
  *
- * Tags are ordered by instance, so a service's tags are recomputed and compared whenever its instances change.
- * Occurrences of each spelling and tag are counted, so that the scan can stop once it has seen them all, usually after
- * one instance.
+ * Tags are ordered by instance, so a service's tags are recomputed and compared whenever its instances change. The
+ * distinct spellings and tags of each service are counted, so that the scan of its instances can stop once it has found
+ * them all, usually after one instance.
  */
 import { foldCase } from '#base'
 import type { NodeService } from '#codec'

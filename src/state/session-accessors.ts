@@ -26,7 +26,7 @@ export interface SessionsReader {
   get(id: string): Session | undefined
   all(): readonly Session[]
   ofNode(node: string): readonly Session[]
-  /** For a session with a TTL, this changes with every renewal. */
+  /** Returns the renewal record of a session with a TTL, which changes with every renewal. */
   renewal(id: string): SessionRenewal | undefined
   renewals(): readonly SessionRenewal[]
   /** IDs of all sessions that hold a lock, including sessions that no longer exist. */

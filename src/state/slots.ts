@@ -4,9 +4,9 @@
  *
  * A query's index must not decrease when the record with the highest index is deleted or stops matching (a check that
  * turns critical leaves the passing list). Each deletion therefore also writes a small key `meta/left/<slot>` in the
- * same transaction, and only that key's revision matters. A topic's index is the maximum of its records' indexes and
- * its slot's, so it is the same on every server and after every restart. If two topics share a slot, a deletion from
- * one raises the other's index; this fires no watch and costs at most one extra poll.
+ * same transaction, and only that key's revision matters. The index of a watch topic (watches.ts) is the highest index
+ * among its records and its tombstone slot, so it is the same on every server and after every restart. If two topics
+ * share a slot, a deletion from one raises the other's index; this fires no watch and costs at most one extra poll.
  *
  * Guards work the same way: a transaction touches `meta/guard/<slot>` so that a concurrent transaction can detect the
  * conflict.
@@ -14,8 +14,9 @@
 import { META_PREFIX } from '#store'
 
 /**
- * The catch-all key, which raises every slot. Used by a transaction with no room for all its tombstones, and by a
- * restore, after which any missing record may just have been deleted.
+ * Name of the catch-all key. Writing this one key has the same effect as writing every slot. It is used by a
+ * transaction with no room for all its tombstones, and by a restore, after which any missing record may just have been
+ * deleted.
  */
 const CATCH_ALL_SLOT = 'all'
 
@@ -45,7 +46,7 @@ export class Slots {
     return `${this.#prefix}${slotOf(name).toString(16).padStart(3, '0')}`
   }
 
-  /** The stored key that raises every slot. */
+  /** The store key of the catch-all slot, whose revision is a lower bound for every slot. */
   get catchAllKey(): string {
     return `${this.#prefix}${CATCH_ALL_SLOT}`
   }

@@ -47,7 +47,7 @@ export interface WriteOptions {
    */
   readonly whole?: boolean
   /**
-   * The watch of the read that authorized this write. The individual records that it read must be unchanged at the
+   * The watch of the read that authorized this write. The records that the read fetched by key must be unchanged at the
    * commit.
    */
   readonly preconditions?: Watch | undefined
@@ -188,8 +188,8 @@ export class State {
 
   /**
    * Runs `work` until its changes are committed, and resolves once they are durable and applied locally. `work` may run
-   * several times, so it must have no side effects other than its writes. If it throws or writes nothing, that outcome
-   * is accepted only after a barrier, because it may have missed another server's latest write.
+   * several times, so it must have no side effects other than its writes. If `work` throws or writes nothing, that
+   * outcome is accepted only after a read barrier, because `work` may have missed another server's latest write.
    *
    * @throws any error from `work` (nothing is written); STATE_BUSY, STATE_WRITE_CONFLICT, STATE_GROUNDS_CHANGED, and
    *   engine errors
@@ -216,7 +216,8 @@ export class State {
   ): Promise<StateWriteResult<T>> {
     let resumed = false
     let caughtUp = false
-    // The callback has not seen changes that arrived after it started, whether or not the barrier had to wait for them.
+    // Compare with the revision at which the callback started: it has missed every later change, including changes that
+    // were applied before the barrier.
     const mustRunAgain = async (begunAt: number) => {
       if (caughtUp) return false
       caughtUp = true

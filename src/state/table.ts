@@ -24,7 +24,9 @@ export interface Row<T> {
   readonly revision: number
   /** The CreateIndex as stored, which is 0 unless it was inherited. */
   readonly inherited: number
-  /** A memoized service instance with its node and checks. Invalidated when any of them changes. */
+  /**
+   * A memoized service instance with its node and checks. Invalidated when the instance, its node or a check changes.
+   */
   instance: CheckServiceNode | undefined
 }
 
@@ -45,7 +47,8 @@ export interface TableDeclaration<T extends object> {
   matchesKey(record: T, key: string): boolean
   readonly indexes: Readonly<Record<string, IndexDeclaration<T>>>
   /**
-   * The tombstone slots that a deleted record raises. The first is the record's own; by default it is a dedicated slot.
+   * The tombstone slots to update when a record is deleted. The first slot supplies the index of a read of the missing
+   * record. By default, each key hashes to a slot by itself.
    */
   slots?(key: string): readonly string[]
   /** Returns a decoded record in a form that takes less memory. */
@@ -56,7 +59,7 @@ export interface TableDeclaration<T extends object> {
 class Bucket<T> extends SortedRows<Row<T>> {
   /** The highest index at which the bucket's query result changed. Undefined after a load, until first requested. */
   index: number | undefined
-  /** The same for the wider topic. */
+  /** The same index for the wider topic (see IndexDeclaration.wider). */
   widerIndex: number | undefined
 
   constructor(first: Row<T>, index: number | undefined) {
@@ -288,13 +291,15 @@ export class Table<T extends object> {
       for (const value of list.of.declaration.of(row.value, row.key)) {
         touch.touched?.add(bucketTopicId(this.name, name, value))
         const bucket = list.of.buckets.get(value)
-        // No loaded row has a higher index.
+        // An unset change index can count as 0, because no loaded row has a higher index than this change.
         if (bucket) bucket[list.changed] = Math.max(bucket[list.changed] ?? 0, touch.index)
       }
     }
   }
 
-  /** Raises the tombstones for the lists that a row has left, and drops the buckets that are now empty. */
+  /**
+   * Updates the tombstone slots of the lists that no longer contain a row, and drops the buckets that are now empty.
+   */
   leave(old: Row<T>, next: Row<T> | undefined, revision: number): void {
     for (const slot of this.tombstones(old, next)) this.#slots.raise(slot, revision)
     for (const { declaration, buckets } of this.#indexes) {
@@ -336,7 +341,7 @@ export class Table<T extends object> {
     return revision === 0 ? 0 : revision + this.#base
   }
 
-  /** The topic of one record, there or not. */
+  /** Returns the watch topic of one record, whether or not the record exists. */
   recordTopic(key: string): Topic {
     const revision = this.#rows.get(key)?.revision ?? 0
     return {

@@ -71,7 +71,10 @@ import { Slots } from './slots.ts'
 import { type ChangeTracker, type Row, Table, type TableDeclaration, values } from './table.ts'
 import { prefixTopicId, type Topic } from './watches.ts'
 
-/** The service lists that include an instance's node, and the lists that also include its checks. */
+/**
+ * The service lists whose results include an instance's node, and the lists whose results also include the instance's
+ * checks.
+ */
 const WITH_NODE = ['name', 'kind', 'connect', 'health', 'connectHealth']
 const WITH_CHECKS = ['health', 'connectHealth']
 
@@ -217,7 +220,7 @@ export class Tables {
     return row ? [row] : []
   }
 
-  /** Returns the highest index of an instance in a list: its own, its node's and, in some lists, its checks'. */
+  /** Returns the highest index among an instance, its node and, for the health lists, its checks. */
   #lastChange(row: Row<NodeService>, list: string): number {
     const node = firstPart(row.key)
     const shown = [row.revision + this.base]

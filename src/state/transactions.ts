@@ -52,7 +52,8 @@ export interface WriteTx
     SessionWrites,
     PreparedQueryWrites {
   /**
-   * The provisional index of the records that this transaction writes. At the commit it becomes the `index` of Written.
+   * The provisional index of the records that this transaction writes. The final index is the `index` of
+   * StateWriteResult.
    */
   readonly pendingIndex: number
   /**

@@ -29,7 +29,10 @@ export class WriteGate {
     }
   }
 
-  /** Waits for a key. After its attempt, the caller must call wakeNext() with the key, whether or not it locked it. */
+  /**
+   * Waits for a key. After its attempt, the caller must call wakeNext() with the key, whether or not the caller locked
+   * the key.
+   */
   waitFor(key: string): Promise<void> {
     return new Promise((resolve) => {
       const queue = this.#queues.get(key)
@@ -38,7 +41,7 @@ export class WriteGate {
     })
   }
 
-  /** Wakes the next waiter, unless the key is held, in which case its release does. */
+  /** Wakes the next waiter. Does nothing if the key is held, because release() then wakes the waiter. */
   wakeNext(key: string): void {
     if (this.#held.has(key)) return
     const queue = this.#queues.get(key)

@@ -42,14 +42,14 @@ export class ChangeLog {
   #retainedBatches = 0
   #retainedBytes = 0
   #holds = 0
-  /** The revision before the oldest retained batch. A subscriber that has seen it misses nothing. */
+  /** The revision before the oldest retained batch. A subscriber that starts after this revision misses nothing. */
   #floor: number
   #revision: number
   #lastBatch: number
 
   /**
    * @param revision - the store's initial revision; subscriptions cannot start earlier
-   * @param maxBatches - the number of batches to retain while there is no hold
+   * @param maxBatches - the number of batches to retain while no subscriber is loading (see hold())
    */
   constructor(revision: number, maxBatches = MAX_RETAINED_BATCHES) {
     this.#maxBatches = maxBatches
@@ -108,8 +108,8 @@ export class ChangeLog {
     const maxBytes = isHeld ? MAX_HELD_BYTES : MAX_RETAINED_BYTES
     while (this.#oldest && (this.#retainedBatches > maxBatches || this.#retainedBytes > maxBytes)) {
       const { batch, bytes, next } = this.#oldest
-      // Unlink the evicted node: it may be in the old generation, which is rarely collected, and would keep later nodes
-      // alive.
+      // Unlink the evicted node: it may be in V8's old generation, which is rarely garbage-collected, and would keep
+      // later nodes alive.
       this.#oldest.next = undefined
       this.#oldest = next
       this.#retainedBatches--

@@ -2,8 +2,10 @@
  * The store's data directory: created with mode 0700, used by one engine at a time, and holding the owner's PID file.
  *
  * The lock itself is SQLite's (sqlite-database.ts), and the OS releases it however the process dies. The PID file only
- * lets the next process report who holds the lock. Within one process, the registry below is needed too: POSIX releases
- * all of a process's locks on a file when it closes any descriptor for that file, which reading the file header does.
+ * lets the next process report who holds the lock.
+ *
+ * The registry below also prevents a second open within one process. That open would read the file header and close the
+ * descriptor, and POSIX releases all of a process's locks on a file as soon as any descriptor for that file is closed.
  */
 import { accessSync, constants, mkdirSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -26,8 +26,8 @@ export interface Write {
   /** The required mod revision of the key: 0 if the key must not exist, undefined for no condition. */
   readonly expect?: number | undefined
   /**
-   * The decoded value, to save the writer from decoding it again. It is not stored, but is attached to the change if
-   * the engine still has it.
+   * The decoded value, to save the writer from decoding it again. The object is not stored, but the engine attaches it
+   * to the resulting change if the object is still available then.
    */
   readonly record?: object | undefined
 }
@@ -139,7 +139,7 @@ export interface Engine {
    * Delivers every batch after `afterRevision`, in order and without gaps, starting with existing batches. `onLost` is
    * called at most once and ends the subscription: history was compacted (STORE_HISTORY_GONE: reload), the store was
    * replaced (STORE_REPLACED: reload), the engine failed, or `onBatch` threw. Closing the engine or calling the
-   * returned function ends it without `onLost`.
+   * returned function ends the subscription without calling `onLost`.
    */
   subscribe(afterRevision: number, onBatch: (batch: ChangeBatch) => void, onLost: (error: unknown) => void): () => void
 

@@ -129,7 +129,7 @@ export class SqliteDatabase {
 
   /**
    * Runs the transactions in order, each succeeding or conflicting independently, with one fsync. Nothing is written if
-   * it throws.
+   * this method throws.
    *
    * @throws STORE_FULL, STORE_CORRUPT, STORE_FAILED
    */
@@ -148,7 +148,7 @@ export class SqliteDatabase {
     }
   }
 
-  /** @returns the outcome of one transaction; see Outcomes */
+  /** @returns the outcome of one transaction; see PackedOutcomes */
   #run(entries: readonly UnpackedWrite[]): number[] {
     const found = entries.map(({ key }) => this.#findRecord(key))
     const failed = entries.map(({ expect }, position) =>

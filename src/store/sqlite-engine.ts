@@ -32,13 +32,14 @@ import { checkTransaction } from './transaction.ts'
 const DEFAULT_MAX_BYTES = 8_589_934_592
 
 /**
- * After a commit this slow, the next batch waits for the previous batch's writers, whose round trip is faster than
- * another commit.
+ * Threshold for a slow commit. After a slow commit, the next batch waits for the previous batch's writers to send their
+ * next writes, because that takes less time than an extra commit.
  */
 const SLOW_COMMIT_MS = 5
 /**
- * Few are needed: writes wait during a load, so a subscriber starts at the latest batch. Batches retained for longer
- * survive the young generation, and collecting them adds a fifth to the CPU cost of a small write.
+ * Change batches retained for late subscribers. Few are needed: writes wait during a load, so a subscriber starts at
+ * the latest batch. Batches retained for longer would be promoted to V8's old generation, and garbage-collecting them
+ * there adds a fifth to the CPU cost of a small write.
  */
 const RETAINED_BATCHES = 64
 

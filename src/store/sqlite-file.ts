@@ -19,7 +19,7 @@ const APPLICATION_ID = 0x48616e73
 const HEADER_BYTES = 100
 const MAGIC = 'SQLite format 3\0'
 
-/** Keys are blobs, so that they sort by bytes and can contain NUL, at which SQLite's text functions stop. */
+/** Keys are blobs, so that they sort by bytes and can contain NUL. SQLite's text functions stop at the first NUL. */
 const SCHEMA = `
   CREATE TABLE records (
     key BLOB PRIMARY KEY NOT NULL,

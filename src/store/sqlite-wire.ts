@@ -21,7 +21,7 @@ export const CONFLICTED = -1
 export interface PackedTransactions {
   /**
    * For each transaction: its number of entries (writes first, then conditions). Then for each entry: the key length,
-   * the value length (or DELETED, NOT_WRITTEN), and the expected revision (or ANY).
+   * the value length (or DELETED, NOT_WRITTEN), and the expected revision (or ANY_REVISION).
    */
   readonly numbers: Float64Array
   readonly bytes: Uint8Array<ArrayBuffer>
@@ -29,7 +29,7 @@ export interface PackedTransactions {
 
 /**
  * Packed transaction results. On success: the revision, then for each entry the key's create revision, DELETED, or 0 if
- * unchanged. On conflict: REFUSED, then for each entry 1 if its condition failed and 0 otherwise.
+ * unchanged. On conflict: CONFLICTED, then for each entry 1 if its condition failed and 0 otherwise.
  */
 export type PackedOutcomes = Float64Array
 

@@ -51,7 +51,7 @@ function escaped(char: string): string {
 
 /**
  * Whether the fast path applies: JSON.stringify is several times faster and, apart from escapes, gives the same text.
- * It does not for BigInt, bytes, maps, −0, infinities and class instances.
+ * Its output differs for BigInt, bytes, maps, −0, infinities and class instances.
  */
 function isPlain(value: unknown, depth: number): boolean {
   switch (typeof value) {

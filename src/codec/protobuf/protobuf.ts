@@ -71,7 +71,10 @@ export class ProtobufWriter {
 const asBuffer = (bytes: Uint8Array): Buffer =>
   Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 
-/** Messages started since the outermost one. All readers can share this counter because decoding is synchronous. */
+/**
+ * Number of messages opened since decoding of the top-level message began. All readers can share this counter because
+ * decoding is synchronous.
+ */
 let messageCount = 0
 
 /** Reads the fields of one message. On malformed input, every method throws a HanseError with a PROTOBUF_ code. */
@@ -133,7 +136,7 @@ export class ProtobufReader {
     return bytes.toString('utf8')
   }
 
-  /** @throws PROTOBUF_INVALID if the field has another wire type than `wanted` */
+  /** @throws PROTOBUF_INVALID if the field's wire type differs from `wanted` */
   expect(field: number, found: number, wanted: number): void {
     if (found !== wanted) throw this.#invalid(`wire type ${found} in field ${field}`)
   }

@@ -1,6 +1,6 @@
 /**
- * The RE2 patterns of config entries, which Envoy compiles with C++ RE2 and the built-in sidecar with re2js.
- * A pattern is valid only if both accept it.
+ * Validates and matches the RE2 patterns of config entries. Envoy compiles them with C++ RE2, and the built-in sidecar
+ * compiles them with re2js, so a pattern is valid only if both engines accept it.
  */
 
 import { FilterBudget } from '../bexpr/bexpr-budget.ts'
@@ -10,7 +10,10 @@ import { parseRegex, RegexCompileError, type RegexLimits } from './re2-parse.ts'
 /** With its default memory limit of 8 MiB, C++ RE2 fails at about 700,000 instructions. */
 const LIMITS: RegexLimits = { characters: 16_384, states: 50_000, byteStates: 650_000 }
 
-/** Unicode classes of re2js that C++ RE2 lacks: properties, and scripts that are newer than its tables. */
+/**
+ * Unicode classes that re2js knows but C++ RE2 does not: properties, and scripts that are newer than the Unicode tables
+ * of C++ RE2.
+ */
 const UNKNOWN_TO_ENVOY = new Set(
   `Cn LC Lc Ascii Assigned Unknown ASCII_Hex_Digit Alphabetic Dash Emoji Emoji_Component Emoji_Modifier Emoji_Modifier_Base
   Emoji_Presentation Extended_Pictographic Hex_Digit Lowercase Math Quotation_Mark Terminal_Punctuation Uppercase White_Space
@@ -35,8 +38,8 @@ export function checkProxyRegex(pattern: string, work = new FilterBudget()): voi
       throw new RegexCompileError(`invalid escape sequence, Envoy matches bytes: \`${sequence}\``)
     }
   }
-  // Newer Envoy versions read the pattern as Latin-1, and C++ RE2 applies its limit on nested repetition counts inside
-  // `{0}` too.
+  // Parse the pattern again under the strictest interpretation: newer Envoy versions read it as Latin-1, and C++ RE2
+  // applies its limit on nested repetition counts even inside `{0}`.
   const strictest = Buffer.from(pattern)
     .toString('latin1')
     .replace(/(?<!\\x)\{0(?:,0)?\}/g, '{1}')

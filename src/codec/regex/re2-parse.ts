@@ -98,7 +98,10 @@ interface SyntaxNode {
 }
 
 const OP = { literal: 2, class: 3, anyButNewline: 4, any: 5, capture: 12, concat: 17 } as const
-/** Enough for `.`, and for a letter in all its cases. */
+/**
+ * Upper bound of byte states for one character. It covers `.`, and a case-insensitive letter with all its case
+ * variants.
+ */
 const BYTE_STATES_PER_CHARACTER = 12
 
 function sizeOf(node: SyntaxNode, known: Map<SyntaxNode, RegexSize>): RegexSize {

@@ -8,7 +8,10 @@ import { FilterBudget } from '../bexpr/bexpr-budget.ts'
 import { FILTER_REGEX_LIMITS } from '../bexpr/bexpr-regex.ts'
 import { parseRegex, re2 } from './re2-parse.ts'
 
-/** Maximum states of a capturing pattern. Each state may carry its own captures across each character. */
+/**
+ * Maximum states of a capturing pattern. In the worst case, the captures of every state are copied for every character
+ * of the text.
+ */
 export const MAX_GROUP_STATES = 1000
 /** Maximum length of a matched text, in characters. */
 export const MAX_GROUP_TEXT = 1024

@@ -12,7 +12,7 @@ export interface LegacyForm<T> {
   readonly field: keyof T & string
   /** The name of the extra field that carries the full list. */
   readonly fullField: string
-  /** Returns the version for older decoders, or undefined if they understand the value as it is. */
+  /** Returns the conservative version for older decoders, or undefined if they understand the value as it is. */
   downgrade(value: T): T | undefined
 }
 

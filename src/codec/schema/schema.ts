@@ -145,8 +145,8 @@ export function struct<F extends Fields>(name: string, declared: F): Struct<Shap
         const entry = next !== undefined && reader.consumeIfNext(next.name) ? next : byName.get(reader.string())
         if (entry === undefined) reader.skip()
         else {
-          // Most fields have their zero value, which the record already holds. This does not apply to a field that may
-          // be a duplicate.
+          // Most fields have their zero value, which the record already holds, so they need no decoding. A field that
+          // arrives out of order is always decoded, because it may be a duplicate that overwrites an earlier value.
           const isEmpty = entry.place >= expected && reader.consumeIfNext(entry.empty)
           if (!isEmpty) out[entry.field] = entry.kind.read(reader, depth + 1)
           expected = Math.max(expected, entry.place + 1)

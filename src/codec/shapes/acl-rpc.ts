@@ -20,12 +20,15 @@ import { queryMeta, queryOptions } from './common.ts'
 const read = { Datacenter: string, ...queryOptions }
 const write = { Datacenter: string, Token: string }
 /**
- * Check-and-set: with `CAS`, the write succeeds only if the stored object still has the `ModifyIndex` of the object
- * sent.
+ * Check-and-set: with `CAS`, the write succeeds only if the stored object's `ModifyIndex` equals the `ModifyIndex` in
+ * the request.
  */
 const overwrite = { ...write, CAS: wireOmitEmpty(bool) }
 
-/** Creates or updates a token. With `Create`, the accessor ID is for a new token and no existing token is updated. */
+/**
+ * Creates or updates a token. With `Create`, the given accessor ID is assigned to a new token, and an existing token is
+ * never updated.
+ */
 export const ACLTokenSetRequest = struct('ACLTokenSetRequest', { ...overwrite, ACLToken, Create: bool })
 export type ACLTokenSetRequest = ReturnType<typeof ACLTokenSetRequest.of>
 /** Reads one token by accessor ID or by secret, depending on `TokenIDType`. */
@@ -238,8 +241,8 @@ export const RemoteACLAuthorizationRequest = struct('RemoteACLAuthorizationReque
 export type RemoteACLAuthorizationRequest = ReturnType<typeof RemoteACLAuthorizationRequest.of>
 
 /**
- * Dry run: evaluates what `Rules`, plus a token or role with the links of `Holder`, would allow in a datacenter.
- * Nothing is stored.
+ * Dry run: evaluates what `Rules`, combined with the policies, roles and identities linked to `Holder`, would allow in
+ * a datacenter. Nothing is stored.
  */
 export const ACLPreviewRequest = struct('ACLPreviewRequest', {
   ...write,

@@ -64,7 +64,7 @@ export const ServiceDumpRequest = struct('ServiceDumpRequest', {
 })
 export type ServiceDumpRequest = ReturnType<typeof ServiceDumpRequest.of>
 
-/** Registers a node, and atomically a service and checks on that node. */
+/** Atomically registers a node and, optionally, a service and checks on that node. */
 export const RegisterRequest = struct('RegisterRequest', {
   Datacenter: string,
   ID: string,

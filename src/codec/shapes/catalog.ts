@@ -50,7 +50,7 @@ export const DEFAULT_WEIGHTS: Weights = Object.freeze(Weights.of({ Passing: 1, W
 export const ServicePort = struct('ServicePort', {
   Name: string,
   Port: int,
-  /** Whether callers that name no port get this port. */
+  /** Whether this port is used for callers that specify no port name. */
   Default: jsonOmitEmpty(bool),
 })
 export type ServicePort = ReturnType<typeof ServicePort.of>

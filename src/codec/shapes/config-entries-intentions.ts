@@ -77,8 +77,8 @@ export const SourceIntention = record('SourceIntention', {
 export type SourceIntention = ReturnType<typeof SourceIntention.of>
 
 /**
- * Downgrades sources for a consumer that ignores caller datacenters: any source with a datacenter is denied. Returns
- * undefined if no source has one.
+ * Downgrades sources for a consumer that ignores caller datacenters: a source that is restricted to a datacenter is
+ * denied in all datacenters. Returns undefined if no source is restricted.
  */
 export const sourcesWithoutDatacenters = (sources: ServiceIntentions['Sources']) =>
   withoutDatacenters(sources, {
@@ -150,7 +150,7 @@ const intentionRequest = struct('IntentionRequest', {
   Intention: pointer(Intention),
   Mutation: pointer(IntentionMutation),
   Token: string,
-  /** Check-and-set: the stored intention must still have the `ModifyIndex` of the intention sent. */
+  /** Check-and-set: the stored intention's `ModifyIndex` must equal the `ModifyIndex` in the request. */
   CAS: wireOmitEmpty(bool),
 })
 /**

@@ -55,8 +55,8 @@ export const IndexedCARoots = struct('IndexedCARoots', {
   TrustDomain: string,
   Roots: list(CARoot),
   /**
-   * Hanse extension: the ID of the datacenter's data set, and of the data set that its data originated in (empty if
-   * unknown).
+   * Hanse extension: `DataSet` is the ID of the datacenter's data set. `DataOrigin` is the ID of the data set in which
+   * the data originated, which differs after a restore; it is empty if unknown.
    */
   DataSet: wireOnly(wireOmitEmpty(string)),
   DataOrigin: wireOnly(wireOmitEmpty(string)),
@@ -81,8 +81,8 @@ export const CASignRequest = struct('CASignRequest', {
 export type CASignRequest = ReturnType<typeof CASignRequest.of>
 
 /**
- * A signed leaf certificate for a service, agent, server or gateway (`Kind`). Only agent responses include the private
- * key.
+ * A signed leaf certificate for a service, agent, server or gateway (`Kind`). Only responses from the agent API include
+ * the private key.
  */
 export const IssuedCert = struct('IssuedCert', {
   /** Hex bytes with colons: "0d", "01:2c". */

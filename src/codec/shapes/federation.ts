@@ -35,31 +35,35 @@ export type CopiedAclIds = ReturnType<typeof CopiedAclIds.of>
 
 /**
  * The primary that a secondary replicates from. A rebuilt primary has the same name but a different cluster ID or
- * different data; replication then pauses until an operator confirms the new primary.
+ * different data; replication then pauses until an operator confirms the new primary. Until then, the new primary is
+ * called "offered".
  */
 export const FollowedPrimary = struct('FollowedPrimary', {
   Datacenter: string,
-  /** The ID in the mesh's trust domain, generated once per primary. Empty until it has first been replicated. */
+  /** The ID in the mesh's trust domain, generated once per primary. Empty until the ID has first been replicated. */
   ClusterID: string,
-  /** The primary's current cluster ID if the ID or the data has changed; otherwise empty. */
+  /**
+   * The cluster ID of a rebuilt primary that awaits confirmation. Empty if neither the primary's ID nor its data has
+   * changed.
+   */
   Offered: string,
   OfferedAt: time,
   /**
-   * Hanse extension: the data set and data origin of the followed and offered primaries (IndexedCARoots). The cluster
-   * ID is not enough, because a rebuilt cluster can be configured with the old ID. DataOrigin is empty until the
-   * primary reports it.
+   * Hanse extension: the data set and data origin (see IndexedCARoots) of the confirmed primary, and the data origin of
+   * the offered primary. The cluster ID is not enough, because a rebuilt cluster can be configured with the old ID.
+   * DataOrigin is empty until the primary reports it.
    */
   DataSet: wireOnly(wireOmitEmpty(string)),
   DataOrigin: wireOnly(wireOmitEmpty(string)),
   OfferedDataOrigin: wireOnly(wireOmitEmpty(string)),
   /**
-   * Hanse extension: whether the writer clears this record when the datacenter becomes the primary. Earlier releases
-   * did not.
+   * Hanse extension: whether the release that wrote this record also clears it when the datacenter becomes the primary.
+   * Earlier releases did not.
    */
   EndIsNoted: wireOnly(wireOmitEmpty(bool)),
   /**
-   * Hanse extension: the objects copied from this datacenter to the offered primary, or to the followed primary if none
-   * is offered. Null if unknown.
+   * Hanse extension: the ACL objects copied from this datacenter to the offered primary, or to the confirmed primary if
+   * none is offered. Null if unknown.
    */
   Copies: wireOnly(pointer(CopiedAclIds)),
   ...raftIndex,
@@ -85,10 +89,13 @@ export const FollowPrimaryRequest = struct('FollowPrimaryRequest', {
 })
 export type FollowPrimaryRequest = ReturnType<typeof FollowPrimaryRequest.of>
 
-/** The HTTP body of FollowPrimaryRequest. The cluster is a query parameter, but secrets must not appear in URLs. */
+/**
+ * The HTTP body of FollowPrimaryRequest. The cluster ID is a query parameter, but the token goes in the body because
+ * secrets must not appear in URLs.
+ */
 export const FollowPrimaryBody = struct('FollowPrimaryBody', { PrimaryToken: string })
 
-/** Traffic that a mesh gateway has forwarded to one datacenter since it started. */
+/** Traffic that a mesh gateway has forwarded to one datacenter since the gateway started. */
 const Passed = struct('Passed', { Connections: uint, BytesSent: uint, BytesReceived: uint })
 /** A mesh gateway's traffic report, by datacenter. `Address` is the gateway's "host:port" in its own datacenter. */
 export const GatewayTrafficRequest = struct('GatewayTrafficRequest', {
@@ -109,7 +116,7 @@ export const FederationStateRequest = struct('FederationStateRequest', {
 })
 export type FederationStateRequest = ReturnType<typeof FederationStateRequest.of>
 
-/** Queries a datacenter for its federation state of `TargetDatacenter`. */
+/** Queries the federation state of `TargetDatacenter`, as stored in `Datacenter`. */
 export const FederationStateQuery = struct('FederationStateQuery', {
   Datacenter: string,
   TargetDatacenter: string,

@@ -102,7 +102,10 @@ export const PreparedQueryExecuteRequest = struct('PreparedQueryExecuteRequest',
   /** 0 means no limit. */
   Limit: int,
   Connect: bool,
-  /** The node to sort by distance from, overriding the query's `Near`, and the client's address. */
+  /**
+   * The client's address, and the node from which distances are measured for sorting. The node overrides the query's
+   * `Near`.
+   */
   Source: QuerySource,
   /** The agent that received the request, which `Near` can refer to as `_agent`. */
   Agent: QuerySource,

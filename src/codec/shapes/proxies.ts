@@ -33,7 +33,7 @@ export type ProxyUpstream = ReturnType<typeof ProxyUpstream.of>
 export const ProxyStatus = struct('ProxyStatus', {
   ID: string,
   Node: string,
-  /** The proxied service and instance ID. For a gateway, the gateway's own. */
+  /** The name and instance ID of the proxied service. For a gateway, the gateway's own name and ID. */
   Service: string,
   ServiceID: string,
   /** `envoy` or `built-in`. */

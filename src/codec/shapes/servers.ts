@@ -67,8 +67,8 @@ export const DataSet = struct('DataSet', {
   ID: string,
   SinceMs: uint,
   /**
-   * For restored data, the ID of the data set that it originated in, or UNKNOWN_ORIGIN. Empty if it originated in this
-   * data set.
+   * For restored data, the ID of the data set in which the data originated, or UNKNOWN_ORIGIN. Empty if the data
+   * originated in this data set.
    */
   Origin: wireOmitEmpty(string),
   ...raftIndex,

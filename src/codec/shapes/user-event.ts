@@ -26,7 +26,11 @@ export const USER_EVENT_VERSION = 1
 
 const WireEvent = struct('userEvent', { ID: string, n: string, nf: string, p: bytes, sf: string, tf: string, v: int })
 
-/** Decodes an event from its gossip payload, which has no `LTime`. @throws MSGPACK_… */
+/**
+ * Decodes an event from its gossip payload, which has no `LTime`.
+ *
+ * @throws MSGPACK_…
+ */
 export function decodeUserEvent(encoded: Buffer): UserEvent {
   const { ID, n, nf, p, sf, tf, v } = decode(WireEvent, encoded)
   return UserEvent.of({ ID, Name: n, NodeFilter: nf, Payload: p, ServiceFilter: sf, TagFilter: tf, Version: v })

@@ -49,8 +49,8 @@ export const VirtualUpstream = struct('VirtualUpstream', {
   /** For a destination outside the mesh, the addresses that are dialed instead of the virtual IP. */
   Destination: pointer(DestinationConfig),
   /**
-   * The create index of the service-defaults entry for a destination, otherwise of the virtual IP. If several upstreams
-   * claim an address, the oldest wins.
+   * For an external destination, the create index of its service-defaults entry; otherwise, the create index of the
+   * virtual IP. If several upstreams claim an address, the oldest wins.
    */
   CreateIndex: wireOmitEmpty(raftIndex.CreateIndex),
 })

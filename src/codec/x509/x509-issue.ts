@@ -39,7 +39,7 @@ export interface MeshCertificate extends AlternativeNames {
   readonly keyId?: Buffer | undefined
   readonly notBeforeMs: number
   readonly notAfterMs: number
-  /** `authority` marks a CA certificate. With `maxPathLength` 0 it can sign only leaf certificates. */
+  /** `authority` marks a CA certificate. A CA with `maxPathLength` 0 can sign only leaf certificates. */
   readonly use: { readonly authority: true; readonly maxPathLength?: number } | { readonly authority: false }
   readonly uris: readonly string[]
   /** Whether the SAN extension is critical, which is required if the subject is empty. */

@@ -1,8 +1,8 @@
 /**
  * Parses user-supplied PEM certificates and keys, and summarizes certificates for display and validation.
  *
- * Node's X509Certificate does the parsing. DER is read directly only for values that it does not expose: the raw
- * subject and the key identifier, which a signer must copy byte for byte.
+ * Node's X509Certificate does the parsing. DER is read directly only for values that X509Certificate does not expose:
+ * the raw subject and the key identifier, which a signer must copy byte for byte.
  *
  * Source: RFC 7468 (PEM), RFC 5280 §4.1.
  */
@@ -121,8 +121,8 @@ function unquoted(text: string): string {
 }
 
 /**
- * Returns NaN for an invalid time. Only the text reveals that, because the runtime's Date then holds an uninitialized
- * value.
+ * Returns NaN for an invalid time. Validity is checked on the text, because for an invalid time the runtime's Date
+ * holds an uninitialized value.
  */
 function timeOf(text: string, date: Date): number {
   return Number.isNaN(Date.parse(text)) ? Number.NaN : date.getTime()
@@ -160,8 +160,8 @@ function child(item: DerItem | undefined, what: string): DerItem[] {
 }
 
 /**
- * Returns the keyIdentifier of an AuthorityKeyIdentifier. It is optional, because the issuer can be identified in other
- * ways.
+ * Returns the keyIdentifier of an AuthorityKeyIdentifier. The field is optional, because the issuer can be identified
+ * in other ways.
  */
 function keyIdIn(value: Buffer): Buffer | undefined {
   return child(derItems(value)[0], 'authority key identifier').find(({ tag }) => tag === 0x80)?.content

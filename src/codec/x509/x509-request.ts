@@ -1,8 +1,8 @@
 /**
  * Creates and parses certificate signing requests (CSRs, PKCS #10).
  *
- * A CSR is accepted only after its signature is verified with the key it contains (proof of possession). That does not
- * authorize it: ca/ decides which names the requester may have.
+ * A CSR is accepted only after its signature is verified with the key it contains (proof of possession). Verification
+ * is not authorization: ca/ decides which names the requester may have.
  *
  * Source: RFC 2986, RFC 2985 §5.4.2; docs/protocol/federation.md §9.
  */

@@ -181,7 +181,9 @@ export class EtcdClient {
   }
 
   /**
-   * Throws if a response comes from a different or rolled-back cluster. @param least - the minimum expected revision
+   * Throws if a response comes from a different or rolled-back cluster.
+   *
+   * @param least - the minimum expected revision
    */
   check({ cluster, revision }: EtcdHeader, least = 0): void {
     this.#cluster ??= cluster
@@ -311,8 +313,8 @@ function connect(endpoint: string, identity: EtcdIdentity | undefined, maxReplyB
 }
 
 /**
- * Clients with the same identity share one connection per member. The gRPC library shares it only for the same
- * credentials object.
+ * Clients with the same identity share one connection per member. The gRPC library shares a connection only between
+ * clients that use the same credentials object.
  */
 const credentialsCache = new WeakMap<EtcdIdentity, ChannelCredentials>()
 
@@ -334,8 +336,8 @@ function requireLeader(): Metadata {
 }
 
 /**
- * The gRPC library captures a stack trace for each call, which is a tenth of the call's cost. Its errors are clear
- * without it.
+ * Runs `begin` with stack trace capture disabled. The gRPC library captures a stack trace for each call, which is a
+ * tenth of the call's cost, and gRPC errors are clear without one.
  */
 function withoutStack<T>(begin: () => T): T {
   const frames = Error.stackTraceLimit

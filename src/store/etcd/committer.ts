@@ -5,8 +5,8 @@
  * lost, the same batch is resent: if the first attempt was applied, the token has changed and its value identifies this
  * batch. An abandoned batch is fenced off by advancing the token before anything else is written.
  *
- * Together, the fencing tokens of all servers also show whether anything was committed since a revision. That is the
- * only condition used by a transaction too large for per-key comparisons (large.ts).
+ * Together, the fencing tokens of all servers also show whether anything was committed since a given revision. A
+ * transaction that is too large for per-key comparisons uses that check as its only condition (large.ts).
  */
 import type { Clock, Metrics } from '#base'
 import type { EtcdTxn, EtcdTxnReply } from '#codec'
@@ -51,7 +51,11 @@ export interface EtcdCommitterOptions {
   readonly nonce: string
   /** Resolves with the change log once every subscriber has received all changes up to a revision. */
   readonly delivered: (revision: number) => Promise<{ readonly lastBatch: number; has(revision: number): boolean }>
-  /** Called when the generation is found to be gone at a revision. @throws if the cause is not a replacement */
+  /**
+   * Called when a write finds that its generation no longer exists at a revision.
+   *
+   * @throws if the cause is not a replacement of the store
+   */
   readonly onReplaced: (revision: number) => Promise<void>
 }
 
@@ -298,8 +302,8 @@ export class EtcdCommitter {
   }
 
   /**
-   * Reads the batch's keys to find which comparisons failed. Doing this afterwards spares successful batches, which are
-   * nearly all, the extra reads. Transactions whose conditions hold by then are retried.
+   * Reads the batch's keys to find which comparisons failed. The keys are read only after a failure, so successful
+   * batches (nearly all of them) need no extra reads. Transactions whose conditions hold by then are retried.
    */
   async #conflict(batch: readonly Transaction[]): Promise<Outcome> {
     const request = encodeRevisionRead(expectedKeys(batch), this.#keys)

@@ -35,8 +35,9 @@ import { discard, sweep, writeDraft } from './replacement.ts'
 import { knownFault } from './versions.ts'
 
 /**
- * Records per page during a load: for small records, and for records that may be up to 1 MiB each. An etcd member holds
- * a response in memory twice, even one that the client then rejects as too large.
+ * Records per page during a load: for small records, and for records that may be up to 1 MiB each. Pages are limited
+ * because an etcd member holds each response in memory twice, even a response that the client then rejects as too
+ * large.
  */
 const PAGE_RECORDS = 250
 const PAGE_LARGE_RECORDS = 16

@@ -136,8 +136,8 @@ export class GenerationTracker {
     const attempt = () => {
       if (this.#closed) return
       this.#watchReady = this.#options.commits().withWriteLock(async () => {
-        // A restore may have restarted the watch meanwhile. Restarting needs a write, which would make reads fail if
-        // etcd is full.
+        // A restore may have restarted the watch meanwhile. Do not restart it again: restarting needs a write, so reads
+        // would fail if etcd is full.
         if (this.#watcher === undefined) await this.begin()
       })
       // Callers that await the promise get the error too.
@@ -180,7 +180,9 @@ export class GenerationTracker {
     }
   }
 
-  /** If history was compacted meanwhile, subscribers reload and get the revision that way. */
+  /**
+   * Waits for a revision. If history was compacted meanwhile, subscribers receive the revision's changes by reloading.
+   */
   async #reached(revision: number): Promise<void> {
     for (;;) {
       const watcher = await this.activeWatcher()

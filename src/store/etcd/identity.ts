@@ -16,9 +16,9 @@ const CLAIM_TIMEOUT_MS = 30_000
 const VERIFY_TIMEOUT_MS = 2_000
 
 /**
- * Claims the prefix for the datacenter, unless it is already claimed.
+ * Claims the prefix for the datacenter, unless the prefix is already claimed.
  *
- * @param name - a unique name for the store, used if it is created now
+ * @param name - a unique name for the store, used if the store is created now
  * @returns the name of the existing or new store
  * @throws STORE_FOREIGN, STORE_VERSION, STORE_UNREACHABLE, STORE_REFUSED
  */

@@ -1,12 +1,14 @@
 /**
- * The layout of a datacenter's keys in etcd, under a prefix that defaults to `hanse/dc1/`:
+ * The layout of a datacenter's keys in etcd, under a prefix that defaults to `hanse/dc1/`. A generation is one complete
+ * set of records; each snapshot restore creates a new generation.
  *
  * - `id`: JSON with the layout version, the datacenter and a unique store name
- * - `generation`: the number of the current generation; other generations are being written by a restore, or deleted
- * - `draft/<generation>`: marks, under a lease, a generation that is being written
+ * - `generation`: the number of the current generation; any other generation is being written by a restore, or is being
+ *   deleted
+ * - `draft/<generation>`: exists while a restore is writing that generation, and is attached to an etcd lease
  * - `g/<generation>/r/<key>`: the records
  * - `g/<generation>/w/<writer>`: each server's fencing token, updated by each of its commits (see committer.ts); the
- *   highest of their revisions is the revision of the latest commit
+ *   highest revision among the tokens is the revision of the latest commit
  * - `lease/<name>`: the holder of a lease, rewritten on each renewal
  *
  * One watch on `g/<generation>/` therefore sees every change.
@@ -45,8 +47,8 @@ export class Keyspace {
   }
 
   /**
-   * Returns the generation segment of a key, or undefined if the key is not under `generations`. Validate it with
-   * parseGenerationNumber(), because other applications may have put keys there.
+   * Returns the generation segment of a key, or undefined if the key is not under `generations`. Validate the segment
+   * with parseGenerationNumber(), because other applications may have put keys there.
    */
   generationSegment(stored: string): string | undefined {
     return stored.startsWith(this.generations) ? stored.slice(this.generations.length).split('/')[0] : undefined

@@ -27,7 +27,8 @@ export function conditionKeyGroups(transaction: Transaction): string[][] {
 /**
  * Encodes a transaction that is too large for a batch as an etcd transaction with nested groups of writes.
  *
- * @param fence - the revision at which its conditions held, or undefined if they are compared directly
+ * @param fence - the revision at which the transaction's conditions were found to hold, or undefined if etcd compares
+ *   them directly
  */
 export function encodeLarge(
   transaction: Transaction,

@@ -25,7 +25,10 @@ const RETRY_MS = 250
 const RENEWALS_PER_TTL = 3
 /** Extra time that other servers wait beyond the TTL, because the holder's timer may fire late. */
 const GRACE_MS = 250
-/** Maximum write attempts when a claim write finds an older write from the same holder. */
+/**
+ * Maximum attempts to write a claim. A write is retried when it finds that an earlier write of the same holder was
+ * applied late.
+ */
 const MAX_WRITE_ATTEMPTS = 3
 /** Timeout for calls that do not affect lease safety. */
 const CALL_TIMEOUT_MS = 5_000
@@ -126,8 +129,9 @@ export class EtcdLeases {
   }
 
   /**
-   * Waits until the key is deleted or its holder stops renewing it for the TTL. The watch is only an optimization: a
-   * broken stream triggers an earlier read, a stalled stream looks like a missed renewal, and the read decides.
+   * Waits until the key is deleted or its holder stops renewing it for the TTL. The watch is only an optimization,
+   * because the caller always reads the key afterwards to decide. A broken stream just makes that read happen earlier,
+   * and a stalled stream looks like a missed renewal.
    */
   async #waitUntilFree(key: string, stop: AbortSignal): Promise<void> {
     const { client, clock } = this.#options

@@ -23,14 +23,17 @@ const DEFRAGMENT_TIMEOUT_MS = 600_000
 const SHORT_HISTORY_RATIO = 0.6
 /** A member is defragmented when its free space exceeds this fraction of the quota. */
 const DEFRAGMENT_RATIO = 0.25
-/** The same threshold for a full member, as a fraction of its file size. */
+/** The defragmentation threshold for a member that has reached its quota, as a fraction of its file size. */
 const DEFRAGMENT_RATIO_WHEN_FULL = 0.02
-/** Fractions of the quota that each log one warning, until usage drops well below them. */
+/**
+ * Usage thresholds, as fractions of the quota. Each logs one warning, and does not warn again until usage has dropped
+ * below WARNING_RESET_RATIO.
+ */
 const WARNING_RATIOS = [0.5, 0.7, 0.9]
 const WARNING_RESET_RATIO = 0.4
 /**
- * Number of checks that the shortened history spans. A server that loads gigabytes reads them all at its starting
- * revision.
+ * Number of maintenance checks that the shortened history spans. The history cannot be very short, because a server
+ * that loads gigabytes reads every page at the revision at which its load began.
  */
 const HISTORY_CHECKS = 6
 /** How long startup waits for another server to free space. */
@@ -95,7 +98,7 @@ export class EtcdMaintenance {
     this.#checking = true
     try {
       const full = await this.#fullMembers()
-      // Startup waits for this check, so it only frees space if etcd is full.
+      // Startup waits for this check, so during startup space is reclaimed only if etcd is full.
       if (this.#options.isResponsible() && (full.length > 0 || this.#timer !== undefined))
         await this.#reclaimSpace(full)
       return full.length > 0
@@ -149,7 +152,8 @@ export class EtcdMaintenance {
     for (;;) {
       const members = await this.#members()
       this.#warn(Math.max(0, ...members.map(({ fileBytes, freeBytes }) => fileBytes - freeBytes)))
-      // With one member down, blocking another would lose quorum. A full etcd accepts no writes anyway.
+      // Defragmentation blocks a member, which would lose quorum if another member is already down. That does not
+      // matter if etcd is full, because it accepts no writes anyway.
       if (!isFull && members.length < this.#options.endpoints().length) return
       const next = members.find(({ id, fileBytes, freeBytes }) => !done.has(id) && freeBytes > least(fileBytes))
       if (next === undefined) return
@@ -178,8 +182,9 @@ export class EtcdMaintenance {
   }
 
   /**
-   * etcd 3.4 counts compacted pages as in use until a later commit, which never comes while no client writes. An unused lease causes
-   * two commits, when it is granted and when it expires, and changes no key and no revision.
+   * Forces etcd to update its reported sizes. etcd 3.4 counts compacted pages as in use until a later commit, which
+   * never comes while no client writes. An unused lease causes two commits, when it is granted and when it expires, and
+   * changes no key and no revision.
    */
   async #refreshSizes(): Promise<void> {
     try {

@@ -66,15 +66,16 @@ export function memberArguments(options: EtcdMemberOptions, { help }: EtcdBinary
     'auto-compaction-mode': 'periodic',
     'auto-compaction-retention': COMPACTION_RETENTION,
     'quota-backend-bytes': String(Math.max(MEMBER_QUOTA_BYTES, fileBytes + ROOM_TO_DELETE_BYTES)),
-    // Half of etcd's default, so that a server and its member that fail together are replaced within five seconds.
+    // The election timeout is half of etcd's default, so that a new leader takes over within five seconds when a server
+    // and its etcd member fail together.
     'heartbeat-interval': '100',
     'election-timeout': '500',
     // The WAL makes writes durable. The backend file is flushed once a second instead of every 100 ms, and sooner under
     // load.
     'backend-batch-interval': '1s',
     'backend-batch-limit': '1000',
-    // A member holds every write batch since its last snapshot in memory, plus 5,000 more. etcd 3.5 defaults to
-    // 100,000.
+    // A member holds every write batch since its last snapshot in memory, plus 5,000 more, so take snapshots often. The
+    // default of etcd 3.5 is 100,000.
     'snapshot-count': '2000',
     logger: 'zap',
     'log-level': 'info',

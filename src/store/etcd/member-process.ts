@@ -25,7 +25,7 @@ const STOP_TIMEOUT_MS = 10_000
 const REMOVED_EXIT_TIMEOUT_MS = 2_000
 /** Number of output lines that an error includes. */
 const MAX_LAST_LINES = 5
-/** Consecutive exits after which a member that never became ready is given up. */
+/** Consecutive exits after which the supervisor gives up on a member that never became ready. */
 const MAX_STARTUP_FAILURES = 5
 /**
  * etcd's log message after this member was removed. Only an exact match counts, because other log lines can echo input
@@ -50,7 +50,7 @@ export class EtcdMemberProcess {
   readonly #arguments: readonly string[]
   #child: ChildProcess | undefined
   #startedMs = 0
-  /** Its failure count is the number of consecutive exits. */
+  /** Restart backoff. Its failure count is the number of consecutive exits. */
   readonly #restarts: Backoff
   #wasReady = false
   #restart: Timer | undefined

@@ -55,8 +55,10 @@ export class EtcdMembership {
   }
 
   /**
-   * Whether this member is running at its advertised URL, which another member may have taken over. @throws the
-   * signal's abort reason
+   * Whether this member is running at its advertised URL. The member ID is compared, because another member may have
+   * taken over the URL.
+   *
+   * @throws the signal's abort reason
    */
   async isRunning({ id, clientUrl }: KnownMember, { signal }: MembershipCall = {}): Promise<boolean> {
     if (clientUrl === '') return false
@@ -78,7 +80,11 @@ export class EtcdMembership {
     await this.#client.call(memberAdd, request, { timeoutMs: CALL_TIMEOUT_MS, ...call, once: true })
   }
 
-  /** Promotes a learner to a voting member. @throws STORE_REFUSED until it has caught up */
+  /**
+   * Promotes a learner to a voting member.
+   *
+   * @throws STORE_REFUSED until the learner has caught up
+   */
   async promote(id: string, call: MembershipCall = {}): Promise<void> {
     try {
       await this.#client.call(memberPromote, { id: parseMemberId(id) }, { timeoutMs: CALL_TIMEOUT_MS, ...call })

@@ -204,7 +204,7 @@ export async function sweep({ client, keyspace }: ReplacementOptions): Promise<v
     const request = { ...prefixRange(keyspace.generations), key: after, limit: 1, keysOnly: true }
     const { kvs } = await client.call(range, request, limits)
     const part = keyspace.generationSegment(kvs?.[0]?.key ?? '')
-    // A key that is not valid UTF-8 cannot be skipped and would be found again.
+    // The scan cannot advance past a key that is not valid UTF-8, so stop when the same segment is found twice.
     if (part === undefined || part === last) return
     last = part
     const prefix = `${keyspace.generations}${part}/`

@@ -1,8 +1,9 @@
 /**
  * Starts a process with one millisecond of Linux timer slack, which lets the kernel coalesce its timers.
  *
- * Whenever a Go program wakes up, a runtime thread polls it every 20 µs until it is idle again. For an etcd member that
- * only sends heartbeats, these polls are half of all wake-ups. No etcd timer needs more precision.
+ * Whenever a Go program wakes up, a runtime thread polls every 20 µs until the program is idle again. For an etcd
+ * member that only sends heartbeats, these polls are half of all wake-ups. No etcd timer needs more than millisecond
+ * precision.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 

@@ -21,7 +21,7 @@ import { watch } from './methods.ts'
 const STALL_TIMEOUT_MS = 1_000
 /** Delay between attempts to open the stream. */
 const REOPEN_DELAY_MS = 100
-/** How long the stream may take to report a replacement that is already known. */
+/** How long to wait for the stream to report a store replacement that was already detected by other means. */
 const REPLACEMENT_TIMEOUT_MS = 2_000
 
 export interface WatcherOptions {
@@ -32,7 +32,11 @@ export interface WatcherOptions {
   readonly logger: Logger
   /** This server's fencing token key. Its deletion means that the generation was replaced. */
   readonly ownTokenKey: string
-  /** @throws if the responding member does not belong to the original store */
+  /**
+   * Verifies the store's identity.
+   *
+   * @throws if the responding member does not belong to the original store
+   */
   readonly verify: () => Promise<{ readonly member: bigint | undefined }>
   /** Called once when the watcher ends, because history was compacted or the generation was replaced. */
   readonly onEnd: (error: unknown) => void

@@ -109,8 +109,9 @@ export function expectedKeys(batch: readonly Transaction[]): string[] {
 }
 
 /**
- * Encodes a read of the mod revisions of at most MAX_OPERATIONS keys. @param revision - the revision to read at, or 0
- * for the latest
+ * Encodes a read of the mod revisions of at most MAX_OPERATIONS keys.
+ *
+ * @param revision - the revision to read at, or 0 for the latest
  */
 export function encodeRevisionRead(recordKeys: readonly string[], keys: Generation, revision = 0): EtcdTxn {
   return {
