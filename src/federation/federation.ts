@@ -338,7 +338,7 @@ export class Federation {
     this.#replicators.resync()
   }
 
-  /** Federation states are replicated only when every server on both sides knows them. */
+  /** Federation states are replicated only when every server in this datacenter and in the primary supports them. */
   #requireFederationStates(): void {
     const without = [this.#options.datacenter, this.#options.primaryDatacenter]
       .flatMap((datacenter) => this.router.servers(datacenter))

@@ -8,7 +8,7 @@ import { useLive } from '../server/live.ts'
 import { apiPath, withQuery } from '../server/request.ts'
 import { ACCESS_KINDS, type AccessName, type AccessRecord, idOf, labelOf } from './access.ts'
 
-/** Maximum number of users listed; the full list page is searchable. */
+/** Maximum number of tokens or roles listed; the full list page is searchable. */
 const MAX_NAMED = 12
 
 /** Shows the record's read-only fields. */

@@ -83,7 +83,10 @@ export function ConfigEntryPage({ datacenter, kind, name }: EntryProps) {
   )
 }
 
-/** The permission needed to write the entered text, or the example's kind while the text does not parse. */
+/**
+ * The permission needed to write the entered config entry. While the text does not parse, the selected example's kind
+ * is assumed.
+ */
 function permissionFor(text: string, kind: string) {
   try {
     const entry = parseEntry(text)

@@ -1,6 +1,6 @@
 /**
- * The federation map: datacenters with their mesh gateways, and a line per pair. Each half of a line shows the
- * direction from the datacenter that it touches.
+ * The federation map: datacenters with their mesh gateways, and a line between each pair. Each half of a line shows the
+ * health of the outgoing connection of the datacenter at that end.
  */
 import type { RefObject } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'

@@ -22,7 +22,7 @@ export function Timeline({ views }: { readonly views: readonly DatacenterView[] 
   const changes = reported
     .flatMap(({ from, value }) => value.Changes.map((change) => ({ from, ...change })))
     .sort((left, right) => (left.At < right.At ? 1 : -1))
-  // Servers of earlier releases do not report this.
+  // Servers running earlier Hanse versions do not report `ChangesSince`.
   const since = reported
     .map(({ value }) => value.ChangesSince)
     .sort()

@@ -26,7 +26,10 @@ export type Verdict = 'allowed' | 'denied' | 'by request' | 'unknown' | 'asking'
 export interface Decision {
   readonly verdict: Verdict
   readonly intention?: Intention
-  /** A Kubernetes-managed intention of the destination, which means that Kubernetes manages all its intentions. */
+  /**
+   * Any Kubernetes-managed intention of the destination. If there is one, Kubernetes manages all of the destination's
+   * intentions.
+   */
   readonly managed?: Intention | undefined
 }
 
@@ -64,7 +67,8 @@ function decisive(intentions: readonly Intention[], { source, sourceDatacenter }
   const fitting = intentions
     .filter(({ SourceName, SourcePeer }) => !SourcePeer && (SourceName === '*' || isSameName(SourceName, source)))
     .filter((each) => appliesToDatacenter(each, sourceDatacenter))
-  // The list is sorted by precedence. An older entry may list a source in two letter cases; the stricter one wins.
+  // The list is sorted by precedence. An older config entry may list the same source twice, in different letter case;
+  // the stricter intention wins.
   const [first] = fitting
   const equals = fitting.filter(
     ({ Precedence, SourceDatacenter }) =>

@@ -34,7 +34,8 @@ function Editor({ datacenter, name, entry }: KeyProps & { readonly entry: KeyEnt
   const [chosen, setChosen] = useState<Language | 'text'>()
   const path = keyPath(datacenter, name)
   const bytes = bytesOf(entry.Value)
-  // JavaScript rounds larger flags, and saving would write the rounded value, so such keys are read-only.
+  // A key whose `Flags` exceeds Number.MAX_SAFE_INTEGER is read-only: JavaScript rounds the number, and saving would
+  // write the rounded value.
   const text = Number.isSafeInteger(entry.Flags) ? textOf(bytes) : undefined
   const language = chosen ?? languageOf(name, text ?? '') ?? 'text'
   return (

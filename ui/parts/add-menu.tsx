@@ -1,6 +1,6 @@
 /**
- * A dropdown that adds the selected item. Pointer users add it immediately; keyboard users confirm with a button,
- * because the arrow keys select every item they pass.
+ * A dropdown that adds the selected item. With a pointer, the item is added immediately. With the keyboard, the user
+ * confirms with a button, because the arrow keys select every item that they pass.
  */
 import { useRef, useState } from 'preact/hooks'
 

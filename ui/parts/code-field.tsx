@@ -39,7 +39,7 @@ export interface CodeFieldProps extends CodeProps {
   readonly placeholder?: string
   /** An error reported by the server, with its line. Takes precedence over client-side errors. */
   readonly problem?: Problem | undefined
-  /** The server's rejection message. The line of the field that it names is marked. */
+  /** The server's rejection message. If the message names a field, that field's line is marked. */
   readonly rejection?: string
   readonly isReadOnly?: boolean
   /** Rendered at the end of the label's line. */
@@ -97,7 +97,7 @@ function problemFromRejection(text: string, rejection: string, languages: Langua
   return { line: languages?.lineNamedBy(rejection, text) ?? 0, text: rejection }
 }
 
-/** A text to read, in colours. */
+/** Shows read-only text with syntax highlighting. */
 export function Code({ text, language }: CodeProps) {
   const languages = useLanguages()
   return (

@@ -36,7 +36,10 @@ export function useEdit<R extends { readonly ModifyIndex?: number }, D extends o
 }: EditOptions<R, D>): Edit<D> {
   const [base, setBase] = useState(() => draftOf(record))
   const [draft, setDraft] = useState(base)
-  /** Versions already shown or saved here, since replication to this datacenter may lag behind a save. */
+  /**
+   * Versions already shown or saved in this editor. They do not count as conflicts, because replication to this
+   * datacenter may lag behind a save.
+   */
   const [known, setKnown] = useState([canonicalJson(base)])
   const [isRejected, setRejected] = useState(false)
   const begin = (with_: D) => {

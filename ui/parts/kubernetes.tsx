@@ -11,7 +11,7 @@ export function isManagedByKubernetes(meta: Meta): boolean {
 }
 
 interface ManagedProps {
-  /** The config entry kind; the resource name is the same without hyphens. */
+  /** The config entry kind. The custom resource has the same kind name, without hyphens. */
   readonly kind: string
   readonly name: string
   readonly meta: Meta

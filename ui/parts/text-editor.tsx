@@ -39,7 +39,7 @@ export function TextEditor({ label, what, text: newest, version, language, ...pr
   const [rejection, setRejection] = useState('')
   const [isDeleting, setDeleting] = useState(false)
   const [saved, setSaved] = useState({ text: '', over: Number.NaN })
-  // A saved text counts as the newest one until the server sends it back.
+  // After a save, the saved text is shown until the server sends the new version.
   const isSavePending = saved.over === version
   const text = isSavePending ? saved.text : newest
   const isEdited = typed !== undefined
@@ -54,7 +54,7 @@ export function TextEditor({ label, what, text: newest, version, language, ...pr
   const submit = async (event: SubmitEvent) => {
     event.preventDefault()
     try {
-      // There is no conflict here, because a conflict disables the save button.
+      // Saving against the latest version is safe, because an unresolved conflict disables the save button.
       if (await save(typed ?? '', version)) {
         setSaved({ text: typed ?? '', over: version })
         setTyped(undefined)

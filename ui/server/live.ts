@@ -14,7 +14,9 @@ const POLL_MS = 3_000
 const RETRY_MS = 1_000
 const MAX_RETRY_MS = 10_000
 const MAX_CONCURRENT_POLLS = 3
-/** Minimum time between two responses, which throttles re-rendering. It grows with the length of a list. */
+/**
+ * Minimum time between two responses, which throttles re-rendering. GAP_PER_ENTRY_MS is added for each item of a list.
+ */
 const GAP_MS = 250
 const GAP_PER_ENTRY_MS = 0.4
 const LINGER_MS = 500
@@ -178,7 +180,7 @@ async function untilVisible(ended: AbortSignal): Promise<void> {
 
 /**
  * With live updates off, waits for a change made in this UI or for live updates to be turned on.
- * @returns 0, for no blocking query
+ * @returns index 0, so that the next request is not a blocking query
  */
 async function changed(ended: AbortSignal): Promise<0> {
   const before = changes.value

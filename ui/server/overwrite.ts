@@ -5,7 +5,10 @@
 import { apiRequest, changes, RequestError, withQuery } from './request.ts'
 
 const HTTP_CONFLICT = 409
-/** Retry on conflict, because sibling records can share an index: all intentions of a service have the same one. */
+/**
+ * A check-and-set conflict is retried, because it may be caused by another record: all intentions of a service share
+ * one ModifyIndex.
+ */
 const MAX_TRIES = 5
 
 /** Another client has changed the record being overwritten. */

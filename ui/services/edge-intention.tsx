@@ -49,7 +49,8 @@ export function EdgeIntention({ datacenter, pair, decision, onClose }: EdgeInten
   // An intention for all datacenters affects other calls too, so overwrite it only if the user chose that.
   const begun = hasOwn || isForAll ? opened : undefined
   const save = async (form: FormData) => {
-    // An intention created meanwhile for the caller's datacenter would still take precedence.
+    // If an intention for the caller's datacenter was created while the dialog was open, it would take precedence over
+    // the one being saved, so report a conflict.
     if (isForAll && exact?.SourceDatacenter) throw new EditConflictError()
     const SourceDatacenter = isForAll ? '' : sourceDatacenter
     const shown = draftOf(begun ?? { SourceName: source, SourceDatacenter, DestinationName: destination })
@@ -92,7 +93,10 @@ interface CallersProps {
   readonly onChange: (isForAll: boolean) => void
 }
 
-/** Both scopes are offered, because a federation with Consul servers only accepts intentions for all datacenters. */
+/**
+ * Lets the user apply the intention to callers in one datacenter or in all. Both are offered, because a federation with
+ * Consul servers only accepts intentions for all datacenters.
+ */
 function Callers({ pair: { source, sourceDatacenter }, isForAll, onChange }: CallersProps) {
   return (
     <fieldset>

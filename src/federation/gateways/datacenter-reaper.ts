@@ -1,9 +1,9 @@
 /**
  * In the primary, deletes the federation states of decommissioned datacenters.
  *
- * A datacenter is gone once it has left the WAN pool, or gossip has reaped it after a long failure. A datacenter that
- * has not been seen since this server became leader is retained for DATACENTER_RETENTION_MS, because its stored gateways are the only
- * way to find it.
+ * A datacenter is gone once it has left the WAN pool, or gossip has reaped it after a long failure. If a datacenter has
+ * not been seen since this server became leader, its state is retained for DATACENTER_RETENTION_MS, because the
+ * gateways stored there are the only way to reach that datacenter.
  */
 import { type Clock, type Logger, messageOf } from '#base'
 import type { FederationState } from '#codec'

@@ -1,8 +1,8 @@
 /**
  * Dials servers in other datacenters with end-to-end mTLS, through the first mesh gateway that works.
  *
- * The gateway only reads the SNI in the ClientHello. The certificate and name are verified against the server behind
- * it, so a wrong or hostile gateway can refuse the connection but not read it.
+ * The gateway only reads the SNI in the ClientHello. The certificate and name that are verified are those of the server
+ * behind the gateway, so a wrong or hostile gateway can refuse the connection but cannot read the traffic.
  *
  * Source: docs/protocol/federation.md §4, docs/protocol/rpc.md §2.
  */
@@ -108,8 +108,8 @@ export class RemoteDialer {
   }
 
   /**
-   * Probes the failed gateways of a datacenter, so that a recovered one is used and reported as healthy even while
-   * calls succeed through another.
+   * Probes the failed gateways of a datacenter. Otherwise a gateway that has recovered would stay unused, and be
+   * reported as unhealthy, for as long as calls succeed through another gateway.
    */
   async retryFailed(datacenter: string, signal: AbortSignal): Promise<void> {
     const { locator, reachability, random, identity } = this.#dependencies

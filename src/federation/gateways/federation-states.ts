@@ -82,8 +82,8 @@ export class FederationStateAntiEntropy {
   readonly #stop = new AbortController()
   readonly #pause: Pause
   /**
-   * The services last published, since a Consul primary does not store them, and the index of the local replica before
-   * that write.
+   * The service list that was last published, and the local replica's ModifyIndex before that write. The list is
+   * remembered here because a Consul primary does not store it.
    */
   #published: { readonly services: string; readonly before: number | undefined } | undefined
 

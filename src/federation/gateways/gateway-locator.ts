@@ -5,8 +5,9 @@
  * primary, or has no local gateway yet, dials the primary's gateways directly. Their addresses come from the replicated
  * federation state, a push from the primary, or the configuration.
  *
- * Source: docs/protocol/federation.md §3. Two extensions: the result is a list, so that a dead gateway costs one
- * refused connection instead of a failed call; and the primary can push its gateways (primary-gateways.ts).
+ * Source: docs/protocol/federation.md §3. Hanse extends this in two ways. The result is a list of gateways, so that a
+ * dead gateway costs one refused connection instead of a failed call. And the primary can push its gateways
+ * (primary-gateways.ts).
  */
 import { formatHostPort, type Random, shuffled } from '#base'
 import type { CheckServiceNode, FederationState } from '#codec'

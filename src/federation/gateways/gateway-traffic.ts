@@ -1,8 +1,9 @@
 /**
  * Aggregates the cross-datacenter traffic reported by this datacenter's mesh gateways into rates per datacenter.
  *
- * The leader holds the data in memory, and other servers forward reports to it. A report requires permission to
- * register the gateway or, for gateways whose token cannot register services, to fire the event `mesh-gateway-traffic`.
+ * The leader holds the data in memory, and other servers forward reports to it. A report requires the ACL permissions
+ * to register the gateway. A gateway whose token cannot register services needs `event:write` on `mesh-gateway-traffic`
+ * instead.
  */
 import type { Clock, Metrics } from '#base'
 import { Empty, GatewayTrafficRequest, NodeService } from '#codec'
@@ -14,7 +15,7 @@ export const REPORT_TTL_MS = 15_000
 /** Maximum number of gateways tracked; the least recently reporting one is evicted. */
 const MAX_GATEWAYS = 1_024
 
-/** A token that may fire this event may report traffic. */
+/** A token with `event:write` on this event name may report traffic. */
 const TRAFFIC_EVENT = 'mesh-gateway-traffic'
 
 const NO_TRAFFIC = { Connections: 0, BytesSent: 0, BytesReceived: 0 }

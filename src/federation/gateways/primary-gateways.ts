@@ -1,8 +1,9 @@
 /**
  * The primary pushes its mesh gateway addresses to the secondaries whenever they change.
  *
- * Replication cannot deliver a changed address, because it runs through the old gateway, but connections from the
- * primary to the secondaries still work. Consul servers do not support this call and rely on `primary_gateways`.
+ * Replication cannot deliver a changed address, because the secondary still dials the old gateway address. Connections
+ * from the primary to the secondaries still work, so the primary sends the new address itself. Consul servers do not
+ * support this call and rely on `primary_gateways`.
  *
  * Only the primary's servers may push, as proven by their certificate. Pushed addresses never displace working gateways
  * (gateway-order.ts).

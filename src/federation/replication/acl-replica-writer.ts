@@ -30,8 +30,8 @@ const OBJECTS_PER_COMMIT = 16
 /** Maximum number of objects in one atomic change, which is close to the store's limit. */
 export const MAX_ATOMIC_OBJECTS = 900
 /**
- * Maximum number of attempts to read a consistent snapshot. After that an inconsistent one is used: otherwise a primary
- * whose policies change constantly would never have its revocations replicated.
+ * Maximum number of attempts to read a consistent snapshot. After that, an inconsistent snapshot is used: otherwise a
+ * primary whose policies change constantly would never have its revocations replicated.
  */
 const MAX_SNAPSHOT_ATTEMPTS = 5
 
@@ -48,9 +48,9 @@ export function sameHash(left: Hashed, right: Hashed): boolean {
 }
 
 /**
- * Whether a replica equals the object that the primary lists. The hash alone is not enough: it covers the concatenated
- * fields, so it cannot distinguish a description from rules, a node from a service, or a link to a deleted object from
- * no link. So all listed fields are compared too.
+ * Whether a replica equals the object that the primary lists. All listed fields are compared, because the hash alone is
+ * not enough. The hash covers the concatenated fields, so it does not change when text moves from the description to
+ * the rules, when a node identity becomes a service identity, or when a link to a deleted object is dropped.
  */
 function isSame(own: Hashed & Partial<ListedFields>, theirs: Hashed & Partial<ListedFields>): boolean {
   return sameHash(own, theirs) && listedFields(own) === listedFields(theirs)
@@ -136,8 +136,9 @@ export class AclReplicaWriter {
   }
 
   /**
-   * Resolves when all previously queued writes have finished. A diff taken earlier could miss that a pending write has
-   * since been reverted in the primary, and the revert would never be replicated.
+   * Resolves when all previously queued writes have finished. Callers wait for this before computing a diff. Otherwise,
+   * if the primary has since reverted a change that is still being written here, the diff would show no difference and
+   * the revert would never be replicated.
    */
   async untilWritten(signal: AbortSignal): Promise<void> {
     await this.#lock
@@ -158,7 +159,7 @@ export class AclReplicaWriter {
     }
   }
 
-  /** @returns false if more than these tokens has changed */
+  /** @returns false if other ACL objects have changed too, so that the caller must replicate all of them */
   async #replicateTokens(
     { deletions, upserts }: ReplicationDiff<ListedToken>,
     round: ReplicationRound,
@@ -195,8 +196,9 @@ export class AclReplicaWriter {
 
   /**
    * Strips all valid links and identities from a token if some of its policies or roles are missing locally and cannot
-   * be replicated. The token is then resolved in the primary, and while the primary is down it allows nothing that a
-   * missing policy might deny. Its hash is cleared, so that it is replicated again once the links arrive.
+   * be replicated. The token is then resolved in the primary. While the primary is down, the stripped token allows
+   * nothing that a missing policy might deny. The token's hash is cleared, so that the token is replicated again once
+   * the missing objects arrive.
    */
   #restrictIfLinksMissing(token: ACLToken): ACLToken {
     const { Policies, Roles } = this.#dependencies.state.read((tx) => {

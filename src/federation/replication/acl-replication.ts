@@ -1,10 +1,11 @@
 /**
  * ACL replication: a secondary replicates the primary's policies, roles and global tokens.
  *
- * Objects are matched by ID. The primary's index shows which may have changed since the last round, and the hash shows
- * whether they did. Differences are written together (acl-replica-writer.ts). Local tokens belong to their
- * datacenter and are never compared. If the primary redacts secrets for the replication token, tokens are deleted but
- * not written, because incomplete replicas would lock out valid users.
+ * Objects are matched by ID. An object's ModifyIndex in the primary shows whether it may have changed since the last
+ * round, and its hash shows whether it did. Differences are written together (acl-replica-writer.ts). Local tokens
+ * belong to their datacenter and are never compared. If the replication token is too weak to read token secrets,
+ * deletions of tokens are still replicated but upserts are not, because replicas with redacted secrets would lock out
+ * valid users.
  *
  * Source: docs/protocol/rpc.md §11.
  */
@@ -143,9 +144,9 @@ export function replicatedTokens(
 }
 
 /**
- * A token source with only the anonymous token, used when token replication is disabled. Other global tokens are then
- * deleted, because leftovers from earlier replication or locally created ones would never be revoked. Such tokens are
- * resolved in the primary instead.
+ * A token source with only the anonymous token, used when token replication is disabled. Any other global token in the
+ * local store, whether left over from earlier replication or created locally, is then deleted, because nothing would
+ * ever revoke it. Global tokens are resolved in the primary instead.
  *
  * @param queryOptions - builds the query options, without a token: anyone may read the anonymous token
  */

@@ -94,7 +94,10 @@ function byIntention(entries: readonly ConfigEntry[]): { intentions: ConfigEntry
   return { intentions: entries.filter(isIntention), others: entries.filter((entry) => !isIntention(entry)) }
 }
 
-/** If the intentions exceed one transaction, the wildcard entry is written after its exceptions. */
+/**
+ * Sorts the `*` entry last. If the intentions do not fit in one transaction, the wildcard is then written only after
+ * the service-specific entries that make exceptions to it.
+ */
 function wildcardLast(one: ConfigEntry, other: ConfigEntry): number {
   return Number(configEntryName(one) === '*') - Number(configEntryName(other) === '*')
 }

@@ -1,8 +1,9 @@
 /**
  * Reads the primary's ACL policies, roles and global tokens, and detects changes between the reads.
  *
- * The data arrives in several responses. Mixing different points in time could give a token permissions that it never
- * had, such as a newly widened policy without the deny rule that the token was given just before.
+ * The data arrives in several responses. Mixing responses from different points in time could give a token permissions
+ * that it never had. For example, the token could get a newly widened policy but miss the deny rule that was added to
+ * it just before.
  */
 import { HIDDEN_SECRET } from '#acl'
 import {
@@ -141,7 +142,8 @@ export async function detailsOf<L extends { readonly ModifyIndex: number }, T ex
   const latest = left.size === 0 ? [] : await read([...left.keys()], { ...round, onUnreadable })
   const found = latest.filter((one) => left.get(stringField(one, id)) === one.ModifyIndex)
   for (const one of found) left.delete(stringField(one, id))
-  // Undecodable records do not count as changed. One without a key could be any of them.
+  // Undecodable records do not count as changed. An undecodable record without a key could be any of the missing
+  // objects, so none of them counts as changed.
   const staleIds = unreadable.has('') ? [] : [...left.keys()].filter((key) => !unreadable.has(key))
   return { found, staleIds, latest }
 }

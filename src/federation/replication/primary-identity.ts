@@ -3,16 +3,17 @@
  *
  * A primary that has lost its data comes back under the same name, empty and with a new CA root. Replicating it would
  * delete the local policies, tokens and config entries, and replace every certificate. So the secondary stores the
- * primary's cluster ID and the origin of its data set (configuration can give an empty server the same cluster ID).
- * Snapshots preserve both. Nothing is replicated from a different primary until an operator accepts it
- * (endpoints/operator/followed-primary.ts).
+ * primary's cluster ID. It also stores the origin of the primary's data set, because configuration can give an empty
+ * server the same cluster ID. Snapshots preserve both. Nothing is replicated from a different primary until an operator
+ * accepts it (endpoints/operator/followed-primary.ts). A primary that is waiting for that decision is called "offered".
  *
- * The same applies to the first primary of a datacenter that already has its own data: replication would delete that
- * data, and so allow traffic that its intentions denied.
+ * An operator must also accept the first primary of a datacenter that already has its own data: replication would
+ * delete that data, and so allow traffic that the datacenter's intentions denied.
  *
- * If a datacenter still has its original policies and roles alongside their copies in one primary, and then sees a
- * different primary, it is treated as never having replicated. Its tokens link to either version, and only an
- * operator's decision ensures that they retain their deny rules.
+ * `follow-primary -keep` copies the local policies and roles to the primary, and for a while the datacenter has both
+ * the originals and the copies. If a different primary appears during that time, the datacenter is treated as never
+ * having replicated. Its tokens may link to either version, and only an operator's decision ensures that they retain
+ * their deny rules.
  */
 import { type Clock, type Logger, messageOf } from '#base'
 import { CopiedAclIds, DCSpecificRequest, FollowedPrimary, type PrimaryRoots, UNKNOWN_ORIGIN, ZERO_TIME } from '#codec'
@@ -84,7 +85,8 @@ export class PrimaryIdentity {
       return (await this.#checkFirstPrimary(found, known)) ? undefined : this.check(roots)
     }
     const isCopied = state.read((tx) => isReplicatedPrimary(tx, known, roots)).value
-    // The recorded copies are in the offered primary or, while none is offered, in the followed one.
+    // Whether the responding primary is the one that received the copies recorded in `known.Copies`. That is the
+    // offered primary or, while none is offered, the followed primary.
     const hasGotCopies =
       known.Offered === ''
         ? isCopied && matchesPrimary(found, known.ClusterID, known.DataOrigin)
@@ -130,8 +132,8 @@ export class PrimaryIdentity {
       describeDataAtRisk(tx, this.#datacenter, found.ClusterID),
     ).value
     if (amount === '') {
-      // A new primary has no CA yet, and one with connect disabled never does. Data replicated from either must not
-      // count as local.
+      // Record the primary even if it has no CA: a new primary has none yet, and a primary with connect disabled never
+      // does. Without the record, data replicated from such a primary would later count as locally created.
       if (known?.Offered === '' && isSame(found, known)) return true
       return this.#write({ ...found, ...NOT_OFFERED }, known)
     }
@@ -167,8 +169,9 @@ export class PrimaryIdentity {
    * @returns whether the change was written
    */
   async #write(change: Change, known: FollowedPrimary | undefined): Promise<boolean> {
-    // A previously offered cluster may have received copies then, and may have come back. The record of the followed
-    // cluster's copies is retained, because this write happens before the first replication deletes the originals.
+    // If a cluster was offered before, the record of copies becomes unknown (null): that cluster may have received
+    // copies at the time, and may have come back. For the followed cluster the record is retained, because this write
+    // happens before the first replication round deletes the original policies and roles.
     const kept = change.Offered === '' ? known?.Copies : undefined
     const Copies = known?.Offered ? null : (kept ?? CopiedAclIds.of())
     const record = FollowedPrimary.of({ Datacenter: this.#datacenter, EndIsNoted: true, Copies, ...change })

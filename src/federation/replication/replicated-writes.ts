@@ -73,8 +73,8 @@ export async function writeReplicas(
 }
 
 /**
- * While a different primary awaits a decision, new tokens link to this datacenter's own policies, which a late round
- * would delete.
+ * Rejects the write while a different primary is waiting for an operator's decision. During that time new tokens link
+ * to this datacenter's own policies, which a replication round still in flight would delete.
  */
 function requireNoOtherPrimary(tx: WriteTx): void {
   const followed = tx.followedPrimary()

@@ -2,8 +2,8 @@
  * Fencing for replication. A server records the start of its replication term in the store before it reads or compares
  * anything, and every write is conditional on no newer term having started.
  *
- * So a deposed leader that has not noticed yet cannot write stale data, which may since have been deleted both in the
- * primary and locally.
+ * So a server that has lost leadership without noticing cannot write stale records, such as records that have since
+ * been deleted both in the primary and locally.
  */
 import type { State } from '#state'
 

@@ -270,7 +270,8 @@ export class Replicator<T extends ReplicatedRecord> {
     const since = await term.begin()
     const unreadable = new Map<string, string>()
     const round = { signal, internal: true, since, confirmPrimary: () => confirmPrimary(signal) } as const
-    // Verify before the list too: an empty server's data may be restored between two responses.
+    // Verify the primary before the list as well as after it. The list could come from an empty primary whose data is
+    // restored before the second check.
     if (!this.#isConfirmed) await round.confirmPrimary()
     this.#isConfirmed = true
     const { index, items, isCurrent } = await this.#list(lastIndex, {
@@ -278,14 +279,16 @@ export class Replicator<T extends ReplicatedRecord> {
       onUnreadable: (record, error) => unreadable.set(type.keyOf(record), messageOf(error)),
     })
     if (index <= lastIndex && !isCurrent) throw federationError('PRIMARY_SERVER_BEHIND', {})
-    // Either this server lags behind the others or the store was restored. A consistent read settles which.
+    // The index went backwards: either the responding primary server lags behind the others, or the primary's store was
+    // restored. A full resync with a consistent read handles both.
     if (index < lastIndex) {
       this.#isConfirmed = false
       return this.#round(0, signal)
     }
     await type.untilWritten?.(signal)
     const { deletions, upserts } = type.compare(type.local(), items, lastIndex)
-    // An unreadable record still exists in the primary. One without a key could be any local record.
+    // An unreadable record still exists in the primary, so its replica is not deleted. An unreadable record without a
+    // key could be any local record, so then nothing is deleted.
     const kept = unreadable.has('') ? [] : deletions.filter((record) => !unreadable.has(type.keyOf(record)))
     const changed = kept.length + upserts.length
     if (changed > 0) {

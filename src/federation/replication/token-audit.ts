@@ -1,14 +1,15 @@
 /**
  * Token revocation while ACL replication is broken but the primary is reachable.
  *
- * Replication needs the replication token, so it cannot report the deletion of that token, nor anything after it. But a
- * token may always read itself. The leader therefore reads each replicated token from the primary using its own secret,
- * deletes those that the primary does not know, and updates the others together with their policies and roles. The
- * result is written to the store, so it applies on every server, even if the primary becomes unreachable later.
+ * Replication needs the replication token, so once that token is deleted, neither its deletion nor any later change is
+ * replicated. But a token may always read itself. The leader therefore reads each replicated token from the primary,
+ * authenticating with that token's secret. It deletes the tokens that the primary does not know, and updates the others
+ * together with their policies and roles. The result is written to the store, so it applies on every server, even if
+ * the primary becomes unreachable later.
  *
  * The audit changes nothing unless the primary is the cluster that the tokens were replicated from
- * (primary-identity.ts). It never uses one token's permissions to read other objects: intentions, and policies that
- * only local tokens link to, wait for replication.
+ * (primary-identity.ts). The audit never uses one token's permissions to read other objects, so intentions, and
+ * policies that only local tokens link to, are not updated until replication recovers.
  */
 import { ANONYMOUS_ACCESSOR, aclError } from '#acl'
 import { type Clock, type Logger, messageOf } from '#base'
@@ -40,7 +41,7 @@ const PAUSE_PER_READ_MS = 10
  * Failures other than a denial start an audit only after this time, since most are a leader election in the primary.
  */
 const TRANSIENT_FAILURE_MS = 10_000
-/** How often tokens are read again because one of their policies or roles changed during the audit. */
+/** Maximum number of times that a token is read again because one of its policies or roles changed during the audit. */
 const MAX_REREADS = 4
 
 /** A consistent snapshot of a token with its policies and roles in the primary. */
@@ -138,9 +139,9 @@ export class TokenAudit {
   }
 
   /**
-   * Whether the tokens were replicated from this primary, based on whether the anonymous token matches. They were not
-   * between `follow-primary` and the first replication, when the operator still needs a token to set the new
-   * replication token.
+   * Whether the tokens were replicated from this primary, which is the case if the anonymous token's CreateTime
+   * matches. Between `follow-primary` and the first replication round, the tokens still come from the old primary. They
+   * must not be revoked then, because the operator needs one of them to set the new replication token.
    */
   async #wereReplicated(held: readonly ACLToken[], round: ReplicationRound): Promise<boolean> {
     const ours = held.find(({ AccessorID }) => AccessorID === ANONYMOUS_ACCESSOR)
@@ -168,7 +169,8 @@ export class TokenAudit {
     for (let from = 0; from < tokens.length; from += BATCH_SIZE) {
       const suspects = await revokedOf(tokens.slice(from, from + BATCH_SIZE))
       if (suspects.length === 0) continue
-      // "Not found" does not identify its sender, and the primary may lose or restore its data at any moment.
+      // An "ACL not found" response does not say which cluster sent it, and the primary may lose or restore its data at
+      // any moment. So read these tokens again between two checks of the primary's identity.
       await round.confirmPrimary()
       const revoked = await revokedOf(suspects)
       await round.confirmPrimary()
@@ -193,7 +195,8 @@ export class TokenAudit {
     try {
       const response = await endpoints.call(acl.tokenRead, args, { signal: round.signal, internal: true })
       const { Token: token, ExpandedPolicies, ExpandedRoles, SourceRoots } = response
-      // The secret may belong to a new token by now, which the resolver looks up in the primary.
+      // The secret may belong to a new token by now. The old replica is then deleted, and the ACL resolver looks the
+      // new token up in the primary.
       if (token === null || token.Local || token.AccessorID !== own.AccessorID) return 'revoked'
       const roles = ExpandedRoles ?? []
       // Consul also expands identities into policies, which are not stored.

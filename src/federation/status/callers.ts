@@ -1,6 +1,6 @@
 /**
- * Reports servers that do not support datacenter-scoped intention sources, and so deny those callers from every
- * datacenter.
+ * Reports servers that do not support intention sources scoped to a datacenter. Such servers deny the source service,
+ * whichever datacenter it calls from.
  */
 import type { State } from '#state'
 import type { ServerMember } from '../wan/servers.ts'

@@ -314,7 +314,7 @@ export class Diagnostics {
 
   /**
    * Whether a problem is expected to clear while a datacenter joins. This never applies to the primary, which exists
-   * first.
+   * before any secondary joins.
    */
   #isJoining(datacenter: string, { Code }: FederationProblem): boolean {
     const hasAnswered = this.#dependencies.reachability.path(datacenter)?.lastSuccessMs !== undefined

@@ -1,10 +1,10 @@
 /**
- * Flood-joins this datacenter's servers to the WAN pool. Each advertises its WAN port in its LAN tags, and any server
- * that does not see it in the WAN pool joins it, so a server that only its local peers can reach still becomes known
- * everywhere.
+ * Flood-joins this datacenter's servers to the WAN pool. Each server advertises its WAN port in its LAN tags, and every
+ * server joins any local peer that is missing from its WAN pool. So a server that only its local peers can reach still
+ * becomes known everywhere.
  *
- * When none is missing, a push/pull runs with each local server in turn, so that gossip lost in the gateways reaches
- * all of a datacenter's servers soon after the first.
+ * When no peer is missing, a push/pull runs with each local server in turn. If gossip messages were lost in the
+ * gateways and only one local server has an update, the others then get it soon afterwards.
  *
  * Source: docs/protocol/gossip.md §15 (`wan_join_port`).
  */

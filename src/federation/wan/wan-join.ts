@@ -1,10 +1,10 @@
 /**
  * Joins a secondary to the WAN pool, and rejoins when needed.
  *
- * The first contact is with the primary's "*" node, which its gateway routes to any server. The join is retried with
- * backoff until a primary server is alive in the local pool. It is repeated when none is, and when the primary recovers
- * from an outage, since it may have restarted with an empty member list. Consul retries at a fixed 30 s interval
- * instead.
+ * The first contact is with the primary's "*" node, which the primary's gateway routes to any server. The join is
+ * retried with backoff until a primary server is alive in the local pool. The secondary joins again whenever no primary
+ * server is alive, and also when the primary recovers from an outage, since the primary may have restarted with an
+ * empty member list. Consul retries at a fixed 30 s interval instead.
  *
  * Source: docs/protocol/federation.md §2.
  */

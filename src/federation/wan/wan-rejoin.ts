@@ -30,7 +30,7 @@ export interface WanRejoinDependencies {
 /** Joins known datacenters that are missing from the pool. */
 export class WanRejoin {
   readonly #dependencies: WanRejoinDependencies
-  /** Only for missing datacenters, since a large federation has a thousand. */
+  /** Running joins. Only missing datacenters have one, since a large federation has a thousand datacenters. */
   readonly #joins = new Map<string, WanJoin>()
   /** When each datacenter without a running join was first missed, on the monotonic clock. */
   #missing: ReadonlyMap<string, number> = new Map()
@@ -65,8 +65,8 @@ export class WanRejoin {
     const missing = new Map<string, number>()
     // With no other datacenter in the pool, gossip cannot announce anything.
     const isAlone = this.#inPool().size <= 1
-    // One successful join usually reveals all other datacenters, and each transfers the whole pool, so start more only
-    // while earlier ones are unanswered.
+    // One successful join usually reveals all other datacenters, and every join transfers the whole member list. So
+    // start more joins only while earlier ones have not succeeded.
     let left = isAlone ? MAX_JOINS_PER_CHECK : Math.min(MAX_JOINS_PER_CHECK, 1 + this.#joins.size)
     for (const name of this.#datacenters) {
       if (this.#joins.has(name) || this.#isPresent(name)) continue

@@ -1,8 +1,9 @@
 /**
  * Distinguishes a stuck reconciler from one that is waiting for the Kubernetes API or the servers.
  *
- * Restarting the controller helps only a stuck reconciler. Both API clients mark their waits with `externalWait()`, and
- * the async context attributes each wait to the run that caused it, so reconcilers need no code for this.
+ * Restarting the controller helps only a stuck reconciler. The Kubernetes client and the server client mark their
+ * pending requests with `externalWait()`. AsyncLocalStorage attributes each request to the reconciler run that made it,
+ * so reconcilers need no code for this.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Clock } from '#base'

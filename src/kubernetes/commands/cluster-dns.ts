@@ -145,8 +145,8 @@ function objectIn(text: string | undefined): Readonly<Record<string, unknown>> |
 /**
  * Parses the kube-dns stub domains and separates the entry for `domain` from the rest.
  *
- * @param address - IP of the release's DNS Service. Earlier releases wrote no annotation, so only the IP identifies
- *   their entry.
+ * @param address - IP of the release's DNS Service. Earlier Hanse versions wrote no annotation, so an entry that they
+ *   wrote can only be recognized by this IP.
  */
 function stubDomainsOf(file: File, domain: string, address: string | undefined) {
   const all = objectIn(textOf(file))
@@ -207,8 +207,8 @@ async function clusterIpOf(service: string, tools: Tools): Promise<string | unde
  * if any.
  *
  * By default the cache sends only the cluster's own zones to cluster DNS, and everything else to the node's resolver.
- * It also honors kube-dns stub domains. An operator's own rule for the domain is trusted, because it may point to a
- * load balancer or another resolver.
+ * The cache also honors kube-dns stub domains. If an operator has added a rule for the domain, that rule is assumed to
+ * work, because it may point to a load balancer or another resolver.
  */
 async function bypassingCache({ domain, address }: ForwardedDomain, tools: Tools): Promise<string | undefined> {
   for (const name of NODE_LOCAL_CONFIG_MAPS) {
@@ -236,14 +236,15 @@ async function bypassingCache({ domain, address }: ForwardedDomain, tools: Tools
 }
 
 /**
- * Configures cluster DNS to forward a domain, and updates the configuration written by an earlier release.
+ * Configures cluster DNS to forward a domain, and updates any configuration written by an earlier Hanse version.
  *
  * @returns whether anything had to be changed
  * @throws DNS_UNKNOWN, DNS_TAKEN, DNS_UNSAFE, TOOL_FAILED, TOOL_MISSING; DNS_NODE_LOCAL after the change
  */
 export async function forwardDomain(forwarded: ForwardedDomain, tools: Tools): Promise<boolean> {
   const isChanged = await apply(await editsFor(forwarded, tools), tools)
-  // Ignore errors: the configuration succeeded even if the user can only access the CoreDNS ConfigMaps.
+  // Ignore errors from this check: forwarding is already configured, and the user may have access only to the CoreDNS
+  // ConfigMaps.
   const configMap = await bypassingCache(forwarded, tools).catch(() => undefined)
   if (configMap !== undefined) throw kubernetesError('DNS_NODE_LOCAL', { ...forwarded, configMap })
   return isChanged

@@ -73,8 +73,8 @@ export async function federate(options: FederateOptions, dependencies: FederateD
   const secret = parseFederationSecret(await read(), `Secret ${secretName}`)
   const manifest = renderFederationSecret(secret, secretName, namespace)
   await secondary.tools.kubectl(['apply', '--server-side', '--force-conflicts', '--filename', '-'], { input: manifest })
-  // Read the values again, since minutes may have passed. Do it before install(), which may delete the only record of
-  // them.
+  // Read the release's values again, since minutes may have passed. This must happen before install(), which may delete
+  // the only Helm release Secret that records them.
   const present = await valuesOfRelease(options.release, secondary.tools)
   print(
     `5. Installing "${secondary.datacenter}" in ${secondary.tools.name}; the primary will validate this cluster's ServiceAccount tokens at ${apiUrl}`,
@@ -171,7 +171,7 @@ const HELM_BUSY_TIMEOUT_SECONDS = 30
 
 /**
  * Installs or upgrades a release.
- * @returns the release's settings, whose name additional values may have overridden
+ * @returns the installed release's settings, since the user's additional values may have overridden `global.name`
  */
 async function install(
   { tools, valuesFiles, set }: FederationSide,

@@ -40,8 +40,8 @@ const listAt = (values: unknown, path: string): readonly unknown[] => {
 const isFederated = (present: Values | undefined): boolean => isOn(present, 'global.federation.enabled')
 
 /**
- * Values common to both clusters. Only a new release gets a name: renaming an existing one would give its servers empty
- * volumes.
+ * Values common to both clusters. `global.name` is set only for a new release: changing it on an existing release would
+ * give the servers new, empty volumes.
  */
 function baseOf(present: Values | undefined, datacenter: string): Values {
   const injection = { connectInject: { enabled: true } }

@@ -51,7 +51,7 @@ export async function podChecks(
   const running = pods.filter(({ status, metadata }) => status?.phase === 'Running' && !metadata.deletionTimestamp)
   const wrong = [
     ...(isInjecting ? await uninjectedPods(target.settings, tools) : []),
-    // A pod may be connected to a server that did not respond.
+    // If a server did not respond, a pod with no known connection may be connected to that server.
     ...running.flatMap((pod) =>
       findingsOf(pod, proxiesOf(pod, running, Proxies ?? []), (Silent ?? []).length > 0, target, nowMs),
     ),
@@ -67,7 +67,10 @@ export async function podChecks(
   return wrong.length + silent.length > 0 ? [...silent, ...wrong] : [all]
 }
 
-/** The proxies whose IDs start with the pod's name, excluding those that match another pod's longer name. */
+/**
+ * Returns the proxies whose IDs start with the pod's name, except those that belong to another pod whose name has this
+ * pod's name as a prefix.
+ */
 function proxiesOf(
   { metadata: { name, namespace }, spec }: MeshPod,
   pods: readonly MeshPod[],

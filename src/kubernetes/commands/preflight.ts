@@ -30,7 +30,7 @@ export interface PreflightOptions {
   readonly chart: string
   /** Paths of the values files, in order. */
   readonly valuesFiles: readonly string[]
-  /** Values that the files override. */
+  /** Base values, which the values files override. */
   readonly values?: object
   /** Individual values in Helm's --set syntax. */
   readonly set?: readonly string[]

@@ -39,7 +39,7 @@ export async function execInServer(
   const words = ['exec', '--stdin', server.metadata.name, '--container', 'consul', '--', 'sh', '-c', script]
   const output = await tools.kubectl(words, { input: token, timeoutMs: EXEC_TIMEOUT_MS })
   if (output.startsWith('{')) return output
-  // The token belongs to a different primary than the one that this datacenter has replicated.
+  // The token was issued by a different primary cluster than the one that this datacenter has been replicating from.
   if (/is not the (?:one that this datacenter copies|cluster that this datacenter replicates from)/.test(output)) {
     const exec = `kubectl ${tools.flags.join(' ')} exec ${server.metadata.name} --container consul`
     const hint = `inspect the new primary before deciding how to proceed: ${exec} -- hanse federation status -token-file ${RECOVERY_TOKEN}`

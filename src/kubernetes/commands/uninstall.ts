@@ -139,7 +139,10 @@ async function definitionsOf(
   return all.filter((each) => isOwn(releaseOf(each))).map(({ metadata }) => metadata.name)
 }
 
-/** A running controller would block the deletion of each custom resource until it has deleted the config entry. */
+/**
+ * Scales the controller to zero. A running controller would block the deletion of each custom resource until the
+ * corresponding config entry has been deleted.
+ */
 async function stopController(release: string, tools: ClusterTools): Promise<void> {
   const selector = `app=consul,component=controller,release=${release}`
   const [deployment] = await namesOf(['deployments', '--selector', selector], tools)

@@ -14,8 +14,8 @@ export interface NamedObject {
   readonly Name: string
   readonly Description: string
   /**
-   * The description that earlier releases wrote. Consul's chart writes it too, so it implies ownership only if the
-   * content also matches.
+   * The description that earlier Hanse versions wrote. Consul's chart writes the same description, so an object that
+   * has it belongs to the controller only if its content also matches.
    */
   readonly earlierDescription?: string
 }

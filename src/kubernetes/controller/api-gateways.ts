@@ -88,7 +88,8 @@ export class ApiGateways {
   readonly #pods: Informer<Pod>
   #plan: GatewayApiPlan | undefined
   /**
-   * Config entries that this controller does not own: as last read from the servers, and as used for the current plan.
+   * Config entries that this controller does not own. `#foreignEntries` is the set last read from the servers, and
+   * `#plannedForeignEntries` is the set that the current plan was computed with.
    */
   #foreignEntries: ReadonlySet<string> = new Set()
   #plannedForeignEntries = this.#foreignEntries
@@ -177,8 +178,8 @@ export class ApiGateways {
   /**
    * Reconciles the gateway workloads with the plan. A failure for one gateway does not stop the others.
    *
-   * @param waitsForEntries - start a gateway only after write() has stored its config entry; until then it could serve
-   *   another owner's entry
+   * @param waitsForEntries - start a gateway only after write() has stored its config entry; before that, the gateway
+   *   could load an entry of the same name that someone else wrote
    * @throws the first failure
    */
   async run(waitsForEntries = false): Promise<void> {
@@ -326,7 +327,7 @@ export class ApiGateways {
   }
 
   /**
-   * Returns the reason to reject a Gateway, if any. A gateway gets the service identity of its name, so it is only
+   * Returns the reason to reject a Gateway, if any. A gateway's service identity is its name, so a Gateway is only
    * allowed in namespaces that may join the mesh. The name must also fit a Service name: at most 63 lower-case letters,
    * digits and hyphens.
    */

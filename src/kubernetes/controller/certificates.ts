@@ -120,7 +120,7 @@ function parsed(pem: string): X509Certificate | undefined {
 /**
  * Reconciles the webhook's serving certificate, which is issued by a dedicated CA that signs nothing else.
  *
- * @returns undefined until the Secret exists
+ * @returns undefined if a new certificate had to be written; the resulting Secret change triggers another run
  */
 export async function reconcileWebhookCertificate(
   { name, namespace }: ControllerSettings,

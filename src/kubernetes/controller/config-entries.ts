@@ -110,8 +110,8 @@ async function reconcileEntry(kind: CustomResourceKind, object: CustomObject, ro
   try {
     const name = entryNameOf(kind, object)
     const owner = owners.get(name)
-    // An object that was synced once still owns its entry if a later release rejects its spec, so deleting the object
-    // deletes the entry.
+    // An object that was synced once still owns its entry, even if a later Hanse version rejects its spec. Deleting the
+    // object must then still delete the entry.
     const hasEntry = object.metadata.finalizers?.includes(FINALIZER) === true
     if (isDeleted(object)) {
       if (!hasEntry) return

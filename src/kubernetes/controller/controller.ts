@@ -171,13 +171,14 @@ class Leader {
       canQueryServers = true
       task.trigger()
     }
-    // The servers need the key before anybody can log in.
+    // The task starts before ACL login works, because the servers cannot start without the key. It queries the servers
+    // only once login works.
     this.#tasks.localAclReady.promise.then(begin, () => undefined)
   }
 
   /**
-   * Validates the federation secret that a secondary received, before its servers fail on it. The controller never
-   * modifies that Secret.
+   * Validates the federation secret that a secondary received, to report problems before they make the secondary's
+   * servers fail. The controller never modifies that Secret.
    */
   #watchReceivedSecret(): void {
     const { tls } = this.#options.settings

@@ -38,7 +38,7 @@ const MANAGED_META_KEY = 'hanse-kubernetes'
 /**
  * Converts mesh gateway pods to catalog instances.
  *
- * @throws GATEWAY_NO_ADDRESS while other datacenters cannot reach them
+ * @throws GATEWAY_NO_ADDRESS while the gateways have no WAN address
  */
 export function gatewayInstances(
   { meshGateway }: Pick<ControllerSettings, 'meshGateway'>,
@@ -71,8 +71,8 @@ export function edgeInstances(
 }
 
 /**
- * Returns one instance per pod that has an IP. As in Kubernetes Services, a terminating pod counts as ready while no
- * other pod is, since it accepts connections until it exits.
+ * Returns one instance per pod that has an IP. As in Kubernetes Services, a terminating pod still counts as ready while
+ * no other pod is ready, because the terminating pod accepts connections until it exits.
  */
 function instancesIn(
   pods: readonly Pod[],
@@ -138,7 +138,8 @@ export async function deregisterObsoleteGateways(client: HttpClient, namesOf: ()
   const checks = await client.get({ path: '/v1/health/state/any', kind: listOf(HealthCheck) }, { query: { filter } })
   for (const name of new Set(checks.map(({ ServiceName }) => ServiceName))) {
     if (name === '' || namesOf().includes(name)) continue
-    // The check ID alone is not proof: pods in a namespace with that name get the same prefix.
+    // The check ID alone does not identify a gateway: the checks of application pods in a namespace named
+    // "kubernetes-readiness" have the same prefix.
     const instances = (await client.get(instancesOf(name))).filter(isManaged)
     for (const { Node, ServiceID } of instances) {
       if (!namesOf().includes(name)) await client.expect('PUT', '/v1/catalog/deregister', { body: { Node, ServiceID } })

@@ -60,7 +60,10 @@ export class GatewayTasks {
     this.#planning?.trigger()
   }
 
-  /** Separate from the ACL objects of the release's own components, so that no Gateway can block those. */
+  /**
+   * Reconciles the ACL objects of API gateways. This is a separate task, so that a faulty Gateway cannot block the ACL
+   * setup of the release's own components.
+   */
   #reconcileAcl(): Reconciler {
     const { settings } = this.#tasks
     const everyMs = settings.apiGateways.enabled ? 30 * SECOND_MS : HOUR_MS

@@ -2,7 +2,7 @@
  * Reconciles the gossip encryption key's Secret with the key that the servers use.
  *
  * Servers store their own keyring, and key rotations spread by gossip (`hanse keyring`). New servers and other
- * datacenters start with the key in the Secret, and could never join with a stale one.
+ * datacenters start with the key in the Secret, so they cannot join if that key is stale.
  */
 import { randomBytes } from 'node:crypto'
 import { HanseError, type Logger } from '#base'
@@ -56,8 +56,8 @@ export async function reconcileGossipKey(
 }
 
 /**
- * @returns undefined if the servers do not encrypt gossip yet, or if a primary on an earlier release denies the
- *   secondary's request
+ * @returns undefined if the servers do not encrypt gossip yet, or if a primary running an earlier Hanse version denies
+ *   the secondary's request
  */
 async function keyOf(client: HttpClient, isOfSecondary: boolean): Promise<string | undefined> {
   try {

@@ -14,7 +14,10 @@ export class Latch {
     this.#promise.catch(() => undefined)
   }
 
-  /** Rejects with the signal's reason. The wait is not counted as stuck: liveness watches the reconciler that opens the latch. */
+  /**
+   * Resolves when the latch opens, or rejects with the signal's reason. Waiting here does not count as being stuck,
+   * because the liveness probe already covers the reconciler that opens the latch.
+   */
   get promise(): Promise<void> {
     return externalWait(this.#promise)
   }

@@ -26,7 +26,10 @@ export class LeaderTasks {
   readonly secrets: Secrets
   readonly names
   readonly servers: ServerClients
-  /** Resolve once components can log in: in this datacenter, and in the primary too. */
+  /**
+   * `localAclReady` resolves once components can log in to this datacenter, and `globalAclReady` once they can also log
+   * in to the primary.
+   */
   readonly localAclReady: Latch
   readonly globalAclReady: Latch
   readonly #all: Reconciler[] = []

@@ -1,9 +1,9 @@
 /**
- * Checks that the primary can verify logins against a secondary's Kubernetes API, before a component depends on it.
+ * Checks that the primary can verify logins against a secondary's Kubernetes API, before any component needs to log in.
  *
- * The probe logs in with the ServiceAccount that the servers use for TokenReviews. No binding rule matches it, so after
- * a successful TokenReview the servers deny the login and create no token. Both datacenters probe, so the problem is
- * visible in either.
+ * The probe logs in with the ServiceAccount that the servers use for TokenReviews. No binding rule matches that
+ * account, so after a successful TokenReview the servers deny the login and create no token. Both datacenters run the
+ * probe, so a problem is visible in either.
  */
 import { authMethodNamed, type HttpClient, LOGIN, listOf } from '#client'
 import { ACLAuthMethodListStub } from '#codec'

@@ -2,13 +2,19 @@
  * Readiness of a controller pod, which has to satisfy both the webhook Service and Helm.
  *
  * The webhook's Service needs a ready pod as soon as admission works, because the servers may depend on a pod that
- * needs admission, such as a CSI driver. `helm install --wait` must not return until the bootstrap token works and
- * components can log in. So the leader waits for the servers only during the first installation, and not while a server
- * pod is unschedulable: its volume may need such a pod, and that server blocks Helm anyway.
+ * needs admission, such as a CSI driver. But `helm install --wait` must not return until the bootstrap token works and
+ * components can log in.
+ *
+ * So the leader's readiness waits for the servers only during the first installation. Even then it stops waiting while
+ * a server pod is unschedulable: that pod's volume may depend on a pod that needs admission, and Helm keeps waiting for
+ * the server pod anyway.
  */
 import type { Pod } from '../api/resources.ts'
 
-/** Annotation on the MutatingWebhookConfiguration, which survives a cluster restart but is deleted with the release. */
+/**
+ * Annotation that records that ACLs have been bootstrapped. It is set on the MutatingWebhookConfiguration, because that
+ * object survives a cluster restart but is deleted with the release.
+ */
 export const BOOTSTRAPPED_ANNOTATION = 'hanse/bootstrapped'
 
 /** Longer than volume provisioning usually takes, so that readiness does not flap during a normal installation. */

@@ -26,8 +26,8 @@ export interface ReconcileTask {
   /** Reconciles once, and throws on failure. Must be idempotent. */
   run(signal: AbortSignal): Promise<void>
   /**
-   * Called when the error changes and periodically while it persists; called with undefined on success after a failure
-   * or at the first run.
+   * Called with the error when it changes, and periodically while it persists. Called with undefined on the first
+   * success, and on each recovery from a failure.
    */
   onProblem?(problem: unknown): void
 }

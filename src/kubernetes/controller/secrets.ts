@@ -30,8 +30,8 @@ export class Secrets {
   readonly #signal: AbortSignal
 
   /**
-   * @param source - either the names of the Secrets to cache (all others are dropped), or an instance whose cache to
-   *   share; writes and listeners still stop with this instance's signal
+   * @param source - either the names of the Secrets to cache (all others are dropped), or another instance whose cache
+   *   is shared. Even with a shared cache, writes and listeners stop when this instance's signal aborts.
    */
   constructor(
     { namespace, release }: Release,

@@ -88,7 +88,10 @@ export const ControllerSettings = struct('ControllerSettings', {
 })
 export type ControllerSettings = Infer<typeof ControllerSettings>
 
-/** File for newer settings, which the first release's controller would reject at startup. */
+/**
+ * Settings added after the first Hanse version go in this separate file, because that version's controller rejects
+ * unknown keys at startup.
+ */
 const EXTRA_SETTINGS_FILE = 'further.json'
 
 /**

@@ -15,8 +15,8 @@ const UNREADY_MS = 20_000
 const STARTED_MS = 5_000
 
 /**
- * Finds the old-revision pods that block a rollout. Deleting them is safe: either no server is serving at all, or this
- * was the only server and the new ones are waiting for it because it has the data.
+ * Finds the old-revision pods that block a rollout. Deleting them is safe in both cases: either no server is serving at
+ * all, or the old pod was the only server, and the newly added servers are waiting for it because it has the data.
  *
  * @param pods - all server pods
  */

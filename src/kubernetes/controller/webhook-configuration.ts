@@ -9,7 +9,7 @@ import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeObject, Resource } from '../api/kube-api.ts'
 import { Reconciler } from './reconciler.ts'
 
-/** Bounds the outage if the watch fails silently. */
+/** Limits how long `caBundle` can stay wrong if the watch fails silently. */
 const RESYNC_MS = 10_000
 
 interface Configuration extends KubeObject {

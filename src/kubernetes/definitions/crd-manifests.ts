@@ -47,8 +47,8 @@ const ENUM_VALUES: Readonly<Record<string, readonly string[]>> = {
 }
 
 /**
- * Lists of services whose items may have a namespace and a partition in Consul's CRDs. Kubernetes prunes fields that
- * the CRD lacks, so without them a rule for one partition would apply to all.
+ * Lists of services whose items may have `namespace` and `partition` fields in Consul's CRDs. Kubernetes prunes fields
+ * that a CRD does not declare, so omitting these two would make a rule meant for one partition apply to all partitions.
  */
 const TENANCY_LISTS = new Set(['Sources[]', 'Overrides[]', 'Services[]'])
 const TENANCY_FIELD = { type: 'string', description: 'There is only "default"' }

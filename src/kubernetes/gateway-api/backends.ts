@@ -80,8 +80,8 @@ export function backendResolver({ grants, services = [], podNamespaces }: Backen
 }
 
 /**
- * While a service has no pods, the oldest Service owns the name. A Service newer than the route cannot take over the
- * route's backend.
+ * Returns the namespaces that own a service name while the service has no pods. The oldest Service of that name owns
+ * it, unless the route is older still: a Service created later must not take over the route's backend.
  */
 function ownersWithoutPods(services: readonly BackendService[], route: Route): readonly string[] {
   const [oldest] = [createdAt(route), ...services.map(createdAt)].filter((time) => time !== '').sort()

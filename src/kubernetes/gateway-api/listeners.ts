@@ -146,9 +146,9 @@ function secretRejection(
 const isServed = ({ problems }: ListenerPlan): boolean => problems.length === 0
 
 /**
- * For a listener that is not served, returns the served listener that would receive requests for its hostname. In that
- * case the unserved listener stays in the config entry without routes, so that its requests get a 404 instead of
- * matching another namespace's routes.
+ * For a listener that cannot be served, returns the other listener on the same port that would receive the requests for
+ * its hostname. If there is one, the unserved listener stays in the config entry without routes, so that those requests
+ * get a 404 instead of matching another namespace's routes.
  */
 export function fallbackOf(plan: ListenerPlan, all: readonly ListenerPlan[]): GatewayListener | undefined {
   const { port, hostname } = plan.listener

@@ -56,9 +56,9 @@ export interface GatewayApiObjects extends BackendObjects, CertificateObjects {
   readonly rejectionReason: (gateway: Gateway) => string | undefined
   /** The config entries that an operator or another cluster wrote, by `entryKey()`. */
   readonly foreignEntries?: ReadonlySet<string>
-  /** Whether the gateway of this name has a Deployment. */
+  /** Whether the named gateway has a Deployment. */
   readonly isRunning?: (name: string) => boolean
-  /** The addresses of the Service of the gateway of this name. */
+  /** Returns the addresses of the named gateway's Service. */
   readonly addressesOf?: (name: string) => readonly string[]
 }
 
@@ -160,8 +160,9 @@ function gatewayPlan(gateway: Gateway, rejection: string | undefined, objects: G
     return rejected(field.endsWith('parametersRef') ? 'InvalidParameters' : 'Invalid', `${field} is not supported`)
   }
   try {
-    // Routes bind to a gateway by name, regardless of who wrote its entry. A running gateway is not rejected: the entry
-    // may come from the same Gateway in another cluster, or an operator may have taken it over.
+    // A gateway is rejected if someone else wrote a config entry of the same name, because routes bind to a gateway by
+    // name alone. A gateway that is already running is not rejected: the entry may come from the same Gateway in
+    // another cluster, or an operator may have taken the entry over.
     if (objects.isRunning?.(name) !== true) rejectTaken('api-gateway', name, objects)
     else if (objects.foreignEntries?.has(entryKey('api-gateway', name))) {
       ignored.unshift('spec.listeners (an operator or another cluster wrote the config entry of this name)')

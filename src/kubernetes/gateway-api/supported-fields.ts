@@ -24,7 +24,8 @@ const fields = (...names: readonly string[]): Fields => Object.fromEntries(names
 const REFERENCE = fields('group', 'kind', 'name', 'namespace')
 
 const GATEWAY: Fields = {
-  // Ignoring the last two attaches fewer listeners and routes, never more.
+  // `allowedListeners` and `defaultScope` are not implemented but are safe to accept: ignoring them attaches fewer
+  // listeners and routes, never more.
   ...fields('gatewayClassName', 'listeners', 'addresses', 'allowedListeners', 'defaultScope'),
   infrastructure: { labels: 'ignored', annotations: true },
   // Connections to backends use the gateway's mesh certificate.
@@ -92,7 +93,10 @@ function unlisted(
   return found
 }
 
-/** Annotation and TLS option keys are free-form, so only keywords can indicate that they restrict access. */
+/**
+ * Annotation and TLS option keys are free-form, so keyword matching is the only way to guess whether a key restricts
+ * access.
+ */
 const RESTRICTING_WORDS =
   /internal|intranet|inner|private|subnet|cidr|source-?range|allow|deny|(?:white|black|block)-?list|\bacl|firewall|waf|security|address-?pool|ip-?pool|-ips?\b|balancerips|auth|mtls|mutual|client-?(?:ca|cert)|verif|validat|trust|cipher|(?:min|max|tls|ssl).?version|(?:ssl|tls).*policy/i
 
@@ -139,8 +143,8 @@ const isPrivate = networksOf([
 ])
 
 /**
- * Whether a Gateway requests a possibly private address that its Service does not have. The address it would get
- * instead is public by default.
+ * Whether a Gateway requests an address that may be private and that its Service does not have. Such a Gateway must be
+ * rejected, because it would get a public address by default.
  */
 export const lacksPrivateAddress = ({ spec }: Gateway, assigned: readonly string[]): boolean =>
   (spec.addresses ?? []).some(({ type = 'IPAddress', value = '' }) => {
@@ -150,8 +154,8 @@ export const lacksPrivateAddress = ({ spec }: Gateway, assigned: readonly string
 
 /**
  * Annotations, with their allowed values, that make a cloud load balancer internal or restrict its clients. Only these
- * are copied to a gateway's Service: it is in the release's namespace, where other annotations could claim DNS names,
- * certificates or addresses.
+ * are copied to a gateway's Service, because that Service is in the release's namespace, where other annotations could
+ * claim DNS names, certificates or addresses.
  */
 const SERVICE_ANNOTATIONS: ReadonlyMap<string, RegExp> = new Map([
   ['service.beta.kubernetes.io/aws-load-balancer-internal', /^true$/],

@@ -24,7 +24,7 @@ export const INJECTED = 'injected'
 /** Label selector for injected pods. */
 export const INJECTED_PODS = `${INJECTION_KEYS.status}=${INJECTED}`
 
-/** Consul annotations that have no effect in Hanse, each with an explanation. */
+/** Explanations for the Consul annotations that have no effect in Hanse (see IGNORED_ANNOTATIONS). */
 const SIDECAR_LIFECYCLE_NOTE = 'the sidecar always starts before the application containers and stops after them'
 const SIDECAR_READINESS_NOTE = 'a pod is only ready while its sidecar is ready'
 const PLAINTEXT_METRICS_NOTE = 'metrics are served without TLS'

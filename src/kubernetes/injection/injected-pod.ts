@@ -68,7 +68,8 @@ export function injectedPod(
         // Without native sidecars, Envoy as an init container would never exit and the application would never start.
         ...(settings.nativeSidecars ? [] : sidecars.map(({ restartPolicy: _, ...container }) => container)),
       ],
-      // The pod's own native sidecars are in the mesh too, and their probes go through Envoy, so they start after it.
+      // The pod's own native sidecars are in the mesh too, and their probes go through Envoy, so they must start after
+      // Envoy.
       initContainers: [...before, ...own, ...behind],
       volumes: [...(spec.volumes ?? []), ...volumesFor(pod, options, servers)] as typeof spec.volumes,
     },
@@ -76,8 +77,9 @@ export function injectedPod(
 }
 
 /**
- * The services of a multi-service pod, except the one named after its ServiceAccount. Tokens of other ServiceAccounts
- * are only available from Secrets, which must be named after the accounts.
+ * The services of a multi-service pod, except the service named after the pod's ServiceAccount. Each logs in with a
+ * ServiceAccount of its own, whose token can only be mounted from a Secret. That Secret must have the same name as the
+ * account.
  */
 const additionalServices = ({ spec }: InjectablePod, { services }: PodOptions) =>
   services.length < 2
@@ -131,7 +133,7 @@ const withVariables = (container: Container, variables: readonly object[]): Cont
 
 /**
  * Adds a preStop delay, so that the application continues to serve briefly after termination begins. Callers in other
- * clusters learn of the termination a little later, and their connections would be refused.
+ * clusters learn of the termination a little later, and without the delay their connections would be refused.
  */
 function withDrain(container: Container, seconds: number): Container {
   if (seconds === 0 || container.lifecycle?.preStop !== undefined) return container
@@ -164,7 +166,8 @@ function initContainer(
   const { program } = metrics
   const fieldOf = (name: string, fieldPath: string) => ({ name, valueFrom: { fieldRef: { fieldPath } } })
   const isRedirected = transparentProxy && redirectorPort > 0
-  // The files that it writes belong to Envoy's group, and only that group can read them.
+  // The init container runs with Envoy's group, so the files that it writes belong to that group, and no other group
+  // can read them.
   const user =
     transparentProxy && !isRedirected
       ? { runAsUser: 0, runAsNonRoot: false, capabilities: { drop: ['ALL'], add: ['NET_ADMIN'] } }
@@ -195,7 +198,8 @@ function initContainer(
               ({ name, file }) => `-service-token-file=${name}=${LOGIN.mountPath}/${file}`,
             ),
           ]),
-      // Without native sidecars a Job must stop Envoy itself, and a stub response would wrongly report success.
+      // Serve the no-op lifecycle endpoints (such as `/graceful_shutdown`) only with native sidecars. Otherwise a Job
+      // must stop Envoy itself, and the no-op endpoint would wrongly report success.
       ...(nativeSidecars ? ['-answer-lifecycle'] : []),
       ...(metrics.enabled ? [`-prometheus-scrape-path=${metrics.path}`] : []),
       ...(program ? [`-prometheus-service-metrics-url=http://127.0.0.1:${program.port}${program.path}`] : []),

@@ -86,7 +86,7 @@ export class PodRegistrations {
   readonly #dependencies: InformerDependencies
   readonly #pods: Informer<InjectablePod>
   readonly #services: Informer<SelectingService>
-  /** This and the login permissions are undefined without ACLs. */
+  /** `#accounts` and `#permissions` are undefined without ACLs. */
   readonly #accounts: Informer<KubeObject> | undefined
   #permissions: LoginPermissions | undefined
   /** By namespace and name: the ServiceAccounts that exist, and the deleted ones that pods still run as. */
@@ -168,8 +168,8 @@ export class PodRegistrations {
   }
 
   /**
-   * Includes deleted ServiceAccounts that pods still run as: such a pod still has its token, and so the service named
-   * by the account's annotation.
+   * Includes deleted ServiceAccounts that pods still run as. Such a pod still has its ACL token, so it may still
+   * register as the service that the account's `service-name` annotation named.
    */
   #accountsInUse(): Iterable<KubeObject> {
     if (this.#accounts === undefined) return []

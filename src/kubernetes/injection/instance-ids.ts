@@ -3,8 +3,8 @@
  *
  * Envoy is bootstrapped with its ID and uses it for the pod's lifetime, so an ID never changes, even if a Service is
  * created later or another pod is deleted. Two pods with the same name from different namespaces can run on one node;
- * the second gets its namespace in its ID. A registration overwrites any instance with the same ID on the node, so a
- * pod never gets the ID of another instance, sidecar or gateway.
+ * the second pod's ID then includes its namespace. A pod never gets the ID of another instance, sidecar or gateway,
+ * because a registration overwrites any instance with the same ID on the node.
  */
 import { foldCase } from '#base'
 
@@ -85,7 +85,8 @@ export class InstanceIds {
   }
 
   #isFree(node: string, id: string): boolean {
-    // A gateway may have been registered since the catalog was read.
+    // Avoid any ID that looks like a gateway pod's name, since a gateway may have been registered after the catalog was
+    // read.
     const folded = foldCase(id)
     if (folded.startsWith(this.#gatewayPrefix) && GENERATED_NAME.test(folded)) return false
     return nodeKeys(node, id).every((place) => !this.#owners.has(place) && !this.#foreign.has(place))

@@ -1,8 +1,9 @@
 /**
  * Authorizes pod registrations: decides which pods the controller registers, and as which services. No I/O.
  *
- * The controller writes to the catalog with its own token, and a pod's author controls all its labels and annotations,
- * including those that mark it as injected. So none of them grants any permission.
+ * The controller writes to the catalog with its own token, so it must do the authorization itself. A pod's author
+ * controls all of the pod's labels and annotations, including those that mark it as injected, so no label or annotation
+ * grants any permission.
  */
 import { foldCase } from '#base'
 import type { KubeObject } from '../api/kube-api.ts'

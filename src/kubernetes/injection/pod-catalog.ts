@@ -85,7 +85,8 @@ export class PodCatalog {
           continue
         }
         held.set(keyOf(Node, ID), { Node, ServiceID: ID, content: Meta[CONTENT_HASH_META] ?? '' })
-        // Earlier releases let a pod take the name of a sidecar, and with it the ID.
+        // Earlier Hanse versions let a pod register under a sidecar's service name, and so take that sidecar's ID. Such
+        // IDs are not retained.
         if (Kind !== 'connect-proxy' || proxy.DestinationServiceName.endsWith(SIDECAR_SUFFIX)) continue
         const index = Port - SIDECAR_PORTS.public
         ids.learn(proxy.DestinationServiceID, { node: Node, uid: Meta['pod-uid'] ?? '', index })

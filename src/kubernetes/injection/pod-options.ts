@@ -142,7 +142,8 @@ export function podOptions(
       enabled: annotations.bool('enable-metrics', settings.metrics.enabled),
       port: annotations.int('prometheus-scrape-port', settings.metrics.scrapePort, { min: 1 }),
       path: annotations.text('prometheus-scrape-path') || settings.metrics.scrapePath,
-      // Only needed at injection. An invalid value must not deregister a running pod.
+      // Only needed at injection, so it is not parsed for an injected pod: an invalid annotation would deregister that
+      // pod.
       program: isStored ? undefined : mergedMetrics(pod, annotations, settings, services),
     },
     tags: [...annotations.words('service-tags'), ...annotations.words('connect-service-tags')],

@@ -11,9 +11,9 @@ import type { Container, InjectablePod } from './pods.ts'
 const SIDECAR = 'envoy-sidecar'
 
 /**
- * Checks the containers of an injected pod.
+ * Rejects an injected pod if one of its containers runs as Envoy's user.
  *
- * @param containers - by default all that a new pod has
+ * @param containers - the containers to check; by default the pod's init and application containers
  * @throws POD_RUNS_AS_PROXY
  */
 export function checkUsers(
