@@ -204,6 +204,18 @@ test('hanse acl token update -append-policy-name adds to the policies; -policy-n
   assert.deepEqual(replaced.Roles, tok.Roles)
 })
 
+test('hanse acl token update -append-templated-policy takes its variable from -append-var or -var', async () => {
+  const path = `/v1/acl/token/${tok.AccessorID}`
+  const answers = { [`GET ${path}`]: { body: tok }, [`PUT ${path}?cas=38`]: { body: tok } }
+  for (const flag of ['-append-var', '-var']) {
+    const flags = ['-accessor-id', tok.AccessorID, '-append-templated-policy', 'builtin/service', flag, 'name:web']
+    const ran = await runCommand(['acl', 'token', 'update', ...flags], { answers })
+    assert.equal(ran.status, 0, ran.both)
+    const { TemplatedPolicies } = JSON.parse(ran.asked.at(-1)?.body ?? '')
+    assert.deepEqual(TemplatedPolicies.at(-1).TemplateVariables, { Name: 'web' }, flag)
+  }
+})
+
 test('hanse acl token update accepts "anonymous" and an ID prefix, and -merge-policies appends', async () => {
   const answers = {
     'GET /v1/acl/tokens': { body: [initial, anonymous, tok] },

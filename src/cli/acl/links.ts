@@ -46,7 +46,14 @@ export function linksOf(flags: Flags, prefix = ''): Links {
     TemplatedPolicies:
       template === undefined
         ? []
-        : [{ TemplateID: '', TemplateName: template, TemplateVariables: variablesOf(flags), Datacenters: null }],
+        : [
+            {
+              TemplateID: '',
+              TemplateName: template,
+              TemplateVariables: variablesOf(flags, prefix),
+              Datacenters: null,
+            },
+          ],
   }
 }
 
@@ -69,11 +76,13 @@ export function requireAnyLink(what: string, links: readonly (readonly unknown[]
 }
 
 /** Parses `-var name:value`. The only variable that templates support is `name`. @throws FLAG_VALUE */
-export function variablesOf(flags: Flags): { Name: string } | null {
-  const values = flags.list('var').map((text) => {
+export function variablesOf(flags: Flags, prefix = ''): { Name: string } | null {
+  // -append-templated-policy takes its variable from -append-var, or else from -var.
+  const flag = flags.list(`${prefix}var`).length > 0 ? `${prefix}var` : 'var'
+  const values = flags.list(flag).map((text) => {
     const colon = text.indexOf(':')
     if (colon < 1 || text.slice(0, colon).toLowerCase() !== 'name') {
-      throw cliError('FLAG_VALUE', { flag: 'var', value: text, wanted: 'name:value' })
+      throw cliError('FLAG_VALUE', { flag, value: text, wanted: 'name:value' })
     }
     return text.slice(colon + 1)
   })
