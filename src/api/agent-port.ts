@@ -105,7 +105,10 @@ export interface AgentServices {
   registerCheck(definition: AgentCheckDefinition, authorize: AuthorizeRegistration): Promise<void>
   /** Rejects with 404 `Unknown check ID "x". Ensure that the check ID is passed, not the check name.` */
   deregisterCheck(id: string): Promise<void>
-  /** Rejects with the 404 above, or 500 `CheckID "x" does not have associated TTL`. The agent truncates the output. */
+  /**
+   * Rejects with the same 404 as deregisterCheck(), or with 500 `CheckID "x" does not have associated TTL`. The agent
+   * truncates the output.
+   */
   updateTtl(id: string, status: CheckStatus, output: string): Promise<void>
   nodeMaintenance(enable: boolean, reason: string): Promise<void>
   /** Rejects with 404 as deregisterService(). */
@@ -149,7 +152,10 @@ export interface AgentPort {
       readonly minIndex: number
       readonly waitMs: number
       readonly signal: AbortSignal
-      /** The client's key. The agent caches a limited number of leaf certificates, shared fairly between clients. */
+      /**
+       * Identifies the client. The agent caches a limited number of leaf certificates and shares that capacity fairly
+       * between clients.
+       */
       readonly client: string
     },
   ): Promise<{ readonly certificate: IssuedCert; readonly index: number }>
@@ -159,7 +165,9 @@ export interface AgentPort {
   /** Reports that a local sidecar is stopping. It counts as critical until a proxy requests its config again. */
   reportProxyStopping(proxyId: string, token: string): Promise<void>
 
-  /** The user events that this agent received and that match it, oldest first. */
+  /**
+   * The user events that this agent received and whose node, service and tag filters match this agent, oldest first.
+   */
   readonly events: { list(): readonly UserEvent[]; onEvent(callback: () => void): () => void }
 
   /** Feeds log lines to a listener until the returned function is called. */

@@ -1,8 +1,9 @@
 /**
  * Serves the web interface at `/ui/` from the static files that `scripts/build-ui.mjs` builds.
  *
- * Any other path under `/ui/` returns the single-page application, which does its own routing. The page is told its
- * datacenter and fetches everything else from the API with the user's token, so nothing served here needs an ACL check.
+ * Any other path under `/ui/` returns the single-page application, which does its own routing. The page has the
+ * datacenter name embedded and fetches everything else from the API with the user's token, so nothing served here needs
+ * an ACL check.
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { codeOf, HANSE_VERSION } from '#base'
@@ -13,7 +14,7 @@ import type { ApiRequest } from './http/request.ts'
 import { type ApiResponse, type HeaderList, TEXT_TYPE } from './http/response.ts'
 import { call, type Route } from './http/route.ts'
 
-/** The same relative path in a checkout and in a release. */
+/** The directory of the built web interface. The relative path is the same in a checkout and in a release. */
 const BUILT = new URL('../../ui/built/', import.meta.url)
 const PAGE = 'index.html'
 /** The placeholder in the page for the server's settings. */
@@ -61,7 +62,8 @@ export function uiRoutes(endpoints: Pick<Endpoints, 'datacenter' | 'primaryDatac
       version: HANSE_VERSION,
       entryKinds: entryKinds(),
     })
-    // An asset of an older page must be a 404. If the page were returned instead, the browser would run it as a script.
+    // A missing asset, such as one that an older version of the page requests, must be a 404. If the page were returned
+    // instead, the browser would run it as a script.
     const file = files.get(request.rest) ?? (request.rest.startsWith('assets/') ? undefined : files.get(PAGE))
     if (file === undefined) return notFound(files.has(PAGE))
     return /\bgzip\b/.test(request.header('accept-encoding') ?? '') ? file.zipped : file.plain

@@ -1,8 +1,9 @@
 /**
  * A bounded set of slots, shared fairly so that no holder can starve the others.
  *
- * Every newcomer gets a slot. When all are taken, one of the holders with the most slots loses its oldest. Holders are
- * bucketed by slot count in powers of two, so eviction needs no search and "the most" is accurate to a factor of two.
+ * Every new item gets a slot. When all slots are taken, the oldest item of a holder with the most slots is evicted.
+ * Holders are bucketed by slot count in powers of two, so eviction needs no search and "the most" is accurate to a
+ * factor of two.
  */
 
 /** Enough for any count that fits into 32 bits. */

@@ -14,8 +14,9 @@ const IDLE_UTILIZATION = 0.03
 /** Minimum heap growth that justifies a collection. */
 export const GARBAGE_BYTES = 2_097_152
 /**
- * Enough for the code of a federated server that serves Envoys, plus a small catalog. A forced collection blocks the
- * thread for 100 ms or more, so larger heaps are left to V8's incremental collector.
+ * Maximum heap size at which a collection is forced. It is enough for the code of a federated server that serves
+ * Envoys, plus a small catalog. A forced collection blocks the thread for 100 ms or more, so larger heaps are left to
+ * V8's incremental collector.
  */
 export const MAX_HEAP_BYTES = 41_943_040
 

@@ -12,7 +12,10 @@ import { Writable } from 'node:stream'
 /** How long to wait for remaining output after exit, if other processes still hold the pipes. */
 const OUTPUT_DRAIN_MS = 1_000
 
-/** Process groups to kill when this process exits. That cannot happen if this process is itself killed. */
+/**
+ * Process groups to kill when this process exits. They are not killed if this process is itself terminated without
+ * running its exit handlers.
+ */
 const groups = new Set<number>()
 let isWatched = false
 

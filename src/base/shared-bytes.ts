@@ -28,7 +28,10 @@ export class SharedBytes<T> {
     return this.#totalBytes > this.limitBytes ? this.#evictLargest() : undefined
   }
 
-  /** Scans all holders. This happens only above the limit, and frees as much as a single eviction can. */
+  /**
+   * Scans all holders to find the largest. The scan happens only above the limit, and evicting the largest holder frees
+   * as much as a single eviction can.
+   */
   #evictLargest(): T | undefined {
     let [most, largest]: [T | undefined, number] = [undefined, 0]
     for (const [holder, bytes] of this.#held) if (bytes > largest) [most, largest] = [holder, bytes]

@@ -29,7 +29,7 @@ const UNIT_BYTES = 512
 const ENTRY_BYTES = 1024
 /** Longer queries are not cached. */
 export const MAX_DNS_KEY_BYTES = 320
-/** Record orders cached per query. */
+/** The number of differently shuffled encodings (variants) cached per query. */
 const VARIANTS = 8
 /**
  * One variant is regenerated after this many hits. It is coprime with VARIANTS, so that every variant is eventually

@@ -3,7 +3,7 @@
  * threads.
  *
  * A response is published with a slot and that slot's current generation. Invalidation increments the generation before
- * any client is told of the change, so a worker never serves a stale response to a client that has seen the new one.
+ * any client can learn of the change, so a worker never serves a stale response to a client that has seen the new one.
  */
 
 import type { Clock } from '#base'
@@ -69,10 +69,11 @@ export class Generations {
 }
 
 /**
- * The bodies that one worker is sending, by slot. The main thread does not reuse their memory.
+ * The bodies that one worker is sending, by slot. The main thread does not reuse the memory of a pinned body.
  *
  * The worker pins and then checks the generation; the main thread increments the generation and then checks the pins.
- * At least one of them therefore sees the other's write. Each worker has its own pins, which disappear if it dies.
+ * At least one of the two threads therefore sees the other's write. Each worker has its own pins, which disappear if
+ * the worker dies.
  */
 export class Pins {
   readonly buffer: SharedArrayBuffer

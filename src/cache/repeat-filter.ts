@@ -1,15 +1,23 @@
 /**
- * Admission filter for request caches: counts requests in a table of fixed size, so that a request that does not repeat leaves nothing
- * on the heap. A cache that admitted every request would promote all of them to the old generation, only to evict them unused.
+ * Admission filter for request caches. It counts requests in a table of fixed size, so that a request that does not
+ * repeat leaves nothing on the heap. A cache that admitted every request would promote all of them to V8's old
+ * generation, only to evict them unused.
  *
- * The table is a count-min sketch with two probes. A collision admits a request too early, which is harmless: every cache is bounded.
+ * The table is a count-min sketch with two probes. A collision admits a request too early, which is harmless because
+ * every cache is bounded.
  */
 import { crc32 } from 'node:zlib'
 
-/** A request is admitted when it is seen this often. Twice is not enough: that is one retry. */
+/**
+ * A request is admitted once it has been seen this many times. Two would be too few, because a single retry would reach
+ * it.
+ */
 export const ADMIT_AT = 3
 const INDEX_BITS = 18
-/** The table is cleared after this many counts: before collisions matter, and after the keys of a full cache have all been admitted. */
+/**
+ * The table is cleared after this many counts. The number is low enough that collisions stay rare, and high enough to
+ * admit as many keys as a full cache holds.
+ */
 const WINDOW = 32_768
 const GOLDEN_RATIO = 0x9e3779b1
 

@@ -34,7 +34,7 @@ interface Entry<R> {
   readonly heldBytes: number
 }
 
-/** The plan holds slices of a second copy of the request's text. */
+/** Estimates an entry's memory. The request text counts twice, because the plan holds slices of a second copy of it. */
 const requestBytes = (bytes: string): number => 2 * bytes.length + PLAN_BYTES
 
 /** A blocking query is never cached. */

@@ -18,7 +18,7 @@ export class SharedBodies {
   readonly buffer: SharedArrayBuffer
   /** Sorted by offset. First fit keeps the bodies at the start, so that few pages are ever written. */
   readonly #free: Range[]
-  /** By identity: requests that differ only in their headers share a body. */
+  /** Stored bodies, keyed by Buffer identity, so that requests that differ only in their headers share one body. */
   readonly #stored = new Map<Buffer, { readonly offset: number; users: number }>()
   #touchedBytes = 0
 

@@ -6,7 +6,9 @@ import { type CacheHandle, type Generations, MAX_SHARED_ENTRIES } from './genera
 import { SharedBodies } from './shared-bodies.ts'
 
 const NO_BODY = Buffer.alloc(0)
-/** Lower bound of the eviction budget, in body bytes, for making room for a new body. */
+/**
+ * To make room for a new body, the cache evicts up to twice that body's size, or up to this many bytes if that is more.
+ */
 const EVICTION_BYTES = 64 * 1024
 
 export interface Publishable {

@@ -1,8 +1,9 @@
 /**
  * Validity of a cached query result, for the caches that hold responses derived from it.
  *
- * Those caches count only their own bytes. A validity therefore does not retain the reply, and after eviction does not
- * retain the watch either, which references everything that was read (possibly every node).
+ * Those caches count only their own bytes against their memory limits. A `Validity` therefore does not retain the
+ * reply. After the result is evicted, it does not retain the watch either, because the watch references everything that
+ * was read (possibly every node).
  */
 import type { Watch } from '#state'
 

@@ -1,6 +1,6 @@
 /**
- * Limits the number of blocking queries on a server. When all slots are taken, the client with the most loses its
- * oldest, so no client can starve the others.
+ * Limits the number of blocking queries on a server. When all slots are taken, the oldest query of the client with the
+ * most queries is evicted, so no client can starve the others.
  */
 import { FairSlots, type Metrics, networkOf } from '#base'
 import { cacheError } from './errors.ts'
@@ -56,7 +56,7 @@ export class WaiterSlots {
     wait: (signal: AbortSignal) => Promise<T>,
   ): Promise<T> {
     const end = new AbortController()
-    // Only the remote side has a result, so `finish` does nothing.
+    // The result is not available locally, only from `wait` (a forwarded query, for example), so `finish` does nothing.
     const waiting = { finish: () => {}, fail: (error: unknown) => end.abort(error) }
     this.take(client, waiting)
     try {

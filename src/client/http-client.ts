@@ -1,8 +1,8 @@
 /**
  * The HTTP API client: one request function that handles the API's query parameters, headers and errors.
  *
- * The CLI, the proxies, the Kubernetes controller and `hanse up` reach a server only through it. A `ApiResource` carries
- * the schema of its response, and a response that does not match is rejected.
+ * The CLI, the proxies, the Kubernetes controller and `hanse up` reach a server only through this client. An
+ * `ApiResource` carries the schema of its response, and a response that does not match is rejected.
  */
 import http from 'node:http'
 import { pipeline, Readable } from 'node:stream'
@@ -45,7 +45,10 @@ export interface HttpClientOptions {
   /** The default datacenter. */
   readonly datacenter?: string
   readonly stale?: boolean
-  /** Sent with every request, so that a server without namespaces and partitions rejects it. */
+  /**
+   * The namespace and partition are sent with every request, so that a server that does not support them rejects the
+   * request.
+   */
   readonly namespace?: string
   readonly partition?: string
   /** The default abort signal. It cancels requests without their own signal and prevents new ones. */

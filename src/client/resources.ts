@@ -1,8 +1,8 @@
 /**
  * Typed API resources that several clients use. Each is a path with the schema of its response.
  *
- * `HttpClient.get()` fetches a resource and `valuesOf()` watches it. A resource with only one user is declared next to
- * that user.
+ * `HttpClient.get()` fetches a resource and `watchValues()` watches it. A resource with only one user is declared next
+ * to that user.
  */
 import {
   ACLAuthMethod,

@@ -26,8 +26,8 @@ export interface AclPort {
   /** Returns an empty string if no replication token is set. */
   replicationToken(): string
   /**
-   * Returns the agent recovery tokens (empty strings if unset), the subset that was not set over HTTP, and the agent's
-   * node name.
+   * Returns the agent recovery tokens (`tokens`, empty strings if unset), those of them that were not set through the
+   * HTTP API (`ofFiles`), and the agent's node name.
    */
   recovery?(): { readonly tokens: readonly string[]; readonly ofFiles: readonly string[]; readonly node: string }
   /** Consumes the reset index that an operator wrote to allow another ACL bootstrap. It can be read only once. */

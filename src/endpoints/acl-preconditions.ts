@@ -8,8 +8,8 @@
 import type { State, Watch } from '#state'
 
 /**
- * Maximum roles, and maximum policies, used as preconditions. Changes to any others take effect once this server
- * receives them.
+ * Maximum number of a token's roles, and of its policies, that become preconditions. A change to a role or policy
+ * beyond this limit takes effect only once this server receives the change.
  */
 const MAX_LINKS = 32
 

@@ -161,8 +161,8 @@ export class Endpoints {
    * Returns the cached result of a local read, valid for as long as the token may see it. This does not block: use the
    * result's `wait()` for `MinQueryIndex`.
    *
-   * @returns undefined if the result is not cacheable (another datacenter, local state too stale for the read, sorted
-   *   by distance) or the primary must resolve the token; use call() instead
+   * @returns undefined if the caller must use call() instead: the read targets another datacenter, needs fresher state
+   *   than this server has, is sorted by distance, or has a token that the primary must resolve
    * @throws HanseError from the operation
    */
   cachedRead<A extends ReadArgs, R extends QueryMeta>(
@@ -214,8 +214,9 @@ export class Endpoints {
   }
 
   /**
-   * Like `permissionsOf()`, but catches up with the store first. For actions outside a store transaction. @throws HanseError
-   * ACL_NOT_FOUND
+   * Like `permissionsOf()`, but catches up with the store first. Use it for actions outside a store transaction, which
+   * ACL preconditions cannot protect.
+   * @throws HanseError ACL_NOT_FOUND
    */
   latestPermissionsOf(token: string, remoteAddress?: string): Promise<AclPermissions> {
     return this.#latest(() => this.permissionsOf(token, remoteAddress))
@@ -365,8 +366,8 @@ export class Endpoints {
   }
 
   /**
-   * Like #forward(), for reads. A token lookup that the primary serves for this datacenter grants permissions here, so
-   * the primary's identity is verified.
+   * Like #forward(), for reads. When the primary resolves a token for this datacenter, its response grants permissions
+   * here, so the primary's identity is verified.
    */
   async #forwardRead<A extends ReadArgs, R extends QueryMeta>(
     operation: ReadOperation<A, R>,
@@ -402,7 +403,7 @@ export class Endpoints {
   ): Promise<Buffer> {
     operation.checkSent?.(args, datacenter, this.#options.ports)
     const seen = this.#withForwardedToken(args)
-    // The other datacenter resolves the token, so the client is identified by its address.
+    // Only the other datacenter resolves the token, so the client is identified here by its address instead.
     const name = clientKeyOf(remoteAddress)
     const send = (end: AbortSignal | undefined) =>
       this.#forwarder.forward(operation, seen, datacenter, { name, own, signal: end }).catch((error: unknown) => {
@@ -413,7 +414,8 @@ export class Endpoints {
     const waits = 'MinQueryIndex' in args && args.MinQueryIndex !== 0
     if (!waits) {
       const reply = await send(signal)
-      // A client that targets the primary explicitly also reads from it, so it need not wait for replication.
+      // After a forwarded write, wait until it has been replicated back. A client that targets the primary explicitly
+      // also reads from the primary, so that client need not wait.
       const isWrittenForHere = operation.access === 'write' && datacenterOf(args) !== datacenter
       if (isWrittenForHere) await this.#options.ports.untilCopied?.(operation.name)
       return reply
@@ -471,7 +473,7 @@ export class Endpoints {
     }
   }
 
-  /** Arguments with the token that another datacenter may see. */
+  /** Returns the arguments with each token replaced by the token that may be sent to another datacenter. */
   #withForwardedToken<A>(args: A): A {
     if (typeof args !== 'object' || args === null || !('Token' in args)) return args
     const Token = this.#tokens.forwarded(tokenOf(args))

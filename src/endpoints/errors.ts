@@ -7,7 +7,7 @@ import { errorTable } from '#base'
 
 /** Maximum names listed in a message. The rest are only counted. */
 const MAX_NAMES_SHOWN = 8
-/** The higher limit for names that the operator's next step would delete. */
+/** A higher limit, for lists of objects that the operator's next step would delete. */
 const MAX_NAMES_SHOWN_BEFORE_DELETE = 100
 
 function someOf(names: readonly string[], shown = MAX_NAMES_SHOWN): string {

@@ -76,9 +76,9 @@ export class Forwarder {
    * Resolves a token in the primary. The read is consistent, because a primary server that is cut off from its store
    * could still return revoked tokens.
    *
-   * @param wasGood - whether the token was valid a moment ago. If so, any server that still receives changes may
-   *   confirm it, so the client does not wait for an unresponsive store. The call also counts as the server's own, so
-   *   that client load cannot delay a revocation.
+   * @param wasGood - whether the token was valid a moment ago. If so, a stale read is enough, provided that the
+   *   responding server is still in contact with its store. The client then does not wait for an unresponsive store.
+   *   The call also counts as the server's own, so that client load cannot delay a revocation.
    */
   async fetchToken(secret: string, datacenter: string, wasGood: boolean): Promise<ACLTokenResponse> {
     const call = (how: Pick<QueryOptions, 'AllowStale'> | Pick<QueryOptions, 'RequireConsistent'>) => {
@@ -102,7 +102,7 @@ export class Forwarder {
     return call({ RequireConsistent: true })
   }
 
-  /** Fetches a datacenter's CA roots, which identify a primary. */
+  /** Fetches a datacenter's CA roots, which are used to verify the primary's identity. */
   fetchRoots(datacenter: string, own: boolean): Promise<IndexedCARoots> {
     const to = { datacenter, timeoutMs: TOKEN_READ_TIMEOUT_MS, own }
     return this.call(ROOTS, DCSpecificRequest.of({ Datacenter: datacenter }), to)

@@ -2,9 +2,9 @@
  * Consul's consistency modes, implemented over in-memory tables that replicate a store.
  *
  * - `consistent`: includes every write that any server acknowledged earlier. Always makes a round trip to the store.
- * - default: served from memory if that is known to be at most two seconds old, otherwise like `consistent`. If the
- *   store does not respond, it is served from memory anyway, and the response reports its possible age and that no
- *   leader is known.
+ * - default: served from memory if memory is known to be at most two seconds old, otherwise like `consistent`. If the
+ *   store does not respond, the read is served from memory anyway, and the response reports how old the data may be and
+ *   that no leader is known.
  * - `stale`: served from memory at any age. If memory is older than a given `max_stale`, like `consistent`.
  *
  * With a single-process store, memory is never stale and none of this has any cost.
@@ -78,7 +78,10 @@ export function leaderContactOf(freshness: Freshness | undefined): LeaderContact
   return knownLeader && lastContactMs === 0 ? ALWAYS_FRESH : { knownLeader, lastContactMs }
 }
 
-/** The freshness of cached results. It is a singleton, so that it can be compared by identity. */
+/**
+ * The metadata of a server that is fully up to date, which is what cached results contain. It is a singleton, so that
+ * it can be compared by identity.
+ */
 export const ALWAYS_FRESH: LeaderContact = { knownLeader: true, lastContactMs: 0 }
 
 /** Adds freshness metadata to a reply. */

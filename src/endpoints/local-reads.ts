@@ -92,7 +92,7 @@ export class LocalReads {
   }
 
   /**
-   * Like `resolveLocally()`, but waits for token resolution, for the requested consistency and, with `MinQueryIndex`, for a
+   * Like `cached()`, but waits for token resolution, for the requested consistency and, with `MinQueryIndex`, for a
    * change.
    */
   async result<A extends ReadArgs, R extends QueryMeta>(

@@ -60,8 +60,8 @@ export interface OperationBase<A extends RoutedArgs, R> {
   /** Returns whether a request for the local datacenter must be forwarded to the primary. */
   inPrimary?(args: A, facts: AuthorizationContext): boolean
   /**
-   * Extracts the responding datacenter's identity from a reply that grants a token permissions. Such a reply is trusted
-   * only from the primary that this datacenter replicates from.
+   * Extracts the responding datacenter's identity from a reply that resolves a token. Such a reply grants permissions,
+   * so it is trusted only if it comes from the primary that this datacenter replicates from.
    */
   sourceOf?(reply: R): PrimaryRoots | null
   /** ACL check, run before anything is read or written. @throws HanseError PERMISSION_DENIED */
@@ -70,7 +70,7 @@ export interface OperationBase<A extends RoutedArgs, R> {
   bearer?(args: A): string
   /**
    * Restricts RPC access, regardless of the token, to the servers of the returned datacenter, or of all datacenters for
-   * `ANY_DATACENTER`. Undefined allows any client that reaches the port. This server's own calls are not checked.
+   * `ANY_DATACENTER`. Undefined allows any client that can reach the RPC port. This server's own calls are not checked.
    */
   callers?(args: A, here: Pick<ReadContext, 'datacenter' | 'primaryDatacenter'>): string | undefined
   /** Rejects forwarding to a datacenter whose servers would misinterpret the arguments. @throws HanseError */
@@ -122,14 +122,15 @@ export interface ReadOperation<A extends ReadArgs, R extends QueryMeta> extends 
   /** Removes the records that the token may not see. It must be pure. */
   filter?(reply: R, permissions: SharedPermissions, args: UnfilteredArgs<A>): FilteredReply<R>
   /**
-   * Returns how much of the query's scope the token may see; the default is all. With less than all, every response is
-   * flagged as filtered by ACLs, even if nothing was removed. With none, the response never changes. Otherwise that
-   * header, a moving index or a returning blocking query would reveal hidden names.
+   * Returns how much of the query's scope the token may see: `all` (the default), `some` or `none`. Unless it is `all`,
+   * every response is flagged as filtered by ACLs, even if nothing was removed. With `none`, the response never
+   * changes. Otherwise the flag, a rising index or a blocking query that returns early would reveal that hidden names
+   * exist.
    */
   reach?(args: UnfilteredArgs<A>, permissions: SharedPermissions): ReadCoverage
   /**
-   * Reads every record that a query of this type can cover, so that for a token with partial access the index moves
-   * with any of them.
+   * Reads every record that any query of this type can cover. It runs for tokens with partial access, so that the index
+   * rises whenever any of those records changes and reveals nothing about which one did.
    */
   among?(tx: ReadTx): void
   /** Applies the client's filters and sorting. It must be pure. @throws HanseError FILTER_INVALID, FILTER_TOO_COSTLY */

@@ -1,9 +1,10 @@
 /**
  * Verifies that a token lookup was served by the primary that this datacenter replicates from. A different primary may
- * be empty, with its bootstrap token available to anyone.
+ * be freshly installed, in which case anyone can bootstrap its ACLs and get a management token.
  *
  * A Hanse response identifies its datacenter. Responses of Consul and earlier releases do not, so they are trusted only
- * if the primary's identity checks out both before and after, since it could lose or regain its data at any moment.
+ * if the primary's identity is verified both before and after the lookup, since the primary could lose or regain its
+ * data at any moment.
  */
 import { aclError } from '#acl'
 import { type HanseError, messageOf } from '#base'
@@ -73,7 +74,7 @@ export class PrimaryVerifier {
     return (await isTrusted()) ? between : undefined
   }
 
-  /** Whether a different primary has been detected and no operator has decided to follow it yet. */
+  /** Whether a different primary has been detected and no operator has yet decided to replicate from it. */
   get isUndecided(): boolean {
     const { state, primaryDatacenter } = this.#options
     return (state.read((tx) => knownPrimary(tx, primaryDatacenter)?.Offered).value ?? '') !== ''

@@ -2,7 +2,7 @@
  * Agent recovery tokens, which only this agent knows, for outages in which no other token can be resolved. They grant
  * access to this agent and its member list, and are invalid anywhere else.
  *
- * Recovery tokens from configuration files can also choose the primary that the datacenter follows
+ * A recovery token from a configuration file also authorizes choosing the primary that the datacenter replicates from
  * (api/routes/federation.ts).
  */
 import { createHash, timingSafeEqual } from 'node:crypto'

@@ -62,7 +62,8 @@ export class RemoteBlockingQueries {
       try {
         return await this.#join(key, shared, { operation: method, signal })
       } catch (error) {
-        // The client that started the call exceeded its share of slots. That must not fail other clients, so retry.
+        // The client that started the shared call exceeded its share of slots. Other clients that joined the call must
+        // not fail because of that, so they retry.
         if (shared.client === client || !cacheError.is(error, 'TOO_MANY_WAITERS')) throw error
       }
     }

@@ -1,17 +1,17 @@
 /**
  * ACL token resolution: maps a token's secret to its permissions, with an LRU cache.
  *
- * Locally stored tokens are resolved from the tables and cached until a watch invalidates them or they expire. A
- * secondary asks the primary about a token, or a policy of a token, that has not been replicated yet, so a newly
- * created or logged-in token works immediately. The primary's response is cached for the token TTL.
+ * Locally stored tokens are resolved from the tables and cached until a watch invalidates them or they expire. If a
+ * token or one of its policies has not been replicated yet, a secondary looks it up in the primary, so a newly created
+ * or logged-in token works immediately. The primary's response is cached for the token TTL.
  *
  * While the primary is unreachable, cached and stored tokens stay valid. An unknown token is not found if token
  * replication is on; otherwise the down policy applies. The down policy never applies while the primary responds,
- * however high the load: made-up tokens are free, and with `allow` a flood of them would bypass ACLs. Lookups of
- * unknown tokens are therefore queued, separately from known tokens.
+ * however high the load: anyone can send made-up tokens, and with the down policy `allow` a flood of them would bypass
+ * ACLs. Lookups of unknown tokens are therefore queued, separately from lookups of known tokens.
  *
- * While the primary is not the one that this datacenter replicates from, known tokens also stay valid and unknown
- * tokens are not found: see primary-verifier.ts.
+ * If the primary has been replaced by one that this datacenter does not replicate from, known tokens also stay valid
+ * and unknown tokens are not found: see primary-verifier.ts.
  *
  * Source: docs/protocol/rpc.md §10 "ACL"; docs/protocol/federation.md §11.
  */
@@ -155,9 +155,7 @@ export class TokenResolver {
   /**
    * Calls back once when a token's permissions may have changed or been revoked. Call resolve() to find out which.
    *
-   * This does not cover permissions granted by the down policy; blocked requests resolve those again periodically.
-   *
-   * @returns a function that cancels the subscription
+   * This does not cover permissions granted by the down policy; blocking queries resolve those again periodically.
    */
   onChange(token: string, callback: () => void): () => void {
     const { clock, acl } = this.#options
@@ -241,8 +239,8 @@ export class TokenResolver {
     const ttlLifetime = (): Lifetime => ({ watch, refreshAtMs: clock.nowMs() + acl.tokenTtlMs, isHere })
     try {
       const wasGood = this.wasGood(secret)
-      // Verify the primary's identity now, because the leader may not have noticed a change yet. A primary that lost
-      // its data would deny existing services and admit its new operators.
+      // Verify the primary's identity now, because the leader may not have noticed yet that the primary was replaced. A
+      // primary that lost its data would reject the tokens of existing services and accept those of its new operators.
       const response = await primaryVerifier.verifiedLookup(() => fetchFromPrimary(secret, wasGood), {
         wasGood,
         own: wasGood,
@@ -277,12 +275,14 @@ export class TokenResolver {
     const extendsCache = acl.downPolicy === 'extend-cache' || acl.downPolicy === 'async-cache'
     const known = extendsCache ? this.#resolved.get(secret) : undefined
     const before = known !== undefined && clock.wallMs() < known.expiresWallMs ? known : undefined
-    // The local record may lack policies that the primary returned. It takes precedence only if it has changed since.
+    // The local token may link to policies that are not replicated yet, which the cached response of the primary
+    // includes. So prefer the cached permissions, unless the local records have changed since that response.
     if (local !== undefined && before?.watch.fired !== false) {
       return this.#cache(secret, local.token, local.policies, lifetime)
     }
-    // With token replication, a token that arrived after the primary's response and is now gone was deleted, even if it
-    // was never used here.
+    // With token replication, a watch that has fired for a token that is missing locally means that the token was
+    // replicated after the primary's response and then deleted. That holds even if the replicated token was never used
+    // here.
     if (before === undefined || (local === undefined && before.watch.fired && hasTokenReplication(acl)))
       return undefined
     this.#resolved.set(secret, { ...before, ...lifetime })
@@ -376,7 +376,8 @@ export class TokenResolver {
 }
 
 /**
- * Returns whether missing records may still arrive from the primary, which requires that this datacenter follows it.
+ * Returns whether missing records may still arrive from the primary, which requires that this datacenter replicates
+ * from it.
  */
 function replicatesFromPrimary(tx: ReadTx): boolean {
   const followed = tx.followedPrimary()

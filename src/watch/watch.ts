@@ -57,7 +57,10 @@ export async function runWatch(query: WatchQuery, options: WatchOptions): Promis
   })
 }
 
-/** Returns a filter that removes the entries of the previous result. The filter returns undefined if none remain. */
+/**
+ * Returns a filter that keeps only the events that were not in the previous result. The filter returns undefined if
+ * there are no new events.
+ */
 function newEventsFilter(key: string | undefined): (response: JsonValue) => JsonValue | undefined {
   if (key === undefined) return (response) => response
   let known: ReadonlySet<JsonValue | undefined> | undefined

@@ -39,7 +39,7 @@ export class HostNames {
     this.#options = options
   }
 
-  /** Adds the addresses of the host names in an answer. */
+  /** Adds the address records of the host names that an answer points to. */
   follow(
     question: Question,
     found: Resolution,

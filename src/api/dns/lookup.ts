@@ -1,6 +1,6 @@
 /**
- * Parses a DNS name into a lookup: a node, a service, an address, the zone itself, or a foreign name. The functions are
- * pure.
+ * Parses a DNS name into a lookup: a node, a service, an address, the zone itself, or a name outside our domains
+ * (`foreign`). The functions are pure.
  */
 import { bytesToIp } from '#base'
 
@@ -69,7 +69,7 @@ function inZone(parts: readonly string[], domain: string, zone: Zone): Lookup {
   return ofKind(split.kind, split.name, where, domain) ?? nothing
 }
 
-/** `….<dc>.dc` */
+/** Splits off a datacenter that is given in the form `….<dc>.dc`. */
 function explicitDatacenter(parts: readonly string[]): { rest: readonly string[]; datacenter: string | undefined } {
   if (parts.length < 3 || parts.at(-1) !== 'dc') return { rest: parts, datacenter: undefined }
   return { rest: parts.slice(0, -2), datacenter: parts.at(-2) }

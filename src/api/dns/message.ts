@@ -166,8 +166,8 @@ export interface WireName {
 }
 
 /**
- * Escapes a catalog name for `wireName()`. Its dots still separate labels, because that is how `web1.example.com` is
- * looked up.
+ * Escapes a catalog name for `wireName()`. Dots in the name are not escaped and still separate labels, because that is
+ * how a node named `web1.example.com` is looked up.
  */
 export function nameText(name: string): string {
   return name.replaceAll('\\', '\\\\')

@@ -1,8 +1,9 @@
 /**
  * Limits the queries in flight to recursors, so that no single client or domain can starve the others.
  *
- * Many innocent clients may query one domain with unresponsive servers, and one client may query many different
- * domains. At the limit, the client or domain with the most queries therefore loses its oldest.
+ * Many well-behaved clients may query one domain with unresponsive servers, and one client may query many different
+ * domains, so queries are counted both ways. At the limit, the oldest query of the client or domain with the most
+ * queries is aborted.
  */
 import { FairSlots, networkOf } from '#base'
 

@@ -13,7 +13,7 @@ import { type RecursorClient, RecursorSlots } from './recursor-slots.ts'
 import type { DnsSettings } from './settings.ts'
 
 const DNS_PORT = 53
-/** Fraction of the timeout after which the query is hedged to the next recursor. */
+/** Fraction of the timeout after which the query is also sent to the next recursor (hedging). */
 const HEDGE_FRACTION = 1 / 4
 /** How long an unresponsive recursor stays at the end of the order. */
 const SLOW_PENALTY_MS = 10_000

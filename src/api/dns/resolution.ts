@@ -1,5 +1,6 @@
 /**
- * A DNS answer before truncation: units that can be shuffled and dropped, plus the records common to all of them.
+ * A DNS answer before truncation: groups of records (`Unit`) that can be shuffled and dropped, plus the records common
+ * to all groups.
  */
 import { ipToBytes } from '#base'
 import type { Validity } from '#cache'

@@ -14,7 +14,10 @@ import { type Resolution, resolution } from './resolution.ts'
 import { Resolver } from './resolver.ts'
 import type { DnsSettings } from './settings.ts'
 
-/** Maximum pending queries for our own names. Above it, the client with the most loses its oldest with SERVFAIL. */
+/**
+ * Maximum pending queries for our own names. Above the limit, the oldest query of the client with the most pending
+ * queries fails with SERVFAIL.
+ */
 export const MAX_PENDING = 1024
 const QR_BIT = 0x80
 const COUNTS_AT = 10
@@ -198,7 +201,7 @@ function keyOf(message: Buffer, transport: Transport): string | undefined {
   const hasRecords = message.readUInt16BE(COUNTS_AT) !== 0
   // A bare OPT record ends in a length of zero.
   if (hasRecords && message.readUInt16BE(message.length - 2) !== 0) return undefined
-  // Prefix both transports, or a packet that starts with the other transport's name would get that transport's long
-  // answer.
+  // The key starts with the transport for both UDP and TCP. Otherwise a UDP packet that starts with "tcp" could match a
+  // cached TCP answer, which may be much longer.
   return transport + message.toString('latin1', 2)
 }

@@ -10,7 +10,10 @@ import { Responder, type ResponderOptions } from './responder.ts'
 import { DEFAULT_DNS_SETTINGS, type DnsSettings } from './settings.ts'
 import { serveDnsOverTcp } from './tcp-connection.ts'
 
-/** Maximum concurrent TCP connections. Above it, the client with the most loses its oldest. */
+/**
+ * Maximum concurrent TCP connections. Above the limit, the oldest connection of the client with the most connections is
+ * closed.
+ */
 export const MAX_TCP_CONNECTIONS = 1024
 const RECEIVE_BUFFER_BYTES = 1024 * 1024
 
@@ -71,7 +74,7 @@ export class DnsServer {
   /** Opens UDP and TCP on one port. @throws LISTEN_IN_USE, LISTEN_FAILED */
   async listen(address: { readonly host: string; readonly port: number }): Promise<Listener> {
     const tcp = await this.#listenTcp(address)
-    // Without IPv6, "::" has fallen back to a different address.
+    // Use the address that TCP actually bound: on a host without IPv6, "::" falls back to a different address.
     const { host, port } = listeningAddress(tcp) ?? address
     let udp: UdpSocket
     try {

@@ -15,8 +15,8 @@ export const DEFAULT_MAX_CONNECTIONS_PER_CLIENT = 200
 
 export interface HttpLimits {
   /**
-   * Maximum connections, across all clients, that have not sent a request yet. Above it, the client with the most loses
-   * its oldest.
+   * Maximum connections, across all clients, that have not sent a request yet. Above the limit, the oldest such
+   * connection of the client with the most is closed.
    */
   readonly pendingConnections: number
   /**
@@ -132,7 +132,8 @@ export class Connections {
 
   /** Like `closeIfUnread()`, for a response that bypassed node:http. */
   closeIfUndrained(socket: Socket): void {
-    // Below the high-water mark Node.js emits no 'drain', and every connection may buffer that much.
+    // Below the high-water mark Node.js emits no 'drain' event. No timeout is needed then, because every connection is
+    // allowed to buffer that much.
     if (!socket.writableNeedDrain) return
     const { unreadTimeoutMs } = this.#options.limits
     const onTimeout = () => {

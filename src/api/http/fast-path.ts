@@ -167,7 +167,7 @@ class Connection {
     return this.#missing === 0
   }
 
-  /** Whether, in addition, all earlier requests have been served. */
+  /** Whether the next bytes begin a request and all earlier requests have been served. */
   get isFree(): boolean {
     return this.isAtStart && this.#response?.writableFinished === true
   }
@@ -225,8 +225,9 @@ class Connection {
 }
 
 /**
- * Suppresses node:http's idle timeout while `isManagedElsewhere` returns true. node:http is unaware of fast-path requests, and a
- * worker thread that forwards a connection also serves requests on it and enforces the idle timeout itself.
+ * Suppresses node:http's idle timeout while `isManagedElsewhere` returns true. There are two such cases: a fast-path
+ * request is in progress, which node:http is unaware of; or a worker thread forwards the connection, serves some of its
+ * requests, and enforces the idle timeout itself.
  */
 function timeIdleOnly(socket: Socket, isManagedElsewhere: () => boolean): void {
   const [onTimeout] = socket.listeners('timeout')

@@ -14,7 +14,7 @@ import type { ApiResponse } from './response.ts'
 /** A larger body is accepted only from a token with some write permission. */
 export const MAX_UNAUTHORIZED_BODY_BYTES = 32 * 1024
 
-/** Maximum chunks per body. Even a one-byte chunk costs as much as several hundred bytes. */
+/** Maximum chunks per body. Processing even a one-byte chunk costs as much as processing several hundred bytes. */
 export const MAX_BODY_CHUNKS = 8_192
 /** Maximum bytes to read and discard from a body that is no longer needed. */
 export const MAX_DROPPED_BYTES = 4 * 1024 * 1024

@@ -17,7 +17,10 @@ const BACKLOG = 1024
 const HEADERS_CHECK_MS = 5_000
 /** Grace period for in-flight requests at shutdown. */
 const DRAIN_LIMIT_MS = 500
-/** Grace period for in-flight writes, which cannot safely be retried. It is as long as the store may take. */
+/**
+ * Grace period at shutdown for in-flight writes, which clients cannot safely retry. It covers the longest time that the
+ * store may take to commit.
+ */
 const WRITE_LIMIT_MS = 10_000
 const DRAIN_POLL_MS = 10
 const TICKET_KEY_BYTES = 48
@@ -159,7 +162,10 @@ export class HttpPorts {
     return this.#options.isShared ? { ...tls, ticketKeys: this.#options.random.bytes(TICKET_KEY_BYTES) } : tls
   }
 
-  /** Takes over a connection that a worker thread accepted on a shared port and continues to own. */
+  /**
+   * Starts serving requests from a connection that a worker thread accepted on a shared port. The worker thread keeps
+   * the client's socket and forwards its bytes.
+   */
   take(socket: Socket, port: number, onAnswered: OnIdle): void {
     const { server, tls } = [...this.#shared].find((each) => each.port === port) ?? {}
     if (server === undefined) {

@@ -99,7 +99,10 @@ export const ERROR_META: HeaderList = [
   'blocking-query',
 ]
 
-/** Notes that the target datacenter does not know the request's token. */
+/**
+ * Header that tells the client that its token is local to this datacenter, so the target datacenter treated the request
+ * as anonymous.
+ */
 const LOCAL_TOKEN_HEADER = 'X-Hanse-Local-Token'
 /** Marks a response as filtered by ACLs. */
 export const FILTERED_HEADER: HeaderList = ['X-Consul-Results-Filtered-By-Acls', 'true']
@@ -121,7 +124,8 @@ export interface ReadPlanOptions<A, R> extends ReadTraits {
 }
 
 export function readPlan<A, R>(options: ReadPlanOptions<A, R>): ReadPlan {
-  // V8 keeps a whole URL in memory for each substring of it, and cached query results outlive their request.
+  // Clone the arguments, because they are substrings of the URL. V8 keeps the whole URL in memory as long as any
+  // substring exists, and cached query results outlive their request.
   return new Plan({ ...options, args: structuredClone(options.args) })
 }
 
@@ -203,8 +207,8 @@ class Plan<A, R> implements ReadPlan {
         return this.#response(prepared, gzip, false)
       }
       caller.deferHalfCloseFor(prepared)
-      // Do not store this in the plan, whose size is accounted only at request time. The next request finds the bytes
-      // in the query cache.
+      // Do not store the prepared response in the plan, because the plan's size is accounted for only at request time.
+      // The next request finds the bytes in the query cache.
       void prepared
         .then((late) => this.#response(late, gzip, false))
         .catch((thrown: unknown) => this.#error(thrown))
@@ -251,7 +255,10 @@ class Plan<A, R> implements ReadPlan {
     })
   }
 
-  /** A route's format starts with its name and may end with client input, so any other qualifier must be a prefix. */
+  /**
+   * Returns the cache key of the rendered bytes. `pretty` is a prefix, because a route's format may end with client
+   * input, which could imitate a suffix.
+   */
   #format(): string {
     return this.#options.pretty ? `pretty ${this.#options.format}` : this.#options.format
   }

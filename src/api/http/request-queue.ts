@@ -2,9 +2,9 @@
  * Per-connection request queue: one request runs at a time, so that responses are sent in request order. Pipelined
  * bytes wait here unparsed.
  *
- * While writes are in flight, further writes are batched until all connections have been polled. Running them back to
- * back is 10% cheaper, because kernel code does not evict their code from the CPU caches in between. A lone write is
- * not delayed.
+ * While write requests are in flight, further write requests are batched until all connections have been polled.
+ * Running them back to back is 10% cheaper, because no kernel code runs in between to evict the write path from the CPU
+ * caches. A lone write is not delayed.
  */
 import type { Socket } from 'node:net'
 import type { DirectExchange } from './direct.ts'
@@ -79,7 +79,10 @@ export class RequestQueue {
     return this.#isDeferred || this.#current?.isPending === true
   }
 
-  /** Makes a request the current one until it is served. @param onFree - called then, unless more data have arrived */
+  /**
+   * Makes a request the current one until it is served.
+   * @param onFree - called once the request has been served, unless more data have arrived
+   */
   take(exchange: DirectExchange, onFree: () => void): void {
     if (exchange.hasResponded) {
       onFree()
@@ -132,8 +135,8 @@ export class RequestQueue {
     this.#isDeferred = false
     this.#count(true, -1)
     const end = halfCloseOf(this.#socket)
-    // Write a response that needs no store access before handling the half-close, which has arrived or may be queued
-    // behind unread data.
+    // The client's half-close has arrived, or may be queued behind unread data. Handle it in the next event loop
+    // iteration, so that a response that needs no store access is written first.
     if (this.#socket.readableEnded || this.#socket.isPaused()) setImmediate(() => end.release())
     else end.release()
     this.#readHeld()

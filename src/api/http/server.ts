@@ -94,7 +94,7 @@ export interface ShareableResponse {
   readonly head: string
   readonly body: Buffer
   readonly onInvalidated: (callback: () => void) => () => void
-  /** Records how many times worker threads served it. */
+  /** Records how many times worker threads served the response. */
   readonly used: (times: number) => void
 }
 
@@ -244,7 +244,8 @@ export class HttpServer {
   }
 
   /**
-   * Returns whether a cached request is still valid for its client, which it is not if the default token has changed.
+   * Returns whether a cached request may still be reused. One that relied on the agent's default token may not if that
+   * token has changed.
    */
   #isForCaller({ defaultToken }: CachedRequest): boolean {
     return defaultToken === undefined || defaultToken === this.#options.acl?.defaultToken()
@@ -384,7 +385,8 @@ export class HttpServer {
     if (!(thrown instanceof HanseError)) {
       this.#options.log.error('request failed', { method: exchange.method, error: messageOf(thrown) })
     }
-    // Close the connection, because the remaining chunks would be as expensive as the earlier ones.
+    // After TOO_MANY_CHUNKS, close the connection, because discarding the remaining chunks would be as expensive as
+    // reading the earlier ones.
     exchange.deliver(errorResponse(thrown, apiError.is(thrown, 'TOO_MANY_CHUNKS') ? ['Connection', 'close'] : []))
   }
 

@@ -264,8 +264,8 @@ function tokenHandler(context: RouteContext): ReadHandler {
 }
 
 /**
- * Returns the request's own token. If that is the agent's default token, its secret is redacted, because it would also
- * be valid elsewhere.
+ * Returns the token that the request was made with. If that is the agent's default token, its secret is redacted,
+ * because the client could otherwise use the secret on other agents.
  */
 function selfHandler(context: RouteContext): ReadHandler {
   return readToken(context, ({ token }) => ({ TokenID: token, TokenIDType: 'secret' }), {

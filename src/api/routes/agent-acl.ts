@@ -40,8 +40,8 @@ export function recoveryCallOptions({ endpoints }: RouteContext, request: ApiReq
 /**
  * Wraps a handler in an ACL check, if ACLs are enabled.
  *
- * Nothing can change between the check and the handler: both find the same service for the path, or both find none, in
- * which case the handler rejects the request.
+ * Nothing can change between the ACL check and the handler. Either both find the same service for the path, or both
+ * find none, in which case the handler rejects the request.
  */
 export function guarded(context: RouteContext, need: AclCheck, handler: Handler): Handler {
   if (!context.endpoints.acl.enabled || handler.kind === 'read') return handler
@@ -64,8 +64,8 @@ export function guarded(context: RouteContext, need: AclCheck, handler: Handler)
 }
 
 /**
- * Like `guarded()`, but with the latest permissions, for changes to the agent or its pools, where no transaction checks
- * the token.
+ * Like `guarded()`, but catches up with the store before checking permissions. Use it for changes to the agent or its
+ * gossip pools, because those have no store transaction that would detect a revoked token.
  */
 export function guardedAction(context: RouteContext, need: AclCheck, handler: CallHandler): Handler {
   const done = call(async (request) => {

@@ -28,8 +28,9 @@ interface CasWrite<T> {
 }
 
 /**
- * Reads and checks a write's `?cas=` condition. It is checked here because the writing server may be a version that
- * ignores it. A server that supports it checks again in its transaction.
+ * Reads and checks a write's `?cas=` condition. The condition is checked here because the server that performs the
+ * write may run a version that ignores it. A server that supports the condition checks it again in the write
+ * transaction.
  *
  * @param options.what - describes the object in an error, such as `role "ops"`
  * @param options.stored - reads the object from the datacenter where it is written

@@ -43,8 +43,8 @@ export function connectCaRoutes(context: RouteContext, agent: AgentPort): Route[
 }
 
 /**
- * Lists the instances of one kind (`?kind=connect-proxy`). Mesh gateways of the first release build their routes from
- * it.
+ * Lists the instances of one kind (`?kind=connect-proxy`). Mesh gateways of Hanse's first release build their routes
+ * from this list.
  */
 function dumpHandler(context: RouteContext): Handler {
   return readRoute(context, {
@@ -56,7 +56,7 @@ function dumpHandler(context: RouteContext): Handler {
   })
 }
 
-/** Serves the CA roots. `?pem` selects only the concatenated certificates. */
+/** Serves the CA roots. The response is JSON, with or without `?pem`. */
 function rootsHandler(context: RouteContext): Handler {
   return readRoute(context, {
     operation: connectCa.roots,
@@ -90,8 +90,9 @@ const leafAclCheck: AclCheck = (permissions, { rest }) => requireServiceWrite(pe
 /**
  * Serves a proxy config, blocking on the hash of the config that the proxy already has. The agent does the ACL check.
  *
- * The path contains the proxy's ID on this agent's node, or on `?node`. With `?kind=mesh-gateway` it contains the
- * service name of a mesh gateway, which gets its config before it is registered.
+ * The path contains the proxy's service ID, which is looked up on this agent's node or on the node named by `?node`.
+ * With `?kind=mesh-gateway` the path contains the service name of a mesh gateway instead, because a gateway gets its
+ * config before it is registered.
  */
 function proxyConfigHandler(context: RouteContext, agent: AgentPort): Handler {
   return call(async ({ query, rest, token, signal, pretty }) => {

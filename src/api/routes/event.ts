@@ -24,8 +24,8 @@ import { filteredHeaders, requestPermissions } from './agent-acl.ts'
 import type { RouteContext } from './read-route.ts'
 
 /**
- * Gossip allows 512 bytes including the event's other fields. More is read only to report that the payload is too
- * large.
+ * Maximum body size to read. Gossip allows only 512 bytes, including the event's other fields, but a larger body is
+ * read so that the error can report that the payload is too large.
  */
 const MAX_PAYLOAD_BYTES = 4_096
 /** The index of a list without events. */

@@ -1,5 +1,5 @@
 /**
- * /v1/status and the federation routes: federation states, federation status and following a primary.
+ * /v1/status and the federation routes: federation states, federation status and `federation follow-primary`.
  */
 import {
   CheckServiceNode,
@@ -25,9 +25,12 @@ import { recoveryCallOptions } from './agent-acl.ts'
 import { nameOf, type RouteContext, readRoute } from './read-route.ts'
 
 const UNKNOWN_DATACENTER: Presented = { kind: 'bare', status: 404, meta: false }
-/** About 100 bytes per datacenter in a large federation. */
+/**
+ * Maximum size of a gateway traffic report, which has about 100 bytes per datacenter. This is enough for a large
+ * federation.
+ */
 const MAX_TRAFFIC_BYTES = 64 * 1024
-/** The body contains only one token. */
+/** Maximum size of a follow-primary request body, which contains only one token. */
 const MAX_FOLLOW_BYTES = 4 * 1024
 const gateways = map(list(CheckServiceNode))
 const state = pointer(FederationState)
@@ -78,8 +81,8 @@ function trafficHandler(agent: AgentPort): Handler {
 
 /**
  * Chooses the primary to replicate from, by cluster ID. A recovery token from this server's configuration or data
- * directory is accepted, because its holder controls the server. A recovery token set over HTTP is not, because setting
- * it requires only `agent:write`.
+ * directory is accepted, because its holder controls the server. A recovery token set over HTTP is rejected, because
+ * setting one requires only `agent:write`.
  */
 function followHandler(context: RouteContext): Handler {
   return call(async (request) => {

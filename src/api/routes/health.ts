@@ -93,7 +93,10 @@ function onlyPassing(request: PlanRequest): boolean {
   return value
 }
 
-/** Replaces null lists with [], unlike the federation state routes, which return the same records. */
+/**
+ * Replaces an instance's null tag and check lists with []. The federation state routes return the same records but
+ * leave them null.
+ */
 export function shownInstance(instance: CheckServiceNode): CheckServiceNode {
   return { ...instance, Service: instance.Service && withTags(instance.Service), Checks: instance.Checks ?? [] }
 }

@@ -123,7 +123,8 @@ function putExact(context: RouteContext): Handler {
   return call(async (request) => {
     const pair = pairOf(request)
     const given = await bodyOf(request)
-    // If they differ, using either one could affect different callers than the client intended.
+    // If the body and the query parameter name different source datacenters, using either one could affect different
+    // callers than the client intended.
     if (given.SourceDatacenter !== '' && given.SourceDatacenter.toLowerCase() !== pair.SourceDatacenter) {
       throw apiError('BAD_PARAMETER', { text: 'SourceDatacenter and the parameter source-datacenter must be the same' })
     }

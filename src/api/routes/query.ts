@@ -89,7 +89,7 @@ async function list({ endpoints }: RouteContext, request: ApiRequest): Promise<A
   return jsonResponse((reply.Queries ?? []).map(PreparedQuery.toJson), request.pretty, metaHeaders(reply, args))
 }
 
-/** `ID`, `ID-or-name/execute`, `ID-or-name/explain`. */
+/** Handles GET /v1/query/ followed by `ID`, `ID-or-name/execute` or `ID-or-name/explain`. */
 async function readOne(context: RouteContext, request: ApiRequest): Promise<ApiResponse> {
   const [, QueryIDOrName, what] = /^(.+)\/(execute|explain)$/s.exec(request.rest) ?? []
   if (QueryIDOrName !== undefined) {

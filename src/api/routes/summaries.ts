@@ -1,6 +1,7 @@
 /**
- * /v1/internal/summary: services, instances and nodes with their health counts, and the failing ones. A page that lists
- * all of them then needs only one small response.
+ * /v1/internal/summary: services, instances and nodes with their health check counts, and a list of the failing
+ * services and nodes. With these summaries, a web interface page that lists all services or nodes needs only one small
+ * response.
  *
  * `?about=web` (repeatable) limits the services to the named ones and their callers.
  */
@@ -41,7 +42,10 @@ interface ServiceSummary extends CheckCounts {
   readonly InstanceCount: number
   /** Whether any of its instances has a sidecar. */
   readonly ConnectedWithProxy: boolean
-  /** The upstreams that its sidecars are registered with. An empty datacenter means their own. */
+  /**
+   * The upstreams that the service's sidecars are registered with. An empty datacenter means the sidecar's own
+   * datacenter.
+   */
   readonly Calls: readonly Called[]
 }
 

@@ -121,7 +121,7 @@ function summaryOf({ name, instances, sidecars, isLinked }: GatheredService): ob
   }
 }
 
-/** Summarizes the services behind a gateway, once each even if a service has several ports there. */
+/** Summarizes the services behind a gateway. A service appears once, even if the gateway serves it on several ports. */
 function behind(dump: NonNullable<IndexedServiceDump['Dump']>, domain: string): readonly object[] {
   const byName = Map.groupBy(dump, ({ Service }) => Service?.Service ?? '')
   return [...byName].map(([name, found]) => {

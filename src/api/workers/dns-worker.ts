@@ -1,6 +1,6 @@
 /**
  * DNS over UDP in a worker thread: serves the answers that the main thread has published, and forwards other queries to
- * it.
+ * the main thread.
  */
 import { createSocket, type RemoteInfo, type Socket } from 'node:dgram'
 import type { Clock } from '#base'
@@ -13,7 +13,10 @@ const MAX_QUESTION_BYTES = 320
 const RECEIVE_BUFFER_BYTES = 1024 * 1024
 /** Approximate size of a cache entry, and of each of its buffers, without their contents. */
 const OBJECT_BYTES = 192
-/** Record orders cached per load-balanced answer, and the number of hits after which one is regenerated. */
+/**
+ * How many differently shuffled variants (orders) of a load-balanced answer are cached, and the number of hits after
+ * which one variant is regenerated.
+ */
 const ORDERS = 8
 const RENEW_EVERY = 64
 /** Maximum queries pending in the main thread. Further queries are dropped, as by a full socket buffer. */
@@ -137,7 +140,8 @@ export class DnsWorker {
     if (known === undefined || !this.#generations.isValid(known.cacheHandle)) return false
     const use = known.uses++
     const answer = known.orders[use % known.maxOrders]
-    // Regenerate even a single order, because the answer may contain the zone's SOA serial, which advances.
+    // Regenerate even an answer that has only one variant, because it may contain the zone's SOA serial, which advances
+    // with time.
     if (answer === undefined || use % RENEW_EVERY === RENEW_EVERY - 1) return false
     this.#generations.used(known.cacheHandle)
     send({ socket, from, message }, Buffer.from(answer))

@@ -1,9 +1,10 @@
 /**
- * HTTP in a worker thread: serves the responses that the main thread has published, and forwards other requests to it.
+ * HTTP in a worker thread: serves the responses that the main thread has published, and forwards other requests to the
+ * main thread.
  *
  * The worker does not parse HTTP. It recognizes cached requests by their bytes and forwards all other bytes to the main
  * thread, whose limits and timeouts apply to all connections. The main thread reports when it has served all of a
- * connection's requests, which marks the next request boundary.
+ * connection's requests, which tells the worker that the next bytes begin a new request.
  */
 import { createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls'
@@ -27,7 +28,7 @@ import {
 const ENTRY_BYTES = 384
 /** Cache TTL. It is needed because a token can expire in the main thread without an invalidation. */
 const CACHE_TTL_MS = 60_000
-/** Bytes of forwarded requests after which their buffers are collected. */
+/** A minor garbage collection is triggered after this many forwarded bytes, to free the request buffers. */
 const COLLECT_AFTER_BYTES = 1024 * 1024
 const HEAD_END = '\r\n\r\n'
 
@@ -122,13 +123,17 @@ export class HttpWorker {
     const [before, after] = known.head
     this.#raw.write(socket, after === undefined ? before : `${before}${Math.round(ageMs)}${after}`, known.body)
     this.#generations.used(handle)
-    // A small body was copied; a large one is referenced until the kernel has it.
+    // A small body was copied and can be unpinned now. A large body stays pinned until it has been handed to the
+    // kernel.
     if (known.body.length <= MAX_SINGLE_WRITE_BYTES || socket.writableLength === 0) this.#pins.unpin(handle)
     else this.#unpinWhenSent(handle, socket)
     return true
   }
 
-  /** Node calls back in the order of writes, also when the socket fails. */
+  /**
+   * Unpins the body from the callback of an empty write. Node.js calls back in the order of writes, even when the
+   * socket fails, so by then the body is no longer referenced.
+   */
   #unpinWhenSent(handle: CacheHandle, socket: Socket): void {
     socket.write('', () => this.#pins.unpin(handle))
   }
@@ -193,8 +198,8 @@ class ClientConnection {
   #sent: number
   #received = 0
   /**
-   * The main thread's byte counts when it last had served all requests. It must see the first request, to check the
-   * connection limits.
+   * The main thread's byte counts at the last time that it had served all requests. `written` starts at -1, so that the
+   * first request always goes to the main thread, which checks the connection limits.
    */
   #settled: { readonly read: number; readonly written: number }
   /** The bytes received since then, if they arrived in one chunk. */
@@ -255,7 +260,7 @@ class ClientConnection {
     return this.#sent === this.#settled.read
   }
 
-  /** Whether, in addition, all earlier requests have been served and the client is reading. */
+  /** Whether the next bytes begin a request, all earlier requests have been served, and the client is reading. */
   get #isFree(): boolean {
     return this.#isAtStart && this.#received === this.#settled.written && !this.#socket.writableNeedDrain
   }

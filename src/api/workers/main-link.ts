@@ -3,8 +3,8 @@
  *
  * The main thread acknowledges each connection before the worker forwards any client data, so a failed attempt can be
  * retried. The acknowledgement is needed because libuv silently accepts and closes connections when the process is out
- * of file descriptors. It is a secret because another user could recreate a socket that was removed from the temporary
- * directory.
+ * of file descriptors. The acknowledgement is a secret value, because another user could recreate a socket that was
+ * removed from the temporary directory and pose as the main thread.
  */
 import { connect, type Socket } from 'node:net'
 import { type Clock, codeOf } from '#base'
@@ -18,7 +18,7 @@ export const GIVE_UP_MS = 5_000
 const READ_BYTES = 64 * 1024
 const UNAVAILABLE_TEXT = 'the server cannot accept the connection now; try again\n'
 const UNAVAILABLE = `HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain\r\nConnection: close\r\nRetry-After: 1\r\nContent-Length: ${UNAVAILABLE_TEXT.length}\r\n\r\n${UNAVAILABLE_TEXT}`
-/** How long a rejected client has to read that response. */
+/** How long a rejected client has to read the 503 response. */
 const LINGER_MS = 1_000
 
 /** Called with an acknowledged connection. @returns the receiver of the main thread's output, as latin1 text */

@@ -53,7 +53,7 @@ export interface SharedResponse {
 /** A DNS answer that workers may serve for any query that differs only in its ID. */
 export interface SharedDatagram {
   readonly cacheHandle: CacheHandle
-  /** Whether it is one of several record orders, to be served round-robin. */
+  /** Whether the answer is one of several differently shuffled variants, to be served round-robin. */
   readonly isBalanced: boolean
 }
 

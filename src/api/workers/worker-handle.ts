@@ -7,7 +7,10 @@ import { type Logger, messageOf } from '#base'
 import { Pins } from '#cache'
 import type { FromWorker, ToWorker, WorkerThreadOptions } from './messages.ts'
 
-/** The thread's objects are few and short-lived. Without a limit, V8 reserves several times as much. */
+/**
+ * Size limit of the thread's young generation. The thread's objects are few and short-lived, and without a limit V8
+ * reserves several times as much.
+ */
 const YOUNG_GENERATION_MB = 3
 
 export type ForwardedDatagram = FromWorker & { readonly kind: 'datagram' }

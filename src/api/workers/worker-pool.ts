@@ -15,7 +15,7 @@ import { type ForwardedDatagram, type WorkerEvent, WorkerHandle } from './worker
 
 /** How often the staleness is published to workers and their hit counts are collected. */
 const PUBLISH_INTERVAL_MS = 250
-/** A larger response would evict too many others. */
+/** Maximum size of a body that is shared with workers. A larger response would evict too many others. */
 const MAX_SHARED_BODY_BYTES = 8 * 1024 * 1024
 /** Delay before a dead worker is replaced. */
 const REPLACE_MS = 1_000
@@ -23,7 +23,7 @@ const REPLACE_MS = 1_000
 const FINISH_MS = 500
 /** Backoff before workers are started again after a failure. */
 const FAILURE_BACKOFF_MS = 300_000
-/** The client's socket and both ends of the socket between the threads. */
+/** File descriptors per forwarded connection: the client's socket and both ends of the socket between the threads. */
 const FILES_PER_CONNECTION = 3
 /**
  * Workers stop when their connections use this fraction of the open file limit. At the limit, libuv silently closes new
@@ -49,8 +49,8 @@ export interface WorkerPoolOptions {
   /** Whether a leader is known. */
   readonly contact: () => Pick<LeaderContact, 'knownLeader'>
   /**
-   * Returns the current staleness. It must be 0 only if no other process changes the data, because otherwise the data
-   * age while this thread is busy.
+   * Returns the current staleness. Workers treat 0 as always current, so return 0 only if no other process changes the
+   * data. Otherwise the data would age unnoticed while this thread is too busy to publish a new value.
    */
   readonly staleMs: () => number
 }
@@ -70,7 +70,7 @@ export class WorkerPool {
   #lastWorkerId = 0
   #connections = 0
   #publishTimer: Timer | undefined
-  /** Counts calls of `start()` and `stop()`, which supersede pending replacements. */
+  /** Counts calls of `start()` and `stop()`. Such a call cancels any pending replacement of a dead worker. */
   #scalings = 0
   #pausedUntilMs = Number.NEGATIVE_INFINITY
   #isClosing = false
@@ -273,7 +273,8 @@ export class WorkerPool {
       generations: this.#generations.buffer,
       bodies: cache.bodies.buffer,
       unreadTimeoutMs: http.limits.unreadTimeoutMs,
-      // Without its own timeout, a handshake gets the first request's timeout, as in the main thread.
+      // If no handshake timeout is configured, use the timeout for the first request's headers, as the main thread
+      // does.
       handshakeTimeoutMs: handshakeTimeoutMs || http.limits.headersTimeoutMs,
       http: http.sharedPorts,
       dns: dns.sharedPorts,

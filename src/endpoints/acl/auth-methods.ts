@@ -107,7 +107,7 @@ export const authMethodDelete = writeOperation({
     if (method === undefined) throw aclError('ACL_DELETE_NOT_FOUND', { kind: 'auth method' })
     await deleteTokens(state, method.Name)
     await state.write((tx) => tx.deleteAclAuthMethod(method.Name))
-    // Delete the tokens of logins that were in flight.
+    // Delete again, to catch tokens issued by logins that were in flight during the first pass.
     await deleteTokens(state, method.Name)
     return true
   },

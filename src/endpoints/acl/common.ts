@@ -45,9 +45,10 @@ export function storedObjects(tx: ReadTx): StoredObjects {
 }
 
 /**
- * Returns the ACL lookups for writing a token. After `federation follow-primary`, the datacenter's own policies and
- * roles remain until the first replication round deletes them. Links to them resolve to their copies instead, or the
- * token would lose its deny rules.
+ * Returns the ACL lookups for writing a token. `federation follow-primary` copies this datacenter's policies and roles
+ * to the new primary, and the originals remain here until the first replication round deletes them. A link to an
+ * original therefore resolves to its copy. Otherwise the token would lose the linked deny rules when the original is
+ * deleted.
  */
 export function objectsForToken(tx: ReadTx, { datacenter, primaryDatacenter }: CallContext): StoredObjects {
   const stored = storedObjects(tx)
@@ -105,8 +106,9 @@ export function byName<T extends { readonly Name: string }>(items: readonly T[])
 }
 
 /**
- * Requires support for local tokens, which logins create and which need token replication in a secondary. @throws
- * HanseError ACL_DISABLED, INVALID_REQUEST
+ * Requires support for local tokens, because logins create them. A secondary supports local tokens only with token
+ * replication.
+ * @throws HanseError ACL_DISABLED, INVALID_REQUEST
  */
 export function requireLocalTokens(context: CallContext): void {
   if (!context.acl.enabled) throw aclError('ACL_DISABLED', {})

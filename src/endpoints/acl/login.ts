@@ -32,8 +32,8 @@ interface ReadyMethod {
 }
 
 /**
- * Cache of instantiated auth methods, which hold fetched keys. A stored method keeps its object identity until it
- * changes.
+ * Cache of instantiated auth methods, which hold the keys fetched from their providers. The cache key is the stored
+ * record, which remains the same object until the auth method changes.
  */
 const ready = new WeakMap<ACLAuthMethod, ReadyMethod>()
 
@@ -64,8 +64,8 @@ export const login = writeOperation({
     const identity = await turns.run(networkOf(context.remoteAddress), () =>
       through.login(Auth.BearerToken, context.signal()),
     )
-    // The commit does not check binding rules that this server has not seen yet, so the token would permanently lack
-    // their grants and denials.
+    // Catch up with the store first. The commit cannot detect a binding rule that this server has not seen yet, so the
+    // token would permanently lack that rule's grants and denials.
     await state.consistent()
     const { value } = await state.write((tx) => {
       // The auth method may have been changed or deleted during the call to its provider.

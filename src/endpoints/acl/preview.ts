@@ -1,6 +1,6 @@
 /**
- * Hanse.ACLPreview: evaluates a policy, role or token before it is written. It uses the same authorizer as real
- * requests, so the two cannot disagree.
+ * Hanse.ACLPreview: evaluates a policy, role or token before it is written. The preview uses the same authorizer as
+ * real requests, so it always matches what they would be allowed to do.
  */
 import { checkIdentities, compileAuthorizer, mergeRules, parseRules, policiesForDatacenter } from '#acl'
 import { ACLPreview, ACLPreviewRequest, ACLToken } from '#codec'

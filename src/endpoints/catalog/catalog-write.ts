@@ -2,7 +2,8 @@
  * Catalog.Register and Catalog.Deregister: validation, normalization and writing of catalog entries.
  *
  * A registration is fully validated first and then written in one transaction. ACLs are checked up front and again
- * inside the transaction, because the existing entry may have changed owner in between.
+ * inside the transaction, because the required permissions depend on the existing entry, which may have changed in
+ * between.
  */
 import { ipToBytes } from '#base'
 import {

@@ -47,8 +47,8 @@ export const serviceDump = readOperation({
 })
 
 /**
- * Typical services have no kind and make up most of the catalog, so one dependency on all instances is cheaper than one
- * per instance.
+ * Typical services have the empty kind and make up most of the catalog. For them, the query watches all instances as a
+ * whole, which is cheaper than watching each instance.
  */
 function instancesOfKind(tx: ReadTx, kind: string): readonly CheckServiceNode[] {
   if (kind === '') return tx.allInstances().filter(({ Service }) => Service?.Kind === '')

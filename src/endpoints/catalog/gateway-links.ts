@@ -16,7 +16,7 @@ import { entrySource } from '../config/entry-source.ts'
 import type { SharedPermissions } from '../permissions.ts'
 
 const WILDCARD = '*'
-/** The service of the servers, which the "*" wildcard does not match. */
+/** The catalog service under which servers are registered. The "*" wildcard does not match it. */
 const SERVER_SERVICE_NAME = 'consul'
 
 /** The gateway kinds that have linked services. */
@@ -25,7 +25,7 @@ type GatewayKind = (typeof KINDS)[number]
 
 /** The services listed in the config entry of either gateway kind. */
 type ListedServices = readonly { readonly Name: string }[] | null
-/** Returns whether a "*" wildcard at this position of the entry matches a service. */
+/** Returns whether a "*" wildcard matches a service. On an ingress gateway this depends on the listener's protocol. */
 type WildcardFilter = (service: string) => boolean
 
 /** Returns a gateway's linked services, sorted by name, each with the port of its listener. */
@@ -155,8 +155,8 @@ function expandServices<T extends { readonly Name: string }>(
 }
 
 /**
- * Returns the names of all non-proxy services. The name's case appears in the service's certificate, so the oldest
- * instance determines it.
+ * Returns the names of all non-proxy services. Instances may spell a name in different case, and the spelling appears
+ * in the service's certificate, so the oldest instance's spelling is used.
  */
 function typicalServiceNames(tx: ReadTx): readonly string[] {
   const oldest = new Map<string, NodeService>()

@@ -86,8 +86,8 @@ function ownProxies({ ports, state, permissions }: CallContext, { Service }: Pro
 }
 
 /**
- * Returns a proxy's status if the token may see it. An unregistered proxy, such as an Envoy that started too early,
- * requires `operator:read`.
+ * Returns a proxy's status if the token may see it. Seeing an unregistered proxy, such as an Envoy that started before
+ * its registration, requires `operator:read`.
  */
 function visible(
   tx: ReadTx,

@@ -111,8 +111,8 @@ function authorizeChecks(permissions: AclPermissions, { services, checks, held: 
 }
 
 /**
- * Authorizes a whole catalog registration. Changing a node requires `node:write` on it, and on the node that currently
- * has its ID and would be renamed.
+ * Authorizes a whole catalog registration. Changing a node requires `node:write` on that node. If the requested node ID
+ * belongs to a node with another name, that node would be renamed, so `node:write` is required on it too.
  *
  * @throws HanseError PERMISSION_DENIED
  */

@@ -33,8 +33,8 @@ import { serviceNodes } from './health.ts'
 export const SUBSCRIBE_PATH = '/subscribe.StateChangeSubscription/Subscribe'
 
 /**
- * Maximum duration of one blocking query. A token that only another datacenter knows can stay blocked this long after
- * it was revoked, but sees no later changes.
+ * Maximum duration of one blocking query. If a token that only another datacenter knows is revoked, its stream can stay
+ * open this long, but receives no further changes.
  */
 const RECHECK_NS = 60_000_000_000
 /** Maximum size of the events in one message. Clients accept 4 MiB. */

@@ -8,7 +8,7 @@ import { callOperation } from '../operation.ts'
 /** The mesh instance kinds. Each is reported even if its count is zero. */
 const MESH_KINDS = ['api-gateway', 'connect-proxy', 'ingress-gateway', 'mesh-gateway', 'terminating-gateway']
 const NATIVE = 'connect-native'
-/** The servers' own catalog service, which is not billable. */
+/** The catalog service under which servers are registered. It is not billable. */
 const SERVER_SERVICE_NAME = 'consul'
 
 export const usage = callOperation({

@@ -104,7 +104,8 @@ export async function assignVirtualIps(state: State): Promise<boolean> {
 async function applyPendingChanges(state: State): Promise<Watch | undefined> {
   const look = () => state.read((tx) => pendingChanges(tx, state.datacenter))
   const seen = look()
-  // An address may only appear unused, because the commit does not validate the lists that were read.
+  // Catch up before releasing. On a lagging server an address may look unused although a new registration needs it, and
+  // the commit would not detect that, because it does not validate the lists that were read.
   if (seen.value.unused.length > 0) await state.consistent()
   const { value: due, watch } = seen.watch.fired ? look() : seen
   if (!hasChanges(due)) return watch

@@ -1,6 +1,6 @@
 /**
- * The implicit upstreams of a transparent proxy: every service with a virtual IP in this datacenter that intentions or
- * the default policy allow it to call.
+ * The implicit upstreams of a transparent proxy: every service that has a virtual IP in this datacenter and that the
+ * proxy may call according to intentions or the default policy.
  */
 import { foldCase } from '#base'
 import { IndexedVirtualUpstreams, ServiceSpecificRequest, VirtualUpstream } from '#codec'
@@ -11,7 +11,10 @@ import { entrySource } from '../config/entry-source.ts'
 import { readOperation } from '../operation.ts'
 import { filterVisible } from '../permissions.ts'
 
-/** Default mesh gateway mode for implicit upstreams in other datacenters. Servers reach each other the same way. */
+/**
+ * Default mesh gateway mode for implicit upstreams in other datacenters. Traffic between the servers of different
+ * datacenters also goes through the local mesh gateway.
+ */
 export const VIRTUAL_GATEWAY_MODE = 'local'
 
 /**

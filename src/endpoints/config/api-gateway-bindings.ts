@@ -1,6 +1,6 @@
 /**
- * Recomputes `bound-api-gateway` entries in the same transaction as any change to their inputs. Secondaries receive
- * them by replication, as the gateways of Consul datacenters expect.
+ * Recomputes `bound-api-gateway` entries in the same transaction as any change to their inputs. Secondaries receive the
+ * bound entries by replication, which is what API gateways in Consul datacenters expect.
  */
 import type { ConfigEntryKind } from '#codec'
 import { BINDING_KINDS, bindApiGateway, storedEntry } from '#mesh'

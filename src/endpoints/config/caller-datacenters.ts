@@ -1,9 +1,10 @@
 /**
- * Guards intentions with a source datacenter in a federation where some servers do not support them.
+ * Rejects intentions that specify a source datacenter while some servers in the federation do not support that field.
  *
- * Consul and earlier Hanse releases receive such a source as denied in all datacenters (`withoutDatacenters` in
- * codec/). That is safe but not what the operator specified, so new intentions of this kind are rejected while such
- * servers exist. An intention written before those servers joined remains, and can be changed or deleted.
+ * Consul and earlier Hanse releases receive such a source as a deny that applies to callers in all datacenters
+ * (`withoutDatacenters` in codec/). That is safe but not what the operator specified, so new intentions of this kind
+ * are rejected while such servers exist. An intention written before those servers joined remains, and can be changed
+ * or deleted.
  */
 import { foldCase } from '#base'
 import type { ConfigEntry, Intention, ServiceIntentions } from '#codec'
@@ -54,8 +55,8 @@ export function requireEnforceable(
 }
 
 /**
- * Refuses to forward a change to a primary that would misinterpret its source datacenter. @throws HanseError
- * CALLER_DATACENTER_UNKNOWN
+ * Rejects a change instead of forwarding it if the primary would misinterpret the intention's source datacenter.
+ * @throws HanseError CALLER_DATACENTER_UNKNOWN
  */
 export function requirePrimarySupport(
   { callerDatacenters }: Ports,

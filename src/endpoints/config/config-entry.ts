@@ -159,8 +159,8 @@ export const list = readOperation({
 })
 
 /**
- * Lists the entries of the kinds that the client supports. A single unknown kind would make the whole response
- * undecodable for it.
+ * Lists the entries of the kinds that the client supports. A single entry of a kind unknown to the client would prevent
+ * it from decoding the whole response.
  */
 export const listAll = readOperation({
   name: 'ConfigEntry.ListAll',

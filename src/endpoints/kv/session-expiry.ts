@@ -43,7 +43,8 @@ export function expireSessions(
   let timer: Timer
 
   /**
-   * Logs a single session's failure and continues. @throws if the store accepts no writes at all, which `State` logs
+   * Runs a change to one session. A failure is logged and does not affect other sessions.
+   * @throws if the store accepts no writes at all; `State` logs that error
    */
   const attempt = async (session: string, change: () => Promise<void>, onFailed = () => {}) => {
     if (stopped) return

@@ -19,11 +19,17 @@ import { endpointError } from '../errors.ts'
 import { readOperation, writeOperation } from '../operation.ts'
 import { type AclPermissions, type FilteredReply, filterVisible, type SharedPermissions } from '../permissions.ts'
 
-/** Bounds of a session TTL, which always elapses in full. The lower bound is the default of `session_ttl_min`. */
+/**
+ * Minimum and maximum session TTL. A session never expires before its full TTL. The minimum is the default of
+ * `session_ttl_min`.
+ */
 export const DEFAULT_MIN_TTL_MS = 10_000
 export const MAX_TTL_MS = 86_400_000
 const NS_PER_MS = 1_000_000
-/** Longer lock-delays are capped, because they would only block all clients. */
+/**
+ * Longer lock-delays are capped to this, because their only effect would be to keep every client from acquiring the
+ * lock.
+ */
 const MAX_LOCK_DELAY_NS = 60_000_000_000
 /** More checks would not fit in one transaction. */
 const MAX_CHECKS = 64

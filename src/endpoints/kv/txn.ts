@@ -74,7 +74,10 @@ class TxnAborted extends Error {
 
 const isDenial = (error: HanseError): boolean => aclError.is(error, 'PERMISSION_DENIED')
 
-/** Runs every operation. @throws Refused with all errors, or with only the ACL denials if there are any */
+/**
+ * Runs every operation.
+ * @throws TxnAborted with all errors, or with only the ACL denials if there are any
+ */
 function runAll(ops: readonly TxnOp[], run: (op: TxnOp) => TxnOpResults): readonly TxnResult[] {
   const results: TxnResult[] = []
   const errors: { readonly error: HanseError; readonly OpIndex: number }[] = []
@@ -110,7 +113,7 @@ const txnContextOf = ({ datacenter, permissions, acl, maxValueBytes }: CallConte
   maxValueBytes,
 })
 
-/** Replaces the pending index in a result with the commit index. */
+/** Replaces the provisional index that a result was written with by the index of the commit. */
 function committed(result: TxnResult, pending: number, index: number): TxnResult {
   const stamped = <T extends { readonly CreateIndex: number; readonly ModifyIndex: number }>(shown: T | null) =>
     shown?.ModifyIndex === pending

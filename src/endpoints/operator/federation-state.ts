@@ -48,8 +48,8 @@ export const apply = writeOperation({
 })
 
 /**
- * Rejects a second datacenter with the same name, which would overwrite the first one's gateways. The current holder
- * keeps the name as long as one of its servers is alive.
+ * Rejects a second datacenter with the same name, which would overwrite the first datacenter's gateways. The first
+ * datacenter keeps the name as long as one of its servers is alive.
  *
  * @throws DATACENTER_NAME_TAKEN, naming the servers of both
  */
@@ -131,7 +131,10 @@ export const listMeshGateways = readOperation({
   },
 })
 
-/** Fills in `PrimaryModifyIndex` in the primary. It equals the state's own index, which is unknown until the commit. */
+/**
+ * Fills in `PrimaryModifyIndex` when a state is read in the primary. The field equals the state's `ModifyIndex`, which
+ * is unknown until the commit and so cannot be stored with the write.
+ */
 function withPrimaryIndex(state: FederationState, { datacenter, primaryDatacenter }: ReadContext): FederationState {
   return datacenter === primaryDatacenter ? { ...state, PrimaryModifyIndex: state.ModifyIndex } : state
 }

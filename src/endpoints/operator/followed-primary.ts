@@ -1,14 +1,15 @@
 /**
- * Hanse.FollowPrimary: an operator's decision to replicate from a new or rebuilt primary. Until then, a secondary
- * retains its data (federation/replication/primary-identity.ts). Consul has no such operation.
+ * Hanse.FollowPrimary: an operator's decision to replicate from a new or rebuilt primary. Until that decision, a
+ * secondary retains its data (federation/replication/primary-identity.ts). Consul has no such operation.
  *
- * The operator must authenticate with this datacenter itself, with a token stored here or a server's recovery token
- * (api/routes/federation.ts), because the new primary is not trusted yet (primary-verifier.ts). Requests to the primary use
+ * The new primary is not trusted yet (primary-verifier.ts), so the operator must authenticate with this datacenter
+ * itself, with a token stored here or a server's recovery token (api/routes/federation.ts). Requests to the primary use
  * a token that the primary knows.
  *
- * Local tokens remain, and they link to policies and roles that the primary does not have. The decision record
- * therefore also maps those to their copies in the primary. The mapping is stored once all copies exist and before any
- * token links to one. Tokens that would lose a deny rule are deleted, so that no token gains permissions.
+ * Local tokens remain, and they link to policies and roles that the primary does not have. The `FollowedPrimary` record
+ * therefore also maps those policies and roles to their copies in the primary. The mapping is stored once all copies
+ * exist and before any token links to a copy. Tokens that would lose a deny rule are deleted, so that no token gains
+ * permissions.
  */
 import { builtinPolicyById } from '#acl'
 import { messageOf } from '#base'
@@ -27,8 +28,8 @@ import { ownData } from './own-data.ts'
 const MAX_LOGGED_TOKENS = 16
 
 /**
- * Follows the primary with this cluster ID, which must be the offered primary. With `Keep`, this datacenter's own data
- * are first copied to it.
+ * Starts replicating from the primary with this cluster ID, which must be the new primary that was detected
+ * (`Offered`). With `Keep`, the data that this datacenter created are first copied to that primary.
  */
 export const followPrimary = writeOperation({
   name: 'Hanse.FollowPrimary',
@@ -56,12 +57,13 @@ export const followPrimary = writeOperation({
     const note = (Copies: CopiedAclIds | null) =>
       state.write((tx) => {
         const before = offered(tx)
-        // Tokens may link, now or shortly, to copies that another attempt recorded and this record omits. The previous
-        // primary would delete those copies if it came back, so following it must also require a decision.
+        // Another attempt may have recorded copies that this new record omits, and tokens may link to them now or
+        // shortly. If the previous primary came back, replication from it would delete those copies. So forget the
+        // previous primary: replicating from it then also requires an operator's decision.
         tx.putFollowedPrimary({ ...before, ...(hasKeptCopies(before.Copies) && NO_REPLICATED_PRIMARY), Copies })
       })
-    // Yet another primary may have appeared and not been recorded. Do not write to it, or treat the objects that it
-    // lacks as deleted.
+    // The primary may have been replaced again without this datacenter having recorded that. Do not write to such a
+    // primary, or treat the objects that it lacks as deleted.
     const requireOffered = async () => {
       const found = primaryFingerprintOf(await primaryCaller(context, '')(roots, DCSpecificRequest.of()))
       if (!matchesPrimary(found, ClusterID, origin ?? '')) throw endpointError('PRIMARY_CHANGED', { primary })
@@ -76,12 +78,12 @@ export const followPrimary = writeOperation({
       const kept = await migrateOwnData(context, state.read(ownData).value, primaryToken).catch(refused)
       copies = kept.copies
       await note(copies)
-      // Report conflicts only after everything else is in the primary. The error advises following without -keep, which
-      // then loses nothing else.
+      // Report conflicts only after everything else has been copied to the primary. The error advises repeating the
+      // command without -keep, which at that point loses only the conflicting objects.
       if (kept.conflicts.length > 0) throw endpointError('PRIMARY_HAS_OTHERS', { primary, names: kept.conflicts })
     } else if (copies === null && state.read(needsOwnData).value) {
-      // An incomplete set of copies could grant a token a permission without its deny rule. Repeating the command
-      // proceeds without copies.
+      // An earlier attempt with -keep may not have finished, and an incomplete set of copies could give a token a
+      // permission without the deny rule that limits it. Fail once; repeating the command proceeds without copies.
       await note(CopiedAclIds.of())
       throw endpointError('KEEP_UNFINISHED', { primary })
     }

@@ -1,6 +1,7 @@
 /**
- * Fetches the primary's copies of this datacenter's own policies and roles (migrate-own-data.ts) and relinks tokens to
- * them. The copies replace the originals once the primary is followed.
+ * Fetches the copies of this datacenter's policies and roles that `follow-primary -keep` wrote to the primary
+ * (migrate-own-data.ts), and relinks tokens to them. The copies replace the originals once replication from that
+ * primary starts.
  */
 import { builtinPolicyById, policiesForDatacenter, policyHash, roleHash, tokenHash } from '#acl'
 import { messageOf } from '#base'
@@ -36,8 +37,8 @@ export async function fetchKeptCopies(
   Token: string,
 ): Promise<PrimaryAclObjects | undefined> {
   let denial: unknown
-  // Without -keep, the operator's token may be valid only in this datacenter. The replication token sees everything
-  // that will be replicated.
+  // Without -keep, the operator's token may be valid only in this datacenter, so fall back to the replication token,
+  // which can read everything that will be replicated.
   for (const token of [Token, context.acl.replicationToken()]) {
     try {
       return await fetchCopiesWith(token, context, copies)
@@ -83,8 +84,8 @@ async function fetchCopiesWith(Token: string, context: CallContext, copies: Copi
     wanted.filter((id) => builtinPolicyById(id) === undefined),
     async (PolicyIDs) => (await callPrimary(policyBatchRead, ACLPolicyBatchGetRequest.of({ PolicyIDs }))).Policies,
   )
-  // Objects in use stay unchanged until the atomic switch to the new primary. An earlier attempt may have left
-  // different copies.
+  // An earlier attempt may have stored a different version of a copy. If that version is in use, it stays unchanged
+  // until the atomic switch to the new primary.
   const inUse = state.read((tx) => idsInUse(tx, roleCopies)).value
   for (const policy of policies.filter(({ ID }) => policyCopies.has(ID))) {
     await state.write((tx) => {
@@ -104,9 +105,9 @@ async function fetchCopiesWith(Token: string, context: CallContext, copies: Copi
 }
 
 /**
- * Returns a function that updates the copies that were left unchanged because tokens link to them. It must run in the
- * decision's transaction: by then no remaining token loses a deny rule through the update, and from then on new tokens
- * get these copies.
+ * Returns a function that updates the stored copies that were left unchanged because tokens link to them. The function
+ * must run in the transaction that switches to the new primary. By then, every token that the update would cost a deny
+ * rule has been deleted, and tokens created afterwards get the updated copies.
  */
 export function prepareCopyRefresh(
   tx: ReadTx,
@@ -190,13 +191,15 @@ export async function linkToCopies<T extends object>(
       }
     }
   }
-  // A role that also exists in the primary remains, and must not lose a deny rule before it is replicated.
+  // Relink roles too. A role that also exists in the primary is not deleted, and must not lose a deny rule before
+  // replication updates it.
   for (const { ID } of state.read((tx) => tx.aclRoles.all().filter(isOld)).value) {
     await state.write((tx) => {
       const role = tx.aclRoles.get(ID)
       if (role === undefined) return
-      // Tokens are evaluated against the role's current rules, so those must not change. The copy may have been changed
-      // or deleted since.
+      // Tokens are checked for lost deny rules against the role's current rules, so relinking must not change those
+      // rules. Relink only to a copy with the same rules, because the copy may have been changed or deleted since it
+      // was made.
       const rulesOf = (id: string) => {
         const policy = tx.aclPolicies.get(id)
         return policy && policiesForDatacenter([policy], datacenter)[0]?.Rules
@@ -217,7 +220,8 @@ export async function linkToCopies<T extends object>(
         link(tx, left.slice(from, from + TOKENS_PER_COMMIT))
       })
     }
-    // Memoize the results for all current tokens. A write transaction that read all their policies would be too large.
+    // This read fills the memo of `losesDenial` for all current tokens. Otherwise the write transaction would read all
+    // their policies and become too large.
     state.read(old)
     const { value } = await state.write((tx) => {
       tx.relyOnLocalTokens()

@@ -1,13 +1,14 @@
 /**
  * Decides from a primary's ConnectCA.Roots response whether it is the primary that this datacenter has replicated from.
  *
- * A primary is identified by its cluster ID and its data set, because configuration can give a freshly installed server
- * the same cluster ID. Data count as the same if they originated in, or were restored into, the same data set. This
- * accepts both a snapshot restored on a new machine and any snapshot restored on the old machine.
+ * A primary is identified by its cluster ID and its data set (the random ID of its store). The cluster ID alone is not
+ * enough, because configuration can give a freshly installed server the same ID. Data count as the same if they
+ * originated in, or were restored into, the same data set. This accepts both a snapshot restored on a new machine and
+ * any snapshot restored on the old machine.
  *
  * The same check gates replication (federation/replication/primary-identity.ts) and token resolution
  * (token-resolver.ts). The operators of a different primary have no permissions here until this datacenter's operators
- * choose to follow it.
+ * choose to replicate from that primary.
  */
 import { isRootCertificate } from '#ca'
 import { type CopiedAclIds, type FollowedPrimary, type PrimaryRoots, UNKNOWN_ORIGIN } from '#codec'
@@ -34,8 +35,8 @@ export function matchesPrimary(found: PrimaryFingerprint, clusterId: string, ori
 }
 
 /**
- * Returns whether the recorded primary has been replicated from, as opposed to only offered. A primary without a CA has
- * no cluster ID.
+ * Returns whether this datacenter has replicated from the recorded primary, as opposed to only having detected it. The
+ * data origin is checked too, because a primary without a CA has no cluster ID.
  */
 export function wasReplicated({ ClusterID, DataOrigin }: FollowedPrimary): boolean {
   return ClusterID !== '' || DataOrigin !== ''
@@ -75,22 +76,24 @@ export function isReplicatedPrimary(tx: ReadTx, known: FollowedPrimary, roots: P
   if ((known.DataSet === '' || known.ClusterID === '') && isKnown(DataOrigin)) return true
   const isOriginUnknown = DataOrigin === '' || (known.DataSet === '' && known.DataOrigin === UNKNOWN_ORIGIN)
   if (!isOriginUnknown && !isKnown(DataOrigin)) return false
-  // A snapshot was restored into a new data set. Its origin is not secret, and earlier releases report none, so the
-  // proof is that the active root is one that the primary had before. Inactive roots prove nothing, because their
-  // certificates are public, and a snapshot without the active root's key is not treated as earlier data
-  // (state/restore.ts). Earlier releases do not check for that key, so for them any root is equally good evidence, and
-  // the active root may have just been rotated.
+  // At this point, a snapshot appears to have been restored into a new data set. Its origin is no proof, because the
+  // origin is not secret and earlier releases report none. The proof is that the active CA root is one that the primary
+  // had before: a snapshot without the active root's private key is not treated as earlier data (state/restore.ts).
+  // Inactive roots prove nothing, because their certificates are public.
+  //
+  // Earlier releases do not check for that key, so for them any root is equally good evidence, and the active root may
+  // have just been rotated.
   const before = tx.caRoots()?.Roots ?? []
   const isProof = (root: { readonly Active: boolean }) => root.Active || DataSet === ''
   return before.length === 0 || before.some(({ ID }) => Roots?.some((root) => isProof(root) && root.ID === ID))
 }
 
 /**
- * Returns the record of the replicated primary, as it applies to a primary with this name, or undefined if there has
- * been none.
+ * Returns the record of the primary that this datacenter replicated from, or undefined if there has been none.
  *
- * The recorded cluster ID still applies after `primary_datacenter` changes, because a promoted secondary belongs to the
- * same cluster. Its data set has its own origin.
+ * If `primary_datacenter` has changed since, the recorded cluster ID still applies, because a promoted secondary
+ * belongs to the same cluster. The recorded data set and origin are cleared, because the promoted secondary has its
+ * own.
  */
 export function knownPrimary(tx: ReadTx, datacenter: string): FollowedPrimary | undefined {
   const known = followedIn(tx)
@@ -109,8 +112,8 @@ export function isTrustedPrimary(tx: ReadTx, datacenter: string, roots: PrimaryR
 }
 
 /**
- * Describes the local data that a first primary would replace. Empty if all local data were replicated from some
- * primary.
+ * Describes the local data that would be replaced when this datacenter first replicates from a primary. Empty if all
+ * local data were replicated from some primary.
  */
 export function describeDataAtRisk(tx: ReadTx, datacenter: string, found: string): string {
   return hasReplicatedData(tx, datacenter, found) ? '' : summarizeOwnData(ownData(tx))
@@ -119,8 +122,8 @@ export function describeDataAtRisk(tx: ReadTx, datacenter: string, found: string
 function hasReplicatedData(tx: ReadTx, datacenter: string, found: string): boolean {
   const followed = followedIn(tx)
   if (followed) return followed.Datacenter !== '' && (wasReplicated(followed) || followed.Offered === '')
-  // The data come from an earlier release, which did not record the primary. A former primary has the same cluster ID
-  // but signs with its own root.
+  // The data come from an earlier release, which did not record the primary. A datacenter that was itself the primary
+  // has the same cluster ID as a secondary would, but is recognizable because it signs with its own root.
   if (signsWithRoot(tx)) return false
   const roots = tx.caRoots()
   // A primary with Connect disabled has no roots and no federation state of its own, only the states of its
@@ -130,8 +133,8 @@ function hasReplicatedData(tx: ReadTx, datacenter: string, found: string): boole
 }
 
 /**
- * Returns the record of the followed primary. Earlier releases did not clear it when this datacenter became a primary,
- * so it is ignored in that case.
+ * Returns the `FollowedPrimary` record. Earlier releases did not clear the record when this datacenter became a
+ * primary, so it is ignored in that case.
  */
 function followedIn(tx: ReadTx): FollowedPrimary | undefined {
   const followed = tx.followedPrimary()

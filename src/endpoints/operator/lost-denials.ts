@@ -54,8 +54,8 @@ export function losesDenial(
       role: (id) => tx.aclRoles.get(id),
     }
     const before = rulesOf(token, here)
-    // Until the first replication round, the token uses local objects: the copies as an earlier attempt stored them,
-    // and as the decision refreshes them.
+    // Until the first replication round, the token uses locally stored objects. Check both versions of the copies: as
+    // an earlier attempt stored them (`here`), and as the switch to the new primary updates them (`renewed`).
     const renewed: LinkedObjects = {
       policy: (id) => (ofCopies.has(id) ? primaryObjects?.policies.get(id) : undefined) ?? here.policy(id),
       role: (id) => (ofCopies.has(id) ? primaryObjects?.roles.get(id) : undefined) ?? here.role(id),
@@ -72,7 +72,8 @@ export function losesDenial(
       }
     }
     if (isLost(rulesOf(linked, here)) || isLost(rulesOf(linked, renewed))) return true
-    // Anything that several policies allow is allowed by one of them alone, so testing each singly is enough.
+    // If the primary's objects cannot be read, any of the token's current policies may survive there. Anything that
+    // several policies allow together is allowed by one of them alone, so it is enough to test each policy by itself.
     return (
       isLost(after) || (primaryObjects === undefined && [...before].some((rules) => isLost(new Set([...after, rules]))))
     )

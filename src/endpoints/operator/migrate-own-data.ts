@@ -93,7 +93,7 @@ export async function migrateOwnData(context: CallContext, own: OwnData, Token: 
       ? []
       : ((await callPrimary(tokenList, ACLTokenListRequest.of({ IncludeGlobal: true }))).Tokens ?? [])
   const known = new Map(tokens.map((token) => [token.AccessorID, token]))
-  // A setup may fix the accessor ID but let each datacenter generate its own secret.
+  // Compare secrets too: a deployment may preset the accessor ID but let each datacenter generate its own secret.
   const isSame = (token: ACLToken) => {
     const there = known.get(token.AccessorID)
     return there?.SecretID === token.SecretID && there.Hash?.equals(tokenHash(token)) === true
@@ -168,8 +168,8 @@ export async function migrateOwnData(context: CallContext, own: OwnData, Token: 
       conflicts.push(`token "${token.AccessorID}"`)
     }
   }
-  // Append these last: a bind name variable may match more names than the error lists, and the objects at risk must be
-  // among those listed.
+  // Append these conflicts last, because the error lists only the first names. A bind name with a variable can match
+  // very many names, which must not push the objects at risk of deletion off that list.
   conflicts.push(
     ...gained.policies.map(({ Name }) => `policy "${Name}"`),
     ...gained.roles.map(({ Name }) => `role "${Name}"`),
@@ -179,8 +179,9 @@ export async function migrateOwnData(context: CallContext, own: OwnData, Token: 
 }
 
 /**
- * Merges this datacenter's anonymous token into the primary's. Its permissions are scoped to this datacenter, so they
- * can be added. Uses check-and-set, because a permission may be revoked or another datacenter may join concurrently.
+ * Merges this datacenter's anonymous token into the primary's anonymous token. The added permissions are scoped to this
+ * datacenter, so they grant nothing elsewhere. Uses check-and-set, because a permission may be revoked or another
+ * datacenter may join concurrently.
  */
 async function addToAnonymous(callPrimary: CallPrimary, given: ACLToken): Promise<void> {
   for (let attempts = 1; ; attempts++) {
@@ -266,8 +267,9 @@ function replacing(ids: Ids, { byId }: ObjectIndex<NamedAclObject>): Readonly<Re
 }
 
 /**
- * Writes the config entries that the primary does not have. Wildcard intentions come last, and a wildcard allow is
- * written only if all its exceptions were. Otherwise it could allow in every datacenter what each of them denies.
+ * Writes the config entries that the primary does not have. Intentions for the wildcard destination come last, and a
+ * wildcard allow is written only if all the more specific intentions, which are its exceptions, were written. Otherwise
+ * it could allow, in every datacenter, connections that each datacenter denied before.
  *
  * @returns the entries that conflict or were rejected
  */

@@ -11,7 +11,10 @@ export interface OwnData {
   readonly entries: readonly ConfigEntry[]
   readonly policies: readonly ACLPolicy[]
   readonly roles: readonly ACLRole[]
-  /** Tokens that grant some permissions. Management tokens are excluded and never leave their datacenter. */
+  /**
+   * Global tokens that grant some permissions. Management tokens are excluded, so they are never copied to another
+   * datacenter.
+   */
   readonly tokens: readonly ACLToken[]
 }
 

@@ -40,13 +40,13 @@ interface CopyOptions<T, S> {
    */
   readonly isBound: boolean
   /**
-   * Whether it is linked from an object that the primary does not have yet, which must not gain permissions in other
-   * datacenters.
+   * Whether a token or role that is about to be copied to the primary links to this object. Such a token or role must
+   * not gain permissions in other datacenters.
    */
   readonly isNewlyLinked: boolean
   /**
-   * Returns the object that the primary's same-named object would hash as if it had our rules but applied in other
-   * datacenters.
+   * Returns the local object adjusted to the datacenter scope and links of the primary's object with the same name. If
+   * their hashes are then equal, the two objects grant the same permissions here.
    */
   readonly alike: (namesake: S) => T
   readonly write: (made: T) => Promise<S>
@@ -61,16 +61,16 @@ interface PrimaryCopy {
 
 /**
  * Finds a local policy or role in the primary, or writes it there. A different object with the same name is not reused
- * even if its rules are equal, because it applies in datacenters where our tokens have no permissions. The copy's name
- * then gets the datacenter as a suffix.
+ * even if its rules are equal, because it also applies in datacenters where this datacenter's tokens have no
+ * permissions. The copy's name then gets the datacenter name as a suffix.
  */
 export async function findOrCreateInPrimary<T extends NamedAclObject, S extends Hashed>(
   own: T,
   { datacenter, all, made, hashOf, isBound, alike, write, isNewlyLinked }: CopyOptions<T, S>,
 ): Promise<PrimaryCopy> {
   const isHash = (hash: Uint8Array | null, object: T) => hash !== null && hashOf(object).equals(hash)
-  // An object replicated from a former primary, where it may have been changed or renamed since. Local tokens keep
-  // linking to it.
+  // The same ID exists in the primary if the object was replicated from there earlier. It may have been changed or
+  // renamed in the primary since. Local tokens keep linking to it.
   const known = all.byId.get(own.ID)
   let isSame = known === undefined || [own, made].some((one) => isHash(known.Hash, { ...one, Name: known.Name }))
   for (let at = 0; ; at++) {

@@ -45,7 +45,7 @@ export const raftStats = callOperation({
     ports.servers?.ownStats() ?? RaftStats.of({ LastContact: '0', LastTerm: 1, LastIndex: state.index }),
 })
 
-/** Returns this server's data set. The ID is empty if it has none yet. */
+/** Returns this server's data set, the random ID that identifies its store. The ID is empty if there is none yet. */
 export const dataSet = callOperation({
   name: 'Hanse.DataSet',
   args: EmptyReadRequest,

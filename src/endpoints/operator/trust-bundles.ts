@@ -2,8 +2,9 @@
  * Serves the trust bundles of the cluster peers that may call a service. The list is always empty, because Hanse does
  * not support peering.
  *
- * Consul client agents request them from their servers, and do not configure a mesh gateway's Envoy until they get a
- * response. They repeat the request immediately, because Consul servers block until something changes.
+ * Consul client agents request the bundles from their servers, and do not configure a mesh gateway's Envoy until they
+ * get a response. They then repeat the request immediately, because they expect the server to block until something
+ * changes, so repeated requests are delayed.
  */
 import { type Clock, sleep } from '#base'
 import type { GrpcCall } from '#net'

@@ -2,8 +2,8 @@
  * PreparedQuery.Apply: creates, updates and deletes prepared queries.
  *
  * Named queries and templates require `query:write` on the name. An unnamed query can be changed by any client that
- * knows its ID. It must be bound to a session, is deleted with that session, and requires write permission on the
- * session to create.
+ * knows its ID. An unnamed query must be bound to a session and is deleted with that session; creating one requires
+ * `session:write` on the session's node.
  *
  * Source: the public reference of /v1/query and its ACL table.
  */

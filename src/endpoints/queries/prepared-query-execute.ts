@@ -57,8 +57,8 @@ export const execute = callOperation({
 })
 
 /**
- * Executes a query that another datacenter sent in full because it has no instances itself. It does not fail over
- * further.
+ * Executes a query on behalf of another datacenter that has no matching instances. The request contains the whole query
+ * definition. There is no further failover.
  */
 export const executeRemote = callOperation({
   name: REMOTE.name,

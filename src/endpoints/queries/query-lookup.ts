@@ -10,7 +10,10 @@ import { renderTemplate } from './query-template.ts'
 export const MAX_QUERY_NAME = 253
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i
 
-/** Returns whether the text looks like a query ID. Names share the lookup path with IDs, so they must not. */
+/**
+ * Returns whether the text looks like a query ID. A query name must not look like one, because the same lookup accepts
+ * both names and IDs.
+ */
 export const isQueryId = (text: string): boolean => UUID.test(text)
 
 /**

@@ -62,7 +62,7 @@ export async function requestRemoteSnapshot(
   }
 }
 
-/** Returns whether the reply never arrived, in which case the write error is more informative. */
+/** Returns whether the reply never arrived, in which case the error from sending the request is more informative. */
 function isMissingReply(error: unknown): boolean {
   return /stream ended in its first value|premature close|aborted/i.test(messageOf(error))
 }
