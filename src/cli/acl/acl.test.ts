@@ -212,7 +212,7 @@ test('hanse acl token update -append-templated-policy takes its variable from -a
     const ran = await runCommand(['acl', 'token', 'update', ...flags], { answers })
     assert.equal(ran.status, 0, ran.both)
     const { TemplatedPolicies } = JSON.parse(ran.asked.at(-1)?.body ?? '')
-    assert.deepEqual(TemplatedPolicies.at(-1).TemplateVariables, { Name: 'web' }, flag)
+    assert.deepEqual(TemplatedPolicies.at(-1).TemplateVariables, { name: 'web' }, flag)
   }
 })
 

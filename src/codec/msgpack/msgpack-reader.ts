@@ -29,7 +29,7 @@ export const MSGPACK_REQUEST_LIMITS: MsgpackLimits = { records: 16_384, values: 
 const MAX_SAFE = BigInt(Number.MAX_SAFE_INTEGER)
 
 /** Receives a list record that failed to decode, together with the error. Decoding continues with the next record. */
-export type OnUnreadable = (countRecord: MsgpackValue, error: unknown) => void
+export type OnUnreadable = (record: MsgpackValue, error: unknown) => void
 
 /** Sequential msgpack decoder. On invalid input, every method throws a HanseError with a MSGPACK_ code. */
 export class MsgpackReader {
