@@ -3,8 +3,9 @@
  * certificates.
  *
  * Pure state machine: each function takes a state and returns a new state with effects, which a driver must run in
- * order, one at a time. In the state a private key is an opaque handle that prints nothing; it appears as PEM only in
- * the `store` effect. The client's ACL check for the identity from `csrIdentity()` happens beforehand (acl/).
+ * order, one at a time. The state holds a private key only as an opaque handle, which reveals nothing when printed. The
+ * key appears as PEM only in the `store` effect. ACLs are not checked here: the client must already be authorized for
+ * the identity from `csrIdentity()` (acl/).
  *
  * Source: docs/protocol/federation.md §9; the errors of ConnectCA.Sign in test/vectors/identities.json.
  */
@@ -27,7 +28,7 @@ import { caError } from './errors.ts'
 import { parseSpiffeId, type SpiffeId, serverNames, trustDomainOf } from './names.ts'
 import { type RateLimit, rateLimit, takeToken } from './rate-limit.ts'
 
-/** Maximum number of roots trusted at once. Each rotation adds one for twice the leaf TTL. */
+/** Maximum number of roots trusted at once. After each rotation, the old root stays trusted for twice the leaf TTL. */
 export const MAX_ROOTS = 8
 /** Each server reserves serial numbers in the store in blocks, so that signing a leaf rarely needs a write. */
 export const SERIAL_BLOCK_SIZE = 256
@@ -186,8 +187,8 @@ export function recordOf(state: CACore): StoredCA {
 }
 
 /**
- * Returns the effect that stores a state. The serial numbers that it reserves are never reused, even if nothing else is
- * stored afterwards.
+ * Returns the effect that stores a state. The serial numbers that the state reserves are never reused, even if nothing
+ * else is stored afterwards.
  */
 export function storeEffect(state: CACore): CAEffect {
   return { kind: 'store', record: recordOf(state) }
@@ -340,7 +341,10 @@ export function rotatedOut(row: CARoot, at: string): CARoot {
   return row.Active ? CARootSchema.of({ ...row, Active: false, RotatedOutAt: at }) : row
 }
 
-/** Serializes records for comparison. Serial numbers of externally created roots can be too large for JSON numbers. */
+/**
+ * Serializes records for comparison. Bigints become strings, because the serial number of an externally created root
+ * can be too large for a JSON number.
+ */
 export function comparable(records: StoredCA | StoredCA['roots']): string {
   return JSON.stringify(records, (_, value) => (typeof value === 'bigint' ? String(value) : value))
 }

@@ -110,7 +110,8 @@ export function crossSign(newRootPem: string, oldRoot: Signer, serial: number, n
     {
       serial: BigInt(serial),
       subject,
-      // Peers find a leaf's issuer by this identifier, and an operator-supplied root has its own.
+      // Copies the root's key identifier instead of computing it. Peers find a leaf's issuer by this identifier, and an
+      // operator-supplied root may derive it differently.
       keyId: subjectKeyId,
       publicKey: root.publicKey,
       ...backdated(oldRoot, nowMs, CROSS_SIGNED_TTL_MS),
@@ -169,8 +170,8 @@ export function makeLeaf(
     ...identityFields(id, uri),
     ValidAfter: timeText(dates.notBeforeMs),
     ValidBefore: timeText(dates.notAfterMs),
-    // Client agents accept a certificate only if its index is higher than their previous one's, whichever server signed
-    // it.
+    // The indexes are timestamps, because a client agent accepts a certificate only if its index is higher than that of
+    // the agent's previous certificate, which another server may have signed.
     CreateIndex: nowMs,
     ModifyIndex: nowMs,
   })

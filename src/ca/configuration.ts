@@ -16,7 +16,10 @@ const HOUR_MS = 3_600_000
 const NS_PER_MS = 1e6
 /** Minimum leaf TTL, which leaves time for renewal and rotation. */
 export const MIN_LEAF_TTL_MS = HOUR_MS
-/** An intermediate is renewed halfway through its lifetime, and leaves must not outlive it. */
+/**
+ * Minimum ratio of the intermediate TTL to the leaf TTL. An intermediate is renewed halfway through its lifetime, and
+ * leaves must not outlive it.
+ */
 const INTERMEDIATE_PER_LEAF = 3
 /** X.509 dates end in the year 9999; 100 years is enough for any TTL. */
 const MAX_TTL_MS = 100 * 8760 * HOUR_MS

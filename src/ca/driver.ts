@@ -246,7 +246,7 @@ export class CADriver {
       }
       this.#schedule()
     } catch (error) {
-      // The key that was generated for a new root is lost with this step.
+      // The key that was generated for a new root is lost when this step fails, so abandon the pending root rotation.
       if (this.#ca.kind === 'primary') this.#ca = withoutPendingChange(this.#ca)
       this.#schedule(FAILED_PAUSE_MS)
       throw error
@@ -292,8 +292,8 @@ export class CADriver {
   }
 
   /**
-   * Restoring a snapshot from before the CA was initialized removes the CA. Clients still trust it, so the leader
-   * stores it again.
+   * Stores the CA again after the restore of a snapshot that predates the CA's initialization. Such a restore removes
+   * the CA from the store, but clients still trust the CA.
    */
   async #writeAgain(): Promise<void> {
     if (!this.#leading || this.#ca.authority === undefined || this.#known.text !== NOTHING_STORED) return
@@ -368,7 +368,7 @@ export class CADriver {
     return this.#dependencies.state.read(storedIn).value
   }
 
-  /** @throws OVERTAKEN if the stored records have changed since the step read them */
+  /** @throws WRITE_CONFLICT if the stored records have changed since the step read them */
   async #save({ clusterId, configuration, roots, authority, nextSerial, pruneAtMs }: StoredCA): Promise<void> {
     const { state } = this.#dependencies
     const signer = StoredAuthority.of({
@@ -388,8 +388,9 @@ export class CADriver {
       if (textOf(storedIn(tx)) !== this.#known.text) throw WRITE_CONFLICT
       tx.putCaAuthority(signer)
       tx.putCaRoots(trusted)
-      // Roots from one snapshot may be stored again after another was restored. As in a restore, roots without their
-      // key must not pass for the earlier data set.
+      // The roots from one snapshot may be stored again after a different snapshot was restored. As in a restore
+      // (state/restore.ts), the data set loses its origin if the active root's private key is missing, so that it
+      // cannot be mistaken for the earlier data set.
       const dataSet = tx.dataSet()
       if (dataSet?.Origin && !hasRootKey(trusted, signer)) tx.putDataSet({ ...dataSet, Origin: '' })
       return textOf(storedIn(tx))

@@ -1,6 +1,6 @@
 /**
- * Errors of the certificate authority. Messages that Consul's clients match on are byte for byte the recorded ones. No
- * message contains a private key.
+ * Errors of the certificate authority. Messages that Consul's clients match on are identical to those recorded from
+ * Consul. No message contains a private key.
  */
 import { errorTable } from '#base'
 

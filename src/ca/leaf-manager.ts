@@ -22,7 +22,10 @@ export const MAX_LEAFS = 4096
 export const ROOT_CHANGE_SPREAD_MS = 30_000
 const RENEW_FROM = 0.6
 const RENEW_UNTIL = 0.9
-/** Minimum time between renewals. Leaves get ever shorter as their CA nears expiry. */
+/**
+ * Minimum time between renewals. Needed because a leaf cannot outlive its CA certificate, so leaf lifetimes approach
+ * zero as that certificate nears expiry.
+ */
 const MIN_RENEW_INTERVAL_MS = 30_000
 /**
  * Backoff after a failed request, so that a primary that is busy with a whole datacenter's leaves is not overloaded.
@@ -196,8 +199,8 @@ function wakeOf({ dueAtMs, requestedAtMs }: Leaf): number {
 }
 
 /**
- * Whether it is time to request the next certificate. After the clock was set back, a leaf may not be valid yet, and
- * its recorded times are from the old clock.
+ * Whether it is time to request the next certificate. Also handles a clock that was set back: the leaf may then not be
+ * valid yet, and its recorded request and renewal times may lie too far in the future.
  */
 function isDue(leaf: Leaf, nowMs: number): boolean {
   if (wakeOf(leaf) <= nowMs) return true

@@ -2,7 +2,7 @@
  * Parses and formats the mesh's trust domains and SPIFFE IDs.
  *
  * One trust domain spans all datacenters of a federation. An identity includes its datacenter, so a peer that checks
- * the name can tell a service in dc1 from one certified by dc2's CA.
+ * the SPIFFE ID can distinguish a service in dc1 from the same service in dc2.
  *
  * Source: SPIFFE-ID §2; docs/protocol/federation.md §7.
  */

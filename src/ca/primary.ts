@@ -67,7 +67,7 @@ export interface PrimaryCA extends CACore {
   readonly kind: 'primary'
   /** Whether secondary datacenters can join, so that the root has to sign intermediates. */
   readonly isFederated: boolean
-  /** A configuration change that is waiting for its key to be generated. */
+  /** A root creation or rotation that is waiting for its new key to be generated. */
   readonly making: { readonly configuration: CheckedConfiguration; readonly requestId: number | undefined } | undefined
 }
 
@@ -186,12 +186,15 @@ function configure(
   return change(state, checked, requestId, context)
 }
 
-/** Returns the other roots, deduplicated: earlier releases stored a second record when rotating back to a root. */
+/**
+ * Returns all roots except `exceptId`, deduplicated: earlier releases stored a second record when rotating back to a
+ * root.
+ */
 function otherRoots(roots: readonly CARoot[], exceptId: string | undefined): CARoot[] {
   return [...new Map(roots.map((row) => [row.ID, row])).values()].filter(({ ID }) => ID !== exceptId)
 }
 
-/** Abandons the change in progress, if any, because its key will never arrive. */
+/** Abandons the pending root rotation, if any, because its new key will never arrive. */
 export function withoutPendingChange(state: PrimaryCA): PrimaryCA {
   return { ...state, making: undefined }
 }
@@ -205,8 +208,8 @@ function needsNewRoot(state: PrimaryCA, { settings, shown }: CheckedConfiguratio
   }
   if (settings.given?.keyPem) {
     const requested = createPublicKey(privateKeyFromPem(settings.given.keyPem, 'PrivateKey'))
-    // Avoids KeyObject.equals(): for keys of different types it leaves an error behind that makes the next key parse
-    // fail.
+    // Avoids KeyObject.equals(): for keys of different types it leaves an error in OpenSSL's error queue, which makes
+    // parsing the next key fail.
     const activeKey = new X509Certificate(state.authority?.signer.certPem ?? '').publicKey
     return !meshKeyIdentifier(activeKey).equals(meshKeyIdentifier(requested))
   }
@@ -227,7 +230,10 @@ function signsWithRoot({ authority, roots }: PrimaryCA): boolean {
   return authority !== undefined && isRootCertificate(authority.signer.certPem, authority.rootId, roots)
 }
 
-/** Whether a CA's signing certificate is the root itself, as only in a primary, rather than an intermediate. */
+/**
+ * Whether a CA's signing certificate is the root itself rather than an intermediate. This is the case only in a primary
+ * datacenter.
+ */
 export function isRootCertificate(certPem: string, rootId: string, roots: readonly CARoot[]): boolean {
   const root = roots.find(({ ID }) => ID === rootId)
   if (root === undefined || certPem === '') return false
@@ -235,7 +241,10 @@ export function isRootCertificate(certPem: string, rootId: string, roots: readon
   return one === other
 }
 
-/** Starts a root change: immediately if a key was supplied, otherwise once one has been generated. */
+/**
+ * Starts a root rotation, or the creation of the first root: immediately if a key was supplied, otherwise once a key
+ * has been generated.
+ */
 function change(
   state: PrimaryCA,
   configuration: CheckedConfiguration,
@@ -300,7 +309,8 @@ function rotate(
   const signer = signerFrom(rootPem, key, 'root')
   const authority: SigningAuthority = { signer, chain: crossed, rootId: row.ID, trustDomain: trustDomainOf(clusterId) }
   const oldTtlMs = Math.max(state.configuration.settings.leafTtlMs, settings.leafTtlMs)
-  // Prune the old root when it expires: next to its renewal, a peer could pick the expired root and reject the chain.
+  // Prune the old root no later than its expiry. If the new root is a renewal of it, a peer that trusts both could pick
+  // the expired root and reject the chain.
   const oldExpiresMs = old && signsWithRoot(state) ? old.signer.notAfterMs : Number.POSITIVE_INFINITY
   const { [row.ID]: _, ...others } = state.pruneAtMs
   const pruneAtMs = old ? { ...others, [old.rootId]: Math.min(nowMs + 2 * oldTtlMs, oldExpiresMs) } : others
@@ -312,8 +322,9 @@ function rotate(
 }
 
 /**
- * Returns the cross-signed certificates that link a new root to earlier roots. Those signed by the new root's own key,
- * as after a renewal with the same key or a rotation back, are omitted because they would only form a loop.
+ * Returns the cross-signed certificates that link a new root to earlier roots. A certificate that was signed by the new
+ * root's own key is omitted, because it would only form a loop. That happens after a renewal with the same key, or a
+ * rotation back to an earlier root.
  */
 function crossSigned(rootPem: string, old: SigningAuthority, serial: number, nowMs: number): string[] {
   const root = new X509Certificate(rootPem)

@@ -52,7 +52,10 @@ function rootProblem(root: Signer, use: RootUse): string | undefined {
   return inSecondary === undefined ? undefined : `cannot sign for secondary datacenters: ${inSecondary}`
 }
 
-/** The trial certificates are discarded, so they reuse the root's key: the CA's core generates none. */
+/**
+ * Issues a trial intermediate. Trial certificates reuse the root's key, because the pure CA state machine cannot
+ * generate keys. This is safe because they are discarded.
+ */
 function trialIntermediate(root: Signer, { trustDomain, nowMs }: RootUse): Signer {
   const csr = createCertificateRequest({ key: root.key, uris: [`spiffe://${trustDomain}`], authority: true })
   return signerFrom(makeIntermediate(parseCertificateRequest(csr), root, 1, nowMs, TRIAL_TTL_MS), root.key, 'RootCert')

@@ -2,13 +2,13 @@
  * The CA of a secondary datacenter: signs leaves with an intermediate that the primary's root has signed.
  *
  * When roots arrive from the primary, the secondary generates a key and CSR and has the primary sign the intermediate.
- * It repeats this when the primary rotates its root, when the intermediate is halfway through its lifetime, or when the
- * key type changes. Until that succeeds, the old intermediate keeps signing and its root stays active here, so the
- * secondary keeps working without the primary. A rejected request (missing or insufficient replication token) is
- * retried indefinitely.
+ * It requests a new intermediate when the primary rotates its root, when the intermediate is halfway through its
+ * lifetime, or when the key type changes. Until that succeeds, the old intermediate keeps signing and its root stays
+ * active here, so the secondary keeps working without the primary. A rejected request (missing or insufficient
+ * replication token) is retried indefinitely.
  *
- * The secondary trusts all of the primary's roots, plus roots that the primary has pruned while local leaves may still
- * chain to them.
+ * The secondary trusts all of the primary's roots. It also keeps trusting a root that the primary has pruned, for as
+ * long as local leaves may still chain to that root.
  *
  * Source: docs/protocol/federation.md §9, §13.
  */
@@ -52,7 +52,10 @@ import {
   withPublishedRoots,
 } from './secondary-roots.ts'
 
-/** Backoff after a rejection. What is missing, such as a replication token, is often provided within minutes. */
+/**
+ * Backoff after the primary rejects a request. The cause, such as a missing replication token, is often fixed within
+ * minutes.
+ */
 const RETRY: BackoffLimits = { minMs: 1_000, maxMs: 60_000 }
 /** A key or signature that has not arrived in this time is requested again. */
 export const INTERMEDIATE_TIMEOUT_MS = 120_000
@@ -74,8 +77,8 @@ export interface SecondaryCA extends CACore {
   /** Set when a different key type has been configured. */
   readonly renewNow: boolean
   /**
-   * Set if the intermediate was already past its renewal time on arrival: how long it is used anyway, in wall-clock
-   * time.
+   * Set if the intermediate was already past its renewal time when it arrived. Holds the wall-clock period during which
+   * the intermediate is used anyway.
    */
   readonly lateArrival: { readonly atMs: number; readonly untilMs: number } | undefined
   readonly failures: number
@@ -183,7 +186,8 @@ function restored(state: SecondaryCA, stored: StoredCA): SecondaryCA {
 }
 
 /**
- * Whether a different key type was configured since the intermediate was issued, by another server or before a restart.
+ * Whether the configured key type differs from that of the intermediate's key. The configuration may have been changed
+ * by another server, or before a restart.
  */
 function signsWithOtherKey({ authority, configuration }: SecondaryCA): boolean {
   if (!authority) return false
@@ -235,7 +239,10 @@ function lifetimeOf({ authority }: SecondaryCA): Lifetime {
   return { fromMs: notBeforeMs, renewAtMs: notBeforeMs + (notAfterMs - notBeforeMs) / 2, untilMs: notAfterMs }
 }
 
-/** Whether an intermediate that arrived past its renewal time is still used. A replacement would be just as late. */
+/**
+ * Whether an intermediate that arrived past its renewal time is still within its grace period. Renewing it immediately
+ * would not help, because the replacement would arrive past its renewal time too.
+ */
 function isInLateGrace({ lateArrival }: SecondaryCA, nowMs: number): boolean {
   return lateArrival !== undefined && lateArrival.atMs <= nowMs && nowMs < lateArrival.untilMs
 }
@@ -319,7 +326,10 @@ const ROOT_WITHOUT_INTERMEDIATES =
   'the root certificate of the primary allows no intermediate CA (pathlen:0): set another one there with "hanse connect ca set-config"'
 const IDLE_STATE = { wanted: undefined, renewNow: false, failures: 0, retryAtMs: 0, lastError: '' }
 
-/** Activates the new intermediate. Leaves from the old one stay valid: their root is kept for twice the leaf TTL. */
+/**
+ * Activates the new intermediate. Leaves signed by the old intermediate stay valid, because their root is kept for
+ * twice the leaf TTL.
+ */
 function activate(state: SecondaryCA, oldRootId: string | undefined, context: CAStepContext): Step<SecondaryCA> {
   const { nowMs } = context
   const rootId = state.authority?.rootId ?? ''

@@ -30,7 +30,7 @@ export function portSni(trustDomain: string, port: string, { service, datacenter
   return `${port}.port.${serviceSni(trustDomain, { service, datacenter, subset: '' })}`
 }
 
-/** The SNI with which a proxy asks a terminating gateway for an external destination address. */
+/** The SNI that a proxy sends to a terminating gateway to reach an external destination address. */
 export function destinationSni(trustDomain: string, service: string, datacenter: string, address: string): string {
   return `destination.${address.replaceAll(/[.:]/g, '-')}.${serviceSni(trustDomain, { service, datacenter, subset: '' })}`
 }
@@ -57,8 +57,8 @@ export function serverSni(domain: string, datacenter: string, node = ''): string
 }
 
 /**
- * The SPIFFE ID in a service's certificate, which its subsets share. The name is escaped so that it cannot add path
- * segments.
+ * The SPIFFE ID in a service's certificate. All subsets of a service share the ID. The service name is escaped so that
+ * it cannot add path segments.
  */
 export function serviceSpiffeId(trustDomain: string, datacenter: string, service: string): string {
   return `spiffe://${trustDomain}/ns/default/dc/${datacenter}/svc/${encodeURIComponent(service)}`
@@ -115,7 +115,7 @@ export function isL7Protocol(protocol: string): boolean {
 }
 
 /**
- * Prefix of the ID of the `Sidecar Rules` check, which fails when a sidecar is not watching its proxy config. The
- * sidecar's service ID follows it.
+ * Prefix of the ID of the `Sidecar Rules` check, which fails when a sidecar is not watching its proxy config. The rest
+ * of the check ID is the sidecar's service ID.
  */
 export const SIDECAR_RULES_CHECK = '_sidecar_rules:'

@@ -13,7 +13,7 @@ import { SidecarWatch } from './sidecar-watch.ts'
 import { TerminatingGatewayWatch } from './terminating-gateway-watch.ts'
 import { type SharedWatchPools, WatchFactory, type WatchOwner } from './watch-factory.ts'
 
-/** A proxy config and its content hash. Keeps its object identity until something changes. */
+/** A proxy config and its content hash. The same object is returned until an input of the config changes. */
 export class ProxyConfigSnapshot {
   readonly proxyConfig: ProxyConfig
   #json: unknown

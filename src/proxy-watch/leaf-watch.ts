@@ -5,7 +5,7 @@ import type { ProxyLeaf } from '#mesh'
 import type { WatchFactory } from './watch-factory.ts'
 import { type QueryWatch, WatchMap } from './watches.ts'
 
-/** How long to wait for the first leaf before the proxy is told to retry. */
+/** How long to wait for the first leaf certificate before failing the request, so that the proxy retries. */
 const FIRST_LEAF_WAIT_MS = 10_000
 /** Wait time of the blocking query for a renewed leaf. */
 const NEXT_LEAF_WAIT_MS = 300_000

@@ -14,13 +14,15 @@ const POLL_INTERVAL_MS = 10_000
  * datacenters yet.
  */
 const FAILOVER_GRACE_MS = 15_000
-/** The query does not exist, or the token may not execute it. */
+/** HTTP statuses which mean that the query does not exist, or that the token may not execute it. */
 const FINAL_STATUSES: ReadonlySet<number> = new Set([403, 404])
 
 /** A prepared query that is being polled. */
 interface PolledQuery {
   readonly part: QueryWatch<PreparedQueryExecuteResponse>
-  /** Whether the query failed with an error that means that there are no instances. */
+  /**
+   * Whether the query failed with one of FINAL_STATUSES. The upstream then has no instances, rather than pending ones.
+   */
   isFinal: boolean
   end(): void
 }

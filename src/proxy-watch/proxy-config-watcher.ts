@@ -43,7 +43,8 @@ export interface ProxyConfigOptions extends ProxyConfigClient {
   readonly isKnown: (snapshot: ProxyConfigSnapshot) => boolean
   readonly waitMs: number
   /**
-   * Whether the proxy may have no earlier endpoints to keep, so that the request should wait briefly for pending ones.
+   * Whether this may be the proxy's first config. Such a proxy has no earlier endpoints to fall back on, so the request
+   * waits briefly for pending endpoints.
    */
   readonly isFirst?: boolean
 }
@@ -80,11 +81,12 @@ export class ProxyConfigWatcher {
   }
 
   /**
-   * Returns a proxy's config: immediately if the proxy does not have it yet, otherwise when it changes or the wait
-   * expires.
+   * Returns a proxy's config: immediately if the proxy does not have it yet, otherwise when the config changes or the
+   * wait expires.
    *
-   * @throws UNKNOWN_PROXY; PERMISSION_DENIED or ACL_NOT_FOUND if the token may not write a sidecar's service or read a
-   *   gateway's; CA_NOT_READY until the CA is initialized; RULESET_INCOMPLETE if the service is not a proxy
+   * @throws UNKNOWN_PROXY; PERMISSION_DENIED or ACL_NOT_FOUND if the token lacks `service:write` on the proxy's service
+   *   (`service:read` for a mesh gateway); CA_NOT_READY until the CA is initialized; RULESET_INCOMPLETE if the service
+   *   is not a proxy
    */
   async get(
     name: ProxyName,
@@ -143,9 +145,11 @@ export class ProxyConfigWatcher {
   }
 
   /**
-   * Identifies the holder of a token that could be a proxy's, before it is known which proxy is asking.
+   * Identifies a client by its token, before it is known which proxy the client is. Only a token with `service:write`
+   * on some service is accepted.
    *
-   * @returns the token's accessor; empty for anonymous clients that may write services; undefined for a token that may write none
+   * @returns the token's accessor ID; empty for an anonymous client that has `service:write`; undefined if the token
+   *   has `service:write` on no service
    */
   async writerOf(token: string): Promise<string | undefined> {
     try {
@@ -173,7 +177,8 @@ export class ProxyConfigWatcher {
   /**
    * Handles a sidecar's shutdown notification. Resolves when the catalog is updated.
    *
-   * @throws UNKNOWN_PROXY; PERMISSION_DENIED or ACL_NOT_FOUND if the token may not write its service
+   * @throws UNKNOWN_PROXY; PERMISSION_DENIED or ACL_NOT_FOUND if the token lacks `service:write` on the sidecar's
+   *   service
    */
   async markStopping(id: string, token: string): Promise<void> {
     await this.#authorize(this.#find({ id }).value.service, token)
@@ -203,8 +208,8 @@ export class ProxyConfigWatcher {
   }
 
   /**
-   * Checks the token. Read access is enough for a mesh gateway: its config has no private key and only data that its
-   * token may read.
+   * Checks the token. `service:read` is enough for a mesh gateway, because its config has no private key and contains
+   * only data that the token may read.
    *
    * @throws PERMISSION_DENIED, ACL_NOT_FOUND
    */

@@ -1,5 +1,6 @@
 /**
- * Watches the inputs that are shared by sidecars with equivalent registrations, such as all sidecars of one service.
+ * Watches the inputs that sidecars share if their registrations have the same service, upstreams and modes. Usually all
+ * sidecars of one service do.
  *
  * Each input and what it depends on:
  * - defaults: the registration, proxy-defaults, service-defaults
@@ -73,7 +74,10 @@ export interface SharedInputs {
   readonly transparent: TransparentInputs | undefined
 }
 
-/** Returns a reference to the inputs that a sidecar shares with equivalently registered sidecars. */
+/**
+ * Returns a reference to a sidecar's shared inputs. Sidecars share them if their registrations have the same service,
+ * upstreams, proxy mode and mesh gateway mode.
+ */
 export function acquireSharedInputs(
   factory: WatchFactory,
   { Proxy: own }: NodeService,
@@ -87,7 +91,10 @@ export function acquireSharedInputs(
   return factory.common(`sidecars ${key}`, make)
 }
 
-/** Watches and memoizes the inputs of a group of equivalently registered sidecars. */
+/**
+ * Watches and memoizes the inputs for a group of sidecars whose registrations have the same service, upstreams and
+ * modes.
+ */
 export class SharedSidecarInputs implements WatchHandle {
   readonly #datacenter: string
   readonly #proxy: NodeService

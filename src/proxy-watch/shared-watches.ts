@@ -3,7 +3,9 @@
  */
 import type { WatchHandle } from './watches.ts'
 
-/** One reference to a shared watch. References are numerous, so they retain none of the watch's inputs. */
+/**
+ * One reference to a shared watch. There are many references, so to save memory they do not retain the watch's inputs.
+ */
 export class WatchRef<P extends WatchHandle> implements WatchHandle {
   readonly part: P
   readonly onChange: () => void

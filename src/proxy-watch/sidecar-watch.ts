@@ -30,7 +30,7 @@ import type { WatchFactory } from './watch-factory.ts'
 import { Memo, type StateWatch } from './watches.ts'
 
 const NO_CHECKS: readonly HealthCheck[] = []
-/** Memoized by all upstreams, which many sidecars share. */
+/** A sidecar's clusters, memoized by its complete set of upstreams. Many sidecars have the same set. */
 const clusters = new IdentityMemo<readonly ResolvedCluster[]>()
 
 /** The watches for one sidecar. */

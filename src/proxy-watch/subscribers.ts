@@ -17,7 +17,10 @@ export interface ProxySubscriber {
   readonly node: string
   readonly sinceMs: number
   readonly proxyConfig: ProxyConfig
-  /** An Envoy is connected only while its xDS stream is open, even if it is still listed here. */
+  /**
+   * Whether the proxy is an Envoy. An Envoy counts as connected only while its xDS stream is open, although it stays
+   * listed here for longer.
+   */
   readonly isEnvoy: boolean
 }
 

@@ -6,9 +6,9 @@
  * - links: the gateway's config entry
  * - each linked service: its link, config entries, intentions, instances and leaf certificate
  *
- * The gateway terminates mTLS for each service with that service's private key. It therefore gets only the services for
- * which its token has `service:write`, as the public documentation of terminating gateways requires. The others are
- * listed in `Unsupported`.
+ * The gateway terminates mTLS for each service with that service's private key. The config therefore includes only the
+ * services on which the gateway's token has `service:write`, as the public documentation of terminating gateways
+ * requires. The other services are listed in `Unsupported`.
  */
 import { trustDomainOf } from '#ca'
 import {

@@ -72,7 +72,7 @@ export class UpstreamWatch {
   readonly #chains = new WatchMap<ChainRef>()
   /** By listener name. */
   readonly #upstreams = new WatchMap<Memo<ResolvedUpstream>>()
-  /** By nameOf() each target. */
+  /** Keyed by the nameOf() of each target. */
   readonly #instances = new WatchMap<QueryWatch<IndexedCheckServiceNodes>>()
   /** By datacenter. */
   readonly #gateways = new WatchMap<StateWatch<readonly CheckServiceNode[]>>()

@@ -38,8 +38,8 @@ export interface WatchOwner {
 type Compile = (tx: ReadTx) => CompiledDiscoveryChain
 
 /**
- * A discovery chain that proxies share. Invalid entries for one upstream must not delay updates to a proxy's
- * intentions.
+ * A discovery chain that proxies share. A compilation failure is not thrown, because invalid config entries for one
+ * upstream must not delay updates to a proxy's intentions.
  */
 class SharedChain implements WatchHandle {
   readonly #part: StateWatch<CompiledDiscoveryChain>
@@ -172,7 +172,7 @@ export class WatchFactory {
     }
   }
 
-  /** Explains why another datacenter does not know the proxy's token; undefined if it does. */
+  /** Returns a note if the proxy's token is a local token that `datacenter` cannot resolve; otherwise undefined. */
   localTokenNote(datacenter: string): string | undefined {
     return this.dependencies.endpoints.localTokenNote(this.#owner.token, datacenter)
   }

@@ -13,7 +13,7 @@ import type { ReadTx, State } from '#state'
 const RETRY: BackoffLimits = { minMs: 500, maxMs: 10_000 }
 /** Pause after an unchanged result, in case the server did not block. */
 const UNCHANGED_PAUSE_MS = 1_000
-/** How long the first build waits for an input that it can do without. */
+/** How long the first build waits for an optional input. */
 const INITIAL_WAIT_MS = 5_000
 /**
  * The same wait for an input from another datacenter. It is short because that datacenter may be unreachable, and
@@ -89,7 +89,7 @@ export type BlockingQueryFn<T> = (
 export interface BlockingWatchDependencies {
   readonly clock: Clock
   readonly random: Random
-  /** Called for each new result, once the first result or failure has arrived. */
+  /** Called for each new result, except for the first result if readers are still waiting for it. */
   readonly onChange: () => void
   /** Called when a query fails. The query is retried, and the last result stays in use. */
   readonly onFailure: (error: unknown) => void
@@ -104,8 +104,8 @@ export interface QueryWatch<T> extends WatchHandle {
    */
   get(): Promise<T>
   /**
-   * Returns the latest result, or undefined if none arrives within a short wait. The first result is then reported as a
-   * change.
+   * Returns the latest result, or undefined if none arrives within a short wait. In that case, the first result is
+   * reported as a change when it arrives.
    */
   soon(waitMs?: number): Promise<T | undefined>
 }

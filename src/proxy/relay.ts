@@ -11,7 +11,7 @@ import { type Clock, sleep } from '#base'
 /** How long a connection must be silent after a response to count as idle. */
 export const IDLE_AFTER_MS = 1_000
 const DRAIN_POLL_MS = 50
-/** From this chunk size on, it pays to free a chunk's memory immediately. */
+/** Chunks of at least this size are freed immediately after the write instead of by the garbage collector. */
 const LARGE_BYTES = 8 * 1024
 
 /** A connection that its proxy closes gracefully on shutdown. */

@@ -30,7 +30,10 @@ export class TroubleshootClient {
   readonly #endpoints: Endpoints
   readonly #caller: CallOptions
   readonly #others: TroubleshootSources
-  /** Whether servers filter results without flagging them, as they do for anonymous clients. */
+  /**
+   * Whether the user is anonymous under a default deny policy. Servers then filter results without setting
+   * `ResultsFilteredByACLs`.
+   */
   readonly #isAnonymous: boolean
 
   private constructor(endpoints: Endpoints, caller: CallOptions, others: TroubleshootSources, isNobody: boolean) {

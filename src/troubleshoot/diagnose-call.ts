@@ -174,7 +174,10 @@ function targetHops(facts: CallFacts, end: TargetFacts): readonly Hop[] {
   return [allowed, ...gateways, ...registered, ...proxies, health]
 }
 
-/** Checks that the caller's proxy has received the endpoints. It sees only what its own token may read. */
+/**
+ * Checks that the caller's proxy has received the endpoints. A proxy receives only the endpoints that its own token may
+ * read.
+ */
 function proxyConfigHops({ question, caller, upstreamId, clusters: ways }: CallFacts): readonly Hop[] {
   const { source, destination } = question
   const proxies = valueOr(caller.proxies, undefined)?.Proxies ?? []

@@ -64,7 +64,7 @@ function filteredHop(name: Hop['Name'], what: string, service: string): Hop {
 type ProxyConnection =
   | { readonly kind: 'follows'; readonly proxy: ProxyStatus }
   | { readonly kind: 'absent' }
-  /** Its agent does not report connections, but a health check shows that the proxy is listening. */
+  /** The proxy's agent does not report connections, but a health check shows that the proxy is listening. */
   | { readonly kind: 'listens' }
   | { readonly kind: 'unknown'; readonly why: string }
 

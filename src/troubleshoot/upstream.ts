@@ -8,7 +8,10 @@ import type { CallQuery } from './facts.ts'
 
 type UpstreamSelector = Pick<CallQuery, 'destination' | 'datacenter' | 'target'>
 
-/** Returns the upstream for the service in the expected datacenter, or else one whose chain may resolve there. */
+/**
+ * Returns the sidecar's upstream for the destination service in the expected datacenter. If there is none, returns
+ * another upstream for that service, whose chain may still resolve to that datacenter.
+ */
 export function findUpstream({ Proxy: { Upstreams } }: NodeService, call: UpstreamSelector): Upstream | undefined {
   const named = (Upstreams ?? []).filter(
     ({ DestinationName, DestinationPort, DestinationType, DestinationPeer }) =>

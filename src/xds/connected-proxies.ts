@@ -26,8 +26,8 @@ export interface StreamRegistration {
 }
 
 /**
- * A class, because there are thousands of streams: an object literal with its own accessor uses several times the
- * memory.
+ * The registry entry for one xDS stream. It is a class to save memory: there are thousands of streams, and an object
+ * literal with its own getter is several times larger.
  */
 class Stream implements ConnectedProxy {
   readonly id: string

@@ -18,8 +18,8 @@ export interface RenderedEndpoints extends Pick<ProxyResources, 'endpoints'> {
 /**
  * Returns the EDS resources for a config that differs from the previous one only in its endpoints.
  *
- * @returns undefined if anything else differs, or if the user's configuration had modified endpoints that have now
- *   changed
+ * @returns undefined if anything else differs, or if an EDS resource that needs updating had been modified by user
+ *   configuration, such as an extension
  */
 export function endpointsOnlyUpdate(
   proxyConfig: ProxyConfig,
@@ -48,7 +48,7 @@ export function endpointsOnlyUpdate(
   return found === replaced.size ? endpoints : undefined
 }
 
-/** By the old and the new version of a cluster. */
+/** Whether the inputs of outlier detection are unchanged, memoized by the old and the new version of a cluster. */
 const sameOutlierInputs = new IdentityMemo<boolean>()
 
 /** Outlier detection is part of the cluster, and depends on how many endpoints are healthy. */

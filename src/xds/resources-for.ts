@@ -24,8 +24,8 @@ export function resourcesFor(proxyConfig: ProxyConfig, context: RenderContext): 
 }
 
 /**
- * Returns the resources without access logs, tracing and optional extensions, which security does not depend on. Used
- * as the fallback after a NACK that one of them may have caused.
+ * Returns the resources without the features that security does not depend on: access logs, tracing and optional
+ * extensions. Used as the fallback after a NACK, which one of these features may have caused.
  */
 export function plainResourcesFor(proxyConfig: ProxyConfig, context: RenderContext): ProxyResources {
   const settings = {

@@ -17,7 +17,7 @@ export const OTHER_CALLERS = ''
 export class CallerMatrix {
   readonly #byService = new Map<string, IntentionRule[]>()
   readonly #defaultAllow: boolean
-  /** The services that rules name, plus OTHERS. */
+  /** The services that rules name, plus OTHER_CALLERS. */
   readonly services: ReadonlySet<string>
   readonly datacenters: ReadonlySet<string>
 

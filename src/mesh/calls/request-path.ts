@@ -63,11 +63,11 @@ export interface PathConditions {
   readonly exact: TextCondition
   readonly generous: TextCondition
   /**
-   * Whether `generous` also applies to the exact reading: a deny of `/a%40b` must deny `/a@b`, which has no other
-   * reading.
+   * Whether the `generous` condition also applies to the exact reading. A deny of `/a%40b` must deny `/a@b`, which has
+   * only an exact reading.
    */
   readonly deniesDecoded?: boolean
-  /** Whether this denies a dot segment, which can only occur in the raw path. */
+  /** Whether the permission denies a path with a dot segment. Dot segments occur only in the raw path. */
   readonly deniesDots?: boolean
 }
 

@@ -44,8 +44,9 @@ export function checkWrite(source: EntrySource, entry: ConfigEntry, datacenter: 
 }
 
 /**
- * Several services may have the same destination address, and callers that are allowed to use both reach the older one.
- * An older entry therefore must not add an address of a newer entry: it would hijack that service's traffic.
+ * Several services may have the same destination address. A caller that is allowed to use all of them reaches the
+ * service with the oldest entry. An older entry therefore must not add an address that a newer entry has, because that
+ * would hijack the traffic of the newer service.
  */
 function takeoverProblem(source: EntrySource, entry: ConfigEntry): string | undefined {
   if (entry.Kind !== 'service-defaults' || entry.Destination === null) return undefined

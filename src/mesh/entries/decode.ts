@@ -12,7 +12,7 @@ export const MAX_LISTED_PROBLEMS = 50
 /**
  * Decodes the JSON body of PUT /v1/config.
  *
- * @throws HanseError ENTRY_DECODE; its `problem` fact is the message without the prefix
+ * @throws HanseError ENTRY_DECODE; `facts.problem` holds the error message without its prefix
  */
 export function decodeEntryJson(text: string): ConfigEntry {
   return entryFromValue(parsed(() => parseGoJson(text)))

@@ -58,7 +58,7 @@ function sortedByName<E extends ConfigEntry>(entries: E[]): E[] {
   return entries.sort((a, b) => (configEntryName(a) < configEntryName(b) ? -1 : 1))
 }
 
-/** Returns a view of the source with the change applied, without copying it. */
+/** Returns a view of `source` with the change applied. The entries are not copied. */
 export function withChange(source: EntrySource, change: EntryChange): EntrySource {
   return {
     get: (kind, name) => {

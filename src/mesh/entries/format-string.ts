@@ -74,7 +74,8 @@ const FORMS: readonly (readonly [names: string, form: VariableForm])[] = [
   ['METADATA', { argument: /^(?:DYNAMIC|ROUTE|CLUSTER|UPSTREAM_HOST|LISTENER|VIRTUAL_HOST):./, truncates: true }],
   ['FILTER_STATE UPSTREAM_FILTER_STATE', { argument: /^[^:]+(?::PLAIN|:TYPED|:FIELD:[^:]+)?$/, truncates: true }],
   ['PER_REQUEST_STATE', { argument: /^[^:]+$/ }],
-  // Only Envoy can parse these arguments. If it rejects one, the xDS server omits that route or the access log.
+  // Only Envoy can parse these arguments. If Envoy rejects an argument, the xDS server omits the route or access log
+  // that contains it.
   ['CEL TYPED_CEL COALESCE', { argument: /./, truncates: true }],
   ['PATH', { argument: /^(?:[WN]Q(?::(?:ORIG|PATH|ORIG_OR_PATH))?)?$/, truncates: true }],
   ['QUERY_PARAMS', { argument: /^(?:ORIG|DECODED)?$/, truncates: true }],
@@ -107,20 +108,23 @@ export function formatStringProblem(value: string): string | undefined {
   return undefined
 }
 
-/** Variables that read the proxy's environment, files or secrets. `COALESCE` can name any of them in JSON. */
+/**
+ * Variables that read the proxy's environment, files or secrets. `COALESCE` is included because its JSON argument can
+ * name any of the others.
+ */
 const READS_PROXY = /%(?:ENVIRONMENT|FILE_CONTENT|SECRET|COALESCE)\(/
 /**
- * In a header, Envoy rewrites `%UPSTREAM_METADATA(["a", "b"])%` before it parses the format, also between `%%`. It decodes the JSON,
- * in which an escape such as `\u0025` can spell any variable.
+ * Before Envoy parses a header value as a format string, it rewrites `%UPSTREAM_METADATA(["a", "b"])%`, even between
+ * `%%` escapes. The rewrite decodes the JSON argument, so a JSON escape such as `\u0025` can produce any variable.
  */
 const METADATA_VARIABLE = /%(?:UPSTREAM|DYNAMIC)_METADATA\(/
 
 /**
- * Returns why a header value could leak a proxy's secrets, such as its ACL token, to a service. A service's owner
- * writes its routes, and the proxies of all its callers apply them.
+ * Returns why a header value could leak a proxy's secrets, such as its ACL token, to a service. The risk exists because
+ * the owner of a service writes the service's routes, but the proxies of all its callers apply those routes.
  *
- * This searches the string instead of parsing it, so that the result does not depend on how a given Envoy version
- * splits it into variables.
+ * Searches the string instead of parsing it, so that the result does not depend on how a given Envoy version splits the
+ * string into variables.
  */
 export function disclosureProblem(value: string): string | undefined {
   if (value.includes('\\') && METADATA_VARIABLE.test(value))

@@ -1,5 +1,5 @@
 /**
- * Deep freeze, which makes the values that this module returns immutable.
+ * Deep freeze, which makes the values that mesh/ returns immutable.
  */
 
 /** Freezes a value recursively. Byte arrays cannot be frozen and are left as they are. */

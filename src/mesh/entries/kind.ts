@@ -13,9 +13,11 @@ export interface EntryKind<E extends ConfigEntry> {
   readonly about: string
   /** A sample entry without its `Kind`. Absent for kinds that the servers write. */
   readonly example?: Readonly<Record<string, unknown>>
-  /** The ACL resource that needs read access; `anyone` for entries that every proxy must read. */
+  /**
+   * The ACL resource on which a reader of the entry needs read access; `anyone` for entries that every proxy must read.
+   */
   readonly read: EntryAclResource | 'anyone'
-  /** The ACL resource that needs write access. */
+  /** The ACL resource on which a writer of the entry needs write access. */
   readonly write: EntryAclResource
   /** The kind of the Kubernetes custom resource (CRD), and its required name if it is a singleton. */
   readonly resource?: { readonly kind: string; readonly onlyName?: string }

@@ -41,7 +41,7 @@ export const ENTRY_KINDS: { readonly [K in ConfigEntryKind]: EntryKind<EntryOf<K
   'sameness-group': samenessGroup,
 }
 
-/** Returns the definition of a kind. The cast is safe as long as it is only used with entries of that kind. */
+/** Returns the definition of a kind. The cast is safe as long as the result is only used with entries of that kind. */
 export function entryKind(kind: ConfigEntryKind): EntryKind<ConfigEntry> {
   return ENTRY_KINDS[kind] as EntryKind<ConfigEntry>
 }

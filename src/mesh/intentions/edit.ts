@@ -21,7 +21,7 @@ export interface IntentionEdit {
 /**
  * Creates or replaces the intention for a source and destination.
  *
- * @throws HanseError INTENTION_INVALID if it has Meta, which belongs to the entry
+ * @throws HanseError INTENTION_INVALID if the intention has Meta, which can only be set on the config entry
  */
 export function upsertIntention(
   entries: EntrySource,

@@ -34,7 +34,8 @@ function intentionOf(entry: ServiceIntentions, source: SourceIntention): Intenti
     Action: source.Action,
     Permissions: source.Permissions,
     JWT: entry.JWT,
-    // The entry's Meta shows whether a custom resource manages the entry, in which case it must be edited there.
+    // The entry's Meta shows whether a Kubernetes custom resource manages the entry. If so, the intention must be
+    // edited in that resource.
     Meta: entry.Meta,
     Precedence: source.Precedence,
     CreateIndex: entry.CreateIndex,

@@ -1,7 +1,7 @@
 /**
  * Compiles the http-route rules for one host into a discovery chain, so that data planes need only one form of routing.
  *
- * A route uses the service's splitter and resolver, and replaces its router.
+ * An http-route uses the splitter and resolver of each backend service, and takes the place of that service's router.
  */
 import {
   CompiledDiscoveryChain,
@@ -73,8 +73,8 @@ function entryNode({ Chain }: ResolvedUpstream): string {
 }
 
 /**
- * Returns the next node for a rule: its service's node, or a splitter if it has several services. `own` holds the
- * filters of a rule's only service.
+ * Returns the next node for a rule: the node of its backend service, or a splitter if the rule has several services. If
+ * the rule has a single service, `own` holds that service's filters.
  */
 function nextNode(
   key: string,

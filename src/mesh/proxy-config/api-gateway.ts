@@ -119,9 +119,9 @@ interface RoutedHost {
 const hostnameOf = ({ listener }: BoundListener): string => listener.Hostname || '*'
 
 /**
- * Returns the listener's hosts, except those for which another listener on the port is more specific. A listener owns
- * its hostname even if it has no route for it: those requests get a 404 instead of reaching routes that were attached
- * to a wildcard listener.
+ * Returns the listener's hosts, except those for which another listener on the port is more specific. A listener claims
+ * its own hostname even without a route for that hostname. Such requests get a 404 instead of reaching the routes of a
+ * wildcard listener.
  */
 function ownedHosts(gateway: string, bound: BoundListener, ofPort: readonly BoundListener[]): readonly RoutedHost[] {
   const own = hostnameOf(bound)

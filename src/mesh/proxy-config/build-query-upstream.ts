@@ -43,13 +43,13 @@ export function buildQueryUpstream(
   const ConnectTimeoutMs = configNumber(config ?? {}, 'connect_timeout_ms') || CONNECT_TIMEOUT_MS
   // The query may have failed over to another datacenter.
   const where = found?.Datacenter || datacenter
-  // The query has already filtered by health, and may be configured to ignore a failing check. Sort because it shuffles
-  // its results.
+  // All endpoints count as healthy: the query has already filtered by health, and may be configured to ignore a failing
+  // check. The endpoints are sorted because the query shuffles its results.
   const Endpoints = instanceEndpoints(found?.Nodes ?? [], where === here ? 'plain' : 'wan', false)
     .map((each) => ({ ...each, Healthy: true }))
     .sort((a, b) => (a.Address < b.Address ? -1 : a.Address > b.Address ? 1 : a.Port - b.Port))
-  // Endpoints may reach Envoy before the cluster with the real identity does, and an empty list would accept any
-  // identity.
+  // While the result is pending, expect a placeholder SPIFFE ID. The endpoints may reach Envoy before the cluster with
+  // the real ID does, and with an empty list Envoy would accept any identity.
   const service = found?.Service ?? (Pending ? ID : undefined)
   const SpiffeIDs = service === undefined ? [] : [serviceSpiffeId(trustDomain, where, service)]
   const target = { Name, TargetID: ID, Datacenter: where, SNI: Name, SpiffeIDs, Gateway: 'none' as const }

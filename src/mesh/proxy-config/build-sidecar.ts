@@ -150,8 +150,8 @@ export const unsupportedExtensions = (kind: string, { EnvoyExtensions }: Service
   (EnvoyExtensions ?? []).filter((each) => appliesToProxyKind(each, kind)).map(({ Name }) => `extension "${Name}"`)
 
 /**
- * Returns a proxy's extensions. Extensions in the registration replace those from config entries, where proxy-defaults
- * come first.
+ * Returns a proxy's extensions. Extensions in the registration replace those from config entries. Among the config
+ * entries, the extensions of proxy-defaults come before those of service-defaults.
  *
  * @param applies - whether an extension applies to this kind of proxy
  */

@@ -83,7 +83,7 @@ function resolveTarget(
     TargetID: target.ID,
     Datacenter: target.Datacenter,
     SNI: target.SNI,
-    // An external service is reached through a terminating gateway, which shows the certificate of that service.
+    // An external service is reached through a terminating gateway, which presents a certificate for that service.
     SpiffeIDs: target.Peer === '' ? [serviceSpiffeId(trustDomain, target.Datacenter, target.Service)] : [],
     Gateway: gatewayOf(target, sources.datacenter),
     Endpoints: target.Peer === '' ? endpointsOf(target, sources) : [],

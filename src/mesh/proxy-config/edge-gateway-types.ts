@@ -56,7 +56,7 @@ export interface IngressListenerConfig {
   readonly Port: number
   readonly Protocol: string
   readonly TLS: IngressTls
-  /** Virtual hosts. An L4 listener has a single one for all connections. */
+  /** Virtual hosts. An L4 listener has a single virtual host for all connections. */
   readonly Hosts: readonly IngressHost[]
 }
 

@@ -90,7 +90,8 @@ function addressOf({ Node, Service }: CheckServiceNode, side: AddressKind): Serv
 }
 
 /**
- * Whether Envoy accepts an address. One address with an unknown IPv6 zone makes it reject all endpoints of the cluster.
+ * Whether Envoy accepts an address. A single address with an unknown IPv6 zone makes Envoy reject all endpoints of the
+ * cluster.
  */
 export const isDialable = (address: string): boolean => /^[!-$&-~]+$/.test(address)
 

@@ -38,7 +38,10 @@ export function exposedPaths({ proxy, defaults }: ExposedInputs): ExposedPath[] 
   }))
 }
 
-/** Returns the paths exposed for health checks. Only the agent may use them, from its own address or from loopback. */
+/**
+ * Returns the paths exposed for health checks. They are meant for the agent, so only the node's address, the proxy's
+ * address and loopback may use them.
+ */
 export function exposedChecks({ node, proxy, checks = [] }: ExposedInputs): ExposedCheck[] {
   const addresses = new Set([node.Address, proxy.Address].filter((address) => isIP(address) !== 0))
   const Callers = [...LOOPBACK_CIDRS, ...[...addresses].map((each) => `${each}/${isIP(each) === 6 ? 128 : 32}`)]

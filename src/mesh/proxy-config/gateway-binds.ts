@@ -12,10 +12,13 @@ import type { GatewayBind } from './types.ts'
 /** A gateway's opaque configuration, as JSON values. */
 type Config = Readonly<Record<string, unknown>>
 
-/** The tagged address that holds a service's virtual IP, which cannot be bound. */
+/** Prefix of the tagged addresses that hold a service's virtual IP. A gateway cannot bind to a virtual IP. */
 const VIRTUAL = 'consul-virtual'
 
-/** Makes a mesh gateway listen on its tagged address `wan`, with IP_FREEBIND: the host need not have the address yet. */
+/**
+ * The config key that makes a mesh gateway listen on its `wan` tagged address with IP_FREEBIND, so that the host need
+ * not have the address yet.
+ */
 export const FREEBIND_WAN = 'envoy_gateway_freebind_wan_address'
 
 /** Whether a listener of a mesh gateway is bound with IP_FREEBIND. */

@@ -6,8 +6,9 @@
 import { serverNameProblem } from '../entries/envoy/values.ts'
 
 /**
- * Returns the targets with valid, unique server names. In a collision, the service with the shorter name wins: a subset
- * or port belongs to its service's namespace, and a new subset cannot be written over a service.
+ * Returns the targets with valid, unique server names. In a collision, the service with the shorter name wins, because
+ * the names of subsets and ports are reserved for their service: the subset `v1` of `wiki` wins over the service
+ * `v1.wiki`. The rule relies on validation to prevent a new subset from taking the name of an existing service.
  *
  * @param targets - if the service names have equal length, the first target wins
  */

@@ -2,9 +2,9 @@
  * Transparent proxy routing for connections that use no explicit upstream: virtual IPs route to services, and external
  * addresses route to terminating gateways.
  *
- * Each address has one destination, however it is spelled. Virtual IPs assigned by this datacenter or by an operator
- * take precedence, so that a service cannot hijack another's traffic by claiming its address. If two services claim the
- * same address, the older one keeps it.
+ * Each address has one destination, however the address is spelled. Virtual IPs assigned by this datacenter or by an
+ * operator take precedence, so that a service cannot hijack the traffic of another service by claiming that service's
+ * address. If two services claim the same address, the older service keeps it.
  */
 import { canonicalHost } from '#base'
 import type { VirtualUpstream } from '#codec'
@@ -22,7 +22,7 @@ const NS_PER_MS = 1e6
 /** A sidecar's implicit upstreams. */
 export interface TransparentInputs {
   readonly called: readonly VirtualUpstream[]
-  /** The result of buildUpstream() for the implicitUpstreamQuery() of each, in the same order. */
+  /** The result of buildUpstream() for the implicitUpstreamQuery() of each element of `called`, in the same order. */
   readonly upstreams: readonly BuiltUpstream[]
 }
 
@@ -82,8 +82,8 @@ export const implicitMeshUpstreams = (inputs: TransparentInputs | undefined): re
     : []
 
 /**
- * Returns the memoization key for the rules: the values that they depend on, which stay identical until one of them
- * changes.
+ * Returns the memoization key for the transparent proxy rules: the list of values that the rules depend on. Each value
+ * keeps its identity while it is unchanged.
  */
 export const transparentMemoKey = ({ called, upstreams }: TransparentInputs): readonly unknown[] =>
   upstreams.flatMap(({ upstream, clusters, addresses }, index) => {

@@ -112,8 +112,8 @@ export interface RateLimit {
 }
 
 /**
- * A named port of the application. Ports other than the default are proxied at L4, so L7 intentions deny all callers
- * there.
+ * A named port of the application. Ports other than the default are proxied at L4, so on those ports an intention with
+ * L7 permissions counts as a deny.
  */
 export interface NamedPort {
   readonly Name: string
@@ -265,8 +265,8 @@ export interface ResolvedTarget {
   readonly ConnectTimeoutMs: number
   readonly Endpoints: readonly ResolvedEndpoint[]
   /**
-   * Whether the server has not fetched the endpoints yet. A proxy then keeps its current endpoints and their
-   * identities.
+   * Whether the server has not fetched the endpoints yet. A proxy then keeps its current endpoints and the SPIFFE IDs
+   * that it expects from them.
    */
   readonly Pending: boolean
 }

@@ -21,8 +21,9 @@ const defaultsOf = (source: EntrySource): EntrySource => ({
 const INVALID = 'invalid'
 
 /**
- * Replaces a chain that cannot be compiled. Its single cluster must get no endpoints. A chain without a cluster would
- * get no route, and a gateway would send its requests to the next matching route.
+ * Returns a placeholder for a chain that cannot be compiled. The placeholder has a single cluster, which must get no
+ * endpoints. The cluster is needed because a chain without one would get no route, and a gateway would then send the
+ * service's requests to the next matching route.
  */
 export const placeholderChain = (
   source: EntrySource,

@@ -12,7 +12,7 @@ type Config = Readonly<Record<string, MsgpackValue>>
 
 /** One upstream of a sidecar, with the request for its discovery chain. */
 export interface UpstreamQuery {
-  /** The key of its chain, such as `web` or `web?dc=dc1`. */
+  /** The upstream ID, which is also the key of its chain, such as `web` or `web?dc=dc1`. */
   readonly id: string
   readonly name: string
   /** A named port; empty for the service as a whole. */

@@ -5,8 +5,8 @@
  * The steps use no promises or timers of their own, because clients may open thousands of connections per second.
  * Instead, the gateway calls `checkTimeouts()` periodically for as long as a timeout can apply.
  *
- * Sets and Maps hold this object rather than the sockets. The garbage collector may be slow to free what a collection
- * once held, and with sockets in them that costs a gateway a tenth of its CPU.
+ * Sets and Maps hold the connection object, never its sockets. The garbage collector may be slow to free objects that
+ * were once in a collection. When those objects are sockets, the extra work costs a gateway a tenth of its CPU.
  */
 import { connect, type Socket } from 'node:net'
 import { type Clock, type HostPort, messageOf, networkOf } from '#base'
@@ -16,8 +16,8 @@ import { type Drainable, Relay } from '../relay.ts'
 /** Timeouts for the steps of a new connection. */
 export interface StepTimeouts {
   /**
-   * Until the client continues its handshake. Covers the ClientHello, all connect attempts, and the server's handshake
-   * time.
+   * From accept until the client sends the handshake message after its ClientHello. Covers the ClientHello, all connect
+   * attempts, and the server's handshake time.
    */
   readonly handshakeTimeoutMs: number
   /** For receiving the complete ClientHello. */

@@ -30,7 +30,7 @@ export async function listenWhenAvailable(
       return
     } catch (error) {
       const reason = messageOf(error)
-      // The usual case behind a load balancer or NAT.
+      // The host does not have the address, which is usual behind a load balancer or NAT.
       const isAbsent = error instanceof Error && codeOf(error.cause) === 'EADDRNOTAVAIL'
       if (reason !== logged) {
         if (isAbsent) log.info('this host does not have the address; the gateway binds it if it appears', { address })

@@ -2,8 +2,8 @@
  * Fallback for a mesh gateway whose server runs the first Hanse release, which does not build proxy configs for
  * gateways.
  *
- * During an upgrade a gateway may be restarted before its server. It then builds its routes itself from the server's
- * catalog. Subsets are not supported in this mode, as in gateways of that release.
+ * During an upgrade a gateway may be restarted before its server. The gateway then builds its routes itself from the
+ * server's catalog. Subsets are not supported in this mode, just as gateways of the first release did not support them.
  */
 import { messageOf } from '#base'
 import { clientError, FEDERATION_STATUS, type HttpClient, healthOf } from '#client'
@@ -19,8 +19,8 @@ const READY_PATH = '/v1/internal/ready'
  */
 const LEGACY_ERROR_STATUSES: ReadonlySet<unknown> = new Set([404, 500])
 /**
- * The error from a server with the mesh disabled when it is asked for its CA roots. Any other error says nothing about
- * the datacenter.
+ * Matches the error that a server with the mesh disabled returns for a CA roots request. No other error shows that the
+ * mesh is disabled.
  */
 const WITHOUT_MESH = /Connect must be enabled/
 

@@ -1,8 +1,8 @@
 /**
  * The built-in mesh gateway: connects the SNI data path to a source of proxy configs.
  *
- * The gateway starts listening only after the first config has arrived, so an open port tells a load balancer or health
- * check that it is ready. If the source fails, the last good routes stay in use and the source is retried with backoff,
+ * The gateway starts listening only after the first config has arrived, so a load balancer or health check can treat an
+ * open port as readiness. If the source fails, the last good routes stay in use and the source is retried with backoff,
  * so that the gateway survives server restarts.
  */
 import {

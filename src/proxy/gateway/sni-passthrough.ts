@@ -6,9 +6,9 @@
  * connection whose SNI has no route is closed, counted and logged. Logging is rate limited because unauthenticated
  * clients can trigger it.
  *
- * Anyone can send a ClientHello, and each forwarded one occupies a connection slot on a server behind the gateway. A
- * connection therefore counts as pending until the client continues the handshake, and pending connections have a low
- * limit.
+ * Anyone can send a ClientHello, and each forwarded ClientHello occupies a connection slot on a server behind the
+ * gateway. A connection therefore counts as pending until the client sends its next handshake message, and pending
+ * connections have a low limit.
  *
  * Source: docs/protocol/federation.md §6.
  */
@@ -39,8 +39,8 @@ import { TrafficCounters } from './traffic-counters.ts'
 /** A gateway's connection limits and timeouts. */
 export interface GatewayLimits extends StepTimeouts {
   /**
-   * Maximum number of connections whose client has continued the handshake. At the limit, the address with the most
-   * connections loses its oldest.
+   * Maximum number of connections whose client has continued the handshake. At the limit, the oldest connection of the
+   * client network with the most connections is closed.
    */
   readonly connections: number
   /** Maximum number of connections whose client has not continued the handshake yet. */
@@ -102,9 +102,12 @@ type Connection = GatewayConnection<Routed>
 
 /** How often the timeouts of new connections are checked, which is also their precision. */
 const TIMEOUT_CHECK_MS = 250
-/** Bounded because log lines are keyed by SNI, which clients choose. */
+/**
+ * Maximum number of distinct subjects in the rate-limited log. A limit is needed because the subjects include the SNI,
+ * which clients choose.
+ */
 const MAX_LOG_SUBJECTS = 16
-/** Record header, handshake header, version, and 32 random bytes. */
+/** The offset at which the ClientHello's random ends: record header, handshake header, version, and 32 random bytes. */
 const RANDOM_END = 5 + 4 + 2 + 32
 const WILDCARD_HOSTS = new Set(['', '::', '0.0.0.0'])
 

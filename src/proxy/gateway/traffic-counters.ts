@@ -13,7 +13,7 @@ export interface Traffic {
 
 /** Traffic by datacenter. The number of entries is bounded by the routes. */
 export class TrafficCounters {
-  /** Holds wrappers rather than sockets, for the garbage collector's sake: see GatewayConnection. */
+  /** Holds wrapper objects rather than sockets, to reduce garbage collection cost: see gateway-connection.ts. */
   readonly #open = new Map<string, Set<{ upstream: Socket | undefined }>>()
   readonly #ended = new Map<string, { sent: number; received: number }>()
 

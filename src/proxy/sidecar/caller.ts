@@ -5,8 +5,8 @@ import type { TLSSocket } from 'node:tls'
 import { summarizeCertificate } from '#codec'
 
 /**
- * Returns the SPIFFE ID of a verified certificate. Empty if there is none, or if there are several, since other
- * implementations might pick a different one.
+ * Returns the SPIFFE ID of a verified certificate. Returns an empty string if the certificate has no URI SAN. It also
+ * does so if there are several, because other implementations might pick a different URI.
  */
 export function peerSpiffeId(socket: TLSSocket): string {
   const certificate = socket.getPeerX509Certificate()

@@ -2,7 +2,7 @@
  * Expires a sidecar's proxy config when the agent stops providing updates.
  *
  * A stale config lacks newer intentions. If the agent denies the request, the sidecar has lost its permissions and the
- * config expires soon. If the agent is unreachable, it may only be restarting, so the config stays in effect for much
+ * config expires soon. An unreachable agent may only be restarting, so in that case the config stays in effect for much
  * longer.
  */
 import { type Clock, formatDuration, type Logger, type Timer } from '#base'

@@ -11,7 +11,7 @@ export const MAX_PIPELINED = 32
 
 /** A request's destination, with its request and response header changes. */
 export interface Destination extends Omit<RequestRoute, 'cluster'> {
-  /** Pool key: one caller's requests with the same name share connections. */
+  /** Pool key: a caller's requests share connections if their destinations have the same name. */
   readonly name: string
   /** Opens a connection. `signal` aborts when the caller disconnects. */
   readonly dial: (signal: AbortSignal) => Promise<Socket>

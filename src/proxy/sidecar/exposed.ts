@@ -41,7 +41,10 @@ export class ExposedListeners {
   readonly #dependencies: ProxyDependencies
   /** Connections that have not requested an exposed path yet. */
   readonly #pending: PendingConnections
-  /** Connection slots by client network. At the limit, the network with the most connections loses its oldest. */
+  /**
+   * Connection slots by client network. At the limit, the oldest connection of the network with the most connections is
+   * closed.
+   */
   readonly #slots = new FairSlots<Socket>(MAX_CONNECTIONS)
   readonly #http1 = new Http1Requests()
   /** Open ports, keyed by their entire configuration. */
@@ -110,7 +113,7 @@ export class ExposedListeners {
     const context: RequestsContext = {
       clock,
       destination: ({ target }) => {
-        // These clients have no certificate, and Envoy removes the header here too.
+        // Removes the XFCC header, as Envoy does, because these clients have no certificate.
         const plain = appDestination(app, target, { connectTimeoutMs, timeoutMs: 0, clock }, [XFCC])
         return protocol === 'https'
           ? { ...plain, dial: async (signal) => encrypted(await plain.dial(signal), signal) }

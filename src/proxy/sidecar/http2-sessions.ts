@@ -3,7 +3,7 @@
  * responsive.
  *
  * Callers such as gRPC clients keep one connection for days. A session to a removed instance therefore takes no new
- * streams, and a session on which a request got no response is pinged, because a dead host sends no reset.
+ * streams. If a request gets no response, its session is pinged, because a dead host sends no TCP reset.
  */
 import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2'
 import type { Socket } from 'node:net'
@@ -12,7 +12,7 @@ import type { RequestsContext } from './requests.ts'
 
 /** A destination that does not acknowledge a ping within this time is considered dead. */
 export const PING_TIMEOUT_MS = 10_000
-/** Servers close connections that ping too often. */
+/** Minimum time between pings, because servers close connections that ping too often. */
 const PING_INTERVAL_MS = 60_000
 
 interface PooledSession {

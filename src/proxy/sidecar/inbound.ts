@@ -1,9 +1,9 @@
 /**
  * The inbound side of the built-in sidecar: terminates mTLS, enforces intentions, and forwards to the application.
  *
- * Intentions also apply to open connections: when they change, every connection that would now be denied is closed
- * immediately. Requests are parsed (requests.ts) if the caller's intention is L7, if requests have a timeout, or if
- * `mesh` normalizes or sanitizes them.
+ * Intentions also apply to open connections: when intentions change, every connection that would now be denied is
+ * closed immediately. Requests are parsed (requests.ts) if the caller's intention is L7, if requests have a timeout, or
+ * if the `mesh` config entry enables request normalization or XFCC sanitizing.
  */
 import type { Socket } from 'node:net'
 import { createServer, type TLSSocket, type Server as TlsServer } from 'node:tls'
@@ -69,7 +69,9 @@ export class Inbound {
   /** The TCP sockets beneath the TLS connections, including those still in the handshake. */
   readonly #rawSockets = new Set<Socket>()
   readonly #connections = new Set<InboundConnection>()
-  /** Connection slots by caller. At the limit, the caller with the most connections loses its oldest. */
+  /**
+   * Connection slots by caller. At the limit, the oldest connection of the caller with the most connections is closed.
+   */
   #slots = new FairSlots<InboundConnection>(MAX_CONNECTIONS)
   readonly drainables = new Set<Drainable>()
   #server: TlsServer | undefined
@@ -132,8 +134,8 @@ export class Inbound {
       this.#pending.markEstablished(socket)
       // Renegotiation could change the caller's identity after it was authorized.
       socket.disableRenegotiation()
-      // Enabled only after the handshake, so that a client that hangs up during it, such as a health check, is not
-      // waited for.
+      // Half-open connections are allowed only after the handshake. Otherwise the socket would stay open when a client,
+      // such as a TCP health check, disconnects during the handshake.
       socket.allowHalfOpen = true
       socket.on('error', () => {
         // Handled by the 'close' event that follows.

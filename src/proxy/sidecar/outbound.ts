@@ -2,8 +2,9 @@
  * The outbound side of the built-in sidecar: one local listener per upstream.
  *
  * For an HTTP upstream, each request is routed individually (requests.ts) by the routes and splits. Any other
- * connection goes to one cluster, picked by split weight. In both cases the sidecar uses the first endpoint of the dial
- * plan that presents one of the target's identities, and sends no application data before verifying it.
+ * connection goes to one cluster, picked by split weight. In both cases the sidecar tries the endpoints in the order of
+ * the dial plan, and uses the first whose certificate has one of the target's SPIFFE IDs. No application data is sent
+ * before that check.
  */
 import { createServer, type Server, type Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'

@@ -244,8 +244,8 @@ function proxyRequest(
     if (response.destroyed || response.writableEnded) return
     if (!response.headersSent && retry(undefined)) return
     context.onError(error)
-    // If a reused keep-alive connection has just closed, close the caller's too. The caller may retry, as it would
-    // without a proxy.
+    // The request may have failed because a reused keep-alive connection to the destination had just closed. Close the
+    // caller's connection too, so that the caller may retry as it would without a proxy.
     if (response.headersSent || forwarded.reusedSocket) request.socket.destroy()
     else sendLocalReply(response, context.failure)
   })

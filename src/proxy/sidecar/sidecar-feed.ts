@@ -76,7 +76,7 @@ export async function watchSidecarConfig(
 /** Targets with pending endpoints, as after a server restart, keep the endpoints from the previous config. */
 export function withKnownEndpoints(proxyConfig: SidecarConfig, before: SidecarConfig): SidecarConfig {
   if (!proxyConfig.Clusters.some(({ Targets }) => Targets.some(({ Pending }) => Pending))) return proxyConfig
-  // The name of a target changes when a failover is added.
+  // Targets are not matched by name, because a target's name changes when a failover is added.
   const keyOf = ({ TargetID, SNI, Gateway }: ResolvedTarget) => `${TargetID} ${SNI} ${Gateway}`
   const known = new Map(before.Clusters.flatMap(({ Targets }) => Targets.map((each) => [keyOf(each), each])))
   const kept = (target: ResolvedTarget): ResolvedTarget => {

@@ -3,7 +3,7 @@
  *
  * Inbound (inbound.ts) verifies the caller's certificate, enforces intentions and forwards to the application. Outbound
  * (outbound.ts) accepts the application's local connections and forwards them to an endpoint of the target, after
- * verifying its identity. Exposed (exposed.ts) serves selected paths without mTLS.
+ * verifying the endpoint's identity. Exposed (exposed.ts) serves selected paths without mTLS.
  *
  * Source: docs/protocol/federation.md §7, §8, §10.
  */

@@ -22,9 +22,9 @@ const SUPPORTED_FOR_UPSTREAMS: ReadonlySet<string> = new Set([
   'mesh_gateway',
   'protocol',
 ])
-/** A maximum version is not supported: the sidecar always offers the newest TLS version. */
+/** The values of TLSMaxVersion that have no effect, because the sidecar always offers TLS 1.3. */
 const OLD_TLS: ReadonlySet<string> = new Set(['TLSv1_0', 'TLSv1_1', 'TLSv1_2'])
-/** The sidecar picks endpoints at random, by weight. */
+/** The load balancing policies that count as supported. The sidecar always picks endpoints at random, by weight. */
 const POLICIES: ReadonlySet<string> = new Set(['', 'random', 'round_robin'])
 /** Matches an Envoy format variable in a header value. */
 const ENVOY_VARIABLE = /%[A-Z][A-Z_0-9]+(\(.*\))?%/

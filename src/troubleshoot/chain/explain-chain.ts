@@ -59,7 +59,10 @@ class Explanation {
     return entry?.Kind === kind ? (entry as EntryOf<K>) : undefined
   }
 
-  /** The source label for settings in which the caller overrides the destination's config entries. */
+  /**
+   * The source label for a setting that comes from the caller's upstream settings, which override the destination's
+   * config entries.
+   */
   get #caller(): string {
     return `upstream settings of ${this.#facts.question.source}`
   }

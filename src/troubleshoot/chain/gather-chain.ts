@@ -22,7 +22,10 @@ import { findUpstream, upstreamQueryOf } from '../upstream.ts'
 /** The destination and the caller. An empty `source` means any caller. */
 export type ExplainQuery = Pick<CallQuery, 'source' | 'destination' | 'datacenter' | 'target'>
 
-/** Maximum number of services whose entries are read. Lines about other services name no source. */
+/**
+ * Maximum number of services whose config entries are read. For any further service, the explanation does not name the
+ * responsible config entry.
+ */
 const MAX_SERVICES = 100
 
 export interface FoundChain {

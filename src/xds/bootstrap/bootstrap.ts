@@ -69,7 +69,10 @@ const SERVER = 'local_agent'
 const ADMIN = 'self_admin'
 const METRICS = 'prometheus_backend'
 const SERVICE_METRICS = 'service_metrics'
-/** A template would replace the entire generated configuration. */
+/**
+ * The config key for a bootstrap template. It is not supported, because a template would replace the entire generated
+ * configuration.
+ */
 const TEMPLATE = 'envoy_bootstrap_json_tpl'
 
 /**
@@ -132,8 +135,8 @@ function adminLog({ adminLog: path, accessLogs: wanted }: BootstrapOptions) {
 const fromServer = { ads: {}, initial_fetch_timeout: '0s', resource_api_version: 'V3' } as const
 
 /**
- * Envoy's default backoff is up to 30 s. Deny intentions written during a server outage must take effect sooner than
- * that.
+ * Backoff for reconnecting to the xDS server. Envoy's default is up to 30 s, but deny intentions written during a
+ * server outage must take effect sooner than that.
  */
 const RECONNECT = { base_interval: '0.5s', max_interval: '3s' } as const
 
@@ -143,7 +146,7 @@ const dynamicResources = (token: string): Bootstrap['dynamic_resources'] => ({
   ads_config: {
     api_type: 'DELTA_GRPC',
     transport_api_version: 'V3',
-    // Envoy's node description is about 50 kB.
+    // Envoy's `node` message is about 50 kB.
     set_node_on_first_message_only: true,
     grpc_services: [
       {
@@ -198,7 +201,7 @@ function adminPathListeners({ ready, servesLifecycle, prometheus }: BootstrapOpt
 
 const endpointAt = (at: HostPort | string) => (typeof at === 'string' ? { pipe: { path: at } } : addressAt(at))
 
-/** Returns the local clusters that those listeners route to. */
+/** Returns the local clusters that the listeners of adminPathListeners() route to. */
 function localClusters({ admin, prometheus }: BootstrapOptions, wanted: ReadonlySet<string>): Cluster[] {
   const own = { ignore_health_on_host_removal: false, connect_timeout: '5s', ...HTTP1 }
   const backend = { host: '127.0.0.1', port: prometheus.backendPort ?? 0 }

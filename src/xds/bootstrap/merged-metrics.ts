@@ -31,8 +31,8 @@ const quoted = (text: string): string =>
   `"${[...Buffer.from(text)].map((byte) => `\\${String(byte).padStart(3, '0')}`).join('')}"`
 
 /**
- * A Lua filter that fetches both sets of metrics and concatenates them. If the application's request fails, its metrics
- * are replaced by a comment, which Prometheus ignores.
+ * A Lua filter that fetches both sets of metrics and concatenates them. If the request for the application's metrics
+ * fails, they are replaced by a comment, which Prometheus ignores.
  */
 export const mergedMetrics = ({ path, service, own, other }: Merged): HttpFilter => ({
   name: 'envoy.filters.http.lua',

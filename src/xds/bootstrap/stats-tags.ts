@@ -22,7 +22,10 @@ const TARGET: Readonly<Record<string, string>> = {
 const CLUSTER = String.raw`^cluster\.`
 /** Peered services have no passthrough clusters, so their names never have this prefix. */
 const PASSED_THROUGH = '(?:passthrough~)?'
-/** These tags are newer than the deprecated tags without "destination", and have no such form. */
+/**
+ * Components that only have a `consul.destination.<name>` tag. They were added after the form `consul.<name>` was
+ * deprecated.
+ */
 const ONLY_AS_DESTINATION: ReadonlySet<string> = new Set(['partition', 'peer'])
 
 /** A regex for each component of an upstream listener's stat prefix. */

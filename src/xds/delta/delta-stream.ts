@@ -3,9 +3,9 @@
  * may be sent next. Pure: the time is passed as an argument.
  *
  * Make before break: a listener, route configuration or aggregate cluster waits until the clusters that it references
- * are warm, and a resource is removed only after its last reference. Envoy withholds the CDS ACK while any cluster is
- * warming, which can take minutes, so every wait has a timeout. The timeout is short for resources that enforce
- * intentions.
+ * are warm, and a resource is removed only after nothing references it any more. Envoy withholds the CDS ACK while any
+ * cluster is warming, which can take minutes, so every wait has a timeout. The timeout is short for resources that
+ * enforce intentions.
  *
  * Source: docs/protocol/xds.md §3, §8.
  */
@@ -26,7 +26,10 @@ const REMOVAL_ORDER: readonly ResourceKind[] = ['endpoints', 'clusters', 'secret
 export const CDS_ACK_WAIT_MS = 250
 /** How long other resources wait for a new cluster to warm. */
 export const WARMING_TIMEOUT_MS = 10_000
-/** How long a new cluster is left warming while its endpoints are pending. Envoy's startup waits for this. */
+/**
+ * How long a new cluster is left warming while its endpoints are pending. A starting Envoy is not ready until this wait
+ * ends.
+ */
 export const PENDING_ENDPOINTS_WAIT_MS = 3_000
 /** Maximum number of unACKed CDS responses. */
 const MAX_CDS_IN_FLIGHT = 128
@@ -46,7 +49,7 @@ export class DeltaStream {
   #isHolding = false
   #holdsIntentions = false
   #intentionsHeldSinceMs: number | undefined
-  /** Keyed by the names of pending endpoints. */
+  /** When the wait for each pending EDS resource began, by resource name. */
   readonly #pendingSinceMs = new Map<string, number>()
 
   /**
@@ -112,7 +115,8 @@ export class DeltaStream {
   /**
    * Processes a request from Envoy.
    *
-   * @returns a new NACK, if there is one. After a NACK of several resources the invalid one is not known yet.
+   * @returns the NACK, if the request is one that was not reported before. A NACK of a response with several resources
+   *   returns undefined, because the invalid resource is not known yet.
    */
   request(request: DeltaRequest): Nack | undefined {
     const { kind, responseNonce, errorDetail: reason } = request
@@ -131,7 +135,8 @@ export class DeltaStream {
       this.#fallbacks.acked(response, subscription)
       return undefined
     }
-    // Resending a removal that Envoy rejects on its own would loop forever.
+    // A NACKed response that contains only removals is reported but not resent, because resending it would loop
+    // forever.
     if (response.resources.length === 0) return { kind, names: response.removed, reason }
     const rejected = subscription.nacked(response, reason)
     return rejected && { kind, names: [rejected.name], reason }
@@ -176,8 +181,8 @@ export class DeltaStream {
   }
 
   /**
-   * Does not wait for the CDS ACK indefinitely, because the cluster that blocks the ACK may be one that is due for
-   * removal.
+   * Whether unused resources may be removed now. The wait for the CDS ACK has a timeout, because the warming cluster
+   * that blocks the ACK may itself be due for removal.
    */
   #mayRemove(): boolean {
     if (this.#isInFlight(['secrets', 'endpoints', 'listeners', 'routes'])) return false
@@ -210,7 +215,8 @@ export class DeltaStream {
       ? this.#listenersOrRoutes(kind, subscription, unsent, all)
       : { ready: unsent.filter((each) => kind !== 'clusters' || !this.#waitsForMembers(each, all)), removed: [] }
     const resources = subscription.nextBatch(ready)
-    // Envoy would wait for these until its timeout, and withhold the CDS ACK in the meantime.
+    // Subscribed resources that do not exist are reported as removed. Otherwise Envoy would wait for them until its
+    // timeout, and withhold the CDS ACK in the meantime.
     const awaited = subscription.inFlight.length === 0 ? [...subscription.awaited] : []
     const missing = awaited.filter((name) => !all[kind].has(name) && !subscription.leaving.has(name))
     const isFirst = subscription.isWildcard && !subscription.hasResponded && subscription.known.size === 0
@@ -220,12 +226,13 @@ export class DeltaStream {
   }
 
   /**
-   * Intention updates do not wait for the previous response's ACK, which on a slow link queues behind Envoy's large
-   * requests.
+   * Sends intention updates without waiting for the ACK of the previous response. On a slow link, that ACK queues
+   * behind Envoy's large requests.
    */
   #intentionsAhead(kind: ResourceKind, subscription: Subscription, all: EncodedResources): DeltaResponse | undefined {
     if (subscription.inFlight.length >= MAX_LDS_RDS_IN_FLIGHT || subscription.isBisecting) return undefined
-    // A new listener may depend on the removal of the listener whose address it takes over.
+    // New listeners are excluded: a new listener may take over the address of an old one, which must be removed in the
+    // same response.
     const urgent = this.#unsent(kind, subscription, all).filter(
       (each) => each.enforces && (kind === 'routes' || subscription.has(each.name)),
     )
@@ -322,8 +329,8 @@ export class DeltaStream {
   }
 
   /**
-   * Envoy activates an aggregate cluster immediately. If it replaced a working cluster, it would briefly have no
-   * endpoints.
+   * Whether an aggregate cluster must wait for its members to warm. Envoy activates an aggregate cluster immediately,
+   * so if the aggregate replaced a working cluster too early, there would briefly be no endpoints.
    */
   #waitsForMembers({ name, clusters: members }: EncodedResource, all: EncodedResources): boolean {
     if (members.length === 0 || !this.#subscriptions.get('clusters')?.has(name)) return false

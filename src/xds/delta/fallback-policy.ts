@@ -19,7 +19,8 @@ export const FAIL_CLOSED_POLICY: FallbackPolicy = {
 
 export function fallbackPolicyOf(proxyConfig: ProxyConfig): FallbackPolicy {
   const required = 'Extensions' in proxyConfig ? proxyConfig.Extensions.filter(({ Required }) => Required) : []
-  // A listener's last good version may lack a required extension that is meant to protect it.
+  // With a required extension, a rejected listener must fail closed: its last good version may lack the extension that
+  // is meant to protect it.
   const closesAll = required.some(
     (each) => proxyConfig.Kind !== 'connect-proxy' || directionOf(each, '') === 'outbound',
   )
@@ -45,8 +46,8 @@ const invalidOf = (proxyConfig: ProxyConfig): readonly string[] =>
 const pendingNames = new IdentityMemo<ReadonlySet<string>>()
 
 /**
- * Returns the same object while nothing is pending, which saves the stream a pass over all clusters on every endpoint
- * change.
+ * Returns the names of the targets with pending endpoints. While nothing is pending, the result is always the same
+ * object, which saves the stream a pass over all clusters on every endpoint change.
  */
 const pendingOf = (clusters: readonly ResolvedCluster[]): ReadonlySet<string> =>
   pendingNames.get([clusters], () => {

@@ -2,9 +2,10 @@
  * Chooses the fallback for a resource that Envoy rejects (NACK). Pure. In order of preference:
  *
  * 1. its substitute, which has no access logs or optional extensions;
- * 2. for a listener or route configuration, a version with only the invalid parts closed (isolation.ts);
- * 3. nothing, so that Envoy keeps its last good version. A listener that fails closed is removed, and a route
- *    configuration that enforces intentions is closed.
+ * 2. for a listener or route configuration, a version in which only the invalid parts are closed, that is, reject their
+ *    traffic (isolation.ts);
+ * 3. nothing, so that Envoy keeps its last good version. However, a listener that must fail closed is removed, and a
+ *    route configuration that enforces intentions is replaced by one that responds with 503.
  */
 import type { ResourceKind } from '../resources/kinds.ts'
 import { Isolation, type ResourceCodec, type Trial } from './isolation.ts'
@@ -48,7 +49,10 @@ export class Fallbacks {
   readonly #isolated = new Map<string, Isolated>()
   #nowMs = 0
 
-  /** Needs no timer: a search is a series of probes, and the time is set after each. */
+  /**
+   * Updates the current time. The search timeout needs no timer: a search is a series of probes, and this method is
+   * called after each probe.
+   */
   setTime(nowMs: number): void {
     this.#nowMs = nowMs
     for (const each of this.#isolated.values()) {
@@ -94,8 +98,8 @@ export class Fallbacks {
     if (candidate && !subscription.isRejected(candidate)) return candidate
     if (candidate) isolation.search()
     if (kind !== 'routes' || !wanted.enforces || isolation.isSearching) return undefined
-    // Envoy ignores the removal of a route configuration, and the intentions in its last version override the
-    // listener's.
+    // Send a route configuration that rejects all requests. Removing it would not work: Envoy ignores the removal and
+    // keeps the last version, whose stale intentions override those of the listener.
     const closed = this.#desired?.codec?.encodeOne(kind, closedRoutes(name))
     return closed && !subscription.isRejected(closed) ? closed : undefined
   }
@@ -111,8 +115,8 @@ export class Fallbacks {
   }
 
   /**
-   * Whether a listener must be removed, because Envoy accepts no new version and the last one would admit denied
-   * callers.
+   * Whether a listener must be removed, because Envoy accepts no new version of it and its last good version would
+   * admit denied callers.
    */
   isClosed(kind: DivisibleKind, subscription: Subscription, name: string): boolean {
     const wanted = this.#desired?.resources[kind].get(name)
@@ -135,7 +139,8 @@ export class Fallbacks {
     const known = this.#isolated.get(keyOf(kind, name))
     known?.isolation.update(versions)
     if (known) return known
-    // One upstream's routes are not split, unless Envoy would otherwise have none.
+    // The route configuration of a single upstream is not split into parts, unless Envoy has no earlier version to
+    // keep.
     const isWhole =
       kind === 'routes' ? !failsClosed && accepted.has(name) && !policy.isShared(name) : !isShared(wanted, codec)
     if (isWhole) return undefined
@@ -219,7 +224,8 @@ export class Fallbacks {
       for (const [name, resource] of subscription.accepted) {
         const isPending = this.#desired?.policy.pending.has(name)
         if (!isPending && !subscription.rejections.has(name) && !this.#isolated.has(keyOf(kind, name))) continue
-        // A version from an earlier stream may reference any cluster of that stream.
+        // The content of a version from an earlier stream is unknown, so assume that it references every cluster of
+        // that stream.
         for (const each of resource?.clusters ?? earlierClusters(subscriptions)) names.add(each)
       }
     }

@@ -1,10 +1,10 @@
 /**
  * Finds the parts of a listener or route configuration that cause a NACK, and builds a version in which only those
- * parts are closed. Pure.
+ * parts are closed, that is, reject their traffic. Pure.
  *
- * Envoy's error messages do not identify the invalid part, so the parts are bisected. Trials go into a probe listener
- * that receives no traffic, because a trial under the real name would briefly close healthy services. Each probe
- * includes all parts that are known to be valid, so if two parts conflict, the one that Envoy had first is kept.
+ * Envoy's error messages do not identify the invalid part, so the parts are bisected. Each trial is sent as a probe
+ * listener that receives no traffic, because a trial under the real name would briefly cut off healthy services. Each
+ * probe includes all parts that are known to be valid, so if two parts conflict, the one that Envoy had first is kept.
  *
  * Source: docs/protocol/xds.md §8.
  */
@@ -34,7 +34,7 @@ interface Variant {
 /** The versions of a resource that supply the variants. */
 export interface Versions {
   readonly wanted: EncodedResource
-  /** Without access logs and optional extensions. */
+  /** The desired version without access logs and optional extensions. */
   readonly plain: EncodedResource | undefined
   /** The last version that Envoy ACKed on this stream. */
   readonly accepted: EncodedResource | undefined
@@ -90,17 +90,23 @@ export class Isolation {
   /** Rejected variants that are due for a retry. */
   #due = new Set<string>()
   /**
-   * The number of suspects in the next probe; undefined if no search is running. 0 rechecks the parts that are
-   * considered valid, since a file may have been deleted.
+   * The number of suspect parts in the next probe; undefined if no search is running. 0 means that the probe rechecks
+   * the parts that are considered valid, because a file that they reference may have been deleted.
    */
   #span: number | undefined
   /** How many faults this search has found. */
   #found = 0
-  /** Whether the span doubles after each ACK. With many faults, bisecting all suspects for each fault would be slow. */
+  /**
+   * Whether the span doubles after each ACK. Enabled once several faults are found, because bisecting all suspects
+   * again for each fault would be slow.
+   */
   #widens = false
   #interim: { readonly wanted: EncodedResource; readonly resource: EncodedResource } | undefined
   #candidate: { readonly resource: EncodedResource | undefined } | undefined
-  /** The version that the last search produced. If Envoy rejects it, no part is at fault: the port may be in use. */
+  /**
+   * The version that the last search produced. If Envoy rejects this version too, the cause is not in any part; for
+   * example, the port may be in use.
+   */
   #verified: string | undefined
 
   constructor(kind: DivisibleKind, codec: ResourceCodec, versions: Versions) {
@@ -155,8 +161,9 @@ export class Isolation {
   }
 
   /**
-   * Used during a slow search: the resource with all changed, unverified parts closed. Computed once per desired
-   * version. Undefined while Envoy's version is from an earlier stream, because every part would count as changed.
+   * The version to send during a slow search: the resource with every part closed that has changed and is not verified
+   * yet. Computed once per desired version. Undefined while Envoy's version is from an earlier stream, because every
+   * part would count as changed.
    */
   get interim(): EncodedResource | undefined {
     const { wanted, accepted } = this.#versions
@@ -302,7 +309,7 @@ export class Isolation {
   #variantsByKey(resource: EncodedResource | undefined, outcome: string): ReadonlyMap<string, Variant> {
     if (!resource) return new Map()
     const { parts, ids, keys } = this.#analysisOf(resource)
-    // A part that is closed in that version is not an open variant of this part.
+    // Skip parts that are closed in that version: they must not be offered as a working variant.
     const isClosed = ({ value, closed }: ResourcePart) => closed.some((each) => hashOf(each) === hashOf(value))
     return new Map(
       parts.flatMap((part, at) => (isClosed(part) ? [] : [[keys[at]!, { id: ids[at]!, value: part.value, outcome }]])),

@@ -15,7 +15,7 @@ import { lengthOf } from './wire.ts'
 
 type LbEndpoint = Message<'envoy.config.endpoint.v3.LbEndpoint'>
 
-/** Both fields have this number. */
+/** The field number of both `ClusterLoadAssignment.endpoints` and `LocalityLbEndpoints.lb_endpoints`. */
 const ENDPOINTS = 2
 
 /** Returns the field's tag and length prefix. */

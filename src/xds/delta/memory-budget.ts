@@ -17,8 +17,8 @@ export interface BudgetLimits {
 }
 
 /**
- * Limits for clients without a token that has any write permission, until they are granted a proxy config: at most 256
- * streams.
+ * Limits for a client whose token has `service:write` on no service, until the client is granted a proxy config. They
+ * allow at most 256 streams.
  */
 export const ANONYMOUS_LIMITS: BudgetLimits = { totalBytes: 16 * MB, streamBytes: 4 * MB, floorBytes: 64 * 1024 }
 /** Limits for all other clients. A stream has room for a large Envoy's initial versions of every resource type. */
@@ -110,7 +110,8 @@ export class StreamBudgets {
 }
 
 /**
- * The allowance per resource in a proxy's configuration: its name in a subscription, and again with an initial version.
+ * The memory allowance per resource in a proxy's configuration. It covers the resource's name twice: in a subscription,
+ * and with an initial version.
  */
 const BYTES_PER_RESOURCE = 1_024
 /** The size of an ordinary request, most of which is Envoy's list of its extensions. */
@@ -162,7 +163,7 @@ export class StreamMemory {
 
   /** Raises the allowance after the stream is granted a configuration with this many resources. */
   onGranted(resources: number): void {
-    // It never shrinks: Envoy unsubscribes only after it has been sent the removals.
+    // The allowance never shrinks, because Envoy unsubscribes from resources only after it has been sent their removal.
     this.#allowedBytes = Math.max(this.#allowedBytes ?? 0, resources * BYTES_PER_RESOURCE)
     if (this.#isAnonymous) {
       this.#isAnonymous = false

@@ -81,7 +81,8 @@ function splitListener({ filter_chains: chains = [], ...frame }: Listener): Spli
   return {
     parts,
     assemble: ([chosen, ...rest]) => ({ ...chosen, filter_chains: rest.filter((each) => each !== undefined) }),
-    // A port that accepts connections only to close them would pass TCP health checks.
+    // A listener whose filter chains are all closed is worse than none: it would still accept connections, and so pass
+    // TCP health checks.
     serves: (choice) =>
       choice[0] !== undefined &&
       (frame.default_filter_chain !== undefined || parts.some((part, at) => at > 0 && isOpen(part, choice[at]))),
@@ -148,8 +149,8 @@ const closedHost = ({ name }: VirtualHost, domains: readonly string[]): VirtualH
 export const closedRoutes = (name: string): RouteConfiguration => ({ name, virtual_hosts: [closedHost({}, ['*'])] })
 
 /**
- * Returns a closed route for the literal prefix of a match's path. Returns none if that prefix matches every path,
- * because it would not identify a service.
+ * Returns a closed route with a wider match: the literal prefix of the original match's path. Returns no route if that
+ * prefix matches every path, because such a route would not be specific to one service.
  */
 function widenedRoutes(match: RouteMatch): Route[] {
   const literal = literalPathOf(match)
@@ -169,8 +170,8 @@ function literalPathOf({ path, prefix, path_separated_prefix, safe_regex }: Rout
 }
 
 /**
- * A widened route must not shadow other routes that it overlaps. It is moved down to just before the first route with a
- * shorter prefix, which its requests would otherwise fall through to.
+ * Reorders routes so that a widened route does not shadow other routes that it overlaps. The widened route is moved
+ * down to just before the first route with a shorter prefix. Its requests would otherwise fall through to that route.
  */
 function withWidenedMoved(routes: readonly Route[], widened: ReadonlySet<Route>): Route[] {
   const moved: Route[] = []

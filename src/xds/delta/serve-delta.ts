@@ -33,7 +33,7 @@ const RETRY_MS = 1_000
 const RESEND_MS = { first: 1_000, longest: 30_000 }
 /** The abort reason of a stream that closes normally. */
 const CLOSED_NORMALLY = 'over'
-/** Beyond this many streams, Envoys are told to try another server. */
+/** Maximum number of streams. Further streams are rejected with an error that advises trying another server. */
 export const MAX_STREAMS = 5_000
 
 /** The dependencies of the stream handler. */
@@ -138,7 +138,10 @@ function firstRequest(requests: AsyncIterator<Buffer>, signal: AbortSignal): Pro
   return promise.finally(() => signal.removeEventListener('abort', onEnd))
 }
 
-/** A proxy that is not registered with this server's agent sends its catalog node name. */
+/**
+ * Identifies the proxy from Envoy's node. A proxy that is not registered with this server's agent includes its catalog
+ * node name.
+ */
 const nameOf = ({ id, nodeName: node }: EnvoyNode): NamedProxy => (node === '' ? { id } : { id, node })
 
 async function nextRequest(requests: AsyncIterator<Buffer>): Promise<DecodedRequest | undefined> {

@@ -24,7 +24,7 @@ export interface Rejection {
 export interface InFlight {
   readonly response: DeltaResponse
   readonly sentMs: number
-  /** The resources in it that Envoy cannot use in any version until it ACKs. */
+  /** The resources in the response of which Envoy has no usable version until it ACKs. */
   readonly fresh: ReadonlySet<string>
   readonly trial?: Trial
 }
@@ -37,8 +37,8 @@ export class Subscription {
   /** Subscribed names for which Envoy waits for a response. */
   readonly awaited = new Set<string>()
   /**
-   * Listeners and route configurations that Envoy has ACKed. The content of one from an earlier stream is unknown until
-   * recognize().
+   * Listeners and route configurations that Envoy has ACKed. For a resource from an earlier stream, the value is
+   * undefined until recognize() supplies the content.
    */
   readonly accepted = new Map<string, EncodedResource | undefined>()
   /** The last version of resources that are now removed or pending, but that Envoy may still be using. */
@@ -89,8 +89,8 @@ export class Subscription {
   }
 
   /**
-   * Records that Envoy has this version. If it is from an earlier stream, its content is now known, because versions
-   * are content hashes.
+   * Records that Envoy has this version of a resource. If Envoy got the version on an earlier stream, the match reveals
+   * the content, because versions are content hashes.
    */
   recognize(resource: EncodedResource): void {
     if (this.#initial?.has(resource.name)) this.accepted.set(resource.name, resource)
@@ -129,8 +129,8 @@ export class Subscription {
 
   send(response: DeltaResponse, sentMs: number, trial?: Trial): void {
     const { resources, removed } = response
-    // A replaced EDS cluster warms within a round trip. A replaced DNS cluster may never warm, and its old version
-    // keeps serving.
+    // An updated EDS cluster counts as fresh, because it warms within a round trip. An updated DNS cluster does not: it
+    // may never warm, and its old version keeps serving.
     const fresh = resources.filter(({ name, children }) => !this.has(name) || children.length > 0)
     for (const { name, version } of resources) {
       this.#forgetVersion(name)

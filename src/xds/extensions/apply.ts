@@ -1,8 +1,8 @@
 /**
  * Applies the Envoy extensions that are configured for a sidecar or API gateway, in order.
  *
- * A required extension that cannot be applied fails closed: the listeners that it targets are removed, because it may
- * be what protects them. An optional extension that fails changes nothing.
+ * A required extension that cannot be applied fails closed: the listeners that it targets are removed, because they may
+ * rely on the extension for protection. An optional extension that fails changes nothing.
  */
 import { messageOf } from '#base'
 import {
@@ -59,7 +59,8 @@ export function withExtensions(
   context: RenderContext,
 ): ProxyResources {
   const classifier = new ResourceClassifier(proxy)
-  // Callers apply an upstream's Lambda extension: once per service, even if several upstreams point to it.
+  // The Lambda extension is configured on the upstream service but applied by the calling proxy. It is applied once per
+  // service, even if several upstreams point to that service.
   const called = new Map(proxy.upstreams.map((upstream) => [upstream.Name, upstream]))
   const ofUpstreams = [...called.values()].flatMap(({ Name, Chain }) =>
     (Chain.EnvoyExtensions ?? [])

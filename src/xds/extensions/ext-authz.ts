@@ -1,5 +1,6 @@
 /**
- * `builtin/ext-authz`: checks each connection or request that intentions allow with an external authorization service.
+ * `builtin/ext-authz`: after intentions allow a connection or request, checks it with an external authorization
+ * service.
  */
 import type { ExtAuthzArguments, TextMatch } from '#codec'
 import { type Message, typed } from '../messages.ts'

@@ -57,7 +57,7 @@ function routesNameOf(filter: Filter): string {
   return manager?.rds?.route_config_name ?? manager?.route_config?.name ?? ''
 }
 
-/** Points a cluster at the Lambda API. It keeps its name, which routes reference. */
+/** Points a cluster at the Lambda API. The cluster keeps its name, because routes reference it. */
 const functionCluster = ({ name = '', alt_stat_name = name }: Cluster, host: string): Cluster => ({
   name,
   alt_stat_name,

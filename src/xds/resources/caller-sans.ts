@@ -1,9 +1,9 @@
 /**
  * Enforces L4 intentions in the TLS handshake, as SAN matchers for the caller's certificate.
  *
- * Envoy's RBAC network filter runs only once the caller has sent data. Until then, an application with a server-first
- * protocol would send its greeting to any caller, so the handshake already rejects denied callers. A caller whose name
- * has unusual characters passes the handshake and is evaluated by RBAC.
+ * Envoy's RBAC network filter runs only once the caller has sent data. Before that, an application with a server-first
+ * protocol would send its greeting to any caller. Denied callers are therefore rejected earlier, in the handshake. A
+ * caller whose name has unusual characters passes the handshake and is evaluated by RBAC.
  */
 import { CallerMatrix, type CallerPolicy, OTHER_CALLERS } from '#mesh'
 import type { SubjectNames } from './tls.ts'
@@ -16,8 +16,9 @@ const UNUSUAL = `${ANY}[^\\w./-]${ANY}`
 const NOBODY: SubjectNames = [{ san_type: 'URI', matcher: { exact: 'nobody' } }]
 
 /**
- * Matches every service in the trust domain. The same CA also signs for agents, servers and mesh gateways, which
- * intentions do not cover: without this check they would pass wherever RBAC lists only the callers to deny.
+ * Matches every service in the trust domain. The same CA also signs certificates for agents, servers and mesh gateways,
+ * which intentions do not cover. Without this check, those certificates would be accepted wherever RBAC lists only the
+ * callers to deny.
  */
 export const anyService = (trustDomain: string): SubjectNames => [
   { san_type: 'URI', matcher: { prefix: `spiffe://${trustDomain}/ns/default/dc/` } },

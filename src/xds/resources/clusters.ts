@@ -92,7 +92,10 @@ export const upstreamOfCluster = (upstreams: readonly ResolvedUpstream[], name: 
 /** Returns the endpoints of all EDS clusters. */
 export const upstreamEndpoints = ({ Clusters }: Caller): LoadAssignment[] => Clusters.flatMap(clusterEndpoints)
 
-/** A target keeps all requests while it has a healthy endpoint. By default Envoy fails over a share of them below 72 % health. */
+/**
+ * Keeps all requests on a target while it has a healthy endpoint. By default, Envoy starts to fail over a share of the
+ * requests when fewer than 72 % of the endpoints are healthy.
+ */
 const NO_SPILLOVER: Pick<LoadAssignment, 'policy'> = { policy: { overprovisioning_factor: 100_000 } }
 
 const endpointsCache = new IdentityMemo<readonly LoadAssignment[]>()

@@ -39,7 +39,7 @@ export function discoveryOf(
   return lookUp(endpoints.length === 1 ? dnsType : 'STRICT_DNS', loadAssignment(name, endpoints))
 }
 
-/** Many hosts have no route to the IPv6 addresses that they resolve. */
+/** Prefers IPv4, because many hosts can resolve a name to IPv6 addresses but have no route to them. */
 const FAMILY = 'V4_PREFERRED'
 
 /** Settings for a cluster that Envoy resolves with DNS. */

@@ -2,8 +2,8 @@
  * Escape-hatch overrides: user-supplied listeners and clusters (`envoy_*_json`) that replace the generated ones.
  *
  * Intentions still apply: a custom public listener gets the mesh's mTLS, and RBAC filters are inserted before its own
- * filters. An override that cannot be parsed is dropped without falling back to the generated resource, because it may
- * have been more restrictive than the intentions.
+ * filters. An override that cannot be parsed is dropped, and the generated resource is not used either, because the
+ * override may have been more restrictive than the intentions.
  */
 import { messageOf } from '#base'
 import { isL7Protocol, type PublicListener, type SidecarConfig } from '#mesh'

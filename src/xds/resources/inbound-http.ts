@@ -14,14 +14,16 @@ import { REQUEST_READER, requestReader } from './request-reader.ts'
 /** The HTTP settings of the `mesh` config entry. */
 export type MeshHttp = Pick<PublicListener, 'HidesCaller' | 'Normalization'>
 
-/** One inbound HTTP listener or filter chain. Its `filters` run after intentions. */
+/**
+ * Options for one inbound HTTP listener or filter chain. Its `filters` run after the filters that enforce intentions.
+ */
 export interface InboundHandling extends Omit<HttpHandling, 'more'> {
   readonly mesh: MeshHttp
   /** The destination service's intentions; undefined if the clients are outside the mesh. */
   readonly access: Access | undefined
   /**
-   * Whether the client's certificate is appended to `x-forwarded-client-cert`, unless `mesh` sanitizes it. Otherwise
-   * Envoy removes the header.
+   * Whether the client's certificate is appended to `x-forwarded-client-cert`. If false, or if the `mesh` config entry
+   * sanitizes the header, Envoy removes the header.
    */
   readonly forwardsCaller: boolean
 }
@@ -40,7 +42,8 @@ const OWN_RBAC = 'connect_authz'
 export const RESERVED_FILTERS: readonly string[] = [OWN_RBAC, REQUEST_READER]
 
 /**
- * Applies intentions and `mesh` to the connection manager of an escape-hatch listener, including upgrades with filters of their own.
+ * Applies intentions and the HTTP settings of the `mesh` config entry to the connection manager of an escape-hatch
+ * listener. Intentions are also added to each upgrade config that has its own filters.
  *
  * @returns the fields to override
  */

@@ -66,8 +66,9 @@ function defaultPortChain(proxyConfig: SidecarConfig): FilterChain {
 }
 
 /**
- * Whether anything could use the components of the caller's identity: extensions, or log and tracing formats that use
- * metadata. Parsing the identity costs more than everything else that a sidecar does per request.
+ * Whether anything could read the components of the caller's identity: extensions, or log and tracing formats that use
+ * metadata. The identity is parsed only if so, because parsing costs more than everything else that a sidecar does per
+ * request.
  */
 const isCallerRead = ({ Extensions, AccessLogs, Config }: SidecarConfig): boolean =>
   Extensions.length > 0 ||

@@ -26,7 +26,7 @@ export const ingressSecrets = ({ Certificates }: IngressConfig): Secret[] =>
       : { certificate_chain: { inline_string: Certificate }, private_key: { inline_string: PrivateKey } },
   }))
 
-/** Terminates TLS with the listener's certificates, or with the gateway's leaf certificate if it has none. */
+/** Terminates TLS with the listener's certificates, or with the gateway's leaf certificate if the listener has none. */
 export function ingressTls({ Service }: IngressConfig, { Protocol, TLS }: IngressListenerConfig): TransportSocket {
   const names = TLS.Certificates.length === 0 ? [leafName(Service)] : TLS.Certificates.map(secretName)
   const alpn = !isL7Protocol(Protocol) ? [] : speaksHttp2(Protocol) ? ['h2', 'http/1.1'] : ['http/1.1']

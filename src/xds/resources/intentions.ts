@@ -22,8 +22,8 @@ export type Access = Pick<PublicListener, 'Rules' | 'DefaultAllow' | 'Protocol' 
   Partial<Pick<PublicListener, 'Normalization'>>
 
 /**
- * How callers with L7 permissions are handled: this filter evaluates each request, a later filter does, or the listener
- * is L4 and such callers are denied.
+ * How a filter handles callers with L7 permissions: it evaluates each request (`judged here`), it leaves that to a
+ * later filter (`judged later`), or it denies them because the listener is L4 (`not seen`).
  */
 type L7Handling = 'judged here' | 'judged later' | 'not seen'
 
@@ -141,7 +141,8 @@ function permissionsOf(rule: IntentionRule, { DefaultAllow, JwtProviders, Normal
     const isAllow = permission.Action === 'allow'
     const tokens = isAllow ? requirementsOf(rule, permission).map((each) => tokenPermission(each, JwtProviders)) : []
     if (tokens.length > 0) {
-      // Without the token the permission acts as a deny, so it covers a request even if only one reading matches.
+      // Without a valid JWT the permission acts as a deny, so it covers a request even if only one reading
+      // (interpretation) of the request matches.
       const covered = matching(false)
       const granted = [matching(true), ...tokens]
       listed.push(

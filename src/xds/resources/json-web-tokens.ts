@@ -1,6 +1,7 @@
 /**
- * JWT authentication: Envoy's jwt_authn filter verifies any tokens that it finds, and intentions then check their
- * claims. Only the intentions reject a request without a token, because only they know which requests need one.
+ * JWT authentication: Envoy's jwt_authn filter verifies any tokens that it finds, and the RBAC filter for intentions
+ * then checks their claims. Only the RBAC filter rejects a request without a token, because the intentions determine
+ * which requests need a token.
  */
 import { isIP } from 'node:net'
 import type { JwtProvider, JwtRequirement } from '#codec'

@@ -9,11 +9,11 @@ import { type EnvoyBuild, isVersionAtLeast } from './render-context.ts'
 
 const GROUPS = ['X25519MLKEM768', 'X25519', 'P-256']
 /**
- * The oldest Envoy version known to accept these groups. A version that does not would reject every resource that uses
- * TLS.
+ * The oldest Envoy version known to accept these groups. An Envoy that does not accept them would reject every resource
+ * that uses TLS.
  */
 const KNOWN_SINCE = [1, 36, 2]
-/** FIPS builds use a different library, which supports different groups. */
+/** The TLS library that supports these groups. FIPS builds use a different library with different groups. */
 const LIBRARY = 'BoringSSL'
 
 /** Adds the key exchange groups to every TLS context that does not set its own, if this Envoy supports them. */
@@ -37,7 +37,12 @@ type Parameters = NonNullable<Context['tls_params']>
 /** Hybrid key exchange needs TLS 1.3, which Envoy uses as a client only if configured to. */
 const NEWEST: Parameters = { tls_maximum_protocol_version: 'TLSv1_3' }
 
-/** @param more - defaults that apply unless the user set a version, or cipher suites, which imply TLS 1.2 */
+/**
+ * Adds the key exchange groups to a transport socket.
+ *
+ * @param more - default TLS parameters. A version that the user set overrides them. They are ignored if the user set
+ *   cipher suites, because those imply TLS 1.2.
+ */
 function withGroups(
   { transport_socket: socket }: { readonly transport_socket?: TransportSocket },
   more: Parameters = {},

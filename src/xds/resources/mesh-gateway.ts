@@ -27,8 +27,8 @@ const REMOTE_CONNECT_TIMEOUT_MS = 1_000
 
 /** Cluster settings that recover quickly when a remote gateway moves or disappears. */
 export const REMOTE_GATEWAY_SETTINGS: Partial<Cluster> = {
-  // An unreachable gateway is ejected, at first for only a second because it may not be listening yet. Panic mode
-  // applies if most are ejected.
+  // Ejects an unreachable gateway. The first ejection lasts only a second, because the gateway may just not be
+  // listening yet. If most gateways are ejected, panic mode uses all of them.
   outlier_detection: {
     ...{ consecutive_5xx: 2, interval: '1s', base_ejection_time: '1s', max_ejection_time: '30s' },
     max_ejection_percent: 100,
@@ -82,7 +82,10 @@ interface NamedDestination extends Destination {
 
 const STATISTICS = 'mesh_gateway_local.default'
 
-/** One destination per remote datacenter, which sends all of its services to its gateways. */
+/**
+ * Returns one destination per remote datacenter. Traffic for any service in that datacenter goes to the datacenter's
+ * gateways.
+ */
 function remoteServices({ TrustDomain, OtherDatacenters }: MeshGatewayProxyConfig): NamedDestination[] {
   if (TrustDomain === '') return []
   return OtherDatacenters.filter(({ Gateways }) => Gateways.length > 0).map(({ Name, Gateways }) => {

@@ -24,8 +24,9 @@ export const upstreamListener = (proxyConfig: SidecarConfig, upstream: ResolvedU
 })
 
 /**
- * The route configuration of an upstream. Listeners always get it by RDS, under a name that no config entry changes. With inline
- * routes, a changed chain would replace the listener, and open connections would keep routing to clusters that are removed.
+ * The route configuration of an upstream. Listeners always get it by RDS, under a name that does not depend on config
+ * entries. With inline routes, a change to the discovery chain would replace the listener, and connections that are
+ * open on the old listener would keep routing to removed clusters.
  */
 export function upstreamRoutes(proxyConfig: SidecarConfig, upstream: ResolvedUpstream): RouteConfiguration[] {
   if (!isL7Protocol(upstream.Protocol)) return []
@@ -42,12 +43,17 @@ export const routesNames = ({ ID, Listener }: ResolvedUpstream): readonly [share
   Listener.Name === ID ? `${ID}:transparent` : Listener.Name,
 ]
 
-/** Upstreams with one ID may differ in connect timeout or mesh gateway mode, and so in their clusters. */
+/**
+ * Returns the name of an upstream's route configuration. Upstreams with the same ID may need separate route
+ * configurations: they may differ in connect timeout or mesh gateway mode, and therefore in their clusters.
+ */
 export function routesName({ Upstreams, Datacenter }: SidecarConfig, upstream: ResolvedUpstream): string {
   const [shared, own] = routesNames(upstream)
   const first = Upstreams.find(({ ID }) => ID === upstream.ID)
   if (!first || first.Listener.Name === upstream.Listener.Name) return shared
-  // A transparent upstream takes its settings from the first explicit one, except for the default gateway mode.
+  // An implicit (transparent proxy) upstream takes its settings from the first explicit upstream with the same ID, so
+  // both can share routes. The exception is an upstream in another datacenter, whose default mesh gateway mode may
+  // differ.
   const isLocalTransparent = upstream.Listener.Name === upstream.ID && upstream.Datacenter === Datacenter
   return isLocalTransparent ? shared : own
 }

@@ -1,9 +1,10 @@
 /**
  * Outlier detection: which endpoints Envoy may eject from a cluster, and for which failures.
  *
- * Ejection must not cause an outage. Clusters never fall back to unhealthy endpoints (`HEALTHY_ONLY`), and Envoy counts those too when
- * it applies `max_ejection_percent`. So the limits here depend on how many endpoints are healthy, and always spare one of them, unless
- * a failover target can take the requests.
+ * Ejection must not cause an outage. Clusters never fall back to unhealthy endpoints (`HEALTHY_ONLY`), but Envoy counts
+ * unhealthy endpoints too when it applies `max_ejection_percent`. The limits here therefore depend on how many
+ * endpoints are healthy. They always leave one healthy endpoint in the cluster, unless a failover target can take the
+ * requests.
  */
 import { ChunkedMemo } from '#base'
 import type { ResolvedCluster, ResolvedEndpoint, ResolvedTarget, ResolvedUpstream } from '#mesh'
@@ -19,7 +20,7 @@ const ALL = 100
 /** Counts connection failures and ignores responses: a 5xx comes from the application, whichever gateway carried it. */
 const UNREACHABLE: OutlierDetection = {
   split_external_local_origin_errors: true,
-  // Fewer than the attempts of one request, so that its retries go elsewhere.
+  // Lower than the number of attempts for one request, so that the request's remaining retries go to another endpoint.
   consecutive_local_origin_failure: 2,
   enforcing_consecutive_5xx: 0,
   max_ejection_percent: ALL,
@@ -29,8 +30,8 @@ const UNREACHABLE: OutlierDetection = {
 }
 
 /**
- * No health check reports an unreachable datacenter, and each new attempt to reach it costs a request a connect
- * timeout.
+ * Ejects for longer, because no health check reports an unreachable datacenter, and each new attempt to reach it delays
+ * a request by the connect timeout.
  */
 const UNREACHABLE_DATACENTER: OutlierDetection = { ...UNREACHABLE, base_ejection_time: '10s', max_ejection_time: '60s' }
 
@@ -38,8 +39,9 @@ const UNREACHABLE_DATACENTER: OutlierDetection = { ...UNREACHABLE, base_ejection
 export const instanceOutliers = (endpoints: Endpoints): OutlierDetection => sparingOne(endpoints, {})
 
 /**
- * For a cluster of gateways: ejects unreachable gateways. A gateway whose service has no instances also looks
- * unreachable, so one is always kept; otherwise requests would keep failing after the service recovers.
+ * For a cluster of gateways: ejects unreachable gateways. A gateway also looks unreachable if the service behind it has
+ * no instances. One gateway is therefore never ejected; otherwise requests would keep failing after the service
+ * recovers.
  */
 export const gatewayOutliers = (endpoints: Endpoints): OutlierDetection => sparingOne(endpoints, UNREACHABLE)
 
@@ -65,14 +67,15 @@ export function targetOutliers(
     // A passive health check combined with failover means that 5xx responses should trigger failover too.
     if (isConfigured) return { ...(remote ? { max_ejection_percent: ALL } : {}), ...ONE_AT_LEAST, ...configured }
     if (remote) return UNREACHABLE_DATACENTER
-    // Envoy has one limit for both kinds of failure, and 5xx responses alone must not start a failover.
+    // Envoy has a single ejection limit for connection failures and 5xx responses, and 5xx responses alone must not
+    // start a failover.
     return healthyCount(Endpoints) > 1 ? instanceOutliers(Endpoints) : UNREACHABLE
   })
 }
 
 /**
- * The inputs of outlier detection. If they are equal for two versions of a cluster, so is its outlier detection under
- * any configuration.
+ * The inputs of outlier detection. Two versions of a cluster with equal inputs get the same outlier detection, whatever
+ * the upstream's configuration.
  */
 export const outlierInputs = ({ Targets }: ResolvedCluster): readonly (readonly number[])[] =>
   Targets.map(({ Endpoints }) => [Math.min(healthyCount(Endpoints), 2), safePercent(Endpoints)])
@@ -105,7 +108,10 @@ const addresses = new ChunkedMemo((endpoints: Endpoints) =>
   endpoints.map(({ Address, Port, Healthy }) => ({ address: `${Address}:${Port}`, Healthy })),
 )
 
-/** Envoy keeps only the first of several endpoints with one address, such as gateways behind a load balancer. */
+/**
+ * Counts distinct addresses, because Envoy keeps only the first of several endpoints with the same address, such as
+ * gateways behind a load balancer.
+ */
 function hostCounts(endpoints: Endpoints): HostCounts {
   const known = counted.get(endpoints)
   if (known) return known

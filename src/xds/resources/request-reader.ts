@@ -21,20 +21,26 @@ export const READINGS = {
   exact: 'exact',
   /** The path as a lenient server decodes it. Set only if it differs from the exact reading. */
   generous: 'generous',
-  /** Set if a header is repeated, a list or not ASCII. It has the fields below. */
+  /**
+   * The key for a header, set if the header is repeated, is a comma-separated list or is not ASCII. Its value has the
+   * fields `some` and `every…`.
+   */
   header: (name: string) => `header:${name.toLowerCase()}`,
   /** A list of all readings. */
   some: 'some',
-  /** The joined values, then each distinct one; all missing if there are too many. */
+  /**
+   * The fields that an allow must all match: the comma-joined values, then each distinct value. All are absent if the
+   * header has more than MAX_HEADER_VALUES distinct values.
+   */
   every: Array.from({ length: MAX_HEADER_VALUES + 1 }, (_, index) => `every${index}`),
 } as const
 
-/** Whether a rule has conditions on the request, apart from tokens. */
+/** Whether a rule has HTTP conditions, as opposed to only JWT requirements. */
 export const readsRequests = ({ Permissions }: IntentionRule): boolean => Permissions.some(({ HTTP }) => HTTP !== null)
 
 /**
- * Returns the filter for a service's intentions. If no intention needs it, it is present but disabled, so that routes
- * can later enable it on connections that are already open (route-rbac.ts).
+ * Returns the Lua filter for a service's intentions. If no intention needs the filter, it is still present but
+ * disabled, so that routes can later enable it on connections that are already open (route-rbac.ts).
  */
 export function requestReader(rules: readonly IntentionRule[]): HttpFilter {
   const type = 'envoy.extensions.filters.http.lua.v3.Lua'

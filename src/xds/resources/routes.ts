@@ -101,8 +101,9 @@ function splitGroups(
 }
 
 /**
- * One route for each group, since Envoy has timeouts and hash policies per route and not per weighted cluster. Envoy draws one random
- * number per request and compares every `runtime_fraction` with it, so the fractions are cumulative. The last route takes the rest.
+ * Returns one route per group, because Envoy sets timeouts and hash policies per route and not per weighted cluster.
+ * Envoy draws one random number per request and compares every `runtime_fraction` with it, so the fractions are
+ * cumulative. The last route takes the remaining requests.
  */
 function splitRoutes(groups: readonly SplitGroup[], match: Match): Route[] {
   let numerator = 0

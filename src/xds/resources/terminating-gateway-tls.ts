@@ -29,8 +29,8 @@ export function originationSecrets(service: LinkedServiceConfig): Secret[] {
 }
 
 /**
- * Originates TLS to a service. Its certificate must be signed by the configured CA, and must match the SNI if one is
- * set.
+ * Originates TLS to a service. The service's certificate must be signed by the configured CA, and must match the SNI if
+ * one is set.
  */
 export function originationTls(service: LinkedServiceConfig): TransportSocket {
   const { CertFile, SNI } = service

@@ -85,7 +85,10 @@ function filtersOf(
   return [inboundManager({ statPrefix, protocol, routes: cluster, mesh: HTTP, access: service, forwardsCaller: true })]
 }
 
-/** No default timeouts: the caller's proxy enforces those of its route, which the gateway does not know. */
+/**
+ * The route has no default timeouts, because the caller's proxy enforces the timeouts of its own route, which the
+ * gateway does not know.
+ */
 const routesTo = (cluster: string, service: LinkedServiceConfig): RouteConfiguration => ({
   ...oneRoute(cluster, cluster, cluster, {
     ...NO_TIMEOUTS,
@@ -108,7 +111,8 @@ function clusterOf(
     ...(IsAddress ? atAddress(target, dnsType) : discoveryOf(name, Endpoints, dnsType)),
     connect_timeout: seconds(proxyConfig.ConnectTimeoutMs || service.ConnectTimeoutMs || CONNECT_TIMEOUT_MS),
     ...loadBalancingConfig(service.LoadBalancer),
-    // A TCP cluster must not change with its endpoints: connections of a replaced cluster cannot be closed (tcp-close.ts).
+    // Outlier settings depend on the endpoints, so a TCP cluster gets none. Changing a cluster makes Envoy replace it,
+    // and revocation (tcp-close.ts) cannot close the connections of a replaced cluster.
     outlier_detection: isL7Protocol(service.Protocol) ? instanceOutliers(Endpoints) : {},
     ...(service.CAFile === '' ? {} : { transport_socket: originationTls(service) }),
     ...http2Options(service.Protocol),

@@ -15,9 +15,9 @@ export const ROOTS = 'roots'
 export const leafName = (service: string) => `leaf:${service}`
 
 /**
- * Returns a proxy's SDS secrets: the leaf of each service that it represents, and the roots. Secrets that are not
- * available yet, as while the CA initializes, are omitted: Envoy waits for a missing secret, but would reject an empty
- * one.
+ * Returns a proxy's SDS secrets: the leaf certificate of each service that the proxy represents, and the CA roots.
+ * Secrets that are not available yet, for example while the CA initializes, are omitted: Envoy waits for a missing
+ * secret, but would reject an empty one.
  */
 export function secretsOf(leafs: Readonly<Record<string, ProxyLeaf>>, roots: readonly string[]): Secret[] {
   const known = Object.entries(leafs).filter(([, { CertPEM, PrivateKeyPEM }]) => CertPEM !== '' && PrivateKeyPEM !== '')

@@ -16,8 +16,8 @@ const ADDRESS = '127.0.0.1'
 const CONNECT_TIMEOUT_MS = 5_000
 
 /**
- * Returns the listener for redirected connections. Envoy rejects a listener without filter chains, so in that case
- * there is none and connections are refused.
+ * Returns the listener for redirected connections. If it would have no filter chains, no listener is returned, because
+ * Envoy rejects such a listener. Redirected connections are then refused.
  */
 export function transparentListeners(proxyConfig: SidecarConfig): Listener[] {
   const { Port, MeshOnly, Upstreams, Destinations } = proxyConfig.Transparent
@@ -39,8 +39,9 @@ export function transparentListeners(proxyConfig: SidecarConfig): Listener[] {
 }
 
 /**
- * Copies of the upstreams' filter chains for each port that a destination has. Envoy matches the port first and does not backtrack, so
- * at such a port it never considers a chain without one. An address that a destination has at the port is left out of the copy.
+ * Copies the upstreams' filter chains for each port that an external destination uses. Envoy matches the destination
+ * port first and does not backtrack, so on those ports it never considers a chain that has no port match. Each copy
+ * omits the addresses that an external destination claims on that port.
  */
 function repeatedAtPorts(upstreams: readonly FilterChain[], destinations: readonly FilterChain[]): FilterChain[] {
   const byPort = Map.groupBy(destinations, ({ filter_chain_match: match }) => match?.destination_port ?? 0)

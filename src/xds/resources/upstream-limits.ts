@@ -35,7 +35,10 @@ export function passiveHealthCheck({ Config }: Configured): NonNullable<Cluster[
   }
 }
 
-/** When a gateway fails, all requests are retried at once. Envoy's default allows three retries at a time. */
+/**
+ * Raises the limit on concurrent retries. When a gateway fails, all requests are retried at once, but by default Envoy
+ * allows only three retries at a time.
+ */
 export const RETRY_BUDGET: Thresholds = { retry_budget: { budget_percent: { value: 100 }, min_retry_concurrency: 100 } }
 
 /** Returns the field if the value is a non-negative integer, including 0. */

@@ -28,8 +28,8 @@ export const seconds = (ms: number): string =>
   `${(Math.min(ms, MAX_DURATION_MS) / 1000).toFixed(9).replace(/\.?0+$/, '')}s`
 
 /**
- * Converts a route timeout. In config entries, 0 keeps Envoy's default and a negative value disables the timeout, for
- * which Envoy uses 0. Envoy uses whole milliseconds, so fractions are rounded up.
+ * Converts a route timeout. In config entries, 0 keeps Envoy's default and a negative value disables the timeout. In
+ * Envoy, 0 disables it. Envoy uses whole milliseconds, so fractions are rounded up.
  */
 export function routeTimeout(
   field: 'timeout' | 'idle_timeout',

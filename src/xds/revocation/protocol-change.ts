@@ -1,15 +1,15 @@
 /**
- * Revocation of TCP connections that were opened before a service's protocol changed to HTTP. They would bypass L7
- * intentions for the ten minutes that the old listener drains, and callers send all their requests over them. So they
- * are closed like those of denied callers (tcp-close.ts). Until then their clusters stay unchanged, and new requests
- * use renamed copies.
+ * Revocation of TCP connections that were opened before a service's protocol changed to HTTP. Callers send all their
+ * requests over these connections, which would bypass L7 intentions for the ten minutes that the old listener drains.
+ * The connections are therefore closed in the same way as those of denied callers (tcp-close.ts). Until they are
+ * closed, their clusters stay unchanged, and new requests use renamed copies of the clusters.
  */
 import type { ProxyConfig } from '#mesh'
 import { LOCAL_APP } from '../resources/inbound.ts'
 import type { Cluster, LoadAssignment, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
 import { enforcesIntentions, healthCheckResources, l4Clusters, OPEN_CONNECTIONS } from './tcp-close.ts'
 
-/** The resources that connections from before a protocol change need until they are closed. */
+/** The resources that must be kept until the connections that predate a protocol change are closed. */
 export interface LegacyConnections {
   /** The destination services of those connections. */
   readonly services: ReadonlySet<string>
@@ -44,7 +44,10 @@ export function legacyConnections(
   return { services: new Set(clusters.map(({ name = '' }) => services.get(name) ?? '')), clusters, endpoints }
 }
 
-/** Merges two sets. Of two clusters with the same name the older one wins, because Envoy has that one. */
+/**
+ * Merges two sets of legacy resources. If two clusters have the same name, the older cluster wins, because that is the
+ * version that Envoy has.
+ */
 export function mergeLegacyConnections(older: LegacyConnections, newer: LegacyConnections): LegacyConnections {
   const clusters = new Set(older.clusters.map(({ name }) => name))
   const endpoints = new Set(older.endpoints.map((each) => each.cluster_name))

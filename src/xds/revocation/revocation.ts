@@ -39,7 +39,7 @@ export class Revocation {
   #legacy: LegacyConnections | undefined
   #resumedVersion: string | undefined
 
-  /** The memory that this object retains of Envoy's requests. */
+  /** Memory used by the data that this object retains from Envoy's requests. */
   get clientBytes(): number {
     return this.#resumedVersion?.length ?? 0
   }
@@ -55,7 +55,8 @@ export class Revocation {
     if (services.size === 0) return
     const legacy = legacyConnections(services, withRevocation(previous, renderPrevious()))
     if (!legacy) return
-    // Connections to another service may still be open, and could never be closed without their clusters.
+    // Merge instead of replacing: connections from an earlier protocol change of another service may still be open, and
+    // cannot be closed once their clusters are gone.
     this.#legacy = this.#legacy ? mergeLegacyConnections(this.#legacy, legacy) : legacy
     this.#schedule.add(legacy.services)
   }
@@ -72,10 +73,10 @@ export class Revocation {
   }
 
   /**
-   * Schedules the closing of all TCP connections if the intentions changed while Envoy was disconnected: this server does not know which
-   * callers the previous intentions admitted.
+   * Schedules the closing of all TCP connections if the intentions changed while Envoy was disconnected. All must be
+   * closed because this server does not know which callers the previous intentions admitted.
    *
-   * @param version - of the health check's route table for `config`, with no revocation in progress
+   * @param version - the version of the health check's route table for `config`, with no revocation in progress
    * @returns whether Envoy has missed a change
    */
   catchUp(config: ProxyConfig, version: string | undefined): boolean {
@@ -86,7 +87,7 @@ export class Revocation {
     return hasMissed
   }
 
-  /** The route table that replaces the health check's normal one while a revocation is in progress. */
+  /** Returns the route table for the health check listener while a revocation is in progress; otherwise undefined. */
   activeRoutes(config: ProxyConfig): RouteConfiguration | undefined {
     return this.#schedule.isIdle ? undefined : healthCheckRoutes(config, this.#schedule.current, true)
   }

@@ -1,11 +1,16 @@
 /**
- * Schedules when Envoy closes the TCP connections of services that have denied a caller: as soon as it has ACKed the
- * new intentions, which then apply to callers that reconnect. Pure: time is an argument.
+ * Schedules when Envoy closes the TCP connections of a service that now denies a previously allowed caller. They are
+ * closed as soon as Envoy has ACKed the new intentions, so that those intentions apply to callers that reconnect. Pure:
+ * time is an argument.
  *
- * Envoy closes connections only on the transition from healthy to unhealthy, so two rounds need a pause between them.
+ * In each round, the health check of the affected services fails for a while. Envoy closes connections only on the
+ * transition from healthy to unhealthy, so two rounds need a pause between them.
  */
 
-/** How long the health check fails: several intervals (tcp-close.ts), so that a late check still sees it. */
+/**
+ * How long the health check fails in one round. It spans several check intervals (tcp-close.ts), so that a delayed
+ * check still sees the failure.
+ */
 const ROUND_MS = 3_000
 /** The shorter duration used when another round is waiting. */
 const SHORT_ROUND_MS = 1_000

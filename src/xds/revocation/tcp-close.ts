@@ -1,6 +1,6 @@
 /**
- * Revocation for open TCP (L4) connections. Envoy authorizes a connection once, and after a listener update it drains
- * for ten minutes, even if its caller is now denied.
+ * Revocation for open TCP (L4) connections. Envoy authorizes a connection only once. After a listener update, the
+ * connection stays open while the old listener drains for ten minutes, even if the caller is now denied.
  *
  * Only a failed active health check of the upstream cluster makes Envoy close connections immediately. So the clusters
  * behind L4 listeners are health-checked against a loopback listener of the same Envoy, whose route table returns 503
@@ -29,8 +29,8 @@ const HEALTH_CHECK_INTERVAL_MS = 500
 /** The port of the health check listener, unless the application uses it. */
 const HEALTH_CHECK_PORT = 20_700
 /**
- * The unhealthy threshold for timeouts. Only a 503 closes connections; a missing response, as while Envoy starts or
- * stops, must not.
+ * The unhealthy threshold for timeouts, set so high that it is never reached. Only a 503 may close connections. A
+ * missing response, for example while Envoy starts or stops, must not.
  */
 const UNREACHABLE_THRESHOLD = 1_000_000
 
@@ -76,7 +76,7 @@ export const l4Clusters = (proxyConfig: ProxyConfig): ReadonlyMap<string, string
       : [],
   )
 
-/** The L4 services that denied at least one previously allowed caller. */
+/** Returns the L4 services that now deny at least one previously allowed caller. */
 export function servicesLosingCallers(before: ProxyConfig, now: ProxyConfig): readonly string[] {
   if (!enforcesIntentions(before) || !enforcesIntentions(now)) return []
   const earlier = new Map(l4Services(before).map(({ service, said: inbound }) => [service, inbound]))
@@ -129,7 +129,7 @@ export function withTcpClose(proxyConfig: ProxyConfig, resources: ProxyResources
   }
 }
 
-/** The loopback listener that answers the health checks, and its route table. */
+/** The loopback listener that responds to the health checks, and its route table. */
 export const healthCheckResources = (proxyConfig: ProxyConfig): Pick<ProxyResources, 'listeners' | 'routes'> =>
   enforcesIntentions(proxyConfig)
     ? { listeners: [listenerAt(socketOf(proxyConfig))], routes: [healthCheckRoutes(proxyConfig)] }
@@ -140,7 +140,7 @@ const socketOf = (proxyConfig: EnforcingConfig) =>
 
 /**
  * A loopback address that no other Envoy on the host is likely to use. A Unix socket would be simpler, but Envoy
- * crashes in `/config_dump?include_eds` when a health check address is one.
+ * crashes in `/config_dump?include_eds` if a health check address is a Unix socket.
  */
 function loopbackOf({ TrustDomain, Datacenter, Node, ProxyID }: EnforcingConfig): string {
   const [a = 0, b = 0, c = 0] = hash('sha256', JSON.stringify([TrustDomain, Datacenter, Node, ProxyID]), 'buffer')
@@ -203,13 +203,13 @@ const withCheck = (cluster: Cluster, service: string): Cluster => ({
 })
 
 /**
- * Builds the route table of the health check listener. Its version changes whenever the set of allowed callers does, so
- * that a server can detect that a reconnecting Envoy has missed a change. It must not change for any other reason: that
- * would close all connections.
+ * Builds the route table of the health check listener. The table's version changes whenever the set of allowed callers
+ * changes, so that a server can detect that a reconnecting Envoy has missed a change. The version must not change for
+ * any other reason, because a missed change closes all connections.
  *
  * @param closing - the services whose connections are being closed
- * @param isUnfinished - marks the table until all denied connections are closed, so that another server finishes the
- *   job if this one stops
+ * @param isUnfinished - changes the table's version until all denied connections are closed, so that another server
+ *   finishes the revocation if this server stops
  */
 export function healthCheckRoutes(
   proxyConfig: ProxyConfig,

@@ -82,7 +82,7 @@ export function* terminatingProblems({ Services }: TerminatingGateway, check: En
   const services = items('Services', Services)
   yield* linkProblems(services, check)
   for (const [at, service] of services) {
-    // The SNI is only sent, never matched, so it may be a certificate's wildcard name.
+    // Envoy only sends this SNI and never matches on it, so the SNI may be a certificate's wildcard name.
     yield* field(`${at}.SNI`, serverNameProblem(service.SNI.replace(/^\*/, '-')))
     for (const file of ['CAFile', 'CertFile', 'KeyFile'] as const) {
       yield* field(`${at}.${file}`, controlCharacterProblem(service[file]))

@@ -1,6 +1,6 @@
 /**
- * Finds values that Envoy would reject in JWT providers and certificates. Files are on the proxy's host, so only Envoy
- * can check them.
+ * Finds values that Envoy would reject in JWT providers and certificates. The contents of referenced files are not
+ * checked, because the files are on the proxy's host.
  */
 import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from 'node:crypto'
 import type { FileSystemCertificate, InlineCertificate, JwtProvider } from '#codec'

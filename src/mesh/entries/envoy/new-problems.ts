@@ -12,7 +12,7 @@ const POSITIONS = /\[\d+\]|\bport \d+/g
 /**
  * Returns the first problem that is new or occurs more often than before.
  *
- * @param before - called only if there is a problem now
+ * @param before - returns the problems of the previous version; called only if `now` is not empty
  */
 export function firstNewProblem(now: Iterable<string>, before: () => Iterable<string>): string | undefined {
   let known: Map<string, string[]> | undefined
