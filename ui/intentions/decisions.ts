@@ -20,7 +20,7 @@ export interface ServicePair {
  * Whether a call is allowed, denied or evaluated per request (L7); `unknown` without permission, `asking` while
  * loading.
  */
-export type Verdict = 'allowed' | 'denied' | 'by request' | 'unknown' | 'asking'
+export type Verdict = 'allowed' | 'denied' | 'per request' | 'unknown' | 'asking'
 
 /** A verdict and the intention behind it. Without an intention, the default policy applies. */
 export interface Decision {
@@ -78,6 +78,6 @@ function decisive(intentions: readonly Intention[], { source, sourceDatacenter }
 }
 
 function verdictOf({ Action }: Intention): Verdict {
-  if (!Action) return 'by request'
+  if (!Action) return 'per request'
   return Action === 'deny' ? 'denied' : 'allowed'
 }

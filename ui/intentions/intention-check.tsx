@@ -85,7 +85,7 @@ function Verdict({ datacenter, decision }: { readonly datacenter: string; readon
         <bdi>{callersOf(intention)}</bdi> → <bdi>{nameOf(intention.DestinationName)}</bdi>
       </a>
     )
-  if (verdict === 'by request') return <HealthMark health="unknown" words={<>Depends on the request (L7): {by}</>} />
+  if (verdict === 'per request') return <HealthMark health="unknown" words={<>Depends on the request (L7): {by}</>} />
   const isAllowed = verdict === 'allowed'
   return (
     <HealthMark

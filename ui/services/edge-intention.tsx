@@ -41,7 +41,7 @@ export function EdgeIntention({ datacenter, pair, decision, onClose }: EdgeInten
     isSameName(intention.SourceName, source) &&
     isSameName(intention.DestinationName, destination)
   const exact = isExact ? intention : undefined
-  const isPlain = managed === undefined && (exact === undefined || verdict !== 'by request')
+  const isPlain = managed === undefined && (exact === undefined || verdict !== 'per request')
   // Freeze the intention as it was when the dialog opened, so that the fields do not change under the user.
   const [opened] = useState(exact)
   const [isForAll, setForAll] = useState(false)
@@ -147,7 +147,7 @@ function reasonOf({ verdict, intention }: Decision): string {
   if (verdict === 'unknown' || verdict === 'asking')
     return 'Cannot determine whether this call is allowed: that requires intentions:read.'
   if (intention === undefined) return `This call is ${verdict} by the default policy: no intention matches it.`
-  if (verdict === 'by request') return 'Each request is evaluated against the L7 permissions of an intention.'
+  if (verdict === 'per request') return 'Each request is evaluated against the L7 permissions of an intention.'
   const from = intention.SourceDatacenter ? '' : ', which applies to callers in all datacenters'
   return `This call is ${verdict} by the intention ${callersOf(intention)} → ${nameOf(intention.DestinationName)}${from}.`
 }

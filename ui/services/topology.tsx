@@ -194,7 +194,7 @@ export function TopologyDiagram({ datacenter, service, health, callers, upstream
 const LOOKS: Readonly<Record<Verdict, string>> = {
   allowed: 'allow',
   denied: 'deny',
-  'by request': 'allow',
+  'per request': 'allow',
   unknown: '',
   asking: '',
 }
