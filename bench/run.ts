@@ -8,7 +8,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { arch, cpus, loadavg, platform, release, totalmem } from 'node:os'
 import { useReleaseBuild } from './release.ts'
-import { asMarkdown, asText, FOLDER, recordedResults, type Results } from './report.ts'
+import { asMarkdown, asText, FOLDER, type Results, recordedResults } from './report.ts'
 import type { BenchResult } from './result.ts'
 
 const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<readonly BenchResult[]> }>>> = {

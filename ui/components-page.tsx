@@ -2,7 +2,7 @@
  * A gallery of all UI components on one page, for UI development and tests.
  */
 import { useState } from 'preact/hooks'
-import { CALLS, CHAIN, COORDINATES, FAILURES, LONG, reachOf } from './examples.ts'
+import { CALLS, CHAIN, COORDINATES, exampleTargetHealth, FAILURES, LONG_NAME } from './examples.ts'
 import { Times } from './nodes/round-trips.tsx'
 import { Code, CodeField } from './parts/code-field.tsx'
 import { Dialog } from './parts/dialog.tsx'
@@ -28,12 +28,12 @@ export function ComponentsPage({ datacenter }: { readonly datacenter: string }) 
       <Controls />
       <section>
         <h2>Lists</h2>
-        <Rows label="Rows" items={['web', LONG]} keyOf={(name) => name}>
+        <Rows label="Rows" items={['web', LONG_NAME]} keyOf={(name) => name}>
           {(name) => (
             <a href="#page">
-              <HealthMark health={name === LONG ? 'critical' : 'passing'} />
+              <HealthMark health={name === LONG_NAME ? 'critical' : 'passing'} />
               <bdi class="name">{name}</bdi>
-              <span class="notes soft">{name === LONG ? LONG : 'v1 · public'}</span>
+              <span class="notes soft">{name === LONG_NAME ? LONG_NAME : 'v1 · public'}</span>
               <span class="count">3 instances</span>
             </a>
           )}
@@ -53,7 +53,7 @@ export function ComponentsPage({ datacenter }: { readonly datacenter: string }) 
       <section>
         <h2>Diagrams</h2>
         <TopologyDiagram datacenter="dc1" service="web" health="passing" {...CALLS} />
-        <ChainDrawing datacenter="dc1" chain={CHAIN} reachOf={reachOf} />
+        <ChainDrawing datacenter="dc1" chain={CHAIN} reachOf={exampleTargetHealth} />
         <Times datacenter="dc1" node="a" all={COORDINATES} />
       </section>
       <Texts />
@@ -90,13 +90,13 @@ function Words() {
         <span class="badge allow">allowed</span>
         <span class="badge deny">denied</span>
         <Source source="nomad" />
-        <span class="badge">{LONG}</span>
+        <span class="badge">{LONG_NAME}</span>
       </p>
       <DefinitionList
         rows={[
           ['Address', <Copyable key="address" text="10.0.0.1:8080" />],
           ['Changed', <RelativeTime key="changed" at="2026-01-01T12:00:00Z" />],
-          ['A long value', LONG],
+          ['A long value', LONG_NAME],
         ]}
       />
     </section>
@@ -155,7 +155,7 @@ function Controls() {
 
 function Texts() {
   const [text, setText] = useState('{\n  "Name": "web",\n  "Port": 8080,\n}')
-  const [values, setValues] = useState<readonly string[]>(['dc1', LONG])
+  const [values, setValues] = useState<readonly string[]>(['dc1', LONG_NAME])
   return (
     <section>
       <h2>Editors and pickers</h2>
@@ -165,7 +165,7 @@ function Texts() {
         label="Multiple selection"
         addLabel="Add a datacenter"
         values={values}
-        options={new Map(['dc1', 'dc2', LONG].map((name) => [name, name]))}
+        options={new Map(['dc1', 'dc2', LONG_NAME].map((name) => [name, name]))}
         onChange={setValues}
       />
       <MissingPermission right="key:write" on="app/colour" />

@@ -9,7 +9,7 @@ import type { ChainTarget, DiscoveryChain } from './server/responses.ts'
 import type { TargetHealth } from './services/target-health.ts'
 
 /** An extremely long name, to test overflow. */
-export const LONG = 'a-name-that-somebody-has-made-by-a-program-'.repeat(5)
+export const LONG_NAME = 'a-name-that-somebody-has-made-by-a-program-'.repeat(5)
 
 /** HTTP status codes and messages of sample failures. */
 export const FAILURES = [
@@ -31,10 +31,10 @@ export const CALLS = {
   upstreams: [
     neighbour('basket', 'dc1', 'critical', { source: 'web', sourceDatacenter: 'dc1', destination: 'basket' }),
     neighbour('payments', 'dc2', 'warning', { source: 'web', sourceDatacenter: 'dc1', destination: 'payments' }),
-    neighbour(LONG, 'dc2', 'unknown', { source: 'web', sourceDatacenter: 'dc1', destination: LONG }),
+    neighbour(LONG_NAME, 'dc2', 'unknown', { source: 'web', sourceDatacenter: 'dc1', destination: LONG_NAME }),
   ],
   decide: ({ destination }: ServicePair): Decision => ({
-    verdict: destination === 'payments' ? 'denied' : destination === LONG ? 'unknown' : 'allowed',
+    verdict: destination === 'payments' ? 'denied' : destination === LONG_NAME ? 'unknown' : 'allowed',
   }),
 }
 
@@ -47,7 +47,7 @@ export const CHAIN: DiscoveryChain = {
       Name: 'web',
       Routes: [
         { Definition: { Match: { HTTP: { PathPrefix: '/admin', Methods: ['GET'] } } }, NextNode: 'admin' },
-        { Definition: { Match: { HTTP: { PathRegex: LONG } } }, NextNode: 'admin' },
+        { Definition: { Match: { HTTP: { PathRegex: LONG_NAME } } }, NextNode: 'admin' },
         { NextNode: 'splitter' },
       ],
     },
@@ -76,5 +76,5 @@ export const COORDINATES: readonly NodeCoordinate[] = [...'abcdefgh'].map((Node,
 }))
 
 /** Instance health of the chain's targets: the service has no healthy instance in its own datacenter. */
-export const reachOf = ({ Service, Datacenter }: ChainTarget): TargetHealth =>
+export const exampleTargetHealth = ({ Service, Datacenter }: ChainTarget): TargetHealth =>
   Service === 'web' && Datacenter === 'dc1' ? { healthy: 0, all: 3 } : { healthy: 2, all: 2 }

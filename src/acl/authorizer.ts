@@ -40,10 +40,14 @@ export interface NamedRules {
 /** The name rules of each resource, plus the rules for service intentions. */
 export type NamedTables = Readonly<Record<NamedResource | 'intention', NamedRules>>
 
-const READS = (level: AccessLevel) => level !== 'deny'
-const LISTS = (level: AccessLevel) => level === 'list' || level === 'write'
-const WRITES = (level: AccessLevel) => level === 'write'
-const GRANTS: Readonly<Record<Access, (level: AccessLevel) => boolean>> = { read: READS, list: LISTS, write: WRITES }
+const grantsRead = (level: AccessLevel) => level !== 'deny'
+const grantsList = (level: AccessLevel) => level === 'list' || level === 'write'
+const grantsWrite = (level: AccessLevel) => level === 'write'
+const GRANT_CHECKS: Readonly<Record<Access, (level: AccessLevel) => boolean>> = {
+  read: grantsRead,
+  list: grantsList,
+  write: grantsWrite,
+}
 
 /** The wildcard source or destination of an intention. */
 export const WILDCARD = '*'
@@ -72,11 +76,11 @@ export class Authorizer {
   }
 
   aclRead(): boolean {
-    return this.#scalar('acl', READS, this.#aclByDefault)
+    return this.#scalar('acl', grantsRead, this.#aclByDefault)
   }
 
   aclWrite(): boolean {
-    return this.#scalar('acl', WRITES, this.#aclByDefault)
+    return this.#scalar('acl', grantsWrite, this.#aclByDefault)
   }
 
   /** A snapshot contains every secret, so it requires `acl:write`. */
@@ -85,95 +89,95 @@ export class Authorizer {
   }
 
   keyringRead(): boolean {
-    return this.#scalar('keyring', READS, this.#byDefault)
+    return this.#scalar('keyring', grantsRead, this.#byDefault)
   }
 
   keyringWrite(): boolean {
-    return this.#scalar('keyring', WRITES, this.#byDefault)
+    return this.#scalar('keyring', grantsWrite, this.#byDefault)
   }
 
   operatorRead(): boolean {
-    return this.#scalar('operator', READS, this.#byDefault)
+    return this.#scalar('operator', grantsRead, this.#byDefault)
   }
 
   operatorWrite(): boolean {
-    return this.#scalar('operator', WRITES, this.#byDefault)
+    return this.#scalar('operator', grantsWrite, this.#byDefault)
   }
 
   meshRead(): boolean {
-    return this.#scalar('mesh', READS, this.operatorRead())
+    return this.#scalar('mesh', grantsRead, this.operatorRead())
   }
 
   meshWrite(): boolean {
-    return this.#scalar('mesh', WRITES, this.operatorWrite())
+    return this.#scalar('mesh', grantsWrite, this.operatorWrite())
   }
 
   peeringRead(): boolean {
-    return this.#scalar('peering', READS, this.operatorRead())
+    return this.#scalar('peering', grantsRead, this.operatorRead())
   }
 
   peeringWrite(): boolean {
-    return this.#scalar('peering', WRITES, this.operatorWrite())
+    return this.#scalar('peering', grantsWrite, this.operatorWrite())
   }
 
   agentRead(node: string): boolean {
-    return this.#named('agent', node, READS)
+    return this.#named('agent', node, grantsRead)
   }
 
   agentWrite(node: string): boolean {
-    return this.#named('agent', node, WRITES)
+    return this.#named('agent', node, grantsWrite)
   }
 
   eventRead(name: string): boolean {
-    return this.#named('event', name, READS)
+    return this.#named('event', name, grantsRead)
   }
 
   eventWrite(name: string): boolean {
-    return this.#named('event', name, WRITES)
+    return this.#named('event', name, grantsWrite)
   }
 
   identityRead(name: string): boolean {
-    return this.#named('identity', name, READS)
+    return this.#named('identity', name, grantsRead)
   }
 
   identityWrite(name: string): boolean {
-    return this.#named('identity', name, WRITES)
+    return this.#named('identity', name, grantsWrite)
   }
 
   nodeRead(name: string): boolean {
-    return this.#named('node', name, READS)
+    return this.#named('node', name, grantsRead)
   }
 
   nodeWrite(name: string): boolean {
-    return this.#named('node', name, WRITES)
+    return this.#named('node', name, grantsWrite)
   }
 
   nodeReadAll(): boolean {
-    return this.#all('node', '', READS)
+    return this.#all('node', '', grantsRead)
   }
 
   queryRead(name: string): boolean {
-    return this.#named('query', name, READS)
+    return this.#named('query', name, grantsRead)
   }
 
   queryWrite(name: string): boolean {
-    return this.#named('query', name, WRITES)
+    return this.#named('query', name, grantsWrite)
   }
 
   serviceRead(name: string): boolean {
-    return this.#named('service', name, READS)
+    return this.#named('service', name, grantsRead)
   }
 
   serviceWrite(name: string): boolean {
-    return this.#named('service', name, WRITES)
+    return this.#named('service', name, grantsWrite)
   }
 
   serviceReadAll(): boolean {
-    return this.#all('service', '', READS)
+    return this.#all('service', '', grantsRead)
   }
 
   serviceReadPrefix(prefix: string): boolean {
-    return this.#all('service', prefix, READS)
+    return this.#all('service', prefix, grantsRead)
   }
 
   /**
@@ -181,7 +185,7 @@ export class Authorizer {
    * service may see.
    */
   serviceWriteAny(): boolean {
-    return this.#byDefault || this.#tables.service.written.some(WRITES)
+    return this.#byDefault || this.#tables.service.written.some(grantsWrite)
   }
 
   /**
@@ -189,43 +193,46 @@ export class Authorizer {
    * transaction can read many keys.
    */
   sendsLargeRequests(): boolean {
-    if (this.#byDefault || this.#tables.key.written.some(READS) || [...this.#scalars.values()].some(WRITES)) return true
-    return Object.values(this.#tables).some(({ written }) => written.some(WRITES))
+    if (this.#byDefault || this.#tables.key.written.some(grantsRead) || [...this.#scalars.values()].some(grantsWrite))
+      return true
+    return Object.values(this.#tables).some(({ written }) => written.some(grantsWrite))
   }
 
   sessionRead(node: string): boolean {
-    return this.#named('session', node, READS)
+    return this.#named('session', node, grantsRead)
   }
 
   sessionWrite(node: string): boolean {
-    return this.#named('session', node, WRITES)
+    return this.#named('session', node, grantsWrite)
   }
 
   keyRead(key: string): boolean {
-    return this.#named('key', key, READS)
+    return this.#named('key', key, grantsRead)
   }
 
   /** How much is readable under a prefix, based only on the rules and not on which keys exist. */
   keyReadCoverage(prefix: string): ReadCoverage {
-    if (this.#all('key', prefix, READS)) return 'all'
+    if (this.#all('key', prefix, grantsRead)) return 'all'
     const { written } = this.#tables.key
-    return this.#grants(written.prefixLevel(prefix), READS) || written.someBelow(prefix, READS) ? 'some' : 'none'
+    return this.#grants(written.prefixLevel(prefix), grantsRead) || written.someBelow(prefix, grantsRead)
+      ? 'some'
+      : 'none'
   }
 
   /** How much is readable for a requested name, given that stored records may spell it in a different case. */
   readCoverage(resource: 'node' | 'service' | 'session', name: string): ReadCoverage {
-    if (this.#named(resource, name, READS)) return 'all'
+    if (this.#named(resource, name, grantsRead)) return 'all'
     const { folded } = this.#tables[resource]
-    return folded !== undefined && this.#grants(folded.level(foldCase(name)), READS) ? 'some' : 'none'
+    return folded !== undefined && this.#grants(folded.level(foldCase(name)), grantsRead) ? 'some' : 'none'
   }
 
   /** Whether keys under a prefix may be listed, when the key list policy is enabled. */
   keyList(prefix: string): boolean {
-    return this.#named('key', prefix, LISTS)
+    return this.#named('key', prefix, grantsList)
   }
 
   keyWrite(key: string): boolean {
-    return this.#named('key', key, WRITES)
+    return this.#named('key', key, grantsWrite)
   }
 
   /**
@@ -233,19 +240,19 @@ export class Authorizer {
    * `write`.
    */
   keyWritePrefix(prefix: string): boolean {
-    return this.#all('key', prefix, WRITES)
+    return this.#all('key', prefix, grantsWrite)
   }
 
   /** The wildcard is readable if any service's intentions are readable. */
   intentionRead(name: string): boolean {
     return name === WILDCARD
-      ? this.#byDefault || this.#tables.intention.written.some(READS)
-      : this.#named('intention', name, READS)
+      ? this.#byDefault || this.#tables.intention.written.some(grantsRead)
+      : this.#named('intention', name, grantsRead)
   }
 
   /** The wildcard is writable only if every service's intentions are writable. */
   intentionWrite(name: string): boolean {
-    return name === WILDCARD ? this.#all('intention', '', WRITES) : this.#named('intention', name, WRITES)
+    return name === WILDCARD ? this.#all('intention', '', grantsWrite) : this.#named('intention', name, grantsWrite)
   }
 
   /** Whether calls between two services are allowed when no intention matches. */
@@ -260,7 +267,7 @@ export class Authorizer {
    * @throws HanseError RESOURCE_UNKNOWN, ACCESS_UNKNOWN
    */
   allows(resource: string, access: string, segment: string): boolean {
-    const grants = access === 'read' || access === 'write' || access === 'list' ? GRANTS[access] : undefined
+    const grants = access === 'read' || access === 'write' || access === 'list' ? GRANT_CHECKS[access] : undefined
     const scalar = this.#scalarAllows(resource, access)
     if (scalar !== undefined) return scalar
     const named = NAMED_RESOURCES.find((name) => name === resource)

@@ -77,7 +77,7 @@ function checkSelector(selector: string, schema: IdentitySchema): void {
 }
 
 /** A placeholder value that is valid for any variable. */
-const SAMPLE = 'x'
+const PLACEHOLDER_VALUE = 'x'
 
 function checkBindName(rule: ACLBindingRule, schema: IdentitySchema): void {
   const bindType = bindTypeOf(rule)
@@ -85,7 +85,7 @@ function checkBindName(rule: ACLBindingRule, schema: IdentitySchema): void {
   if (bindType !== 'templated-policy' && rule.BindVars !== null && rule.BindVars.Name !== '') {
     throw invalid(`BindVars are for the bind type "templated-policy": bind type is "${bindType}"`)
   }
-  const variables = new Map(schema.variables.map((name) => [name, SAMPLE]))
+  const variables = new Map(schema.variables.map((name) => [name, PLACEHOLDER_VALUE]))
   try {
     targetOf(rule, bindType, variables)
   } catch (thrown) {

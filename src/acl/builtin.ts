@@ -8,7 +8,7 @@ import { ANONYMOUS_ACCESSOR, ANONYMOUS_SECRET, GLOBAL_MANAGEMENT_ID, GLOBAL_READ
 import { policyHash, tokenHash } from './hashes.ts'
 
 /** All resources, in the order of the policies in the test vectors. */
-const EVERYTHING = [
+const ALL_RESOURCES = [
   { scalar: 'acl' },
   { prefix: 'agent' },
   { prefix: 'event' },
@@ -23,8 +23,8 @@ const EVERYTHING = [
   { prefix: 'session' },
 ] as const
 
-function everything(level: 'read' | 'write'): string {
-  const lines = EVERYTHING.map((resource) => {
+function rulesForAllResources(level: 'read' | 'write'): string {
+  const lines = ALL_RESOURCES.map((resource) => {
     if ('scalar' in resource) return `\n${resource.scalar} = "${level}"`
     const intentions = resource.prefix === 'service' ? `\n\tintentions = "${level}"` : ''
     return `\n${resource.prefix}_prefix "" {\n\tpolicy = "${level}"${intentions}\n}`
@@ -41,14 +41,14 @@ export const globalManagementPolicy = builtinPolicy(
   GLOBAL_MANAGEMENT_ID,
   'global-management',
   'A built-in policy that grants read and write access to all Consul features',
-  everything('write'),
+  rulesForAllResources('write'),
 )
 
 export const globalReadOnlyPolicy = builtinPolicy(
   GLOBAL_READ_ONLY_ID,
   'builtin/global-read-only',
   'A built-in policy that grants read-only access to all Consul features',
-  everything('read'),
+  rulesForAllResources('read'),
 )
 
 export const builtinPolicies: readonly ACLPolicy[] = [globalManagementPolicy, globalReadOnlyPolicy]

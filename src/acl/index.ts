@@ -39,7 +39,7 @@ export {
   prepareNewToken,
   timeText,
 } from './prepare-token.ts'
-export { allowsMoreWithout } from './privilege-escalation.ts'
+export { policyRemovalGrantsAccess } from './privilege-escalation.ts'
 export {
   currentLinks,
   expandToken,

@@ -60,7 +60,7 @@ export interface Leeways {
   readonly skewMs: number
 }
 
-const KEYS = [
+const CONFIG_KEYS = [
   'JWTSupportedAlgs',
   'JWTValidationPubKeys',
   'JWKSURL',
@@ -78,7 +78,7 @@ const KEYS = [
 
 /** Parses and validates the config of a jwt auth method. @throws HanseError AUTH_METHOD_INVALID */
 export function jwtConfig(config: ACLAuthMethod['Config']): JwtConfig {
-  const reader = new ConfigReader(config, KEYS)
+  const reader = new ConfigReader(config, CONFIG_KEYS)
   const keys = keyLocation(reader)
   return {
     keys,

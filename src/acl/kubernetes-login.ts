@@ -22,7 +22,7 @@ export interface KubernetesConfig {
   readonly serviceAccountJwt: string
 }
 
-const KEYS = [
+const CONFIG_KEYS = [
   'Host',
   'CACert',
   'ServiceAccountJWT',
@@ -42,7 +42,7 @@ export const KUBERNETES_IDENTITY_SCHEMA: IdentitySchema = {
 
 /** Parses and validates the config of a kubernetes auth method. @throws HanseError AUTH_METHOD_INVALID */
 export function kubernetesConfig(config: ACLAuthMethod['Config']): KubernetesConfig {
-  const reader = new ConfigReader(config, KEYS)
+  const reader = new ConfigReader(config, CONFIG_KEYS)
   const host = reader.text('Host')
   if (host === '') throw configInvalid('Config.Host is required')
   if (!URL.canParse(host) || new URL(host).protocol !== 'https:') {

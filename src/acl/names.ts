@@ -7,10 +7,10 @@
 const POLICY_NAME = /^[A-Za-z0-9\-_]+\/?[A-Za-z0-9\-_]*$/
 const OBJECT_NAME = /^[A-Za-z0-9\-_]+$/
 const IDENTITY_NAME = /^[a-z0-9](?:[a-z0-9\-_]*[a-z0-9])?$/
-const MAX_POLICY_NAME = 128
-const MAX_ROLE_NAME = 256
-const MAX_AUTH_METHOD_NAME = 128
-const MAX_IDENTITY_NAME = 256
+const MAX_POLICY_NAME_LENGTH = 128
+const MAX_ROLE_NAME_LENGTH = 256
+const MAX_AUTH_METHOD_NAME_LENGTH = 128
+const MAX_IDENTITY_NAME_LENGTH = 256
 
 /** Returns the problem with a policy name, or undefined if it is valid. */
 export function policyNameProblem(name: string): string | undefined {
@@ -18,20 +18,20 @@ export function policyNameProblem(name: string): string | undefined {
   if (!POLICY_NAME.test(name)) {
     return "invalid Name. Only alphanumeric characters, a single '/', '-' and '_' are allowed"
   }
-  return lengthProblem(name, MAX_POLICY_NAME)
+  return lengthProblem(name, MAX_POLICY_NAME_LENGTH)
 }
 
 export function roleNameProblem(name: string): string | undefined {
-  return objectNameProblem(name, MAX_ROLE_NAME)
+  return objectNameProblem(name, MAX_ROLE_NAME_LENGTH)
 }
 
 export function authMethodNameProblem(name: string): string | undefined {
-  return objectNameProblem(name, MAX_AUTH_METHOD_NAME)
+  return objectNameProblem(name, MAX_AUTH_METHOD_NAME_LENGTH)
 }
 
 /** Whether a service or node identity name is valid. These names end up in rules and certificates. */
 export function isIdentityName(name: string): boolean {
-  return name.length <= MAX_IDENTITY_NAME && IDENTITY_NAME.test(name)
+  return name.length <= MAX_IDENTITY_NAME_LENGTH && IDENTITY_NAME.test(name)
 }
 
 function objectNameProblem(name: string, limit: number): string | undefined {

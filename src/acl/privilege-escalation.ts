@@ -18,7 +18,7 @@ const PROBE_SUFFIX = '\0'
  * @param lost - the rules of the policies to be removed
  * @param kept - the rules of the token's remaining policies
  */
-export function allowsMoreWithout(
+export function policyRemovalGrantsAccess(
   lost: readonly PolicyRules[],
   kept: readonly PolicyRules[],
   defaultPolicy: DefaultPolicy,

@@ -39,7 +39,7 @@ export function startGrpcServices(
   const serve = async (call: GrpcCall) => {
     const methods = await loaded()
     const method = methods.get(call.path)
-    if (!method) throw new GrpcError(GRPC_STATUS.unimplemented, unknown(call.path, methods))
+    if (!method) throw new GrpcError(GRPC_STATUS.unimplemented, unknownMethodMessage(call.path, methods))
     return method(call)
   }
   // Close the ports first at shutdown, so that proxies move to other servers while all components still work.
@@ -66,7 +66,7 @@ function loadedOnce<T>(load: () => Promise<T>): () => Promise<T> {
  * Returns the error message for an unknown method. It uses the standard gRPC server wording, because clients detect
  * features by this text.
  */
-function unknown(path: string, methods: ReadonlyMap<string, unknown>): string {
+function unknownMethodMessage(path: string, methods: ReadonlyMap<string, unknown>): string {
   const [, service = '', method = ''] = path.split('/')
   const isKnown = [...methods.keys()].some((each) => each.startsWith(`/${service}/`))
   return isKnown ? `unknown method ${method} for service ${service}` : `unknown service ${service}`

@@ -16,17 +16,17 @@ export const IDLE_MS = 30_000
 /** Resident memory of one worker under load. An empty Node worker thread uses 7 to 10 MiB. */
 export const WORKER_MEMORY_BYTES = 12 * 1024 * 1024
 /** Workers may increase the server's memory use by this fraction of what the server uses without workers. */
-const MEMORY_SHARE = 0.5
+const WORKER_MEMORY_FRACTION = 0.5
 /** No worker is started beyond this fraction of the cgroup's memory limit. */
-const LIMIT_SHARE = 0.75
+const CGROUP_LIMIT_FRACTION = 0.75
 
 /**
  * Default thresholds. Workers start when the main thread's utilization reaches `busyShare` and the cached reads per
  * second reach `startPerS`.
  */
-const AUTOMATIC = { busyShare: 0.6, startPerS: 1_000, stopPerS: 500 }
+const AUTOMATIC_THRESHOLDS = { busyShare: 0.6, startPerS: 1_000, stopPerS: 500 }
 /** If `performance.reader_threads` is set, workers start for any sustained load. */
-const CONFIGURED = { busyShare: 0, startPerS: 100, stopPerS: 10 }
+const CONFIGURED_THRESHOLDS = { busyShare: 0, startPerS: 100, stopPerS: 10 }
 
 /** The process's resource usage and limits. */
 export interface Resources {
@@ -67,7 +67,7 @@ export async function startWorkerScaling(
   wanted: number | undefined,
   { clock, log, http, dns, resources = ownResources() }: ScalingOptions,
 ): Promise<() => void> {
-  const thresholds = wanted === undefined ? AUTOMATIC : CONFIGURED
+  const thresholds = wanted === undefined ? AUTOMATIC_THRESHOLDS : CONFIGURED_THRESHOLDS
   const budget = new MemoryBudget(readers, resources)
   const grow = async () => {
     const most = wanted ?? Math.min(resources.cores() - 1, MAX_AUTOMATIC_WORKERS)
@@ -128,8 +128,8 @@ class MemoryBudget {
     const resident = this.#resources.residentBytes()
     if (resident === undefined) return 0
     const ownBytes = Math.max(this.#startBytes, resident - this.#peakThreads * WORKER_MEMORY_BYTES - sharedBytes)
-    const byShare = ownBytes * MEMORY_SHARE - threads * WORKER_MEMORY_BYTES - sharedBytes
-    const byLimit = this.#resources.memoryLimitBytes() * LIMIT_SHARE - resident
+    const byShare = ownBytes * WORKER_MEMORY_FRACTION - threads * WORKER_MEMORY_BYTES - sharedBytes
+    const byLimit = this.#resources.memoryLimitBytes() * CGROUP_LIMIT_FRACTION - resident
     return Math.floor(Math.min(byShare, byLimit) / WORKER_MEMORY_BYTES)
   }
 

@@ -18,7 +18,7 @@ import {
   PreparedQueryRequest,
   RegisterRequest,
   ServiceQuery,
-  VirtualAddress,
+  ServiceVirtualIp,
 } from '#codec'
 import { catalog, preparedQuery } from '#endpoints'
 import { entryFromValue, storedEntry } from '#mesh'
@@ -91,7 +91,7 @@ before(async () => {
   const Listeners = [{ Port: 8080, Protocol: 'http', Services: [{ Name: 'web' }, { Name: 'api' }] }]
   const entry = storedEntry(entryFromValue({ Kind: 'ingress-gateway', Name: 'ig', Listeners }))
   await federation.dc1.state.write((tx) => tx.putConfigEntry(entry))
-  const address = VirtualAddress.of({ Service: 'db', Address: '240.0.0.9' })
+  const address = ServiceVirtualIp.of({ Service: 'db', Address: '240.0.0.9' })
   await federation.dc1.state.write((tx) => tx.putVirtualAddress(address))
   // The recorded second datacenter did not have this service.
   await federation.dc2.state.write((tx) => tx.deleteVirtualAddress('db'))

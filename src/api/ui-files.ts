@@ -15,10 +15,10 @@ import { type ApiResponse, type HeaderList, TEXT_TYPE } from './http/response.ts
 import { call, type Route } from './http/route.ts'
 
 /** The directory of the built web interface. The relative path is the same in a checkout and in a release. */
-const BUILT = new URL('../../ui/built/', import.meta.url)
+const BUILT_UI_DIRECTORY = new URL('../../ui/built/', import.meta.url)
 const PAGE = 'index.html'
 /** The placeholder in the page for the server's settings. */
-const FACTS = '{{facts}}'
+const SETTINGS_PLACEHOLDER = '{{facts}}'
 
 const TYPES: Readonly<Record<string, string>> = {
   html: 'text/html; charset=utf-8',
@@ -97,9 +97,9 @@ function notFound(isBuilt: boolean): ApiResponse {
 function readFiles(facts: object): ReadonlyMap<string, File> {
   const text = JSON.stringify(facts).replaceAll('&', '&amp;').replaceAll('"', '&quot;').replaceAll('<', '&lt;')
   return new Map(
-    namesOf(BUILT).map((name): [string, File] => {
-      const read = readFileSync(new URL(name, BUILT))
-      const body = name === PAGE ? Buffer.from(read.toString().replace(FACTS, () => text)) : read
+    namesOf(BUILT_UI_DIRECTORY).map((name): [string, File] => {
+      const read = readFileSync(new URL(name, BUILT_UI_DIRECTORY))
+      const body = name === PAGE ? Buffer.from(read.toString().replace(SETTINGS_PLACEHOLDER, () => text)) : read
       const type = TYPES[name.slice(name.lastIndexOf('.') + 1)] ?? 'application/octet-stream'
       const headers = ['Content-Type', type, ...(name === PAGE ? NO_CACHE : CACHE_FOREVER), ...SECURITY_HEADERS]
       const zipped = { status: 200, headers: gzipHeaders(headers), body: gzipBytes(body) }

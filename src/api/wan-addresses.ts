@@ -20,26 +20,29 @@ export interface TranslationContext {
 }
 
 /** Returns whether results from a datacenter must be translated. An empty name means the local datacenter. */
-export function isTranslated({ endpoints, translateWanAddresses }: TranslationContext, datacenter: string): boolean {
+export function translatesWanAddresses(
+  { endpoints, translateWanAddresses }: TranslationContext,
+  datacenter: string,
+): boolean {
   return translateWanAddresses === true && datacenter !== '' && datacenter !== endpoints.datacenter
 }
 
-export function nodeOverWan(node: Node): Node {
+export function nodeWithWanAddress(node: Node): Node {
   return { ...node, Address: node.TaggedAddresses?.[WAN] || node.Address }
 }
 
-export function serviceOverWan(service: NodeService): NodeService {
+export function serviceWithWanAddress(service: NodeService): NodeService {
   const wan = service.TaggedAddresses?.[WAN]
   return wan?.Address ? { ...service, Address: wan.Address, Port: wan.Port || service.Port } : service
 }
 
-export function instanceOverWan(instance: CheckServiceNode): CheckServiceNode {
+export function instanceWithWanAddress(instance: CheckServiceNode): CheckServiceNode {
   const { Node, Service } = instance
-  return { ...instance, Node: Node && nodeOverWan(Node), Service: Service && serviceOverWan(Service) }
+  return { ...instance, Node: Node && nodeWithWanAddress(Node), Service: Service && serviceWithWanAddress(Service) }
 }
 
 /** Translates a catalog `ServiceNode`, which combines node and service. */
-export function serviceNodeOverWan(instance: ServiceNode): ServiceNode {
+export function serviceNodeWithWanAddress(instance: ServiceNode): ServiceNode {
   const wan = instance.ServiceTaggedAddresses?.[WAN]
   return {
     ...instance,

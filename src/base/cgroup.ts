@@ -18,7 +18,7 @@ export interface CgroupLimits {
 type ReadFile = (path: string) => string
 
 /** cgroup v1 reports "no limit" as a number near 2^63. */
-const NO_LIMIT_FROM = 2 ** 62
+const UNLIMITED_THRESHOLD = 2 ** 62
 
 /** Reads the current limits, which an operator or the kubelet can change while the process runs. */
 export function cgroupLimits(read: ReadFile = readOrEmpty): CgroupLimits {
@@ -36,7 +36,7 @@ export function cgroupLimits(read: ReadFile = readOrEmpty): CgroupLimits {
 }
 
 const lowest = (limits: readonly number[]): number =>
-  Math.min(...limits.filter((limit) => limit > 0 && limit < NO_LIMIT_FROM))
+  Math.min(...limits.filter((limit) => limit > 0 && limit < UNLIMITED_THRESHOLD))
 
 /** The directories of this process's group and of its visible ancestors, in the hierarchy that has `controller`. */
 function groupsOf(controller: string, read: ReadFile): string[] {

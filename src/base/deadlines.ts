@@ -16,7 +16,7 @@ interface ScheduledTask {
 
 /** The heap is compacted when cancelled entries exceed this fraction of it. */
 const MAX_CANCELLED_SHARE = 0.5
-const CLEAN_FROM_ENTRIES = 256
+const MIN_ENTRIES_TO_COMPACT = 256
 
 /** A queue of tasks ordered by deadline. */
 export class Deadlines {
@@ -56,7 +56,7 @@ export class Deadlines {
   }
 
   #clean(): void {
-    if (this.#heap.length < CLEAN_FROM_ENTRIES || this.#cancelled < this.#heap.length * MAX_CANCELLED_SHARE) return
+    if (this.#heap.length < MIN_ENTRIES_TO_COMPACT || this.#cancelled < this.#heap.length * MAX_CANCELLED_SHARE) return
     const kept = this.#heap.filter((entry) => entry.task !== undefined)
     this.#heap = []
     this.#cancelled = 0

@@ -44,7 +44,7 @@ export function ownHeap(): Heap | undefined {
  * Returns a byte counter for short-lived buffers, which triggers a minor collection after every `limitBytes`. Left
  * alone, V8 lets tens of megabytes of them pile up in each thread. Does nothing without `--expose-gc`.
  */
-export function youngCollector(limitBytes: number): (bytes: number) => void {
+export function minorGcTrigger(limitBytes: number): (bytes: number) => void {
   let counted = 0
   return (bytes) => {
     counted += bytes

@@ -32,7 +32,7 @@ export { surviveUncaughtErrors } from './failures.ts'
 export { FairSlots } from './fair-slots.ts'
 export { foldCase } from './fold-case.ts'
 export { IdentityMemo } from './identity-memo.ts'
-export { collectWhenIdle, ownHeap, youngCollector } from './idle-gc.ts'
+export { collectWhenIdle, minorGcTrigger, ownHeap } from './idle-gc.ts'
 export { lazy } from './lazy.ts'
 export {
   LOG_LEVELS,

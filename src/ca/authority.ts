@@ -97,7 +97,7 @@ export type CAEffect =
   | { readonly kind: 'sign-intermediate'; readonly csr: string }
 
 /** The datacenter that a CA signs for. */
-export type AuthorityDatacenter = Pick<CACore, 'datacenter' | 'domain'>
+export type CADatacenter = Pick<CACore, 'datacenter' | 'domain'>
 
 /** The state common to primary and secondary CAs. */
 export interface CACore {
@@ -126,8 +126,8 @@ export interface Step<S> {
 }
 
 /** Returns the state of a CA that has no roots yet. */
-export function newCore(
-  { datacenter, domain }: AuthorityDatacenter,
+export function newCACore(
+  { datacenter, domain }: CADatacenter,
   configuration: CheckedConfiguration,
   nowMs: number,
 ): CACore {
@@ -151,7 +151,7 @@ export function newCore(
  *
  * @throws CA_BAD_STATE if the certificate and key do not match
  */
-export function restoreCore<S extends CACore>(state: S, stored: StoredCA, configuration: CheckedConfiguration): S {
+export function restoreCACore<S extends CACore>(state: S, stored: StoredCA, configuration: CheckedConfiguration): S {
   const { authority, clusterId, roots, pruneAtMs, nextSerial } = stored
   let restored: SigningAuthority | undefined
   try {
@@ -314,14 +314,14 @@ export function signLeaf<S extends CACore>(state: S, requestId: number, csr: str
 }
 
 /** Applies a new configuration. A private key supplied with it is not retained as text. */
-export function withConfiguration<S extends CACore>(state: S, configuration: CheckedConfiguration, nowMs: number): S {
+export function withCAConfiguration<S extends CACore>(state: S, configuration: CheckedConfiguration, nowMs: number): S {
   const { csrMaxPerSecond } = configuration.settings
   const limit = csrMaxPerSecond === state.limit.perSecond ? state.limit : rateLimit(csrMaxPerSecond, nowMs)
   const settings = { ...configuration.settings, given: undefined }
   return { ...state, configuration: { settings, shown: configuration.shown }, limit }
 }
 
-export function sameKey(a: CASettings, b: CASettings): boolean {
+export function hasSameKeySpec(a: CASettings, b: CASettings): boolean {
   return a.key.type === b.key.type && a.key.bits === b.key.bits
 }
 
@@ -345,6 +345,6 @@ export function rotatedOut(row: CARoot, at: string): CARoot {
  * Serializes records for comparison. Bigints become strings, because the serial number of an externally created root
  * can be too large for a JSON number.
  */
-export function comparable(records: StoredCA | StoredCA['roots']): string {
+export function serializeForComparison(records: StoredCA | StoredCA['roots']): string {
   return JSON.stringify(records, (_, value) => (typeof value === 'bigint' ? String(value) : value))
 }

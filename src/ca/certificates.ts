@@ -185,7 +185,7 @@ function identityFields(id: SpiffeId, uri: string): Partial<IssuedCert> {
 }
 
 /** Builds the CARoot record that publishes a root. */
-export function rootRow(pem: string, clusterId: string, intermediates: readonly string[]): CARoot {
+export function caRootRecord(pem: string, clusterId: string, intermediates: readonly string[]): CARoot {
   const certificate = new X509Certificate(pem)
   const { notBeforeMs, notAfterMs } = summarizeCertificate(certificate)
   const { asymmetricKeyType, asymmetricKeyDetails } = certificate.publicKey

@@ -15,7 +15,7 @@ import { createServer, type TLSSocket, connect as tlsConnect } from 'node:tls'
 import { systemClock } from '#base'
 import { IndexedCARoots, splitPem, summarizeCertificate } from '#codec'
 import { rootsResponse } from './authority.ts'
-import { certificateId, rootRow } from './certificates.ts'
+import { caRootRecord, certificateId } from './certificates.ts'
 import { Authorities, ChainChecker, configured, type SignedLeaf } from './testing/fixture.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'hanse-ca-'))
@@ -136,12 +136,12 @@ test('the recorded chains verify with the recorded bundles by the same rules', (
   assert.ok(checked >= 30, `only ${checked}`)
 })
 
-test('rootRow() reproduces the recorded row of every recorded root', () => {
+test('caRootRecord() reproduces the recorded row of every recorded root', () => {
   for (const name of ['before rotation: /v1/connect/ca/roots of dc1', 'after rotation: /v1/connect/ca/roots of dc1']) {
     const answer = recordedRoots(name)
     for (const row of answer.Roots ?? []) {
       const { CreateIndex, ModifyIndex, Active } = row
-      const made = rootRow(row.RootCert, row.ExternalTrustDomain, row.IntermediateCerts ?? [])
+      const made = caRootRecord(row.RootCert, row.ExternalTrustDomain, row.IntermediateCerts ?? [])
       assert.deepEqual({ ...made, CreateIndex, ModifyIndex, Active }, row)
       assert.equal(certificateId(new X509Certificate(row.RootCert)), row.ID)
     }

@@ -20,7 +20,7 @@ export const MIN_LEAF_TTL_MS = HOUR_MS
  * Minimum ratio of the intermediate TTL to the leaf TTL. An intermediate is renewed halfway through its lifetime, and
  * leaves must not outlive it.
  */
-const INTERMEDIATE_PER_LEAF = 3
+const MIN_INTERMEDIATE_TO_LEAF_TTL_RATIO = 3
 /** X.509 dates end in the year 9999; 100 years is enough for any TTL. */
 const MAX_TTL_MS = 100 * 8760 * HOUR_MS
 const EC_BITS = [224, 256, 384, 521]
@@ -137,7 +137,7 @@ function ttlsOf(values: Values): Pick<CASettings, 'leafTtlMs' | 'intermediateTtl
   if (leafTtlMs < MIN_LEAF_TTL_MS) {
     throw badConfig(`leaf cert TTL must be greater or equal than ${inWords(MIN_LEAF_TTL_MS)}`)
   }
-  const least = INTERMEDIATE_PER_LEAF * leafTtlMs
+  const least = MIN_INTERMEDIATE_TO_LEAF_TTL_RATIO * leafTtlMs
   if (intermediateTtlMs < least) {
     throw badConfig(`intermediate cert TTL must be greater or equal than 3 * leaf cert TTL (${inWords(least)})`)
   }

@@ -24,8 +24,8 @@ import {
 } from '#base'
 import { CAConfiguration, type IndexedCARoots, type IssuedCert } from '#codec'
 import { netError } from '#net'
-import { hasRootKey, type ReadTx, type State, StoredAuthority, StoredRoots, type Watch } from '#state'
-import { type AuthorityDatacenter, type CAEffect, comparable, recordOf, type StoredCA } from './authority.ts'
+import { hasRootKey, type ReadTx, type State, StoredRoots, StoredSigningCa, type Watch } from '#state'
+import { type CADatacenter, type CAEffect, recordOf, type StoredCA, serializeForComparison } from './authority.ts'
 import type { KeySpec } from './configuration.ts'
 import { caError } from './errors.ts'
 import {
@@ -34,7 +34,7 @@ import {
   type PrimaryInput,
   primaryWakeAtMs,
   stepPrimary,
-  withoutPendingChange,
+  withoutPendingRotation,
 } from './primary.ts'
 import { newSecondaryCA, type SecondaryCA, type SecondaryInput, secondaryWakeAtMs, stepSecondary } from './secondary.ts'
 
@@ -110,7 +110,7 @@ function storedIn(tx: ReadTx): StoredCA | undefined {
 }
 
 function textOf(stored: StoredCA | undefined): string {
-  return stored === undefined ? NOTHING_STORED : comparable(stored)
+  return stored === undefined ? NOTHING_STORED : serializeForComparison(stored)
 }
 
 /** This server's CA, as the rest of Hanse uses it. */
@@ -131,7 +131,7 @@ export class CADriver {
   #refetchRoots = new AbortController()
 
   /** @throws CA_UNKNOWN_PROVIDER, CA_BAD_CONFIG */
-  constructor(place: AuthorityDatacenter, dependencies: CADriverDependencies) {
+  constructor(place: CADatacenter, dependencies: CADriverDependencies) {
     this.#dependencies = dependencies
     const now = dependencies.clock.wallMs()
     this.#ca = dependencies.primary
@@ -247,7 +247,7 @@ export class CADriver {
       this.#schedule()
     } catch (error) {
       // The key that was generated for a new root is lost when this step fails, so abandon the pending root rotation.
-      if (this.#ca.kind === 'primary') this.#ca = withoutPendingChange(this.#ca)
+      if (this.#ca.kind === 'primary') this.#ca = withoutPendingRotation(this.#ca)
       this.#schedule(FAILED_PAUSE_MS)
       throw error
     }
@@ -371,7 +371,7 @@ export class CADriver {
   /** @throws WRITE_CONFLICT if the stored records have changed since the step read them */
   async #save({ clusterId, configuration, roots, authority, nextSerial, pruneAtMs }: StoredCA): Promise<void> {
     const { state } = this.#dependencies
-    const signer = StoredAuthority.of({
+    const signer = StoredSigningCa.of({
       RootID: authority?.rootId ?? '',
       CertPEM: authority?.certPem ?? '',
       KeyPEM: authority?.keyPem ?? '',

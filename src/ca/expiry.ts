@@ -36,7 +36,7 @@ export interface ExpirySources {
   readonly grpc?: string
 }
 
-const SOON = 0.1
+const EXPIRES_SOON_FRACTION = 0.1
 
 type ReadCertificate = Pick<CertificateExpiry, 'name' | 'serial' | 'keyId' | 'notBeforeMs' | 'notAfterMs'> & {
   readonly subject: string
@@ -63,7 +63,7 @@ function expiryOf(
   active: boolean,
 ): CertificateExpiry {
   const remainingMs = notAfterMs - nowMs
-  const soon = remainingMs < (notAfterMs - notBeforeMs) * SOON
+  const soon = remainingMs < (notAfterMs - notBeforeMs) * EXPIRES_SOON_FRACTION
   const state = remainingMs <= 0 ? 'expired' : soon ? 'soon' : 'ok'
   return { kind, name, serial, keyId, notBeforeMs, notAfterMs, remainingMs, state, active }
 }

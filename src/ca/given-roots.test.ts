@@ -11,7 +11,7 @@ import { after, test } from 'node:test'
 import { systemClock } from '#base'
 import { IndexedCARoots, signerFromPem } from '#codec'
 import { keyPem, MAX_ROOTS, rootsResponse } from './authority.ts'
-import { rootRow } from './certificates.ts'
+import { caRootRecord } from './certificates.ts'
 import { secondaryWakeAtMs } from './secondary.ts'
 import { Authorities, configured, makeKey, type SignedLeaf } from './testing/fixture.ts'
 
@@ -55,7 +55,7 @@ const activeIds = (all: Authorities, name: string) => all.of(name).roots.flatMap
 
 /** Makes a root the active one without any check, as an earlier release did. */
 function force(all: Authorities, { RootCert, PrivateKey }: ReturnType<typeof root>): void {
-  const row = rootRow(RootCert, all.primary.clusterId, [])
+  const row = caRootRecord(RootCert, all.primary.clusterId, [])
   const { trustDomain = '' } = all.primary.authority ?? {}
   const authority = { signer: signerFromPem(RootCert, PrivateKey, 'root'), chain: [], rootId: row.ID, trustDomain }
   all.primary = { ...all.primary, roots: [row], authority }

@@ -20,8 +20,8 @@ import { caError } from './errors.ts'
 export const MAX_LEAFS = 4096
 /** The window over which renewals are spread after a root rotation. */
 export const ROOT_CHANGE_SPREAD_MS = 30_000
-const RENEW_FROM = 0.6
-const RENEW_UNTIL = 0.9
+const RENEW_FROM_FRACTION = 0.6
+const RENEW_UNTIL_FRACTION = 0.9
 /**
  * Minimum time between renewals. Needed because a leaf cannot outlive its CA certificate, so leaf lifetimes approach
  * zero as that certificate nears expiry.
@@ -182,7 +182,7 @@ function issued(state: LeafManager, uri: string, signed: IssuedCert, keyPem: str
 
 function renewAtMs({ ValidAfter, ValidBefore }: IssuedCert, { random }: CAStepContext): number {
   const [from, until] = [Date.parse(ValidAfter), Date.parse(ValidBefore)]
-  return from + (until - from) * (RENEW_FROM + random.float() * (RENEW_UNTIL - RENEW_FROM))
+  return from + (until - from) * (RENEW_FROM_FRACTION + random.float() * (RENEW_UNTIL_FRACTION - RENEW_FROM_FRACTION))
 }
 
 function refused(state: LeafManager, uri: string, reason: string, { nowMs, random }: CAStepContext): LeafStep {

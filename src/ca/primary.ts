@@ -22,34 +22,34 @@ import {
   summarizeCertificate,
 } from '#codec'
 import {
-  type AuthorityDatacenter,
   type CACore,
+  type CADatacenter,
   type CAEffect,
   type CAStepContext,
+  hasSameKeySpec,
   MAX_ROOTS,
-  newCore,
+  newCACore,
   replyError,
   replyOk,
-  restoreCore,
+  restoreCACore,
   rotatedOut,
   type SigningAuthority,
   type Step,
   type StoredCA,
-  sameKey,
   signLeaf,
   storeEffect,
   takeSerial,
-  withConfiguration,
+  withCAConfiguration,
 } from './authority.ts'
 import {
   authorityKeyIdOf,
+  caRootRecord,
   certificateId,
   crossSign,
   isIssuedBy,
   keyIdOf,
   makeIntermediate,
   makeRoot,
-  rootRow,
   timeText,
 } from './certificates.ts'
 import { type CheckedConfiguration, checkConfiguration, DEFAULT_CONFIGURATION } from './configuration.ts'
@@ -93,13 +93,13 @@ export type PrimaryInput =
  * @throws CA_UNKNOWN_PROVIDER, CA_BAD_CONFIG
  */
 export function newPrimaryCA(
-  place: AuthorityDatacenter,
+  place: CADatacenter,
   nowMs: number,
   configuration = DEFAULT_CONFIGURATION,
   isFederated = true,
 ): PrimaryCA {
   return {
-    ...newCore(place, checkConfiguration(configuration), nowMs),
+    ...newCACore(place, checkConfiguration(configuration), nowMs),
     kind: 'primary',
     isFederated,
     making: undefined,
@@ -117,7 +117,7 @@ type On = {
 const on: On = {
   start: (state, { stored, clusterId }, context) => {
     if (stored) {
-      const restored = restoreCore(state, stored, checkConfiguration(stored.configuration))
+      const restored = restoreCACore(state, stored, checkConfiguration(stored.configuration))
       if (signsWithRoot(restored)) return tick(restored, context)
       // A secondary has been promoted to primary. Its intermediate cannot sign other intermediates, so it needs a new
       // root.
@@ -127,7 +127,7 @@ const on: On = {
     return change(begun, begun.configuration, undefined, context)
   },
   adopt: (state, { stored }) => ({
-    state: restoreCore(state, stored, checkConfiguration(stored.configuration)),
+    state: restoreCACore(state, stored, checkConfiguration(stored.configuration)),
     effects: [],
   }),
   key: (state, { key }, context) => rotate(state, key, undefined, context),
@@ -177,7 +177,7 @@ function configure(
   if (state.making) throw caError('CA_BUSY', {})
   if (!state.authority) throw caError('CA_NOT_READY', {})
   if (!needsNewRoot(state, checked)) {
-    const next = withConfiguration(state, checked, context.nowMs)
+    const next = withCAConfiguration(state, checked, context.nowMs)
     return { state: next, effects: [storeEffect(next), replyOk(requestId, true)] }
   }
   const rootPem = checked.settings.given?.rootPem
@@ -195,7 +195,7 @@ function otherRoots(roots: readonly CARoot[], exceptId: string | undefined): CAR
 }
 
 /** Abandons the pending root rotation, if any, because its new key will never arrive. */
-export function withoutPendingChange(state: PrimaryCA): PrimaryCA {
+export function withoutPendingRotation(state: PrimaryCA): PrimaryCA {
   return { ...state, making: undefined }
 }
 
@@ -214,7 +214,7 @@ function needsNewRoot(state: PrimaryCA, { settings, shown }: CheckedConfiguratio
     return !meshKeyIdentifier(activeKey).equals(meshKeyIdentifier(requested))
   }
   const wasGiven = current.shown.Config?.RootCert !== undefined && shown.Config?.RootCert === undefined
-  return wasGiven || !sameKey(current.settings, settings)
+  return wasGiven || !hasSameKeySpec(current.settings, settings)
 }
 
 function givenCertificate(pem: string): string {
@@ -305,7 +305,7 @@ function rotate(
     old && signsWithRoot(state) && !settings.forceWithoutCrossSigning
       ? crossSigned(rootPem, old, cross.serial, nowMs)
       : []
-  const row = rootRow(rootPem, clusterId, crossed)
+  const row = caRootRecord(rootPem, clusterId, crossed)
   const signer = signerFrom(rootPem, key, 'root')
   const authority: SigningAuthority = { signer, chain: crossed, rootId: row.ID, trustDomain: trustDomainOf(clusterId) }
   const oldTtlMs = Math.max(state.configuration.settings.leafTtlMs, settings.leafTtlMs)
@@ -315,7 +315,7 @@ function rotate(
   const { [row.ID]: _, ...others } = state.pruneAtMs
   const pruneAtMs = old ? { ...others, [old.rootId]: Math.min(nowMs + 2 * oldTtlMs, oldExpiresMs) } : others
   const roots = [...otherRoots(state.roots, row.ID).map((each) => rotatedOut(each, timeText(nowMs))), row]
-  const next = { ...withConfiguration(cross.state, making.configuration, nowMs), authority, roots, pruneAtMs }
+  const next = { ...withCAConfiguration(cross.state, making.configuration, nowMs), authority, roots, pruneAtMs }
   const text = old ? `root certificate ${old.rootId} rotated out by ${row.ID}` : `root certificate ${row.ID} created`
   const done: CAEffect[] = making.requestId === undefined ? [] : [replyOk(making.requestId, true)]
   return { state: next, effects: [storeEffect(next), { kind: 'log', level: 'info', text }, ...done] }

@@ -23,21 +23,21 @@ import {
   summarizeCertificate,
 } from '#codec'
 import {
-  type AuthorityDatacenter,
   type CACore,
+  type CADatacenter,
   type CAEffect,
   type CAStepContext,
-  comparable,
-  newCore,
+  hasSameKeySpec,
+  newCACore,
   replyError,
   replyOk,
-  restoreCore,
+  restoreCACore,
   type Step,
   type StoredCA,
-  sameKey,
+  serializeForComparison,
   signLeaf,
   storeEffect,
-  withConfiguration,
+  withCAConfiguration,
 } from './authority.ts'
 import { checkConfiguration, DEFAULT_CONFIGURATION } from './configuration.ts'
 import { caError } from './errors.ts'
@@ -113,13 +113,9 @@ export type SecondaryInput =
  *
  * @throws CA_UNKNOWN_PROVIDER, CA_BAD_CONFIG
  */
-export function newSecondaryCA(
-  place: AuthorityDatacenter,
-  nowMs: number,
-  configuration = DEFAULT_CONFIGURATION,
-): SecondaryCA {
+export function newSecondaryCA(place: CADatacenter, nowMs: number, configuration = DEFAULT_CONFIGURATION): SecondaryCA {
   return {
-    ...newCore(place, checkConfiguration(configuration), nowMs),
+    ...newCACore(place, checkConfiguration(configuration), nowMs),
     kind: 'secondary',
     primaryRoots: [],
     wanted: undefined,
@@ -180,7 +176,7 @@ export function stepSecondary(state: SecondaryCA, input: SecondaryInput, context
 }
 
 function restored(state: SecondaryCA, stored: StoredCA): SecondaryCA {
-  const next = restoreCore(state, stored, checkConfiguration(stored.configuration))
+  const next = restoreCACore(state, stored, checkConfiguration(stored.configuration))
   const same = state.authority?.signer.certPem === next.authority?.signer.certPem
   return { ...next, renewNow: (same && state.renewNow) || signsWithOtherKey(next) }
 }
@@ -219,7 +215,9 @@ function onRoots(state: SecondaryCA, roots: RootsResponse, context: CAStepContex
 }
 
 function changed(before: CACore, after: CACore): boolean {
-  return before.clusterId !== after.clusterId || comparable(before.roots) !== comparable(after.roots)
+  return (
+    before.clusterId !== after.clusterId || serializeForComparison(before.roots) !== serializeForComparison(after.roots)
+  )
 }
 
 function prependEffects<S>(effects: readonly CAEffect[], step: Step<S>): Step<S> {
@@ -304,8 +302,9 @@ function onIntermediate(state: SecondaryCA, pem: string, context: CAStepContext)
       return failed(state, `the intermediate certificate is not currently valid for "${trustDomain}"`, context)
     }
     if (maxPathLength(new X509Certificate(row.RootCert)) === 0)
-      return failed(state, ROOT_WITHOUT_INTERMEDIATES, context)
-    if (!row.Active && hasIntermediateUnder(state, row.ID, context.nowMs)) return failed(state, INACTIVE_ROOT, context)
+      return failed(state, ROOT_FORBIDS_INTERMEDIATES_ERROR, context)
+    if (!row.Active && hasIntermediateUnder(state, row.ID, context.nowMs))
+      return failed(state, INACTIVE_ROOT_ERROR, context)
     const authority = {
       signer,
       chain: [...crossSignedOf(row, context.nowMs), signer.certPem],
@@ -319,10 +318,10 @@ function onIntermediate(state: SecondaryCA, pem: string, context: CAStepContext)
   }
 }
 
-const LATE =
+const LATE_INTERMEDIATE_WARNING =
   "the new intermediate certificate was already past half of its lifetime on arrival: the local clock is ahead of the primary's, or the root expires soon"
-const INACTIVE_ROOT = 'the primary signed the intermediate certificate with a root that is not its active one'
-const ROOT_WITHOUT_INTERMEDIATES =
+const INACTIVE_ROOT_ERROR = 'the primary signed the intermediate certificate with a root that is not its active one'
+const ROOT_FORBIDS_INTERMEDIATES_ERROR =
   'the root certificate of the primary allows no intermediate CA (pathlen:0): set another one there with "hanse connect ca set-config"'
 const IDLE_STATE = { wanted: undefined, renewNow: false, failures: 0, retryAtMs: 0, lastError: '' }
 
@@ -346,11 +345,11 @@ function activate(state: SecondaryCA, oldRootId: string | undefined, context: CA
   const next = withPublishedRoots({ ...state, ...IDLE_STATE, lateArrival: lateArrival, retryAtMs, pruneAtMs }, nowMs)
   const text = `intermediate certificate of datacenter "${state.datacenter}" signed under root ${rootId}`
   const effects: CAEffect[] = [storeEffect(next), { kind: 'log', level: 'info', text }]
-  if (lateArrival) effects.push({ kind: 'log', level: 'warn', text: LATE })
+  if (lateArrival) effects.push({ kind: 'log', level: 'warn', text: LATE_INTERMEDIATE_WARNING })
   if (rootId === activeOf(state.primaryRoots)?.ID) return prependEffects(effects, reconcileIntermediate(next, context))
   // An intermediate under an inactive root is better than none, but must be replaced. The next attempt backs off like
   // any other retry.
-  return prependEffects(effects, failed({ ...next, failures: state.failures }, INACTIVE_ROOT, context))
+  return prependEffects(effects, failed({ ...next, failures: state.failures }, INACTIVE_ROOT_ERROR, context))
 }
 
 function configure(
@@ -363,8 +362,8 @@ function configure(
   if (checked.settings.given) {
     throw caError('CA_BAD_CONFIG', { reason: 'RootCert and PrivateKey can only be set in the primary datacenter' })
   }
-  const renewNow = state.renewNow || !sameKey(state.configuration.settings, checked.settings)
-  const next = { ...withConfiguration(state, checked, context.nowMs), renewNow }
+  const renewNow = state.renewNow || !hasSameKeySpec(state.configuration.settings, checked.settings)
+  const next = { ...withCAConfiguration(state, checked, context.nowMs), renewNow }
   return prependEffects([storeEffect(next), replyOk(requestId, true)], reconcileIntermediate(next, context))
 }
 

@@ -35,7 +35,7 @@ const VARIANTS = 8
  * One variant is regenerated after this many hits. It is coprime with VARIANTS, so that every variant is eventually
  * regenerated.
  */
-const RENEW_EVERY = 65
+const HITS_PER_REGENERATION = 65
 
 interface CachedAnswer {
   readonly sources: readonly Validity[]
@@ -160,7 +160,7 @@ function next(entry: CachedAnswer): Buffer {
   const slot = entry.balanced ? use % VARIANTS : 0
   const known = entry.variants[slot]
   // Regenerate even a single variant, because the answer may contain the zone's SOA serial, which advances.
-  const renew = known === undefined || use % RENEW_EVERY === RENEW_EVERY - 1
+  const renew = known === undefined || use % HITS_PER_REGENERATION === HITS_PER_REGENERATION - 1
   if (!renew) return known
   const made = unpooled(entry.encode())
   entry.variants[slot] = made

@@ -23,7 +23,7 @@ export {
   type WaitCallbacks,
   waitForChange,
 } from './query-cache.ts'
-export { ADMIT_AT, RepeatFilter } from './repeat-filter.ts'
+export { ADMISSION_THRESHOLD, RepeatFilter } from './repeat-filter.ts'
 export { isCacheable, MAX_CACHED_REQUESTS, MAX_REQUEST_BYTES, RequestCache, requestCacheKey } from './request-cache.ts'
 export { SharedCache } from './shared-cache.ts'
 export type { Validity } from './validity.ts'

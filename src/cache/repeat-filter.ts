@@ -12,16 +12,16 @@ import { crc32 } from 'node:zlib'
  * A request is admitted once it has been seen this many times. Two would be too few, because a single retry would reach
  * it.
  */
-export const ADMIT_AT = 3
+export const ADMISSION_THRESHOLD = 3
 const INDEX_BITS = 18
 /**
  * The table is cleared after this many counts. The number is low enough that collisions stay rare, and high enough to
  * admit as many keys as a full cache holds.
  */
-const WINDOW = 32_768
+const COUNTS_PER_RESET = 32_768
 const GOLDEN_RATIO = 0x9e3779b1
 
-/** Admits a request to a cache once it has been seen `ADMIT_AT` times. */
+/** Admits a request to a cache once it has been seen `ADMISSION_THRESHOLD` times. */
 export class RepeatFilter {
   readonly #counts = new Uint8Array(2 ** INDEX_BITS)
   #counted = 0
@@ -33,8 +33,8 @@ export class RepeatFilter {
     const second = Math.imul(hash, GOLDEN_RATIO) >>> (32 - INDEX_BITS)
     const counts = this.#counts
     const seen = Math.min(counts[first] ?? 0, counts[second] ?? 0) + 1
-    if (seen >= ADMIT_AT) return true
-    if (++this.#counted > WINDOW) {
+    if (seen >= ADMISSION_THRESHOLD) return true
+    if (++this.#counted > COUNTS_PER_RESET) {
       this.#counted = 0
       counts.fill(0)
     } else {

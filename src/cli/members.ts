@@ -9,7 +9,7 @@ import { columns } from './columns.ts'
 import type { Command, Flags } from './command.ts'
 import { cliError } from './errors.ts'
 
-const STATUS_NONE_MATCHES = 2
+const NO_MATCH_EXIT_STATUS = 2
 const STATUS_NAMES = ['none', 'alive', 'leaving', 'left', 'failed']
 /** Segment name that selects all network segments. */
 const ALL_SEGMENTS = '_all'
@@ -86,7 +86,7 @@ function statusPattern(flags: Flags): RegExp {
 export const command: Command = {
   name: 'members',
   help: `Lists the members of the LAN gossip pool or, with -wan, the servers of all datacenters. Servers come first, then members are sorted by name.`,
-  exits: { [STATUS_NONE_MATCHES]: 'no member matches' },
+  exits: { [NO_MATCH_EXIT_STATUS]: 'no member matches' },
   flags: {
     ...CLIENT_FLAGS,
     wan: { kind: 'bool', help: 'List the WAN pool, which contains the servers of all datacenters' },
@@ -109,7 +109,7 @@ export const command: Command = {
         filter: flags.string('filter'),
       })
       const rows = members.map(rowOf).filter(({ status }) => wanted.test(status))
-      if (rows.length === 0) return STATUS_NONE_MATCHES
+      if (rows.length === 0) return NO_MATCH_EXIT_STATUS
       rows.sort(compare)
       print(flags.bool('detailed') ? detailed(rows) : standard(rows))
       return 0

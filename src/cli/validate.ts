@@ -7,7 +7,7 @@ import { type Command, checkArgs, parseFlags } from './command.ts'
 import { cliError } from './errors.ts'
 import { unusedKeyWarning } from './gossip-key.ts'
 
-const SERVICES_ONLY =
+const SERVICES_ONLY_HINT =
   'These files contain only services and checks: register them with `hanse services register`, or validate the whole configuration directory'
 
 export const command: Command = {
@@ -54,7 +54,7 @@ are free and its directories are writable.`,
       for (const warning of [...warnings, ofConsul, unused]) if (warning !== undefined) warn(warning)
     } catch (error) {
       const isPart = flags.length === 0 && isReadable(() => holdDefinitionsOnly(paths))
-      const hint = isPart ? SERVICES_ONLY : error instanceof HanseError ? (error.hint ?? '') : ''
+      const hint = isPart ? SERVICES_ONLY_HINT : error instanceof HanseError ? (error.hint ?? '') : ''
       throw cliError('REQUEST_FAILED', { doing: 'Config validation failed', reason: messageOf(error), hint }, error)
     }
     if (!own.flags.bool('quiet')) print('Configuration is valid!')

@@ -81,7 +81,7 @@ export * from './shapes/topology.ts'
 export * from './shapes/txn.ts'
 export * from './shapes/usage.ts'
 export * from './shapes/user-event.ts'
-export * from './shapes/virtual-address.ts'
+export * from './shapes/virtual-ip.ts'
 export {
   CA_DAYS_DEFAULT,
   CERTIFICATE_DAYS_DEFAULT,

@@ -29,17 +29,17 @@ export function canReadCheckedInstance(permissions: SharedPermissions, { Node, S
 /**
  * Returns how much of a node the token may see. A lookup by ID counts as full access, because IDs cannot be guessed.
  */
-export function nodeReach({ Node }: { readonly Node: string }, { allows }: SharedPermissions): ReadCoverage {
+export function nodeReadCoverage({ Node }: { readonly Node: string }, { allows }: SharedPermissions): ReadCoverage {
   return isUuid(Node) ? 'all' : allows.readCoverage('node', Node)
 }
 
 /** Returns how much of the whole catalog the token may see. */
-export function anyReach({ allows }: SharedPermissions): ReadCoverage {
+export function catalogReadCoverage({ allows }: SharedPermissions): ReadCoverage {
   return allows.nodeReadAll() && allows.serviceReadAll() ? 'all' : 'some'
 }
 
 /** Returns how much of a named service the token may see. */
-export function serviceReach(
+export function serviceReadCoverage(
   { ServiceName }: { readonly ServiceName: string },
   { allows }: SharedPermissions,
 ): ReadCoverage {

@@ -37,7 +37,7 @@ type RemoteCode = 'REMOTE_ERROR' | 'REMOTE_CHANGED' | 'REMOTE_REFUSED' | 'REMOTE
 /**
  * Maps another datacenter's error text to an error code, because ACL and not-found errors have their own HTTP statuses.
  */
-export function remoteCode(text: string): RemoteCode {
+export function remoteErrorCode(text: string): RemoteCode {
   if (text.endsWith('Supplied token does not exist')) return 'REMOTE_LOGGED_OUT'
   if (REMOTE_NOT_FOUND_PATTERN.test(text)) return 'REMOTE_NOT_FOUND'
   if (REMOTE_CONFLICT_PATTERN.test(text)) return 'REMOTE_CHANGED'

@@ -17,7 +17,7 @@ import {
   type Struct,
 } from '#codec'
 import { netError } from '#net'
-import { remoteCode } from './addressing.ts'
+import { remoteErrorCode } from './addressing.ts'
 import { endpointError } from './errors.ts'
 import { DEFAULT_STALENESS_MS } from './freshness.ts'
 import type { DatacenterField, WireCall } from './operation.ts'
@@ -29,12 +29,12 @@ import { forwardedWait, type QueryTimeouts } from './timeouts.ts'
 const HOP_PREFIX = 'rpc error making call: '
 
 /** The call that resolves a token in the primary when it is missing locally. */
-const TOKEN_READ: WireCall<ACLTokenGetRequest, ACLTokenResponse> = {
+const TOKEN_READ_CALL: WireCall<ACLTokenGetRequest, ACLTokenResponse> = {
   name: 'ACL.TokenRead',
   args: ACLTokenGetRequest,
   reply: ACLTokenResponse,
 }
-const ROOTS: WireCall<DCSpecificRequest, IndexedCARoots> = {
+const CA_ROOTS_CALL: WireCall<DCSpecificRequest, IndexedCARoots> = {
   name: 'ConnectCA.Roots',
   args: DCSpecificRequest,
   reply: IndexedCARoots,
@@ -83,7 +83,7 @@ export class Forwarder {
   async fetchToken(secret: string, datacenter: string, wasGood: boolean): Promise<ACLTokenResponse> {
     const call = (how: Pick<QueryOptions, 'AllowStale'> | Pick<QueryOptions, 'RequireConsistent'>) => {
       const query = { Datacenter: datacenter, TokenID: secret, TokenIDType: 'secret', Expanded: true, ...how }
-      return this.call(TOKEN_READ, ACLTokenGetRequest.of(query), {
+      return this.call(TOKEN_READ_CALL, ACLTokenGetRequest.of(query), {
         datacenter,
         timeoutMs: TOKEN_READ_TIMEOUT_MS,
         own: wasGood,
@@ -105,7 +105,7 @@ export class Forwarder {
   /** Fetches a datacenter's CA roots, which are used to verify the primary's identity. */
   fetchRoots(datacenter: string, own: boolean): Promise<IndexedCARoots> {
     const to = { datacenter, timeoutMs: TOKEN_READ_TIMEOUT_MS, own }
-    return this.call(ROOTS, DCSpecificRequest.of({ Datacenter: datacenter }), to)
+    return this.call(CA_ROOTS_CALL, DCSpecificRequest.of({ Datacenter: datacenter }), to)
   }
 
   /** Returns whether a datacenter responds at all, even with an error. */
@@ -161,7 +161,7 @@ export class Forwarder {
     } catch (error) {
       if (!netError.is(error, 'RPC_REMOTE')) throw error
       const text = HOP_PREFIX + messageOf(error)
-      throw endpointError(remoteCode(text), { text }, error)
+      throw endpointError(remoteErrorCode(text), { text }, error)
     }
   }
 }

@@ -13,8 +13,8 @@ import {
   DirEntry,
   encode,
   ServiceDefaults,
+  ServiceVirtualIp,
   TxnOp,
-  VirtualAddress,
 } from '#codec'
 import { type Engine, openMemory } from '#store'
 import { lagging } from '../store/testing/lagging-fixture.ts'
@@ -198,7 +198,7 @@ const putDefaults = ({ state }: Datacenter) =>
   state.write((tx) => tx.putConfigEntry(ServiceDefaults.of({ Kind: 'service-defaults', Name: 'web' })))
 const putAddress = ({ state }: Datacenter) =>
   state.write((tx) =>
-    tx.putVirtualAddress(VirtualAddress.of({ Service: 'web', Address: '240.0.0.9', Manual: ['10.0.0.9'] })),
+    tx.putVirtualAddress(ServiceVirtualIp.of({ Service: 'web', Address: '240.0.0.9', Manual: ['10.0.0.9'] })),
   )
 const addressOf = ({ state }: Datacenter) => {
   const held = state.read((tx) => tx.virtualAddresses.get('web')).value

@@ -130,7 +130,7 @@ export const allOperations: readonly AnyOperation[] = [
   operator.serverHealth,
   operator.autopilotState,
   proxies.listAll,
-  proxies.listOwn,
+  proxies.listLocalProxies,
   preparedQuery.apply,
   preparedQuery.execute,
   preparedQuery.executeRemote,

@@ -163,7 +163,7 @@ export interface ConnectedProxy {
 }
 
 /** The parts of the federation that may not support intentions with a source datacenter. */
-export interface CallerDatacenters {
+export interface SourceDatacenterSupport {
   /** Servers without support. */
   readonly unaware: readonly FederatedServer[]
   /** The requested datacenters from which no server has been seen yet. */
@@ -200,7 +200,7 @@ export interface Ports {
   /**
    * Reports the servers that do not support intentions with a source datacenter. If unset, all servers support them.
    */
-  readonly callerDatacenters?: (datacenters: readonly string[]) => CallerDatacenters
+  readonly callerDatacenters?: (datacenters: readonly string[]) => SourceDatacenterSupport
   readonly keyring: KeyringPort
   /** Fires user events. If unset, the operation fails. */
   readonly events?: EventPort

@@ -74,14 +74,14 @@ export class QueryBuilder {
           const { reply, filtered } = filter(found, permissions, named)
           return filtered || reach !== 'all' ? { ...reply, ResultsFilteredByACLs: permissions.authenticated } : reply
         })
-        return reach === 'none' ? { value: reading.value, index: 1, watch: NEVER } : reading
+        return reach === 'none' ? { value: reading.value, index: 1, watch: NEVER_FIRING_WATCH } : reading
       },
     }
   }
 }
 
 /** A watch that never fires, for a token that may see nothing in the query's scope. */
-const NEVER: Watch = { fired: false, onFire: () => () => {} }
+const NEVER_FIRING_WATCH: Watch = { fired: false, onFire: () => () => {} }
 
 const keyOf = ({ key }: AclPermissions): string => (key === '' ? '' : ` ${key}`)
 

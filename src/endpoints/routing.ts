@@ -6,7 +6,7 @@
 
 import { messageOf } from '#base'
 import { netError } from '#net'
-import { datacenterOf, type RoutingFields, remoteCode } from './addressing.ts'
+import { datacenterOf, type RoutingFields, remoteErrorCode } from './addressing.ts'
 import { endpointError } from './errors.ts'
 import { ANY_DATACENTER, type AnyOperation, type OperationBase, type RoutedArgs, type Scope } from './operation.ts'
 import type { AuthorizationContext } from './permissions.ts'
@@ -97,7 +97,7 @@ export function leaderCall(
     } catch (error) {
       if (!netError.is(error, 'RPC_REMOTE')) throw error
       const text = messageOf(error)
-      throw endpointError(remoteCode(text), { text }, error)
+      throw endpointError(remoteErrorCode(text), { text }, error)
     }
   }
 }

@@ -19,7 +19,7 @@ const JITTER_FRACTION = 1 / 16
 /** Jitter is quantized because Node.js keeps one timer list per duration, and thousands of lists are expensive. */
 const JITTER_STEPS = 16
 /** Extra time for the round trip when a blocking query is forwarded to another datacenter. */
-const FORWARD_HOLD_MS = 7_000
+const FORWARD_MARGIN_MS = 7_000
 const NS_PER_MS = 1_000_000
 
 /** Returns the requested wait time in milliseconds, with the default and the cap applied but no jitter. */
@@ -46,7 +46,7 @@ export function forwardedWait<A extends object>(
   return {
     // Send the wait time explicitly, because the other datacenter may have different defaults.
     args: { ...args, MaxQueryTime: Math.round(waitMs * NS_PER_MS) },
-    timeoutMs: waitMs * (1 + JITTER_FRACTION) + FORWARD_HOLD_MS,
+    timeoutMs: waitMs * (1 + JITTER_FRACTION) + FORWARD_MARGIN_MS,
     blocks: true,
   }
 }

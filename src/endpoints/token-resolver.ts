@@ -67,7 +67,8 @@ interface Resolved extends Lifetime {
 /** A stored token with its policies and roles. */
 type LinkedToken = { readonly token: ACLToken } & ReturnType<typeof expandTokenLinks>
 
-const tooMany = () => endpointError('TOKEN_NOT_CHECKED', { reason: 'too many lookups of unknown tokens are pending' })
+const tooManyLookupsError = () =>
+  endpointError('TOKEN_NOT_CHECKED', { reason: 'too many lookups of unknown tokens are pending' })
 
 export interface TokenResolverOptions {
   readonly datacenter: string
@@ -92,8 +93,8 @@ export class TokenResolver {
   /** Cached permissions in LRU order, least recently used first. */
   readonly #resolved = new Map<string, Resolved>()
   readonly #inFlight = new Map<string, Promise<AclPermissions>>()
-  readonly #known = new FairSemaphore(KNOWN_TOKEN_LIMITS, tooMany)
-  readonly #unknown = new FairSemaphore(UNKNOWN_TOKEN_LIMITS, tooMany)
+  readonly #known = new FairSemaphore(KNOWN_TOKEN_LIMITS, tooManyLookupsError)
+  readonly #unknown = new FairSemaphore(UNKNOWN_TOKEN_LIMITS, tooManyLookupsError)
   #lastKey = 0
   #isDown = false
   #probe: Promise<boolean> | undefined

@@ -14,7 +14,7 @@ import { catalogGateways, FederationStateAntiEntropy } from './gateways/federati
 import { type TrafficOperation, trafficOperation } from './gateways/gateway-traffic.ts'
 import { PrimaryGatewaysPusher, primaryGatewaysOperation } from './gateways/primary-gateways.ts'
 import { DatacenterProbe } from './gateways/probe.ts'
-import { primaryAuthority } from './primary-authority.ts'
+import { createPrimaryCaClient } from './primary-ca.ts'
 import { PrimaryIdentity } from './replication/primary-identity.ts'
 import { replicateNowOperation, untilReplicated } from './replication/read-your-writes.ts'
 import { Replicators } from './replication/replicators.ts'
@@ -197,7 +197,7 @@ export class Federation {
    * @param token - returns the current replication token
    */
   authority(token: () => string): PrimaryAuthority {
-    return primaryAuthority(() => this.#connected, this.#options.primaryDatacenter, token, this.identity)
+    return createPrimaryCaClient(() => this.#connected, this.#options.primaryDatacenter, token, this.identity)
   }
 
   /** Starts the tasks that run on every server; lead() starts the leader tasks. */

@@ -16,7 +16,7 @@ import {
   ServiceDefaults,
 } from '#codec'
 import { followPrimary, seedAcls } from '#endpoints'
-import { StoredAuthority, StoredRoots, type WriteTx } from '#state'
+import { StoredRoots, StoredSigningCa, type WriteTx } from '#state'
 import type { KeyValueRecord } from '#store'
 import { eventually } from '../../test/support/eventually.ts'
 import { PrimaryIdentity } from './replication/primary-identity.ts'
@@ -49,7 +49,7 @@ function putPolicy(tx: WriteTx, name: string): void {
 
 const putAuthority = (tx: WriteTx, CertPEM: string) => {
   tx.putCaRoots(StoredRoots.of({ ClusterID: CLUSTER, Roots: [CARoot.of({ ID: 'root', RootCert: root })] }))
-  tx.putCaAuthority(StoredAuthority.of({ RootID: 'root', CertPEM }))
+  tx.putCaAuthority(StoredSigningCa.of({ RootID: 'root', CertPEM }))
 }
 
 before(async () => {

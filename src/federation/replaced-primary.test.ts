@@ -8,7 +8,7 @@ import { ACLPolicy, ACLRole, ACLToken, FederationState, FollowPrimaryRequest, Se
 import { followPrimary, seedAcls } from '#endpoints'
 import { type State, StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
-import { primaryAuthority } from './primary-authority.ts'
+import { createPrimaryCaClient } from './primary-ca.ts'
 import {
   dependencies,
   type ReplicatingPair,
@@ -82,7 +82,7 @@ test('an emptied primary with another cluster ID deletes nothing, and the error 
   })
   assert.deepEqual(held(), allOf('old'))
   assert.equal(identity.unacceptedPrimary?.Offered, NEW)
-  const authority = primaryAuthority(
+  const authority = createPrimaryCaClient(
     () => dc2.endpoints,
     'dc1',
     () => REPLICATION,

@@ -10,9 +10,9 @@ import type { Gossip, GossipOptions, PoolName, WanCarrier } from './api.ts'
 import { gossipError } from './errors.ts'
 import { PoolMirror } from './pool/pool-mirror.ts'
 import {
+  copyForThread,
   type FromThread,
   fromErrorMessage,
-  ownBytes,
   type PoolReply,
   type PoolRequest,
   type ThreadOptions,
@@ -99,7 +99,7 @@ class ThreadClient {
     return {
       lan,
       wan,
-      receiveWanPacket: (bytes) => this.#post({ kind: 'wanPacket', bytes: ownBytes(bytes) }),
+      receiveWanPacket: (bytes) => this.#post({ kind: 'wanPacket', bytes: copyForThread(bytes) }),
       acceptWanStream: (stream: Duplex) => this.#streams.accept(stream),
       ended: this.#ended.promise,
       shutdown: () => this.#shutdown(),

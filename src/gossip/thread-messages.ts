@@ -128,7 +128,7 @@ export function fromErrorMessage({ code, status, message, hint, facts }: ErrorMe
 }
 
 /** Copies bytes into their own buffer. Posting a slice of a pooled buffer would clone the whole pool. */
-export function ownBytes(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
+export function copyForThread(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
   return new Uint8Array(bytes)
 }
 

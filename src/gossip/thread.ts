@@ -28,8 +28,8 @@ import { Transport } from './pool/transport.ts'
 import type { Coordinate } from './serf/coordinates.ts'
 import { TRUSTED_CAS_TAG } from './serf/merge-check.ts'
 import {
+  copyForThread,
   type FromThread,
-  ownBytes,
   type PoolFacts,
   type ThreadOptions,
   type ToThread,
@@ -46,7 +46,7 @@ import { splitWanName } from './wan/wan-route.ts'
  */
 const STATS_INTERVAL_MS = 5_000
 const DUPLICATE_CHECK_INTERVAL_MS = 10_000
-const DUPLICATE_REPORT_EVERY = 6
+const CHECKS_PER_DUPLICATE_REPORT = 6
 const DEFAULT_PORTS: Readonly<Record<PoolName, number>> = { lan: 8301, wan: 8302 }
 
 class GossipThread {
@@ -174,7 +174,7 @@ class GossipThread {
   #carrier() {
     return {
       sendPacket: (node: string, datacenter: string, bytes: Buffer) =>
-        this.#post({ kind: 'carryPacket', node, datacenter, bytes: ownBytes(bytes) }),
+        this.#post({ kind: 'carryPacket', node, datacenter, bytes: copyForThread(bytes) }),
       dial: (node: string, datacenter: string) => {
         const stream = this.#nextStream
         this.#nextStream += 2
@@ -187,7 +187,7 @@ class GossipThread {
 
   #openGatewayStream(stream: number): GatewayStream {
     const duplex = new GatewayStream({
-      data: (bytes) => this.#post({ kind: 'streamData', stream, bytes: ownBytes(bytes) }),
+      data: (bytes) => this.#post({ kind: 'streamData', stream, bytes: copyForThread(bytes) }),
       end: () => this.#post({ kind: 'streamEnd', stream }),
       close: () => {
         if (this.#gatewayStreams.delete(stream)) this.#post({ kind: 'streamClose', stream })
@@ -253,7 +253,7 @@ class GossipThread {
     const found = duplicateDatacenterServers(wan, lan, this.#options.datacenter)
     this.#duplicates = new Map(found.map(({ name }) => [name, (this.#duplicates.get(name) ?? 0) + 1]))
     for (const { name, address, port } of found) {
-      if ((this.#duplicates.get(name) ?? 0) % DUPLICATE_REPORT_EVERY !== 2) continue
+      if ((this.#duplicates.get(name) ?? 0) % CHECKS_PER_DUPLICATE_REPORT !== 2) continue
       const detail = `Server '${name}' is in the WAN pool but not in this datacenter's LAN pool: two datacenters have the same name`
       const at = formatHostPort(address, port)
       const event = { type: 'mismatch', kind: 'datacenter-name', node: name, address: at, detail } as const

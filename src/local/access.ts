@@ -31,7 +31,7 @@ agent_prefix "" { policy = "read" }`
 
 const EXISTS = /already (exists|in use)/
 const NOT_FOUND = /ACL not found/
-const GRANTS = ['Policies', 'Roles', 'ServiceIdentities', 'NodeIdentities', 'TemplatedPolicies']
+const TOKEN_LINK_FIELDS = ['Policies', 'Roles', 'ServiceIdentities', 'NodeIdentities', 'TemplatedPolicies']
 const ALREADY_BOOTSTRAPPED = /bootstrap no longer allowed/
 
 /** Returns the SecretID from the token file of `owner`, or undefined if there is no file yet. */
@@ -126,7 +126,7 @@ export async function revocationOf(client: HttpClient): Promise<string | undefin
   if (answer.status === 403 && NOT_FOUND.test(text)) return 'the token was deleted'
   if (answer.status !== 200) throw new Error(`unexpected status ${answer.status}: ${text.trim()}`)
   const token: Readonly<Record<string, unknown>> = JSON.parse(text)
-  const granting = GRANTS.map((key) => token[key]).some((links) => Array.isArray(links) && links.length > 0)
+  const granting = TOKEN_LINK_FIELDS.map((key) => token[key]).some((links) => Array.isArray(links) && links.length > 0)
   return granting ? undefined : 'the token has no permissions left'
 }
 

@@ -51,7 +51,7 @@ const DEMO = fileURLToPath(new URL('./demo-service.ts', import.meta.url))
 /**
  * Arguments that start a built-in proxy. No draining is needed: all datacenters stop together, so no callers remain.
  */
-const BUILT_IN = ['proxy', '-drain-timeout=0s']
+const BUILT_IN_PROXY_ARGS = ['proxy', '-drain-timeout=0s']
 const sidecarOf = (datacenter: string) => `hello-${datacenter}-sidecar-proxy`
 
 export interface RunOptions {
@@ -299,7 +299,7 @@ export class FederationRun {
    * @param admin - index of its admin port, for Envoy
    */
   #proxy({ envoy }: DatacenterPlan, server: number, admin: number): readonly string[] {
-    if (!envoy) return ['connect', ...BUILT_IN]
+    if (!envoy) return ['connect', ...BUILT_IN_PROXY_ARGS]
     const binary = this.#options.env['HANSE_ENVOY']
     const at = ['-admin-bind', `127.0.0.1:${envoy.admin[admin]}`, '-grpc-addr', `127.0.0.1:${envoy.grpc[server]}`]
     return ['connect', 'envoy', ...at, ...(binary ? ['-envoy-binary', binary] : [])]

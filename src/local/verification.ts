@@ -17,7 +17,7 @@ const MAX_OUTPUT_BYTES = 1024 * 1024
 const POLL_MS = 50
 /** Commands exit with the same status for every error, so these cases are recognized by their messages. */
 const NO_INTENTION = /Intention not found/
-const WRITTEN_AS_ENTRY = /cannot use legacy intention API/
+const INTENTIONS_IN_CONFIG_ENTRY = /cannot use legacy intention API/
 const INTENTION_EXISTS = /defines ".*" more than once/
 
 export interface VerifyOptions {
@@ -167,7 +167,7 @@ export async function verifyCall(plan: LocalPlan, at: DatacenterPlan, options: V
     rmSync(denial)
     return false
   }
-  if (created.code !== 0 && WRITTEN_AS_ENTRY.test(created.output)) {
+  if (created.code !== 0 && INTENTIONS_IN_CONFIG_ENTRY.test(created.output)) {
     rmSync(denial)
     options.print(
       `\nSkipping the call from ${pair.join(' to ')}: you have written a config entry for the intentions of ${pair[1]}.`,

@@ -60,7 +60,7 @@ export {
   PREPARED_QUERY_PREFIX,
   parseUpstreamId,
   portSni,
-  SIDECAR_RULES_CHECK,
+  SIDECAR_RULES_CHECK_PREFIX,
   serverSni,
   servicePortName,
   serviceSni,
@@ -95,7 +95,7 @@ export { collectorQuery, collectorSocket } from './proxy-config/collector.ts'
 export type * from './proxy-config/edge-gateway-types.ts'
 export { type EndpointSources, gatewayOf, wholeService } from './proxy-config/endpoints.ts'
 export { allExposed, applicationId, exposesChecks } from './proxy-config/exposed.ts'
-export { FREEBIND_WAN, isFreebind } from './proxy-config/gateway-binds.ts'
+export { FREEBIND_WAN_CONFIG_KEY, isFreebind } from './proxy-config/gateway-binds.ts'
 export { ingressPlan } from './proxy-config/ingress-gateway.ts'
 export { intentionRules } from './proxy-config/intention-rules.ts'
 export { type ProxyConfig, proxyConfigJson } from './proxy-config/proxy-config.ts'

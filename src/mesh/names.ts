@@ -118,4 +118,4 @@ export function isL7Protocol(protocol: string): boolean {
  * Prefix of the ID of the `Sidecar Rules` check, which fails when a sidecar is not watching its proxy config. The rest
  * of the check ID is the sidecar's service ID.
  */
-export const SIDECAR_RULES_CHECK = '_sidecar_rules:'
+export const SIDECAR_RULES_CHECK_PREFIX = '_sidecar_rules:'

@@ -4,12 +4,13 @@
  */
 
 /** Adjacent chunks are coalesced if their total size is at most this. */
-export const JOIN_BELOW_BYTES = 4096
+export const MAX_COALESCED_BYTES = 4096
 
 /** Appends `chunk`, copying only if both it and the last piece are small. */
 export function appendChunk(pieces: Buffer[], chunk: Buffer): void {
   const last = pieces.at(-1)
-  if (last && last.length + chunk.length <= JOIN_BELOW_BYTES) pieces[pieces.length - 1] = Buffer.concat([last, chunk])
+  if (last && last.length + chunk.length <= MAX_COALESCED_BYTES)
+    pieces[pieces.length - 1] = Buffer.concat([last, chunk])
   else pieces.push(chunk)
 }
 
@@ -42,7 +43,7 @@ export class CollectedBytes {
   }
 
   #grow(needed: number): void {
-    const larger = Buffer.allocUnsafeSlow(Math.max(needed, 2 * this.#buffer.length, JOIN_BELOW_BYTES))
+    const larger = Buffer.allocUnsafeSlow(Math.max(needed, 2 * this.#buffer.length, MAX_COALESCED_BYTES))
     this.#buffer.copy(larger, 0, 0, this.#length)
     this.#buffer = larger
   }

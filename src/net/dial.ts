@@ -56,7 +56,7 @@ const UNKNOWN_CA_CODES = new Set([
   'CERT_UNTRUSTED',
 ])
 /** TLS alerts that are unrelated to our certificate, mapped to the setting on which the two sides disagree. */
-const DISAGREEMENTS = new Map([
+const MISMATCHED_SETTING_BY_ALERT = new Map([
   ['protocol version', 'TLS version ("tls_min_version")'],
   ['handshake failure', 'cipher suite ("tls_cipher_suites")'],
   ['insufficient security', 'cipher suite ("tls_cipher_suites")'],
@@ -228,7 +228,7 @@ function toDialError(error: Error, step: string, where: DialTarget, socket: Sock
   const rejection = tlsRejection(error)
   if (rejection === 'no application protocol')
     return netError('DIAL_ALPN', { ...where, alpn: 'the protocol offered' }, error)
-  const disagreement = rejection && DISAGREEMENTS.get(rejection)
+  const disagreement = rejection && MISMATCHED_SETTING_BY_ALERT.get(rejection)
   if (disagreement)
     return netError('DIAL_TLS', { ...where, reason: `no ${disagreement} is allowed on both sides` }, error)
   if (rejection !== undefined) return netError('DIAL_REJECTED', { ...where, reason: rejection }, error)

@@ -9,7 +9,7 @@ import { type Clock, networkOf, type Timer } from '#base'
 import { type Pending, PendingSlots } from './pending-slots.ts'
 
 /** The reason for closing a connection, as it appears in logs and metrics. */
-export type PendingConnectionRefusal = 'no handshake in time' | 'too many connections without a handshake'
+export type PendingCloseReason = 'no handshake in time' | 'too many connections without a handshake'
 
 /** The limit and timeout for pending connections, and a callback for those that are closed. */
 export interface PendingConnectionsOptions {
@@ -18,7 +18,7 @@ export interface PendingConnectionsOptions {
   readonly timeoutMs: number
   readonly clock: Clock
   /** Called for logging and metrics, just before the connection is closed. */
-  readonly onRefused: (socket: Socket, reason: PendingConnectionRefusal) => void
+  readonly onRefused: (socket: Socket, reason: PendingCloseReason) => void
 }
 
 interface PendingConnection extends Pending {
@@ -75,7 +75,7 @@ export class PendingConnections {
     return connection !== undefined
   }
 
-  #refuse(connection: PendingConnection, reason: PendingConnectionRefusal): void {
+  #refuse(connection: PendingConnection, reason: PendingCloseReason): void {
     const { socket } = connection
     this.#forget(connection)
     if (socket === undefined) return

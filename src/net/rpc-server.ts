@@ -29,7 +29,7 @@ import {
  */
 export const MAX_PIPELINED_BYTES = 256 * 1024
 /** Smaller requests are not counted against the memory budget. */
-const COUNTED_FROM_BYTES = 4096
+const MIN_BUDGETED_REQUEST_BYTES = 4096
 /** The body of an error response, which the client reads and discards. */
 const EMPTY_MAP = Buffer.from([0x80])
 
@@ -105,7 +105,7 @@ class RpcStreamServer implements RequestHolder {
   }
 
   #hold(bytes: number): void {
-    const counted = bytes < COUNTED_FROM_BYTES || this.#closing ? 0 : bytes
+    const counted = bytes < MIN_BUDGETED_REQUEST_BYTES || this.#closing ? 0 : bytes
     if (counted === this.#heldBytes) return
     this.#heldBytes = counted
     this.#memory?.hold(this, counted)

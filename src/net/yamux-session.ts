@@ -30,7 +30,7 @@ const FRAMES_PER_BATCH = 16
 /** Maximum bytes of control frames queued on a connection that does not drain. */
 export const MAX_QUEUED_CONTROL_BYTES = 1024 * 1024
 /** Payloads up to this size are concatenated with their header, to make one write instead of two. */
-const COPY_BELOW_BYTES = 1024
+const MAX_COPIED_PAYLOAD_BYTES = 1024
 /**
  * After this process stalls, a pong may be waiting unread in the socket. This is the extra time allowed for reading it.
  */
@@ -326,7 +326,7 @@ export class YamuxSession implements RequestHolder {
     }
     const head = encodeFrameHeader(header)
     if (!payload) this.#countControlFrame(connection.write(head), head.length)
-    else if (payload.length <= COPY_BELOW_BYTES) connection.write(Buffer.concat([head, payload]))
+    else if (payload.length <= MAX_COPIED_PAYLOAD_BYTES) connection.write(Buffer.concat([head, payload]))
     else {
       connection.write(head)
       connection.write(payload)

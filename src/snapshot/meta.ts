@@ -29,10 +29,10 @@ export interface SnapshotMeta extends ArchiveMeta {
 }
 
 /** The metadata that a snapshot's creator supplies. `metaOf` adds the rest. */
-export type SnapshotFacts = Pick<SnapshotMeta, 'Index' | 'Size' | 'Schema' | 'Datacenter' | 'Records'>
+export type SnapshotMetaInput = Pick<SnapshotMeta, 'Index' | 'Size' | 'Schema' | 'Datacenter' | 'Records'>
 
 /** Adds the version and an ID to the supplied metadata. @param wallMs - when the snapshot was taken */
-export function metaOf(facts: SnapshotFacts, wallMs: number): SnapshotMeta {
+export function metaOf(facts: SnapshotMetaInput, wallMs: number): SnapshotMeta {
   return { Version: ARCHIVE_VERSION, ID: `${TERM}-${facts.Index}-${Math.floor(wallMs)}`, Term: TERM, ...facts }
 }
 

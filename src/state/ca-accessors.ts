@@ -1,7 +1,7 @@
 /**
  * Read and write accessors for the mesh CA records.
  */
-import { authorityKey, rootsKey, type StoredAuthority, type StoredRoots } from './ca-declarations.ts'
+import { rootsKey, type StoredRoots, type StoredSigningCa, signingCaRecordKey } from './ca-declarations.ts'
 import type { WritePlan } from './plan.ts'
 import type { Tables } from './tables.ts'
 import type { Topic } from './watches.ts'
@@ -10,13 +10,13 @@ export interface CAReads {
   /** Returns the public CA roots, or undefined until this datacenter knows the federation's CA. */
   caRoots(): StoredRoots | undefined
   /** Returns this datacenter's signing CA, including its private key. */
-  caAuthority(): StoredAuthority | undefined
+  caAuthority(): StoredSigningCa | undefined
 }
 
 /** Puts return whether anything changed. */
 export interface CAWrites {
   putCaRoots(roots: StoredRoots): boolean
-  putCaAuthority(authority: StoredAuthority): boolean
+  putCaAuthority(authority: StoredSigningCa): boolean
 }
 
 export function caReads(source: { tables(): Tables; see(topic: Topic): void }): CAReads {
@@ -27,8 +27,8 @@ export function caReads(source: { tables(): Tables; see(topic: Topic): void }): 
       return tables().caRoots.get(rootsKey)?.value
     },
     caAuthority: () => {
-      source.see(tables().caAuthority.recordTopic(authorityKey))
-      return tables().caAuthority.get(authorityKey)?.value
+      source.see(tables().caAuthority.recordTopic(signingCaRecordKey))
+      return tables().caAuthority.get(signingCaRecordKey)?.value
     },
   }
 }
@@ -36,6 +36,6 @@ export function caReads(source: { tables(): Tables; see(topic: Topic): void }): 
 export function caWrites(plan: WritePlan): CAWrites {
   return {
     putCaRoots: (roots) => plan.put(plan.tables().caRoots, rootsKey, roots),
-    putCaAuthority: (authority) => plan.put(plan.tables().caAuthority, authorityKey, authority),
+    putCaAuthority: (authority) => plan.put(plan.tables().caAuthority, signingCaRecordKey, authority),
   }
 }

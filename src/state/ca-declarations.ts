@@ -20,7 +20,7 @@ export const StoredRoots = struct('StoredRoots', {
 export type StoredRoots = ReturnType<typeof StoredRoots.of>
 
 /** The CA that signs leaf certificates in this datacenter. `KeyPEM` is a secret, and is empty until the CA exists. */
-export const StoredAuthority = struct('StoredAuthority', {
+export const StoredSigningCa = struct('StoredAuthority', {
   RootID: string,
   CertPEM: string,
   KeyPEM: string,
@@ -32,22 +32,22 @@ export const StoredAuthority = struct('StoredAuthority', {
   CreateIndex: uint,
   ModifyIndex: uint,
 })
-export type StoredAuthority = ReturnType<typeof StoredAuthority.of>
+export type StoredSigningCa = ReturnType<typeof StoredSigningCa.of>
 
-const ONLY = 'only'
-export const rootsKey: string = joinKey('connect-ca-roots', ONLY)
-export const authorityKey: string = joinKey('connect-ca-authority', ONLY)
+const SINGLETON_KEY = 'only'
+export const rootsKey: string = joinKey('connect-ca-roots', SINGLETON_KEY)
+export const signingCaRecordKey: string = joinKey('connect-ca-authority', SINGLETON_KEY)
 
 export const caRootsTable: TableDeclaration<StoredRoots> = {
   name: 'connect-ca-roots',
   schema: StoredRoots,
-  matchesKey: (_, key) => key === ONLY,
+  matchesKey: (_, key) => key === SINGLETON_KEY,
   indexes: {},
 }
 
-export const caAuthorityTable: TableDeclaration<StoredAuthority> = {
+export const signingCaTable: TableDeclaration<StoredSigningCa> = {
   name: 'connect-ca-authority',
-  schema: StoredAuthority,
-  matchesKey: (_, key) => key === ONLY,
+  schema: StoredSigningCa,
+  matchesKey: (_, key) => key === SINGLETON_KEY,
   indexes: {},
 }

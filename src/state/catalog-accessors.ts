@@ -7,8 +7,15 @@
  * guard, and a cascading delete requires the guard to be unchanged.
  */
 import { foldCase } from '#base'
-import type { CheckServiceNode, HealthCheck, Node, NodeCoordinate, NodeService, VirtualAddress } from '#codec'
-import { checkKey, coordinateKey, instanceKey, nodeKey, serviceKey, virtualAddressKey } from './catalog-declarations.ts'
+import type { CheckServiceNode, HealthCheck, Node, NodeCoordinate, NodeService, ServiceVirtualIp } from '#codec'
+import {
+  checkKey,
+  coordinateKey,
+  instanceKey,
+  nodeKey,
+  serviceKey,
+  virtualIpRecordKey,
+} from './catalog-declarations.ts'
 import { stateError } from './errors.ts'
 import { firstPart } from './keys.ts'
 import { serializeTableWrites, type WritePlan } from './plan.ts'
@@ -80,10 +87,10 @@ export interface CoordinatesReader {
 }
 
 /** Names are case-insensitive. */
-export interface VirtualAddressesReader {
-  get(service: string): VirtualAddress | undefined
+export interface VirtualIpsReader {
+  get(service: string): ServiceVirtualIp | undefined
   /** Sorted by name. */
-  all(): readonly VirtualAddress[]
+  all(): readonly ServiceVirtualIp[]
 }
 
 export interface CatalogReads {
@@ -91,7 +98,7 @@ export interface CatalogReads {
   readonly services: ServicesReader
   readonly checks: ChecksReader
   readonly coordinates: CoordinatesReader
-  readonly virtualAddresses: VirtualAddressesReader
+  readonly virtualAddresses: VirtualIpsReader
   /**
    * The health view of a service. Watches fire on changes to its instances, their nodes and their checks. For
    * `connect`, see connectFor().
@@ -125,7 +132,7 @@ export interface CatalogWrites {
   /** @throws STATE_MISSING_NODE */
   putCoordinate(coordinate: NodeCoordinate): boolean
   /** Virtual IP allocations are serialized, so that no two services get the same address. */
-  putVirtualAddress(address: VirtualAddress): boolean
+  putVirtualAddress(address: ServiceVirtualIp): boolean
   deleteVirtualAddress(service: string): boolean
 }
 
@@ -135,7 +142,7 @@ export function catalogReads(source: ReadSource): CatalogReads {
     services: servicesReads(source),
     checks: checksReads(source),
     coordinates: coordinatesReads(source),
-    virtualAddresses: virtualAddressesReads(source),
+    virtualAddresses: virtualIpReads(source),
     instances(name, options) {
       const tables = source.tables()
       const index = options?.connect ? 'connectHealth' : 'health'
@@ -269,12 +276,12 @@ function coordinatesReads(source: ReadSource): CoordinatesReader {
   }
 }
 
-function virtualAddressesReads(source: ReadSource): VirtualAddressesReader {
+function virtualIpReads(source: ReadSource): VirtualIpsReader {
   return {
     get(service) {
       const { virtualAddresses } = source.tables()
-      source.see(virtualAddresses.recordTopic(virtualAddressKey(service)))
-      return virtualAddresses.get(virtualAddressKey(service))?.value
+      source.see(virtualAddresses.recordTopic(virtualIpRecordKey(service)))
+      return virtualAddresses.get(virtualIpRecordKey(service))?.value
     },
     all() {
       const { virtualAddresses } = source.tables()
@@ -297,10 +304,10 @@ export function catalogWrites(plan: WritePlan): CatalogWrites {
       return plan.put(coordinates, key, { ...coordinate, Node: node.value.Node })
     },
     putVirtualAddress(address) {
-      const key = virtualAddressKey(address.Service)
+      const key = virtualIpRecordKey(address.Service)
       return serializeTableWrites(plan, 'virtual-addresses', plan.put(plan.tables().virtualAddresses, key, address))
     },
-    deleteVirtualAddress: (service) => plan.delete(plan.tables().virtualAddresses, virtualAddressKey(service)),
+    deleteVirtualAddress: (service) => plan.delete(plan.tables().virtualAddresses, virtualIpRecordKey(service)),
   }
 }
 
@@ -362,14 +369,14 @@ function nodeWrites(plan: WritePlan): Pick<CatalogWrites, 'putNode' | 'deleteNod
       if (renamed) deleteNode(renamed.Node, false)
       if (node.ID !== '' && foldCase(node.ID) !== foldCase(old?.value.ID ?? ''))
         plan.takeGuard(nodeIdGuard(foldCase(node.ID)))
-      if (old && old.value.Node !== node.Node) respell(plan, key, node.Node)
+      if (old && old.value.Node !== node.Node) updateNodeNameCase(plan, key, node.Node)
       return plan.put(nodes, key, node, { inherit: renamed?.CreateIndex })
     },
   }
 }
 
 /** Updates the records that copy a node's name, after the name's case has changed. */
-function respell(plan: WritePlan, key: string, name: string): void {
+function updateNodeNameCase(plan: WritePlan, key: string, name: string): void {
   const { checks, coordinates } = plan.tables()
   plan.relyOnGuard(nodeGuard(key))
   for (const row of [...(checks.bucket('node', key) ?? [])]) plan.put(checks, row.key, { ...row.value, Node: name })

@@ -12,7 +12,7 @@ import {
   NodeCoordinate,
   NodeService,
   ServiceConnect,
-  VirtualAddress,
+  ServiceVirtualIp,
 } from '#codec'
 import { firstPart, joinKey, rawKey } from './keys.ts'
 import type { TableDeclaration } from './table.ts'
@@ -104,11 +104,11 @@ export const coordinatesTable: TableDeclaration<NodeCoordinate> = {
   },
 }
 
-export const virtualAddressKey = (service: string): string => joinKey('virtual-addresses', foldCase(service))
+export const virtualIpRecordKey = (service: string): string => joinKey('virtual-addresses', foldCase(service))
 
-export const virtualAddressesTable: TableDeclaration<VirtualAddress> = {
+export const virtualIpsTable: TableDeclaration<ServiceVirtualIp> = {
   name: 'virtual-addresses',
-  schema: VirtualAddress,
+  schema: ServiceVirtualIp,
   matchesKey: ({ Service }, key) => foldCase(Service) === key,
   indexes: {},
 }

@@ -8,7 +8,7 @@
 import { type Clock, codeOf, type ErrorCode, type Logger, type Metrics, messageOf, type Timer } from '#base'
 import { type Change, type ChangeBatch, type Engine, type Lease, type LoadResult, storeError } from '#store'
 import { stateError } from './errors.ts'
-import { decodeHeader, encodeHeader, HEADER_KEY, type Header, SCHEMA } from './index-base.ts'
+import { decodeHeader, encodeHeader, HEADER_KEY, type Header, STATE_SCHEMA_VERSION } from './index-base.ts'
 import type { MigrationPlan } from './migration.ts'
 import { inTransactions, isOld, OldRecords } from './migrations.ts'
 import { Tables } from './tables.ts'
@@ -54,7 +54,7 @@ interface LoadedTables extends LoadResult {
   readonly header: StoredHeader
 }
 
-const NO_HEADER: StoredHeader = { schema: SCHEMA, indexBase: 0, revision: 0 }
+const NO_HEADER: StoredHeader = { schema: STATE_SCHEMA_VERSION, indexBase: 0, revision: 0 }
 
 interface Waiter {
   readonly revision: number
@@ -98,9 +98,9 @@ export class StoreFollower {
   /** Records this release's schema version in the store. */
   async raiseSchema(): Promise<void> {
     // Another server may have done it already.
-    if (this.schema >= SCHEMA) return
+    if (this.schema >= STATE_SCHEMA_VERSION) return
     await this.#options.engine.raiseVersion()
-    await this.#writeHeader({ ...this.#header, schema: SCHEMA })
+    await this.#writeHeader({ ...this.#header, schema: STATE_SCHEMA_VERSION })
   }
 
   /** Revision of the last batch applied. */
@@ -202,9 +202,13 @@ export class StoreFollower {
   /** Rewrites old records. If another server wins the race, the next load finds whatever remains. */
   async #migrate({ steps, renamed }: MigrationPlan, header: StoredHeader): Promise<void> {
     const { engine, log } = this.#options
-    log.info('migrating records written by an earlier release', { records: steps.length, schema: SCHEMA })
+    log.info('migrating records written by an earlier release', { records: steps.length, schema: STATE_SCHEMA_VERSION })
     await engine.raiseVersion()
-    const raised = { key: HEADER_KEY, value: encodeHeader({ ...header, schema: SCHEMA }), expect: header.revision }
+    const raised = {
+      key: HEADER_KEY,
+      value: encodeHeader({ ...header, schema: STATE_SCHEMA_VERSION }),
+      expect: header.revision,
+    }
     for (const [at, own] of inTransactions(steps).entries()) {
       const { ok } = await engine.commit({ writes: at === 0 ? [raised, ...own] : own })
       if (!ok) return

@@ -9,7 +9,7 @@ import { stateError } from './errors.ts'
 
 export const HEADER_KEY = `${META_PREFIX}state`
 /** The schema version of the keys and records that this release writes. One number covers all stored data. */
-export const SCHEMA: number = STORE_VERSION
+export const STATE_SCHEMA_VERSION: number = STORE_VERSION
 
 /** The decoded header record. `indexBase` is added to a revision to make an index. */
 export interface Header {
@@ -24,7 +24,8 @@ export function encodeHeader({ schema, indexBase }: Header): Buffer {
 /** Reads the header record. @throws STATE_RECORD_CORRUPT, STATE_SCHEMA_NEWER */
 export function decodeHeader(bytes: Uint8Array): Header {
   const { schema, indexBase } = readNumbers(bytes)
-  if (schema > SCHEMA) throw stateError('STATE_SCHEMA_NEWER', { found: schema, known: SCHEMA })
+  if (schema > STATE_SCHEMA_VERSION)
+    throw stateError('STATE_SCHEMA_NEWER', { found: schema, known: STATE_SCHEMA_VERSION })
   return { schema, indexBase }
 }
 

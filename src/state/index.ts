@@ -2,10 +2,10 @@
  * In-memory tables, indexes and watches, derived from the store's change stream. The only module that decodes stored
  * records.
  */
-export { StoredAuthority, StoredRoots } from './ca-declarations.ts'
+export { StoredRoots, StoredSigningCa } from './ca-declarations.ts'
 export type { ServiceInstance } from './catalog-accessors.ts'
 export { stateError } from './errors.ts'
-export { SCHEMA } from './index-base.ts'
+export { STATE_SCHEMA_VERSION } from './index-base.ts'
 export { hasName } from './prepared-query-declarations.ts'
 export { RecordJson } from './record-json.ts'
 export { hasRootKey, RecordCheck } from './restore.ts'

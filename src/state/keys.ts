@@ -39,12 +39,12 @@ export function copySuffix(text: string, start: number): string {
   return [text.charAt(start), text.slice(start + 1)].join('')
 }
 
-const BEYOND = /[\ud800-\uffff]/
+const SURROGATE_OR_ABOVE = /[\ud800-\uffff]/
 const SURROGATES_END = 0xe000
 
 /** Returns a sort key whose UTF-16 order equals the UTF-8 byte order of `key`. Prefixes remain prefixes. */
 export function sortKeyOf(key: string): string {
-  if (!BEYOND.test(key)) return key
+  if (!SURROGATE_OR_ABOVE.test(key)) return key
   return key.replace(/[\ud800-\uffff]/g, (unit) => {
     const code = unit.charCodeAt(0)
     return String.fromCharCode(code < SURROGATES_END ? code + 0x2000 : code - 0x800)

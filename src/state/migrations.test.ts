@@ -7,7 +7,7 @@ import { type LogFields, type Logger, silentLogger } from '#base'
 import { ServiceDefaults, ServiceIntentions, Session, SourceIntention } from '#codec'
 import { type Engine, type KeyValueRecord, openMemory } from '#store'
 import { configEntriesTable } from './config-entry-declarations.ts'
-import { encodeHeader, HEADER_KEY, SCHEMA } from './index-base.ts'
+import { encodeHeader, HEADER_KEY, STATE_SCHEMA_VERSION } from './index-base.ts'
 import { encodeRecord } from './records.ts'
 import { RecordCheck } from './restore.ts'
 import type { State } from './state.ts'
@@ -68,7 +68,7 @@ test('names with a final sigma are migrated with all their dependent records', (
     assert.deepEqual(await opened(engine), whole)
     assert.equal(
       await schemaOf(engine),
-      SCHEMA,
+      STATE_SCHEMA_VERSION,
       'the schema is raised, because an earlier release can no longer read the data',
     )
     assert.deepEqual(await opened(engine), whole)
@@ -185,7 +185,7 @@ test('data without old-format records keeps its schema until raiseSchema(), so t
     await state.write((tx) => tx.putKv(entry('a')))
     assert.deepEqual([state.hasEarlierSchema, await schemaOf(engine)], [true, 1])
     await state.raiseSchema()
-    assert.equal(await schemaOf(engine), SCHEMA)
+    assert.equal(await schemaOf(engine), STATE_SCHEMA_VERSION)
     await state.consistent()
     assert.equal(state.hasEarlierSchema, false)
     await state.close()

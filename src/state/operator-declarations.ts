@@ -13,39 +13,39 @@ export const federationStatesTable: TableDeclaration<FederationState> = {
   indexes: {},
 }
 
-const ONLY = 'only'
-export const autopilotKey: string = joinKey('autopilot-config', ONLY)
+const SINGLETON_KEY = 'only'
+export const autopilotKey: string = joinKey('autopilot-config', SINGLETON_KEY)
 
 export const autopilotTable: TableDeclaration<AutopilotConfig> = {
   name: 'autopilot-config',
   schema: AutopilotConfig,
-  matchesKey: (_, key) => key === ONLY,
+  matchesKey: (_, key) => key === SINGLETON_KEY,
   indexes: {},
 }
 
-export const followedPrimaryKey: string = joinKey('followed-primary', ONLY)
+export const followedPrimaryKey: string = joinKey('followed-primary', SINGLETON_KEY)
 
 export const followedPrimaryTable: TableDeclaration<FollowedPrimary> = {
   name: 'followed-primary',
   schema: FollowedPrimary,
-  matchesKey: (_, key) => key === ONLY,
+  matchesKey: (_, key) => key === SINGLETON_KEY,
   indexes: {},
 }
 
-export const replicationTermKey: string = joinKey('copying-term', ONLY)
+export const replicationTermKey: string = joinKey('copying-term', SINGLETON_KEY)
 
 export const replicationTermTable: TableDeclaration<ReplicationTerm> = {
   name: 'copying-term',
   schema: ReplicationTerm,
-  matchesKey: (_, key) => key === ONLY,
+  matchesKey: (_, key) => key === SINGLETON_KEY,
   indexes: {},
 }
 
-export const dataSetKey: string = joinKey('data-set', ONLY)
+export const dataSetKey: string = joinKey('data-set', SINGLETON_KEY)
 
 export const dataSetTable: TableDeclaration<DataSet> = {
   name: 'data-set',
   schema: DataSet,
-  matchesKey: (_, key) => key === ONLY,
+  matchesKey: (_, key) => key === SINGLETON_KEY,
   indexes: {},
 }

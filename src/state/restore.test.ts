@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { type ChangeBatch, type Engine, type KeyValueRecord, openMemory, openSqlite, storeError } from '#store'
-import { StoredAuthority } from './ca-declarations.ts'
+import { StoredSigningCa } from './ca-declarations.ts'
 import { RecordCheck } from './restore.ts'
 import type { State } from './state.ts'
 import { check, entry, node, service, stateOver, withState } from './testing/test-state.ts'
@@ -166,9 +166,9 @@ test('writes concurrent with a restore are atomic and complete, either before or
 
 test("restore() advances CA serial numbers far beyond the snapshot's", () =>
   withState(async (state) => {
-    await state.write((tx) => tx.putCaAuthority(StoredAuthority.of({ RootID: 'r', KeyPEM: 'k', NextSerial: 7 })))
+    await state.write((tx) => tx.putCaAuthority(StoredSigningCa.of({ RootID: 'r', KeyPEM: 'k', NextSerial: 7 })))
     const { records, index } = await dumped(state)
-    await state.write((tx) => tx.putCaAuthority(StoredAuthority.of({ RootID: 'r', KeyPEM: 'k', NextSerial: 5000 })))
+    await state.write((tx) => tx.putCaAuthority(StoredSigningCa.of({ RootID: 'r', KeyPEM: 'k', NextSerial: 5000 })))
     await state.restore(batches(records), index)
     const authority = state.read((tx) => tx.caAuthority()).value
     assert.equal(authority?.KeyPEM, 'k')

@@ -12,14 +12,14 @@ import { sign, verify, X509Certificate } from 'node:crypto'
 import { DataSet, UNKNOWN_ORIGIN } from '#codec'
 import type { Engine, KeyValueRecord } from '#store'
 import {
-  authorityKey,
-  caAuthorityTable,
   caRootsTable,
   rootsKey,
-  StoredAuthority,
   StoredRoots,
+  StoredSigningCa,
+  signingCaRecordKey,
+  signingCaTable,
 } from './ca-declarations.ts'
-import { decodeHeader, encodeHeader, HEADER_KEY, type Header, SCHEMA } from './index-base.ts'
+import { decodeHeader, encodeHeader, HEADER_KEY, type Header, STATE_SCHEMA_VERSION } from './index-base.ts'
 import { isOld } from './migrations.ts'
 import { dataSetKey, dataSetTable } from './operator-declarations.ts'
 import { decodeRecord, encodeRecord } from './records.ts'
@@ -37,7 +37,7 @@ export interface DumpInfo {
 
 /** Streams all records of the store to `onRecords`, in key order. */
 export async function dump(engine: Engine, onRecords: (records: readonly KeyValueRecord[]) => void): Promise<DumpInfo> {
-  let header = { schema: SCHEMA, indexBase: 0 }
+  let header = { schema: STATE_SCHEMA_VERSION, indexBase: 0 }
   const { revision } = await engine.load((records) => {
     for (const { key, value } of records) if (key === HEADER_KEY) header = decodeHeader(value)
     onRecords(records)
@@ -80,13 +80,13 @@ export async function* prepareRestoredRecords(
     { key: HEADER_KEY, value: encodeHeader(header) },
   ]
   const replaced = new Set(own.map(({ key }) => key))
-  let authority: StoredAuthority | undefined
+  let authority: StoredSigningCa | undefined
   let lacksRootKey = false
   for await (const batch of records) {
     const next: KeyValueRecord[] = []
     for (const record of batch) {
       // The signing CA record and the roots record both sort before the data set record.
-      if (record.key === AUTHORITY_KEY) authority = authorityIn(record)
+      if (record.key === SIGNING_CA_KEY) authority = decodeSigningCa(record)
       if (dataSet && record.key === ROOTS_KEY && !hasRootKey(rootsIn(record), authority)) {
         lacksRootKey = Boolean(rootsIn(record).Roots?.length)
         own[0] = dataSetRecord(dataSet, '')
@@ -112,11 +112,11 @@ function originIn({ value }: KeyValueRecord): string {
   return Origin || ID
 }
 
-const AUTHORITY_KEY = `${caAuthorityTable.name}/${authorityKey}`
+const SIGNING_CA_KEY = `${signingCaTable.name}/${signingCaRecordKey}`
 const ROOTS_KEY = `${caRootsTable.name}/${rootsKey}`
 
-const authorityIn = ({ value }: KeyValueRecord): StoredAuthority =>
-  decodeRecord(StoredAuthority, caAuthorityTable.name, authorityKey, value)
+const decodeSigningCa = ({ value }: KeyValueRecord): StoredSigningCa =>
+  decodeRecord(StoredSigningCa, signingCaTable.name, signingCaRecordKey, value)
 const rootsIn = ({ value }: KeyValueRecord): StoredRoots =>
   decodeRecord(StoredRoots, caRootsTable.name, rootsKey, value)
 
@@ -124,7 +124,7 @@ const rootsIn = ({ value }: KeyValueRecord): StoredRoots =>
  * Whether a dump contains the active root's private key, as a primary's dump does. Roots are public, so without this
  * check a forged dump could impersonate another datacenter, whose secondaries would then replicate from it.
  */
-export function hasRootKey({ Roots }: StoredRoots, authority: StoredAuthority | undefined): boolean {
+export function hasRootKey({ Roots }: StoredRoots, authority: StoredSigningCa | undefined): boolean {
   const [root, another] = Roots?.filter(({ Active }) => Active) ?? []
   if (root === undefined || another !== undefined || !authority?.KeyPEM) return false
   try {
@@ -139,8 +139,8 @@ export function hasRootKey({ Roots }: StoredRoots, authority: StoredAuthority | 
 }
 
 function adapted(record: KeyValueRecord): KeyValueRecord {
-  if (record.key !== AUTHORITY_KEY) return record
-  const authority = authorityIn(record)
+  if (record.key !== SIGNING_CA_KEY) return record
+  const authority = decodeSigningCa(record)
   const NextSerial = authority.NextSerial + SKIPPED_SERIALS
-  return { key: record.key, value: encodeRecord(StoredAuthority, { ...authority, NextSerial }, authority.CreateIndex) }
+  return { key: record.key, value: encodeRecord(StoredSigningCa, { ...authority, NextSerial }, authority.CreateIndex) }
 }

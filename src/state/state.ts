@@ -9,7 +9,7 @@ import type { Clock, Logger, Metrics } from '#base'
 import { type CommitResult, type Engine, type KeyValueRecord, storeError } from '#store'
 import { stateError } from './errors.ts'
 import { StoreFollower } from './follower.ts'
-import { SCHEMA } from './index-base.ts'
+import { STATE_SCHEMA_VERSION } from './index-base.ts'
 import { type PlannedTransaction, WritePlan } from './plan.ts'
 import { createReads } from './reads.ts'
 import { type DumpInfo, dump, prepareRestoredRecords } from './restore.ts'
@@ -155,7 +155,7 @@ export class State {
 
   /** Whether the store still has an earlier schema version, which the earlier release can read. */
   get hasEarlierSchema(): boolean {
-    return this.#follower.schema < SCHEMA
+    return this.#follower.schema < STATE_SCHEMA_VERSION
   }
 
   /**

@@ -24,8 +24,8 @@ import type {
   NodeService,
   PreparedQuery,
   ReplicationTerm,
+  ServiceVirtualIp,
   Session,
-  VirtualAddress,
 } from '#codec'
 import { type Change, META_PREFIX, type StoredRecord } from '#store'
 import {
@@ -37,7 +37,7 @@ import {
   aclRolesTable,
   aclTokensTable,
 } from './acl-declarations.ts'
-import { caAuthorityTable, caRootsTable, type StoredAuthority, type StoredRoots } from './ca-declarations.ts'
+import { caRootsTable, type StoredRoots, type StoredSigningCa, signingCaTable } from './ca-declarations.ts'
 import {
   checksTable,
   coordinatesTable,
@@ -45,7 +45,7 @@ import {
   nodesTable,
   serviceKey,
   servicesTable,
-  virtualAddressesTable,
+  virtualIpsTable,
 } from './catalog-declarations.ts'
 import { configEntriesTable } from './config-entry-declarations.ts'
 import { copySuffix, firstPart, sortKeyOf } from './keys.ts'
@@ -115,7 +115,7 @@ export class Tables {
   readonly aclMeta: Table<ACLBootstrap>
   readonly configEntries: Table<ConfigEntry>
   readonly caRoots: Table<StoredRoots>
-  readonly caAuthority: Table<StoredAuthority>
+  readonly caAuthority: Table<StoredSigningCa>
   readonly autopilot: Table<AutopilotConfig>
   readonly followedPrimary: Table<FollowedPrimary>
   readonly replicationTerm: Table<ReplicationTerm>
@@ -124,7 +124,7 @@ export class Tables {
   readonly sessionRenewals: Table<SessionRenewal>
   readonly lockDelays: Table<LockDelay>
   readonly preparedQueries: Table<PreparedQuery>
-  readonly virtualAddresses: Table<VirtualAddress>
+  readonly virtualAddresses: Table<ServiceVirtualIp>
   readonly names: ServiceNames
   readonly #appliers = new Map<string, Applier>()
 
@@ -149,7 +149,7 @@ export class Tables {
     this.aclMeta = this.#add(aclMetaTable)
     this.configEntries = this.#add(configEntriesTable)
     this.caRoots = this.#add(caRootsTable)
-    this.caAuthority = this.#add(caAuthorityTable)
+    this.caAuthority = this.#add(signingCaTable)
     this.autopilot = this.#add(autopilotTable)
     this.followedPrimary = this.#add(followedPrimaryTable)
     this.replicationTerm = this.#add(replicationTermTable)
@@ -158,7 +158,7 @@ export class Tables {
     this.sessionRenewals = this.#add(sessionRenewalsTable)
     this.lockDelays = this.#add(lockDelaysTable)
     this.preparedQueries = this.#add(preparedQueriesTable)
-    this.virtualAddresses = this.#add(virtualAddressesTable)
+    this.virtualAddresses = this.#add(virtualIpsTable)
     this.names = new ServiceNames(this.services)
   }
 

@@ -6,7 +6,7 @@ import { codeOf, type ErrorCode, type Logger, messageOf } from '#base'
 import type { storeError } from '#store'
 
 /** Log descriptions for the error codes that indicate a store outage rather than a problem with one write. */
-const OUTAGES: Readonly<Record<string, string>> = {
+const OUTAGE_DESCRIPTIONS: Readonly<Record<string, string>> = {
   STORE_FULL: 'no space is left',
   STORE_FAILED: 'the disk or etcd is failing',
   STORE_CORRUPT: 'the store is damaged',
@@ -18,7 +18,7 @@ const OUTAGES: Readonly<Record<string, string>> = {
 
 /** Whether an error indicates a store outage, so that the next write would probably fail too. */
 export function isStoreOutage(error: unknown): boolean {
-  return Object.hasOwn(OUTAGES, codeOf(error) ?? '')
+  return Object.hasOwn(OUTAGE_DESCRIPTIONS, codeOf(error) ?? '')
 }
 
 /** Remembers the last logged outage, so that only changes are logged. */
@@ -31,7 +31,7 @@ export class WriteOutages {
   }
 
   failed(error: unknown): void {
-    const outage = isStoreOutage(error) ? OUTAGES[codeOf(error) ?? ''] : undefined
+    const outage = isStoreOutage(error) ? OUTAGE_DESCRIPTIONS[codeOf(error) ?? ''] : undefined
     if (outage === undefined || outage === this.#current) return
     this.#current = outage
     this.#log.error(`writes are failing, reads continue: ${outage}`, { error: messageOf(error) })

@@ -12,9 +12,9 @@
 import type { Clock } from '#base'
 
 /** Maximum wait, as a multiple of the previous batch's duration. */
-const MAX_SHARE = 2
-const MIN_SHARE = 0.25
-const FACTOR = 2
+const MAX_WAIT_RATIO = 2
+const MIN_WAIT_RATIO = 0.25
+const WAIT_RATIO_STEP = 2
 const MAX_WAIT_MS = 10
 
 export class BatchDelay {
@@ -47,7 +47,9 @@ export class BatchDelay {
     const timer = this.#clock.after(Math.min(tookMs * this.#share, MAX_WAIT_MS), () => resolve(false))
     const came = await promise
     timer.cancel()
-    this.#share = came ? Math.min(this.#share * FACTOR, MAX_SHARE) : Math.max(this.#share / FACTOR, MIN_SHARE)
+    this.#share = came
+      ? Math.min(this.#share * WAIT_RATIO_STEP, MAX_WAIT_RATIO)
+      : Math.max(this.#share / WAIT_RATIO_STEP, MIN_WAIT_RATIO)
     this.#onEnough = () => {}
   }
 }

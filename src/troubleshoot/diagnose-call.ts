@@ -46,12 +46,12 @@ function distinct(hops: readonly Hop[]): readonly Hop[] {
   return [...new Map(hops.map((hop) => [hop.Text, hop])).values()]
 }
 
-const isSound = (hops: readonly Hop[]) => hops.every(({ State }) => State === 'works' || State === 'warning')
+const hasNoBlockingHop = (hops: readonly Hop[]) => hops.every(({ State }) => State === 'works' || State === 'warning')
 
 function callerHops(facts: CallFacts): readonly Hop[] {
   const { caller, nowMs, upstreamId, clusters: ways } = facts
   const registered = registrationHops(caller)
-  if (!isSound(registered)) return registered
+  if (!hasNoBlockingHop(registered)) return registered
   const speakers = onHealthyNodes(valueOr(caller.meshEndpoints, []))
   const clusters = ways.map(({ cluster }) => cluster)
   const concerns = (resource: string) =>
@@ -166,7 +166,7 @@ function targetHops(facts: CallFacts, end: TargetFacts): readonly Hop[] {
   const allowed = intentionHop(facts, end)
   const gateways = gatewayHops(facts, end)
   const registered = registrationHops(end.service)
-  if (!isSound(registered)) return [allowed, ...gateways, ...registered]
+  if (!hasNoBlockingHop(registered)) return [allowed, ...gateways, ...registered]
   const health = healthHop(end)
   if (health.State !== 'works') return [allowed, ...gateways, ...registered, health]
   const concerns = (resource: string) => /^public_listener|^local_app/.test(resource)

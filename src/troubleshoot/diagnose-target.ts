@@ -3,7 +3,7 @@
  */
 import { formatHostPort } from '#base'
 import type { CheckServiceNode, HealthCheck } from '#codec'
-import { VIRTUAL_GATEWAY_MODE } from '#endpoints'
+import { IMPLICIT_UPSTREAM_GATEWAY_MODE } from '#endpoints'
 import { gatewayOf } from '#mesh'
 import { failedQueryHop, startCommand } from './diagnose-service.ts'
 import { type CallFacts, type GatewaysByDatacenter, type TargetFacts, valueOr } from './facts.ts'
@@ -106,7 +106,8 @@ export function gatewayHops(facts: CallFacts, { target, gateways: theirs }: Targ
   const isByName = valueOr(facts.caller.meshEndpoints, []).some(
     ({ Service }) => Service?.Proxy.Mode === 'transparent' && !findUpstream(Service, facts.question),
   )
-  const mode = target.MeshGateway.Mode === '' && isByName ? VIRTUAL_GATEWAY_MODE : gatewayOf(target, datacenter)
+  const mode =
+    target.MeshGateway.Mode === '' && isByName ? IMPLICIT_UPSTREAM_GATEWAY_MODE : gatewayOf(target, datacenter)
   if (mode === 'none') {
     const text = `${target.Service} in ${Datacenter} is called directly, without mesh gateways: its sidecars must be reachable from ${datacenter}`
     const Hint = 'to go through gateways, set MeshGateway { Mode = "local" } in the config entry proxy-defaults/global'

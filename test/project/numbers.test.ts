@@ -7,7 +7,7 @@ import { DEFAULT_MAX_CONNECTIONS_PER_CLIENT, DEFAULT_TXN_MAX_BYTES } from '#api'
 import { MAX_LEAFS } from '#ca'
 import { DEFAULT_QUERY_TIMEOUTS } from '#endpoints'
 import { MAX_PENDING_CONNECTIONS } from '#net'
-import { GRACE_MS } from '#proxy'
+import { CONFIG_GRACE_PERIODS_MS } from '#proxy'
 import { MAX_TRANSACTION_KEYS } from '#store'
 import { assertSays } from '../support/pages.ts'
 
@@ -26,7 +26,7 @@ test('the limits page has the current limits for connections, blocking queries, 
 
 test('the service mesh page states how long a sidecar keeps running without a new proxy config', () => {
   assertSays('docs/operating/service-mesh.md', [
-    ['| The agent denies', `${GRACE_MS.refused / MINUTE_MS} minute`],
-    ['| The agent is unreachable', `${GRACE_MS.unreachable / MINUTE_MS / 60} hours`],
+    ['| The agent denies', `${CONFIG_GRACE_PERIODS_MS.refused / MINUTE_MS} minute`],
+    ['| The agent is unreachable', `${CONFIG_GRACE_PERIODS_MS.unreachable / MINUTE_MS / 60} hours`],
   ])
 })

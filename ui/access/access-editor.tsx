@@ -8,7 +8,7 @@ import { ConflictBanner, EditorButtons, SAVING } from '../parts/editor.tsx'
 import { MissingPermission, usePermission } from '../parts/permissions.tsx'
 import { goTo, pathTo } from '../parts/router.ts'
 import { facts } from '../server/facts.ts'
-import { apiPath, apiRequest, useToken } from '../server/request.ts'
+import { apiPath, apiRequest, setToken } from '../server/request.ts'
 import { ACCESS_KINDS, type AccessKind, type AccessName, type AccessRecord, idOf, isBuiltin } from './access.ts'
 import { AccessFacts, UsedBy } from './access-facts.tsx'
 import { AccessFields } from './access-fields.tsx'
@@ -91,7 +91,7 @@ export function AccessEditor({ datacenter, kind, record, isNew }: EditorProps) {
                     Duplicate
                   </button>
                   {record.SecretID !== undefined && SECRET.test(record.SecretID) && (
-                    <button type="button" onClick={() => useToken(record.SecretID ?? '')}>
+                    <button type="button" onClick={() => setToken(record.SecretID ?? '')}>
                       Log in with this token
                     </button>
                   )}

@@ -2,7 +2,7 @@
  * List and detail pages for ACL tokens, policies and roles.
  */
 
-import { OWN_TOKEN } from '../parts/login.tsx'
+import { TOKEN_SELF_PATH } from '../parts/login.tsx'
 import { Notice, Page, QueryResult, RelativeTime } from '../parts/parts.tsx'
 import { usePermission } from '../parts/permissions.tsx'
 import { goTo, pathTo } from '../parts/router.ts'
@@ -30,7 +30,7 @@ export function AccessPage({ datacenter, kind }: AccessProps) {
   const { title, list, one } = ACCESS_KINDS[kind]
   const live = useLive<readonly AccessRecord[]>(apiPath(datacenter, list))
   const mayWrite = usePermission({ datacenter, right: 'acl:write' })
-  const { value: own } = useLive<AccessRecord>(token.value === '' ? undefined : OWN_TOKEN)
+  const { value: own } = useLive<AccessRecord>(token.value === '' ? undefined : TOKEN_SELF_PATH)
   const create = mayWrite && (
     <button type="button" class="main" onClick={() => goTo(pathTo(datacenter, 'acls', kind, 'create'))}>
       Create

@@ -20,7 +20,7 @@ interface Identity {
   readonly datacenters: readonly string[]
 }
 
-function listed({ ServiceIdentities, NodeIdentities, TemplatedPolicies }: Identities): readonly Identity[] {
+function flattenIdentities({ ServiceIdentities, NodeIdentities, TemplatedPolicies }: Identities): readonly Identity[] {
   return [
     ...(ServiceIdentities ?? []).map(({ ServiceName, Datacenters }) => {
       return { kind: SERVICE, name: ServiceName, datacenters: Datacenters ?? [] }
@@ -34,7 +34,7 @@ function listed({ ServiceIdentities, NodeIdentities, TemplatedPolicies }: Identi
   ]
 }
 
-function divided(all: readonly Identity[]): Identities {
+function groupIdentities(all: readonly Identity[]): Identities {
   const of = (kind: string) => all.filter((each) => each.kind === kind)
   return {
     ServiceIdentities: of(SERVICE).map(({ name, datacenters }) => ({ ServiceName: name, Datacenters: datacenters })),
@@ -59,9 +59,9 @@ export function IdentitiesField({ datacenter, value, onChange }: FieldProps) {
   const { value: templates = {} } = useLive<Readonly<Record<string, { readonly Schema: string }>>>(
     apiPath(datacenter, '/v1/acl/templated-policies'),
   )
-  const all = listed(value)
+  const all = flattenIdentities(value)
   const change = (index: number, changed: Partial<Identity>) => {
-    onChange(divided(all.map((each, at) => (at === index ? { ...each, ...changed } : each))))
+    onChange(groupIdentities(all.map((each, at) => (at === index ? { ...each, ...changed } : each))))
   }
   const kinds = [
     [SERVICE, 'Service identity'],
@@ -69,7 +69,7 @@ export function IdentitiesField({ datacenter, value, onChange }: FieldProps) {
     ...Object.keys(templates).map((name) => [name, name] as const),
   ] as const
   const add = (kind: string) => {
-    onChange(divided([...all, { kind, name: '', datacenters: kind === NODE ? [datacenter] : [] }]))
+    onChange(groupIdentities([...all, { kind, name: '', datacenters: kind === NODE ? [datacenter] : [] }]))
   }
   return (
     <fieldset class="identities">
@@ -80,7 +80,7 @@ export function IdentitiesField({ datacenter, value, onChange }: FieldProps) {
           identity={identity}
           takesName={identity.kind === SERVICE || identity.kind === NODE || templates[identity.kind]?.Schema !== ''}
           onChange={(changed) => change(index, changed)}
-          onRemove={() => onChange(divided(all.filter((_, at) => at !== index)))}
+          onRemove={() => onChange(groupIdentities(all.filter((_, at) => at !== index)))}
         />
       ))}
       <AddMenu label="Add an identity" options={kinds} onAdd={add} />

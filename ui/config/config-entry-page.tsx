@@ -14,9 +14,9 @@ import { apiPath, apiRequest, withQuery } from '../server/request.ts'
 import type { ConfigEntry } from '../server/responses.ts'
 import {
   aboutKind,
+  CONFIG_ENTRIES_PATH,
   CONFIG_READ_PERMISSIONS,
   CREATABLE_KINDS,
-  ENTRIES,
   exampleOf,
   indexInPrimary,
   nameOfEntry,
@@ -36,7 +36,7 @@ interface EntryProps {
 
 /** Shows an entry, which is editable unless a custom resource manages it. */
 export function ConfigEntryPage({ datacenter, kind, name }: EntryProps) {
-  const path = apiPath(datacenter, ENTRIES, kind, name)
+  const path = apiPath(datacenter, CONFIG_ENTRIES_PATH, kind, name)
   const live = useLive<ConfigEntry>(path)
   const needed = writePermission(kind, name)
   const mayWrite = usePermission({ datacenter, ...needed })

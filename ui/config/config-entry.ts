@@ -7,7 +7,7 @@ import { isSame } from '../server/overwrite.ts'
 import { apiPath, apiRequest, existsAt, withQuery } from '../server/request.ts'
 import type { ConfigEntry } from '../server/responses.ts'
 
-export const ENTRIES = '/v1/config'
+export const CONFIG_ENTRIES_PATH = '/v1/config'
 /** The permissions needed to read config entries. */
 export const CONFIG_READ_PERMISSIONS = 'service:read (mesh:read for gateways and the mesh)'
 
@@ -57,7 +57,7 @@ export function parseEntry(text: string): Pick<ConfigEntry, 'Kind' | 'Name'> {
  * @returns undefined if the entry has changed or been deleted since it was displayed
  */
 export async function indexInPrimary(shown: ConfigEntry): Promise<number | undefined> {
-  const path = apiPath(facts.primaryDatacenter, ENTRIES, shown.Kind, nameOfEntry(shown))
+  const path = apiPath(facts.primaryDatacenter, CONFIG_ENTRIES_PATH, shown.Kind, nameOfEntry(shown))
   if (!(await existsAt(path))) return undefined
   const now: ConfigEntry = await (await apiRequest(path)).json()
   return isSame(parseEntry(textOfEntry(now)), parseEntry(textOfEntry(shown))) ? now.ModifyIndex : undefined
@@ -65,6 +65,6 @@ export async function indexInPrimary(shown: ConfigEntry): Promise<number | undef
 
 /** Writes an entry with check-and-set (0 creates it), and returns whether the write succeeded. */
 export async function writeEntry(datacenter: string, entry: unknown, cas: number): Promise<boolean> {
-  const path = withQuery(ENTRIES, { dc: datacenter, cas })
+  const path = withQuery(CONFIG_ENTRIES_PATH, { dc: datacenter, cas })
   return (await (await apiRequest(path, { method: 'PUT', body: JSON.stringify(entry) })).json()) === true
 }

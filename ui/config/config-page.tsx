@@ -9,10 +9,10 @@ import { FilteredRows, Search, searchText, selectedValue } from '../parts/search
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import type { ConfigEntry } from '../server/responses.ts'
-import { CONFIG_READ_PERMISSIONS, ENTRIES, nameOfEntry } from './config-entry.ts'
+import { CONFIG_ENTRIES_PATH, CONFIG_READ_PERMISSIONS, nameOfEntry } from './config-entry.ts'
 
 export function ConfigPage({ datacenter }: { readonly datacenter: string }) {
-  const live = useLive<readonly ConfigEntry[]>(apiPath(datacenter, `${ENTRIES}/`))
+  const live = useLive<readonly ConfigEntry[]>(apiPath(datacenter, `${CONFIG_ENTRIES_PATH}/`))
   const kinds = [...new Set((live.value ?? []).map(({ Kind }) => Kind))].sort()
   const choice = {
     name: 'kind',

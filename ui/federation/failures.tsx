@@ -5,7 +5,7 @@
 import { HealthMark } from '../parts/health.tsx'
 import { pluralize } from '../parts/parts.tsx'
 import { pathTo } from '../parts/router.ts'
-import { useLives } from '../server/live.ts'
+import { useLiveQueries } from '../server/live.ts'
 import { apiPath, withQuery } from '../server/request.ts'
 
 /** More names would push the links below out of view. */
@@ -20,7 +20,7 @@ interface Failing {
 
 /** Links to the failing services and nodes. Renders nothing if there are none. */
 export function Failures({ datacenters }: { readonly datacenters: readonly string[] }) {
-  const lives = useLives<readonly Failing[]>(
+  const lives = useLiveQueries<readonly Failing[]>(
     datacenters.map((name) => apiPath(name, '/v1/internal/summary/failing')),
     { polls: true },
   )

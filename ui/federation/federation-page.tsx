@@ -12,7 +12,7 @@ import { type DatacenterView, useViews } from './federation.ts'
 import { Problems, problemsIn } from './federation-problems.tsx'
 import { Links } from './links.tsx'
 import { Timeline } from './timeline.tsx'
-import { brokenText } from './verdict.ts'
+import { describeBrokenLinks } from './verdict.ts'
 
 /** Shows the federation as seen from each of its datacenters. */
 export function FederationPage({ datacenter }: { readonly datacenter: string }) {
@@ -43,7 +43,7 @@ function Summary({ views }: { readonly views: readonly DatacenterView[] }) {
   const problems = problemsIn(views)
   const silent = views.filter(({ live }) => live.error !== undefined && !isRejected(live.error.status))
   const broken =
-    brokenText(views) ??
+    describeBrokenLinks(views) ??
     (silent.length > 0 ? `No response from ${silent.map(({ from }) => from).join(', ')}` : undefined)
   if (problems.length > 0 || broken !== undefined) {
     const attention = problems.length === 1 ? '1 problem needs attention' : `${problems.length} problems need attention`

@@ -4,7 +4,7 @@
 import type { DatacenterStatus, FederationStatus } from '#client'
 import type { Health } from '../parts/health.tsx'
 import { facts } from '../server/facts.ts'
-import { type Live, useLive, useLives } from '../server/live.ts'
+import { type Live, useLive, useLiveQueries } from '../server/live.ts'
 import { withQuery } from '../server/request.ts'
 
 const STATUS = '/v1/internal/federation-status'
@@ -34,7 +34,7 @@ export interface DatacenterView {
 export function useViews(): readonly DatacenterView[] {
   const names = useDatacenters()
   const paths = names.map((name) => (name === facts.datacenter ? STATUS : withQuery(STATUS, { dc: name })))
-  const lives = useLives<FederationStatus>(paths)
+  const lives = useLiveQueries<FederationStatus>(paths)
   return names.map((from, index) => ({ from, live: lives[index] ?? {} }))
 }
 

@@ -6,7 +6,7 @@ import { type Health, HealthMark } from '../parts/health.tsx'
 import { RelativeTime } from '../parts/parts.tsx'
 import type { DatacenterView } from './federation.ts'
 
-const SHOWN_FIRST = 6
+const INITIAL_CHANGE_COUNT = 6
 const HEALTH: Readonly<Record<string, Health>> = {
   LINK_MADE: 'passing',
   LINK_HEALED: 'passing',
@@ -33,7 +33,7 @@ export function Timeline({ views }: { readonly views: readonly DatacenterView[] 
       <h2 id="timeline-heading">Recent changes</h2>
       {changes.length > 0 && (
         <ol class="card timeline">
-          {(isAll ? changes : changes.slice(0, SHOWN_FIRST)).map(({ from, At, Code, Message }) => (
+          {(isAll ? changes : changes.slice(0, INITIAL_CHANGE_COUNT)).map(({ from, At, Code, Message }) => (
             <li key={`${from} ${At} ${Message}`}>
               <span class="soft">
                 <RelativeTime at={At} />
@@ -48,7 +48,7 @@ export function Timeline({ views }: { readonly views: readonly DatacenterView[] 
         {changes.length === 0 && 'No changes. '}Servers hold this history in memory; it starts{' '}
         <RelativeTime at={since} />.
       </p>
-      {changes.length > SHOWN_FIRST && (
+      {changes.length > INITIAL_CHANGE_COUNT && (
         <button type="button" onClick={() => setAll(!isAll)}>
           {isAll ? 'Show the newest' : `Show all ${changes.length}`}
         </button>

@@ -7,7 +7,7 @@ import type { DatacenterView } from './federation.ts'
 type Broken = readonly [string, string]
 
 /** Describes the broken links; undefined if all responding datacenters can reach each other. */
-export function brokenText(views: readonly DatacenterView[]): string | undefined {
+export function describeBrokenLinks(views: readonly DatacenterView[]): string | undefined {
   const responding = views.filter(({ live: { error } }) => error === undefined)
   const broken = responding.flatMap(({ from, live: { value } }) =>
     (value?.Datacenters ?? []).filter(({ RPC }) => !RPC.OK).map(({ Name }): Broken => [from, Name]),

@@ -40,7 +40,7 @@ export function useDecisions(datacenter: string, pairs: readonly ServicePair[]):
   const { value, error } = useLive<Readonly<Record<string, readonly Intention[]>>>(
     names.length === 0 ? undefined : `/v1/connect/intentions/match?${query}`,
   )
-  const find = (pair: ServicePair) => decisive(value?.[pair.destination] ?? [], pair)
+  const find = (pair: ServicePair) => decidingIntention(value?.[pair.destination] ?? [], pair)
   const undecided = value && pairs.find((pair) => find(pair) === undefined)
   const { value: byDefault } = useLive<{ readonly Allowed: boolean }>(
     undecided &&
@@ -63,7 +63,10 @@ export function useDecisions(datacenter: string, pairs: readonly ServicePair[]):
 }
 
 /** Picks the deciding intention from the destination's intentions, with the same precedence as the server. */
-function decisive(intentions: readonly Intention[], { source, sourceDatacenter }: ServicePair): Intention | undefined {
+function decidingIntention(
+  intentions: readonly Intention[],
+  { source, sourceDatacenter }: ServicePair,
+): Intention | undefined {
   const fitting = intentions
     .filter(({ SourceName, SourcePeer }) => !SourcePeer && (SourceName === '*' || isSameName(SourceName, source)))
     .filter((each) => appliesToDatacenter(each, sourceDatacenter))

@@ -6,7 +6,7 @@ import { useDatacenters } from '../federation/federation.ts'
 import { HealthMark } from '../parts/health.tsx'
 import { currentRoute, setParameter } from '../parts/router.ts'
 import { type Decision, type ServicePair, useDecisions } from './decisions.ts'
-import { callersOf, intentionUrl, nameOf } from './intention.ts'
+import { intentionUrl, nameOf, sourceLabelOf } from './intention.ts'
 import { ServiceNames } from './intention-fields.tsx'
 
 /** Debounce for requests while the user types. */
@@ -82,7 +82,7 @@ function Verdict({ datacenter, decision }: { readonly datacenter: string; readon
       'by the default policy'
     ) : (
       <a href={intentionUrl(datacenter, intention)}>
-        <bdi>{callersOf(intention)}</bdi> → <bdi>{nameOf(intention.DestinationName)}</bdi>
+        <bdi>{sourceLabelOf(intention)}</bdi> → <bdi>{nameOf(intention.DestinationName)}</bdi>
       </a>
     )
   if (verdict === 'per request') return <HealthMark health="unknown" words={<>Depends on the request (L7): {by}</>} />

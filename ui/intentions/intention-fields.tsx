@@ -3,7 +3,7 @@
  */
 
 import { useDatacenters } from '../federation/federation.ts'
-import { useLives } from '../server/live.ts'
+import { useLiveQueries } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import type { ServiceSummary } from '../server/responses.ts'
 import type { IntentionDraft } from './intention.ts'
@@ -107,7 +107,7 @@ function ServiceField({ label, name, onInput }: ServiceFieldProps) {
 /** A datalist that suggests the services of all datacenters. */
 export function ServiceNames() {
   const names = useDatacenters()
-  const lives = useLives<readonly ServiceSummary[]>(
+  const lives = useLiveQueries<readonly ServiceSummary[]>(
     names.map((name) => apiPath(name, '/v1/internal/summary/services')),
     { polls: true },
   )

@@ -13,7 +13,15 @@ import { facts } from '../server/facts.ts'
 import { useLive } from '../server/live.ts'
 import { apiRequest } from '../server/request.ts'
 import type { Intention } from '../server/responses.ts'
-import { addressedPath, bodyOf, callersOf, createIntention, draftOf, intentionPath, nameOf } from './intention.ts'
+import {
+  bodyOf,
+  createIntention,
+  draftOf,
+  intentionPath,
+  intentionPathFromSegments,
+  nameOf,
+  sourceLabelOf,
+} from './intention.ts'
 import { IntentionFields } from './intention-fields.tsx'
 
 interface IntentionProps {
@@ -24,11 +32,11 @@ interface IntentionProps {
 
 export function IntentionPage({ datacenter, names }: IntentionProps) {
   const isNew = names.length === 1 && names[0] === 'create'
-  const live = useLive<Intention>(isNew ? undefined : addressedPath(datacenter, names))
+  const live = useLive<Intention>(isNew ? undefined : intentionPathFromSegments(datacenter, names))
   const { query } = currentRoute.value
   const begun = { SourceName: query.get('source') ?? '', DestinationName: query.get('destination') ?? '' }
   const { value } = live
-  const title = value ? `${callersOf(value)} → ${nameOf(value.DestinationName)}` : 'Intention'
+  const title = value ? `${sourceLabelOf(value)} → ${nameOf(value.DestinationName)}` : 'Intention'
   return (
     <Page
       title={isNew ? 'Create an intention' : title}
@@ -115,7 +123,7 @@ function Editor({ datacenter, intention, isNew }: EditorProps) {
           onClose={() => setDeleting(false)}
         >
           <p>
-            Calls from <bdi>{callersOf({ SourceName: source, SourceDatacenter: sourceDatacenter })}</bdi> to{' '}
+            Calls from <bdi>{sourceLabelOf({ SourceName: source, SourceDatacenter: sourceDatacenter })}</bdi> to{' '}
             <bdi>{nameOf(destination)}</bdi> will be decided by the next matching intention, or by the default policy.
           </p>
         </Dialog>

@@ -49,7 +49,10 @@ export function intentionPath(datacenter: string, { source, sourceDatacenter, de
 }
 
 /** The API path for the URL segments: source, destination and optional source datacenter, or a legacy intention ID. */
-export function addressedPath(datacenter: string, [first = '', second, third = '']: readonly string[]): string {
+export function intentionPathFromSegments(
+  datacenter: string,
+  [first = '', second, third = '']: readonly string[],
+): string {
   if (second === undefined) return apiPath(datacenter, ALL, first)
   return intentionPath(datacenter, { source: first, sourceDatacenter: third, destination: second })
 }
@@ -94,7 +97,7 @@ export function appliesToDatacenter({ SourceDatacenter }: Intention, datacenter:
 }
 
 /** The display name of an intention's source. */
-export function callersOf({
+export function sourceLabelOf({
   SourceName,
   SourceDatacenter,
 }: Pick<Intention, 'SourceName' | 'SourceDatacenter'>): string {

@@ -9,7 +9,7 @@ import { FilteredRows, Search, searchText, selectedValue } from '../parts/search
 import { useLive } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import type { Intention } from '../server/responses.ts'
-import { callersOf, intentionUrl, nameOf } from './intention.ts'
+import { intentionUrl, nameOf, sourceLabelOf } from './intention.ts'
 import { IntentionCheck } from './intention-check.tsx'
 
 const CALLS = {
@@ -92,7 +92,7 @@ export function IntentionRow({ datacenter, intention }: IntentionRowProps) {
     <a href={intentionUrl(datacenter, intention)}>
       <span class={`badge action ${action}`}>{action === 'requests' ? 'per request' : action}</span>
       <span class="name pair">
-        <bdi>{callersOf(intention)}</bdi>
+        <bdi>{sourceLabelOf(intention)}</bdi>
         <span aria-hidden="true">→</span>
         <span class="unseen"> to </span>
         <bdi>{nameOf(DestinationName)}</bdi>

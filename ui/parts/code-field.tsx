@@ -59,7 +59,7 @@ export function CodeField({
   const id = useId()
   const languages = useLanguages()
   const isChecked = language !== undefined && text.trim() !== '' && text.length <= MAX_COLOURED_CHARACTERS
-  const found = isChecked ? languages?.problemIn(text, language) : undefined
+  const found = isChecked ? languages?.findSyntaxError(text, language) : undefined
   const {
     rejection = '',
     problem = found ?? (rejection === '' ? undefined : problemFromRejection(text, rejection, languages)),
@@ -94,7 +94,7 @@ export function CodeField({
 }
 
 function problemFromRejection(text: string, rejection: string, languages: Languages | undefined): Problem {
-  return { line: languages?.lineNamedBy(rejection, text) ?? 0, text: rejection }
+  return { line: languages?.lineOfRejectedField(rejection, text) ?? 0, text: rejection }
 }
 
 /** Shows read-only text with syntax highlighting. */

@@ -57,7 +57,7 @@ export function linesOf(text: string, language: Language): readonly (readonly Pi
 }
 
 /** Returns the first syntax error, if any. For HCL only brackets are checked; the server validates ACL rules. */
-export function problemIn(text: string, language: Language): Problem | undefined {
+export function findSyntaxError(text: string, language: Language): Problem | undefined {
   if (language === 'json') return jsonProblem(text)
   if (language === 'hcl') return bracketProblem(text)
   const [error] = parseAllDocuments(text, { prettyErrors: true }).flatMap(({ errors }) => errors)
@@ -87,7 +87,7 @@ function bracketProblem(text: string): Problem | undefined {
  * Finds the line in a JSON or YAML text that a server error such as "Sources[0].Type must be set" refers to: the named
  * field, or its nearest existing parent. Returns 0 if the error names no field.
  */
-export function lineNamedBy(rejection: string, text: string): number {
+export function lineOfRejectedField(rejection: string, text: string): number {
   const lineCounter = new LineCounter()
   const document = parseDocument(text, { lineCounter })
   for (const [path] of rejection.matchAll(/\b[A-Z]\w*(?:\[\d+\]|\.[A-Z]\w*)*/g)) {

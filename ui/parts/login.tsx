@@ -5,12 +5,12 @@ import { signal } from '@preact/signals'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { facts } from '../server/facts.ts'
 import { useLive } from '../server/live.ts'
-import { apiRequest, RequestError, token, useToken } from '../server/request.ts'
+import { apiRequest, RequestError, setToken, token } from '../server/request.ts'
 
 export const isLoginOpen = signal(false)
 
 /** The API route that returns the request's own token. */
-export const OWN_TOKEN = '/v1/acl/token/self'
+export const TOKEN_SELF_PATH = '/v1/acl/token/self'
 
 interface OwnToken {
   readonly AccessorID: string
@@ -31,13 +31,13 @@ export function Account() {
 }
 
 function LoggedIn() {
-  const { value } = useLive<OwnToken>(OWN_TOKEN)
+  const { value } = useLive<OwnToken>(TOKEN_SELF_PATH)
   return (
     <div class="account">
       <span class="soft" title={value?.AccessorID}>
         <bdi>{value?.Description || value?.AccessorID || 'Logged in'}</bdi>
       </span>
-      <button type="button" onClick={() => useToken('')}>
+      <button type="button" onClick={() => setToken('')}>
         Log out
       </button>
     </div>
@@ -58,10 +58,10 @@ export function Login() {
     const form = event.currentTarget as HTMLFormElement
     const secret = String(new FormData(form).get('token') ?? '').trim()
     try {
-      await apiRequest(OWN_TOKEN, { secret })
+      await apiRequest(TOKEN_SELF_PATH, { secret })
       form.reset()
       setProblem('')
-      useToken(secret)
+      setToken(secret)
       isLoginOpen.value = false
     } catch (thrown) {
       const isUnknown = thrown instanceof RequestError && thrown.status === 403

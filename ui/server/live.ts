@@ -136,7 +136,7 @@ function resourceOf(key: string, path: string, polls: boolean): Resource {
  *
  * @param options.polls - poll every few seconds instead of holding one of the browser's few connections per resource
  */
-export function useLives<T>(paths: readonly string[], { polls = false } = {}): readonly Live<T>[] {
+export function useLiveQueries<T>(paths: readonly string[], { polls = false } = {}): readonly Live<T>[] {
   const keyOf = (path: string) => `${token.value} ${polls} ${path}`
   // Memoized, so that the results shown come from the resources that are subscribed to.
   const shown = useMemo(() => paths.map((path) => resourceOf(keyOf(path), path, polls)), [paths.map(keyOf).join('\n')])
@@ -152,7 +152,7 @@ export function useLives<T>(paths: readonly string[], { polls = false } = {}): r
 
 /** Watches one resource, or nothing if the path is undefined. */
 export function useLive<T>(path: string | undefined): Live<T> {
-  return useLives<T>(path === undefined ? [] : [path])[0] ?? {}
+  return useLiveQueries<T>(path === undefined ? [] : [path])[0] ?? {}
 }
 
 let activePolls = 0

@@ -7,7 +7,7 @@ const TOKEN_STORAGE_KEY = 'hanse-token'
 export const token = signal(sessionStorage.getItem(TOKEN_STORAGE_KEY) ?? '')
 
 /** Logs in with a token, or logs out if it is empty. */
-export function useToken(secret: string): void {
+export function setToken(secret: string): void {
   if (secret === '') sessionStorage.removeItem(TOKEN_STORAGE_KEY)
   else sessionStorage.setItem(TOKEN_STORAGE_KEY, secret)
   token.value = secret

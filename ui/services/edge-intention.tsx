@@ -5,13 +5,13 @@ import { useState } from 'preact/hooks'
 import type { Decision, ServicePair } from '../intentions/decisions.ts'
 import {
   bodyOf,
-  callersOf,
   createIntention,
   draftOf,
   intentionPath,
   intentionUrl,
   isSameName,
   nameOf,
+  sourceLabelOf,
 } from '../intentions/intention.ts'
 import { Dialog } from '../parts/dialog.tsx'
 import { ManagedByKubernetes } from '../parts/kubernetes.tsx'
@@ -149,5 +149,5 @@ function reasonOf({ verdict, intention }: Decision): string {
   if (intention === undefined) return `This call is ${verdict} by the default policy: no intention matches it.`
   if (verdict === 'per request') return 'Each request is evaluated against the L7 permissions of an intention.'
   const from = intention.SourceDatacenter ? '' : ', which applies to callers in all datacenters'
-  return `This call is ${verdict} by the intention ${callersOf(intention)} → ${nameOf(intention.DestinationName)}${from}.`
+  return `This call is ${verdict} by the intention ${sourceLabelOf(intention)} → ${nameOf(intention.DestinationName)}${from}.`
 }

@@ -6,7 +6,7 @@ import { HEALTH_LABELS, HealthMark, healthOf } from '../parts/health.tsx'
 import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
 import { pathTo } from '../parts/router.ts'
 import { Tabs } from '../parts/tabs.tsx'
-import { type Live, useLives } from '../server/live.ts'
+import { type Live, useLiveQueries } from '../server/live.ts'
 import { apiPath, withQuery } from '../server/request.ts'
 import type { ServiceSummary } from '../server/responses.ts'
 import { GatewayServices } from './gateway-services.tsx'
@@ -42,7 +42,7 @@ const MESH_GATEWAY_TABS: readonly ServiceTab[] = ['instances', 'tags']
 export function ServicePage({ datacenter, service, tab }: ServiceProps & { readonly tab: string }) {
   // Poll instead of blocking, because every catalog change would wake a blocking query.
   const path = withQuery(apiPath(datacenter, '/v1/internal/summary/services'), { about: service })
-  const [live = {}] = useLives<readonly ServiceSummary[]>([path], { polls: true })
+  const [live = {}] = useLiveQueries<readonly ServiceSummary[]>([path], { polls: true })
   const summary = live.value?.find(({ Name }) => Name === service)
   const tabs = tabsOf(summary?.Kind ?? '')
   // Consul's "upstreams" tab maps to a gateway's linked services, or to a regular service's topology.

@@ -7,7 +7,7 @@ import { FailingChecks, HEALTH_LABELS, HealthMark, healthOf, worstFirst } from '
 import { Notice, Page, pluralize, QueryResult } from '../parts/parts.tsx'
 import { pathTo } from '../parts/router.ts'
 import { type Choice, FilteredRows, Search, searchText, selectedValue } from '../parts/search.tsx'
-import { type Live, useLives } from '../server/live.ts'
+import { type Live, useLiveQueries } from '../server/live.ts'
 import { apiPath } from '../server/request.ts'
 import type { ServiceSummary } from '../server/responses.ts'
 import { GATEWAY_KIND_LABELS, ServiceBadges, sourceName } from './service-badges.tsx'
@@ -45,7 +45,7 @@ export function ServicesPage({ datacenter }: { readonly datacenter: string }) {
   const isAll = selectedValue(WHERE) === 'all'
   const names = isAll ? all : [datacenter]
   const paths = names.map((name) => apiPath(name, '/v1/internal/summary/services'))
-  const lives = useLives<readonly ServiceSummary[]>(paths, { polls: isAll })
+  const lives = useLiveQueries<readonly ServiceSummary[]>(paths, { polls: isAll })
   const silent = isAll ? names.filter((_, index) => lives[index]?.error !== undefined) : []
   const live = joined(names, lives)
   const source = sourceChoice(live.value ?? [])

@@ -2,7 +2,7 @@
  * Instance health for each target of a discovery chain.
  */
 
-import { useLives } from '../server/live.ts'
+import { useLiveQueries } from '../server/live.ts'
 import { apiPath, withQuery } from '../server/request.ts'
 import type { ChainTarget, InstanceSummary } from '../server/responses.ts'
 
@@ -15,7 +15,7 @@ export interface TargetHealth {
 /** Watches the targets' instances. The result is undefined for a target whose query failed or was filtered by ACLs. */
 export function useTargetHealth(targets: readonly ChainTarget[]): (target: ChainTarget) => TargetHealth | undefined {
   const paths = [...new Set(targets.map(pathOf))]
-  const lives = useLives<readonly InstanceSummary[]>(paths, { polls: true })
+  const lives = useLiveQueries<readonly InstanceSummary[]>(paths, { polls: true })
   return (target) => {
     const { value, error, isPartial } = lives[paths.indexOf(pathOf(target))] ?? {}
     if (value === undefined || error !== undefined || isPartial) return undefined

@@ -9,7 +9,7 @@ import { Curves } from '../parts/curves.tsx'
 import { type Health, HealthMark, healthOf, worstFirst } from '../parts/health.tsx'
 import { Notice, QueryResult } from '../parts/parts.tsx'
 import { pathTo } from '../parts/router.ts'
-import { type Live, useLives } from '../server/live.ts'
+import { type Live, useLiveQueries } from '../server/live.ts'
 import type { ServiceSummary } from '../server/responses.ts'
 import { describeCall, EdgeIntention } from './edge-intention.tsx'
 
@@ -66,7 +66,7 @@ function Calls({ datacenter, service, near }: CallsProps) {
     const about = [service, ...called.filter((callee) => callee.datacenter === name).map((callee) => callee.name)]
     return `/v1/internal/summary/services?${new URLSearchParams([['dc', name], ...about.map((each) => ['about', each])])}`
   })
-  const lives = useLives<readonly ServiceSummary[]>(paths, { polls: true })
+  const lives = useLiveQueries<readonly ServiceSummary[]>(paths, { polls: true })
   const all = names.flatMap((name, index) => {
     const known = lives[index]?.value ?? (name === datacenter ? near : [])
     return known.map((summary) => ({ datacenter: name, name: summary.Name, summary }))

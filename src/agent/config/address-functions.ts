@@ -49,8 +49,10 @@ const FUNCTIONS: Readonly<Record<string, AddressFunction>> = {
   GetDefaultInterfaces: source((entries) => entries.filter(({ isDefault }) => isDefault)),
   GetPrivateInterfaces: source((entries) => defaultRouteAddresses(entries).filter(({ address }) => isSpecial(address))),
   GetPublicInterfaces: source((entries) => defaultRouteAddresses(entries).filter(({ address }) => !isSpecial(address))),
-  GetPrivateIP: source((entries) => first(defaultRouteAddresses(entries), isSpecial)),
-  GetPublicIP: source((entries) => first(defaultRouteAddresses(entries), (address) => !isSpecial(address))),
+  GetPrivateIP: source((entries) => firstMatchingAddress(defaultRouteAddresses(entries), isSpecial)),
+  GetPublicIP: source((entries) =>
+    firstMatchingAddress(defaultRouteAddresses(entries), (address) => !isSpecial(address)),
+  ),
   GetPrivateIPs: source((entries) => all(entries, isSpecial)),
   GetPublicIPs: source((entries) => all(entries, (address) => !isSpecial(address))),
   GetInterfaceIP: (machine, args) => onInterface(machine, args)[0]?.address ?? '',
@@ -118,7 +120,7 @@ function defaultRouteAddresses(entries: readonly NetworkAddress[]): readonly Net
   )
 }
 
-function first(entries: readonly NetworkAddress[], fits: (address: string) => boolean): string {
+function firstMatchingAddress(entries: readonly NetworkAddress[], fits: (address: string) => boolean): string {
   return entries.find(({ address }) => fits(address))?.address ?? ''
 }
 

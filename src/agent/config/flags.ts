@@ -194,7 +194,7 @@ function splitFlags(args: readonly string[]): { name: string; value: string }[] 
   for (let index = 0; index < args.length; index++) {
     const argument = args[index] ?? ''
     const match = /^--?([^-=][^=]*)(?:=(.*))?$/s.exec(argument)
-    if (!match?.[1]) throw strayWord(argument, found.at(-1)?.name)
+    if (!match?.[1]) throw strayWordError(argument, found.at(-1)?.name)
     const name = match[1]
     const kind = kindOf(name)
     if (!kind) throw configError('CONFIG_FLAG', { flag: name, problem: 'unknown flag' })
@@ -211,7 +211,7 @@ function splitFlags(args: readonly string[]): { name: string; value: string }[] 
  * Never prints a stray word that follows a flag: it may be a secret that was meant as the flag's value, as in
  * `-encrypt= KEY`.
  */
-function strayWord(word: string, flagBefore: string | undefined): HanseError {
+function strayWordError(word: string, flagBefore: string | undefined): HanseError {
   const problem = 'expected a flag such as -node=name'
   if (flagBefore === undefined) return configError('CONFIG_FLAG', { flag: word, problem })
   return configError('CONFIG_FLAG', {

@@ -110,7 +110,7 @@ function namedFiles({ tls, store }: RuntimeConfig): string[] {
   return [...Object.values(tls).flatMap((each) => [each.caFile || each.caPath, each.certFile, each.keyFile]), ...ofEtcd]
 }
 
-const ANYBODY_BOOTSTRAPS = 'anyone could bootstrap the ACL system'
+const OPEN_ACL_BOOTSTRAP_RISK = 'anyone could bootstrap the ACL system'
 
 /**
  * Keys that leave the server less secure if they are empty, each mapped to the consequence. The other token keys are
@@ -118,9 +118,9 @@ const ANYBODY_BOOTSTRAPS = 'anyone could bootstrap the ACL system'
  */
 const INSECURE_IF_EMPTY: ReadonlyMap<string, string> = new Map([
   ['encrypt', 'gossip would not be encrypted'],
-  ['acl.tokens.initial_management', ANYBODY_BOOTSTRAPS],
-  ['acl.tokens.master', ANYBODY_BOOTSTRAPS],
-  ['acl_master_token', ANYBODY_BOOTSTRAPS],
+  ['acl.tokens.initial_management', OPEN_ACL_BOOTSTRAP_RISK],
+  ['acl.tokens.master', OPEN_ACL_BOOTSTRAP_RISK],
+  ['acl_master_token', OPEN_ACL_BOOTSTRAP_RISK],
 ])
 
 /** Reports an empty -value-file, which usually means that a secret was not delivered. */

@@ -9,14 +9,14 @@ import { type CheckDefinitionBody, definitionSourcePosition, type ServiceDefinit
 import { type ConfigProblems, configError } from './errors.ts'
 import type { RuntimeConfig } from './runtime.ts'
 
-const NEEDS_SCRIPTS =
+const SCRIPT_CHECKS_DISABLED_MESSAGE =
   'script checks require "enable_local_script_checks" (or "enable_script_checks", which lets anyone who can register a check run commands)'
 
 /** Validates the definitions, adding errors to `problems` and warnings to `warnings`. */
 export function validateDefinitions(config: RuntimeConfig, problems: ConfigProblems, warnings: string[]): void {
   const fault = (body: ServiceDefinitionBody | CheckDefinitionBody, error: unknown) => {
     const key = config.services.includes(body) ? 'service' : 'check'
-    const problem = apiError.is(error, 'SCRIPTS_DISABLED') ? NEEDS_SCRIPTS : messageOf(error)
+    const problem = apiError.is(error, 'SCRIPTS_DISABLED') ? SCRIPT_CHECKS_DISABLED_MESSAGE : messageOf(error)
     const named = `"${String(body.Name ?? '')}": ${problem}`
     problems.add(configError('CONFIG_INVALID_VALUE', { key, place: definitionSourcePosition(body), problem: named }))
   }

@@ -296,7 +296,7 @@ function validateWatches(rules: ValidationContext): void {
   )
 }
 
-const ONE_OF: Readonly<Record<string, readonly string[]>> = {
+const ALLOWED_VALUES: Readonly<Record<string, readonly string[]>> = {
   'acl.default_policy': ['allow', 'deny'],
   'acl.down_policy': ['allow', 'deny', 'extend-cache', 'async-cache'],
   acl_default_policy: ['allow', 'deny'],
@@ -349,7 +349,7 @@ function validateValues(rules: ValidationContext): void {
   if (level !== undefined && !parseLogLevel(level)) {
     invalid(rules, 'log_level', `"${level}" is not one of trace, debug, info, warn, error`)
   }
-  for (const [key, choices] of Object.entries(ONE_OF)) {
+  for (const [key, choices] of Object.entries(ALLOWED_VALUES)) {
     const value = reader.string(key)
     if (value !== undefined && !choices.includes(value)) {
       invalid(rules, key, `"${value}" is not one of ${choices.filter((choice) => choice !== '').join(', ')}`)

@@ -18,7 +18,7 @@ const DEBOUNCE_MS = 500
  * Matches the files in a directory that are watched for content changes. Other files are tracked only by name, because
  * a log file would otherwise prevent the directory from ever being stable.
  */
-const READ_IN_DIRECTORY = /\.(json|hcl|pem|crt)$/
+const WATCHED_FILE_PATTERN = /\.(json|hcl|pem|crt)$/
 
 /** Receives file change notifications. */
 export interface FileListener {
@@ -142,7 +142,7 @@ function statesOf(path: string, enter: boolean): [string, FileState][] {
     // Skip subdirectories: their mtime changes whenever Kubernetes replaces their contents.
     if (!enter) return []
     const names = readdirSync(path).sort()
-    const read = names.filter((name) => READ_IN_DIRECTORY.test(name))
+    const read = names.filter((name) => WATCHED_FILE_PATTERN.test(name))
     return [[path, { fingerprint: names.join('/') }], ...read.flatMap((name) => statesOf(join(path, name), false))]
   } catch (error) {
     return [[path, { fingerprint: `${codeOf(error)}` }]]

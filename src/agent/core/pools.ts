@@ -3,7 +3,7 @@
  */
 import { serverTags, type WanLink } from '#federation'
 import { type Gossip, startGossip } from '#gossip'
-import { SCHEMA } from '#state'
+import { STATE_SCHEMA_VERSION } from '#state'
 import { type GrpcAddresses, portOf } from '../listeners.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 
@@ -38,7 +38,10 @@ export function startPools(
       bindAddress: config.listen.serfLan,
       bindPort: config.ports.serfLan,
       advertiseAddress: config.advertiseAddress,
-      tags: serverTags({ ...tagOptions, caPem: identity()?.caPem, schema: SCHEMA }, wanPort > 0 ? wanPort : undefined),
+      tags: serverTags(
+        { ...tagOptions, caPem: identity()?.caPem, schema: STATE_SCHEMA_VERSION },
+        wanPort > 0 ? wanPort : undefined,
+      ),
       allowedNetworks: config.serfLanAllowedCidrs,
       timing: { ...config.gossipLan, reconnectTimeoutMs: config.reconnectTimeoutLanMs },
     },

@@ -39,7 +39,7 @@ interface CallLimits {
 }
 
 /** The only RPC that a client agent may call before it has a certificate. */
-const WITHOUT_CERTIFICATE: CallLimits = { method: autoEncrypt.sign.name, maxBodyBytes: 64 * 1024 }
+const UNCERTIFIED_AGENT_CALL_LIMITS: CallLimits = { method: autoEncrypt.sign.name, maxBodyBytes: 64 * 1024 }
 
 /**
  * The components that handle traffic on the port. They are attached after the port is bound: first gossip, which
@@ -125,7 +125,7 @@ export async function listen(
     clientAgents: clientAgentsOf(
       options,
       () => parts.state,
-      (stream, info) => serveCalls(stream, info, WITHOUT_CERTIFICATE),
+      (stream, info) => serveCalls(stream, info, UNCERTIFIED_AGENT_CALL_LIMITS),
     ),
     handlers: {
       rpc: (stream, info) => serveCalls(stream, info),

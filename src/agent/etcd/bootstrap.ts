@@ -30,8 +30,8 @@ const MAX_PROPOSALS = 64
  * Prefix of every nonce. Servers of earlier releases omit it, and their cluster token is only the digest of the
  * members, without the unique suffix.
  */
-const NONCE_MARK = '+'
-const UNIQUE_CHARACTERS = 8
+const NONCE_PREFIX = '+'
+const TOKEN_SUFFIX_CHARACTERS = 8
 
 /** An initial member of the etcd cluster. */
 export interface InitialMember {
@@ -88,7 +88,7 @@ export class EtcdBootstrap {
     if (running.length > 0) return { kind: 'join', clientUrls: running.map(({ clientUrl }) => clientUrl) }
     const seen = [...others, this.#self].sort((a, b) => (a.name < b.name ? -1 : 1))
     const view = listOf(seen)
-    if (view !== this.#view) this.#nonce = NONCE_MARK + this.#newNonce()
+    if (view !== this.#view) this.#nonce = NONCE_PREFIX + this.#newNonce()
     this.#view = view
     const members = seen.slice(0, this.#expect).map(({ name, peerUrl }) => ({ name, peerUrl }))
     const names = new Set(seen.map(({ name }) => name))
@@ -102,8 +102,12 @@ export class EtcdBootstrap {
     this.#remember(own)
     const unanimous = others.every((other) => other.proposal === proposal)
     if (!unanimous || !this.#isIn(members)) return { kind: 'wait', proposal, present: seen.length, gone: [] }
-    const isUnique = others.every(({ nonce }) => nonce.startsWith(NONCE_MARK))
-    return { kind: 'bootstrap', token: own.digest + (isUnique ? proposal.slice(0, UNIQUE_CHARACTERS) : ''), members }
+    const isUnique = others.every(({ nonce }) => nonce.startsWith(NONCE_PREFIX))
+    return {
+      kind: 'bootstrap',
+      token: own.digest + (isUnique ? proposal.slice(0, TOKEN_SUFFIX_CHARACTERS) : ''),
+      members,
+    }
   }
 
   #waitWithoutProposal(names: ReadonlySet<string>, gone: readonly string[] = []): BootstrapDecision {

@@ -15,7 +15,7 @@ import type { EtcdPeers } from './peers.ts'
 /** Delay between retries of a request that etcd rejected. */
 const RETRY_MS = 300
 /** How long a learner that belongs to no live server may block the join before the learner is removed. */
-const ABANDONED_MS = 30_000
+const ABANDONED_LEARNER_TIMEOUT_MS = 30_000
 /** How often the wait is logged. */
 const LOG_INTERVAL_MS = 10_000
 /** How often etcd is polled for a leader. */
@@ -51,7 +51,7 @@ export async function joinMembers(
     try {
       if (endpoints.length > 0) {
         membership.useEndpoints(endpoints)
-        const members = await attempt(self, dependencies, clock.nowMs() - startedMs > ABANDONED_MS)
+        const members = await attempt(self, dependencies, clock.nowMs() - startedMs > ABANDONED_LEARNER_TIMEOUT_MS)
         if (members) return clusterOf(members, self)
         continue
       }

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { serverTags } from '#federation'
 import type { Member } from '#gossip'
-import { SCHEMA } from '#state'
+import { STATE_SCHEMA_VERSION } from '#state'
 import { allSupportSchema } from './common-schema.ts'
 
 const OPTIONS = {
@@ -34,8 +34,8 @@ const member = (name: string, status: Member['status'], schema?: number): Member
 })
 
 test('allSupportSchema() waits for servers of the previous release and for absent servers', () => {
-  const [s1, s2] = [member('s1', 'alive', SCHEMA), member('s2', 'alive', SCHEMA)]
-  assert.equal(allSupportSchema([s1, s2, member('s3', 'alive', SCHEMA)], 3), true)
+  const [s1, s2] = [member('s1', 'alive', STATE_SCHEMA_VERSION), member('s2', 'alive', STATE_SCHEMA_VERSION)]
+  assert.equal(allSupportSchema([s1, s2, member('s3', 'alive', STATE_SCHEMA_VERSION)], 3), true)
   assert.equal(allSupportSchema([s1, s2, member('s3', 'alive')], 3), false, 'an earlier release advertises no schema')
   assert.equal(allSupportSchema([s1, s2, member('s3', 'failed')], 3), false, 'a failed server may come back')
   assert.equal(allSupportSchema([s1, s2, member('s3', 'left')], 2), true)

@@ -8,7 +8,7 @@
 import { type Clock, type Logger, messageOf } from '#base'
 import { asServer } from '#federation'
 import type { GossipPool, Member } from '#gossip'
-import { SCHEMA, type State } from '#state'
+import { STATE_SCHEMA_VERSION, type State } from '#state'
 
 /** Interval between checks. The first check also waits this long, because a new leader may not know all servers yet. */
 const INTERVAL_MS = 30_000
@@ -17,7 +17,7 @@ const INTERVAL_MS = 30_000
  * Whether all servers support a schema version, including failed servers that may return. @param expected - the
  * expected number of servers
  */
-export function allSupportSchema(members: readonly Member[], expected: number, schema = SCHEMA): boolean {
+export function allSupportSchema(members: readonly Member[], expected: number, schema = STATE_SCHEMA_VERSION): boolean {
   const servers = members.flatMap((member) =>
     member.status === 'left' || member.status === 'none' ? [] : (asServer(member) ?? []),
   )
@@ -39,7 +39,7 @@ export function raiseCommonSchema({ lan, state, clock, log }: CommonSchemaDepend
       await state.raiseSchema()
       log.info(
         'upgraded the store schema: all servers run this release, and earlier releases can no longer open the data',
-        { schema: SCHEMA },
+        { schema: STATE_SCHEMA_VERSION },
       )
     } catch (error) {
       log.warn('failed to upgrade the store schema, retrying', { error: messageOf(error) })

@@ -89,20 +89,22 @@ function healthOf(Node: string, alive: boolean): HealthCheck {
   })
 }
 
-const MISSING_SINCE = 'not found in the LAN pool since '
+const MISSING_SINCE_PREFIX = 'not found in the LAN pool since '
 
 /**
  * Returns a registration that only marks a node as unreachable. The check's notes record since when, so that later
  * leaders know how long the node has been missing.
  */
 export function unreachableRegistration({ Node, ID, Address }: Node, sinceWallMs: number): RegisterRequest {
-  const Check = { ...healthOf(Node, false), Notes: `${MISSING_SINCE}${new Date(sinceWallMs).toISOString()}` }
+  const Check = { ...healthOf(Node, false), Notes: `${MISSING_SINCE_PREFIX}${new Date(sinceWallMs).toISOString()}` }
   return RegisterRequest.of({ Node, ID, Address, SkipNodeUpdate: true, Check })
 }
 
 /** Returns the wall-clock time since which a node has been marked unreachable, or undefined. */
 export function missingSinceMs({ Notes }: HealthCheck): number | undefined {
-  const sinceMs = Notes.startsWith(MISSING_SINCE) ? Date.parse(Notes.slice(MISSING_SINCE.length)) : Number.NaN
+  const sinceMs = Notes.startsWith(MISSING_SINCE_PREFIX)
+    ? Date.parse(Notes.slice(MISSING_SINCE_PREFIX.length))
+    : Number.NaN
   return Number.isNaN(sinceMs) ? undefined : sinceMs
 }
 

@@ -14,7 +14,7 @@ import type { CheckSpec } from './definitions.ts'
 
 /** The range of sidecar ports for exposed checks. */
 export const EXPOSED_PORTS = { first: 21_500, last: 21_755 } as const
-const THIS_MACHINE = '127.0.0.1'
+const LOOPBACK_ADDRESS = '127.0.0.1'
 
 /** The sidecar address that a check probes instead of the application. */
 export interface ExposedAddress {
@@ -76,7 +76,7 @@ export class ExposedChecks {
     const { value, watch } = this.#dependencies.state.read((tx) => withCentralConfig(tx, service).Proxy.Expose.Checks)
     return {
       application: applicationId(service),
-      host: value ? service.Address || THIS_MACHINE : undefined,
+      host: value ? service.Address || LOOPBACK_ADDRESS : undefined,
       unwatch: watch.onFire(() => this.update(id)),
     }
   }

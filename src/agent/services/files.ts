@@ -16,9 +16,9 @@ import { servicesError } from './errors.ts'
 const KINDS = ['services', 'checks', 'check-state'] as const
 /** The type of record in a registration file. */
 export type RecordKind = (typeof KINDS)[number]
-const TEMPORARY = '.new'
+const TEMPORARY_SUFFIX = '.new'
 /** File containing the Unix time, in milliseconds, at which the agent was last running. */
-const LAST_ALIVE = 'last-alive'
+const LAST_ALIVE_FILE = 'last-alive'
 
 export class LocalFiles {
   readonly #root: string
@@ -35,7 +35,7 @@ export class LocalFiles {
       attempt(path, () => {
         mkdirSync(path, { recursive: true, mode: 0o700 })
         for (const name of readdirSync(path)) {
-          if (name.endsWith(TEMPORARY)) rmSync(join(path, name), { force: true })
+          if (name.endsWith(TEMPORARY_SUFFIX)) rmSync(join(path, name), { force: true })
           else if (name.endsWith('.json')) this.#present.add(join(path, name))
         }
       })
@@ -52,8 +52,8 @@ export class LocalFiles {
     attempt(path, () => {
       // Skip fsync for TTL states, which are rewritten often and soon outdated.
       const flush = kind !== 'check-state'
-      writeFileSync(`${path}${TEMPORARY}`, `${JSON.stringify(value)}\n`, { mode: 0o600, flush })
-      renameSync(`${path}${TEMPORARY}`, path)
+      writeFileSync(`${path}${TEMPORARY_SUFFIX}`, `${JSON.stringify(value)}\n`, { mode: 0o600, flush })
+      renameSync(`${path}${TEMPORARY_SUFFIX}`, path)
     })
     this.#present.add(path)
   }
@@ -90,14 +90,14 @@ export class LocalFiles {
 
   /** Records that the agent is running now. @throws LOCAL_FILE_UNWRITABLE */
   noteAlive(wallMs: number): void {
-    const path = join(this.#root, LAST_ALIVE)
+    const path = join(this.#root, LAST_ALIVE_FILE)
     attempt(path, () => writeFileSync(path, `${Math.round(wallMs)}\n`, { mode: 0o600 }))
   }
 
   /** Returns the time last recorded by `noteAlive()`, or undefined if there is none. */
   lastAliveMs(): number | undefined {
     try {
-      const wallMs = Number.parseInt(readFileSync(join(this.#root, LAST_ALIVE), 'utf8'), 10)
+      const wallMs = Number.parseInt(readFileSync(join(this.#root, LAST_ALIVE_FILE), 'utf8'), 10)
       return Number.isFinite(wallMs) ? wallMs : undefined
     } catch {
       return undefined

@@ -8,7 +8,7 @@ import { isStatus, type ProbeResult } from '#checks'
 import { AgentCheckDefinition, AgentServiceDefinition } from '#codec'
 import { type CheckSpec, standaloneCheck } from './definitions.ts'
 
-const READING = { unknownKeys: 'skip' } as const
+const LENIENT_JSON_OPTIONS = { unknownKeys: 'skip' } as const
 
 /**
  * A persisted check: a standalone check, a check that its service's definition no longer lists, or a maintenance marker
@@ -29,7 +29,7 @@ export const serviceToJson = AgentServiceDefinition.toJson
 
 /** Parses a persisted service registration. @throws the errors of `fromJson()` and `validateServiceDefinition()` */
 export function serviceFromJson(json: unknown, rules: DefinitionRules): AgentServiceDefinition {
-  const definition = AgentServiceDefinition.fromJson(json, '', READING)
+  const definition = AgentServiceDefinition.fromJson(json, '', LENIENT_JSON_OPTIONS)
   validateServiceDefinition(definition, rules)
   return definition
 }
@@ -53,7 +53,7 @@ export function checkFromJson(json: unknown, rules: DefinitionRules): StoredChec
     if (typeof serviceId !== 'string' || typeof reason !== 'string') throw new RecordError('invalid maintenance record')
     return { kind: 'maintenance', serviceId, reason }
   }
-  const check = AgentCheckDefinition.fromJson(definition, 'definition', READING)
+  const check = AgentCheckDefinition.fromJson(definition, 'definition', LENIENT_JSON_OPTIONS)
   validateCheckDefinition(check, rules)
   const { alone: _, ...spec } = standaloneCheck(check)
   return { kind: 'check', spec: ofService === true ? spec : { ...spec, alone: true } }

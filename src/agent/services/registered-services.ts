@@ -20,7 +20,7 @@ import { LocalRegistry, type RegistryOptions } from './registry.ts'
 const CATALOG_WAIT_MS = 5_000
 /** The reap interval and the minimum timeout, as documented for `deregister_critical_service_after`. */
 const REAP_INTERVAL_MS = 30_000
-const MIN_CRITICAL_MS = 60_000
+const MIN_DEREGISTER_AFTER_MS = 60_000
 
 /** Persistence settings, and the services and checks defined in the configuration. */
 export interface RegisteredServicesOptions extends RegistryOptions, Definitions {}
@@ -237,7 +237,7 @@ export class RegisteredServices {
 
   /** Deregisters services that have been critical for longer than their check allows. */
   #reap(): void {
-    for (const [service, check] of this.#registry.checks.overdue(MIN_CRITICAL_MS)) {
+    for (const [service, check] of this.#registry.checks.overdue(MIN_DEREGISTER_AFTER_MS)) {
       this.#dependencies.log.info('deregistering a service that was critical for too long', { service, check })
       this.#change(() => this.#registry.deregister(service)).catch((error: unknown) => {
         this.#dependencies.log.error('failed to deregister a service', { service, error: messageOf(error) })

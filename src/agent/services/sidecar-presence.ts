@@ -8,7 +8,7 @@
  */
 import { type Clock, type Logger, messageOf, type Timer } from '#base'
 import { HealthCheck, type NodeService } from '#codec'
-import { SIDECAR_RULES_CHECK } from '#mesh'
+import { SIDECAR_RULES_CHECK_PREFIX } from '#mesh'
 
 /** Longer than the longest pause between two requests from an authorized sidecar. */
 export const SIDECAR_ABSENT_MS = 15_000
@@ -53,7 +53,7 @@ export class SidecarPresence {
     const sidecar = this.#sidecarOf(proxyId)
     sidecar.openRequests++
     sidecar.timer?.cancel()
-    if (sidecar.shown) this.#logFailure(board.hideCheck(SIDECAR_RULES_CHECK + proxyId))
+    if (sidecar.shown) this.#logFailure(board.hideCheck(SIDECAR_RULES_CHECK_PREFIX + proxyId))
     sidecar.shown = false
     return () => {
       if (--sidecar.openRequests > 0 || sidecar.shown) return
@@ -96,7 +96,7 @@ export class SidecarPresence {
     if (!service) return
     const check = HealthCheck.of({
       Node: this.#nodeName,
-      CheckID: SIDECAR_RULES_CHECK + proxyId,
+      CheckID: SIDECAR_RULES_CHECK_PREFIX + proxyId,
       Name: 'Sidecar Rules',
       Status,
       Output,

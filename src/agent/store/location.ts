@@ -128,7 +128,7 @@ export async function moveToEtcd(
       ]
       const batches: (readonly KeyValueRecord[])[] = []
       const { index } = await old.dump((records) => void batches.push(records))
-      await next.restore(inTurn(batches), index)
+      await next.restore(asAsyncBatches(batches), index)
       await Promise.all([old.close(), next.close()])
     } finally {
       await target.close()
@@ -141,6 +141,8 @@ export async function moveToEtcd(
   log.info('migrated the server data to etcd; the embedded store is kept as a backup', { kept })
 }
 
-async function* inTurn(batches: readonly (readonly KeyValueRecord[])[]): AsyncGenerator<readonly KeyValueRecord[]> {
+async function* asAsyncBatches(
+  batches: readonly (readonly KeyValueRecord[])[],
+): AsyncGenerator<readonly KeyValueRecord[]> {
   yield* batches
 }

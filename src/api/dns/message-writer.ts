@@ -24,9 +24,9 @@ import {
   type WireName,
 } from './message.ts'
 
-const POINTER_16 = 0xc000
+const POINTER_FLAG_16 = 0xc000
 /** The largest offset that a pointer can hold. */
-const MAX_POINTED = 0x3fff
+const MAX_POINTER_OFFSET = 0x3fff
 
 class Writer {
   #bytes = Buffer.allocUnsafe(4096)
@@ -77,20 +77,20 @@ class Writer {
 
   /** Writes the question name, which is located right after the header. */
   questionName(labels: readonly string[]): void {
-    if (this.#compress && this.#at > HEADER_BYTES) this.u16(POINTER_16 | HEADER_BYTES)
+    if (this.#compress && this.#at > HEADER_BYTES) this.u16(POINTER_FLAG_16 | HEADER_BYTES)
     else this.#suffixes(labels)
   }
 
   /** Writes a name, compressing all or part of it if possible. */
   name(name: WireName): void {
     const known = this.#compress ? this.#names.get(name.key) : undefined
-    if (known !== undefined) this.u16(POINTER_16 | known)
+    if (known !== undefined) this.u16(POINTER_FLAG_16 | known)
     else this.#suffixes(name.labels)
   }
 
   /** Writes a name uncompressed. Later names may still point to it. */
   plain(name: WireName): void {
-    if (this.#at <= MAX_POINTED && !this.#names.has(name.key)) this.#names.set(name.key, this.#at)
+    if (this.#at <= MAX_POINTER_OFFSET && !this.#names.has(name.key)) this.#names.set(name.key, this.#at)
     this.raw(name.wire)
   }
 
@@ -99,10 +99,10 @@ class Writer {
       const suffix = labels.slice(index).join('.').toLowerCase()
       const known = this.#compress ? this.#names.get(suffix) : undefined
       if (known !== undefined) {
-        this.u16(POINTER_16 | known)
+        this.u16(POINTER_FLAG_16 | known)
         return
       }
-      if (this.#at <= MAX_POINTED) this.#names.set(suffix, this.#at)
+      if (this.#at <= MAX_POINTER_OFFSET) this.#names.set(suffix, this.#at)
       const label = Buffer.from(labels[index] ?? '', 'latin1').subarray(0, MAX_LABEL_BYTES)
       this.#room(1 + label.length)
       this.#bytes[this.#at++] = label.length

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MAX_FORWARDED, RecursorSlots } from './recursor-slots.ts'
+import { MAX_RECURSOR_QUERIES, RecursorSlots } from './recursor-slots.ts'
 
 /** Questions that never get an answer. Each is recorded when it loses its slot. */
 class Questions {
@@ -26,9 +26,9 @@ class Questions {
 test('a client that queries very many names loses its oldest questions, and other clients lose none', () => {
   const questions = new Questions()
   questions.ask('10.0.0.2', 'www.example.org')
-  for (let n = 0; n < MAX_FORWARDED + 100; n++) questions.ask('10.0.0.1', `www.d${n}.example`)
+  for (let n = 0; n < MAX_RECURSOR_QUERIES + 100; n++) questions.ask('10.0.0.1', `www.d${n}.example`)
   questions.ask('10.0.0.3', 'www.example.net')
-  assert.equal(questions.places.taken, MAX_FORWARDED)
+  assert.equal(questions.places.taken, MAX_RECURSOR_QUERIES)
   assert.equal(questions.lost.length, 102)
   assert.ok(questions.lost.every((each) => each.startsWith('10.0.0.1 ')))
   assert.equal(questions.lost[0], '10.0.0.1 www.d0.example')
@@ -37,7 +37,7 @@ test('a client that queries very many names loses its oldest questions, and othe
 test('an unresponsive domain loses slots first, whichever clients query it', () => {
   const questions = new Questions()
   questions.ask('10.0.0.1', 'www.example.org')
-  for (let n = 0; n < MAX_FORWARDED + 50; n++) questions.ask(`10.1.${n >> 8}.${n & 255}`, `a${n}.Silent.example`)
+  for (let n = 0; n < MAX_RECURSOR_QUERIES + 50; n++) questions.ask(`10.1.${n >> 8}.${n & 255}`, `a${n}.Silent.example`)
   assert.equal(questions.lost.length, 51)
   assert.ok(questions.lost.every((each) => each.endsWith('.Silent.example')))
 })

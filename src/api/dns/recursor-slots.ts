@@ -8,7 +8,7 @@
 import { FairSlots, networkOf } from '#base'
 
 /** Maximum queries in flight to recursors. */
-export const MAX_FORWARDED = 512
+export const MAX_RECURSOR_QUERIES = 512
 /** The number of trailing labels that identify a name's domain. */
 const DOMAIN_LABELS = 2
 
@@ -42,7 +42,7 @@ export class RecursorSlots {
     const slot = { client: networkOf(address), domain, lost: new AbortController() }
     this.#byClient.take(slot.client, slot)
     this.#byDomain.take(slot.domain, slot)
-    if (this.taken > MAX_FORWARDED) this.#evict()
+    if (this.taken > MAX_RECURSOR_QUERIES) this.#evict()
     try {
       const { signal: lost } = slot.lost
       return await work(signal === undefined ? lost : AbortSignal.any([lost, signal]))

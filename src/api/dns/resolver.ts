@@ -30,7 +30,7 @@ import {
 } from '#endpoints'
 import { servicePortName, upstreamId } from '#mesh'
 import type { netError } from '#net'
-import { instanceOverWan, isTranslated, nodeOverWan } from '../wan-addresses.ts'
+import { instanceWithWanAddress, nodeWithWanAddress, translatesWanAddresses } from '../wan-addresses.ts'
 import type { DnsQueryContext } from './host-names.ts'
 import type { Lookup } from './lookup.ts'
 import {
@@ -70,7 +70,7 @@ export interface ResolverOptions {
   readonly translateWanAddresses?: boolean
 }
 
-const NO_SUCH_NAME: ReadonlySet<string> = new Set<ErrorCode<typeof netError | typeof endpointError>>([
+const NXDOMAIN_ERROR_CODES: ReadonlySet<string> = new Set<ErrorCode<typeof netError | typeof endpointError>>([
   'NO_PATH_TO_DATACENTER',
   'QUERY_NOT_FOUND',
   'REMOTE_NOT_FOUND',
@@ -155,7 +155,7 @@ export class Resolver {
   }
 
   #failure(thrown: unknown, domain: string): Resolution {
-    if (NO_SUCH_NAME.has(codeOf(thrown) ?? '')) return { ...this.#nameError(domain, []), sources: undefined }
+    if (NXDOMAIN_ERROR_CODES.has(codeOf(thrown) ?? '')) return { ...this.#nameError(domain, []), sources: undefined }
     const remedy = aclError.is(thrown, 'ACL_NOT_FOUND') ? UNKNOWN_TOKEN_REMEDY : undefined
     this.#options.log.warn('DNS lookup failed', { error: messageOf(thrown), remedy })
     return resolution({ rcode: RCODE.SERVFAIL, sources: undefined })
@@ -199,7 +199,7 @@ export class Resolver {
     return this.#read(catalog.nodeServices, args, queryContext, ({ reply, source }) => {
       const sources = source && [source]
       const known = reply.NodeServices?.Node
-      const found = known && isTranslated(this.#options, datacenter) ? nodeOverWan(known) : known
+      const found = known && translatesWanAddresses(this.#options, datacenter) ? nodeWithWanAddress(known) : known
       // The operation also finds nodes by ID, but DNS matches only names.
       if (!found || found.Node.toLowerCase() !== node) return this.#nameError(domain, sources)
       const texts = this.#metaTexts(found, undefined)
@@ -247,7 +247,9 @@ export class Resolver {
     { datacenter, domain, ttl }: { datacenter: string; domain: string; ttl: number },
   ): Resolution {
     if (instances.length === 0) return this.#nameError(domain, [])
-    const translated = isTranslated(this.#options, datacenter) ? instances.map(instanceOverWan) : instances
+    const translated = translatesWanAddresses(this.#options, datacenter)
+      ? instances.map(instanceWithWanAddress)
+      : instances
     const shown = translated.map((each) => withoutSelfReference(each, labels))
     const units = type === TYPE.SRV ? this.#targets(shown, datacenter, domain, ttl) : addresses(shown, type, ttl)
     return resolution({ units, authority: units.length === 0 ? [this.#soa(domain)] : [] })

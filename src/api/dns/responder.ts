@@ -20,9 +20,9 @@ import type { DnsSettings } from './settings.ts'
  */
 export const MAX_PENDING = 1024
 const QR_BIT = 0x80
-const COUNTS_AT = 10
+const ARCOUNT_OFFSET = 10
 /** Sentinel result of an asynchronous reverse lookup that must be forwarded to the recursors. */
-const NOT_OURS = resolution({ rcode: RCODE.NXDOMAIN, sources: undefined })
+const FORWARD_TO_RECURSORS = resolution({ rcode: RCODE.NXDOMAIN, sources: undefined })
 
 export interface ResponderOptions {
   readonly endpoints: Endpoints
@@ -148,7 +148,7 @@ export class Responder {
     const network = networkOf(client)
     this.#pending.take(network, slot)?.abort()
     const answer = (late: Resolution) =>
-      late === NOT_OURS ? this.#forward(question, { message, transport, client }) : encode(late)
+      late === FORWARD_TO_RECURSORS ? this.#forward(question, { message, transport, client }) : encode(late)
     return found.then(answer).finally(() => {
       this.#answered(startedMs)
       this.#pending.leave(network, slot)
@@ -167,7 +167,8 @@ export class Responder {
     if (lookup.kind === 'reverse' && settings.recursors.length > 0) {
       // Forward after a failure too, so that reverse lookups of external addresses keep working while the primary is
       // unreachable.
-      if (found instanceof Promise) return found.then((late) => (late.rcode === RCODE.NOERROR ? late : NOT_OURS))
+      if (found instanceof Promise)
+        return found.then((late) => (late.rcode === RCODE.NOERROR ? late : FORWARD_TO_RECURSORS))
       if (found.rcode === RCODE.NXDOMAIN) return 'foreign'
     }
     const follow = (known: Resolution) => this.#hosts.follow(question, known, queryContext, settings)
@@ -198,7 +199,7 @@ export class Responder {
  */
 function keyOf(message: Buffer, transport: Transport): string | undefined {
   if (message.length < HEADER_BYTES || message.length > MAX_DNS_KEY_BYTES) return undefined
-  const hasRecords = message.readUInt16BE(COUNTS_AT) !== 0
+  const hasRecords = message.readUInt16BE(ARCOUNT_OFFSET) !== 0
   // A bare OPT record ends in a length of zero.
   if (hasRecords && message.readUInt16BE(message.length - 2) !== 0) return undefined
   // The key starts with the transport for both UDP and TCP. Otherwise a UDP packet that starts with "tcp" could match a

@@ -8,8 +8,8 @@ import { createRequire } from 'node:module'
 import { connect, Server } from 'node:net'
 import { after, before, test } from 'node:test'
 import { ManualClock, Metrics, seededRandom, silentLogger, systemClock } from '#base'
-import { ADMIT_AT } from '#cache'
-import { NodeService, RegisterRequest, VirtualAddress } from '#codec'
+import { ADMISSION_THRESHOLD } from '#cache'
+import { NodeService, RegisterRequest, ServiceVirtualIp } from '#codec'
 import { catalog } from '#endpoints'
 import { type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
 import { Responder } from './responder.ts'
@@ -71,16 +71,17 @@ test('DnsServer returns every instance over many questions', async () => {
 })
 
 test('DnsServer answers from the current catalog, even after it cached an answer', async () => {
-  for (let times = 0; times < ADMIT_AT; times++) assert.equal((await askName('later.service.consul')).rcode, 'NXDOMAIN')
+  for (let times = 0; times < ADMISSION_THRESHOLD; times++)
+    assert.equal((await askName('later.service.consul')).rcode, 'NXDOMAIN')
   await register('later', 1)
   assert.equal((await askName('later.service.consul')).rcode, 'NOERROR')
 })
 
 test('a named port has a virtual name, and an unknown port has no address', async () => {
   await federation.dc1.state.write((tx) => {
-    tx.putVirtualAddress(VirtualAddress.of({ Service: 'shop', Address: '240.0.0.8' }))
-    tx.putVirtualAddress(VirtualAddress.of({ Service: 'shop?port=admin', Address: '240.0.0.9' }))
-    tx.putVirtualAddress(VirtualAddress.of({ Service: 'shop?port=admin?dc=dc2', Address: '240.0.0.10' }))
+    tx.putVirtualAddress(ServiceVirtualIp.of({ Service: 'shop', Address: '240.0.0.8' }))
+    tx.putVirtualAddress(ServiceVirtualIp.of({ Service: 'shop?port=admin', Address: '240.0.0.9' }))
+    tx.putVirtualAddress(ServiceVirtualIp.of({ Service: 'shop?port=admin?dc=dc2', Address: '240.0.0.10' }))
   })
   const found = async (name: string) => (await askName(name)).answers.map(({ data }) => data)
   assert.deepEqual(await found('shop.virtual.consul'), ['240.0.0.8'])
@@ -91,14 +92,14 @@ test('a named port has a virtual name, and an unknown port has no address', asyn
 
 test('the virtual name of a remote service resolves to its virtual IP in this datacenter', async () => {
   const { dc1, dc2 } = federation
-  await dc2.state.write((tx) => tx.putVirtualAddress(VirtualAddress.of({ Service: 'api', Address: '240.0.0.1' })))
+  await dc2.state.write((tx) => tx.putVirtualAddress(ServiceVirtualIp.of({ Service: 'api', Address: '240.0.0.1' })))
   assert.deepEqual(
     (await askName('api.virtual.dc2.consul')).answers,
     [],
     'a virtual IP of dc2 belongs to a different service in dc1',
   )
   await dc1.state.write((tx) => {
-    tx.putVirtualAddress(VirtualAddress.of({ Service: 'api?dc=dc2', Address: '240.0.0.7' }))
+    tx.putVirtualAddress(ServiceVirtualIp.of({ Service: 'api?dc=dc2', Address: '240.0.0.7' }))
   })
   for (const name of ['api.virtual.dc2.consul', 'API.virtual.dc2.dc.consul']) {
     assert.deepEqual(
@@ -278,7 +279,7 @@ test('DnsServer opens its port on systems without IPv6 or SO_REUSEPORT', async (
 
 test('a large answer cached for TCP is never sent over UDP', async () => {
   const question = query('web.service.consul', 'SRV')
-  for (let times = 0; times < ADMIT_AT; times++) await server.respond(question, 'tcp')
+  for (let times = 0; times < ADMISSION_THRESHOLD; times++) await server.respond(question, 'tcp')
   const long = await server.respond(question, 'tcp')
   const answer = await send(Buffer.concat([question.subarray(0, 2), Buffer.from('tcp'), question.subarray(2)]))
   assert.ok(long instanceof Buffer && long.length > 512)

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { createRequire } from 'node:module'
 import { after, before, test } from 'node:test'
 import { Metrics, seededRandom, silentLogger, systemClock, systemRandom } from '#base'
-import { ADMIT_AT } from '#cache'
+import { ADMISSION_THRESHOLD } from '#cache'
 import { ACLPolicy, ACLToken, Node, NodeService } from '#codec'
 import { seedAcls } from '#endpoints'
 import { type TwoDatacenters, twoDatacenters } from '../testing/fixture.ts'
@@ -50,7 +50,7 @@ const allow = (policy: 'read' | 'deny') =>
 /** Returns the first answer, and repeats the query until the answer is cached for the next call. */
 async function ask(name: string, of = responder): Promise<string> {
   const first = await askOnce(name, of)
-  for (let times = 0; times < ADMIT_AT; times++) assert.equal(await askOnce(name, of), first)
+  for (let times = 0; times < ADMISSION_THRESHOLD; times++) assert.equal(await askOnce(name, of), first)
   return first
 }
 

@@ -10,7 +10,7 @@ import { text as allOf } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
 import { connect as connectTls } from 'node:tls'
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
-import { ADMIT_AT } from '#cache'
+import { ADMISSION_THRESHOLD } from '#cache'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { apiError } from '../errors.ts'
 import { KEEP_ALIVE_TIMEOUT_MS } from './raw-response.ts'
@@ -120,7 +120,7 @@ test('every response has the same bytes that node:http writes', async (context) 
       first.socket.destroy()
       const client = await opened(context, port)
       const before = reads.count
-      for (let times = 0; times < ADMIT_AT; times++) {
+      for (let times = 0; times < ADMISSION_THRESHOLD; times++) {
         const short = await client.ask(request)
         assert.equal(withoutDate(short.head), withoutDate(long.head))
         assert.equal(short.body, long.body)

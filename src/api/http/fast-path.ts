@@ -16,7 +16,7 @@ import { parseWholeRequest } from './whole-request.ts'
 
 const HEAD_END = '\r\n\r\n'
 const SPACE = 0x20
-const FIRST_OF_PUT_AND_POST = 0x50
+const PUT_OR_POST_FIRST_BYTE = 0x50
 
 export interface FastPathOptions extends DirectOptions {
   readonly random: Random
@@ -90,14 +90,14 @@ export class FastPath {
       if (bytes !== '' && connection.answered !== undefined && connection.tookOne)
         this.#cache(bytes, connection.answered)
     }
-    const beginsWrite = (chunk: Buffer) => chunk[0] === FIRST_OF_PUT_AND_POST && connection.isFree
+    const beginsWrite = (chunk: Buffer) => chunk[0] === PUT_OR_POST_FIRST_BYTE && connection.isFree
     const queue: RequestQueue = new RequestQueue(socket, {
       due: this.due,
       gathering: this.#writeBatcher,
       read,
       beginsWrite,
     })
-    timeIdleOnly(socket, () => queue.isPending || (onIdle !== undefined && connection.isFree))
+    suppressIdleTimeout(socket, () => queue.isPending || (onIdle !== undefined && connection.isFree))
   }
 
   #cache(bytes: string, request: CachedRequest): void {
@@ -229,7 +229,7 @@ class Connection {
  * request is in progress, which node:http is unaware of; or a worker thread forwards the connection, serves some of its
  * requests, and enforces the idle timeout itself.
  */
-function timeIdleOnly(socket: Socket, isManagedElsewhere: () => boolean): void {
+function suppressIdleTimeout(socket: Socket, isManagedElsewhere: () => boolean): void {
   const [onTimeout] = socket.listeners('timeout')
   if (onTimeout === undefined) return
   socket.removeListener('timeout', onTimeout as () => void)

@@ -6,7 +6,7 @@ import type { Exchange } from './exchange.ts'
 import { type ApiRequest, datacenterOf } from './request.ts'
 import type { Route } from './route.ts'
 
-const ENTERPRISE = [
+const ENTERPRISE_PARAMETERS = [
   { parameter: 'ns', header: 'X-Consul-Namespace', feature: 'Namespaces' },
   { parameter: 'partition', header: 'X-Consul-Partition', feature: 'Partitions' },
 ].map((each) => ({ ...each, asRead: each.header.toLowerCase() }))
@@ -14,7 +14,7 @@ const ENTERPRISE = [
 /** Rejects namespace and partition parameters. @throws HanseError ENTERPRISE_PARAMETER */
 export function rejectEnterpriseParams(route: Route, query: URLSearchParams, exchange: Exchange): void {
   if (route.rejectsParams === 'nothing') return
-  for (const { parameter, header, asRead: lowerCaseHeader, feature } of ENTERPRISE) {
+  for (const { parameter, header, asRead: lowerCaseHeader, feature } of ENTERPRISE_PARAMETERS) {
     if (route.rejectsParams === 'partition' && parameter === 'ns') continue
     if (query.size > 0 && query.get(parameter)) {
       throw apiError('ENTERPRISE_PARAMETER', { where: 'query parameter', name: parameter, feature })

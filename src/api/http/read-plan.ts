@@ -88,7 +88,7 @@ export interface CachedRequest {
 
 const NS_PER_MS = 1_000_000
 /** Headers of a read's error response. */
-export const ERROR_META: HeaderList = [
+export const ERROR_META_HEADERS: HeaderList = [
   'X-Consul-Index',
   '1',
   'X-Consul-Knownleader',
@@ -298,7 +298,7 @@ class Plan<A, R> implements ReadPlan {
   #error(thrown: unknown): ApiResponse {
     // As in Consul, a 404 has no headers about index and leader.
     const missing = thrown instanceof HanseError && thrown.status === 404
-    return errorResponse(thrown, this.#options.metaOnError && !missing ? ERROR_META : [])
+    return errorResponse(thrown, this.#options.metaOnError && !missing ? ERROR_META_HEADERS : [])
   }
 }
 

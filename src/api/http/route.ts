@@ -80,6 +80,6 @@ export class RouteTable {
 }
 
 /** The `Allow` header of a route. */
-export function allowOf(route: Route): string {
+export function allowHeaderOf(route: Route): string {
   return ['OPTIONS', ...Object.keys(route.methods)].join(',')
 }

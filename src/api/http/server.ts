@@ -35,7 +35,14 @@ import { datacenterOf, isSet, tokenOf } from './request.ts'
 import { RequestTimes } from './request-times.ts'
 import { API_HEADERS, type ApiResponse, errorResponse, NO_BODY, TEXT_TYPE } from './response.ts'
 import { ResponseWriter } from './response-writer.ts'
-import { allowOf, type CallHandler, type Route, type RouteMatch, RouteTable, type StreamHandler } from './route.ts'
+import {
+  allowHeaderOf,
+  type CallHandler,
+  type Route,
+  type RouteMatch,
+  RouteTable,
+  type StreamHandler,
+} from './route.ts'
 import { MAX_WHOLE_HEAD_BYTES } from './whole-request.ts'
 
 const NOT_FOUND_TEXT = 'Invalid URL path: not a recognized HTTP API endpoint\n'
@@ -373,7 +380,7 @@ export class HttpServer {
       throw apiError('WRITE_REFUSED', {})
     }
     if (Object.hasOwn(route.methods, method)) return undefined
-    const allow = ['Allow', allowOf(route)]
+    const allow = ['Allow', allowHeaderOf(route)]
     if (method === 'OPTIONS') {
       return { status: 200, headers: [...allow, 'Content-Type', 'application/json', ...API_HEADERS], body: NO_BODY }
     }

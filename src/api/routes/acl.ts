@@ -306,11 +306,12 @@ function createTokenHandler(context: RouteContext): Handler {
   return call(async (request) => setToken(context, request, await aclBody(request, ACLToken, 'Token'), true))
 }
 
-const CLONE = '/clone'
+const CLONE_SUFFIX = '/clone'
 
 function changeTokenHandler(context: RouteContext): Handler {
   return call(async (request) => {
-    if (request.rest.endsWith(CLONE)) return cloneToken(context, request, request.rest.slice(0, -CLONE.length))
+    if (request.rest.endsWith(CLONE_SUFFIX))
+      return cloneToken(context, request, request.rest.slice(0, -CLONE_SUFFIX.length))
     const body = await aclBody(request, ACLToken, 'Token')
     const AccessorID = requireMatchingId(request, body.AccessorID, 'Token Accessor ID', 'token')
     return setToken(context, request, { ...body, AccessorID }, false)

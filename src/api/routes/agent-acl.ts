@@ -43,7 +43,7 @@ export function recoveryCallOptions({ endpoints }: RouteContext, request: ApiReq
  * Nothing can change between the ACL check and the handler. Either both find the same service for the path, or both
  * find none, in which case the handler rejects the request.
  */
-export function guarded(context: RouteContext, need: AclCheck, handler: Handler): Handler {
+export function withAclCheck(context: RouteContext, need: AclCheck, handler: Handler): Handler {
   if (!context.endpoints.acl.enabled || handler.kind === 'read') return handler
   if (handler.kind === 'stream') {
     const run: StreamHandler['run'] = async (request, response) => {
@@ -64,17 +64,17 @@ export function guarded(context: RouteContext, need: AclCheck, handler: Handler)
 }
 
 /**
- * Like `guarded()`, but catches up with the store before checking permissions. Use it for changes to the agent or its
+ * Like `withAclCheck()`, but catches up with the store before checking permissions. Use it for changes to the agent or its
  * gossip pools, because those have no store transaction that would detect a revoked token.
  */
-export function guardedAction(context: RouteContext, need: AclCheck, handler: CallHandler): Handler {
+export function withLatestAclCheck(context: RouteContext, need: AclCheck, handler: CallHandler): Handler {
   const done = call(async (request) => {
     const { acl } = context.endpoints
     const isRecovery = recoveryPermissions(acl, request.token) !== undefined
     if (acl.enabled && !isRecovery) need(await context.endpoints.latestPermissionsOf(request.token), request)
     return handler.run(request)
   })
-  return guarded(context, need, done)
+  return withAclCheck(context, need, done)
 }
 
 /** Closes a stream as soon as its token loses the permission. */
@@ -95,14 +95,14 @@ function closeOnRevocation(context: RouteContext, need: AclCheck, request: ApiRe
   response.once('close', () => unwatch())
 }
 
-/** Like `guarded()`, for blocking queries: the permission is checked again after the wait. */
-export function guardedBlockingQuery(context: RouteContext, need: AclCheck, handler: CallHandler): Handler {
+/** Like `withAclCheck()`, for blocking queries: the permission is checked again after the wait. */
+export function withAclCheckAroundWait(context: RouteContext, need: AclCheck, handler: CallHandler): Handler {
   const answered = call(async (request) => {
     const response = await handler.run(request)
     need(await requestPermissions(context, request), request)
     return response
   })
-  return guarded(context, need, answered)
+  return withAclCheck(context, need, answered)
 }
 
 export interface AgentAclChecks {

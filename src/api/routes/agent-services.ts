@@ -26,9 +26,9 @@ import {
   type AclCheck,
   agentAclChecks,
   filteredHeaders,
-  guarded,
-  guardedBlockingQuery,
   requestPermissions,
+  withAclCheck,
+  withAclCheckAroundWait,
 } from './agent-acl.ts'
 import { agentServiceFields, agentServiceJson, healthCheckJson } from './agent-json.ts'
 import { waitForHash } from './agent-service-wait.ts'
@@ -36,13 +36,13 @@ import type { RouteContext } from './read-route.ts'
 
 export function agentServiceRoutes(context: RouteContext, agent: AgentPort): Route[] {
   const needs = agentAclChecks(agent)
-  const guard = (need: AclCheck, handler: Handler) => guarded(context, need, handler)
+  const guard = (need: AclCheck, handler: Handler) => withAclCheck(context, need, handler)
   return [
     { pattern: '/v1/agent/services', methods: { GET: servicesHandler(context, agent) } },
     {
       pattern: '/v1/agent/service/',
       methods: {
-        GET: guardedBlockingQuery(
+        GET: withAclCheckAroundWait(
           context,
           needs.serviceRead,
           call((request) => waitForHash(context, agent, request)),

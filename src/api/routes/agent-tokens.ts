@@ -8,7 +8,7 @@ import { apiError } from '../errors.ts'
 import { EMPTY_RESPONSE } from '../http/response.ts'
 import { call, type Route } from '../http/route.ts'
 import { aclBody } from './acl-bodies.ts'
-import { agentAclChecks, guardedAction } from './agent-acl.ts'
+import { agentAclChecks, withLatestAclCheck } from './agent-acl.ts'
 import type { RouteContext } from './read-route.ts'
 
 const TokenBody = struct('agentToken', { Token: string })
@@ -35,6 +35,6 @@ export function agentTokenRoutes(
     if (!set(kind, Token)) throw apiError('AGENT_TOKEN_UNKNOWN', { kind: request.rest })
     return EMPTY_RESPONSE
   })
-  const methods = { PUT: guardedAction(context, agentAclChecks(agent).agentWrite, handler) }
+  const methods = { PUT: withLatestAclCheck(context, agentAclChecks(agent).agentWrite, handler) }
   return [{ pattern: '/v1/agent/token/', methods, rejectsParams: 'nothing' }]
 }

@@ -20,9 +20,9 @@ import {
   type AclCheck,
   agentAclChecks,
   filteredHeaders,
-  guarded,
-  guardedAction,
   requestPermissions,
+  withAclCheck,
+  withLatestAclCheck,
 } from './agent-acl.ts'
 import { memberFields } from './agent-json.ts'
 import { agentServiceRoutes } from './agent-services.ts'
@@ -37,7 +37,7 @@ export function agentRoutes(context: RouteContext, agent: AgentPort): Route[] {
   const startedMs = context.clock.nowMs()
   const snapshot = () => metricsJson(agent.metrics, context.clock.wallMs(), context.clock.nowMs() - startedMs)
   const needs = agentAclChecks(agent)
-  const guard = (need: AclCheck, handler: Handler) => guarded(context, need, handler)
+  const guard = (need: AclCheck, handler: Handler) => withAclCheck(context, need, handler)
   const self: Route[] = [
     {
       pattern: '/v1/agent/self',
@@ -88,7 +88,7 @@ export function agentRoutes(context: RouteContext, agent: AgentPort): Route[] {
     {
       pattern: '/v1/agent/join/',
       methods: {
-        PUT: guardedAction(
+        PUT: withLatestAclCheck(
           context,
           needs.agentWrite,
           put((request) => agent.join(request.rest, { wan: isWan(request) })),
@@ -98,7 +98,7 @@ export function agentRoutes(context: RouteContext, agent: AgentPort): Route[] {
     {
       pattern: '/v1/agent/leave',
       methods: {
-        PUT: guardedAction(
+        PUT: withLatestAclCheck(
           context,
           needs.agentWrite,
           put(() => agent.leave()),
@@ -108,7 +108,7 @@ export function agentRoutes(context: RouteContext, agent: AgentPort): Route[] {
     {
       pattern: '/v1/agent/force-leave/',
       methods: {
-        PUT: guardedAction(
+        PUT: withLatestAclCheck(
           context,
           needs.operatorWrite,
           put((request) => forceLeave(agent, request)),
@@ -118,7 +118,7 @@ export function agentRoutes(context: RouteContext, agent: AgentPort): Route[] {
     {
       pattern: '/v1/agent/reload',
       methods: {
-        PUT: guardedAction(
+        PUT: withLatestAclCheck(
           context,
           needs.agentWrite,
           put(() => agent.reload()),

@@ -27,7 +27,12 @@ import { asJson, asJsonList } from '../http/read-plan.ts'
 import { decodeBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
 import { call, type Handler, type PlanRequest, type Route } from '../http/route.ts'
-import { isTranslated, nodeOverWan, serviceNodeOverWan, serviceOverWan } from '../wan-addresses.ts'
+import {
+  nodeWithWanAddress,
+  serviceNodeWithWanAddress,
+  serviceWithWanAddress,
+  translatesWanAddresses,
+} from '../wan-addresses.ts'
 import { nameOf, type ReadTarget, type RouteContext, readRoute } from './read-route.ts'
 
 const CATALOG = { metaOnError: true, showsConsistency: true }
@@ -120,7 +125,7 @@ function nodesHandler(context: RouteContext): Handler {
     present: ({ Nodes }, { datacenter }) =>
       asJsonList(
         () => Nodes,
-        (node) => Node.toJson(isTranslated(context, datacenter) ? nodeOverWan(node) : node),
+        (node) => Node.toJson(translatesWanAddresses(context, datacenter) ? nodeWithWanAddress(node) : node),
       ),
   })
 }
@@ -150,7 +155,8 @@ function serviceHandler(context: RouteContext, connect: boolean): Handler {
     present: ({ ServiceNodes }, { datacenter }) =>
       asJsonList(
         () => ServiceNodes,
-        (each) => ServiceNode.toJson(isTranslated(context, datacenter) ? serviceNodeOverWan(each) : each),
+        (each) =>
+          ServiceNode.toJson(translatesWanAddresses(context, datacenter) ? serviceNodeWithWanAddress(each) : each),
       ),
   })
 }
@@ -165,11 +171,11 @@ function nodeArgs(request: PlanRequest, target: ReadTarget) {
 }
 
 /** Returns the converters for a node and its services, which apply WAN address translation if enabled. */
-function shownAt(context: RouteContext, datacenter: string) {
-  const translates = isTranslated(context, datacenter)
+function jsonConvertersFor(context: RouteContext, datacenter: string) {
+  const translates = translatesWanAddresses(context, datacenter)
   return {
-    node: (node: Node | null) => (translates ? node && nodeOverWan(node) : node),
-    service: (service: NodeService) => withTags(translates ? serviceOverWan(service) : service),
+    node: (node: Node | null) => (translates ? node && nodeWithWanAddress(node) : node),
+    service: (service: NodeService) => withTags(translates ? serviceWithWanAddress(service) : service),
   }
 }
 
@@ -187,7 +193,7 @@ function nodeHandler(context: RouteContext): Handler {
     present: ({ NodeServices: found }, { datacenter }) =>
       asJson(() => {
         if (found === null) return null
-        const shown = shownAt(context, datacenter)
+        const shown = jsonConvertersFor(context, datacenter)
         const entries = Object.entries(found.Services ?? {}).map(([id, service]) => [id, shown.service(service)])
         return nodeServices.toJson({ Node: shown.node(found.Node), Services: Object.fromEntries(entries) })
       }),
@@ -202,7 +208,7 @@ function nodeServicesHandler(context: RouteContext): Handler {
     args: nodeArgs,
     present: ({ NodeServices: found }, { datacenter }) =>
       asJson(() => {
-        const shown = shownAt(context, datacenter)
+        const shown = jsonConvertersFor(context, datacenter)
         const Services = found.Services?.map(shown.service) ?? null
         return NodeServiceList.toJson({ Node: shown.node(found.Node), Services })
       }),

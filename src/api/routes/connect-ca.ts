@@ -20,7 +20,7 @@ import { asJson, asJsonList } from '../http/read-plan.ts'
 import { decodeBody, isSet, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { bodylessResponse, EMPTY_RESPONSE, jsonResponse } from '../http/response.ts'
 import { type CallHandler, call, type Handler, type Route } from '../http/route.ts'
-import { type AclCheck, guardedBlockingQuery, requestPermissions } from './agent-acl.ts'
+import { type AclCheck, requestPermissions, withAclCheckAroundWait } from './agent-acl.ts'
 import { type RouteContext, readRoute } from './read-route.ts'
 
 export function connectCaRoutes(context: RouteContext, agent: AgentPort): Route[] {
@@ -30,7 +30,7 @@ export function connectCaRoutes(context: RouteContext, agent: AgentPort): Route[
     { pattern: '/v1/agent/connect/ca/roots', methods: { GET: rootsHandler(context) } },
     {
       pattern: '/v1/agent/connect/ca/leaf/',
-      methods: { GET: guardedBlockingQuery(context, leafAclCheck, leafHandler(context, agent)) },
+      methods: { GET: withAclCheckAroundWait(context, leafAclCheck, leafHandler(context, agent)) },
     },
     { pattern: '/v1/connect/ca/configuration', methods: configuration },
     {

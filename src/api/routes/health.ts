@@ -14,7 +14,7 @@ import { nodeMetaOf, sourceOf } from '../http/read-options.ts'
 import { asJsonList } from '../http/read-plan.ts'
 import { parseBool } from '../http/request.ts'
 import type { Handler, PlanRequest, Route } from '../http/route.ts'
-import { instanceOverWan, isTranslated } from '../wan-addresses.ts'
+import { instanceWithWanAddress, translatesWanAddresses } from '../wan-addresses.ts'
 import { serviceArgs, withTags } from './catalog.ts'
 import { nameOf, type RouteContext, readRoute } from './read-route.ts'
 
@@ -97,7 +97,7 @@ function onlyPassing(request: PlanRequest): boolean {
  * Replaces an instance's null tag and check lists with []. The federation state routes return the same records but
  * leave them null.
  */
-export function shownInstance(instance: CheckServiceNode): CheckServiceNode {
+export function withEmptyListsForNull(instance: CheckServiceNode): CheckServiceNode {
   return { ...instance, Service: instance.Service && withTags(instance.Service), Checks: instance.Checks ?? [] }
 }
 
@@ -115,12 +115,13 @@ function instancesHandler(context: RouteContext, kind: { Connect?: boolean; Ingr
     },
     present: (reply, request) => {
       const passing = onlyPassing(request)
-      const translates = isTranslated(context, request.datacenter)
+      const translates = translatesWanAddresses(context, request.datacenter)
       const wanted = (nodes: readonly CheckServiceNode[]) =>
         passing ? nodes.filter((node) => node.Checks?.every((check) => check.Status === 'passing') ?? true) : nodes
       return asJsonList(
         () => wanted(reply.Nodes ?? []),
-        (instance) => CheckServiceNode.toJson(shownInstance(translates ? instanceOverWan(instance) : instance)),
+        (instance) =>
+          CheckServiceNode.toJson(withEmptyListsForNull(translates ? instanceWithWanAddress(instance) : instance)),
       )
     },
   })

@@ -101,7 +101,7 @@ function postHandler(context: RouteContext): Handler {
 }
 
 /** Route options for reading one intention. As in Consul, the response has no index and last-contact headers. */
-const ONE = { showsMeta: false, format: 'intention', operation: intentions.get, present: presentOne }
+const SINGLE_INTENTION_ROUTE = { showsMeta: false, format: 'intention', operation: intentions.get, present: presentOne }
 
 function presentOne({ Intentions }: IndexedIntentions) {
   return asJson(() => Intention.toJson(Intentions?.[0] ?? Intention.of()))
@@ -109,7 +109,7 @@ function presentOne({ Intentions }: IndexedIntentions) {
 
 function getExact(context: RouteContext): Handler {
   return readRoute(context, {
-    ...ONE,
+    ...SINGLE_INTENTION_ROUTE,
     args: ({ query }, target) => IntentionQueryRequest.of({ ...target, Exact: exactOf(pairOf({ query })) }),
   })
 }
@@ -144,7 +144,7 @@ const idOf = (request: { readonly rest: string }): string => nameOf(request, 'Mi
 
 function getById(context: RouteContext): Handler {
   return readRoute(context, {
-    ...ONE,
+    ...SINGLE_INTENTION_ROUTE,
     args: (request, target) => IntentionQueryRequest.of({ ...target, IntentionID: idOf(request) }),
   })
 }

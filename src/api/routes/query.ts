@@ -14,11 +14,11 @@ import {
 import { preparedQuery } from '#endpoints'
 import { apiError } from '../errors.ts'
 import { readOptions, sourceOf } from '../http/read-options.ts'
-import { ERROR_META, metaFields, metaHeaders } from '../http/read-plan.ts'
+import { ERROR_META_HEADERS, metaFields, metaHeaders } from '../http/read-plan.ts'
 import { type ApiRequest, decodeBody, MAX_JSON_BODY_BYTES, parseBool } from '../http/request.ts'
 import { type ApiResponse, EMPTY_RESPONSE, errorResponse, jsonResponse } from '../http/response.ts'
 import { type CallHandler, call, type Route } from '../http/route.ts'
-import { instanceOverWan, isTranslated } from '../wan-addresses.ts'
+import { instanceWithWanAddress, translatesWanAddresses } from '../wan-addresses.ts'
 import { nameOf, type RouteContext } from './read-route.ts'
 
 export function queryRoutes(context: RouteContext): Route[] {
@@ -43,7 +43,7 @@ export function queryRoutes(context: RouteContext): Route[] {
 
 /** Wraps a read so that its error responses also carry query metadata headers. */
 function readCall(run: (request: ApiRequest) => Promise<ApiResponse>): CallHandler {
-  return call((request) => run(request).catch((thrown: unknown) => errorResponse(thrown, ERROR_META)))
+  return call((request) => run(request).catch((thrown: unknown) => errorResponse(thrown, ERROR_META_HEADERS)))
 }
 
 const idOf = (request: ApiRequest): string => nameOf(request, 'Missing query ID')
@@ -136,7 +136,7 @@ async function execute(
 ): Promise<ApiResponse> {
   const reply = await context.endpoints.call(preparedQuery.execute, args, request)
   const nodes = reply.Nodes ?? []
-  const instances = isTranslated(context, reply.Datacenter) ? nodes.map(instanceOverWan) : nodes
+  const instances = translatesWanAddresses(context, reply.Datacenter) ? nodes.map(instanceWithWanAddress) : nodes
   const Nodes = instances.map((instance) => CheckServiceNode.toJson(instance))
   const found = { ...Object(PreparedQueryExecuteResponse.toJson({ ...reply, Nodes: null })), Nodes }
   return jsonResponse({ ...found, ...metaFields(reply, args) }, request.pretty, metaHeaders(reply, args))

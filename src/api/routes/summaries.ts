@@ -20,7 +20,7 @@ import { asJson, asJsonList } from '../http/read-plan.ts'
 import type { Route } from '../http/route.ts'
 import { nameOf, type RouteContext, readRoute } from './read-route.ts'
 
-const PROXY = 'connect-proxy'
+const SIDECAR_KIND = 'connect-proxy'
 
 interface CheckCounts {
   ChecksPassing: number
@@ -86,7 +86,7 @@ export function summaryRoutes(context: RouteContext): Route[] {
 function summarizeServices(instances: readonly CheckServiceNode[]): readonly ServiceSummary[] {
   const services = Map.groupBy(instances, ({ Service }) => Service?.Service ?? '')
   const proxies = instances
-    .filter(({ Service }) => Service?.Kind === PROXY)
+    .filter(({ Service }) => Service?.Kind === SIDECAR_KIND)
     .flatMap(({ Service }) => Service?.Proxy ?? [])
   const sidecars = Map.groupBy(proxies, ({ DestinationServiceName }) => DestinationServiceName)
   return [...services].map(([Name, of]) => ({

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { after, before, test } from 'node:test'
 import { Metrics, seededRandom, silentLogger, systemClock } from '#base'
-import { IntentionQueryRequest, Node, NodeInfo, NodeService, ServiceSpecificRequest, VirtualAddress } from '#codec'
+import { IntentionQueryRequest, Node, NodeInfo, NodeService, ServiceSpecificRequest, ServiceVirtualIp } from '#codec'
 import { internal } from '#endpoints'
 import { entryFromValue, storedEntry } from '#mesh'
 import type { HttpServer } from '../http/server.ts'
@@ -63,7 +63,7 @@ before(async () => {
       for (const check of info.Checks ?? []) tx.putCheck(check)
     }
     for (const entry of GATEWAYS) tx.putConfigEntry(storedEntry(entryFromValue(entry)))
-    tx.putVirtualAddress(VirtualAddress.of({ Service: 'web', Address: '240.0.0.1' }))
+    tx.putVirtualAddress(ServiceVirtualIp.of({ Service: 'web', Address: '240.0.0.1' }))
   })
 })
 after(async () => {

@@ -20,7 +20,7 @@ import { asJson, asJsonList } from '../http/read-plan.ts'
 import { jsonResponse } from '../http/response.ts'
 import { call, type Handler, type Route } from '../http/route.ts'
 import { nameOf, type RouteContext, readRoute } from './read-route.ts'
-import { SIDECAR, summarize } from './ui-summary.ts'
+import { SIDECAR_SERVICE_KIND, summarize } from './ui-summary.ts'
 
 /** @param domain - the DNS domain of ingress gateway service names */
 export function uiCatalogRoutes(context: RouteContext, domain: string): Route[] {
@@ -98,7 +98,7 @@ interface GatheredService {
 function servicesOf({ Nodes, Gateways }: IndexedNodesWithGateways): readonly GatheredService[] {
   const all = Nodes ?? []
   const sidecars = Map.groupBy(
-    all.filter(({ Service }) => Service?.Kind === SIDECAR),
+    all.filter(({ Service }) => Service?.Kind === SIDECAR_SERVICE_KIND),
     ({ Service }) => logicalServiceName(Service),
   )
   const linked = new Set(Gateways?.map(({ Service }) => Service.Name))

@@ -4,7 +4,7 @@
 import type { CheckServiceNode } from '#codec'
 
 /** The service kind of sidecar proxies. */
-export const SIDECAR = 'connect-proxy'
+export const SIDECAR_SERVICE_KIND = 'connect-proxy'
 
 export interface SummaryInputs {
   readonly instances: readonly CheckServiceNode[]

@@ -14,7 +14,7 @@ import { apiError } from '../errors.ts'
 import { asJson } from '../http/read-plan.ts'
 import type { Handler, Route } from '../http/route.ts'
 import { nameOf, type RouteContext, readRoute } from './read-route.ts'
-import { SIDECAR, summarize } from './ui-summary.ts'
+import { SIDECAR_SERVICE_KIND, summarize } from './ui-summary.ts'
 
 /** The service kinds that have a topology. The empty kind is a typical service. */
 const KINDS = ['', 'ingress-gateway']
@@ -59,8 +59,8 @@ function neighbours(
   const byName = Map.groupBy(instances ?? [], ({ Service }) => logicalServiceName(Service))
   return [...byName].map(([name, of]) => ({
     ...summarize(name, {
-      instances: of.filter(({ Service }) => Service?.Kind !== SIDECAR),
-      sidecars: of.filter(({ Service }) => Service?.Kind === SIDECAR),
+      instances: of.filter(({ Service }) => Service?.Kind !== SIDECAR_SERVICE_KIND),
+      sidecars: of.filter(({ Service }) => Service?.Kind === SIDECAR_SERVICE_KIND),
     }),
     Source: sources?.[name] ?? '',
     Intention: IntentionDecisionSummary.toJson(decisions?.[name] ?? IntentionDecisionSummary.of()),

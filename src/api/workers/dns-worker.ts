@@ -17,8 +17,8 @@ const OBJECT_BYTES = 192
  * How many differently shuffled variants (orders) of a load-balanced answer are cached, and the number of hits after
  * which one variant is regenerated.
  */
-const ORDERS = 8
-const RENEW_EVERY = 64
+const SHUFFLED_VARIANTS = 8
+const HITS_PER_REGENERATION = 64
 /** Maximum queries pending in the main thread. Further queries are dropped, as by a full socket buffer. */
 const MAX_PENDING = 4096
 
@@ -94,7 +94,7 @@ export class DnsWorker {
     this.#answers.set(question, {
       cacheHandle: shared.cacheHandle,
       orders: [bytes],
-      maxOrders: shared.isBalanced ? ORDERS : 1,
+      maxOrders: shared.isBalanced ? SHUFFLED_VARIANTS : 1,
       uses: 1,
       made: 1,
     })
@@ -142,7 +142,7 @@ export class DnsWorker {
     const answer = known.orders[use % known.maxOrders]
     // Regenerate even an answer that has only one variant, because it may contain the zone's SOA serial, which advances
     // with time.
-    if (answer === undefined || use % RENEW_EVERY === RENEW_EVERY - 1) return false
+    if (answer === undefined || use % HITS_PER_REGENERATION === HITS_PER_REGENERATION - 1) return false
     this.#generations.used(known.cacheHandle)
     send({ socket, from, message }, Buffer.from(answer))
     return true

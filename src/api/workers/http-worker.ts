@@ -8,7 +8,7 @@
  */
 import { createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls'
-import { type Clock, youngCollector } from '#base'
+import { type Clock, minorGcTrigger } from '#base'
 import { type CacheHandle, type Generations, MAX_AGE_MS, Pins, requestCacheKey } from '#cache'
 import { PendingConnections } from '#net'
 import { renewTls } from '../http/port-tls.ts'
@@ -54,7 +54,7 @@ export class HttpWorker {
   readonly #connections = new Map<number, ClientConnection>()
   #lastConnection = 0
   readonly #secure: TlsServer[] = []
-  readonly #onForwarded = youngCollector(COLLECT_AFTER_BYTES)
+  readonly #onForwarded = minorGcTrigger(COLLECT_AFTER_BYTES)
 
   constructor(options: WorkerThreadOptions, generations: Generations, link: MainLink, clock: Clock) {
     this.#options = options

@@ -14,10 +14,10 @@ const RETRY_MS = 100
 /** Maximum client connections waiting for a retry. */
 const MAX_WAITING = 16_384
 /** How long to keep retrying. A main thread that is merely busy does not count as failing. */
-export const GIVE_UP_MS = 5_000
+export const LINK_RETRY_TIMEOUT_MS = 5_000
 const READ_BYTES = 64 * 1024
 const UNAVAILABLE_TEXT = 'the server cannot accept the connection now; try again\n'
-const UNAVAILABLE = `HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain\r\nConnection: close\r\nRetry-After: 1\r\nContent-Length: ${UNAVAILABLE_TEXT.length}\r\n\r\n${UNAVAILABLE_TEXT}`
+const UNAVAILABLE_RESPONSE = `HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain\r\nConnection: close\r\nRetry-After: 1\r\nContent-Length: ${UNAVAILABLE_TEXT.length}\r\n\r\n${UNAVAILABLE_TEXT}`
 /** How long a rejected client has to read the 503 response. */
 const LINGER_MS = 1_000
 
@@ -94,10 +94,10 @@ export class MainLink {
       this.#reportedMs = nowMs
       this.#post({ kind: 'unreachable', code, secret })
     }
-    if (this.#waiting >= MAX_WAITING || nowMs - (attempt.failingSinceMs ?? nowMs) >= GIVE_UP_MS) {
+    if (this.#waiting >= MAX_WAITING || nowMs - (attempt.failingSinceMs ?? nowMs) >= LINK_RETRY_TIMEOUT_MS) {
       this.#post({ kind: 'rejected', code })
       // Closing with unread input would reset the connection and could discard the response.
-      client.resume().end(UNAVAILABLE)
+      client.resume().end(UNAVAILABLE_RESPONSE)
       this.#clock.after(LINGER_MS, () => client.destroy())
       return
     }

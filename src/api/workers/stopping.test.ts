@@ -12,10 +12,10 @@ import { join } from 'node:path'
 import { text as textOf } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
 import { ManualClock, silentLogger } from '#base'
-import { ADMIT_AT } from '#cache'
+import { ADMISSION_THRESHOLD } from '#cache'
 import { eventually } from '../../../test/support/eventually.ts'
 import { get, open, put } from '../http/testing/raw-client-fixture.ts'
-import { GIVE_UP_MS, MainLink } from './main-link.ts'
+import { LINK_RETRY_TIMEOUT_MS, MainLink } from './main-link.ts'
 import type { FromWorker } from './messages.ts'
 import { openAtWorker, serversWithWorkers } from './testing/fixture.ts'
 
@@ -78,7 +78,7 @@ test('a slow client gets the body that it requested, although the response chang
   const writer = await openAtWorker(port, readers, NODES)
   const fill = async (letter: string) => {
     for (let at = 0; at < 8; at++) await writer.ask(put(`/v1/kv/slow/${at}`, letter.repeat(510_000)))
-    for (let times = 0; times < ADMIT_AT; times++) await writer.ask(list)
+    for (let times = 0; times < ADMISSION_THRESHOLD; times++) await writer.ask(list)
     return (await writer.ask(list)).body
   }
   const slow = await openAtWorker(port, readers, NODES)
@@ -174,7 +174,7 @@ test('a connection waits while the process is out of file descriptors', async (c
 
 test('a connection that cannot be forwarded in time gets status 503, and is reported', async (context) => {
   const { client, clock, posted } = await linkToFullServer(context, () => true)
-  await clock.advance(GIVE_UP_MS)
+  await clock.advance(LINK_RETRY_TIMEOUT_MS)
   assert.match(await textOf(client), /^HTTP\/1.1 503 /)
   assert.ok(posted.includes('rejected'))
 })

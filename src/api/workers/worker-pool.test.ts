@@ -9,7 +9,7 @@ import { test } from 'node:test'
 import { connect as connectTls } from 'node:tls'
 import { Worker } from 'node:worker_threads'
 import { seededRandom, silentLogger, systemClock } from '#base'
-import { ADMIT_AT, Generations } from '#cache'
+import { ADMISSION_THRESHOLD, Generations } from '#cache'
 import { createCertificate, createCertificateAuthority } from '#codec'
 import { get, open, put, sendFragmentedRequests } from '../http/testing/raw-client-fixture.ts'
 import { DnsWorker } from './dns-worker.ts'
@@ -59,7 +59,7 @@ test('the tail of a fragmented request is not cached as a request that other cli
   const cut = request.indexOf('Go-http')
   const { socket, ask, next } = await openAtWorker(port, readers, get('/v1/catalog/nodes'))
   await ask(put('/v1/kv/half', secret))
-  for (let times = 0; times <= ADMIT_AT; times++) await ask(request)
+  for (let times = 0; times <= ADMISSION_THRESHOLD; times++) await ask(request)
   await ask(put('/v1/kv/half', `${secret}!`))
   for (const piece of [request.slice(0, cut), request.slice(cut)]) {
     socket.write(piece)
@@ -77,7 +77,7 @@ test('any thread closes a client that does not read, whether one large or many s
   const { port, readers } = await serve(1, { limits: { unreadTimeoutMs: 200 } })
   const { socket, ask } = await openAtWorker(port, readers, get('/v1/catalog/nodes'))
   for (let at = 0; at < 16; at++) await ask(put(`/v1/kv/long/${at}`, 'x'.repeat(500_000)))
-  for (let times = 0; times <= ADMIT_AT; times++) await ask(get('/v1/kv/long/0?raw'))
+  for (let times = 0; times <= ADMISSION_THRESHOLD; times++) await ask(get('/v1/kv/long/0?raw'))
   socket.destroy()
   for (const requests of [[get('/v1/kv/long/?recurse')], Array(30).fill(get('/v1/kv/long/0?raw'))]) {
     const deaf = Array.from({ length: 8 }, () => connect(port, '127.0.0.1'))

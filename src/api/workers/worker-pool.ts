@@ -29,7 +29,7 @@ const FILES_PER_CONNECTION = 3
  * Workers stop when their connections use this fraction of the open file limit. At the limit, libuv silently closes new
  * connections.
  */
-const FILE_SHARE = 0.5
+const MAX_FILE_LIMIT_FRACTION = 0.5
 const SECRET_BYTES = 16
 /** Errors of connect() which mean that the socket's file is gone or is not ours. */
 const SOCKET_GONE: ReadonlySet<string> = new Set(['ENOENT', 'ENOTDIR', 'ENOTSOCK', 'ECONNREFUSED', 'EACCES'])
@@ -342,7 +342,7 @@ export class WorkerPool {
       this.#connections--
     })
     if (worker.isDraining) http.closeAfterResponse(socket)
-    else if (this.#connections * FILES_PER_CONNECTION > fileLimit * FILE_SHARE) {
+    else if (this.#connections * FILES_PER_CONNECTION > fileLimit * MAX_FILE_LIMIT_FRACTION) {
       this.#giveUp(
         'worker threads use too many file descriptors',
         `half of the limit of ${fileLimit} open files is in use`,

@@ -3,7 +3,7 @@
  */
 import { type HostPort, parseHostPort } from '#base'
 import { HttpClient, type HttpClientOptions } from '#client'
-import { FREEBIND_WAN } from '#mesh'
+import { FREEBIND_WAN_CONFIG_KEY } from '#mesh'
 import { gatewayDefinition } from '#proxy'
 import { buildBootstrap } from '#xds'
 import { AgentApi } from '../agent-api.ts'
@@ -30,7 +30,7 @@ const LOAD_BALANCED_GATEWAYS: ReadonlySet<string> = new Set(['ingress-gateway', 
 export async function runEnvoy(context: CommandContext): Promise<number> {
   const { flags, args, env, print } = context
   const kind = gatewayKind(flags)
-  const wanted = wantedProxy(flags, kind)
+  const wanted = proxySelectorOf(flags, kind)
   const isPrinted = flags.bool('bootstrap')
   // Check the Envoy binary first, so that a failure leaves no registration behind.
   const program = isPrinted ? '' : findEnvoy(context)
@@ -163,7 +163,7 @@ function gatewayKind(flags: Flags): string | undefined {
 }
 
 /** @throws ARGUMENTS if no flag selects a proxy */
-function wantedProxy(flags: Flags, kind: string | undefined): ProxySelector {
+function proxySelectorOf(flags: Flags, kind: string | undefined): ProxySelector {
   const [id, service, sidecarFor] = ['proxy-id', 'service', 'sidecar-for'].map((name) => flags.string(name))
   if (id !== undefined) return { id }
   if (kind !== undefined) {
@@ -212,7 +212,7 @@ async function wanBindConfig(kind: string, lan: HostPort, wan: HostPort, flags: 
   if (how === 'bind') return { envoy_gateway_bind_tagged_addresses: true }
   // Freebind uses a separate configuration key. Servers without freebind support then ignore the key, instead of
   // sending a listener that Envoy would reject.
-  return how === 'freebind' && kind === 'mesh-gateway' ? { [FREEBIND_WAN]: true } : undefined
+  return how === 'freebind' && kind === 'mesh-gateway' ? { [FREEBIND_WAN_CONFIG_KEY]: true } : undefined
 }
 
 /**

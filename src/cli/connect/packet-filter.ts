@@ -12,9 +12,9 @@ import { cliError } from '../errors.ts'
 import {
   type FamilyRules,
   iptablesJumps,
+  iptablesRemovalInput,
   iptablesRules,
-  iptablesWithout,
-  NFT_WITHOUT_IPV6,
+  NFT_DELETE_IPV6_RULES,
   nftRules,
   type Redirection,
 } from './redirect-rules.ts'
@@ -83,7 +83,7 @@ class PacketFilter {
     if (families.some(({ family }) => family === 'ip6')) return run(rules)
     // Also delete the IPv6 rules of an earlier run. If that fails, the kernel does not support such rules and none can
     // exist, so retry without the deletion.
-    return (await run(NFT_WITHOUT_IPV6 + rules)) && run(rules)
+    return (await run(NFT_DELETE_IPV6_RULES + rules)) && run(rules)
   }
 
   async #iptables(families: readonly FamilyRules[]): Promise<string | undefined> {
@@ -96,7 +96,7 @@ class PacketFilter {
     for (const action of ACTIONS) {
       if (families.some((rules) => rules.family === 'ip6' && rules.action === action)) continue
       const missing = await this.#missingJumps({ family: 'ip6', action })
-      if (missing.length === 0) await this.#run(['ip6tables-restore', '-w', '--noflush'], iptablesWithout(action))
+      if (missing.length === 0) await this.#run(['ip6tables-restore', '-w', '--noflush'], iptablesRemovalInput(action))
     }
     return undefined
   }

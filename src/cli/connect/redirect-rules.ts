@@ -45,7 +45,7 @@ export const nftRules = (wanted: Redirection, families: readonly FamilyRules[]):
   lines(families.flatMap((rules) => [...nftDeletion(rules.family), ...nftTable(wanted, rules)]))
 
 /** The input of `nft -f -` that removes the IPv6 rules. */
-export const NFT_WITHOUT_IPV6 = lines(nftDeletion('ip6'))
+export const NFT_DELETE_IPV6_RULES = lines(nftDeletion('ip6'))
 
 /** Adds the table before deleting it, because nft fails to delete a table that does not exist. */
 function nftDeletion(family: FamilyRules['family']): readonly string[] {
@@ -136,7 +136,7 @@ export function iptablesRules(wanted: Redirection, { family, action }: FamilyRul
 }
 
 /** The input of `ip6tables-restore --noflush` that removes the rules of an action. */
-export const iptablesWithout = (action: FamilyRules['action']): string => lines([...emptyChains(action), 'COMMIT'])
+export const iptablesRemovalInput = (action: FamilyRules['action']): string => lines([...emptyChains(action), 'COMMIT'])
 
 /** Declaring a chain flushes it if it exists. */
 function emptyChains(action: FamilyRules['action']): readonly string[] {

@@ -2,9 +2,9 @@
 import { type Logger, Metrics, messageOf, sleep, systemClock, systemRandom } from '#base'
 import type { HttpClient } from '#client'
 import {
+  CONFIG_GRACE_PERIODS_MS,
+  type ConfigGracePeriods,
   fetchSidecarConfig,
-  GRACE_MS,
-  type Grace,
   leaveAgent,
   Sidecar,
   unsupportedSettings,
@@ -40,9 +40,9 @@ async function findSidecar(client: HttpClient, serviceId: string, log: Logger, s
 export async function runSidecar(context: CommandContext): Promise<number> {
   const { flags, signal } = context
   const drainMs = flags.durationMs('drain-timeout') ?? DEFAULT_DRAIN_TIMEOUT_MS
-  const graceMs: Grace = {
-    refused: flags.durationMs('refused-grace') ?? GRACE_MS.refused,
-    unreachable: flags.durationMs('unreachable-grace') ?? GRACE_MS.unreachable,
+  const graceMs: ConfigGracePeriods = {
+    refused: flags.durationMs('refused-grace') ?? CONFIG_GRACE_PERIODS_MS.refused,
+    unreachable: flags.durationMs('unreachable-grace') ?? CONFIG_GRACE_PERIODS_MS.unreachable,
   }
   const log = proxyLogger(context, 'proxy')
   const client = apiClient(context)

@@ -10,7 +10,7 @@ import type { CommandContext } from '../command.ts'
 import { cliError } from '../errors.ts'
 
 const LOOPBACK = '127.0.0.1'
-const PLAIN_PORT = 8502
+const GRPC_PLAINTEXT_PORT = 8502
 const TLS_PORT = 8503
 
 interface Port {
@@ -57,7 +57,7 @@ function namedPort(text: string, hasRoots: boolean): Port {
   const [, scheme = '', rest = ''] = /^(?:(https?|unix):\/\/)?(.*?)\/*$/.exec(text) ?? []
   if (scheme === 'unix') return { at: rest, secure: false }
   const secure = scheme === 'https' || (scheme === '' && hasRoots)
-  const at = parseHostPort(rest, secure ? TLS_PORT : PLAIN_PORT)
+  const at = parseHostPort(rest, secure ? TLS_PORT : GRPC_PLAINTEXT_PORT)
   if (!at) throw cliError('FLAG_VALUE', { flag: 'grpc-addr', value: text, wanted: 'host:port or unix:///path' })
   return { at, secure }
 }
@@ -75,9 +75,9 @@ async function announcedPort(
   } catch (error) {
     if (!isForbidden(error)) throw error
     warn(
-      `The token lacks agent:read, which is needed to look up the gRPC port. Using port ${PLAIN_PORT}; set -grpc-addr to override it`,
+      `The token lacks agent:read, which is needed to look up the gRPC port. Using port ${GRPC_PLAINTEXT_PORT}; set -grpc-addr to override it`,
     )
-    return { at: at(PLAIN_PORT), secure: false }
+    return { at: at(GRPC_PLAINTEXT_PORT), secure: false }
   }
   const { Plaintext: plain, TLS: secure } = ports
   if (secure > 0 && (plain <= 0 || address.startsWith('https://'))) return { at: at(secure), secure: true }

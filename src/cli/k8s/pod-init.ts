@@ -28,8 +28,8 @@ const RETRY = { minMs: 100, maxMs: 2_000 }
 /** The files contain ACL tokens, so only the owner and Envoy's group may read them. */
 const FILE_MODE = 0o440
 /** Readiness and admin ports of the pod's first Envoy. Each further Envoy uses the next port. */
-const READY_PORT = 20_600
-const ADMIN_PORT = 19_000
+const FIRST_READY_PORT = 20_600
+const FIRST_ADMIN_PORT = 19_000
 
 interface RegisteredProxy {
   readonly ID: string
@@ -174,9 +174,9 @@ async function fetchBootstrap(
     const agent = new AgentApi(client, signal)
     return await envoyBootstrap(context, agent, http, await findProxy(agent, { id: proxy.ID }, node), {
       node,
-      admin: socket ?? { host: '127.0.0.1', port: ADMIN_PORT + index },
+      admin: socket ?? { host: '127.0.0.1', port: FIRST_ADMIN_PORT + index },
       // The kubelet probes the pod's primary IP, which is the registered one.
-      ready: { host: isIPv6(proxy.Address) ? '::' : '0.0.0.0', port: READY_PORT + index },
+      ready: { host: isIPv6(proxy.Address) ? '::' : '0.0.0.0', port: FIRST_READY_PORT + index },
       servesLifecycle: flags.bool('answer-lifecycle'),
       prometheus: prometheusSettings(flags),
       omitDeprecatedTags: false,

@@ -13,7 +13,7 @@ import { type HeldLock, Mutex } from './mutex.ts'
 import { MAX_HOLDERS, Semaphore } from './semaphore.ts'
 
 const DEFAULT_RETRIES = 3
-const CHILD_FAILED = 2
+const CHILD_FAILED_STATUS = 2
 
 interface LockRequest {
   readonly prefix: string
@@ -52,7 +52,7 @@ receives SIGTERM, and SIGKILL five seconds later. All clients of a prefix must u
     ...API_FLAGS,
     'child-exit-code': {
       kind: 'bool',
-      help: `Exit with status ${CHILD_FAILED} if COMMAND fails; by default its exit status is ignored`,
+      help: `Exit with status ${CHILD_FAILED_STATUS} if COMMAND fails; by default its exit status is ignored`,
     },
     'monitor-retry': {
       kind: 'number',
@@ -67,7 +67,7 @@ receives SIGTERM, and SIGKILL five seconds later. All clients of a prefix must u
     try: { kind: 'string', value: 'duration', help: 'Older name of -timeout' },
     verbose: { kind: 'bool', help: 'Print progress messages' },
   },
-  exits: { [CHILD_FAILED]: 'COMMAND failed and -child-exit-code is set' },
+  exits: { [CHILD_FAILED_STATUS]: 'COMMAND failed and -child-exit-code is set' },
   async run(context) {
     const wanted = parseLockRequest(context)
     const client = apiClient(context)
@@ -161,5 +161,5 @@ async function runChild(
 function statusOf({ ok, how }: ChildExit, { flags, warn }: CommandContext): number {
   if (ok) return 0
   warn(`Error running handler: ${how}`)
-  return flags.bool('child-exit-code') ? CHILD_FAILED : 0
+  return flags.bool('child-exit-code') ? CHILD_FAILED_STATUS : 0
 }

@@ -14,7 +14,7 @@ const CONFIGURATION = {
   path: '/v1/operator/raft/configuration',
   kind: struct('RaftConfiguration', { Servers: listOf(RaftServer) }),
 } as const
-const TRANSFERRING = 'Error transfering leadership'
+const TRANSFER_ERROR_PREFIX = 'Error transfering leadership'
 const HEADER = ['Node', 'ID', 'Address', 'State', 'Voter', 'RaftProtocol', 'Commit Index', 'Trails Leader By']
 
 /** Formats the peers with the same columns as Consul's CLI. */
@@ -80,12 +80,12 @@ export const transferLeader: Command = {
     withAgent(context, async (agent) => {
       const query = { id: context.flags.string('id') }
       try {
-        await agent.send(TRANSFERRING, 'POST', '/v1/operator/raft/transfer-leader', { query })
+        await agent.send(TRANSFER_ERROR_PREFIX, 'POST', '/v1/operator/raft/transfer-leader', { query })
       } catch (error) {
         if (!cliError.is(error, 'REQUEST_FAILED')) throw error
         // Matches Consul's message, which has no colon here.
         const reason = `Failed to transfer leadership ${messageOf(error.cause)}`
-        throw cliError('REQUEST_FAILED', { doing: TRANSFERRING, reason, hint: error.hint ?? '' }, error)
+        throw cliError('REQUEST_FAILED', { doing: TRANSFER_ERROR_PREFIX, reason, hint: error.hint ?? '' }, error)
       }
       context.print('Success')
       return 0

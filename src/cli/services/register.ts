@@ -53,7 +53,7 @@ async function register(agent: AgentApi, definition: Definition, print: (line: s
   print(`Registered service: ${name}`)
 }
 
-const OWN_FLAGS = ['name', 'id', 'port', 'address', 'tag', 'meta', 'kind', 'socket', 'tagged-address']
+const SERVICE_DEFINITION_FLAGS = ['name', 'id', 'port', 'address', 'tag', 'meta', 'kind', 'socket', 'tagged-address']
 
 export const command: Command = {
   name: 'services register',
@@ -85,7 +85,7 @@ Other agent settings in the files are ignored. An existing service with the same
     const { flags, args, print, warn } = context
     let definitions: readonly Definition[]
     if (args.length > 0) {
-      if (OWN_FLAGS.some((name) => flags.has(name))) {
+      if (SERVICE_DEFINITION_FLAGS.some((name) => flags.has(name))) {
         throw cliError('ARGUMENTS', { message: 'Specify either service definition files or service flags, not both' })
       }
       // Use the agent's parser, so that this command accepts the same files as the agent. The parser is imported only

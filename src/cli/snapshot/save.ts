@@ -38,7 +38,7 @@ export const command: Command = {
     return withAgent(context, async (agent) => {
       const parts = context.flags.string('append-filename')
       const [name = ''] = context.args
-      const path = parts === undefined ? name : await longName(agent, name, parts)
+      const path = parts === undefined ? name : await fileNameWithAgentInfo(agent, name, parts)
       const { index, body } = await agent.open(ERROR_PREFIX, '/v1/snapshot')
       await saveChecked(path, body)
       context.print(`Saved and verified snapshot to index ${index}`)
@@ -48,7 +48,7 @@ export const command: Command = {
 }
 
 /** "backup.snap" → "backup-1.21.0-dc1-s1-leader.snap". @throws FLAG_VALUE */
-async function longName(agent: AgentApi, name: string, parts: string): Promise<string> {
+async function fileNameWithAgentInfo(agent: AgentApi, name: string, parts: string): Promise<string> {
   const self = await agent.get(ERROR_PREFIX, AGENT_SELF)
   const known: Readonly<Record<string, string>> = {
     version: self.Config.Version,

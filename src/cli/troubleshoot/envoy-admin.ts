@@ -78,7 +78,7 @@ export interface EnvoyAdminState {
 }
 
 /** The listener that receives all outbound traffic in transparent proxy mode. */
-const OUTBOUND = 'outbound_listener'
+const OUTBOUND_LISTENER_NAME = 'outbound_listener'
 /** Matches the listeners that do not belong to an upstream. */
 const NON_UPSTREAM_LISTENERS = /^(?:public_listener|outbound_listener|exposed_path_|envoy_|default|http:)/
 
@@ -129,7 +129,7 @@ function upstreamsIn({ configs }: ReturnType<typeof CONFIG.kind.of>): readonly E
     ...each.dynamic_listeners.flatMap(({ active_state }) => active_state?.listener ?? []),
   ])
   return listeners.flatMap(({ name, filter_chains: chains }) => {
-    if (name.startsWith(OUTBOUND)) {
+    if (name.startsWith(OUTBOUND_LISTENER_NAME)) {
       const upstreams = chains.flatMap((chain) => {
         const ips = valuesOf(chain, 'address_prefix')
         return ips.length === 0 ? [] : [{ id: '', ips, clusters: clustersIn(chain, routes) }]

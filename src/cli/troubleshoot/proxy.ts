@@ -12,7 +12,7 @@ interface Finding {
   readonly remedy?: string
 }
 
-const SEE_CALL = 'run hanse troubleshoot call SOURCE DESTINATION to find the cause'
+const TROUBLESHOOT_CALL_HINT = 'run hanse troubleshoot call SOURCE DESTINATION to find the cause'
 
 function findings(
   facts: EnvoyAdminState,
@@ -39,16 +39,21 @@ function findings(
   ]
   const upstream = facts.upstreams.find((each) => (id === '' ? each.ips.includes(ip) : each.id === id))
   const name = `upstream "${id || ip}"`
-  if (!upstream) return [...own, { isGood: false, text: `No listener for ${name} found`, remedy: SEE_CALL }]
+  if (!upstream)
+    return [...own, { isGood: false, text: `No listener for ${name} found`, remedy: TROUBLESHOOT_CALL_HINT }]
   const clusters = upstream.clusters.flatMap((cluster): readonly Finding[] => {
     const healthy = facts.healthy.get(cluster)
     if (healthy === undefined) {
-      return [{ isGood: false, text: `No cluster "${cluster}" for ${name} found`, remedy: SEE_CALL }]
+      return [{ isGood: false, text: `No cluster "${cluster}" for ${name} found`, remedy: TROUBLESHOOT_CALL_HINT }]
     }
     const found = healthy === 0 ? 'No healthy' : 'Healthy'
     return [
       { isGood: true, text: `Cluster "${cluster}" for ${name} found` },
-      { isGood: healthy > 0, text: `${found} endpoints for cluster "${cluster}" for ${name} found`, remedy: SEE_CALL },
+      {
+        isGood: healthy > 0,
+        text: `${found} endpoints for cluster "${cluster}" for ${name} found`,
+        remedy: TROUBLESHOOT_CALL_HINT,
+      },
     ]
   })
   return [...own, { isGood: true, text: `Listener for ${name} found` }, ...clusters]

@@ -74,7 +74,7 @@ export const int64 = wideKind('int64', true)
  * A 64-bit integer that is only used as a wait time or a minimum index. Values beyond 2^53 are clamped to the largest
  * safe integer, which no real duration or index reaches.
  */
-export const capped: Kind<number> = {
+export const clampedInt: Kind<number> = {
   ...int,
   read: (reader) => (reader.nil() ? 0 : toSafe(reader.integer())),
   fromJson: (json, path, options) => int.fromJson(typeof json === 'bigint' ? toSafe(json) : json, path, options),

@@ -24,7 +24,7 @@ import {
 export type { FieldTraits, Infer, Json, JsonReadOptions, Kind } from './kind.ts'
 export { any } from './kind-any.ts'
 export { list, map, pointer } from './kind-containers.ts'
-export { bool, bytes, capped, float, int, int64, string, uint, uint64 } from './kind-scalars.ts'
+export { bool, bytes, clampedInt, float, int, int64, string, uint, uint64 } from './kind-scalars.ts'
 export { time, timeFromBytes, timeToBytes, ZERO_TIME } from './kind-time.ts'
 
 function withTraits<T>(kind: Kind<T>, traits: FieldTraits): Kind<T> {
@@ -42,7 +42,7 @@ export const wireOnly = <T>(kind: Kind<T>): Kind<T> => withTraits(kind, { json: 
 /** Marks a field that appears only in JSON. */
 export const jsonOnly = <T>(kind: Kind<T>): Kind<T> => withTraits(kind, { wire: false })
 
-const mayBeLeftOut = (kind: Kind<unknown>): boolean => kind.traits?.wireOmitEmpty === true
+const isOmittedWhenEmpty = (kind: Kind<unknown>): boolean => kind.traits?.wireOmitEmpty === true
 
 function encodedName(field: string): Uint8Array {
   const writer = new MsgpackWriter()
@@ -76,7 +76,7 @@ function wireForm(fields: Fields, zeros: Readonly<Record<string, unknown>>) {
       name: encodedName(field),
       zero: zeros[field],
       empty: encode(kind, zeros[field]),
-      optional: mayBeLeftOut(kind),
+      optional: isOmittedWhenEmpty(kind),
     }))
   const byName = new Map(all.map((entry) => [entry.field, entry]))
   return { all, byName, alwaysSent: all.every(({ optional }) => !optional) }

@@ -4,12 +4,12 @@
  * Source: docs/protocol/rpc.md §6.
  */
 import type { Nanoseconds } from '#base'
-import { bool, capped, int, int64, type Kind, map, string, struct, wireOnly } from '../schema/schema.ts'
+import { bool, clampedInt, int, int64, type Kind, map, string, struct, wireOnly } from '../schema/schema.ts'
 
 /** A duration in nanoseconds, exact over the full 64-bit range. For values that are stored and returned. */
 export const durationNs: Kind<Nanoseconds> = { ...int64, kindName: 'duration' }
 /** A wait time or maximum staleness in nanoseconds. Clamped, because Consul sends values as large as 10 years. */
-export const waitNs: Kind<number> = { ...capped, kindName: 'duration' }
+export const waitNs: Kind<number> = { ...clampedInt, kindName: 'duration' }
 
 /** The origin of a query, for sorting results by network distance. */
 export const QuerySource = struct('QuerySource', {
@@ -25,7 +25,7 @@ export type QuerySource = ReturnType<typeof QuerySource.of>
 /** Read options, embedded in each request. */
 export const queryOptions = {
   Token: string,
-  MinQueryIndex: capped,
+  MinQueryIndex: clampedInt,
   MaxQueryTime: waitNs,
   AllowStale: bool,
   RequireConsistent: bool,
@@ -40,7 +40,7 @@ export const queryOptions = {
 
 /** Query metadata, embedded in each response. The HTTP API returns it as headers. */
 export const queryMeta = {
-  Index: wireOnly(capped),
+  Index: wireOnly(clampedInt),
   LastContact: wireOnly(waitNs),
   KnownLeader: wireOnly(bool),
   ConsistencyLevel: wireOnly(string),
@@ -56,7 +56,7 @@ export type QueryOptions = ReturnType<typeof QueryOptions.of>
 export const QueryMeta = struct('QueryMeta', queryMeta)
 export type QueryMeta = ReturnType<typeof QueryMeta.of>
 
-export const raftIndex = { CreateIndex: capped, ModifyIndex: capped }
+export const raftIndex = { CreateIndex: clampedInt, ModifyIndex: clampedInt }
 
 /** A datacenter-wide query that needs no object name. */
 export const DCSpecificRequest = struct('DCSpecificRequest', {

@@ -6,7 +6,7 @@ import { withLegacyForm, withoutDatacenters } from '../schema/legacy-form.ts'
 import {
   bool,
   bytes,
-  capped,
+  clampedInt,
   int,
   jsonOmitEmpty,
   list as plainList,
@@ -131,8 +131,8 @@ export const Intention = struct('Intention', {
   Meta: jsonOmitEmpty(plainMap(string)),
   Precedence: int,
   Hash: jsonOmitEmpty(bytes),
-  CreateIndex: capped,
-  ModifyIndex: capped,
+  CreateIndex: clampedInt,
+  ModifyIndex: clampedInt,
 })
 export type Intention = ReturnType<typeof Intention.of>
 

@@ -104,7 +104,7 @@ export const lenientUint: Kind<number> = lenient(schema.uint, (json, path, optio
 })
 
 /** A write index, clamped at 2^53. */
-export const lenientIndex: Kind<number> = { ...lenientUint, read: schema.capped.read }
+export const lenientIndex: Kind<number> = { ...lenientUint, read: schema.clampedInt.read }
 
 /** Hashes use all 64 bits. */
 export const lenientUint64: Kind<number | bigint> = lenient(schema.uint64, (json, path, options) =>

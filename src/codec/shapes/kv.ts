@@ -1,12 +1,12 @@
 /**
  * Schemas of KV store entries, requests and responses.
  */
-import { bytes, capped, jsonOmitEmpty, list, string, struct, uint64 } from '../schema/schema.ts'
+import { bytes, clampedInt, jsonOmitEmpty, list, string, struct, uint64 } from '../schema/schema.ts'
 import { queryMeta, queryOptions, raftIndex } from './common.ts'
 
 /** A KV entry. `Session` is set while a session holds its lock. */
 export const DirEntry = struct('DirEntry', {
-  LockIndex: capped,
+  LockIndex: clampedInt,
   Key: string,
   Flags: uint64,
   Value: bytes,

@@ -60,20 +60,25 @@ export const SubscribeRequest = message({
 export type SubscribeRequest = MessageOf<typeof SubscribeRequest>
 
 /** A message that was empty in every recording. */
-const Nothing = message({})
-const NOTHING = {}
+const EmptyMessage = message({})
+const EMPTY_MESSAGE_VALUE = {}
 const RaftIndexMessage = message({ CreateIndex: count(1), ModifyIndex: count(2) })
 const WeightsMessage = message({ Passing: int32(1), Warning: int32(2) })
 const AddressMessage = message({ Address: text(1), Port: int32(2) })
 const MeshGatewayMessage = message({ Mode: text(1) })
 /** Four messages that are always present and were empty in every recording. */
 const DefinitionMessage = message({
-  Sixth: nested(6, Nothing),
-  Seventh: nested(7, Nothing),
-  Eighth: nested(8, Nothing),
-  Seventeenth: nested(17, Nothing),
+  Sixth: nested(6, EmptyMessage),
+  Seventh: nested(7, EmptyMessage),
+  Eighth: nested(8, EmptyMessage),
+  Seventeenth: nested(17, EmptyMessage),
 })
-const DEFINITION = { Sixth: NOTHING, Seventh: NOTHING, Eighth: NOTHING, Seventeenth: NOTHING }
+const DEFINITION = {
+  Sixth: EMPTY_MESSAGE_VALUE,
+  Seventh: EMPTY_MESSAGE_VALUE,
+  Eighth: EMPTY_MESSAGE_VALUE,
+  Seventeenth: EMPTY_MESSAGE_VALUE,
+}
 
 export const NodeMessage = message({
   ID: text(1),
@@ -94,9 +99,9 @@ const ProxyMessage = message({
   LocalServicePort: int32(4),
   Config: structField(5),
   MeshGateway: nested(7, MeshGatewayMessage),
-  Expose: nested(8, Nothing),
-  TransparentProxy: nested(10, Nothing),
-  AccessLogs: nested(13, Nothing),
+  Expose: nested(8, EmptyMessage),
+  TransparentProxy: nested(10, EmptyMessage),
+  AccessLogs: nested(13, EmptyMessage),
 })
 
 export const NodeServiceMessage = message({
@@ -110,11 +115,11 @@ export const NodeServiceMessage = message({
   Weights: optional(8, WeightsMessage),
   EnableTagOverride: flag(9),
   Proxy: nested(11, ProxyMessage),
-  Connect: nested(12, Nothing),
+  Connect: nested(12, EmptyMessage),
   LocallyRegisteredAsSidecar: flag(13),
   RaftIndex: nested(14, RaftIndexMessage),
   TaggedAddresses: messageMap(15, AddressMessage),
-  EnterpriseMeta: nested(16, Nothing),
+  EnterpriseMeta: nested(16, EmptyMessage),
   SocketPath: text(17),
   PeerName: text(18),
 })
@@ -132,7 +137,7 @@ export const HealthCheckMessage = message({
   Definition: nested(10, DefinitionMessage),
   RaftIndex: nested(11, RaftIndexMessage),
   Type: text(12),
-  EnterpriseMeta: nested(13, Nothing),
+  EnterpriseMeta: nested(13, EmptyMessage),
   Interval: text(15),
 })
 
@@ -189,13 +194,18 @@ function nodeMessage(node: Node): MessageOf<typeof NodeMessage> {
 function serviceMessage(service: NodeService): MessageOf<typeof NodeServiceMessage> {
   return {
     ...service,
-    Proxy: { ...service.Proxy, Expose: NOTHING, TransparentProxy: NOTHING, AccessLogs: NOTHING },
-    Connect: NOTHING,
+    Proxy: {
+      ...service.Proxy,
+      Expose: EMPTY_MESSAGE_VALUE,
+      TransparentProxy: EMPTY_MESSAGE_VALUE,
+      AccessLogs: EMPTY_MESSAGE_VALUE,
+    },
+    Connect: EMPTY_MESSAGE_VALUE,
     RaftIndex: service,
-    EnterpriseMeta: NOTHING,
+    EnterpriseMeta: EMPTY_MESSAGE_VALUE,
   }
 }
 
 function checkMessage(check: HealthCheck): MessageOf<typeof HealthCheckMessage> {
-  return { ...check, Definition: DEFINITION, RaftIndex: check, EnterpriseMeta: NOTHING }
+  return { ...check, Definition: DEFINITION, RaftIndex: check, EnterpriseMeta: EMPTY_MESSAGE_VALUE }
 }

@@ -9,7 +9,7 @@ import {
   any,
   bool,
   bytes,
-  capped,
+  clampedInt,
   int,
   jsonOmitEmpty,
   list,
@@ -86,7 +86,7 @@ export type TxnResponse = ReturnType<typeof TxnResponse.of>
 export const TxnReadResponse = struct('TxnReadResponse', {
   Results: list(TxnResult),
   Errors: list(TxnError),
-  Index: capped,
+  Index: clampedInt,
   LastContact: waitNs,
   KnownLeader: bool,
   ConsistencyLevel: string,
@@ -113,7 +113,7 @@ const KVBodyOp = struct('KVTxnOp', {
   Key: string,
   Value: base64Value,
   Flags: uint64,
-  Index: capped,
+  Index: clampedInt,
   Session: string,
 })
 

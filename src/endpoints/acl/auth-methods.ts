@@ -36,7 +36,14 @@ import {
 import type { CallState } from '../acl-preconditions.ts'
 import { checkCasIndex } from '../check-and-set.ts'
 import { readOperation, writeOperation } from '../operation.ts'
-import { byName, methodName, requireAclRead, requireAclWrite, requireLocalTokens, storedObjects } from './common.ts'
+import {
+  byName,
+  requireAclRead,
+  requireAclWrite,
+  requireLocalTokens,
+  storedAuthMethodName,
+  storedObjects,
+} from './common.ts'
 
 /** Tokens deleted per transaction when their auth method is deleted. */
 const DELETE_BATCH_SIZE = 64
@@ -145,7 +152,9 @@ export const bindingRuleList = readOperation({
   query: (tx, { AuthMethod }) =>
     ACLBindingRuleListResponse.of({
       BindingRules:
-        AuthMethod === '' ? tx.aclBindingRules.all() : tx.aclBindingRules.ofAuthMethod(methodName(tx, AuthMethod)),
+        AuthMethod === ''
+          ? tx.aclBindingRules.all()
+          : tx.aclBindingRules.ofAuthMethod(storedAuthMethodName(tx, AuthMethod)),
     }),
 })
 
@@ -166,7 +175,7 @@ export const bindingRuleSet = writeOperation({
         const method = tx.aclAuthMethods.get(name)
         return method && identitySchemaOf(method)
       }
-      const AuthMethod = methodName(tx, BindingRule.AuthMethod)
+      const AuthMethod = storedAuthMethodName(tx, BindingRule.AuthMethod)
       const rule = prepareBindingRule({ ...BindingRule, AuthMethod }, shapeOf, storedObjects(tx), random)
       tx.putAclBindingRule(rule)
       return rule

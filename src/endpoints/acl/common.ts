@@ -76,7 +76,7 @@ function copyOf<T extends { readonly ID: string }>(
 }
 
 /** Returns the stored spelling of an auth method's name, which its binding rules and tokens use. */
-export function methodName(tx: ReadTx, name: string): string {
+export function storedAuthMethodName(tx: ReadTx, name: string): string {
   return tx.aclAuthMethods.get(name)?.Name ?? name
 }
 

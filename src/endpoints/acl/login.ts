@@ -26,7 +26,7 @@ import { objectsForToken, requireLocalTokens } from './common.ts'
 /** Limits on running and queued logins per auth method. */
 export const LOGIN_LIMITS: SemaphoreLimits = { running: 64, waiting: 2048 }
 
-interface ReadyMethod {
+interface InstantiatedAuthMethod {
   readonly method: AuthMethod
   readonly turns: FairSemaphore
 }
@@ -35,15 +35,15 @@ interface ReadyMethod {
  * Cache of instantiated auth methods, which hold the keys fetched from their providers. The cache key is the stored
  * record, which remains the same object until the auth method changes.
  */
-const ready = new WeakMap<ACLAuthMethod, ReadyMethod>()
+const authMethodCache = new WeakMap<ACLAuthMethod, InstantiatedAuthMethod>()
 
-function readyMethod(stored: ACLAuthMethod, clock: Clock): ReadyMethod {
-  const known = ready.get(stored)
+function getOrCreateAuthMethod(stored: ACLAuthMethod, clock: Clock): InstantiatedAuthMethod {
+  const known = authMethodCache.get(stored)
   if (known !== undefined) return known
   const refusal = () => aclError('LOGIN_UNAVAILABLE', { method: stored.Name, reason: 'too many logins are queued' })
   const method = authMethod(stored, { transport: httpsTransport, clock })
   const made = { method, turns: new FairSemaphore(LOGIN_LIMITS, refusal) }
-  ready.set(stored, made)
+  authMethodCache.set(stored, made)
   return made
 }
 
@@ -59,7 +59,7 @@ export const login = writeOperation({
     const name = Auth?.AuthMethod ?? ''
     const method = state.read((tx) => tx.aclAuthMethods.get(name)).value
     if (Auth === null || method === undefined) throw aclError('AUTH_METHOD_NOT_FOUND', { name })
-    const { method: through, turns } = readyMethod(method, clock)
+    const { method: through, turns } = getOrCreateAuthMethod(method, clock)
     const { schema: shape } = through
     const identity = await turns.run(networkOf(context.remoteAddress), () =>
       through.login(Auth.BearerToken, context.signal()),

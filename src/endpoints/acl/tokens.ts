@@ -38,7 +38,13 @@ import { checkCasIndex } from '../check-and-set.ts'
 import { type CallContext, readOperation, writeOperation } from '../operation.ts'
 import type { AuthorizationContext, FilteredReply, SharedPermissions } from '../permissions.ts'
 import { expandTokenLinks } from '../token-resolver.ts'
-import { methodName, objectsForToken, requireAclRead, requireAclWrite, supportsLocalTokens } from './common.ts'
+import {
+  objectsForToken,
+  requireAclRead,
+  requireAclWrite,
+  storedAuthMethodName,
+  supportsLocalTokens,
+} from './common.ts'
 
 const BY_SECRET = 'secret'
 
@@ -116,7 +122,7 @@ export const tokenList = readOperation({
   inPrimary: (_, facts) => readsInPrimary(facts),
   authorize: (_, permissions, facts) => requireAclRead(permissions, facts),
   query(tx, given, context) {
-    const args = { ...given, AuthMethod: methodName(tx, given.AuthMethod) }
+    const args = { ...given, AuthMethod: storedAuthMethodName(tx, given.AuthMethod) }
     // Setting neither flag includes both local and global tokens.
     const both = args.IncludeLocal === args.IncludeGlobal
     const tokens = candidates(tx, args)

@@ -22,7 +22,7 @@ import {
   Weights,
 } from '#codec'
 import type { ReadTx, ServiceInstance } from '#state'
-import { anyReach, canReadInstance, nodeReach, serviceReach } from '../acl-filters.ts'
+import { canReadInstance, catalogReadCoverage, nodeReadCoverage, serviceReadCoverage } from '../acl-filters.ts'
 import { withCentralConfig } from '../config/central-config.ts'
 import { endpointError } from '../errors.ts'
 import { nodeFields, nodeServiceFields, serviceNodeFields } from '../filter-fields.ts'
@@ -139,7 +139,8 @@ export const serviceNodes = readOperation({
     )
     return { reply: { ...reply, ServiceNodes }, filtered }
   },
-  reach: (args, permissions) => (args.ServiceName === '' ? anyReach(permissions) : serviceReach(args, permissions)),
+  reach: (args, permissions) =>
+    args.ServiceName === '' ? catalogReadCoverage(permissions) : serviceReadCoverage(args, permissions),
   select(reply, args, context) {
     const hasTags = tagTest(args)
     const instances = (reply.ServiceNodes ?? [])
@@ -220,7 +221,7 @@ export const nodeServices = readOperation({
     const NodeServices = { ...found, Services: Object.fromEntries(seen) }
     return { reply: { ...reply, NodeServices }, filtered: seen.length < entries.length }
   },
-  reach: nodeReach,
+  reach: nodeReadCoverage,
   select(reply, { Filter }) {
     const found = reply.NodeServices
     if (found === null || Filter === '') return reply
@@ -246,7 +247,7 @@ export const nodeServiceList = readOperation({
     return IndexedNodeServiceList.of({ NodeServices: NodeServiceList.of({ Node: found.node, Services }) })
   },
   filter: visibleServiceList,
-  reach: nodeReach,
+  reach: nodeReadCoverage,
   select(reply, { Filter }) {
     const found = reply.NodeServices
     if (found.Services === null || Filter === '') return reply

@@ -13,7 +13,7 @@ import {
   ServiceDumpRequest,
 } from '#codec'
 import type { ReadTx, ServiceInstance } from '#state'
-import { nodeReach, visibleInstances, visibleNodeInfos } from '../acl-filters.ts'
+import { nodeReadCoverage, visibleInstances, visibleNodeInfos } from '../acl-filters.ts'
 import { endpointError } from '../errors.ts'
 import { checkServiceNodeFields, nodeInfoFields } from '../filter-fields.ts'
 import { readOperation } from '../operation.ts'
@@ -87,7 +87,7 @@ export const nodeInfo = readOperation({
     return IndexedNodeDump.of({ Dump: node === undefined ? [] : [infoOf(tx, node)] })
   },
   filter: visibleNodeInfos,
-  reach: nodeReach,
+  reach: nodeReadCoverage,
 })
 
 function infoOf(tx: ReadTx, node: Node): NodeInfo {

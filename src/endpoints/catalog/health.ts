@@ -11,7 +11,13 @@ import {
   ServiceSpecificRequest,
 } from '#codec'
 import type { ReadTx } from '#state'
-import { anyReach, nodeReach, serviceReach, visibleChecks, visibleInstances } from '../acl-filters.ts'
+import {
+  catalogReadCoverage,
+  nodeReadCoverage,
+  serviceReadCoverage,
+  visibleChecks,
+  visibleInstances,
+} from '../acl-filters.ts'
 import { withCentralConfig } from '../config/central-config.ts'
 import { endpointError } from '../errors.ts'
 import { checkServiceNodeFields, healthCheckFields } from '../filter-fields.ts'
@@ -36,7 +42,7 @@ export const serviceNodes = readOperation({
       return visibleInstances(reply, permissions)
     return { reply: { ...reply, Nodes: [] }, filtered: true }
   },
-  reach: serviceReach,
+  reach: serviceReadCoverage,
   select(reply, args, context) {
     const hasTags = tagTest(args)
     const isHealthy = healthTest(args.HealthFilterType)
@@ -80,7 +86,7 @@ export const serviceChecks = readOperation({
   check: requireService,
   query: (tx, { ServiceName }) => IndexedHealthChecks.of({ HealthChecks: tx.checks.ofService(ServiceName) }),
   filter: visibleChecks,
-  reach: serviceReach,
+  reach: serviceReadCoverage,
   select: selectChecks,
 })
 
@@ -95,7 +101,7 @@ export const nodeChecks = readOperation({
   },
   query: (tx, { Node }) => IndexedHealthChecks.of({ HealthChecks: tx.checks.ofNode(Node) }),
   filter: visibleChecks,
-  reach: nodeReach,
+  reach: nodeReadCoverage,
   select: (reply, { Filter }) => ({
     ...reply,
     HealthChecks: filtered(reply.HealthChecks ?? [], Filter, healthCheckFields),
@@ -111,7 +117,7 @@ export const checksInState = readOperation({
   query: (tx, { State }) => IndexedHealthChecks.of({ HealthChecks: tx.checks.inState(State) }),
   filter: visibleChecks,
   // Do not reveal whether checks hidden by ACLs are in this state.
-  reach: (_, permissions) => anyReach(permissions),
+  reach: (_, permissions) => catalogReadCoverage(permissions),
   among: (tx) => void tx.checks.inState('any'),
   select: selectChecks,
 })

@@ -22,14 +22,14 @@ function requireService({ Service }: ProxiesRequest, permissions: AclPermissions
 }
 
 /** Lists the proxies connected to this server. */
-export const listOwn = callOperation({
+export const listLocalProxies = callOperation({
   name: 'Hanse.OwnProxies',
   args: ProxiesRequest,
   reply: ProxiesReply,
   scope: 'here',
   callers: (_, { datacenter }) => datacenter,
   authorize: requireService,
-  run: async (context, args) => ProxiesReply.of({ Proxies: ownProxies(context, args) }),
+  run: async (context, args) => ProxiesReply.of({ Proxies: localProxies(context, args) }),
 })
 
 /** Lists the proxies connected to any server in the datacenter. */
@@ -41,7 +41,7 @@ export const listAll = callOperation({
   authorize: requireService,
   async run(context, args) {
     const { servers } = context.ports
-    const own = ownProxies(context, args)
+    const own = localProxies(context, args)
     if (!servers) return ProxiesReply.of({ Proxies: own })
     const results = await Promise.all(
       (await servers.list()).map((server) =>
@@ -73,14 +73,14 @@ async function fetchServerProxies(
   const Node = server.name
   if (server.status !== 'alive') return { Node, Reason: 'server is not alive' }
   try {
-    const reply = await servers.call(server, listOwn.name, encode(ProxiesRequest, args))
+    const reply = await servers.call(server, listLocalProxies.name, encode(ProxiesRequest, args))
     return { Node, proxies: decode(ProxiesReply, reply).Proxies ?? [] }
   } catch (error) {
     return { Node, Reason: messageOf(error) }
   }
 }
 
-function ownProxies({ ports, state, permissions }: CallContext, { Service }: ProxiesRequest): readonly ProxyStatus[] {
+function localProxies({ ports, state, permissions }: CallContext, { Service }: ProxiesRequest): readonly ProxyStatus[] {
   const connected = ports.proxies?.() ?? []
   return state.read((tx) => connected.flatMap((proxy) => visible(tx, proxy, Service, permissions))).value
 }

@@ -16,15 +16,15 @@ import {
 } from '#codec'
 import { callableBy, checkIntention, serviceProtocol } from '#mesh'
 import type { ReadTx } from '#state'
-import { anyReach, canReadCheckedInstance, requireServiceRead } from '../acl-filters.ts'
+import { canReadCheckedInstance, catalogReadCoverage, requireServiceRead } from '../acl-filters.ts'
 import { entrySource } from '../config/entry-source.ts'
 import { endpointError } from '../errors.ts'
 import { type ReadContext, readOperation } from '../operation.ts'
 import { filterVisible } from '../permissions.ts'
 
 /** Marks an upstream or downstream as derived from a sidecar registration. */
-const REGISTERED = 'proxy-registration'
-const SIDECAR = 'connect-proxy'
+const PROXY_REGISTRATION_SOURCE = 'proxy-registration'
+const SIDECAR_KIND = 'connect-proxy'
 
 interface Pair {
   readonly source: string
@@ -33,7 +33,7 @@ interface Pair {
 
 /** Returns an instance's service name, or the destination service if the instance is a sidecar. */
 export function logicalServiceName(service: NodeService | null): string {
-  return (service?.Kind === SIDECAR ? service.Proxy.DestinationServiceName : service?.Service) ?? ''
+  return (service?.Kind === SIDECAR_KIND ? service.Proxy.DestinationServiceName : service?.Service) ?? ''
 }
 
 function requireName(args: ServiceSpecificRequest): void {
@@ -48,7 +48,7 @@ export const serviceTopology = readOperation({
   check: requireName,
   authorize: requireServiceRead,
   query(tx, { ServiceName: name }, context) {
-    const sidecars = tx.services.ofKind(SIDECAR).map(({ service }) => service)
+    const sidecars = tx.services.ofKind(SIDECAR_KIND).map(({ service }) => service)
     const own = sidecars.filter((sidecar) => foldCase(logicalServiceName(sidecar)) === foldCase(name))
     const calling = sidecars.filter((sidecar) =>
       localUpstreamsOf(sidecar, context).some((one) => foldCase(one) === foldCase(name)),
@@ -63,8 +63,8 @@ export const serviceTopology = readOperation({
         Downstreams: instancesOf(tx, downstreams),
         UpstreamDecisions: decisions(upstreams, (destination) => ({ source: name, destination })),
         DownstreamDecisions: decisions(downstreams, (source) => ({ source, destination: name })),
-        UpstreamSources: Object.fromEntries(upstreams.map((other) => [other, REGISTERED])),
-        DownstreamSources: Object.fromEntries(downstreams.map((other) => [other, REGISTERED])),
+        UpstreamSources: Object.fromEntries(upstreams.map((other) => [other, PROXY_REGISTRATION_SOURCE])),
+        DownstreamSources: Object.fromEntries(downstreams.map((other) => [other, PROXY_REGISTRATION_SOURCE])),
         MetricsProtocol: serviceProtocol(entrySource(tx), name),
         TransparentProxy: own.some(({ Proxy: { Mode } }) => Mode === 'transparent'),
       }),
@@ -91,7 +91,7 @@ export const serviceTopology = readOperation({
     return { reply: { ...reply, ServiceTopology: seen, FilteredByACLs: filtered }, filtered }
   },
   // Do not reveal which services hidden by ACLs call this service.
-  reach: (_, permissions) => anyReach(permissions),
+  reach: (_, permissions) => catalogReadCoverage(permissions),
   among: (tx) => void [tx.services.all(), tx.checks.inState('any')],
 })
 
@@ -105,7 +105,7 @@ export const intentionUpstreams = readOperation({
   authorize: requireServiceRead,
   query(tx, { ServiceName: source }, { datacenter, allowsWithoutIntention: defaultAllow }) {
     const isCallable = callableBy(entrySource(tx), { source, datacenter, defaultAllow, allowsRequests: true })
-    const inMesh = tx.services.all().filter(({ service: { Kind, Connect } }) => Kind === SIDECAR || Connect.Native)
+    const inMesh = tx.services.all().filter(({ service: { Kind, Connect } }) => Kind === SIDECAR_KIND || Connect.Native)
     const callable = distinct(inMesh.map(({ service }) => logicalServiceName(service))).filter(isCallable)
     return IndexedServiceList.of({ Services: callable.map((Name) => ({ Name })) })
   },
@@ -126,7 +126,7 @@ function localUpstreamsOf({ Proxy: { Upstreams } }: NodeService, { datacenter }:
 /** Returns all instances of the named services and their sidecars, without duplicates. */
 function instancesOf(tx: ReadTx, names: readonly string[]): readonly CheckServiceNode[] | null {
   const found = names.flatMap((name) => {
-    const sidecars = tx.instances(name, { connect: true }).filter(({ Service }) => Service?.Kind === SIDECAR)
+    const sidecars = tx.instances(name, { connect: true }).filter(({ Service }) => Service?.Kind === SIDECAR_KIND)
     return [...tx.instances(name), ...sidecars]
   })
   return found.length === 0 ? null : found

@@ -7,7 +7,7 @@ import { callOperation } from '../operation.ts'
 
 /** The mesh instance kinds. Each is reported even if its count is zero. */
 const MESH_KINDS = ['api-gateway', 'connect-proxy', 'ingress-gateway', 'mesh-gateway', 'terminating-gateway']
-const NATIVE = 'connect-native'
+const CONNECT_NATIVE_KIND = 'connect-native'
 /** The catalog service under which servers are registered. It is not billable. */
 const SERVER_SERVICE_NAME = 'consul'
 
@@ -24,10 +24,10 @@ export const usage = callOperation({
 /** Counts a datacenter's nodes, services and instances. */
 export function usageOf(tx: ReadTx): ServiceUsage {
   const instances = tx.services.records()
-  const mesh = new Map([NATIVE, ...MESH_KINDS].map((kind) => [kind, 0]))
+  const mesh = new Map([CONNECT_NATIVE_KIND, ...MESH_KINDS].map((kind) => [kind, 0]))
   let billable = 0
   for (const { Kind, Service, Connect } of instances) {
-    const kind = Connect.Native ? NATIVE : Kind
+    const kind = Connect.Native ? CONNECT_NATIVE_KIND : Kind
     if (kind !== '') mesh.set(kind, (mesh.get(kind) ?? 0) + 1)
     if (Kind === '' && Service !== SERVER_SERVICE_NAME) billable++
   }

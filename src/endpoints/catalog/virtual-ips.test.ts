@@ -14,8 +14,8 @@ import {
   ServiceConnect,
   ServiceDefaults,
   ServiceSpecificRequest,
+  ServiceVirtualIp,
   TerminatingGateway,
-  VirtualAddress,
 } from '#codec'
 import { eventually } from '../../../test/support/eventually.ts'
 import { catalog, discoveryChain, internal, reconcileVirtualIps } from '../index.ts'
@@ -140,7 +140,7 @@ test('a manually assigned virtual IP moves from its previous service and appears
   const { state, endpoints } = all.of('dc1')
   await state.write((tx) => {
     for (const [index, Service] of ['web', 'api'].entries()) {
-      tx.putVirtualAddress(VirtualAddress.of({ Service, Address: `240.0.0.${index + 1}` }))
+      tx.putVirtualAddress(ServiceVirtualIp.of({ Service, Address: `240.0.0.${index + 1}` }))
     }
   })
   const give = (Service: string, ...ManualVIPs: string[]) => {

@@ -7,7 +7,7 @@
  * datacenter allocates independently, so the same address means different services in different datacenters.
  */
 import { type Clock, foldCase, type Logger, messageOf, type Timer } from '#base'
-import { type NodeService, ServiceSpecificRequest, string, VirtualAddress } from '#codec'
+import { type NodeService, ServiceSpecificRequest, ServiceVirtualIp, string } from '#codec'
 import { namedPorts, parseUpstreamId, servicePortName, upstreamId } from '#mesh'
 import type { ReadTx, ServiceInstance, State, Watch, WriteTx } from '#state'
 import { requireServiceRead } from '../acl-filters.ts'
@@ -134,7 +134,7 @@ function allocate(tx: WriteTx, names: readonly string[]): void {
   const free = freeAddresses(new Set(tx.virtualAddresses.all().map(({ Address }) => Address)))
   for (const Service of names) {
     const { value: Address } = free.next()
-    if (Address !== undefined) tx.putVirtualAddress(VirtualAddress.of({ Service, Address }))
+    if (Address !== undefined) tx.putVirtualAddress(ServiceVirtualIp.of({ Service, Address }))
   }
 }
 

@@ -15,7 +15,7 @@ import { filterVisible } from '../permissions.ts'
  * Default mesh gateway mode for implicit upstreams in other datacenters. Traffic between the servers of different
  * datacenters also goes through the local mesh gateway.
  */
-export const VIRTUAL_GATEWAY_MODE = 'local'
+export const IMPLICIT_UPSTREAM_GATEWAY_MODE = 'local'
 
 /**
  * Lists the implicit upstreams of a calling service. It reads no instances, so the result changes only when services
@@ -61,7 +61,7 @@ function settingsIn(
       DialedDirectly: defaults?.TransparentProxy.DialedDirectly || everyone?.TransparentProxy.DialedDirectly || false,
       Destination: defaults?.Destination ?? null,
       ...(defaults?.Destination ? { CreateIndex: defaults.CreateIndex } : {}),
-      MeshGateway: defaults?.MeshGateway.Mode || everyone?.MeshGateway.Mode || VIRTUAL_GATEWAY_MODE,
+      MeshGateway: defaults?.MeshGateway.Mode || everyone?.MeshGateway.Mode || IMPLICIT_UPSTREAM_GATEWAY_MODE,
     }
   }
 }

@@ -10,12 +10,12 @@ import { foldCase } from '#base'
 import type { ConfigEntry, Intention, ServiceIntentions } from '#codec'
 import type { ReadTx } from '#state'
 import { endpointError } from '../errors.ts'
-import type { CallerDatacenters, FederatedServer, Ports } from '../ports.ts'
+import type { FederatedServer, Ports, SourceDatacenterSupport } from '../ports.ts'
 
 const describe = ({ node, datacenter, isHanse, build }: FederatedServer): string =>
   `"${node}" in "${datacenter}" (${isHanse ? 'an earlier release' : `Consul ${build}`})`
 
-function rejectIfUnsupported(callers: string, { unaware, unheard }: CallerDatacenters): void {
+function rejectIfUnsupported(callers: string, { unaware, unheard }: SourceDatacenterSupport): void {
   const silent = unheard.map((datacenter) => `the servers of "${datacenter}" (not seen yet)`)
   const servers = [...unaware.map(describe), ...silent]
   if (servers.length > 0) throw endpointError('CALLER_DATACENTER_UNKNOWN', { callers, servers })
@@ -41,7 +41,7 @@ function callersIn(entry: ServiceIntentions | undefined): ReadonlyMap<string, st
  * @throws HanseError CALLER_DATACENTER_UNKNOWN if the entry adds a source with a datacenter and a server in the
  *   federation does not support that
  */
-export function requireEnforceable(
+export function requireEnforceableIntentions(
   { callerDatacenters }: Ports,
   tx: ReadTx,
   before: ConfigEntry | undefined,

@@ -28,7 +28,7 @@ import { configEntryFields } from '../filter-fields.ts'
 import { type CallContext, readOperation, writeOperation } from '../operation.ts'
 import { filterVisible } from '../permissions.ts'
 import { bindApiGateways } from './api-gateway-bindings.ts'
-import { requireEnforceable, requirePrimarySupport } from './caller-datacenters.ts'
+import { requireEnforceableIntentions, requirePrimarySupport } from './caller-datacenters.ts'
 import { canReadEntry, requireRead, requireWrite } from './config-entry-acl.ts'
 import { entrySource, entrySourceForWrites } from './entry-source.ts'
 import { checkSubsets } from './subset-checks.ts'
@@ -92,7 +92,7 @@ async function upsert(
     if (conditional && (old?.ModifyIndex ?? 0) !== entry.ModifyIndex) return false
     const stored = checkWrite(entrySourceForWrites(tx), entry, datacenter)
     checkSubsets(tx, old, stored)
-    requireEnforceable(ports, tx, old, stored)
+    requireEnforceableIntentions(ports, tx, old, stored)
     tx.putConfigEntry(stored)
     bindApiGateways(tx, entry.Kind)
     return true

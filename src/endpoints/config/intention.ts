@@ -42,7 +42,7 @@ import { intentionFields } from '../filter-fields.ts'
 import { callOperation, readOperation, writeOperation } from '../operation.ts'
 import { type AclPermissions, filterVisible, type SharedPermissions } from '../permissions.ts'
 import { filtered } from '../selection.ts'
-import { requireEnforceable, requirePrimarySupport } from './caller-datacenters.ts'
+import { requireEnforceableIntentions, requirePrimarySupport } from './caller-datacenters.ts'
 import { entrySource, entrySourceForWrites } from './entry-source.ts'
 
 /** Tells secondaries that intentions are stored in config entries, so there are no legacy intentions to replicate. */
@@ -83,7 +83,7 @@ export const apply = writeOperation({
       const change = changeOf(entries, args.Op, given, issue)
       if (change === undefined) return ''
       const stored = commit(tx, entries, change, datacenter)
-      if (stored) requireEnforceable(ports, tx, entries.get('service-intentions', change.destination), stored)
+      if (stored) requireEnforceableIntentions(ports, tx, entries.get('service-intentions', change.destination), stored)
       return change.id
     })
     return value

@@ -114,7 +114,7 @@ const txnContextOf = ({ datacenter, permissions, acl, maxValueBytes }: CallConte
 })
 
 /** Replaces the provisional index that a result was written with by the index of the commit. */
-function committed(result: TxnResult, pending: number, index: number): TxnResult {
+function withCommitIndex(result: TxnResult, pending: number, index: number): TxnResult {
   const stamped = <T extends { readonly CreateIndex: number; readonly ModifyIndex: number }>(shown: T | null) =>
     shown?.ModifyIndex === pending
       ? { ...shown, CreateIndex: shown.CreateIndex === pending ? index : shown.CreateIndex, ModifyIndex: index }
@@ -140,7 +140,7 @@ export const apply = writeOperation({
         results: runAll(ops, (op) => writeOne(tx, op, txnContext)),
       })
       const { value, index } = await context.state.write(work, { whole: !isSingleSessionDelete(ops) })
-      return TxnResponse.of({ Results: value.results.map((each) => committed(each, value.pending, index)) })
+      return TxnResponse.of({ Results: value.results.map((each) => withCommitIndex(each, value.pending, index)) })
     } catch (error) {
       if (error instanceof TxnAborted) return TxnResponse.of({ Errors: error.errors })
       throw error

@@ -81,7 +81,7 @@ export const followPrimary = writeOperation({
       // Report conflicts only after everything else has been copied to the primary. The error advises repeating the
       // command without -keep, which at that point loses only the conflicting objects.
       if (kept.conflicts.length > 0) throw endpointError('PRIMARY_HAS_OTHERS', { primary, names: kept.conflicts })
-    } else if (copies === null && state.read(needsOwnData).value) {
+    } else if (copies === null && state.read(localTokensLinkToOwnData).value) {
       // An earlier attempt with -keep may not have finished, and an incomplete set of copies could give a token a
       // permission without the deny rule that limits it. Fail once; repeating the command proceeds without copies.
       await note(CopiedAclIds.of())
@@ -118,7 +118,7 @@ export const followPrimary = writeOperation({
 })
 
 /** Returns whether any local token links to a policy or role that the primary may not have. */
-function needsOwnData(tx: ReadTx): boolean {
+function localTokensLinkToOwnData(tx: ReadTx): boolean {
   const isOwn = ({ ID }: { readonly ID: string }) => builtinPolicyById(ID) === undefined
   return tx.aclTokens.all().some(({ Local, Policies, Roles }) => Local && (Policies?.some(isOwn) || Roles?.length))
 }

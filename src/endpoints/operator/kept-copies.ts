@@ -43,7 +43,7 @@ export async function fetchKeptCopies(
     try {
       return await fetchCopiesWith(token, context, copies)
     } catch (error) {
-      if (!endpointError.is(error, 'REMOTE_REFUSED')) return withoutAccessControl(error, copies)
+      if (!endpointError.is(error, 'REMOTE_REFUSED')) return emptyIfAclsDisabled(error, copies)
       denial ??= error
     }
   }
@@ -52,7 +52,7 @@ export async function fetchKeptCopies(
 }
 
 /** Treats a primary with ACLs disabled as having no policies. @throws any other error */
-function withoutAccessControl(error: unknown, copies: CopiedAclIds): PrimaryAclObjects {
+function emptyIfAclsDisabled(error: unknown, copies: CopiedAclIds): PrimaryAclObjects {
   if (hasKeptCopies(copies) || !/ACL support disabled/.test(messageOf(error))) throw error
   return { policies: new Map(), roles: new Map() }
 }

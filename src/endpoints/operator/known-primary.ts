@@ -96,7 +96,7 @@ export function isReplicatedPrimary(tx: ReadTx, known: FollowedPrimary, roots: P
  * own.
  */
 export function knownPrimary(tx: ReadTx, datacenter: string): FollowedPrimary | undefined {
-  const known = followedIn(tx)
+  const known = followedPrimaryRecord(tx)
   if (known === undefined || known.Datacenter === '') return undefined
   return known.Datacenter === datacenter ? known : { ...known, DataSet: '', DataOrigin: '' }
 }
@@ -120,7 +120,7 @@ export function describeDataAtRisk(tx: ReadTx, datacenter: string, found: string
 }
 
 function hasReplicatedData(tx: ReadTx, datacenter: string, found: string): boolean {
-  const followed = followedIn(tx)
+  const followed = followedPrimaryRecord(tx)
   if (followed) return followed.Datacenter !== '' && (wasReplicated(followed) || followed.Offered === '')
   // The data come from an earlier release, which did not record the primary. A datacenter that was itself the primary
   // has the same cluster ID as a secondary would, but is recognizable because it signs with its own root.
@@ -136,7 +136,7 @@ function hasReplicatedData(tx: ReadTx, datacenter: string, found: string): boole
  * Returns the `FollowedPrimary` record. Earlier releases did not clear the record when this datacenter became a
  * primary, so it is ignored in that case.
  */
-function followedIn(tx: ReadTx): FollowedPrimary | undefined {
+function followedPrimaryRecord(tx: ReadTx): FollowedPrimary | undefined {
   const followed = tx.followedPrimary()
   return followed && !followed.EndIsNoted && signsWithRoot(tx) ? undefined : followed
 }

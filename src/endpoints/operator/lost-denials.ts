@@ -4,12 +4,12 @@
  * primary's decision.
  */
 import {
-  allowsMoreWithout,
   builtinPolicyById,
   expandToken,
   type LinkedObjects,
   parseRules,
   policiesForDatacenter,
+  policyRemovalGrantsAccess,
 } from '#acl'
 import type { ACLPolicy, ACLRole, ACLToken } from '#codec'
 import type { ReadTx } from '#state'
@@ -65,7 +65,10 @@ export function losesDenial(
     const isLost = (kept: ReadonlySet<string>) => {
       const lost = [...before].filter((rules) => !kept.has(rules))
       try {
-        return lost.length > 0 && allowsMoreWithout(lost.map(parseRules), [...kept].map(parseRules), acl.defaultPolicy)
+        return (
+          lost.length > 0 &&
+          policyRemovalGrantsAccess(lost.map(parseRules), [...kept].map(parseRules), acl.defaultPolicy)
+        )
       } catch {
         // Unparsable rules allow nothing, so losing them would make the token usable again.
         return true

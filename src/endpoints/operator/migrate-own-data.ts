@@ -157,7 +157,7 @@ export async function migrateOwnData(context: CallContext, own: OwnData, Token: 
     const given = { ...linked(token, links, datacenter), Roles: linksTo(token.Roles, links.roles) }
     const there = known.get(token.AccessorID)
     if (there === undefined) {
-      const reason = await rejectionOf(
+      const reason = await rejectionReason(
         callPrimary,
         callPrimary(tokenSet, ACLTokenSetRequest.of({ Create: true, ACLToken: given })),
       )
@@ -189,7 +189,7 @@ async function addToAnonymous(callPrimary: CallPrimary, given: ACLToken): Promis
     const there = (await callPrimary(tokenBatchRead, asked)).Tokens?.[0]
     if (there === undefined) throw aclError('ACL_NOT_FOUND', { subject: 'anonymous token' })
     try {
-      await callPrimary(tokenSet, ACLTokenSetRequest.of({ ACLToken: withLinksOf(there, given), CAS: true }))
+      await callPrimary(tokenSet, ACLTokenSetRequest.of({ ACLToken: withMergedLinks(there, given), CAS: true }))
       return
     } catch (error) {
       if (attempts === MAX_ATTEMPTS || !endpointError.is(error, 'REMOTE_CHANGED')) throw error
@@ -219,7 +219,7 @@ export function primaryCaller(
  * Returns the reason why the primary rejected one object, so that the other objects can still be copied. @throws errors
  * that are not about the object
  */
-async function rejectionOf(callPrimary: CallPrimary, writing: Promise<unknown>): Promise<string | undefined> {
+async function rejectionReason(callPrimary: CallPrimary, writing: Promise<unknown>): Promise<string | undefined> {
   try {
     await writing
     return undefined
@@ -232,7 +232,7 @@ async function rejectionOf(callPrimary: CallPrimary, writing: Promise<unknown>):
 }
 
 /** Merges another token's links into a token, without duplicates. */
-function withLinksOf(token: ACLToken, other: ACLToken): ACLToken {
+function withMergedLinks(token: ACLToken, other: ACLToken): ACLToken {
   const both = <L>(links: readonly L[] | null, more: readonly L[] | null, keyOf: (link: L) => string) => [
     ...new Map([...(links ?? []), ...(more ?? [])].map((link) => [keyOf(link), link])).values(),
   ]
@@ -308,7 +308,7 @@ async function migrateInAnyOrder(callPrimary: CallPrimary, entries: readonly Con
       const [{ Kind }, Name] = [Entry, configEntryName(Entry)]
       const given = { ...ConfigEntryRequest.zero(), Kind, Op: 'upsert-cas', Entry: { ...Entry, ModifyIndex: 0 } }
       let isWritten = false
-      const reason = await rejectionOf(
+      const reason = await rejectionReason(
         callPrimary,
         callPrimary(apply, given).then((written) => {
           isWritten = written

@@ -29,7 +29,7 @@ import { findQuery } from './query-lookup.ts'
 /** Timeout per failover datacenter. DNS clients wait only five seconds in total. */
 export const FAILOVER_TIMEOUT_MS = 1_500
 
-const REMOTE: WireCall<PreparedQueryExecuteRemoteRequest, PreparedQueryExecuteResponse> = {
+const EXECUTE_REMOTE_CALL: WireCall<PreparedQueryExecuteRemoteRequest, PreparedQueryExecuteResponse> = {
   name: 'PreparedQuery.ExecuteRemote',
   args: PreparedQueryExecuteRemoteRequest,
   reply: PreparedQueryExecuteResponse,
@@ -61,7 +61,7 @@ export const execute = callOperation({
  * definition. There is no further failover.
  */
 export const executeRemote = callOperation({
-  name: REMOTE.name,
+  name: EXECUTE_REMOTE_CALL.name,
   args: PreparedQueryExecuteRemoteRequest,
   reply: PreparedQueryExecuteResponse,
   scope: 'datacenter',
@@ -190,7 +190,7 @@ async function failOver(
       MaxStaleDuration: request.MaxStaleDuration,
     })
     try {
-      const reply = await context.callRemote(REMOTE, args, { datacenter, timeoutMs: FAILOVER_TIMEOUT_MS })
+      const reply = await context.callRemote(EXECUTE_REMOTE_CALL, args, { datacenter, timeoutMs: FAILOVER_TIMEOUT_MS })
       if (reply.Nodes?.length) return { ...reply, Failovers }
       last = reply
     } catch (error) {

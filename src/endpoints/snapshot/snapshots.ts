@@ -21,7 +21,7 @@ import {
   snapshotError,
   writeArchive,
 } from '#snapshot'
-import { RecordCheck, SCHEMA, type State } from '#state'
+import { RecordCheck, STATE_SCHEMA_VERSION, type State } from '#state'
 import type { AclPermissions } from '../permissions.ts'
 import type { Router } from '../ports.ts'
 import { requestRemoteSnapshot, type SavedSnapshot } from './snapshot-call.ts'
@@ -131,7 +131,8 @@ export class Snapshots {
       withIdleTimeout(clock, archive, () => gaveUp.reject(idle('sender'))),
       {
         onMeta: ({ Datacenter, Schema }) => {
-          if (Schema > SCHEMA) throw snapshotError('SNAPSHOT_NEWER', { what: 'schema', found: Schema, known: SCHEMA })
+          if (Schema > STATE_SCHEMA_VERSION)
+            throw snapshotError('SNAPSHOT_NEWER', { what: 'schema', found: Schema, known: STATE_SCHEMA_VERSION })
           if (Datacenter !== datacenter) {
             throw snapshotError('SNAPSHOT_OF_ANOTHER_DATACENTER', { found: Datacenter, datacenter })
           }

@@ -22,7 +22,7 @@ import { CheckServiceNode, FederationState, type FederationStateRequest, type Re
 import { servicesInMesh } from '#endpoints'
 import type { ReadTx, State, Watch, WriteTx } from '#state'
 import { LastingFailure } from '../replication/lasting-failure.ts'
-import { changes, writeReplicas } from '../replication/replicated-writes.ts'
+import { toReplicaChanges, writeReplicas } from '../replication/replicated-writes.ts'
 import { type ReplicatedType, type ReplicationDiff, stringField } from '../replication/replication.ts'
 
 /** Short, because other datacenters need this state to reach us: a recovered primary is updated within seconds. */
@@ -198,8 +198,8 @@ export function replicatedFederationStates(
       const remove = (tx: WriteTx, { Datacenter }: FederationState) => tx.deleteFederationState(Datacenter)
       const put = (tx: WriteTx, entry: FederationState) =>
         tx.putFederationState({ ...entry, PrimaryModifyIndex: entry.ModifyIndex, CreateIndex: 0, ModifyIndex: 0 })
-      await writeReplicas(state, changes(deletions, remove), STATES_PER_COMMIT, round)
-      await writeReplicas(state, changes(upserts, put), STATES_PER_COMMIT, round)
+      await writeReplicas(state, toReplicaChanges(deletions, remove), STATES_PER_COMMIT, round)
+      await writeReplicas(state, toReplicaChanges(upserts, put), STATES_PER_COMMIT, round)
     },
   }
 }

@@ -12,17 +12,17 @@ import { endpointError } from '#endpoints'
 import type { ReadTx, State } from '#state'
 import { federationError } from '../errors.ts'
 import {
-  type Details,
-  detailsOf,
+  type FullReadResult,
   type ListedToken,
   listPolicies,
   listRoles,
   type PrimaryDependencies,
+  readInFull,
   readPolicies,
   readRoles,
   type TokenSource,
 } from './primary-acl.ts'
-import { changes, writeReplicas } from './replicated-writes.ts'
+import { toReplicaChanges, writeReplicas } from './replicated-writes.ts'
 import { type ReplicationDiff, type ReplicationRound, stringField } from './replication.ts'
 
 /** Objects per transaction when atomicity is not required. Each object uses a few of the transaction's keys. */
@@ -175,7 +175,7 @@ export class AclReplicaWriter {
     const wanted = upserts.filter((token) => !isHere(token))
     if (gone.length + wanted.length === 0) return true
     const [details, back, isCurrent] = await Promise.all([
-      detailsOf(wanted, 'AccessorID', tokens.read, round),
+      readInFull(wanted, 'AccessorID', tokens.read, round),
       gone.length === 0
         ? []
         : tokens.read(
@@ -250,17 +250,18 @@ export class AclReplicaWriter {
     const rulesById = indexed(rules, 'ID')
     const secretsById = indexed(secrets, 'AccessorID')
     const putPolicies = (some: readonly ACLPolicyListStub[]) =>
-      changes(
+      toReplicaChanges(
         some.flatMap(({ ID }) => rulesById.get(ID) ?? []),
         (tx, policy) => tx.putAclPolicy(asReplica(policy)),
       )
-    const putRoles = (some: readonly ACLRole[]) => changes(some, (tx, role) => tx.putAclRole(asReplica(role)))
+    const putRoles = (some: readonly ACLRole[]) => toReplicaChanges(some, (tx, role) => tx.putAclRole(asReplica(role)))
     const putTokens = (some: readonly ListedToken[]) =>
       this.#putTokens(
         some.flatMap(({ AccessorID }) => secretsById.get(AccessorID) ?? []),
         round,
       )
-    const deletePolicies = (some: readonly ACLPolicy[]) => changes(some, (tx, { ID }) => tx.deleteAclPolicy(ID))
+    const deletePolicies = (some: readonly ACLPolicy[]) =>
+      toReplicaChanges(some, (tx, { ID }) => tx.deleteAclPolicy(ID))
     const denies = ({ Rules }: ACLPolicy) => /deny/i.test(Rules)
     const deletedTokens = this.#deletedTokens(tokens.gone)
     const newLinks = [...putPolicies(policies.added), ...putRoles(roles.added)]
@@ -271,7 +272,7 @@ export class AclReplicaWriter {
         (one, other) => one.record.ModifyIndex - other.record.ModifyIndex,
       ),
       ...deletePolicies(policies.gone.filter((policy) => !denies(policy))),
-      ...changes(roles.gone, (tx, { ID }) => tx.deleteAclRole(ID)),
+      ...toReplicaChanges(roles.gone, (tx, { ID }) => tx.deleteAclRole(ID)),
       ...deletePolicies(policies.gone.filter(denies)),
     ]
     const newTokens = putTokens(tokens.added)
@@ -294,7 +295,7 @@ export class AclReplicaWriter {
       const roles = diffObjects(own.roles, before.roles, 'ID', sameRole)
       const tokens = diffObjects(storedGlobalTokens(state), there, 'AccessorID', sameToken)
       const [rules, secrets, after] = await Promise.all([
-        detailsOf<ACLPolicyListStub, ACLPolicy>(
+        readInFull<ACLPolicyListStub, ACLPolicy>(
           [...policies.added, ...policies.changed],
           'ID',
           (ids, subRound) => readPolicies(this.#dependencies, ids, subRound),
@@ -327,9 +328,9 @@ export class AclReplicaWriter {
    * Policies and roles are replicated even if the primary redacts token secrets; the token replicator reports that
    * error.
    */
-  async #secretsOf(wanted: readonly ListedToken[], round: ReplicationRound): Promise<Details<ACLToken>> {
+  async #secretsOf(wanted: readonly ListedToken[], round: ReplicationRound): Promise<FullReadResult<ACLToken>> {
     try {
-      return await detailsOf(wanted, 'AccessorID', this.#dependencies.tokens.read, round)
+      return await readInFull(wanted, 'AccessorID', this.#dependencies.tokens.read, round)
     } catch (error) {
       if (!federationError.is(error, 'REPLICATION_TOKEN_TOO_WEAK')) throw error
       return { found: [], staleIds: [], latest: [] }
@@ -340,13 +341,13 @@ export class AclReplicaWriter {
     const isTaken = (tx: ReadTx, { AccessorID }: ACLToken) => tx.aclTokens.get(AccessorID)?.Local === true
     const taken = this.#dependencies.state.read((tx) => tokens.filter((token) => isTaken(tx, token))).value
     for (const token of taken) round.onUnreadable(token, federationError('ACCESSOR_TAKEN_HERE', {}))
-    return changes(tokens, (tx, token) => {
+    return toReplicaChanges(tokens, (tx, token) => {
       if (!isTaken(tx, token)) tx.putAclToken(asReplica(token))
     })
   }
 
   #deletedTokens(tokens: readonly ACLToken[]) {
-    return changes(tokens, (tx, { AccessorID }) => {
+    return toReplicaChanges(tokens, (tx, { AccessorID }) => {
       if (tx.aclTokens.get(AccessorID)?.Local === false) tx.deleteAclToken(AccessorID)
     })
   }

@@ -30,7 +30,6 @@ import {
 } from './acl-replica-writer.ts'
 import { type ListedToken, listPolicies, listRoles, type PrimaryDependencies, type TokenSource } from './primary-acl.ts'
 import {
-  listed,
   type PrimaryList,
   type ReplicatedRecord,
   type ReplicatedType,
@@ -38,6 +37,7 @@ import {
   type ReplicationRound,
   type ReplicationStatus,
   stringField,
+  toPrimaryList,
 } from './replication.ts'
 
 interface Hashed extends ReplicatedRecord {
@@ -163,7 +163,7 @@ export function anonymousTokenSource(
   return {
     async list(minIndex, round) {
       const { reply, token } = await fetchToken(minIndex, round)
-      return listed(reply, [token])
+      return toPrimaryList(reply, [token])
     },
     async read(accessors, round) {
       const { token } = await fetchToken(0, round)

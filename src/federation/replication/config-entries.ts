@@ -11,7 +11,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { foldCase } from '#base'
 import { type ConfigEntry, configEntryName } from '#codec'
 import type { State } from '#state'
-import { changes, writeReplicas } from './replicated-writes.ts'
+import { toReplicaChanges, writeReplicas } from './replicated-writes.ts'
 import { type ReplicatedType, type ReplicationDiff, stringField } from './replication.ts'
 
 /** Entries per transaction. Each entry uses a few of the transaction's keys. */
@@ -73,9 +73,9 @@ export function replicatedConfigEntries(
     compare: compareConfigEntries,
     apply: async ({ deletions, upserts }, round) => {
       const removed = (entries: readonly ConfigEntry[]) =>
-        changes(entries, (tx, entry) => tx.deleteConfigEntry(entry.Kind, configEntryName(entry)))
+        toReplicaChanges(entries, (tx, entry) => tx.deleteConfigEntry(entry.Kind, configEntryName(entry)))
       const put = (entries: readonly ConfigEntry[]) =>
-        changes(entries, (tx, entry) => tx.putConfigEntry({ ...entry, CreateIndex: 0, ModifyIndex: 0 }))
+        toReplicaChanges(entries, (tx, entry) => tx.putConfigEntry({ ...entry, CreateIndex: 0, ModifyIndex: 0 }))
       const [coming, going] = [byIntention(upserts), byIntention(deletions)]
       // Commit intentions atomically: a deny may have moved from one entry to another, and must never be absent from
       // both.

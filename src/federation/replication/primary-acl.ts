@@ -22,7 +22,7 @@ import {
 } from '#codec'
 import { acl, type Endpoints, readInBatches } from '#endpoints'
 import { federationError } from '../errors.ts'
-import { listed, type PrimaryList, type ReplicationRound, stringField } from './replication.ts'
+import { type PrimaryList, type ReplicationRound, stringField, toPrimaryList } from './replication.ts'
 
 /** The token fields in a list response. */
 export type ListedToken = Pick<
@@ -58,7 +58,7 @@ export async function listPolicies(
   round: ReplicationRound,
 ): Promise<PrimaryList<ACLPolicyListStub>> {
   const reply = await endpoints.call(acl.policyList, ACLPolicyListRequest.of(queryOptions(minIndex)), round)
-  return listed(reply, reply.Policies)
+  return toPrimaryList(reply, reply.Policies)
 }
 
 export async function listRoles(
@@ -67,7 +67,7 @@ export async function listRoles(
   round: ReplicationRound,
 ): Promise<PrimaryList<ACLRole>> {
   const reply = await endpoints.call(acl.roleList, ACLRoleListRequest.of(queryOptions(minIndex)), round)
-  return listed(reply, reply.Roles)
+  return toPrimaryList(reply, reply.Roles)
 }
 
 /** Reads policies including their rules, which lists omit. */
@@ -99,7 +99,7 @@ export function globalTokens({ endpoints, asking: queryOptions }: PrimaryDepende
     async list(minIndex, round) {
       const args = ACLTokenListRequest.of({ ...queryOptions(minIndex), IncludeGlobal: true })
       const reply = await endpoints.call(acl.tokenList, args, round)
-      return listed(reply, reply.Tokens)
+      return toPrimaryList(reply, reply.Tokens)
     },
     read: (accessors, round) =>
       readInBatches(accessors, async (AccessorIDs) => {
@@ -114,7 +114,7 @@ export function globalTokens({ endpoints, asking: queryOptions }: PrimaryDepende
 }
 
 /** The result of reading listed objects in full. */
-export interface Details<T> {
+export interface FullReadResult<T> {
   /** Objects that are unchanged since they were listed. */
   readonly found: readonly T[]
   /** IDs of the objects that were changed or deleted since they were listed. */
@@ -127,12 +127,15 @@ export interface Details<T> {
  * Reads listed objects in full, and detects those that have changed since.
  * @param id - the name of the ID field
  */
-export async function detailsOf<L extends { readonly ModifyIndex: number }, T extends { readonly ModifyIndex: number }>(
+export async function readInFull<
+  L extends { readonly ModifyIndex: number },
+  T extends { readonly ModifyIndex: number },
+>(
   wanted: readonly L[],
   id: string,
   read: (ids: readonly string[], round: ReplicationRound) => Promise<readonly T[]>,
   round: ReplicationRound,
-): Promise<Details<T>> {
+): Promise<FullReadResult<T>> {
   const unreadable = new Set<string>()
   const onUnreadable = (record: unknown, error: unknown) => {
     unreadable.add(stringField(record, id))

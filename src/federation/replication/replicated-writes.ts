@@ -33,7 +33,7 @@ export interface ReplicaChange {
 }
 
 /** Creates one change per record. */
-export function changes<T extends ReplicatedRecord>(
+export function toReplicaChanges<T extends ReplicatedRecord>(
   records: readonly T[],
   write: (tx: WriteTx, record: T) => void,
 ): ReplicaChange[] {

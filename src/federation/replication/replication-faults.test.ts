@@ -20,7 +20,7 @@ import { State } from '#state'
 import { type Engine, openMemory } from '#store'
 import { eventually } from '../../../test/support/eventually.ts'
 import { federation } from '../../endpoints/testing/datacenters-fixture.ts'
-import { primaryAuthority } from '../primary-authority.ts'
+import { createPrimaryCaClient } from '../primary-ca.ts'
 import { replicatedConfigEntries } from './config-entries.ts'
 import { PrimaryIdentity } from './primary-identity.ts'
 import { Replicator } from './replication.ts'
@@ -343,7 +343,7 @@ test("a server's own requests to the primary are marked so that client load cann
   copies.start(dc2.endpoints)
   await eventually('the entry is replicated', () => dc2.state.read((tx) => tx.configEntries.all()).value.length === 1)
   const identity = new PrimaryIdentity('dc1', { ...base(), state: dc2.state })
-  const authority = primaryAuthority(
+  const authority = createPrimaryCaClient(
     () => dc2.endpoints,
     'dc1',
     () => MANAGEMENT,

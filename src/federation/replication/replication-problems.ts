@@ -8,9 +8,9 @@ import type { State } from '#state'
 import {
   type DiagnosisContext,
   diagnoseLocalData,
-  diagnoseReplaced,
+  diagnoseReplacedPrimary,
   diagnoseReplicationFailure,
-  diagnoseUnreadable,
+  diagnoseUnreadableRecords,
   wasReinitialized,
 } from '../status/problem-texts.ts'
 import type { FederationProblem, ReplicationTypeStatus } from '../status/status.ts'
@@ -86,13 +86,13 @@ export class ReplicationProblems {
     return [
       ...(stranger ? [this.#notFollowed(stranger)] : []),
       ...(Object.keys(failing).length > 0 ? [diagnoseReplicationFailure(failing, this.#options)] : []),
-      ...(unreadable.length > 0 ? [diagnoseUnreadable(unreadable, this.#options)] : []),
+      ...(unreadable.length > 0 ? [diagnoseUnreadableRecords(unreadable, this.#options)] : []),
     ]
   }
 
   /** Explains why replication is paused until an operator decides. */
   #notFollowed(stranger: FollowedPrimary): FederationProblem {
-    if (wasReplicated(stranger)) return diagnoseReplaced(stranger, this.#options)
+    if (wasReplicated(stranger)) return diagnoseReplacedPrimary(stranger, this.#options)
     return diagnoseLocalData(stranger, summarizeOwnData(this.#dependencies.state.read(ownData).value), this.#options)
   }
 

@@ -61,7 +61,7 @@ export const MAX_STALE_MS = 5_000
 const NS_PER_MS = 1e6
 
 /** Converts a list response. Consul servers respond however stale their data is, and only report its age. */
-export function listed<T>(reply: QueryMeta, items: readonly T[] | null): PrimaryList<T> {
+export function toPrimaryList<T>(reply: QueryMeta, items: readonly T[] | null): PrimaryList<T> {
   const isCurrent = reply.KnownLeader && reply.LastContact <= MAX_STALE_MS * NS_PER_MS
   return { index: reply.Index, items: items ?? [], isCurrent }
 }

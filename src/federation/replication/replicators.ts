@@ -29,12 +29,12 @@ import { replicatedConfigEntries } from './config-entries.ts'
 import { globalTokens } from './primary-acl.ts'
 import type { PrimaryIdentity } from './primary-identity.ts'
 import {
-  listed,
   MAX_STALE_MS,
   type ReplicatedRecord,
   type ReplicatedType,
   type ReplicationStatus,
   Replicator,
+  toPrimaryList,
 } from './replication.ts'
 import { ReplicationTerm } from './replication-term.ts'
 import { TokenAudit } from './token-audit.ts'
@@ -109,7 +109,7 @@ export class Replicators {
       replicatedFederationStates(state, async (minIndex, round) => {
         requireFederationStates()
         const reply = await endpoints.call(federationState.list, DCSpecificRequest.of(queryOptions(minIndex)), round)
-        return listed(reply, reply.States)
+        return toPrimaryList(reply, reply.States)
       }),
     )
     replicate(
@@ -118,7 +118,7 @@ export class Replicators {
         const reply = await endpoints.call(configEntry.listAll, args, round)
         // Records filtered out by ACLs would be mistaken for deleted ones.
         if (reply.ResultsFilteredByACLs) throw federationError('REPLICATION_FILTERED', { type: 'config entries' })
-        return listed(reply, reply.Entries)
+        return toPrimaryList(reply, reply.Entries)
       }),
     )
     const forgetRestores = state.onRestored(() => {

@@ -27,7 +27,7 @@ import {
   sameToken,
   storedGlobalTokens,
 } from './acl-replica-writer.ts'
-import { changes, writeReplicas } from './replicated-writes.ts'
+import { toReplicaChanges, writeReplicas } from './replicated-writes.ts'
 import type { ReplicationRound } from './replication.ts'
 import type { ReplicationTerm } from './replication-term.ts'
 
@@ -174,7 +174,7 @@ export class TokenAudit {
       await round.confirmPrimary()
       const revoked = await revokedOf(suspects)
       await round.confirmPrimary()
-      const deletions = changes(revoked, (tx, { AccessorID }) => {
+      const deletions = toReplicaChanges(revoked, (tx, { AccessorID }) => {
         if (tx.aclTokens.get(AccessorID)?.Local === false) tx.deleteAclToken(AccessorID)
       })
       await writeReplicas(state, deletions, BATCH_SIZE, round)
@@ -232,13 +232,13 @@ export class TokenAudit {
         .filter((token) => differs(tx.aclTokens.get(token.AccessorID), token, sameToken)),
     })).value
     const updates = [
-      ...changes(policies, (tx, policy) => tx.putAclPolicy(asReplica(policy))),
-      ...changes(roles, (tx, role) => tx.putAclRole(asReplica(role))),
-      ...changes(tokens, (tx, token) => {
+      ...toReplicaChanges(policies, (tx, policy) => tx.putAclPolicy(asReplica(policy))),
+      ...toReplicaChanges(roles, (tx, role) => tx.putAclRole(asReplica(role))),
+      ...toReplicaChanges(tokens, (tx, token) => {
         if (tx.aclTokens.get(token.AccessorID)?.Local === false) tx.putAclToken(asReplica(token))
       }),
     ].sort((one, other) => one.record.ModifyIndex - other.record.ModifyIndex)
-    updates.push(...changes(deleted, (tx, { ID }) => tx.deleteAclPolicy(ID)))
+    updates.push(...toReplicaChanges(deleted, (tx, { ID }) => tx.deleteAclPolicy(ID)))
     if (updates.length === 0) return
     await round.confirmPrimary()
     await writeReplicas(state, updates, MAX_ATOMIC_OBJECTS, round)

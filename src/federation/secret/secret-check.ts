@@ -23,7 +23,7 @@ export function secretFlaws(secret: FederationSecret, nowMs: number): readonly S
   const flaw = (key: string, reason: string | undefined) => {
     if (reason !== undefined) flaws.push({ key, reason })
   }
-  flaw('caCert', authorityFlaw(secret.caCert, nowMs))
+  flaw('caCert', caCertFlaw(secret.caCert, nowMs))
   if (flaws.length === 0) flaw('caKey', keyFlaw(secret))
   flaw('serverConfigJSON', gatewaysFlaw(secret.serverConfig.primaryGateways))
   flaw('gossipEncryptionKey', gossipKeyFlaw(secret.gossipEncryptionKey))
@@ -31,7 +31,7 @@ export function secretFlaws(secret: FederationSecret, nowMs: number): readonly S
   return flaws
 }
 
-function authorityFlaw(caCert: string, nowMs: number): string | undefined {
+function caCertFlaw(caCert: string, nowMs: number): string | undefined {
   try {
     for (const certificate of certificatesFromPem(caCert, 'caCert')) {
       const { isCa, notAfterMs } = summarizeCertificate(certificate)

@@ -16,8 +16,8 @@ import {
   type DiagnosisContext,
   diagnoseAccessControl,
   diagnoseDial,
+  diagnoseFailedServers,
   diagnoseMismatch,
-  diagnoseServers,
 } from './problem-texts.ts'
 import { sidecarProblems } from './sidecars.ts'
 import type { DatacenterState, DatacenterStatus, FederationProblem, FederationView, GatewayStatus } from './status.ts'
@@ -265,7 +265,7 @@ export class Diagnostics {
         ? [`"${server.node}" at ${formatHostPort(server.address, server.rpcPort)}`]
         : []
     })
-    return dead.length === 0 ? [] : [diagnoseServers(name, dead)]
+    return dead.length === 0 ? [] : [diagnoseFailedServers(name, dead)]
   }
 
   /** Servers advertise in their tags whether ACLs are enabled, which must be the same in all datacenters. */

@@ -9,7 +9,7 @@ import {
   type DiagnosisContext,
   diagnoseDial,
   diagnoseMismatch,
-  diagnoseReplaced,
+  diagnoseReplacedPrimary,
   diagnoseReplicationFailure,
 } from './problem-texts.ts'
 
@@ -107,9 +107,9 @@ test('diagnoseReplicationFailure() warns about revocations where ACLs or intenti
   assert.match(both.Message, /revocations of intentions and ACLs .* are not applied/)
 })
 
-test('diagnoseReplaced() names the previously replicated cluster, if it had a different ID', () => {
+test('diagnoseReplacedPrimary() names the previously replicated cluster, if it had a different ID', () => {
   const copied = (ClusterID: string) =>
-    diagnoseReplaced(FollowedPrimary.of({ ClusterID, Offered: 'b' }), SECONDARY).Message
+    diagnoseReplacedPrimary(FollowedPrimary.of({ ClusterID, Offered: 'b' }), SECONDARY).Message
   assert.match(copied('a'), /has been cluster "b" since \S+; datacenter "dc2" replicated cluster "a"/)
   for (const id of ['b', '']) {
     assert.match(

@@ -115,7 +115,7 @@ export function wasReinitialized({ ClusterID, Offered }: Pick<FollowedPrimary, '
 }
 
 /** Explains that the primary is not the cluster that was replicated. */
-export function diagnoseReplaced(
+export function diagnoseReplacedPrimary(
   unacceptedPrimary: FollowedPrimary,
   { datacenter, primaryDatacenter }: DiagnosisContext,
 ): FederationProblem {
@@ -174,7 +174,7 @@ export function diagnoseReplicationFailure(
 }
 
 /** Explains that some of the primary's records cannot be decoded or written. Their old replicas are retained. */
-export function diagnoseUnreadable(
+export function diagnoseUnreadableRecords(
   records: readonly string[],
   { primaryDatacenter }: DiagnosisContext,
 ): FederationProblem {
@@ -186,7 +186,7 @@ export function diagnoseUnreadable(
 }
 
 /** Reports failed servers in a datacenter that still has live ones. */
-export function diagnoseServers(datacenter: string, dead: readonly string[]): FederationProblem {
+export function diagnoseFailedServers(datacenter: string, dead: readonly string[]): FederationProblem {
   return {
     Code: 'SERVER_FAILED',
     Message: `Failed servers in datacenter "${datacenter}": ${dead.join(', ')}`,

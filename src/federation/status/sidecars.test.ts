@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Metrics, silentLogger, systemClock } from '#base'
 import { HealthCheck, Node, NodeService } from '#codec'
-import { SIDECAR_RULES_CHECK } from '#mesh'
+import { SIDECAR_RULES_CHECK_PREFIX } from '#mesh'
 import { State } from '#state'
 import { openMemory } from '#store'
 import { sidecarProblems } from './sidecars.ts'
@@ -25,7 +25,7 @@ test('sidecarProblems() lists sidecars in the warning state, omits stopping ones
       for (let at = 0; at < count; at++) {
         const id = `${Status}-${at}`
         tx.putService('n1', NodeService.of({ ID: id, Service: id }))
-        tx.putCheck(HealthCheck.of({ Node: 'n1', CheckID: SIDECAR_RULES_CHECK + id, Status, ServiceID: id }))
+        tx.putCheck(HealthCheck.of({ Node: 'n1', CheckID: SIDECAR_RULES_CHECK_PREFIX + id, Status, ServiceID: id }))
       }
     })
   await put(2, 'critical')

@@ -2,7 +2,7 @@
  * Reports sidecars in this datacenter that no longer watch their proxy config, based on their agents' `Sidecar Rules`
  * checks.
  */
-import { SIDECAR_RULES_CHECK } from '#mesh'
+import { SIDECAR_RULES_CHECK_PREFIX } from '#mesh'
 import type { State } from '#state'
 import type { FederationProblem } from './status.ts'
 
@@ -13,7 +13,7 @@ const MAX_NAMED = 5
 export function sidecarProblems(state: State): readonly FederationProblem[] {
   const checks = state
     .read((tx) => tx.checks.inState('warning'))
-    .value.filter(({ CheckID }) => CheckID.startsWith(SIDECAR_RULES_CHECK))
+    .value.filter(({ CheckID }) => CheckID.startsWith(SIDECAR_RULES_CHECK_PREFIX))
   if (checks.length === 0) return []
   const named = checks.slice(0, MAX_NAMED).map(({ ServiceID, Node }) => `"${ServiceID}" on node "${Node}"`)
   const more = checks.length > MAX_NAMED ? ` and ${checks.length - MAX_NAMED} more` : ''

@@ -3,9 +3,9 @@
  */
 import { X509Certificate } from 'node:crypto'
 import { CARoot, createCertificateAuthority } from '#codec'
-import { StoredAuthority } from '#state'
+import { StoredSigningCa } from '#state'
 
-const made = new Map<string, { readonly root: CARoot; readonly authority: StoredAuthority }>()
+const made = new Map<string, { readonly root: CARoot; readonly authority: StoredSigningCa }>()
 /** Returns the test CA with this name, creating it on first use. */
 export function authorityOf(name: string) {
   const known = made.get(name)
@@ -14,7 +14,7 @@ export function authorityOf(name: string) {
   const ID = new X509Certificate(certPem).fingerprint.toLowerCase()
   const authority = {
     root: CARoot.of({ ID, Active: true, RootCert: certPem }),
-    authority: StoredAuthority.of({ RootID: ID, CertPEM: certPem, KeyPEM: keyPem }),
+    authority: StoredSigningCa.of({ RootID: ID, CertPEM: certPem, KeyPEM: keyPem }),
   }
   made.set(name, authority)
   return authority

@@ -11,7 +11,7 @@ import { certificatesFromPem } from '#codec'
 import { type GossipEvent, type Member, type MemberEvent, TRUSTED_CAS_TAG } from '#gossip'
 
 /** Suffix of the `build` tag, where Consul puts its commit hash. */
-const HANSE_BUILD = ':hanse'
+const HANSE_BUILD_SUFFIX = ':hanse'
 
 /** Named like Consul's feature flags, so that Consul servers accept and ignore it. */
 const SCHEMA_TAG = 'ft_schema'
@@ -56,7 +56,7 @@ export function serverTags(options: ServerTagOptions, wanJoinPort?: number): Rec
     vsn_min: String(PROTOCOL_VERSION.min),
     vsn_max: String(PROTOCOL_VERSION.max),
     raft_vsn: '3',
-    build: `${CONSUL_VERSION}${HANSE_BUILD}`,
+    build: `${CONSUL_VERSION}${HANSE_BUILD_SUFFIX}`,
     port: String(options.rpcPort),
     acls: options.acls ? '1' : '0',
     ft_fs: '1',
@@ -70,27 +70,27 @@ export function serverTags(options: ServerTagOptions, wanJoinPort?: number): Rec
   if (options.grpcTlsPort > 0) tags.grpc_tls_port = String(options.grpcTlsPort)
   if (wanJoinPort !== undefined) tags.wan_join_port = String(wanJoinPort)
   if (options.schema !== undefined) tags[SCHEMA_TAG] = String(options.schema)
-  const authorities = authoritiesOf(options.caPem ?? '')
+  const authorities = caFingerprintsOf(options.caPem ?? '')
   if (authorities !== undefined) tags[TRUSTED_CAS_TAG] = authorities
   return tags
 }
 
 /** Length of the truncated hash of a CA's public key. */
-const AUTHORITY_BYTES = 8
+const CA_FINGERPRINT_BYTES = 8
 /** Gossip allows 512 bytes for all of a node's tags, so a server that trusts more CAs advertises none. */
-const MAX_AUTHORITIES = 8
+const MAX_ADVERTISED_CAS = 8
 
 /**
  * Identifies a bundle's CAs by their public keys, which survive certificate renewal; undefined if none are advertised.
  */
-function authoritiesOf(caPem: string): string | undefined {
+function caFingerprintsOf(caPem: string): string | undefined {
   if (caPem.trim() === '') return undefined
   const names = certificatesFromPem(caPem, 'ca_file').map(({ publicKey }) => {
     const key = publicKey.export({ type: 'spki', format: 'der' })
-    return createHash('sha256').update(key).digest().subarray(0, AUTHORITY_BYTES).toString('base64url')
+    return createHash('sha256').update(key).digest().subarray(0, CA_FINGERPRINT_BYTES).toString('base64url')
   })
   const all = [...new Set(names)].sort()
-  return all.length > MAX_AUTHORITIES ? undefined : all.join()
+  return all.length > MAX_ADVERTISED_CAS ? undefined : all.join()
 }
 
 /** A gossip member whose tags identify it as a server. */
@@ -153,7 +153,7 @@ export function asServer(member: Member): ServerMember | undefined {
     rpcPort,
     nodeId: tags.id ?? '',
     build: build[0],
-    isHanse: tags.build?.endsWith(HANSE_BUILD) ?? false,
+    isHanse: tags.build?.endsWith(HANSE_BUILD_SUFFIX) ?? false,
     federationStates: tags.ft_fs === '1',
     callerDatacenters: tags[CALLER_DATACENTERS_TAG] === '1',
     schema: Number(tags[SCHEMA_TAG] ?? 1),

@@ -18,7 +18,7 @@ export const aliveLine = (name: string, address: string, port: number): string =
 export const notAliveLine = (name: string): string => `not-alive: ${name}`
 /** The line for the latest time of one of Serf's three Lamport clocks. */
 export const clockLine = (kind: 'clock' | 'event-clock' | 'query-clock', time: number): string => `${kind}: ${time}`
-export const LEAVE_LINE = 'leave'
+export const LEAVE_MARKER = 'leave'
 
 /** The state that results from replaying the file. */
 export class KnownMembers {
@@ -35,7 +35,7 @@ export class KnownMembers {
 
   /** Applies one line. Invalid lines are skipped, since a crash may have truncated the last one. */
   apply(line: string): void {
-    if (line === LEAVE_LINE) {
+    if (line === LEAVE_MARKER) {
       if (!this.#rejoinAfterLeave) this.#clear()
       return
     }

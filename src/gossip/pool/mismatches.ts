@@ -13,7 +13,7 @@ export const MAX_MISMATCHES = 1000
  * How many times another node must claim this node's name, despite refutations, before the claims count as a name
  * conflict rather than stale gossip.
  */
-const FOREIGN_CLAIMS = 3
+const NAME_CONFLICT_THRESHOLD = 3
 
 export class Mismatches {
   readonly #runtime: CoreRuntime
@@ -48,7 +48,9 @@ export class Mismatches {
    */
   claimOnOurName(): boolean {
     const now = this.#runtime.nowMs
-    this.#claims = [...this.#claims.filter((at) => now - at < MISMATCH_INTERVAL_MS), now].slice(-FOREIGN_CLAIMS)
-    return this.#claims.length >= FOREIGN_CLAIMS
+    this.#claims = [...this.#claims.filter((at) => now - at < MISMATCH_INTERVAL_MS), now].slice(
+      -NAME_CONFLICT_THRESHOLD,
+    )
+    return this.#claims.length >= NAME_CONFLICT_THRESHOLD
   }
 }

@@ -19,7 +19,7 @@ import { PROBLEM_TEXT, packetProblem } from '../wire/encryption-problem.ts'
 import { openPacket } from '../wire/packet.ts'
 import type { StreamProblem } from '../wire/stream.ts'
 import type { Destination, Effect, Input } from './effects.ts'
-import { clockLine, type KnownMembers, LEAVE_LINE } from './known-members.ts'
+import { clockLine, type KnownMembers, LEAVE_MARKER } from './known-members.ts'
 import { CoreRuntime } from './runtime.ts'
 
 /** Debounce for writing the Lamport clocks to the known members file. */
@@ -212,7 +212,7 @@ export class PoolCore {
     const { timing, name } = this.#options
     const alone = serf.members.count('alive') <= 1
     serf.state = 'leaving'
-    this.#runtime.emit({ kind: 'record', line: LEAVE_LINE })
+    this.#runtime.emit({ kind: 'record', line: LEAVE_MARKER })
     const finish = () => {
       serf.state = 'left'
       for (const waiting of this.#leaveWaiters.splice(0)) waiting()

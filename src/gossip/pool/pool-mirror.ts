@@ -15,7 +15,7 @@ import type {
 import { type Coordinate, originCoordinate } from '../serf/coordinates.ts'
 import type { KeyOperation } from '../serf/key-queries.ts'
 import {
-  ownBytes,
+  copyForThread,
   type PoolFacts,
   type PoolReplies,
   type PoolReply,
@@ -90,7 +90,7 @@ export class PoolMirror implements GossipPool {
     const { type, name, payload, ltime, from, id } = event
     const respond = (response: Buffer) => {
       // The thread drops late or oversized responses, and there is no caller to report that to.
-      this.#call({ op: 'respond', query: id, payload: ownBytes(response) }).catch(() => {})
+      this.#call({ op: 'respond', query: id, payload: copyForThread(response) }).catch(() => {})
     }
     return { type, name, payload: toBuffer(payload), ltime, from, respond }
   }
@@ -123,11 +123,14 @@ export class PoolMirror implements GossipPool {
   }
 
   async userEvent(name: string, payload: Buffer, coalesce: boolean): Promise<void> {
-    await this.#request({ op: 'userEvent', name, payload: ownBytes(payload), coalesce }, 'userEvent')
+    await this.#request({ op: 'userEvent', name, payload: copyForThread(payload), coalesce }, 'userEvent')
   }
 
   async query(name: string, payload: Buffer, options: QueryOptions = {}): Promise<QueryResult> {
-    const { acks, responses } = await this.#request({ op: 'query', name, payload: ownBytes(payload), options }, 'query')
+    const { acks, responses } = await this.#request(
+      { op: 'query', name, payload: copyForThread(payload), options },
+      'query',
+    )
     return { acks, responses: responses.map(({ from, payload }) => ({ from, payload: toBuffer(payload) })) }
   }
 

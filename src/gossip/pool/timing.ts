@@ -100,12 +100,12 @@ export function gossipTiming(profile: TimingProfile, overrides: Partial<GossipTi
   return { ...TIMING[profile], ...Object.fromEntries(given) }
 }
 
-const PUSH_PULL_SCALE_FROM = 32
+const PUSH_PULL_SCALE_THRESHOLD = 32
 
 /** Multiplier for the push/pull interval, which grows by one for each doubling of the pool above 32 nodes. */
 export function pushPullScale(nodes: number): number {
-  if (nodes <= PUSH_PULL_SCALE_FROM) return 1
-  return Math.ceil(Math.log2(nodes) - Math.log2(PUSH_PULL_SCALE_FROM)) + 1
+  if (nodes <= PUSH_PULL_SCALE_THRESHOLD) return 1
+  return Math.ceil(Math.log2(nodes) - Math.log2(PUSH_PULL_SCALE_THRESHOLD)) + 1
 }
 
 /** How many times a broadcast is sent before it is dropped from the queue. */

@@ -4,7 +4,7 @@
 import type { Duplex } from 'node:stream'
 import { messageOf } from '#base'
 import type { WanCarrier } from '../api.ts'
-import { type GatewayStreamMessage, ownBytes, type ToThread } from '../thread-messages.ts'
+import { copyForThread, type GatewayStreamMessage, type ToThread } from '../thread-messages.ts'
 import { MAX_STREAM_BYTES } from '../wire/stream.ts'
 
 /** Maximum number of concurrent streams, counting both directions. Further inbound streams are closed. */
@@ -61,7 +61,7 @@ export class WanStreams {
     duplex.on('data', (chunk: Buffer) => {
       receivedBytes += chunk.length
       if (receivedBytes > MAX_STREAM_BYTES + SLACK_BYTES) duplex.destroy()
-      else this.#post({ kind: 'streamData', stream, bytes: ownBytes(chunk) })
+      else this.#post({ kind: 'streamData', stream, bytes: copyForThread(chunk) })
     })
     duplex.on('end', () => this.#post({ kind: 'streamEnd', stream }))
     duplex.on('close', () => {

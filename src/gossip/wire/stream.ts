@@ -37,7 +37,7 @@ export const MAX_STREAM_PLAIN_BYTES = 64 * 1024 * 1024
 export const MAX_PUSH_PULL_NODES = 100_000
 
 export const TEXT_REMOTE_ENCRYPTED = 'Remote state is encrypted and encryption is not configured'
-export const TEXT_REMOTE_PLAIN = 'Encryption is configured but remote state is not encrypted'
+export const TEXT_REMOTE_UNENCRYPTED = 'Encryption is configured but remote state is not encrypted'
 
 const FRAME_HEADER_BYTES = 5
 
@@ -176,7 +176,7 @@ export class StreamReader {
     }
     if (this.#layers.keyring) {
       this.problem = 'encryption-missing-there'
-      throw gossipError('GOSSIP_STREAM', { reason: TEXT_REMOTE_PLAIN })
+      throw gossipError('GOSSIP_STREAM', { reason: TEXT_REMOTE_UNENCRYPTED })
     }
     return whenComplete(() => this.#decompressed(bytes))
   }

@@ -38,6 +38,6 @@ export function secretNames({ name, tls, gossip, acls }: ControllerSettings): Se
   }
 }
 
-export function namesOfSecrets(settings: ControllerSettings): readonly string[] {
+export function allSecretNames(settings: ControllerSettings): readonly string[] {
   return Object.values(secretNames(settings)).map((each) => (typeof each === 'string' ? each : each.secretName))
 }

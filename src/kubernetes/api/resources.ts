@@ -107,7 +107,7 @@ export const isReady = ({ status }: Pod): boolean =>
   status?.conditions?.some(({ type, status: is }) => type === 'Ready' && is === 'True') === true
 
 /** Whether the pod mounts the Secret and a container has started, which proves that the Secret existed. */
-export const hasStartedWith = (secret: string, { spec, status }: Pod): boolean =>
+export const hasStartedWithSecret = (secret: string, { spec, status }: Pod): boolean =>
   spec?.volumes?.some((volume) => volume.secret?.secretName === secret) === true &&
   status?.containerStatuses?.some(({ state, lastState }) => state?.running ?? lastState?.terminated) === true
 

@@ -9,7 +9,7 @@ import { ProxiesReply, type ProxyStatus } from '#codec'
 import type { KubeObject } from '../api/kube-api.ts'
 import type { Pod } from '../api/resources.ts'
 import type { ControllerSettings } from '../controller/settings.ts'
-import { INJECTED_PODS, INJECTION_KEYS, ignoredAnnotationWarnings } from '../injection/annotations.ts'
+import { INJECTED_PODS_SELECTOR, INJECTION_KEYS, ignoredAnnotationWarnings } from '../injection/annotations.ts'
 import { isNamespaceAllowed } from '../injection/pod-options.ts'
 import type { Container } from '../injection/pods.ts'
 import type { ClusterTools } from './cluster-tools.ts'
@@ -44,7 +44,7 @@ export async function podChecks(
   const podsOf = async (...args: readonly string[]) =>
     (await tools.get<{ readonly items: readonly MeshPod[] }>(['pods', ...args]))?.items ?? []
   const isInjecting = target.settings.injection.enabled
-  const injected = isInjecting ? await podsOf('--all-namespaces', '--selector', INJECTED_PODS) : []
+  const injected = isInjecting ? await podsOf('--all-namespaces', '--selector', INJECTED_PODS_SELECTOR) : []
   const gateways = await podsOf('--selector', `${GATEWAY_SELECTOR},release=${target.settings.release}`)
   // Built-in gateways have no init container to bootstrap Envoy, and do not use xDS.
   const pods = [...injected, ...gateways.filter(({ spec }) => spec?.initContainers !== undefined)]

@@ -26,7 +26,7 @@ export interface Workload {
 }
 
 /** Event prefix for a missing Secret or volume. The kubelet retries the mount with exponential backoff. */
-const NOT_MOUNTED = 'MountVolume'
+const MOUNT_FAILURE_PREFIX = 'MountVolume'
 
 type Labels = Readonly<Record<string, string>>
 
@@ -63,7 +63,7 @@ function podFinding(pod: Pod, events: readonly EventObject[]): Finding {
     level: 'problem',
     what,
     text: `${pod.status?.phase ?? 'unknown'}, not ready${why === undefined ? '' : `: ${why}`}`,
-    hint: why?.startsWith(NOT_MOUNTED)
+    hint: why?.startsWith(MOUNT_FAILURE_PREFIX)
       ? `once the Secret or volume exists, the pod starts within two minutes; to start it immediately: kubectl delete pod ${name} --namespace ${namespace}`
       : `kubectl describe pod ${name} --namespace ${namespace}; kubectl logs ${name} --namespace ${namespace}`,
     ...(since === undefined ? {} : { since }),

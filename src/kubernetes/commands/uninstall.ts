@@ -4,7 +4,7 @@
 
 import { messageOf } from '#base'
 import type { KubeObject } from '../api/kube-api.ts'
-import { namesOfSecrets } from '../api/object-names.ts'
+import { allSecretNames } from '../api/object-names.ts'
 import { EXCLUDE_HELM_SECRETS } from '../api/resources.ts'
 import { FINALIZER } from '../controller/config-entries.ts'
 import { fieldManagerOf, isLegacyGeneratedSecret, isManagedByRelease } from '../controller/secret-ownership.ts'
@@ -94,8 +94,8 @@ async function secretsOf(
 ): Promise<{ readonly made: readonly string[]; readonly others: readonly string[] }> {
   const found =
     (await tools.get<List>(['secrets', '--show-managed-fields', '--field-selector', EXCLUDE_HELM_SECRETS]))?.items ?? []
-  const ofNeighbours = new Set(others.filter(({ namespace }) => namespace === tools.namespace).flatMap(namesOfSecrets))
-  const named = new Set(settings === undefined ? [] : namesOfSecrets(settings))
+  const ofNeighbours = new Set(others.filter(({ namespace }) => namespace === tools.namespace).flatMap(allSecretNames))
+  const named = new Set(settings === undefined ? [] : allSecretNames(settings))
   const candidates = found.filter(
     ({ metadata: { name, labels } }) =>
       !ofNeighbours.has(name) && (named.has(name) || labels?.['managed-by'] === MANAGED_BY['managed-by']),

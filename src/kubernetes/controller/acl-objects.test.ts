@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parseRules } from '#acl'
 import { compileFilter } from '#codec'
-import { desiredAcl, globalMethod } from './acl-objects.ts'
+import { desiredAcl, globalAuthMethodName } from './acl-objects.ts'
 import { ControllerSettings } from './settings.ts'
 
 const primary = ControllerSettings.fromJson(
@@ -81,7 +81,7 @@ test('desiredAcl() makes the components of a secondary log in to the primary, wh
   )
   const [method] = inPrimary.methods
   assert.equal(method?.Name, 'consul-k8s-component-auth-method-dc2')
-  assert.equal(method?.Name, globalMethod(secondary))
+  assert.equal(method?.Name, globalAuthMethodName(secondary))
   assert.deepEqual([method?.TokenLocality, method?.host], ['global', 'https://api.dc2.example:6443'])
   assert.ok(inPrimary.rules.every(({ AuthMethod }) => AuthMethod === method?.Name))
   assert.equal(anonymous, undefined)

@@ -66,8 +66,8 @@ export interface DesiredAcl {
   readonly anonymous: PolicyObject | undefined
 }
 
-export const COMPONENT_METHOD = 'consul-k8s-component-auth-method'
-export const APPLICATION_METHOD = 'consul-k8s-auth-method'
+export const COMPONENT_AUTH_METHOD = 'consul-k8s-component-auth-method'
+export const APPLICATION_AUTH_METHOD = 'consul-k8s-auth-method'
 const RULE_DESCRIPTION = 'Binding Rule for '
 const LOCAL_API = 'https://kubernetes.default.svc'
 
@@ -114,8 +114,8 @@ service_prefix "" { policy = "read" intentions = "read" }`,
 }
 
 /** Name of the auth method that issues global tokens to this datacenter's components. */
-export function globalMethod(settings: ControllerSettings): string {
-  return isSecondary(settings) ? `${COMPONENT_METHOD}-${settings.datacenter}` : COMPONENT_METHOD
+export function globalAuthMethodName(settings: ControllerSettings): string {
+  return isSecondary(settings) ? `${COMPONENT_AUTH_METHOD}-${settings.datacenter}` : COMPONENT_AUTH_METHOD
 }
 
 /** The ACL objects that one component needs to log in. */
@@ -135,7 +135,7 @@ function componentAcl(settings: ControllerSettings, component: string, Rules: st
     policy: { Name: policy, Description: `${policy} Token Policy`, Rules },
     role: { Name: role, Description: `ACL Role for ${account}`, Policies: [policy] },
     rule: {
-      AuthMethod: COMPONENT_METHOD,
+      AuthMethod: COMPONENT_AUTH_METHOD,
       Description: `${RULE_DESCRIPTION}${account}`,
       // Match the namespace too, so that a ServiceAccount of the same name elsewhere cannot impersonate the component.
       Selector: `serviceaccount.name=="${account}" and serviceaccount.namespace=="${namespace}"`,
@@ -176,11 +176,11 @@ export function gatewayOfRule(
 }
 
 /** The binding rule that gives a pod the service identity named by its ServiceAccount. */
-export function applicationRule({ acls, gateways }: ControllerSettings): BindingRuleObject {
+export function applicationBindingRule({ acls, gateways }: ControllerSettings): BindingRuleObject {
   // Exclude API gateways: creating a Gateway must not prevent a service of the same name from logging in.
   const listed = gateways.filter(({ kind }) => kind !== 'api-gateway')
   return {
-    AuthMethod: APPLICATION_METHOD,
+    AuthMethod: APPLICATION_AUTH_METHOD,
     Description: 'Kubernetes binding rule',
     Selector: applicationSelector(acls.bindingRuleSelector, listed),
     BindType: 'service',
@@ -199,10 +199,10 @@ export function desiredAcl(settings: ControllerSettings, linked: LinkedServices 
   const linkedTo = new Map(Object.entries(linked))
   const components = [...everywhere, ...gateways.map((each) => gatewayAcl(settings, each, linkedTo.get(each.name)))]
   const here: AclObjects = {
-    methods: [componentMethod(COMPONENT_METHOD, 'local', LOCAL_API), applicationMethod()],
-    rules: [...components.map(({ rule }) => rule), applicationRule(settings)],
+    methods: [componentMethod(COMPONENT_AUTH_METHOD, 'local', LOCAL_API), applicationMethod()],
+    rules: [...components.map(({ rule }) => rule), applicationBindingRule(settings)],
   }
-  const method = globalMethod(settings)
+  const method = globalAuthMethodName(settings)
   const needsPrimary = secondary && federation.k8sAuthMethodHost !== ''
   return {
     policies: components.map(({ policy }) => policy),
@@ -239,7 +239,7 @@ const componentMethod = (Name: string, TokenLocality: 'local' | 'global', host: 
 })
 
 const applicationMethod = (): AuthMethodObject => ({
-  Name: APPLICATION_METHOD,
+  Name: APPLICATION_AUTH_METHOD,
   Type: 'kubernetes',
   Description: 'Kubernetes Auth Method',
   TokenLocality: 'local',

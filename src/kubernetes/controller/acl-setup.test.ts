@@ -10,11 +10,11 @@ import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
 import { desiredAcl, gatewayAcl } from './acl-objects.ts'
 import {
-  boundTo,
   reconcileAnonymousPolicy,
   reconcileApiGatewayAcl,
   reconcileAuthMethods,
   reconcileRoles,
+  withActualRoleNames,
 } from './acl-setup.ts'
 import { ControllerSettings } from './settings.ts'
 
@@ -54,7 +54,11 @@ test('ACL objects of components and Gateways', { timeout: 60_000 }, async (conte
 
   await context.test("a component's policy is renamed to avoid an operator's policy", async () => {
     const reviewer = { caPem: createCertificateAuthority({}, { clock: systemClock }).certPem, jwt: 'e30.e30.x' }
-    await reconcileAuthMethods(client, boundTo(await reconcileRoles(client, desired), desired.here), reviewer)
+    await reconcileAuthMethods(
+      client,
+      withActualRoleNames(await reconcileRoles(client, desired), desired.here),
+      reviewer,
+    )
     assert.equal((await client.get(policyNamed('mesh-gateway-policy'))).Rules, KEYS)
     assert.deepEqual(await policiesOf('consul-mesh-gateway'), ['mesh-gateway-policy-k8s'])
     assert.deepEqual(await policiesOf('consul-controller'), ['controller-policy'])

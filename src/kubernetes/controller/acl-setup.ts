@@ -19,7 +19,7 @@ import {
   type AclObjects,
   type AuthMethodObject,
   type BindingRuleObject,
-  COMPONENT_METHOD,
+  COMPONENT_AUTH_METHOD,
   type DesiredAcl,
   gatewayAcl,
   gatewayOfRule,
@@ -140,7 +140,7 @@ export async function reconcileRoles(
 }
 
 /** Rewrites the binding rules to use the actual names of the controller's roles. */
-export const boundTo = (roles: RoleNames, { methods, rules }: AclObjects): AclObjects => ({
+export const withActualRoleNames = (roles: RoleNames, { methods, rules }: AclObjects): AclObjects => ({
   methods,
   rules: rules.map((rule) => ({ ...rule, BindName: roles.get(rule.BindName) ?? rule.BindName })),
 })
@@ -157,7 +157,7 @@ export async function reconcileApiGatewayAcl(
   settings: ControllerSettings,
   gateways: readonly EdgeGateway[],
 ): Promise<void> {
-  const stored = await client.get(BINDING_RULES, { query: { authmethod: COMPONENT_METHOD } })
+  const stored = await client.get(BINDING_RULES, { query: { authmethod: COMPONENT_AUTH_METHOD } })
   const create = async (gateway: EdgeGateway) => {
     const { policy, role, rule } = gatewayAcl(settings, gateway)
     const BindName = await reconcileRole(client, { ...role, Policies: [await reconcilePolicy(client, policy)] })

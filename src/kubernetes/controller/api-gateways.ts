@@ -55,7 +55,13 @@ import {
 import { CONTENT_HASH_ANNOTATION, isWorkloadOf, portsOf, workloadsOf } from '../gateway-api/workloads.ts'
 import type { ServiceNamespaces } from '../injection/injector.ts'
 import { isNamespaceAllowed } from '../injection/pod-options.ts'
-import { type EntryDatacenters, isOurs, readStoredEntries, removeEntry, writeEntry } from './config-entries.ts'
+import {
+  type EntryDatacenters,
+  isManagedByThisCluster,
+  readStoredEntries,
+  removeEntry,
+  writeEntry,
+} from './config-entries.ts'
 import type { ControllerSettings, EdgeGateway } from './settings.ts'
 
 const KIND = 'api-gateway'
@@ -236,7 +242,8 @@ export class ApiGateways {
   async write(client: HttpClient): Promise<void> {
     const { datacenter, primaryDatacenter } = this.#settings
     const place: EntryDatacenters = { datacenter, primaryDatacenter: primaryDatacenter || datacenter }
-    const isMadeHere = (entry: ConfigEntry) => isOurs(entry, place) && entry.Meta?.[GATEWAY_API_META] !== undefined
+    const isMadeHere = (entry: ConfigEntry) =>
+      isManagedByThisCluster(entry, place) && entry.Meta?.[GATEWAY_API_META] !== undefined
     const held = new Map<string, ConfigEntry>()
     for (const entryKind of ENTRY_KINDS) {
       const found = await readStoredEntries({ entryKind }, place, client)

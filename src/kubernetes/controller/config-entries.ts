@@ -25,7 +25,7 @@ import {
 import type { RepeatFilter } from './repeat-filter.ts'
 
 export const FINALIZER = `finalizers.${GROUP}`
-const MIGRATE = `${GROUP}/migrate-entry`
+const MIGRATE_ANNOTATION = `${GROUP}/migrate-entry`
 
 export interface ConfigEntriesDependencies {
   readonly api: KubeApi
@@ -117,7 +117,7 @@ async function reconcileEntry(kind: CustomResourceKind, object: CustomObject, ro
       if (!hasEntry) return
       if (held instanceof HanseError) throw held
       const there = held.get(name)
-      if (owner === undefined && there !== undefined && isOurs(there, place))
+      if (owner === undefined && there !== undefined && isManagedByThisCluster(there, place))
         await removeEntry(there, place, dependencies.client)
       return await removeFinalizer(kind, object, dependencies)
     }
@@ -161,17 +161,17 @@ function entryFor(kind: CustomResourceKind, object: CustomObject, { datacenter }
 }
 
 function assertOwned(there: ConfigEntry, { metadata }: CustomObject, place: EntryDatacenters): void {
-  if (isOurs(there, place) || metadata.annotations?.[MIGRATE] === 'true') return
+  if (isManagedByThisCluster(there, place) || metadata.annotations?.[MIGRATE_ANNOTATION] === 'true') return
   const datacenter = there.Meta?.[DATACENTER_META]
   const message =
     there.Meta?.[SOURCE_META] === KUBERNETES && datacenter !== undefined
       ? `config entry managed in different datacenter: "${datacenter}"`
-      : `config entry already exists in Consul and is not managed by Kubernetes; annotate with ${MIGRATE}: "true" to take it over`
+      : `config entry already exists in Consul and is not managed by Kubernetes; annotate with ${MIGRATE_ANNOTATION}: "true" to take it over`
   throw new NotSyncedError('ExternallyManagedConfigError', message)
 }
 
 /** Whether an entry was created from a custom resource in this cluster. */
-export const isOurs = ({ Meta }: ConfigEntry, { datacenter }: EntryDatacenters): boolean =>
+export const isManagedByThisCluster = ({ Meta }: ConfigEntry, { datacenter }: EntryDatacenters): boolean =>
   Meta?.[SOURCE_META] === KUBERNETES && (Meta[DATACENTER_META] ?? datacenter) === datacenter
 
 /** Writes an entry with check-and-set against the stored version. */

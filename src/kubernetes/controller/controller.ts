@@ -10,29 +10,29 @@ import { type Clock, type Logger, type Random, uuid } from '#base'
 import { type HttpClient, OWN_TOKEN } from '#client'
 import { Informer, type InformerDependencies } from '../api/informer.ts'
 import type { KubeApi } from '../api/kube-api.ts'
-import { namesOfSecrets } from '../api/object-names.ts'
-import { hasStartedWith, PODS, type Pod } from '../api/resources.ts'
+import { allSecretNames } from '../api/object-names.ts'
+import { hasStartedWithSecret, PODS, type Pod } from '../api/resources.ts'
 import { CUSTOM_RESOURCES, type CustomObject } from '../definitions/custom-resources.ts'
 import { kubernetesError } from '../errors.ts'
-import { INJECTED_PODS } from '../injection/annotations.ts'
+import { INJECTED_PODS_SELECTOR } from '../injection/annotations.ts'
 import { CATALOG_RESYNC_MS, PodRegistrations } from '../injection/injector.ts'
-import { APPLICATION_METHOD, desiredAcl, REPLICATION_POLICY } from './acl-objects.ts'
+import { APPLICATION_AUTH_METHOD, desiredAcl, REPLICATION_POLICY } from './acl-objects.ts'
 import {
   bootstrap,
-  boundTo,
   ensureToken,
   type RoleNames,
   reconcileAnonymousPolicy,
   reconcileAuthMethods,
   reconcileRoles,
   type TokenReviewCredentials,
+  withActualRoleNames,
 } from './acl-setup.ts'
 import { AdmissionServer } from './admission-server.ts'
 import { reconcileServerCertificates } from './certificates.ts'
 import { reconcileConfigEntries } from './config-entries.ts'
 import { GatewayTasks } from './gateway-tasks.ts'
 import { reconcileGossipKey } from './gossip-key.ts'
-import { whileLeading } from './leader.ts'
+import { runWithLeaderElection } from './leader.ts'
 import { LeaderTasks } from './leader-tasks.ts'
 import { type LinkedServices, linkedServices } from './linked-services.ts'
 import { probeLogin, probeSecondaries } from './login-probe.ts'
@@ -80,7 +80,7 @@ export async function runController(
     setMaxListeners(0, until)
     return { ...dependencies, api: dependencies.api.until(until), signal: until }
   }
-  const secrets = new Secrets(settings, namesOfSecrets(settings), scoped(signal))
+  const secrets = new Secrets(settings, allSecretNames(settings), scoped(signal))
   let leader: Leader | undefined
   const leaderReconcilers = () => leader?.reconcilers ?? []
   const admission = new AdmissionServer(
@@ -94,7 +94,7 @@ export async function runController(
     leader = new Leader(options, term, new Secrets(settings, secrets, term), () => admission.onAccess())
     return leader.work()
   }
-  await whileLeading(lease, dependencies, work, signal)
+  await runWithLeaderElection(lease, dependencies, work, signal)
   await admission.close()
 }
 
@@ -160,7 +160,7 @@ class Leader {
     const isKeyInUse = async () => {
       const labelSelector = `component=server,release=${release}`
       const { items } = await api.list<Pod>(PODS, namespace, { labelSelector })
-      return items.some((pod) => hasStartedWith(this.#tasks.names.gossipKey.secretName, pod))
+      return items.some((pod) => hasStartedWithSecret(this.#tasks.names.gossipKey.secretName, pod))
     }
     const servers = () => (canQueryServers ? this.#tasks.management() : undefined)
     const task = this.#tasks.start('the gossip key', 30 * SECOND_MS, () =>
@@ -224,7 +224,7 @@ class Leader {
       await this.#tasks.localAclReady.promise
       const client = this.#tasks.management()
       const reviewer = this.#reviewer()
-      await reconcileAuthMethods(client, boundTo(this.#roles, inPrimary), reviewer, primaryDatacenter)
+      await reconcileAuthMethods(client, withActualRoleNames(this.#roles, inPrimary), reviewer, primaryDatacenter)
       this.#tasks.globalAclReady.resolve()
       await probeLogin(client, { primary: primaryDatacenter, secondary: datacenter, jwt: reviewer.jwt })
     })
@@ -247,7 +247,7 @@ class Leader {
     const { here, anonymous, ...objects } = desiredAcl(settings, linked)
     this.#roles = await reconcileRoles(client, objects)
     this.#linked = linked
-    await reconcileAuthMethods(client, boundTo(this.#roles, here), this.#reviewer())
+    await reconcileAuthMethods(client, withActualRoleNames(this.#roles, here), this.#reviewer())
     if (anonymous !== undefined) await reconcileAnonymousPolicy(client, anonymous)
     if (isSecondary(settings) || !settings.acls.createReplicationToken) return
     await ensureToken(client, this.#tasks.secrets.required(names.replicationToken), REPLICATION_POLICY)
@@ -294,7 +294,7 @@ class Leader {
         if (pods.namespaces !== undefined) this.#gateways.setPodNamespaces(pods.namespaces)
       }
     })
-    this.#tasks.startTokenCleanup('injected pods', APPLICATION_METHOD, { labelSelector: INJECTED_PODS })
+    this.#tasks.startTokenCleanup('injected pods', APPLICATION_AUTH_METHOD, { labelSelector: INJECTED_PODS_SELECTOR })
   }
 
   #startCustomResourceTasks(): void {

@@ -8,7 +8,7 @@ import { EVENTS, kubeTime } from '../api/resources.ts'
 
 const COMPONENT = 'hanse-controller'
 /** Separates the problem from the hint in a message. */
-const REMEDY = '; remedy: '
+const HINT_SEPARATOR = '; remedy: '
 /** Kubernetes' limit on the length of an Event message. */
 const MAX_MESSAGE_CHARACTERS = 1_000
 
@@ -72,7 +72,7 @@ export async function reportTaskEvent(
 }
 
 function messageFor(task: string, problem: unknown): string {
-  const hint = problem instanceof HanseError && problem.hint ? `${REMEDY}${problem.hint}` : ''
+  const hint = problem instanceof HanseError && problem.hint ? `${HINT_SEPARATOR}${problem.hint}` : ''
   const text = problem === undefined ? 'reconciled' : `${messageOf(problem)}${hint}`
   return `${task}: ${text}`.slice(0, MAX_MESSAGE_CHARACTERS)
 }
@@ -84,7 +84,7 @@ export function parseEventMessage(message: string): {
   readonly hint?: string
 } {
   const [task = ''] = message.split(': ')
-  const [text = '', hint] = message.slice(task.length + 2).split(REMEDY)
+  const [text = '', hint] = message.slice(task.length + 2).split(HINT_SEPARATOR)
   return { task, text, ...(hint === undefined ? {} : { hint }) }
 }
 

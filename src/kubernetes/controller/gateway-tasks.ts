@@ -6,7 +6,7 @@ import { gossipKeyInUse } from '#federation'
 import { Informer } from '../api/informer.ts'
 import { PODS, type Pod, SERVICES, type Service } from '../api/resources.ts'
 import type { ServiceNamespaces } from '../injection/injector.ts'
-import { COMPONENT_METHOD } from './acl-objects.ts'
+import { COMPONENT_AUTH_METHOD } from './acl-objects.ts'
 import { reconcileApiGatewayAcl } from './acl-setup.ts'
 import { ApiGateways } from './api-gateways.ts'
 import { reconcileFederationSecret } from './federation-secret.ts'
@@ -140,7 +140,7 @@ export class GatewayTasks {
   #startCleanupTasks(): Reconciler {
     const { meshGateway, namespace, release } = this.#tasks.settings
     const labelSelector = `component in (${MESH_GATEWAY},${EDGE_GATEWAYS}),release=${release}`
-    this.#tasks.startTokenCleanup('gateways', COMPONENT_METHOD, { labelSelector }, namespace)
+    this.#tasks.startTokenCleanup('gateways', COMPONENT_AUTH_METHOD, { labelSelector }, namespace)
     return this.#tasks.start('the cleanup of deleted gateways', HOUR_MS, async () => {
       await this.#tasks.localAclReady.promise
       // Wait for the initial plan, or API gateways would be mistaken for deleted ones.

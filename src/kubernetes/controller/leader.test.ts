@@ -7,7 +7,7 @@ import { aborted, ManualClock, silentLogger } from '#base'
 import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { KubeApi } from '../api/kube-api.ts'
-import { LEASE_SECONDS, whileLeading } from './leader.ts'
+import { LEASE_SECONDS, runWithLeaderElection } from './leader.ts'
 
 const SECOND_MS = 1_000
 
@@ -21,7 +21,7 @@ function controller(
 ) {
   const state = { works: false, terms: 0 }
   const end = new AbortController()
-  const ended = whileLeading(
+  const ended = runWithLeaderElection(
     { namespace: 'consul', name: 'controller', identity },
     { api: new KubeApi(kube.optionsOf(identity)), clock, log: silentLogger },
     async (signal) => {

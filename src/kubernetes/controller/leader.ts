@@ -50,7 +50,7 @@ interface SeenLease {
  * @param work - must stop when its signal aborts; the Lease is released once it has stopped or the stop timeout has
  *   passed
  */
-export async function whileLeading(
+export async function runWithLeaderElection(
   options: LeaderOptions,
   dependencies: LeaderDependencies,
   work: (signal: AbortSignal) => Promise<void>,

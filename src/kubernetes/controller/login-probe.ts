@@ -8,10 +8,10 @@
 import { authMethodNamed, type HttpClient, LOGIN, listOf } from '#client'
 import { ACLAuthMethodListStub } from '#codec'
 import { kubernetesError } from '../errors.ts'
-import { COMPONENT_METHOD } from './acl-objects.ts'
+import { COMPONENT_AUTH_METHOD } from './acl-objects.ts'
 
 const AUTH_METHODS = { path: '/v1/acl/auth-methods', kind: listOf(ACLAuthMethodListStub) } as const
-const SECONDARY_METHOD_PREFIX = `${COMPONENT_METHOD}-`
+const SECONDARY_METHOD_PREFIX = `${COMPONENT_AUTH_METHOD}-`
 /** The servers' response to a valid token that matches no binding rule. */
 const EXPECTED_DENIAL = /Permission denied$/
 /** The error prefix that names the auth method. It is stripped, because the message names datacenters instead. */

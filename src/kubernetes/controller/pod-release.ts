@@ -4,7 +4,7 @@
 import type { HttpClient } from '#client'
 import { ACLBindingRule } from '#codec'
 import { type PodRelease, SYSTEM_SERVICES } from '../injection/pod-authorization.ts'
-import { applicationRule } from './acl-objects.ts'
+import { applicationBindingRule } from './acl-objects.ts'
 import type { ControllerSettings } from './settings.ts'
 
 /**
@@ -19,6 +19,6 @@ export function podReleaseOf(settings: ControllerSettings, client: () => HttpCli
     name,
     namespace,
     reservedNames: [...SYSTEM_SERVICES, ...meshGateways, ...gateways.map((gateway) => gateway.name)],
-    login: acls.manage ? { datacenter, rule: ACLBindingRule.of(applicationRule(settings)), client } : undefined,
+    login: acls.manage ? { datacenter, rule: ACLBindingRule.of(applicationBindingRule(settings)), client } : undefined,
   }
 }

@@ -14,15 +14,15 @@ import type { ControllerSettings } from './settings.ts'
 export const fieldManagerOf = (release: string): string => `hanse-${release}`
 
 /** Annotation that `kubectl apply` adds to user-applied objects. */
-const APPLIED = 'kubectl.kubernetes.io/last-applied-configuration'
+const LAST_APPLIED_ANNOTATION = 'kubectl.kubernetes.io/last-applied-configuration'
 
 /** The field manager that Kubernetes records when the client names none, as earlier versions did. */
-const UNNAMED = 'unknown'
+const UNNAMED_FIELD_MANAGER = 'unknown'
 
 /** Whether a Secret's `managedFields` show that the release created it. */
 export function isManagedByRelease(release: string, { metadata }: KubeObject): boolean {
   return (
-    metadata.annotations?.[APPLIED] === undefined &&
+    metadata.annotations?.[LAST_APPLIED_ANNOTATION] === undefined &&
     metadata.managedFields?.some(({ manager }) => manager === fieldManagerOf(release)) === true
   )
 }
@@ -34,8 +34,8 @@ export function isManagedByRelease(release: string, { metadata }: KubeObject): b
 export function isLegacyGeneratedSecret(settings: ControllerSettings, { metadata }: KubeObject): boolean {
   return (
     generatedNames(settings).includes(metadata.name) &&
-    metadata.annotations?.[APPLIED] === undefined &&
-    metadata.managedFields?.every(({ manager }) => manager === UNNAMED) === true
+    metadata.annotations?.[LAST_APPLIED_ANNOTATION] === undefined &&
+    metadata.managedFields?.every(({ manager }) => manager === UNNAMED_FIELD_MANAGER) === true
   )
 }
 

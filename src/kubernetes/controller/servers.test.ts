@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { codeOf, silentLogger, systemClock, systemRandom } from '#base'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { KubeApi } from '../api/kube-api.ts'
-import { namesOfSecrets, secretNames } from '../api/object-names.ts'
+import { allSecretNames, secretNames } from '../api/object-names.ts'
 import { Secrets } from './secrets.ts'
 import { ServerClients } from './servers.ts'
 import { ControllerSettings } from './settings.ts'
@@ -21,7 +21,7 @@ test('without ACLs, the servers are called without a token, so no Secret is need
   const { signal } = end
   const dependencies = { clock: systemClock, random: systemRandom, log: silentLogger, signal }
   const api = new KubeApi(kube.optionsOf('controller'))
-  const secrets = new Secrets(OPEN, namesOfSecrets(OPEN), { ...dependencies, api })
+  const secrets = new Secrets(OPEN, allSecretNames(OPEN), { ...dependencies, api })
   await secrets.ready
   const names = secretNames(OPEN)
   const asManager = { tokenIn: names.bootstrapToken }

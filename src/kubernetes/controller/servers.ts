@@ -13,7 +13,7 @@ import { SERVICE_ACCOUNT_FOLDER } from '../api/in-cluster.ts'
 import type { SecretNames } from '../api/object-names.ts'
 import { externalWait } from '../api/progress.ts'
 import type { ServersForPods } from '../injection/injected-pod.ts'
-import { APPLICATION_METHOD, COMPONENT_METHOD, globalMethod } from './acl-objects.ts'
+import { APPLICATION_AUTH_METHOD, COMPONENT_AUTH_METHOD, globalAuthMethodName } from './acl-objects.ts'
 import type { Secrets } from './secrets.ts'
 import { type ControllerSettings, isSecondary, type SecretKey } from './settings.ts'
 
@@ -34,7 +34,7 @@ export function serversForPods(
     httpAddress: `${host}:${servers.port}`,
     grpcAddress: `${host}:${GRPC_PORT}`,
     caPem: tls.enabled ? secrets.required(names.caCert) : '',
-    authMethod: acls.manage ? APPLICATION_METHOD : '',
+    authMethod: acls.manage ? APPLICATION_AUTH_METHOD : '',
   }
 }
 
@@ -129,7 +129,7 @@ export class ServerClients {
     const { primaryDatacenter } = this.#settings
     const inPrimary = reach === 'global' && isSecondary(this.#settings)
     return {
-      method: inPrimary ? globalMethod(this.#settings) : COMPONENT_METHOD,
+      method: inPrimary ? globalAuthMethodName(this.#settings) : COMPONENT_AUTH_METHOD,
       bearerTokenFile: `${SERVICE_ACCOUNT_FOLDER}/token`,
       meta: { component: 'controller' },
       ...(inPrimary ? { datacenter: primaryDatacenter } : {}),

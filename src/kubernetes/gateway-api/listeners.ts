@@ -150,7 +150,7 @@ const isServed = ({ problems }: ListenerPlan): boolean => problems.length === 0
  * its hostname. If there is one, the unserved listener stays in the config entry without routes, so that those requests
  * get a 404 instead of matching another namespace's routes.
  */
-export function fallbackOf(plan: ListenerPlan, all: readonly ListenerPlan[]): GatewayListener | undefined {
+export function fallbackListenerOf(plan: ListenerPlan, all: readonly ListenerPlan[]): GatewayListener | undefined {
   const { port, hostname } = plan.listener
   if (isServed(plan) || hostname === undefined) return undefined
   const served = all.flatMap((each) => (isServed(each) && each.listener.port === port ? [each.listener] : []))
@@ -165,7 +165,7 @@ export function entryListeners(all: readonly ListenerPlan[]): readonly object[] 
   const hosts = new Set<string>()
   return all.flatMap((plan) => {
     const { name, hostname = '', port } = plan.listener
-    const source = isServed(plan) ? plan.listener : fallbackOf(plan, all)
+    const source = isServed(plan) ? plan.listener : fallbackListenerOf(plan, all)
     if (source === undefined || hosts.has(`${hostname}:${port}`)) return []
     hosts.add(`${hostname}:${port}`)
     const Certificates = secretsOf(source).map((secret) => ({ Kind: 'file-system-certificate', Name: secret.name }))

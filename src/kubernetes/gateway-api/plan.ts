@@ -13,7 +13,7 @@ import { type BackendObjects, type BackendResolver, backendResolver } from './ba
 import {
   type CertificateObjects,
   entryListeners,
-  fallbackOf,
+  fallbackListenerOf,
   type ListenerPlan,
   permittedSecrets,
   planListeners,
@@ -264,7 +264,7 @@ function planRoute(
     try {
       const Parents = parents.flatMap(({ gateway, listeners }) =>
         listeners
-          .filter((plan) => fallbackOf(plan, gateway.listeners) === undefined)
+          .filter((plan) => fallbackListenerOf(plan, gateway.listeners) === undefined)
           .map(({ listener }) => ({ Kind: 'api-gateway', Name: gateway.name, SectionName: listener.name })),
       )
       const valid = routeEntry(kind, route, Parents, serviceOf, objects)

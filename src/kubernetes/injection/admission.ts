@@ -7,7 +7,7 @@ import { injectedPod, type ServersForPods } from './injected-pod.ts'
 import type { InjectionSettings } from './injection-settings.ts'
 import { podOptions, shouldInject } from './pod-options.ts'
 import type { InjectablePod } from './pods.ts'
-import { checkUsers } from './proxy-user.ts'
+import { assertNoContainerRunsAsProxy } from './proxy-user.ts'
 
 /** The inputs of pod admission other than the pod. */
 export interface InjectionContext {
@@ -38,11 +38,11 @@ export function admitPod(pod: InjectablePod, namespace: string, context: Injecti
   try {
     if (!shouldInject(pod, namespace, settings)) {
       // The API server reinvokes the webhook for an injected pod if a later webhook has changed it.
-      checkUsers(pod)
+      assertNoContainerRunsAsProxy(pod)
       return { allowed: true }
     }
     const injected = injectedPod(pod, podOptions(pod, labelsOf(namespace), settings), settings, servers())
-    checkUsers(injected)
+    assertNoContainerRunsAsProxy(injected)
     const patch = Buffer.from(JSON.stringify(changes(pod, injected))).toString('base64')
     const warnings = ignoredAnnotationWarnings(pod.metadata.annotations)
     return { allowed: true, patchType: 'JSONPatch', patch, ...(warnings.length > 0 ? { warnings } : {}) }
@@ -58,7 +58,7 @@ export function admitEphemeralContainers(
 ): AdmissionResponse {
   const known = new Set(before?.spec.ephemeralContainers?.map(({ name }) => name))
   try {
-    checkUsers(pod, pod.spec.ephemeralContainers?.filter(({ name }) => !known.has(name)) ?? [])
+    assertNoContainerRunsAsProxy(pod, pod.spec.ephemeralContainers?.filter(({ name }) => !known.has(name)) ?? [])
     return { allowed: true }
   } catch (error) {
     return rejection(error)

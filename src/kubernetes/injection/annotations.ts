@@ -22,7 +22,7 @@ export const INJECTION_KEYS = {
 export const INJECTION_MANAGER = 'consul-k8s-endpoints-controller'
 export const INJECTED = 'injected'
 /** Label selector for injected pods. */
-export const INJECTED_PODS = `${INJECTION_KEYS.status}=${INJECTED}`
+export const INJECTED_PODS_SELECTOR = `${INJECTION_KEYS.status}=${INJECTED}`
 
 /** Explanations for the Consul annotations that have no effect in Hanse (see IGNORED_ANNOTATIONS). */
 const SIDECAR_LIFECYCLE_NOTE = 'the sidecar always starts before the application containers and stops after them'

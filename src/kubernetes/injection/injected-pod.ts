@@ -21,7 +21,7 @@ export const INIT_CONTAINER = 'consul-connect-inject-init'
 const VOLUME = 'consul-connect-inject-data'
 const DATA_DIR = '/consul/connect-inject'
 /** A dedicated projected token for login, because many pods disable `automountServiceAccountToken`. */
-const LOGIN = { name: 'consul-connect-inject-login', mountPath: '/consul/login', readOnly: true }
+const LOGIN_VOLUME_MOUNT = { name: 'consul-connect-inject-login', mountPath: '/consul/login', readOnly: true }
 const LOGIN_TOKEN_TTL_SECONDS = 3_600
 /** File name of an additional service's token, next to the pod's own. */
 const tokenFile = (index: number): string => `service-${index}`
@@ -97,7 +97,7 @@ function volumesFor(pod: InjectablePod, options: PodOptions, { authMethod }: Ser
   }))
   return [
     { name: VOLUME, emptyDir: { medium: 'Memory' } },
-    ...(authMethod === '' ? [] : [{ name: LOGIN.name, projected: { sources: [token, ...further] } }]),
+    ...(authMethod === '' ? [] : [{ name: LOGIN_VOLUME_MOUNT.name, projected: { sources: [token, ...further] } }]),
     ...new Annotations(metadata.annotations).objects('consul-sidecar-user-volume'),
   ]
 }
@@ -193,9 +193,9 @@ function initContainer(
       ...(authMethod === ''
         ? []
         : [
-            ...[`-method=${authMethod}`, `-bearer-token-file=${LOGIN.mountPath}/token`],
+            ...[`-method=${authMethod}`, `-bearer-token-file=${LOGIN_VOLUME_MOUNT.mountPath}/token`],
             ...additionalServices(pod, options).map(
-              ({ name, file }) => `-service-token-file=${name}=${LOGIN.mountPath}/${file}`,
+              ({ name, file }) => `-service-token-file=${name}=${LOGIN_VOLUME_MOUNT.mountPath}/${file}`,
             ),
           ]),
       // Serve the no-op lifecycle endpoints (such as `/graceful_shutdown`) only with native sidecars. Otherwise a Job
@@ -225,7 +225,7 @@ function initContainer(
     ],
     resources: initResources,
     securityContext: { ...user, runAsGroup: PROXY_UID, allowPrivilegeEscalation: false },
-    volumeMounts: [{ name: VOLUME, mountPath: DATA_DIR }, ...(authMethod === '' ? [] : [LOGIN])],
+    volumeMounts: [{ name: VOLUME, mountPath: DATA_DIR }, ...(authMethod === '' ? [] : [LOGIN_VOLUME_MOUNT])],
   }
 }
 

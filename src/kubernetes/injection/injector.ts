@@ -9,7 +9,7 @@ import type { KubeObject } from '../api/kube-api.ts'
 import { NAMESPACES, PODS, SERVICE_ACCOUNTS, SERVICES } from '../api/resources.ts'
 import { kubernetesError } from '../errors.ts'
 import { type AdmissionResponse, admitPod } from './admission.ts'
-import { INJECTED_PODS } from './annotations.ts'
+import { INJECTED_PODS_SELECTOR } from './annotations.ts'
 import type { ServersForPods } from './injected-pod.ts'
 import type { InjectionSettings } from './injection-settings.ts'
 import { LoginPermissions } from './login-permissions.ts'
@@ -108,7 +108,7 @@ export class PodRegistrations {
     this.#release = release
     this.#dependencies = dependencies
     this.#events = new PodEvents(dependencies)
-    this.#pods = new Informer({ resource: PODS, labelSelector: INJECTED_PODS, onChange }, dependencies)
+    this.#pods = new Informer({ resource: PODS, labelSelector: INJECTED_PODS_SELECTOR, onChange }, dependencies)
     const invalidate = () => {
       this.#outcomeOf = undefined
       onChange()

@@ -10,7 +10,7 @@ import { eventually } from '../../../test/support/eventually.ts'
 import { KubeServer } from '../../../test/support/kube-api.ts'
 import { testServers } from '../../../test/support/servers.ts'
 import { KubeApi } from '../api/kube-api.ts'
-import { applicationRule } from '../controller/acl-objects.ts'
+import { applicationBindingRule } from '../controller/acl-objects.ts'
 import { podReleaseOf } from '../controller/pod-release.ts'
 import { ControllerSettings } from '../controller/settings.ts'
 import { INJECTION_KEYS } from './annotations.ts'
@@ -270,7 +270,7 @@ test('with ACLs a pod is registered only as a service that its login may write',
 
   // An operator's own binding rule counts too.
   const put = (path: string, body: object) => client.expect('PUT', `/v1/acl/${path}`, { body })
-  const { AuthMethod } = applicationRule(RELEASE)
+  const { AuthMethod } = applicationBindingRule(RELEASE)
   const CACert = createCertificateAuthority({}, { clock: systemClock }).certPem
   const Config = { Host: 'https://127.0.0.1:1', CACert, ServiceAccountJWT: 'e30.e30.x' }
   await put('auth-method', { Name: AuthMethod, Type: 'kubernetes', Config })

@@ -8,7 +8,7 @@ import { compileChain } from '../chains/compile.ts'
 import { meshError } from '../errors.ts'
 import { isL7Protocol } from '../names.ts'
 import { newProblem } from './consul-validation.ts'
-import { type EntryChange, type EntrySource, withChange } from './entry-source.ts'
+import { type EntryChange, type EntrySource, entrySourceWithChange } from './entry-source.ts'
 import { newEnvoyProblem } from './envoy/new-problems.ts'
 import { frozen } from './frozen.ts'
 import { storedEntry } from './normalize.ts'
@@ -35,7 +35,7 @@ export function checkWrite(source: EntrySource, entry: ConfigEntry, datacenter: 
   checkPermissive(source, stored)
   const change = { kind: stored.Kind, name: configEntryName(stored), entry: stored }
   const problem =
-    newProblem(source, withChange(source, change), change) ??
+    newProblem(source, entrySourceWithChange(source, change), change) ??
     newEnvoyProblem(stored, source.get(change.kind, change.name), datacenter) ??
     takeoverProblem(source, stored)
   if (problem !== undefined) throw meshError('ENTRY_INVALID', { problem, kind: change.kind, name: change.name })
@@ -80,7 +80,7 @@ function checkPermissive(source: EntrySource, entry: ConfigEntry): void {
 }
 
 function checkChange(before: EntrySource, change: EntryChange, datacenter: string): void {
-  const after = withChange(before, change)
+  const after = entrySourceWithChange(before, change)
   const protocolOf = protocolsIn(after, datacenter)
   if (change.kind === 'service-intentions') checkIntentions(after, change.name, protocolOf)
   if (change.kind === 'ingress-gateway') checkIngress(after, change.name, undefined, protocolOf)

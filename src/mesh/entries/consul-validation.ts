@@ -45,11 +45,11 @@ function* problemsOf(source: EntrySource, kind: ConfigEntryKind, name: string): 
       yield* externalProblems(source, name)
       return
     case 'ingress-gateway':
-      yield* namesakeProblems(source, kind, 'terminating-gateway', name)
+      yield* gatewayNameConflictProblems(source, kind, 'terminating-gateway', name)
       yield* hostProblems(source.get(kind, name))
       return
     case 'terminating-gateway':
-      yield* namesakeProblems(source, kind, 'ingress-gateway', name)
+      yield* gatewayNameConflictProblems(source, kind, 'ingress-gateway', name)
       return
     case 'service-intentions':
       yield* providerProblems(source, source.get(kind, name))
@@ -98,7 +98,7 @@ function* destinationProblems(entry: ServiceDefaults | undefined): Generator<str
 }
 
 /** An ingress gateway and a terminating gateway with the same name would be the same service. */
-function* namesakeProblems(
+function* gatewayNameConflictProblems(
   source: EntrySource,
   kind: ConfigEntryKind,
   other: 'ingress-gateway' | 'terminating-gateway',

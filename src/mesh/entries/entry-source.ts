@@ -59,7 +59,7 @@ function sortedByName<E extends ConfigEntry>(entries: E[]): E[] {
 }
 
 /** Returns a view of `source` with the change applied. The entries are not copied. */
-export function withChange(source: EntrySource, change: EntryChange): EntrySource {
+export function entrySourceWithChange(source: EntrySource, change: EntryChange): EntrySource {
   return {
     get: (kind, name) => {
       if (kind !== change.kind || name !== change.name) return source.get(kind, name)

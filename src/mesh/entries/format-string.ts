@@ -112,7 +112,7 @@ export function formatStringProblem(value: string): string | undefined {
  * Variables that read the proxy's environment, files or secrets. `COALESCE` is included because its JSON argument can
  * name any of the others.
  */
-const READS_PROXY = /%(?:ENVIRONMENT|FILE_CONTENT|SECRET|COALESCE)\(/
+const SECRET_READING_VARIABLE = /%(?:ENVIRONMENT|FILE_CONTENT|SECRET|COALESCE)\(/
 /**
  * Before Envoy parses a header value as a format string, it rewrites `%UPSTREAM_METADATA(["a", "b"])%`, even between
  * `%%` escapes. The rewrite decodes the JSON argument, so a JSON escape such as `\u0025` can produce any variable.
@@ -130,7 +130,7 @@ export function disclosureProblem(value: string): string | undefined {
   if (value.includes('\\') && METADATA_VARIABLE.test(value))
     return 'must not contain both a backslash and a metadata variable'
   const isLiteral = !value.replaceAll('%%', '').includes('%')
-  const variable = isLiteral ? undefined : READS_PROXY.exec(value)?.[0]
+  const variable = isLiteral ? undefined : SECRET_READING_VARIABLE.exec(value)?.[0]
   return variable && `must not use ${variable}…)%, which can read the secrets of the proxy`
 }
 

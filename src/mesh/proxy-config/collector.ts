@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto'
 import type { BuiltUpstream } from './build-upstream.ts'
 import { configString, type UpstreamContext, type UpstreamQuery, upstreamQueryFor } from './upstreams.ts'
 
-const SERVICE = 'consul-telemetry-collector'
+const COLLECTOR_SERVICE = 'consul-telemetry-collector'
 
 /** Returns the path of the Unix socket on which a proxy accepts metrics for the collector. */
 export function collectorSocket(folder: string, proxyId: string): string {
@@ -22,7 +22,7 @@ export function collectorQuery(context: UpstreamContext): UpstreamQuery | undefi
     'envoy_telemetry_collector_bind_socket_dir',
   )
   if (folder === '') return undefined
-  const question = upstreamQueryFor(context, { name: SERVICE, port: '', datacenter }, undefined)
+  const question = upstreamQueryFor(context, { name: COLLECTOR_SERVICE, port: '', datacenter }, undefined)
   const SocketPath = collectorSocket(folder, proxy.ID)
   const listener = { Name: `${question.id}:${SocketPath}`, Address: '', Port: 0, SocketPath, SocketMode: '' }
   return { ...question, listener, isOptional: true }

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { NodeService } from '#codec'
-import { FREEBIND_WAN, gatewayBinds } from './gateway-binds.ts'
+import { FREEBIND_WAN_CONFIG_KEY, gatewayBinds } from './gateway-binds.ts'
 
 const lan = { Address: '10.0.0.1', Port: 443 }
 const wan = { Address: '192.0.2.1', Port: 8443 }
@@ -25,7 +25,7 @@ test('a gateway binds its registered address, or the wildcard address', () => {
 
 test('a gateway binds each configured address once, and never a hostname', () => {
   assert.deepEqual(binds({ envoy_gateway_bind_tagged_addresses: true }), ['default 10.0.0.1 443', 'wan 192.0.2.1 8443'])
-  assert.deepEqual(binds({ [FREEBIND_WAN]: true }), ['default 10.0.0.1 443', 'wan 192.0.2.1 8443'])
+  assert.deepEqual(binds({ [FREEBIND_WAN_CONFIG_KEY]: true }), ['default 10.0.0.1 443', 'wan 192.0.2.1 8443'])
   const named = { inside: { address: '127.0.0.1', port: 9443 }, again: { Address: '10.0.0.1', Port: 443 }, none: 5 }
   assert.deepEqual(binds({ envoy_gateway_bind_addresses: named }), ['default 10.0.0.1 443', 'inside 127.0.0.1 9443'])
   const alone = { envoy_gateway_no_default_bind: true, envoy_gateway_bind_addresses: named }

@@ -13,17 +13,17 @@ import type { GatewayBind } from './types.ts'
 type Config = Readonly<Record<string, unknown>>
 
 /** Prefix of the tagged addresses that hold a service's virtual IP. A gateway cannot bind to a virtual IP. */
-const VIRTUAL = 'consul-virtual'
+const VIRTUAL_IP_TAG_PREFIX = 'consul-virtual'
 
 /**
  * The config key that makes a mesh gateway listen on its `wan` tagged address with IP_FREEBIND, so that the host need
  * not have the address yet.
  */
-export const FREEBIND_WAN = 'envoy_gateway_freebind_wan_address'
+export const FREEBIND_WAN_CONFIG_KEY = 'envoy_gateway_freebind_wan_address'
 
 /** Whether a listener of a mesh gateway is bound with IP_FREEBIND. */
 export const isFreebind = ({ Name }: GatewayBind, config: Config): boolean =>
-  Name === 'wan' && isTrue(config[FREEBIND_WAN])
+  Name === 'wan' && isTrue(config[FREEBIND_WAN_CONFIG_KEY])
 
 /** Returns a gateway's deduplicated bind addresses. */
 export function gatewayBinds(proxy: NodeService, nodeAddress: string, config: Config): readonly GatewayBind[] {
@@ -46,7 +46,7 @@ const isTrue = (value: unknown) => value === true || value === 'true'
 
 const tagged = (addresses: Readonly<Record<string, ServiceAddress>>): GatewayBind[] =>
   Object.entries(addresses)
-    .filter(([Name]) => !Name.startsWith(VIRTUAL))
+    .filter(([Name]) => !Name.startsWith(VIRTUAL_IP_TAG_PREFIX))
     .map(([Name, { Address, Port }]) => ({ Name, Address, Port }))
     .sort((a, b) => (a.Name < b.Name ? -1 : 1))
 

@@ -10,15 +10,15 @@ import type { EntrySource } from '../entries/entry-source.ts'
 import { portSni } from '../names.ts'
 import type { UpstreamQuery } from './upstreams.ts'
 
-const DEFAULTS: ReadonlySet<string> = new Set(['proxy-defaults', 'service-defaults'])
+const DEFAULTS_KINDS: ReadonlySet<string> = new Set(['proxy-defaults', 'service-defaults'])
 
 const defaultsOf = (source: EntrySource): EntrySource => ({
-  get: (kind, name) => (DEFAULTS.has(kind) ? source.get(kind, name) : undefined),
-  all: (kind) => (DEFAULTS.has(kind) ? source.all(kind) : []),
+  get: (kind, name) => (DEFAULTS_KINDS.has(kind) ? source.get(kind, name) : undefined),
+  all: (kind) => (DEFAULTS_KINDS.has(kind) ? source.all(kind) : []),
 })
 
 /** Prefix of a placeholder's cluster name, so that it cannot collide with the cluster of a valid chain. */
-const INVALID = 'invalid'
+const PLACEHOLDER_CLUSTER_PREFIX = 'invalid'
 
 /**
  * Returns a placeholder for a chain that cannot be compiled. The placeholder has a single cluster, which must get no
@@ -28,10 +28,14 @@ const INVALID = 'invalid'
 export const placeholderChain = (
   source: EntrySource,
   question: Pick<UpstreamQuery, 'chain' | 'port'>,
-): CompiledDiscoveryChain => ({ ...upstreamChain(defaultsOf(source), question), CustomizationHash: INVALID })
+): CompiledDiscoveryChain => ({
+  ...upstreamChain(defaultsOf(source), question),
+  CustomizationHash: PLACEHOLDER_CLUSTER_PREFIX,
+})
 
 /** Whether a chain is from placeholderChain(). */
-export const isPlaceholderChain = (chain: CompiledDiscoveryChain): boolean => chain.CustomizationHash === INVALID
+export const isPlaceholderChain = (chain: CompiledDiscoveryChain): boolean =>
+  chain.CustomizationHash === PLACEHOLDER_CLUSTER_PREFIX
 
 /**
  * Compiles an upstream's discovery chain from the config entries.

@@ -22,7 +22,7 @@ const LEGACY_ERROR_STATUSES: ReadonlySet<unknown> = new Set([404, 500])
  * Matches the error that a server with the mesh disabled returns for a CA roots request. No other error shows that the
  * mesh is disabled.
  */
-const WITHOUT_MESH = /Connect must be enabled/
+const MESH_DISABLED_ERROR = /Connect must be enabled/
 
 /** Whether a request for a mesh gateway's config failed because the server runs the first release. */
 export async function isLegacyServer(error: unknown, client: HttpClient, signal: AbortSignal): Promise<boolean> {
@@ -81,7 +81,7 @@ async function trustDomainOf(client: HttpClient, signal: AbortSignal): Promise<s
   try {
     return (await client.get({ path: '/v1/connect/ca/roots', kind: IndexedCARoots }, { signal })).TrustDomain
   } catch (error) {
-    if (clientError.is(error, 'API_STATUS') && WITHOUT_MESH.test(messageOf(error))) return ''
+    if (clientError.is(error, 'API_STATUS') && MESH_DISABLED_ERROR.test(messageOf(error))) return ''
     throw error
   }
 }

@@ -13,13 +13,13 @@ const NS_PER_MS = 1e6
 export type Failure = 'refused' | 'unreachable'
 
 /** How long the last config stays in effect, by type of failure. */
-export type Grace = Readonly<Record<Failure, number>>
+export type ConfigGracePeriods = Readonly<Record<Failure, number>>
 
-export const GRACE_MS: Grace = { refused: 60_000, unreachable: 24 * 3_600_000 }
+export const CONFIG_GRACE_PERIODS_MS: ConfigGracePeriods = { refused: 60_000, unreachable: 24 * 3_600_000 }
 
 /** Calls back when a sidecar's last config has expired. */
 export class ProxyConfigExpiry {
-  readonly #graceMs: Grace
+  readonly #graceMs: ConfigGracePeriods
   readonly #dependencies: { readonly clock: Clock; readonly log: Logger }
   readonly #onExpired: () => void
   /** The current failure; undefined while updates work. */
@@ -29,7 +29,11 @@ export class ProxyConfigExpiry {
   /** Whether the sidecar has ever received a config. */
   #hasConfig = false
 
-  constructor(graceMs: Grace, dependencies: { readonly clock: Clock; readonly log: Logger }, onExpired: () => void) {
+  constructor(
+    graceMs: ConfigGracePeriods,
+    dependencies: { readonly clock: Clock; readonly log: Logger },
+    onExpired: () => void,
+  ) {
     this.#graceMs = graceMs
     this.#dependencies = dependencies
     this.#onExpired = onExpired

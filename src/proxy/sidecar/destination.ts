@@ -20,7 +20,7 @@ export interface Destination extends Omit<RequestRoute, 'cluster'> {
 }
 
 /** Defaults for a request that is forwarded unchanged. */
-export const UNCHANGED: Omit<Destination, 'name' | 'dial' | 'target'> = {
+export const DESTINATION_DEFAULTS: Omit<Destination, 'name' | 'dial' | 'target'> = {
   timeoutMs: 0,
   requestHeaders: [],
   responseHeaders: [],

@@ -62,7 +62,7 @@ export function headersForMatching(raw: readonly string[]): Map<string, readonly
 }
 
 /** Whether a configuration may modify this header. Hop-by-hop and framing headers are off limits. */
-export function isChangeable(name: string, value = ''): boolean {
+export function isModifiableHeader(name: string, value = ''): boolean {
   const key = name.toLowerCase()
   try {
     validateHeaderName(name)
@@ -79,11 +79,14 @@ export function changedHeaders(raw: readonly string[], changes: readonly HeaderM
   for (const { Add, Set: set, Remove } of changes) {
     const [replacing, adding] = [set, Add].map((values) =>
       Object.entries(values ?? {})
-        .filter(([name, value]) => isChangeable(name, value))
+        .filter(([name, value]) => isModifiableHeader(name, value))
         // Values are Envoy format strings, in which `%%` is a percent sign.
         .map(([name, value]): [string, string] => [name, value.replaceAll('%%', '%')]),
     )
-    const gone = [...(replacing ?? []).map(([name]) => name), ...(Remove ?? []).filter((name) => isChangeable(name))]
+    const gone = [
+      ...(replacing ?? []).map(([name]) => name),
+      ...(Remove ?? []).filter((name) => isModifiableHeader(name)),
+    ]
     const keys = new Set(gone.map((name) => name.toLowerCase()))
     // Envoy applies Set after Add.
     const replaced = new Set((replacing ?? []).map(([name]) => name.toLowerCase()))

@@ -6,7 +6,7 @@ import type { Clock } from '#base'
 import { HeaderModifiers } from '#codec'
 import type { LocalApp } from '#mesh'
 import { type DialOptions, dialSocket, dialTcp } from '#net'
-import { type Destination, UNCHANGED } from './destination.ts'
+import { DESTINATION_DEFAULTS, type Destination } from './destination.ts'
 
 export type AppAddress = { readonly host: string; readonly port: number } | { readonly socketPath: string }
 
@@ -46,5 +46,5 @@ export function appDestination(
 ): Destination {
   const dial = (signal: AbortSignal) => dialApp(app, { timeoutMs: connectTimeoutMs, clock, signal })
   const requestHeaders = removedHeaders.length === 0 ? [] : [HeaderModifiers.of({ Remove: removedHeaders })]
-  return { ...UNCHANGED, name: JSON.stringify(app), dial, target, timeoutMs, requestHeaders }
+  return { ...DESTINATION_DEFAULTS, name: JSON.stringify(app), dial, target, timeoutMs, requestHeaders }
 }

@@ -33,11 +33,11 @@ import { UnreachableEndpoints } from './unreachable-endpoints.ts'
 /** How long L4 connections may drain after their upstream's protocol has changed to L7. */
 const PROTOCOL_CHANGE_DRAIN_MS = 60_000
 /** Same response as Envoy's. */
-const OVERFLOW = {
+const OVERFLOW_REPLY = {
   status: 503,
   text: 'upstream connect error or disconnect/reset before headers. reset reason: overflow',
 }
-const NOT_REACHED = { status: 503, text: 'no healthy upstream' }
+const NO_HEALTHY_UPSTREAM_REPLY = { status: 503, text: 'no healthy upstream' }
 
 interface OpenUpstream {
   readonly server: Server
@@ -182,13 +182,13 @@ export class Outbound {
         refused('limit', `MaxConcurrentRequests of "${open.upstream.ID}"`)
         return false
       },
-      denial: OVERFLOW,
+      denial: OVERFLOW_REPLY,
       destination: (request) => {
         const { cluster, ...route } = routeRequest(open.upstream, request, random)
         const dial = (signal: AbortSignal) => this.#connect(open.upstream, cluster, { signal, allowHalfOpen: false })
         return { ...route, name: cluster, dial, isCurrent: (dialled) => this.#isCurrent(dialled) }
       },
-      failure: NOT_REACHED,
+      failure: NO_HEALTHY_UPSTREAM_REPLY,
       onError: (error) => refused('upstream', messageOf(error)),
     }
     const requests =

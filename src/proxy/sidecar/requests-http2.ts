@@ -19,7 +19,7 @@ import type { CallRequest } from '#mesh'
 import type { Destination } from './destination.ts'
 import { changedHeaders, groupHeaders, headersForMatching } from './headers.ts'
 import { Http2Sessions } from './http2-sessions.ts'
-import { type LocalReply, RequestsConnection, type RequestsContext, TIMED_OUT } from './requests.ts'
+import { type LocalReply, RequestsConnection, type RequestsContext, TIMEOUT_REPLY } from './requests.ts'
 
 /** Maximum concurrent streams per connection, the same as on most servers. */
 const MAX_STREAMS = 100
@@ -128,7 +128,7 @@ function limitTime(stream: ServerHttp2Stream, timeoutMs: number, clock: Clock): 
   const start = () => {
     const timer = clock.after(timeoutMs, () => {
       if (stream.headersSent) stream.close(constants.NGHTTP2_CANCEL)
-      sendLocalReply(stream, TIMED_OUT)
+      sendLocalReply(stream, TIMEOUT_REPLY)
     })
     stream.once('close', () => timer.cancel())
   }

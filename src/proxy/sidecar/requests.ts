@@ -31,7 +31,7 @@ export interface LocalReply {
 }
 
 /** Same response as Envoy's. */
-export const TIMED_OUT: LocalReply = { status: 504, text: 'upstream request timeout' }
+export const TIMEOUT_REPLY: LocalReply = { status: 504, text: 'upstream request timeout' }
 
 /** Authorization and routing callbacks for one connection's requests. */
 export interface RequestsContext {
@@ -262,7 +262,7 @@ function limitTime(request: IncomingMessage, response: ServerResponse, timeoutMs
   request.once('end', () => {
     const timer = clock.after(timeoutMs, () => {
       if (response.headersSent) request.socket.destroy()
-      else sendLocalReply(response, TIMED_OUT)
+      else sendLocalReply(response, TIMEOUT_REPLY)
     })
     response.once('close', () => timer.cancel())
   })

@@ -6,7 +6,7 @@ import { type HttpClient, segment, watchValues, watchWithRetry } from '#client'
 import { type ResolvedTarget, SidecarConfig } from '#mesh'
 import { proxyError } from '../errors.ts'
 import { throwIfUnsupportedServer } from '../unsupported-server.ts'
-import { type Grace, ProxyConfigExpiry } from './config-expiry.ts'
+import { type ConfigGracePeriods, ProxyConfigExpiry } from './config-expiry.ts'
 
 /** A restarted agent is back within seconds, and its sidecars must reconnect promptly. */
 const RETRY: BackoffLimits = { minMs: 250, maxMs: 10_000 }
@@ -46,7 +46,11 @@ export async function watchSidecarConfig(
   {
     graceMs,
     ...dependencies
-  }: SidecarFeedDependencies & { readonly random: Random; readonly graceMs: Grace; readonly signal: AbortSignal },
+  }: SidecarFeedDependencies & {
+    readonly random: Random
+    readonly graceMs: ConfigGracePeriods
+    readonly signal: AbortSignal
+  },
 ): Promise<void> {
   const { client, log } = dependencies
   const request = configRequest(proxyId)

@@ -4,7 +4,7 @@
  */
 import type { HeaderModifiers, ServiceRoute } from '#codec'
 import { KNOWN_RETRY_CONDITIONS, type ResolvedUpstream, type SidecarConfig } from '#mesh'
-import { isChangeable } from './headers.ts'
+import { isModifiableHeader } from './headers.ts'
 
 /** The opaque `Config` keys that are supported, through typed fields of the proxy config. */
 const SUPPORTED: ReadonlySet<string> = new Set([
@@ -79,7 +79,7 @@ function unsupportedOfHeaders(changes: HeaderModifiers | null | undefined): stri
   const values = [...Object.entries(changes?.Add ?? {}), ...Object.entries(changes?.Set ?? {})]
   const names = [...values, ...(changes?.Remove ?? []).map((name): [string, string] => [name, ''])]
   return [
-    ...names.filter(([name, value]) => !isChangeable(name, value)).map(([name]) => `modifying header "${name}"`),
+    ...names.filter(([name, value]) => !isModifiableHeader(name, value)).map(([name]) => `modifying header "${name}"`),
     ...values
       .filter(([, value]) => ENVOY_VARIABLE.test(value))
       .map(([name]) => `an Envoy variable in header "${name}"`),

@@ -10,7 +10,7 @@ import { ChangeLog } from '../change-log.ts'
 import { storeError } from '../errors.ts'
 import type { EtcdClient } from './client.ts'
 import type { EtcdCommitter } from './committer.ts'
-import { currentGeneration, verify } from './identity.ts'
+import { currentGeneration, verifyStoreIdentity } from './identity.ts'
 import type { Generation, GenerationRef, Keyspace } from './keyspace.ts'
 import { type Draft, publish } from './replacement.ts'
 import { Watcher } from './watcher.ts'
@@ -73,7 +73,7 @@ export class GenerationTracker {
   /** @throws STORE_OTHER_ETCD and others, if etcd no longer holds the store that was opened */
   verify() {
     const { client, keyspace, datacenter } = this.#options
-    return verify(client, keyspace, datacenter, this.#store)
+    return verifyStoreIdentity(client, keyspace, datacenter, this.#store)
   }
 
   /** Called when a write finds that its generation is gone at a revision. */

@@ -66,7 +66,7 @@ export async function claimPrefix(
  * @returns the etcd member that responded
  * @throws STORE_OTHER_ETCD, STORE_FOREIGN, STORE_VERSION, STORE_UNREACHABLE
  */
-export async function verify(client: EtcdClient, keyspace: Keyspace, datacenter: string, name: string) {
+export async function verifyStoreIdentity(client: EtcdClient, keyspace: Keyspace, datacenter: string, name: string) {
   const { kvs, header } = await client.call(range, rangeOf(keyspace.id), { timeoutMs: VERIFY_TIMEOUT_MS })
   const stored = kvs?.[0]?.value?.toString()
   if (stored === undefined || check(stored, client.endpointList, datacenter) !== name) {

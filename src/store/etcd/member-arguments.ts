@@ -10,7 +10,7 @@ export const MEMBER_QUOTA_BYTES = 8_589_934_592
  * Extra quota for a member whose database already exceeds the limit, because etcd must accept writes before anything
  * can be deleted.
  */
-const ROOM_TO_DELETE_BYTES = 536_870_912
+const DELETE_HEADROOM_BYTES = 536_870_912
 /** How long etcd retains history for lagging servers. A server that is further behind reloads. */
 const COMPACTION_RETENTION = '10m'
 
@@ -65,7 +65,7 @@ export function memberArguments(options: EtcdMemberOptions, { help }: EtcdBinary
     'initial-cluster-token': token,
     'auto-compaction-mode': 'periodic',
     'auto-compaction-retention': COMPACTION_RETENTION,
-    'quota-backend-bytes': String(Math.max(MEMBER_QUOTA_BYTES, fileBytes + ROOM_TO_DELETE_BYTES)),
+    'quota-backend-bytes': String(Math.max(MEMBER_QUOTA_BYTES, fileBytes + DELETE_HEADROOM_BYTES)),
     // The election timeout is half of etcd's default, so that a new leader takes over within five seconds when a server
     // and its etcd member fail together.
     'heartbeat-interval': '100',

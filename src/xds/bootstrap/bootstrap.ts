@@ -65,15 +65,15 @@ export interface BootstrapOptions {
 /** Envoy's bootstrap message. */
 export type Bootstrap = Message<'envoy.config.bootstrap.v3.Bootstrap'>
 
-const SERVER = 'local_agent'
-const ADMIN = 'self_admin'
-const METRICS = 'prometheus_backend'
-const SERVICE_METRICS = 'service_metrics'
+const XDS_SERVER_CLUSTER = 'local_agent'
+const ADMIN_CLUSTER = 'self_admin'
+const METRICS_BACKEND_CLUSTER = 'prometheus_backend'
+const SERVICE_METRICS_CLUSTER = 'service_metrics'
 /**
  * The config key for a bootstrap template. It is not supported, because a template would replace the entire generated
  * configuration.
  */
-const TEMPLATE = 'envoy_bootstrap_json_tpl'
+const TEMPLATE_CONFIG_KEY = 'envoy_bootstrap_json_tpl'
 
 /**
  * Builds a proxy's bootstrap configuration.
@@ -83,9 +83,9 @@ const TEMPLATE = 'envoy_bootstrap_json_tpl'
 export function buildBootstrap(options: BootstrapOptions): Bootstrap {
   const { admin, config, environment, proxyId, service, node } = options
   const settings = new BootstrapSettings(config, environment)
-  if (settings.text(TEMPLATE) !== undefined) {
+  if (settings.text(TEMPLATE_CONFIG_KEY) !== undefined) {
     throw invalidSetting(
-      TEMPLATE,
+      TEMPLATE_CONFIG_KEY,
       'templates are not supported; use the envoy_…_json keys to extend the bootstrap configuration',
     )
   }
@@ -138,7 +138,7 @@ const fromServer = { ads: {}, initial_fetch_timeout: '0s', resource_api_version:
  * Backoff for reconnecting to the xDS server. Envoy's default is up to 30 s, but deny intentions written during a
  * server outage must take effect sooner than that.
  */
-const RECONNECT = { base_interval: '0.5s', max_interval: '3s' } as const
+const RECONNECT_BACKOFF = { base_interval: '0.5s', max_interval: '3s' } as const
 
 const dynamicResources = (token: string): Bootstrap['dynamic_resources'] => ({
   lds_config: fromServer,
@@ -151,7 +151,7 @@ const dynamicResources = (token: string): Bootstrap['dynamic_resources'] => ({
     grpc_services: [
       {
         initial_metadata: [{ key: 'x-consul-token', value: token }],
-        envoy_grpc: { cluster_name: SERVER, retry_policy: { retry_back_off: RECONNECT } },
+        envoy_grpc: { cluster_name: XDS_SERVER_CLUSTER, retry_policy: { retry_back_off: RECONNECT_BACKOFF } },
       },
     ],
   },
@@ -162,8 +162,8 @@ const dynamicResources = (token: string): Bootstrap['dynamic_resources'] => ({
  * Here the call does nothing: the proxy keeps serving traffic until its supervisor stops it, after the application
  * containers.
  */
-const LIFECYCLE: readonly Route[] = [
-  { match: { path: '/graceful_startup' }, route: { cluster: ADMIN, prefix_rewrite: '/ready' } },
+const LIFECYCLE_ROUTES: readonly Route[] = [
+  { match: { path: '/graceful_startup' }, route: { cluster: ADMIN_CLUSTER, prefix_rewrite: '/ready' } },
   { match: { path: '/graceful_shutdown' }, direct_response: { status: 200 } },
 ]
 
@@ -177,11 +177,12 @@ function adminPathListeners({ ready, servesLifecycle, prometheus }: BootstrapOpt
     at: HostPort | undefined,
     match: object,
     path: string,
-    cluster = ADMIN,
+    cluster = ADMIN_CLUSTER,
   ) => (at === undefined ? [] : [{ name, statPrefix, at, match, path, cluster }])
   const { path, service, backendPort } = prometheus
-  const backend = backendPort === undefined ? ADMIN : METRICS
-  const filters = service === undefined ? [] : [mergedMetrics({ path, service, own: backend, other: SERVICE_METRICS })]
+  const backend = backendPort === undefined ? ADMIN_CLUSTER : METRICS_BACKEND_CLUSTER
+  const filters =
+    service === undefined ? [] : [mergedMetrics({ path, service, own: backend, other: SERVICE_METRICS_CLUSTER })]
   return [
     ...shown(
       'envoy_prometheus_metrics_listener',
@@ -194,7 +195,7 @@ function adminPathListeners({ ready, servesLifecycle, prometheus }: BootstrapOpt
     ...shown('envoy_metrics_listener', 'envoy_metrics', stats, { prefix: '/stats' }, '/stats'),
     ...shown('envoy_ready_listener', 'envoy_ready', ready, { path: '/ready' }, '/ready').map((each) =>
       // Jobs call 127.0.0.1, in IPv6 pods too.
-      servesLifecycle === true ? { ...each, extraRoutes: LIFECYCLE, acceptsIPv4: true } : each,
+      servesLifecycle === true ? { ...each, extraRoutes: LIFECYCLE_ROUTES, acceptsIPv4: true } : each,
     ),
   ]
 }
@@ -207,10 +208,11 @@ function localClusters({ admin, prometheus }: BootstrapOptions, wanted: Readonly
   const backend = { host: '127.0.0.1', port: prometheus.backendPort ?? 0 }
   const { service } = prometheus
   return [
-    ...[clusterAt(ADMIN, endpointAt(admin), own), clusterAt(METRICS, addressAt(backend), own)].filter(({ name = '' }) =>
-      wanted.has(name),
-    ),
-    ...(service === undefined ? [] : [clusterAt(SERVICE_METRICS, addressAt(service.at), own)]),
+    ...[
+      clusterAt(ADMIN_CLUSTER, endpointAt(admin), own),
+      clusterAt(METRICS_BACKEND_CLUSTER, addressAt(backend), own),
+    ].filter(({ name = '' }) => wanted.has(name)),
+    ...(service === undefined ? [] : [clusterAt(SERVICE_METRICS_CLUSTER, addressAt(service.at), own)]),
   ]
 }
 
@@ -223,7 +225,7 @@ const KEEPALIVE: Pick<Cluster, 'upstream_connection_options'> = {
 }
 
 function serverCluster({ at, tls }: XdsServer): Cluster {
-  return clusterAt(SERVER, endpointAt(at), {
+  return clusterAt(XDS_SERVER_CLUSTER, endpointAt(at), {
     ignore_health_on_host_removal: false,
     connect_timeout: '1s',
     ...(typeof at === 'string' ? {} : KEEPALIVE),

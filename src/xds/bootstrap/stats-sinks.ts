@@ -17,7 +17,7 @@ export interface StatsSinks {
   readonly clusters: readonly Cluster[]
 }
 
-const COLLECTOR = 'consul_telemetry_collector_loopback'
+const COLLECTOR_CLUSTER = 'consul_telemetry_collector_loopback'
 
 /**
  * Builds the configured sinks.
@@ -50,7 +50,9 @@ export function statsSinks(settings: BootstrapSettings, proxyId: string): StatsS
       ...(folder === undefined ? [] : [COLLECTOR_SINK]),
     ],
     clusters:
-      folder === undefined ? [] : [clusterAt(COLLECTOR, { pipe: { path: collectorSocket(folder, proxyId) } }, HTTP2)],
+      folder === undefined
+        ? []
+        : [clusterAt(COLLECTOR_CLUSTER, { pipe: { path: collectorSocket(folder, proxyId) } }, HTTP2)],
   }
 }
 
@@ -58,7 +60,7 @@ const COLLECTOR_SINK: StatsSink = {
   name: 'envoy.stat_sinks.metrics_service',
   typed_config: typed('envoy.config.metrics.v3.MetricsServiceConfig', {
     transport_api_version: 'V3',
-    grpc_service: { envoy_grpc: { cluster_name: COLLECTOR } },
+    grpc_service: { envoy_grpc: { cluster_name: COLLECTOR_CLUSTER } },
     emit_tags_as_labels: true,
   }),
 }

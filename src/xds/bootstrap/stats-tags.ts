@@ -21,7 +21,7 @@ const TARGET: Readonly<Record<string, string>> = {
 }
 const CLUSTER = String.raw`^cluster\.`
 /** Peered services have no passthrough clusters, so their names never have this prefix. */
-const PASSED_THROUGH = '(?:passthrough~)?'
+const PASSTHROUGH_PREFIX = '(?:passthrough~)?'
 /**
  * Components that only have a `consul.destination.<name>` tag. They were added after the form `consul.<name>` was
  * deprecated.
@@ -41,7 +41,7 @@ const UPSTREAM: Readonly<Record<string, string>> = {
 export function parsedTags({ omitDeprecated }: { readonly omitDeprecated: boolean }): TagSpecifier[] {
   const parts = Object.entries(TARGET)
   const destination = parts.map(([part, expression]) => ({
-    regex: `${CLUSTER}${part === 'peer' ? '' : PASSED_THROUGH}${expression}`,
+    regex: `${CLUSTER}${part === 'peer' ? '' : PASSTHROUGH_PREFIX}${expression}`,
     tag_name: `consul.destination.${part}`,
   }))
   const upstream = Object.entries(UPSTREAM).map(([part, regex]) => ({ regex, tag_name: `consul.upstream.${part}` }))

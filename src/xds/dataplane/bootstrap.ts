@@ -19,15 +19,18 @@ import { filterLogs } from '../resources/access-logs.ts'
 import { requireDefaultTenancy, requireToken, unaryHandler } from './handlers.ts'
 
 /** Feature enum values: server discovery, edge certificate management, Envoy bootstrap configuration. */
-const SUPPORTED = [1, 2, 3]
+const SUPPORTED_FEATURES = [1, 2, 3]
 /** Feature enum value for FIPS 140 certified cryptography. */
-const FIPS = 4
+const FIPS_FEATURE = 4
 
 /** Handles GetSupportedDataplaneFeatures. */
 export const supportedFeatures = (endpoints: Endpoints): GrpcHandler =>
   unaryHandler(async (call) => {
     await requireToken(endpoints, call)
-    const Features = [...SUPPORTED, FIPS].map((Feature) => ({ Feature, Supported: Feature !== FIPS }))
+    const Features = [...SUPPORTED_FEATURES, FIPS_FEATURE].map((Feature) => ({
+      Feature,
+      Supported: Feature !== FIPS_FEATURE,
+    }))
     return DataplaneFeatures.encode({ Features })
   })
 

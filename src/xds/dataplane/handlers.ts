@@ -9,13 +9,14 @@ import type { AclPermissions, Endpoints } from '#endpoints'
 import { GRPC_STATUS, type GrpcCall, GrpcError, type GrpcHandler, type GrpcStatus } from '#net'
 
 /** The gRPC metadata key for the ACL token. */
-const TOKEN = 'x-consul-token'
-const NO_TOKEN = 'An ACL token must be provided (via the `x-consul-token` metadata field) to call this endpoint'
+const TOKEN_METADATA_KEY = 'x-consul-token'
+const MISSING_TOKEN_MESSAGE =
+  'An ACL token must be provided (via the `x-consul-token` metadata field) to call this endpoint'
 /** Wait time of each blocking query. The token is checked again after each one. */
 const WAIT_NS = 300_000_000_000
 
 /** Returns the client's token. There is no fallback to this agent's default token. */
-export const tokenOf = (call: Pick<GrpcCall, 'metadata'>): string => call.metadata(TOKEN)
+export const tokenOf = (call: Pick<GrpcCall, 'metadata'>): string => call.metadata(TOKEN_METADATA_KEY)
 
 /**
  * Resolves the client's permissions. A token is required if ACLs are enabled.
@@ -24,7 +25,8 @@ export const tokenOf = (call: Pick<GrpcCall, 'metadata'>): string => call.metada
  */
 export async function requireToken(endpoints: Endpoints, call: GrpcCall): Promise<AclPermissions> {
   const rights = await endpoints.permissionsOf(tokenOf(call), call.remote.address)
-  if (endpoints.acl.enabled && !rights.authenticated) throw new GrpcError(GRPC_STATUS.unauthenticated, NO_TOKEN)
+  if (endpoints.acl.enabled && !rights.authenticated)
+    throw new GrpcError(GRPC_STATUS.unauthenticated, MISSING_TOKEN_MESSAGE)
   return rights
 }
 

@@ -7,14 +7,14 @@ import type { GrpcHandler } from '#net'
 import { watchHandler } from './handlers.ts'
 
 /** The catalog service that all servers are registered under. */
-const SERVERS = 'consul'
+const SERVER_SERVICE = 'consul'
 
 /** Handles WatchServers: sends the healthy servers immediately and after each change. */
 export const watchServers = (endpoints: Endpoints): GrpcHandler =>
   watchHandler(
     endpoints,
     (wait, { signal, remote }) => {
-      const args = ServiceSpecificRequest.of({ ...wait, ServiceName: SERVERS })
+      const args = ServiceSpecificRequest.of({ ...wait, ServiceName: SERVER_SERVICE })
       return endpoints.call(health.serviceNodes, args, { internal: true, signal, remoteAddress: remote.address })
     },
     ({ Nodes }, { message }) => {

@@ -18,7 +18,7 @@ import { isDivisible, PROBE_LISTENER } from './resource-parts.ts'
 import { Subscription } from './subscription.ts'
 import type { DeltaRequest, DeltaResponse, EncodedResource, EncodedResources, Nack } from './types.ts'
 
-const ORDER: readonly ResourceKind[] = ['secrets', 'clusters', 'endpoints', 'listeners', 'routes']
+const SEND_ORDER: readonly ResourceKind[] = ['secrets', 'clusters', 'endpoints', 'listeners', 'routes']
 /** The resource types that other resources reference, in removal order. */
 const REMOVAL_ORDER: readonly ResourceKind[] = ['endpoints', 'clusters', 'secrets']
 
@@ -156,7 +156,7 @@ export class DeltaStream {
     this.#wakeMs = Infinity
     this.#isHolding = false
     this.#holdsIntentions = false
-    const responses = ORDER.flatMap((kind) => this.#changes(kind, resources) ?? [])
+    const responses = SEND_ORDER.flatMap((kind) => this.#changes(kind, resources) ?? [])
     responses.push(...this.#probe(resources))
     if (!this.#holdsIntentions) this.#intentionsHeldSinceMs = undefined
     if (responses.length > 0 || this.#isHolding || !this.#mayRemove()) return responses

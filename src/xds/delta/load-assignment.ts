@@ -16,11 +16,11 @@ import { lengthOf } from './wire.ts'
 type LbEndpoint = Message<'envoy.config.endpoint.v3.LbEndpoint'>
 
 /** The field number of both `ClusterLoadAssignment.endpoints` and `LocalityLbEndpoints.lb_endpoints`. */
-const ENDPOINTS = 2
+const ENDPOINTS_FIELD_NUMBER = 2
 
 /** Returns the field's tag and length prefix. */
 const head = (bytes: number): Uint8Array =>
-  new BinaryWriter().tag(ENDPOINTS, WireType.LengthDelimited).uint32(bytes).finish()
+  new BinaryWriter().tag(ENDPOINTS_FIELD_NUMBER, WireType.LengthDelimited).uint32(bytes).finish()
 
 /** Encodes ClusterLoadAssignment messages. */
 export class LoadAssignmentWriter {

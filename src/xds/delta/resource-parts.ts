@@ -64,7 +64,7 @@ export function withWritableParts(
   return serves(choice) ? assemble(choice) : undefined
 }
 
-const CLOSE = {
+const CLOSE_CONNECTION_FILTER = {
   name: 'envoy.filters.network.direct_response',
   typed_config: typed('envoy.extensions.filters.network.direct_response.v3.Config', {}),
 }
@@ -75,7 +75,12 @@ function splitListener({ filter_chains: chains = [], ...frame }: Listener): Spli
     ...chains.map((chain) => {
       const { name, filter_chain_match } = chain
       const closed = { ...(name ? { name } : {}), ...(filter_chain_match ? { filter_chain_match } : {}) }
-      return { label: chainLabel(chain), parent: 0, value: chain, closed: [{ ...closed, filters: [CLOSE] }] }
+      return {
+        label: chainLabel(chain),
+        parent: 0,
+        value: chain,
+        closed: [{ ...closed, filters: [CLOSE_CONNECTION_FILTER] }],
+      }
     }),
   ]
   return {
@@ -196,7 +201,7 @@ function withWidenedMoved(routes: readonly Route[], widened: ReadonlySet<Route>)
 export const PROBE_LISTENER = 'hanse_validation_probe'
 
 /** The probe binds no socket and receives no connections, so it does not affect traffic. */
-const UNREACHABLE = {
+const PROBE_LISTENER_FIELDS = {
   name: PROBE_LISTENER,
   address: addressOf({ Address: '127.255.255.254', Port: 1 }),
   bind_to_port: false,
@@ -206,7 +211,11 @@ const UNREACHABLE = {
 export function probeListenerFor(kind: DivisibleKind, resource: DivisibleResource): Listener {
   if (kind === 'listeners') {
     const { additional_addresses: _, filter_chains: chains = [], ...frame }: Listener = resource
-    return { ...frame, ...UNREACHABLE, filter_chains: chains.length > 0 ? chains : [{ filters: [CLOSE] }] }
+    return {
+      ...frame,
+      ...PROBE_LISTENER_FIELDS,
+      filter_chains: chains.length > 0 ? chains : [{ filters: [CLOSE_CONNECTION_FILTER] }],
+    }
   }
   const routes: RouteConfiguration = resource
   const manager = typed('envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager', {
@@ -218,5 +227,5 @@ export function probeListenerFor(kind: DivisibleKind, resource: DivisibleResourc
     ],
   })
   const filters = [{ name: 'envoy.filters.network.http_connection_manager', typed_config: manager }]
-  return { ...UNREACHABLE, filter_chains: [{ filters }] }
+  return { ...PROBE_LISTENER_FIELDS, filter_chains: [{ filters }] }
 }

@@ -14,7 +14,7 @@ import {
   parseExtension,
   type SidecarConfig,
 } from '#mesh'
-import { LOCAL_APP } from '../resources/inbound.ts'
+import { LOCAL_APP_CLUSTER } from '../resources/inbound.ts'
 import type { ProxyResources, ResourceKind } from '../resources/kinds.ts'
 import { allUpstreams, routesNames } from '../resources/outbound.ts'
 import { isVersionAtLeast, type RenderContext } from '../resources/render-context.ts'
@@ -34,7 +34,7 @@ export const extendedSidecar = (proxyConfig: SidecarConfig, publicListener: stri
   clusters: proxyConfig.Clusters,
   listeners: new Set([publicListener]),
   inbound: new Set([
-    LOCAL_APP,
+    LOCAL_APP_CLUSTER,
     ...allExposed(proxyConfig).map(({ LocalPathPort }) => `exposed_cluster_${LocalPathPort}`),
   ]),
   protocol: proxyConfig.Public.Protocol,

@@ -22,7 +22,7 @@ type HttpService = Message<'envoy.extensions.filters.http.ext_authz.v3.HttpServi
 type Matchers = Message<'envoy.type.matcher.v3.ListStringMatcher'>
 type StatusCode = NonNullable<Message<'envoy.type.v3.HttpStatus'>['code']>
 
-const LOCAL = 'local_ext_authz'
+const LOCAL_CLUSTER = 'local_ext_authz'
 const STAT_PREFIX = 'response'
 
 /** @param isRequired - whether to fail closed while the authorization service is unavailable */
@@ -33,7 +33,10 @@ export function extAuthz(
 ): Extension {
   const target = Config.GrpcService?.Target ?? Config.HttpService?.Target
   if (!target) throw new Error('no authorization service is configured')
-  const service = resolveTargetCluster(target, proxy, { local: LOCAL, protocol: Config.GrpcService ? 'grpc' : 'http' })
+  const service = resolveTargetCluster(target, proxy, {
+    local: LOCAL_CLUSTER,
+    protocol: Config.GrpcService ? 'grpc' : 'http',
+  })
   const filter = requestFilter(Config, service, isRequired)
   const insert = (filters: readonly HttpFilter[]) => inserted(filters, filter, InsertOptions)
   const change = (listener: Listener): Listener => {

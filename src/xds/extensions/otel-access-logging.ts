@@ -15,10 +15,10 @@ import {
 } from './extension.ts'
 import { retryPolicy } from './wasm.ts'
 
-const LOCAL = 'local_otel_collector'
+const LOCAL_CLUSTER = 'local_otel_collector'
 const LOG_NAME = 'otel-logs'
 /** The filters that support access logs. */
-const LOGGING: ReadonlySet<string> = new Set([
+const LOGGING_FILTER_TYPES: ReadonlySet<string> = new Set([
   typeUrlOf('envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager'),
   typeUrlOf('envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy'),
 ])
@@ -28,7 +28,7 @@ export function otelAccessLogging(
   proxy: ExtendedProxy,
 ): Extension {
   if (!config.GrpcService) throw new Error('no collector is configured')
-  const collector = resolveTargetCluster(config.GrpcService.Target, proxy, { local: LOCAL, protocol: 'grpc' })
+  const collector = resolveTargetCluster(config.GrpcService.Target, proxy, { local: LOCAL_CLUSTER, protocol: 'grpc' })
   const flushMs = millisecondsOf(config.BufferFlushInterval)
   const log = {
     name: 'envoy.access_loggers.open_telemetry',
@@ -54,7 +54,7 @@ export function otelAccessLogging(
     withChains(listener, (chain) => ({
       ...chain,
       filters: (chain.filters ?? []).map((filter) =>
-        filter.typed_config && LOGGING.has(filter.typed_config['@type'])
+        filter.typed_config && LOGGING_FILTER_TYPES.has(filter.typed_config['@type'])
           ? { ...filter, typed_config: logging(filter.typed_config) }
           : filter,
       ),

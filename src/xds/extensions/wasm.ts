@@ -21,18 +21,18 @@ import {
 type Plugin = Message<'envoy.extensions.wasm.v3.PluginConfig'>
 type PluginArguments = WasmArguments['PluginConfig']
 
-const LOCAL = 'local_wasm'
+const LOCAL_CLUSTER = 'local_wasm'
 const RUNTIME = 'v8'
 
 /** Earlier Envoy versions crash when they load their first module at runtime, on CPUs with memory protection keys. */
-const FIRST_VERSION = [1, 39]
+const MIN_ENVOY_VERSION = [1, 39]
 
 /**
  * Whether it is safe to send Wasm modules to an Envoy version. An explicit `EnvoyVersion` constraint overrides the
  * check.
  */
 export const supportsWasm = (version: string, extension: ProxyExtension): boolean =>
-  extension.EnvoyVersion !== '' || isVersionAtLeast(version, FIRST_VERSION)
+  extension.EnvoyVersion !== '' || isVersionAtLeast(version, MIN_ENVOY_VERSION)
 
 /** @param isRequired - whether to fail closed while the module is not running */
 export function wasm(
@@ -41,7 +41,9 @@ export function wasm(
   isRequired: boolean,
 ): Extension {
   const remote = PluginConfig.VmConfig.Code.Remote
-  const source = remote ? resolveTargetCluster(remote.HttpURI, proxy, { local: LOCAL, protocol: 'http' }) : undefined
+  const source = remote
+    ? resolveTargetCluster(remote.HttpURI, proxy, { local: LOCAL_CLUSTER, protocol: 'http' })
+    : undefined
   const config = pluginOf(PluginConfig, source, isRequired)
   const change = forListeners(ListenerType === 'outbound' ? 'outbound' : 'inbound', (listener) =>
     (Protocol || (isL7Protocol(proxy.protocol) ? 'http' : 'tcp')) === 'http'

@@ -10,8 +10,8 @@ import type { SubjectNames } from './tls.ts'
 
 const ANY = '[^/]*'
 /** Names that need no percent-encoding in a URI, and so have only one spelling apart from case. */
-const USUAL = /^[\w.-]+$/
-const UNUSUAL = `${ANY}[^\\w./-]${ANY}`
+const URI_SAFE_NAME = /^[\w.-]+$/
+const URI_UNSAFE_NAME = `${ANY}[^\\w./-]${ANY}`
 /** Matches no certificate, because every identity is a URI. */
 const NOBODY: SubjectNames = [{ san_type: 'URI', matcher: { exact: 'nobody' } }]
 
@@ -20,7 +20,7 @@ const NOBODY: SubjectNames = [{ san_type: 'URI', matcher: { exact: 'nobody' } }]
  * which intentions do not cover. Without this check, those certificates would be accepted wherever RBAC lists only the
  * callers to deny.
  */
-export const anyService = (trustDomain: string): SubjectNames => [
+export const anyServiceSanMatchers = (trustDomain: string): SubjectNames => [
   { san_type: 'URI', matcher: { prefix: `spiffe://${trustDomain}/ns/default/dc/` } },
 ]
 
@@ -33,7 +33,7 @@ export function callerSanMatchers(policy: CallerPolicy, trustDomain: string): Su
     const services = servicesIn(callers, datacenter)
     datacenters.set(services, [...(datacenters.get(services) ?? []), datacenter])
   }
-  if (datacenters.size === 1 && datacenters.has(ANY)) return anyService(trustDomain)
+  if (datacenters.size === 1 && datacenters.has(ANY)) return anyServiceSanMatchers(trustDomain)
   const expressions = [...datacenters].flatMap(([services, alike]) => {
     if (services === '') return []
     const others = [...callers.datacenters].filter((each) => !alike.includes(each))
@@ -48,14 +48,14 @@ export function callerSanMatchers(policy: CallerPolicy, trustDomain: string): Su
 function servicesIn(callers: CallerMatrix, datacenter: string): string {
   const areOthersAllowed = callers.allows(OTHER_CALLERS, datacenter)
   const different = [...callers.services].filter((name) => callers.allows(name, datacenter) !== areOthersAllowed)
-  return areOthersAllowed ? allBut(different.filter((name) => USUAL.test(name))) : oneOf(different)
+  return areOthersAllowed ? allBut(different.filter((name) => URI_SAFE_NAME.test(name))) : oneOf(different)
 }
 
 const quoted = (text: string) => text.replace(/[.*+?^${}()|[\]\\-]/g, '\\$&')
 
 const oneOf = (names: readonly string[]): string => {
-  const usual = names.filter((name) => USUAL.test(name)).map(quoted)
-  return [...usual, ...(usual.length === names.length ? [] : [UNUSUAL])].join('|')
+  const usual = names.filter((name) => URI_SAFE_NAME.test(name)).map(quoted)
+  return [...usual, ...(usual.length === names.length ? [] : [URI_UNSAFE_NAME])].join('|')
 }
 
 /**

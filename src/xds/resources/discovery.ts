@@ -40,7 +40,7 @@ export function discoveryOf(
 }
 
 /** Prefers IPv4, because many hosts can resolve a name to IPv6 addresses but have no route to them. */
-const FAMILY = 'V4_PREFERRED'
+const DNS_LOOKUP_FAMILY = 'V4_PREFERRED'
 
 /** Settings for a cluster that Envoy resolves with DNS. */
 export const dnsCluster = (
@@ -48,7 +48,7 @@ export const dnsCluster = (
   load_assignment: LoadAssignment,
 ): Pick<Cluster, 'type' | 'load_assignment' | 'dns_lookup_family'> => ({
   type,
-  dns_lookup_family: FAMILY,
+  dns_lookup_family: DNS_LOOKUP_FAMILY,
   load_assignment,
 })
 
@@ -58,7 +58,7 @@ export const fastDnsCluster = (dnsType: DnsDiscoveryType, load_assignment: LoadA
     name: 'envoy.clusters.dns',
     typed_config: typed('envoy.extensions.clusters.dns.v3.DnsCluster', {
       dns_refresh_rate: '1s',
-      dns_lookup_family: FAMILY,
+      dns_lookup_family: DNS_LOOKUP_FAMILY,
       all_addresses_in_single_endpoint: dnsType === 'LOGICAL_DNS',
     }),
   },

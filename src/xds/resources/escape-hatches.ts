@@ -8,8 +8,8 @@
 import { messageOf } from '#base'
 import { isL7Protocol, type PublicListener, type SidecarConfig } from '#mesh'
 import type { MessageName } from '../messages.ts'
-import { anyService, callerSanMatchers } from './caller-sans.ts'
-import { alpnProtocols, closedPorts, LOCAL_APP } from './inbound.ts'
+import { anyServiceSanMatchers, callerSanMatchers } from './caller-sans.ts'
+import { alpnProtocols, LOCAL_APP_CLUSTER, unservedPortChains } from './inbound.ts'
 import { inboundOverrides, RESERVED_FILTERS } from './inbound-http.ts'
 import { networkRbacFilter } from './intentions.ts'
 import type { Cluster, Listener, LoadAssignment, ProxyResources } from './kinds.ts'
@@ -61,7 +61,7 @@ export function withEscapeHatches(
   const ownPublic = replace(ofListeners, Public.Name, Config['envoy_public_listener_json'], (own) =>
     withIntentions(own, proxyConfig),
   )
-  replace(ofClusters, LOCAL_APP, Config['envoy_local_cluster_json'], (own) => own)
+  replace(ofClusters, LOCAL_APP_CLUSTER, Config['envoy_local_cluster_json'], (own) => own)
   for (const { Listener: place, ClusterOfNode, Config: upstreamConfig, ID } of Upstreams) {
     replace(ofListeners, place.Name, upstreamConfig['envoy_listener_json'], (own) => own)
     const text = upstreamConfig['envoy_cluster_json']
@@ -110,7 +110,7 @@ function withIntentions(own: Listener, proxyConfig: SidecarConfig): Listener {
   const enforced = withChains(own, (chain) => {
     const filters = chain.filters ?? []
     const hasL7Filter = isL7Protocol(Public.Protocol) && filters.some((filter) => managerOf(filter))
-    const callers = hasL7Filter ? anyService(TrustDomain) : callerSanMatchers(Public, TrustDomain)
+    const callers = hasL7Filter ? anyServiceSanMatchers(TrustDomain) : callerSanMatchers(Public, TrustDomain)
     return {
       ...chain,
       transport_socket: downstreamTls(Service, alpnProtocols(Public), TLS.Incoming, callers),
@@ -124,7 +124,7 @@ function withIntentions(own: Listener, proxyConfig: SidecarConfig): Listener {
     }
   })
   // A custom listener ignores named ports, so callers that select one are denied.
-  const closed = closedPorts(proxyConfig)
+  const closed = unservedPortChains(proxyConfig)
   if (closed.length === 0 || own.filter_chain_matcher) return enforced
   return {
     ...enforced,

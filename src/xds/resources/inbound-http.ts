@@ -37,9 +37,9 @@ export function inboundManager({ mesh, access, forwardsCaller, filters = [], ...
 }
 
 /** The RBAC filter's name in an escape-hatch listener. */
-const OWN_RBAC = 'connect_authz'
+const ESCAPE_HATCH_RBAC_FILTER = 'connect_authz'
 /** Filter names that an escape-hatch listener must not use: a per-route config under such a name could turn intentions off. */
-export const RESERVED_FILTERS: readonly string[] = [OWN_RBAC, REQUEST_READER]
+export const RESERVED_FILTERS: readonly string[] = [ESCAPE_HATCH_RBAC_FILTER, REQUEST_READER]
 
 /**
  * Applies intentions and the HTTP settings of the `mesh` config entry to the connection manager of an escape-hatch
@@ -48,7 +48,7 @@ export const RESERVED_FILTERS: readonly string[] = [OWN_RBAC, REQUEST_READER]
  * @returns the fields to override
  */
 export function inboundOverrides(manager: Manager, listener: Access & MeshHttp): Manager {
-  const access = accessFilters(listener, OWN_RBAC)
+  const access = accessFilters(listener, ESCAPE_HATCH_RBAC_FILTER)
   const { common_http_protocol_options: headers, ...normalized } = normalization(listener.Normalization)
   const { common_http_protocol_options: options, upgrade_configs: upgrades } = manager
   return {

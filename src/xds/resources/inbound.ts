@@ -11,7 +11,7 @@ import {
   type SidecarConfig,
 } from '#mesh'
 import { typed } from '../messages.ts'
-import { anyService, callerSanMatchers } from './caller-sans.ts'
+import { anyServiceSanMatchers, callerSanMatchers } from './caller-sans.ts'
 import { httpManager, oneRoute, tcpProxy } from './http-manager.ts'
 import { inboundManager } from './inbound-http.ts'
 import { networkRbacFilter } from './intentions.ts'
@@ -21,13 +21,13 @@ import { rateLimitFilter, withRateLimits } from './rate-limits.ts'
 import { downstreamTls } from './tls.ts'
 import { addressOf, connectionBalance, ORIGINAL_DESTINATION, seconds, speaksHttp2, TLS_INSPECTOR } from './values.ts'
 
-export const LOCAL_APP = 'local_app'
-const PUBLIC = 'public_listener'
+export const LOCAL_APP_CLUSTER = 'local_app'
+const PUBLIC_LISTENER = 'public_listener'
 /**
  * Extracts the caller's SPIFFE ID from the XFCC header that Envoy adds, so that logs and filters can use its
  * components.
  */
-const CALLER = '.*URI=spiffe://([^/]+.[^/]+)(?:/ap/([^/]+))?/ns/([^/]+)/dc/([^/]+)/svc/([^/;,]+).*'
+const CALLER_SPIFFE_ID_REGEX = '.*URI=spiffe://([^/]+.[^/]+)(?:/ap/([^/]+))?/ns/([^/]+)/dc/([^/]+)/svc/([^/;,]+).*'
 const CALLER_PARTS = ['trust-domain', 'partition', 'namespace', 'datacenter', 'service']
 
 /** Builds the public listener, which accepts mTLS connections from the mesh. */
@@ -35,7 +35,7 @@ export function publicListener(proxyConfig: SidecarConfig): Listener {
   const { Public, Config } = proxyConfig
   const atOwnPort: FilterChain = {
     filter_chain_match: { destination_port: Public.LocalApp.Port },
-    filters: [tcpProxy('permissive_public_listener', { cluster: LOCAL_APP })],
+    filters: [tcpProxy('permissive_public_listener', { cluster: LOCAL_APP_CLUSTER })],
   }
   const listener_filters = [
     ...(Public.Permissive ? [ORIGINAL_DESTINATION] : []),
@@ -58,7 +58,9 @@ export function publicListener(proxyConfig: SidecarConfig): Listener {
 /** The filter chain for connections that select no named port. */
 function defaultPortChain(proxyConfig: SidecarConfig): FilterChain {
   const { Public, Service, TLS, Config, TrustDomain } = proxyConfig
-  const callers = isL7Protocol(Public.Protocol) ? anyService(TrustDomain) : callerSanMatchers(Public, TrustDomain)
+  const callers = isL7Protocol(Public.Protocol)
+    ? anyServiceSanMatchers(TrustDomain)
+    : callerSanMatchers(Public, TrustDomain)
   return {
     filters: publicFilters(Public, Config, { namesCaller: isCallerRead(proxyConfig) }),
     transport_socket: downstreamTls(Service, alpnProtocols(Public), TLS.Incoming, callers),
@@ -91,25 +93,25 @@ function namedPortChains(proxyConfig: SidecarConfig): FilterChain[] {
     const transport_socket = downstreamTls(Service, [], TLS.Incoming, callerSanMatchers(Public, TrustDomain))
     return [{ filter_chain_match, filters, transport_socket }]
   })
-  return [...named, ...closedPorts(proxyConfig)]
+  return [...named, ...unservedPortChains(proxyConfig)]
 }
 
 /** A filter chain that denies callers who select a named port that no other chain serves. */
-export function closedPorts({ Public, Service, TLS, TrustDomain }: SidecarConfig): FilterChain[] {
+export function unservedPortChains({ Public, Service, TLS, TrustDomain }: SidecarConfig): FilterChain[] {
   const [first] = Public.Ports
   if (!first) return []
   const nobody = { ...Public, Protocol: 'tcp', DefaultAllow: false, Rules: [] }
   return [
     {
       filter_chain_match: { server_names: [`*${first.SNI.slice(first.Name.length).toLowerCase()}`] },
-      filters: [networkRbacFilter(nobody), tcpProxy(PUBLIC, { cluster: LOCAL_APP })],
+      filters: [networkRbacFilter(nobody), tcpProxy(PUBLIC_LISTENER, { cluster: LOCAL_APP_CLUSTER })],
       transport_socket: downstreamTls(Service, [], TLS.Incoming, callerSanMatchers(nobody, TrustDomain)),
     },
   ]
 }
 
 /** The cluster name for a named port. */
-export const portCluster = (name: string) => `${LOCAL_APP}_${name}`
+export const portCluster = (name: string) => `${LOCAL_APP_CLUSTER}_${name}`
 
 /** The ALPN protocols that an L7 listener offers. */
 export const alpnProtocols = ({ Protocol }: PublicListener): readonly string[] =>
@@ -118,7 +120,7 @@ export const alpnProtocols = ({ Protocol }: PublicListener): readonly string[] =
 function publicFilters(
   listener: PublicListener,
   config: SidecarConfig['Config'],
-  { cluster = LOCAL_APP, namesCaller = false },
+  { cluster = LOCAL_APP_CLUSTER, namesCaller = false },
 ): Filter[] {
   const { Protocol, LocalApp, MaxInboundConnections, RateLimits } = listener
   const limit: Filter[] =
@@ -133,16 +135,16 @@ function publicFilters(
             }),
           },
         ]
-  if (!isL7Protocol(Protocol)) return [...limit, networkRbacFilter(listener), tcpProxy(PUBLIC, { cluster })]
+  if (!isL7Protocol(Protocol)) return [...limit, networkRbacFilter(listener), tcpProxy(PUBLIC_LISTENER, { cluster })]
   const forwardsCaller = Protocol !== 'grpc'
   // A timeout configured as 0 is disabled; an unset timeout uses Envoy's default.
   const isTimed = LocalApp.RequestTimeoutMs > 0 || 'local_request_timeout_ms' in config
   const isIdleTimed = LocalApp.IdleTimeoutMs > 0 || 'local_idle_timeout_ms' in config
   const manager = inboundManager({
-    statPrefix: PUBLIC,
+    statPrefix: PUBLIC_LISTENER,
     protocol: Protocol,
     routes: withRateLimits(
-      oneRoute(PUBLIC, PUBLIC, LOCAL_APP, {
+      oneRoute(PUBLIC_LISTENER, PUBLIC_LISTENER, LOCAL_APP_CLUSTER, {
         ...(isTimed ? { timeout: seconds(LocalApp.RequestTimeoutMs) } : {}),
         ...(isIdleTimed ? { idle_timeout: seconds(LocalApp.IdleTimeoutMs) } : {}),
       }),
@@ -167,7 +169,7 @@ const callerToMetadata = (): HttpFilter => ({
       on_header_present: {
         metadata_namespace: 'consul',
         key,
-        regex_value_rewrite: { pattern: { regex: CALLER }, substitution: `\\${index + 1}` },
+        regex_value_rewrite: { pattern: { regex: CALLER_SPIFFE_ID_REGEX }, substitution: `\\${index + 1}` },
       },
     })),
   }),
@@ -178,7 +180,7 @@ export function applicationClusters(proxyConfig: SidecarConfig): Cluster[] {
   const { Public } = proxyConfig
   const { LocalApp, MaxInboundConnections, Protocol } = Public
   const app = {
-    ...staticCluster(LOCAL_APP, addressOf(LocalApp), LocalApp.ConnectTimeoutMs, Protocol),
+    ...staticCluster(LOCAL_APP_CLUSTER, addressOf(LocalApp), LocalApp.ConnectTimeoutMs, Protocol),
     ...(MaxInboundConnections === 0
       ? {}
       : { circuit_breakers: { thresholds: [{ max_connections: MaxInboundConnections }] } }),
@@ -275,7 +277,7 @@ function callersOf({ Callers }: ExposedCheck): Pick<FilterChain, 'filter_chain_m
 
 function exposedFilter(path: ExposedPath, name: string, listener: PublicListener): Filter {
   const { Path, LocalPathPort, Protocol } = path
-  const cluster = usesLocalAppCluster(listener, path) ? LOCAL_APP : exposedCluster(LocalPathPort)
+  const cluster = usesLocalAppCluster(listener, path) ? LOCAL_APP_CLUSTER : exposedCluster(LocalPathPort)
   const routes = [{ match: { path: Path }, route: { cluster } }]
   return httpManager({
     statPrefix: name,

@@ -5,7 +5,7 @@ import { dirname } from 'node:path'
 import { type IngressConfig, type IngressListenerConfig, isL7Protocol } from '#mesh'
 import { typed } from '../messages.ts'
 import type { Secret, TransportSocket } from './kinds.ts'
-import { leafName, ROOTS, tlsParameters } from './tls.ts'
+import { leafSecretName, ROOTS_SECRET_NAME, tlsParameters } from './tls.ts'
 import { ADS, speaksHttp2 } from './values.ts'
 
 const secretName = (certificate: string) => `certificate:${certificate}`
@@ -28,7 +28,7 @@ export const ingressSecrets = ({ Certificates }: IngressConfig): Secret[] =>
 
 /** Terminates TLS with the listener's certificates, or with the gateway's leaf certificate if the listener has none. */
 export function ingressTls({ Service }: IngressConfig, { Protocol, TLS }: IngressListenerConfig): TransportSocket {
-  const names = TLS.Certificates.length === 0 ? [leafName(Service)] : TLS.Certificates.map(secretName)
+  const names = TLS.Certificates.length === 0 ? [leafSecretName(Service)] : TLS.Certificates.map(secretName)
   const alpn = !isL7Protocol(Protocol) ? [] : speaksHttp2(Protocol) ? ['h2', 'http/1.1'] : ['http/1.1']
   return {
     name: 'tls',
@@ -38,7 +38,7 @@ export function ingressTls({ Service }: IngressConfig, { Protocol, TLS }: Ingres
         tls_certificate_sds_secret_configs: names.map((name) => ({ name, sds_config: ADS })),
         // Clients in the mesh may present their own certificate.
         ...(TLS.Certificates.length === 0
-          ? { validation_context_sds_secret_config: { name: ROOTS, sds_config: ADS } }
+          ? { validation_context_sds_secret_config: { name: ROOTS_SECRET_NAME, sds_config: ADS } }
           : {}),
         ...(alpn.length === 0 ? {} : { alpn_protocols: alpn }),
       },

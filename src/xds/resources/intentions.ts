@@ -11,8 +11,8 @@ import { type IntentionRule, isL7Protocol, type PublicListener } from '#mesh'
 import { type Message, typed } from '../messages.ts'
 import { tokenConditions } from './json-web-tokens.ts'
 import type { Filter, HttpFilter } from './kinds.ts'
-import { allRules, INVALID_REQUEST, type Permission, requestsOf } from './request-conditions.ts'
-import { readsRequests } from './request-reader.ts'
+import { allOfPermissions, INVALID_REQUEST, type Permission, requestsOf } from './request-conditions.ts'
+import { hasHttpConditions } from './request-reader.ts'
 
 type Principal = Message<'envoy.config.rbac.v3.Principal'>
 type Rules = Message<'envoy.config.rbac.v3.RBAC'>
@@ -146,20 +146,20 @@ function permissionsOf(rule: IntentionRule, { DefaultAllow, JwtProviders, Normal
       const covered = matching(false)
       const granted = [matching(true), ...tokens]
       listed.push(
-        allRules(
+        allOfPermissions(
           DefaultAllow
-            ? [covered, ...excluded, { not_rule: allRules(granted) }]
+            ? [covered, ...excluded, { not_rule: allOfPermissions(granted) }]
             : [matching(true), ...excluded, ...tokens],
         ),
       )
       excluded.unshift({ not_rule: covered })
     } else if (isAllow === DefaultAllow) excluded.unshift({ not_rule: matching(isAllow) })
-    else listed.push(allRules([matching(isAllow), ...excluded]))
+    else listed.push(allOfPermissions([matching(isAllow), ...excluded]))
   }
-  if (!readsRequests(rule)) return listed
+  if (!hasHttpConditions(rule)) return listed
   return DefaultAllow
     ? [...listed, INVALID_REQUEST]
-    : listed.map((each) => allRules([each, { not_rule: INVALID_REQUEST }]))
+    : listed.map((each) => allOfPermissions([each, { not_rule: INVALID_REQUEST }]))
 }
 
 /** Returns the JWT requirements of a permission, all of which must be met. */
@@ -174,7 +174,9 @@ const NOBODY = { not_id: { any: true } } satisfies Principal
 const allIds = (ids: readonly Principal[]): Principal => (ids.length === 1 ? ids[0]! : { and_ids: { ids } })
 
 function tokenPermission(requirement: JwtRequirement, providers: readonly JwtProvider[]): Permission {
-  const rules = tokenConditions(requirement, providers).map((all) => allRules(all.map((metadata) => ({ metadata }))))
+  const rules = tokenConditions(requirement, providers).map((all) =>
+    allOfPermissions(all.map((metadata) => ({ metadata }))),
+  )
   return rules.length === 0 ? NOTHING : rules.length === 1 ? rules[0]! : { or_rules: { rules } }
 }
 

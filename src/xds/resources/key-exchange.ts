@@ -12,17 +12,18 @@ const GROUPS = ['X25519MLKEM768', 'X25519', 'P-256']
  * The oldest Envoy version known to accept these groups. An Envoy that does not accept them would reject every resource
  * that uses TLS.
  */
-const KNOWN_SINCE = [1, 36, 2]
+const MIN_ENVOY_VERSION = [1, 36, 2]
 /** The TLS library that supports these groups. FIPS builds use a different library with different groups. */
-const LIBRARY = 'BoringSSL'
+const SUPPORTED_TLS_LIBRARY = 'BoringSSL'
 
 /** Adds the key exchange groups to every TLS context that does not set its own, if this Envoy supports them. */
 export function withHybridKeys(resources: ProxyResources, { version, tls }: EnvoyBuild): ProxyResources {
-  if (tls !== LIBRARY || !isVersionAtLeast(version, KNOWN_SINCE)) return resources
+  if (tls !== SUPPORTED_TLS_LIBRARY || !isVersionAtLeast(version, MIN_ENVOY_VERSION)) return resources
   return {
     ...resources,
     clusters: resources.clusters.map(
-      (cluster): Cluster => (cluster.transport_socket ? { ...cluster, ...withGroups(cluster, NEWEST) } : cluster),
+      (cluster): Cluster =>
+        cluster.transport_socket ? { ...cluster, ...withGroups(cluster, ALLOW_TLS_1_3) } : cluster,
     ),
     listeners: resources.listeners.map(
       (listener): Listener =>
@@ -35,7 +36,7 @@ type Context = Message<'envoy.extensions.transport_sockets.tls.v3.CommonTlsConte
 type Parameters = NonNullable<Context['tls_params']>
 
 /** Hybrid key exchange needs TLS 1.3, which Envoy uses as a client only if configured to. */
-const NEWEST: Parameters = { tls_maximum_protocol_version: 'TLSv1_3' }
+const ALLOW_TLS_1_3: Parameters = { tls_maximum_protocol_version: 'TLSv1_3' }
 
 /**
  * Adds the key exchange groups to a transport socket.

@@ -61,7 +61,7 @@ export function meshGatewayResources(proxyConfig: MeshGatewayProxyConfig): Proxy
     ],
     endpoints: clusters.flatMap(({ name, endpoints }) => assignments(name, endpoints)),
     listeners: proxyConfig.Binds.map((bind) => ({
-      ...sniListener(bind, [...chains, { filters: bySni(STATISTICS) }]),
+      ...sniListener(bind, [...chains, { filters: bySni(LOCAL_STAT_PREFIX) }]),
       ...(isFreebind(bind, proxyConfig.Config) && { freebind: true }),
     })),
     routes: [],
@@ -80,7 +80,7 @@ interface NamedDestination extends Destination {
   readonly statistics: string
 }
 
-const STATISTICS = 'mesh_gateway_local.default'
+const LOCAL_STAT_PREFIX = 'mesh_gateway_local.default'
 
 /**
  * Returns one destination per remote datacenter. Traffic for any service in that datacenter goes to the datacenter's

@@ -18,7 +18,7 @@ const ENVOY_DEFAULT_PERCENT = 10
 const ALL = 100
 
 /** Counts connection failures and ignores responses: a 5xx comes from the application, whichever gateway carried it. */
-const UNREACHABLE: OutlierDetection = {
+const EJECT_UNREACHABLE: OutlierDetection = {
   split_external_local_origin_errors: true,
   // Lower than the number of attempts for one request, so that the request's remaining retries go to another endpoint.
   consecutive_local_origin_failure: 2,
@@ -33,17 +33,22 @@ const UNREACHABLE: OutlierDetection = {
  * Ejects for longer, because no health check reports an unreachable datacenter, and each new attempt to reach it delays
  * a request by the connect timeout.
  */
-const UNREACHABLE_DATACENTER: OutlierDetection = { ...UNREACHABLE, base_ejection_time: '10s', max_ejection_time: '60s' }
+const EJECT_UNREACHABLE_DATACENTER: OutlierDetection = {
+  ...EJECT_UNREACHABLE,
+  base_ejection_time: '10s',
+  max_ejection_time: '60s',
+}
 
 /** For a cluster of service instances: ejects a failing instance, even if there are only two. */
-export const instanceOutliers = (endpoints: Endpoints): OutlierDetection => sparingOne(endpoints, {})
+export const instanceOutliers = (endpoints: Endpoints): OutlierDetection => leavingOneHealthyEndpoint(endpoints, {})
 
 /**
  * For a cluster of gateways: ejects unreachable gateways. A gateway also looks unreachable if the service behind it has
  * no instances. One gateway is therefore never ejected; otherwise requests would keep failing after the service
  * recovers.
  */
-export const gatewayOutliers = (endpoints: Endpoints): OutlierDetection => sparingOne(endpoints, UNREACHABLE)
+export const gatewayOutliers = (endpoints: Endpoints): OutlierDetection =>
+  leavingOneHealthyEndpoint(endpoints, EJECT_UNREACHABLE)
 
 /** Whether a target is in a different datacenter than the proxy. */
 export const isRemote = (datacenter: string, { SNI }: ResolvedTarget): boolean =>
@@ -62,14 +67,15 @@ export function targetOutliers(
     const { Endpoints } = target
     const remote = isRemote(datacenter, target)
     if (index >= lastUsable) {
-      return remote && !isConfigured ? gatewayOutliers(Endpoints) : sparingOne(Endpoints, configured)
+      return remote && !isConfigured ? gatewayOutliers(Endpoints) : leavingOneHealthyEndpoint(Endpoints, configured)
     }
     // A passive health check combined with failover means that 5xx responses should trigger failover too.
-    if (isConfigured) return { ...(remote ? { max_ejection_percent: ALL } : {}), ...ONE_AT_LEAST, ...configured }
-    if (remote) return UNREACHABLE_DATACENTER
+    if (isConfigured)
+      return { ...(remote ? { max_ejection_percent: ALL } : {}), ...ALWAYS_EJECT_ONE_HOST, ...configured }
+    if (remote) return EJECT_UNREACHABLE_DATACENTER
     // Envoy has a single ejection limit for connection failures and 5xx responses, and 5xx responses alone must not
     // start a failover.
-    return healthyCount(Endpoints) > 1 ? instanceOutliers(Endpoints) : UNREACHABLE
+    return healthyCount(Endpoints) > 1 ? instanceOutliers(Endpoints) : EJECT_UNREACHABLE
   })
 }
 
@@ -81,14 +87,14 @@ export const outlierInputs = ({ Targets }: ResolvedCluster): readonly (readonly 
   Targets.map(({ Endpoints }) => [Math.min(healthyCount(Endpoints), 2), safePercent(Endpoints)])
 
 /** Without this setting, Envoy ejects nothing from a cluster of fewer than ten endpoints. */
-const ONE_AT_LEAST: OutlierDetection = { always_eject_one_host: true }
+const ALWAYS_EJECT_ONE_HOST: OutlierDetection = { always_eject_one_host: true }
 
-function sparingOne(endpoints: Endpoints, detection: OutlierDetection): OutlierDetection {
+function leavingOneHealthyEndpoint(endpoints: Endpoints, detection: OutlierDetection): OutlierDetection {
   const safe = safePercent(endpoints)
   return {
     ...detection,
     ...((detection.max_ejection_percent ?? ENVOY_DEFAULT_PERCENT) > safe ? { max_ejection_percent: safe } : {}),
-    ...(healthyCount(endpoints) > 1 ? ONE_AT_LEAST : {}),
+    ...(healthyCount(endpoints) > 1 ? ALWAYS_EJECT_ONE_HOST : {}),
   }
 }
 

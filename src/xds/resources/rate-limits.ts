@@ -8,7 +8,7 @@ import { seconds } from './values.ts'
 
 /** The filter name that routes refer to. The rate limit extension uses a different name and has its own limit. */
 const FILTER = 'instance_rate_limits'
-const STATISTICS = 'local_ratelimit'
+const STAT_PREFIX = 'local_ratelimit'
 
 /** A token bucket. */
 export interface Bucket {
@@ -27,7 +27,7 @@ export interface Bucket {
 export function rateLimit({ max, perFill, fillMs, enabled = 100, enforced = 100 }: Bucket): AnyMessage {
   const share = (numerator: number, runtime_key: string) => ({ default_value: { numerator }, runtime_key })
   return typed('envoy.extensions.filters.http.local_ratelimit.v3.LocalRateLimit', {
-    stat_prefix: STATISTICS,
+    stat_prefix: STAT_PREFIX,
     token_bucket: { max_tokens: max, tokens_per_fill: perFill, fill_interval: seconds(fillMs) },
     filter_enabled: share(enabled, 'local_ratelimit_enabled'),
     filter_enforced: share(enforced, 'local_ratelimit_enforced'),
@@ -44,7 +44,7 @@ export const rateLimitFilter = (limits: readonly RateLimit[]): HttpFilter[] =>
         {
           name: FILTER,
           typed_config: typed('envoy.extensions.filters.http.local_ratelimit.v3.LocalRateLimit', {
-            stat_prefix: STATISTICS,
+            stat_prefix: STAT_PREFIX,
           }),
         },
       ]

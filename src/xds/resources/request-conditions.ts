@@ -15,7 +15,7 @@ import { READINGS, REQUEST_READER } from './request-reader.ts'
 export type Permission = Message<'envoy.config.rbac.v3.Permission'>
 type ValueMatcher = Message<'envoy.type.matcher.v3.ValueMatcher'>
 
-export const allRules = (rules: readonly Permission[]): Permission =>
+export const allOfPermissions = (rules: readonly Permission[]): Permission =>
   rules.length === 1 ? rules[0]! : { and_rules: { rules } }
 const anyRule = (rules: readonly Permission[]): Permission => ({ or_rules: { rules } })
 const not = (not_rule: Permission): Permission => ({ not_rule })
@@ -42,7 +42,7 @@ export function requestsOf(http: HttpPermission | null, grants: boolean, isNorma
     ...(http.Header ?? []).map((condition) => headerRule(condition, grants)),
     ...(http.Methods?.length ? [{ header: methodMatch(http.Methods) }] : []),
   ]
-  return rules.length === 0 ? { any: true } : allRules(rules)
+  return rules.length === 0 ? { any: true } : allOfPermissions(rules)
 }
 
 function pathRules(http: HttpPermission, grants: boolean, isNormalized: boolean): Permission[] {
@@ -51,17 +51,17 @@ function pathRules(http: HttpPermission, grants: boolean, isNormalized: boolean)
   const [literal = {}, exact = {}, generous = {}] = [conditions.literal, conditions.exact, conditions.generous].map(
     stringMatch,
   )
-  const plain = allRules([not(has(READINGS.exact)), { url_path: { path: exact } }])
+  const plain = allOfPermissions([not(has(READINGS.exact)), { url_path: { path: exact } }])
   const exactly = reading([READINGS.exact], { string_match: exact })
   const generously = reading([READINGS.generous], { string_match: generous })
   const literally = { url_path: { path: literal } }
   if (grants) {
-    const rule = anyRule([plain, allRules([exactly, anyRule([not(has(READINGS.generous)), generously])])])
-    return [isNormalized ? rule : allRules([rule, literally])]
+    const rule = anyRule([plain, allOfPermissions([exactly, anyRule([not(has(READINGS.generous)), generously])])])
+    return [isNormalized ? rule : allOfPermissions([rule, literally])]
   }
   const decoded = conditions.deniesDecoded
     ? [
-        allRules([not(has(READINGS.exact)), { url_path: { path: generous } }]),
+        allOfPermissions([not(has(READINGS.exact)), { url_path: { path: generous } }]),
         reading([READINGS.exact], { string_match: generous }),
       ]
     : []
@@ -73,11 +73,14 @@ function headerRule(condition: HeaderCondition, grants: boolean): Permission {
   const string_match = stringMatch(condition)
   if (!string_match) return { header: headerMatch(condition) }
   const key = READINGS.header(condition.Name)
-  const plain = allRules([not(has(key, READINGS.some)), { header: headerMatch({ ...condition, Invert: false }) }])
+  const plain = allOfPermissions([
+    not(has(key, READINGS.some)),
+    { header: headerMatch({ ...condition, Invert: false }) },
+  ])
   const ambiguous =
     grants === condition.Invert
       ? reading([key, READINGS.some], { list_match: { one_of: { string_match } } })
-      : allRules(READINGS.every.map((field) => reading([key, field], { string_match })))
+      : allOfPermissions(READINGS.every.map((field) => reading([key, field], { string_match })))
   const matches = anyRule([plain, ambiguous])
   return condition.Invert ? not(matches) : matches
 }

@@ -36,7 +36,8 @@ export const READINGS = {
 } as const
 
 /** Whether a rule has HTTP conditions, as opposed to only JWT requirements. */
-export const readsRequests = ({ Permissions }: IntentionRule): boolean => Permissions.some(({ HTTP }) => HTTP !== null)
+export const hasHttpConditions = ({ Permissions }: IntentionRule): boolean =>
+  Permissions.some(({ HTTP }) => HTTP !== null)
 
 /**
  * Returns the Lua filter for a service's intentions. If no intention needs the filter, it is still present but
@@ -44,7 +45,7 @@ export const readsRequests = ({ Permissions }: IntentionRule): boolean => Permis
  */
 export function requestReader(rules: readonly IntentionRule[]): HttpFilter {
   const type = 'envoy.extensions.filters.http.lua.v3.Lua'
-  if (!rules.some(readsRequests)) {
+  if (!rules.some(hasHttpConditions)) {
     // Optional, so that an Envoy built without Lua still serves these services.
     return { name: REQUEST_READER, typed_config: typed(type, {}), disabled: true, is_optional: true }
   }

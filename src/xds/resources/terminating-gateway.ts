@@ -9,7 +9,7 @@
 import { isIP } from 'node:net'
 import { isL7Protocol, type LinkedServiceConfig, type LinkedServiceTarget, type TerminatingGatewayConfig } from '#mesh'
 import { typed } from '../messages.ts'
-import { anyService, callerSanMatchers } from './caller-sans.ts'
+import { anyServiceSanMatchers, callerSanMatchers } from './caller-sans.ts'
 import { loadBalancingConfig } from './clusters.ts'
 import { assignments, discoveryOf, dnsCluster, dnsDiscoveryType } from './discovery.ts'
 import { oneRoute, tcpProxyWithRetries } from './http-manager.ts'
@@ -66,7 +66,9 @@ function chainOf(
   { SNI }: LinkedServiceTarget,
 ): FilterChain {
   const { TLS, TrustDomain } = proxyConfig
-  const callers = isL7Protocol(service.Protocol) ? anyService(TrustDomain) : callerSanMatchers(service, TrustDomain)
+  const callers = isL7Protocol(service.Protocol)
+    ? anyServiceSanMatchers(TrustDomain)
+    : callerSanMatchers(service, TrustDomain)
   return {
     filter_chain_match: { server_names: [SNI.toLowerCase()] },
     filters: filtersOf(proxyConfig, service, SNI),

@@ -10,9 +10,9 @@ import type { Secret, TransportSocket } from './kinds.ts'
 import { ADS } from './values.ts'
 
 /** The name of the secret with the CA roots that verify callers and upstreams. */
-export const ROOTS = 'roots'
+export const ROOTS_SECRET_NAME = 'roots'
 /** The name of the secret with a service's leaf certificate. */
-export const leafName = (service: string) => `leaf:${service}`
+export const leafSecretName = (service: string) => `leaf:${service}`
 
 /**
  * Returns a proxy's SDS secrets: the leaf certificate of each service that the proxy represents, and the CA roots.
@@ -22,18 +22,20 @@ export const leafName = (service: string) => `leaf:${service}`
 export function secretsOf(leafs: Readonly<Record<string, ProxyLeaf>>, roots: readonly string[]): Secret[] {
   const known = Object.entries(leafs).filter(([, { CertPEM, PrivateKeyPEM }]) => CertPEM !== '' && PrivateKeyPEM !== '')
   const own = known.map(([service, { CertPEM, PrivateKeyPEM }]) => ({
-    name: leafName(service),
+    name: leafSecretName(service),
     tls_certificate: { certificate_chain: { inline_string: CertPEM }, private_key: { inline_string: PrivateKeyPEM } },
   }))
   const pem = roots.join('')
-  return pem === '' ? own : [...own, { name: ROOTS, validation_context: { trusted_ca: { inline_string: pem } } }]
+  return pem === ''
+    ? own
+    : [...own, { name: ROOTS_SECRET_NAME, validation_context: { trusted_ca: { inline_string: pem } } }]
 }
 
 /** The TLS settings common to client and server. */
 type CommonContext = Message<'envoy.extensions.transport_sockets.tls.v3.CommonTlsContext'>
 const ownLeaf = (service: string, params: MeshTlsParams | undefined): CommonContext => ({
   tls_params: params ? tlsParameters(params) : {},
-  tls_certificate_sds_secret_configs: [{ name: leafName(service), sds_config: ADS }],
+  tls_certificate_sds_secret_configs: [{ name: leafSecretName(service), sds_config: ADS }],
 })
 
 type TlsParameters = Message<'envoy.extensions.transport_sockets.tls.v3.TlsParameters'>
@@ -81,7 +83,7 @@ export function downstreamTls(
         ...ownLeaf(service, params),
         combined_validation_context: {
           default_validation_context: { match_typed_subject_alt_names: callers },
-          validation_context_sds_secret_config: { name: ROOTS, sds_config: ADS },
+          validation_context_sds_secret_config: { name: ROOTS_SECRET_NAME, sds_config: ADS },
         },
         ...(protocols.length === 0 ? {} : { alpn_protocols: protocols }),
       },
@@ -110,7 +112,7 @@ export function upstreamTls(
           default_validation_context: {
             match_typed_subject_alt_names: spiffeIds.map((exact) => ({ san_type: 'URI', matcher: { exact } })),
           },
-          validation_context_sds_secret_config: { name: ROOTS, sds_config: ADS },
+          validation_context_sds_secret_config: { name: ROOTS_SECRET_NAME, sds_config: ADS },
         },
       },
       sni,

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ProxyConfig } from '#mesh'
-import { LOCAL_APP, portCluster } from '../resources/inbound.ts'
+import { LOCAL_APP_CLUSTER, portCluster } from '../resources/inbound.ts'
 import { servicesChangedToL7, withLegacyClusters } from './protocol-change.ts'
 
 const sidecar = (Protocol: string, ...ports: readonly string[]) => {
@@ -14,15 +14,18 @@ const sidecar = (Protocol: string, ...ports: readonly string[]) => {
 }
 
 test('connections are closed when a service changes to HTTP, but not when it loses a named port', () => {
-  assert.deepEqual([...servicesChangedToL7(sidecar('tcp', 'admin'), sidecar('http', 'admin'))], [[LOCAL_APP, 'shop']])
+  assert.deepEqual(
+    [...servicesChangedToL7(sidecar('tcp', 'admin'), sidecar('http', 'admin'))],
+    [[LOCAL_APP_CLUSTER, 'shop']],
+  )
   assert.deepEqual([...servicesChangedToL7(sidecar('tcp', 'admin'), sidecar('tcp'))], [])
   assert.deepEqual([...servicesChangedToL7(sidecar('http', 'admin', 'db'), sidecar('http', 'db'))], [])
 })
 
 test("the interim cluster for requests does not collide with a named port's cluster", () => {
-  const clusters = [{ name: LOCAL_APP }, { name: portCluster('next') }]
+  const clusters = [{ name: LOCAL_APP_CLUSTER }, { name: portCluster('next') }]
   const resources = { secrets: [], clusters, endpoints: [], listeners: [], routes: [] }
-  const earlier = { services: new Set(['shop']), clusters: [{ name: LOCAL_APP }], endpoints: [] }
+  const earlier = { services: new Set(['shop']), clusters: [{ name: LOCAL_APP_CLUSTER }], endpoints: [] }
   const names = withLegacyClusters(sidecar('http', 'next'), resources, earlier).clusters.map(({ name }) => name)
   assert.equal(new Set(names).size, 3)
 })

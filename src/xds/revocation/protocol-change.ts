@@ -5,7 +5,7 @@
  * closed, their clusters stay unchanged, and new requests use renamed copies of the clusters.
  */
 import type { ProxyConfig } from '#mesh'
-import { LOCAL_APP } from '../resources/inbound.ts'
+import { LOCAL_APP_CLUSTER } from '../resources/inbound.ts'
 import type { Cluster, LoadAssignment, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
 import { enforcesIntentions, healthCheckResources, l4Clusters, OPEN_CONNECTIONS } from './tcp-close.ts'
 
@@ -25,7 +25,7 @@ export function servicesChangedToL7(before: ProxyConfig, now: ProxyConfig): Read
   // All connections to a service close together, so removing a named port or a subset must not count as a protocol
   // change.
   const isNowL7 = ([cluster, service]: readonly [string, string]) =>
-    now.Kind === 'connect-proxy' ? cluster === LOCAL_APP && !still.has(cluster) : !services.has(service)
+    now.Kind === 'connect-proxy' ? cluster === LOCAL_APP_CLUSTER && !still.has(cluster) : !services.has(service)
   return new Map([...l4Clusters(before)].filter(isNowL7))
 }
 

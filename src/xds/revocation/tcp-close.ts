@@ -18,7 +18,7 @@ import {
 } from '#mesh'
 import { type Message, typed } from '../messages.ts'
 import { httpManager } from '../resources/http-manager.ts'
-import { LOCAL_APP, portCluster } from '../resources/inbound.ts'
+import { LOCAL_APP_CLUSTER, portCluster } from '../resources/inbound.ts'
 import type { Cluster, Listener, LoadAssignment, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
 import { addressOf, seconds } from '../resources/values.ts'
 
@@ -54,7 +54,7 @@ function l4Services(proxyConfig: EnforcingConfig): readonly L4Service[] {
   }
   const { Public, Service } = proxyConfig
   const clusters = [
-    ...(isL7Protocol(Public.Protocol) ? [] : [LOCAL_APP]),
+    ...(isL7Protocol(Public.Protocol) ? [] : [LOCAL_APP_CLUSTER]),
     ...Public.Ports.filter(({ Port }) => Port !== Public.LocalApp.Port).map(({ Name }) => portCluster(Name)),
   ]
   return clusters.length === 0 ? [] : [{ service: Service, said: Public, clusters }]

@@ -4,7 +4,7 @@
 import type { TestContext } from 'node:test'
 import { Metrics, silentLogger, systemClock, systemRandom } from '#base'
 import { HttpClient } from '#client'
-import { GRACE_MS, Sidecar, watchSidecarConfig } from '#proxy'
+import { CONFIG_GRACE_PERIODS_MS, Sidecar, watchSidecarConfig } from '#proxy'
 import type { TestServer } from '../../../../test/support/servers.ts'
 import { runCommand } from '../../test-run.ts'
 
@@ -28,7 +28,10 @@ export function runSidecar(context: TestContext, { agent }: TestServer, id: stri
     sidecar.close()
     client.close()
   })
-  void watchSidecarConfig(id, sidecar, { ...dependencies, client, graceMs: GRACE_MS, signal: ended.signal }).catch(
-    () => {},
-  )
+  void watchSidecarConfig(id, sidecar, {
+    ...dependencies,
+    client,
+    graceMs: CONFIG_GRACE_PERIODS_MS,
+    signal: ended.signal,
+  }).catch(() => {})
 }

@@ -15,7 +15,7 @@ const ROOTS_WAIT_NS = 600 * 1e9
  * @param token - returns the current replication token; empty without ACLs
  * @param identity - rejects roots from a different primary than the one being replicated
  */
-export function primaryAuthority(
+export function createPrimaryCaClient(
   endpoints: () => Endpoints,
   primaryDatacenter: string,
   token: () => string,

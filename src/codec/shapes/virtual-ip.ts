@@ -7,7 +7,7 @@ import { DestinationConfig } from './config-entries-defaults.ts'
 import { PeeredServiceName } from './config-entries-resolved.ts'
 
 /** A service's virtual IP in this datacenter. */
-export const VirtualAddress = struct('VirtualAddress', {
+export const ServiceVirtualIp = struct('VirtualAddress', {
   /** The service name, with `?port=` for a named port and `?dc=` for a service in another datacenter. */
   Service: string,
   Address: string,
@@ -15,7 +15,7 @@ export const VirtualAddress = struct('VirtualAddress', {
   Manual: list(string),
   ...raftIndex,
 })
-export type VirtualAddress = ReturnType<typeof VirtualAddress.of>
+export type ServiceVirtualIp = ReturnType<typeof ServiceVirtualIp.of>
 
 /** Replaces a service's externally assigned (manual) virtual IPs. */
 export const AssignServiceManualVIPsRequest = struct('AssignServiceManualVIPsRequest', {
