@@ -133,7 +133,7 @@ test("the topology shows a service's calls in all datacenters, and a call can be
   await page.getByText('kubectl get serviceintentions').waitFor()
   await button(page, 'Close').click()
   await page.goto('/ui/dc1/services/catalogue/topology')
-  await button(page, 'basket calls catalogue: by request. Change it').click()
+  await button(page, 'basket calls catalogue: per request. Change it').click()
   await page.getByRole('link', { name: 'View the intention' }).click()
   await page.waitForURL(/intentions\/basket\/catalogue$/)
   await page.locator('main').getByRole('link', { name: 'Intentions' }).click()
