@@ -20,7 +20,7 @@ export const aclError = errorTable({
     status: 403,
     message: lacks,
     hint: ({ permission }: { accessor: string; permission: string; resource: string }) =>
-      `give the token a policy that grants ${permission}: \`hanse acl token update -append-policy-name …\``,
+      `give the token a policy that grants ${permission}, by running: \`hanse acl token update -append-policy-name …\``,
   },
   PERMISSION_REFUSED: {
     status: 403,

@@ -22,7 +22,7 @@ export const caError = errorTable({
     status: 500,
     message: ({ name, reason }: { name: string; reason: string }) =>
       `cannot sign CSR: an agent may not have the DNS name "${name}": ${reason}`,
-    hint: () => 'remove it from "auto_encrypt.dns_san" in the configuration of the agent',
+    hint: () => 'remove the name from "auto_encrypt.dns_san" in the configuration of the agent',
   },
   CA_CSR_TRUST_DOMAIN: {
     status: 500,
@@ -53,7 +53,7 @@ export const caError = errorTable({
     status: 500,
     message: (_facts: None) => 'CA has not finished initializing',
     hint: () =>
-      'see `hanse federation status`: a secondary needs its primary and a replication token with operator:write',
+      'run `hanse federation status`: a secondary needs a connection to the primary and a replication token with operator:write',
   },
   CA_NOT_PRIMARY: { status: 500, message: (_facts: None) => 'not the primary datacenter' },
   CA_UNKNOWN_PROVIDER: {
@@ -72,7 +72,7 @@ export const caError = errorTable({
   CA_TOO_MANY_ROOTS: {
     status: 500,
     message: ({ limit }: { limit: number }) => `cannot rotate the root certificate: ${limit} roots are still trusted`,
-    hint: () => 'roots are removed when twice the leaf TTL has passed since they were rotated out',
+    hint: () => 'an old root is removed after twice the leaf TTL, counted from its rotation: try again then',
   },
   CA_NO_KEY: {
     status: 500,

@@ -31,7 +31,7 @@ export const endpointError = errorTable({
     message: ({ callers, servers }: { callers: string; servers: readonly string[] }) =>
       `Cannot write an intention with source ${callers}: some servers in the federation cannot enforce it: ${someOf(servers)}`,
     hint: () =>
-      'upgrade these servers, or omit the source datacenter; a datacenter that has not been seen yet may only need more time; remove a permanently failed server with "hanse force-leave"',
+      'upgrade these servers, or omit the source datacenter. For a datacenter that has not been seen yet, wait and try again. Remove a permanently failed server with "hanse force-leave"',
   },
   INVALID_REQUEST: { status: 500, message: ({ text }: { text: string }) => text },
   NO_CLUSTER_LEADER: {
@@ -69,14 +69,14 @@ export const endpointError = errorTable({
     message: ({ primary, names }: { primary: string; names: readonly string[] }) =>
       `Cannot keep all local data: primary "${primary}" has different objects with the same names: ${someOf(names, MAX_NAMES_SHOWN_BEFORE_DELETE)}`,
     hint: () =>
-      'update these objects in the primary as needed, then follow it without -keep; nothing is deleted locally until then',
+      'update these objects in the primary as needed, then repeat the command without -keep; nothing is deleted locally until then',
   },
   KEEP_UNFINISHED: {
     status: 409,
     message: ({ primary }: { primary: string }) =>
       `Cannot follow primary "${primary}" without -keep yet: an earlier attempt with -keep may not have finished, and local tokens depend on the objects that it preserves`,
     hint: () =>
-      'repeat the command with -keep; or repeat it unchanged, in which case local tokens lose the policies and roles that exist only in this datacenter, and tokens that would lose a deny rule are deleted',
+      'repeat the command with -keep. If you repeat it without -keep, local tokens lose the policies and roles that exist only in this datacenter, and tokens that would lose a deny rule are deleted',
   },
   SERVERS_ONLY: {
     status: 403,
@@ -110,7 +110,7 @@ export const endpointError = errorTable({
     status: 500,
     message: ({ node }: { node: string }) =>
       `Cannot transfer leadership to server "${node}": another server became the leader`,
-    hint: () => 'check the log of that server, then try again',
+    hint: () => 'check the log of the server that was to become the leader, then try again',
   },
   CHANGED_MEANWHILE: {
     status: 409,

@@ -10,7 +10,7 @@ export const TOKEN_DELETION_NOTE = 'local tokens that would lose a deny rule are
  * Explains which token can accept a primary when ACLs are enabled; the primary's own tokens are not valid until then.
  */
 export const OPERATOR_TOKEN_NOTE =
-  '(with ACLs: use a token of this datacenter with operator:write, or "recovery.token" in the data directory of one of its servers)'
+  '(with ACLs, use a token of this datacenter with operator:write, or the file "recovery.token" in the data directory of a local server)'
 
 export const federationError = errorTable({
   REPLICATION_TOKEN_TOO_WEAK: {
@@ -27,12 +27,12 @@ export const federationError = errorTable({
     status: 500,
     message: ({ address }: { address: string }) =>
       `Cannot call server at "${address}": the address is not in "ip:port" form`,
-    hint: () => "check the server's tags in `hanse members -detailed`",
+    hint: () => "run `hanse members -detailed` and check the server's tags",
   },
   REPLICATION_TOKEN_MISSING: {
     status: 500,
     message: () => 'Cannot replicate from the primary: no replication token is set',
-    hint: () => 'set acl.tokens.replication, or `hanse acl set-agent-token replication <token>`',
+    hint: () => 'set acl.tokens.replication, or run `hanse acl set-agent-token replication <token>`',
   },
   PRIMARY_REPLACED: {
     status: 500,
@@ -42,7 +42,7 @@ export const federationError = errorTable({
         ? `Cannot replicate from primary "${datacenter}": it ${found === '' ? 'has' : `is cluster "${found}" with`} a reinitialized data store, and the local data was replicated before that`
         : `Cannot replicate from primary "${datacenter}": ${found === '' ? 'it reports no cluster ID' : `it is cluster "${found}"`}, but the local data was replicated from cluster "${known}"`,
     hint: ({ found }: { found: string }) =>
-      `restore the primary from its snapshot; or, to accept the new primary (its data replaces the local data, and ${TOKEN_DELETION_NOTE}): ${found === '' ? 'set connect.enabled in the primary, which gives it a cluster ID' : `hanse federation follow-primary ${found} ${OPERATOR_TOKEN_NOTE}`}`,
+      `restore the primary from its snapshot, or accept the new primary. If you accept it, the primary's data replaces the local data, and ${TOKEN_DELETION_NOTE}. To accept it, ${found === '' ? 'first set connect.enabled in the primary, which gives it a cluster ID' : `run: hanse federation follow-primary ${found} ${OPERATOR_TOKEN_NOTE}`}`,
   },
   REPLICATED_ELSEWHERE: {
     status: 500,
@@ -52,7 +52,7 @@ export const federationError = errorTable({
   PRIMARY_SERVER_BEHIND: {
     status: 500,
     message: () => 'Cannot replicate from the primary: the responding server has lost its connection to the store',
-    hint: () => 'check that all servers in the primary can reach the store: hanse operator autopilot state',
+    hint: () => 'to check that all servers in the primary can reach the store, run there: hanse operator autopilot state',
   },
   OWN_DATA: {
     status: 500,
@@ -61,25 +61,25 @@ export const federationError = errorTable({
     hint: ({ found }: { found: string }) =>
       found === ''
         ? 'the primary has no CA yet, which is needed to identify it: set connect.enabled in the primary'
-        : `to keep the data, run in this datacenter: hanse federation follow-primary -keep ${found}; to discard it (${TOKEN_DELETION_NOTE}), run the same without -keep ${OPERATOR_TOKEN_NOTE}`,
+        : `to keep the data, run in this datacenter: hanse federation follow-primary -keep ${found}; to discard it (${TOKEN_DELETION_NOTE}), run the same command without -keep ${OPERATOR_TOKEN_NOTE}`,
   },
   REPLICATION_FILTERED: {
     status: 500,
     message: ({ type }: { type: string }) =>
       `Cannot replicate ${type} from the primary: the replication token cannot read all of them`,
-    hint: () => 'give its policy operator = "write", service_prefix "" { policy = "read" intentions = "read" }',
+    hint: () => 'add these rules to the policy of the replication token: operator = "write", service_prefix "" { policy = "read" intentions = "read" }',
   },
   STATUS_OF_CONSUL: {
     status: 501,
     message: ({ datacenter }: { datacenter: string }) =>
       `Cannot get the federation status of datacenter "${datacenter}": its servers run Consul`,
-    hint: () => 'query a Hanse datacenter instead: each reports its own connectivity to that datacenter',
+    hint: () => 'query a Hanse datacenter instead: each one reports whether it can reach the Consul datacenter',
   },
   PROXIES_OF_CONSUL: {
     status: 501,
     message: ({ datacenter }: { datacenter: string }) =>
       `Cannot list the proxies of datacenter "${datacenter}": its servers run Consul`,
-    hint: () => 'query Envoy directly on its host: hanse troubleshoot upstreams',
+    hint: () => 'to query Envoy directly, run on its host: hanse troubleshoot upstreams',
   },
   SECRET_NOT_A_MANIFEST: {
     status: 400,
@@ -91,13 +91,13 @@ export const federationError = errorTable({
     status: 400,
     message: ({ source, key }: { source: string; key: string }) =>
       `Cannot read federation secret "${source}": key "${key}" is missing`,
-    hint: () => 'export it again in the primary datacenter',
+    hint: () => 'export the federation secret again in the primary datacenter',
   },
   SECRET_KEY_INVALID: {
     status: 400,
     message: ({ source, key, reason }: { source: string; key: string; reason: string }) =>
       `Cannot read federation secret "${source}": key "${key}" is invalid: ${reason}`,
-    hint: () => 'export it again in the primary datacenter',
+    hint: () => 'export the federation secret again in the primary datacenter',
   },
   SECRET_OWN_DATACENTER: {
     status: 400,
@@ -115,6 +115,6 @@ export const federationError = errorTable({
     status: 500,
     message: ({ datacenter }: { datacenter: string }) =>
       `Cannot export the federation secret: no healthy mesh gateway in "${datacenter}" is registered for federation`,
-    hint: () => 'start one: hanse connect proxy -gateway=mesh -register -expose-servers',
+    hint: () => 'to start a mesh gateway, run: hanse connect proxy -gateway=mesh -register -expose-servers',
   },
 })

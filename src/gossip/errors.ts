@@ -19,7 +19,7 @@ export const gossipError = errorTable({
   GOSSIP_KEY: {
     status: 400,
     message: ({ reason }: { reason: string }) => `Invalid gossip encryption key: ${reason}`,
-    hint: () => 'generate one with: hanse keygen',
+    hint: () => 'generate a key with: hanse keygen',
   },
   GOSSIP_KEYRING_FILE: {
     status: 500,
@@ -38,7 +38,7 @@ export const gossipError = errorTable({
     message: ({ pool, address, reason }: { pool: string; address: string; reason: string }) =>
       `Failed to listen for ${pool} gossip on "${address}": ${reason}`,
     hint: ({ pool }: { pool: string; address: string; reason: string }) =>
-      `choose another address or port: ports.serf_${pool.toLowerCase()}, bind_addr`,
+      `choose another address or port: set bind_addr or ports.serf_${pool.toLowerCase()}`,
   },
   GOSSIP_ADVERTISE: {
     status: 500,

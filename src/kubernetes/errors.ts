@@ -205,14 +205,14 @@ export const kubernetesError = errorTable({
     status: 409,
     message: ({ domain, reason }: { domain: string; address: string; reason: string }) =>
       `Cannot add "${domain}" to the cluster's DNS safely: ${reason}`,
-    hint: ({ address }: { address: string }) => `fix this, or forward the domain to ${address} manually`,
+    hint: ({ address }: { address: string }) => `fix this, or configure cluster DNS manually to forward the domain to ${address}`,
   },
   DNS_NODE_LOCAL: {
     status: 409,
     message: ({ domain }: { domain: string; address: string; configMap: string }) =>
-      `NodeLocal DNSCache does not forward queries for "${domain}" to the datacenter, so pods cannot resolve its names`,
+      `NodeLocal DNSCache does not forward queries for "${domain}" to the datacenter, so pods cannot resolve names in that domain`,
     hint: ({ domain, address, configMap }: { domain: string; address: string; configMap: string }) =>
-      `in ConfigMap "${configMap}" of namespace "kube-system", add a block "${domain}:53" with the "bind" line of the other blocks and "forward . ${address}"`,
+      `in ConfigMap "${configMap}" of namespace "kube-system", add a block "${domain}:53" with the following two lines: the "bind" line of the other blocks, and "forward . ${address}"`,
   },
   POD_RUNS_AS_PROXY: {
     status: 422,

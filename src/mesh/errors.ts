@@ -22,7 +22,7 @@ export const meshError = errorTable({
     status: 500,
     message: ({ problem }: { problem: string; service: string }) => problem,
     hint: ({ service }: { problem: string; service: string }) =>
-      `review the config entries for "${service}": hanse config list -kind service-resolver, service-splitter, service-router`,
+      `review the config entries for "${service}". To list them, run: hanse config list -kind service-resolver. Repeat with -kind service-splitter and -kind service-router`,
   },
   CHAIN_TOO_LARGE: {
     status: 500,
@@ -39,7 +39,7 @@ export const meshError = errorTable({
     status: 500,
     message: ({ proxy, what }: { proxy: string; what: string }) =>
       `Failed to build config for proxy "${proxy}": ${what}`,
-    hint: () => 'check the registration: hanse catalog services -tags, /v1/agent/service/<id>',
+    hint: () => "to check the proxy's registration, request /v1/agent/service/<id>, or run: hanse catalog services -tags",
   },
   UNKNOWN_PROXY: {
     status: 404,

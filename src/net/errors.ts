@@ -92,7 +92,7 @@ export const netError = errorTable({
     status: 500,
     mayRepeat: true,
     message: (facts: Dial & { reason: string }) => `cannot connect to ${to(facts)}: ${facts.reason}`,
-    hint: () => 'issue a new certificate for the peer, or check for clock skew between the two hosts',
+    hint: () => 'issue a new certificate for the remote host, or check for clock skew between the two hosts',
   },
   DIAL_NAME_MISMATCH: {
     status: 500,

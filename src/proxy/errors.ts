@@ -39,7 +39,7 @@ export const proxyError = errorTable({
     status: 502,
     message: ({ upstream, reason }: { upstream: string; reason: string }) =>
       `Failed to connect to upstream "${upstream}": ${reason}`,
-    hint: () => 'check which instances are healthy: hanse catalog nodes -service NAME -datacenter DC',
+    hint: () => 'to check which instances are healthy, run: hanse catalog nodes -service NAME -datacenter DC',
   },
   SIDECAR_WRONG_IDENTITY: {
     status: 502,

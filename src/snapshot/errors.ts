@@ -41,18 +41,18 @@ export const snapshotError = errorTable({
   SNAPSHOT_UNREADABLE: {
     status: 400,
     message: ({ reason }: { reason: string }) => `Cannot restore snapshot: ${reason}`,
-    hint: () => 'Nothing was changed; restore it with the version of Hanse that created it',
+    hint: () => 'Nothing was changed; restore the snapshot with the version of Hanse that created it',
   },
   SNAPSHOT_BUSY: {
     status: 429,
     message: ({ limit }: { limit: number }) =>
       `Cannot start snapshot operation: the limit of ${limit} concurrent saves and restores is reached`,
-    hint: () => 'Try again when they have finished',
+    hint: () => 'Try again when a running save or restore has finished',
   },
   SNAPSHOT_NO_SPACE: {
     status: 500,
     message: ({ directory, reason }: { directory: string; reason: string }) =>
       `Cannot write temporary snapshot file in "${directory}": ${reason}`,
-    hint: () => "Free space on the data directory's disk",
+    hint: () => 'Free up space on the disk that holds the data directory',
   },
 })

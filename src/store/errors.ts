@@ -65,7 +65,7 @@ export const storeError = errorTable({
     message: (facts: PathErrorFacts) => `Cannot open store "${facts.path}": ${facts.reason}; nothing was changed`,
     hint: ({ path }: PathErrorFacts) =>
       /^https?:/.test(path)
-        ? "Set store.etcd.prefix or store.etcd.endpoints to this datacenter's values"
+        ? "Set store.etcd.prefix or store.etcd.endpoints to the location of this datacenter's data"
         : 'Choose another data directory, or move this file away',
   },
   STORE_CORRUPT: {
@@ -97,7 +97,7 @@ export const storeError = errorTable({
   STORE_REFUSED: {
     status: 500,
     message: (facts: PathErrorFacts) => `Cannot use etcd "${facts.path}": it rejected the request: ${facts.reason}`,
-    hint: () => 'Grant this server read and write permissions on its prefix, and use a certificate that etcd trusts',
+    hint: () => 'Grant this server read and write permissions on its key prefix in etcd, and use a certificate that etcd trusts',
   },
   STORE_OTHER_ETCD: {
     status: 500,
@@ -128,7 +128,7 @@ export const storeError = errorTable({
     status: 500,
     message: (facts: { binary: string; deaths: number; last: string }) =>
       `Cannot run etcd "${facts.binary}": it exited ${facts.deaths} times without becoming ready: ${facts.last}`,
-    hint: () => "Check etcd's output; often its ports (store.etcd.client_port, peer_port) are in use",
+    hint: () => "Check etcd's output. A common cause is that one of etcd's ports (store.etcd.client_port, store.etcd.peer_port) is already in use",
   },
   STORE_LEASE_LOST: {
     status: 500,

@@ -102,7 +102,7 @@ function caHop(datacenter: string, result: Fetched<IndexedCARoots>, nowMs: numbe
   const { TrustDomain, Roots, ActiveRootID } = result.value
   const active = (Roots ?? []).find(({ ID }) => ID === ActiveRootID)
   if (!active) {
-    const Hint = 'its servers need connect { enabled = true }; a secondary gets its CA from the primary'
+    const Hint = "the datacenter's servers need connect { enabled = true }; a secondary gets its CA from the primary"
     const text = `${datacenter} has no certificate authority, so no sidecar can get a certificate`
     return broken('certificate', text, { Hint, Command: 'hanse federation status' })
   }
@@ -192,7 +192,7 @@ function proxyConfigHops({ question, caller, upstreamId, clusters: ways }: CallF
   )
   if (lacking) {
     const text = `the sidecar "${lacking.proxy.ID}" has received no healthy endpoint of ${destination}, although some exist`
-    const Hint = `its token may lack permissions: it needs the service identity of ${source}, or service:read and node:read on the destination`
+    const Hint = `the sidecar's token may lack permissions: it needs the service identity of ${source}, or service:read and node:read on the destination`
     return [
       broken('endpoints', text, { Hint, Command: `hanse acl token create -service-identity ${shellWord(source)}` }),
     ]

@@ -14,7 +14,7 @@ export function intentionHop(facts: CallFacts, { target, intentions, isAllowed }
   const pair = `${shellWord(source)} ${shellWord(name)}`
   if (!('value' in isAllowed)) return failedQueryHop('intention', `whether ${source} may call ${name}`, isAllowed)
   if (!('value' in intentions)) {
-    const Hint = `seeing which intention applies requires intentions:read on "${name}"`
+    const Hint = `to see which intention applies, use a token with intentions:read on "${name}"`
     if (isAllowed.value) return works('intention', `${source} may call ${name}`, { Hint })
     if (isL7Protocol(protocolOf(facts)))
       return unknown(

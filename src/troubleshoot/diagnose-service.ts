@@ -124,7 +124,7 @@ export function proxyHops(
     const text = `the certificate of sidecar "${expired.ID}" expired at ${expired.CertificateEnds}`
     return [
       broken('certificate', text, {
-        Hint: 'check the log of its server for why the certificate was not renewed',
+        Hint: 'to find out why the certificate was not renewed, check the log of the server that the sidecar is connected to',
         Command: 'hanse monitor',
       }),
     ]
@@ -158,7 +158,7 @@ function connectionText(name: string, all: readonly ProxyConnection[]): string {
 function absentHop(name: string, { Node, Service }: CheckServiceNode): Hop {
   const id = Service?.Proxy.DestinationServiceID || name
   return broken('sidecar', `no proxy is running for the sidecar "${Service?.ID}" of ${name} on node ${Node?.Node}`, {
-    Hint: 'start it on that node; if it is already running, its log shows why it gets no configuration',
+    Hint: "start the proxy on that node; if it is already running, the proxy's log shows why it gets no configuration",
     Command: startCommand(id),
   })
 }

@@ -14,6 +14,6 @@ export const xdsError = errorTable({
     status: 400,
     message: ({ key, problem }: { key: string; problem: string }) =>
       `Invalid Envoy bootstrap setting "${key}": ${problem}`,
-    hint: () => 'correct it in the `Config` of the proxy or of the proxy-defaults config entry',
+    hint: () => 'correct the setting in the `Config` of the proxy or of the proxy-defaults config entry',
   },
 })

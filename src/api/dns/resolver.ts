@@ -56,7 +56,7 @@ const SERVER_SERVICE = 'consul'
 const MAX_WEIGHT = 65_535
 const RAW_META_PREFIX = 'rfc1035-'
 const UNKNOWN_TOKEN_REMEDY =
-  'set a valid acl.tokens.dns; without it DNS uses acl.tokens.default, and a query over gRPC uses the token of its client'
+  'set a valid acl.tokens.dns; if it is unset, DNS uses acl.tokens.default. A DNS query over gRPC uses the token of the gRPC client'
 const MS_PER_S = 1000
 const NS_PER_S = 1e9
 

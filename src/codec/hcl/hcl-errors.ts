@@ -28,6 +28,6 @@ export const textError = errorTable({
     status: 413,
     message: (facts: { file: string; size: number; limit: number }) =>
       `Cannot parse "${facts.file}": ${facts.size} characters, the limit is ${facts.limit}`,
-    hint: () => 'Split the file; a configuration directory reads all its files',
+    hint: () => 'Split the file into smaller files in a configuration directory; all files in that directory are read',
   },
 })

@@ -27,7 +27,7 @@ export const x509Error = errorTable({
   X509_KEY_ENCRYPTED: {
     status: 400,
     message: ({ source }: { source: string }) => `cannot use private key "${source}": it is protected by a passphrase`,
-    hint: () => 'decrypt it into a file that only its owner can read: openssl pkey -in <key> -out <new file>',
+    hint: () => 'decrypt the key into a file that only you can read, by running: openssl pkey -in <key> -out <new file>',
   },
   X509_EXPIRED: {
     status: 400,
@@ -62,7 +62,7 @@ export const x509Error = errorTable({
     message: ({ source, name, names }: { source: string; name: string; names: readonly string[] }) =>
       `cannot use certificate "${source}" for "${name}": it is valid for ${names.length === 0 ? 'no name' : names.map((each) => `"${each}"`).join(', ')}`,
     hint: ({ name }: { source: string; name: string; names: readonly string[] }) =>
-      `servers need a certificate with the name "${name}": hanse tls cert create -server -dc <datacenter>`,
+      `servers need a certificate with the name "${name}". To create one, run: hanse tls cert create -server -dc <datacenter>`,
   },
   X509_NO_PEM_DATA: {
     status: 500,

@@ -179,7 +179,7 @@ export class TokenAudit {
       })
       await writeReplicas(state, deletions, BATCH_SIZE, round)
       for (const { AccessorID: accessor } of revoked) {
-        log.info('deleted a token that the primary revoked while ACL replication is failing', { accessor })
+        log.info('ACL replication is failing, so the token audit deleted a token that the primary revoked', { accessor })
       }
     }
     if (failures.length > 0) throw failures[0]

@@ -23,7 +23,7 @@ export function callerProblems(
   return [
     {
       Code: 'CALLERS_DENIED',
-      Message: `Some intentions, such as those of "${called.Name}", restrict a source to one datacenter. These servers do not support that and deny the source from every datacenter: ${names.join(', ')}${more}`,
+      Message: `Some intentions, such as those of "${called.Name}", restrict a source to one datacenter. These servers do not support that restriction, so they deny the source from every datacenter: ${names.join(', ')}${more}`,
       Hint: 'upgrade these servers, or remove the datacenter from the sources (Sources[].Datacenter)',
     },
   ]

@@ -36,12 +36,12 @@ const ADVICE: Readonly<Partial<Record<CertificateKind, Advice>>> = {
   root: {
     title: 'Mesh root certificate',
     hint: ({ primaryDatacenter }) =>
-      `rotate the root in datacenter "${primaryDatacenter}" by changing "PrivateKeyType" or "PrivateKeyBits": hanse connect ca set-config -config-file FILE`,
+      `rotate the root in datacenter "${primaryDatacenter}": change "PrivateKeyType" or "PrivateKeyBits" in the CA configuration, then run: hanse connect ca set-config -config-file FILE`,
   },
   intermediate: {
     title: 'Mesh intermediate certificate',
     hint: ({ primaryDatacenter }) =>
-      `datacenter "${primaryDatacenter}" renews it on request: check that the datacenter is reachable, and check the log for errors`,
+      `datacenter "${primaryDatacenter}" renews this certificate on request: check that the datacenter is reachable, and check the log for errors`,
   },
   leaf: {
     title: 'Service certificate',

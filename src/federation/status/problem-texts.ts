@@ -39,7 +39,7 @@ export function diagnoseMismatch(event: MismatchEvent, context: DiagnosisContext
       return {
         Code: 'GOSSIP_KEY_DIFFERS',
         Message: `Gossip encryption key (setting "encrypt"): ${own} and ${other} have different keys`,
-        Hint: `install the primary's key (gossipEncryptionKey in the federation secret) in ${context.datacenter === context.primaryDatacenter ? other : own} while its servers are running: hanse keyring -install KEY, then hanse keyring -use KEY; "encrypt" is only read by a server that has no keyring yet`,
+        Hint: `install the primary's key (gossipEncryptionKey in the federation secret) in ${context.datacenter === context.primaryDatacenter ? other : own} while its servers are running. Run: hanse keyring -install KEY, then hanse keyring -use KEY; "encrypt" is only read by a server that has no keyring yet`,
       }
     case 'encryption-missing-here':
       return {
@@ -103,7 +103,7 @@ export function diagnoseAccessControl(datacenter: string, here: boolean, context
   return {
     Code: here ? 'ACL_MISSING_THERE' : 'ACL_MISSING_HERE',
     Message: `ACLs (setting "acl.enabled"): enabled in ${has} but not in ${lacks}: requests from ${lacks} carry no token and are denied in ${has}`,
-    Hint: `set "acl.enabled" in ${lacks}, plus "acl.tokens.replication" in a secondary (replicationToken in the federation secret), or disable ACLs in every datacenter`,
+    Hint: `set "acl.enabled" in ${lacks}, or disable ACLs in every datacenter. To enable ACLs in a secondary, also set "acl.tokens.replication" (replicationToken in the federation secret)`,
   }
 }
 
@@ -126,7 +126,7 @@ export function diagnoseReplacedPrimary(
   return {
     Code: 'PRIMARY_REPLACED',
     Message: `Primary datacenter "${primaryDatacenter}" has been cluster "${Offered}"${now} since ${OfferedAt}; datacenter "${datacenter}" replicated ${before}, so it retains its data and has stopped replicating`,
-    Hint: `restore the primary from its snapshot; or, to accept the new primary (its data replaces the local data, and ${TOKEN_DELETION_NOTE}): hanse federation follow-primary ${Offered} ${OPERATOR_TOKEN_NOTE}`,
+    Hint: `restore the primary from its snapshot, or accept the new primary. If you accept it, the primary's data replaces the local data, and ${TOKEN_DELETION_NOTE}. To accept it, run: hanse federation follow-primary ${Offered} ${OPERATOR_TOKEN_NOTE}`,
   }
 }
 
@@ -142,7 +142,7 @@ export function diagnoseLocalData(
   return {
     Code: 'OWN_DATA',
     Message: `Replication from primary datacenter "${primaryDatacenter}" has not started, because it would delete data created in datacenter "${datacenter}": ${amount}`,
-    Hint: `to keep the data, run in this datacenter: hanse federation follow-primary -keep ${Offered}; to discard it (${TOKEN_DELETION_NOTE}): hanse federation follow-primary ${Offered} ${OPERATOR_TOKEN_NOTE}`,
+    Hint: `to keep the data, run in this datacenter: hanse federation follow-primary -keep ${Offered}; to discard it (${TOKEN_DELETION_NOTE}), run: hanse federation follow-primary ${Offered} ${OPERATOR_TOKEN_NOTE}`,
   }
 }
 
@@ -168,7 +168,7 @@ export function diagnoseReplicationFailure(
     Code: 'NOT_COPIED',
     Message: `Replication from primary datacenter "${primaryDatacenter}" is failing: ${revocations}changes do not reach "${datacenter}": ${each.join('; ')}`,
     Hint: /ACL not found|Permission denied|replication token/.test(each.join())
-      ? `give "${datacenter}" a replication token that is valid in "${primaryDatacenter}" and can read everything: hanse acl set-agent-token replication TOKEN`
+      ? `give "${datacenter}" a replication token that is valid in "${primaryDatacenter}" and can read everything. To set the token, run: hanse acl set-agent-token replication TOKEN`
       : `check the health and the logs of the servers in "${primaryDatacenter}"`,
   }
 }
@@ -181,7 +181,7 @@ export function diagnoseUnreadableRecords(
   return {
     Code: 'RECORD_NOT_COPIED',
     Message: `Some records of primary datacenter "${primaryDatacenter}" cannot be replicated (others are unaffected): ${records.join('; ')}`,
-    Hint: `change them in "${primaryDatacenter}", or upgrade both datacenters to the same version`,
+    Hint: `change these records in "${primaryDatacenter}", or upgrade both datacenters to the same version`,
   }
 }
 
@@ -229,13 +229,13 @@ export function diagnoseDial(
       return {
         Code: 'CERTIFICATE_EXPIRED',
         Message: `Server certificate (setting "cert_file") of ${other}: ${error}`,
-        Hint: `create a new certificate for ${other}: hanse tls cert create -server -dc ${datacenter}`,
+        Hint: `to create a new certificate for ${other}, run: hanse tls cert create -server -dc ${datacenter}`,
       }
     case 'DIAL_NAME_MISMATCH':
       return {
         Code: 'CERTIFICATE_NAME',
         Message: `Server certificate (setting "cert_file") of ${other}: ${error}`,
-        Hint: `the certificate needs the names server.${datacenter}.${context.domain} and *.server.${datacenter}.${context.domain}: hanse tls cert create -server -dc ${datacenter} -node '*'`,
+        Hint: `the certificate needs the names server.${datacenter}.${context.domain} and *.server.${datacenter}.${context.domain}. To create such a certificate, run: hanse tls cert create -server -dc ${datacenter} -node '*'`,
       }
     case 'DIAL_REFUSED':
     case 'DIAL_TIMEOUT':

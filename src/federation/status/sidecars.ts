@@ -21,7 +21,7 @@ export function sidecarProblems(state: State): readonly FederationProblem[] {
     {
       Code: 'SIDECAR_WITHOUT_RULES',
       Message: `These sidecars are not requesting configuration updates, so they may not enforce newer intentions: ${named.join(', ')}${more}`,
-      Hint: "check each sidecar's log: its token may have been deleted or restricted, its agent may be unreachable, or it may not be running",
+      Hint: "check each sidecar's log: the sidecar may not be running, its agent may be unreachable, or its token may have been deleted or restricted",
     },
   ]
 }

@@ -45,7 +45,7 @@ export async function clusterStatus(
     installed = await installedReleases(tools, 'here')
   } catch (error) {
     // All other checks need the Kubernetes API too.
-    const hint = 'check that the Kubernetes API server is running and reachable from here: kubectl cluster-info'
+    const hint = 'check that the Kubernetes API server is running and reachable from here: run kubectl cluster-info'
     return [{ level: 'problem', what: `cluster of ${tools.name}`, text: messageOf(error), hint }]
   }
   const [settings, ...more] = installed.filter((each) => release === undefined || each.release === release)
@@ -120,7 +120,7 @@ async function controllerFindings(
   if (hasLeader) return [{ level: 'ok', what, text: `${lease?.holderIdentity} is the leader` }, ...wrong]
   const text =
     'no active leader: Secrets, certificates, custom resources and mesh gateway addresses are not being reconciled'
-  const hint = `kubectl describe deployment ${name}-controller --namespace ${tools.namespace}; the controller catches up on all changes once it is running`
+  const hint = `to find the cause, run kubectl describe deployment ${name}-controller --namespace ${tools.namespace}; the controller catches up on all changes once it is running`
   return [{ level: 'problem', what, text, hint, since: since ?? '' }, ...wrong]
 }
 

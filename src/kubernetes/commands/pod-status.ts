@@ -45,7 +45,7 @@ export function podFindings(
     const text = replicas === 0 ? 'scaled to 0' : `${there.length} of ${replicas} pods exist`
     const hint =
       replicas === 0
-        ? `kubectl scale ${object} --replicas=1, or the replica count in the Helm values`
+        ? `run kubectl scale ${object} --replicas=1, or raise the replica count in the Helm values`
         : `kubectl describe ${object}`
     return [{ level: 'problem', what: `${kind} ${name}`, text, hint }]
   })
@@ -64,8 +64,8 @@ function podFinding(pod: Pod, events: readonly EventObject[]): Finding {
     what,
     text: `${pod.status?.phase ?? 'unknown'}, not ready${why === undefined ? '' : `: ${why}`}`,
     hint: why?.startsWith(MOUNT_FAILURE_PREFIX)
-      ? `once the Secret or volume exists, the pod starts within two minutes; to start it immediately: kubectl delete pod ${name} --namespace ${namespace}`
-      : `kubectl describe pod ${name} --namespace ${namespace}; kubectl logs ${name} --namespace ${namespace}`,
+      ? `once the Secret or volume exists, the pod starts within two minutes; to start it immediately, run: kubectl delete pod ${name} --namespace ${namespace}`
+      : `to find the cause, run kubectl describe pod ${name} --namespace ${namespace}; kubectl logs ${name} --namespace ${namespace}`,
     ...(since === undefined ? {} : { since }),
   }
 }

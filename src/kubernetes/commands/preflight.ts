@@ -231,7 +231,7 @@ async function checkOwners(
     const what = isDefinition ? 'custom resources' : `${object.kind} "${object.metadata.name}"`
     const of = `release "${owner.release}" in namespace "${owner.namespace}"`
     const hint = isDefinition
-      ? `only one release per cluster can own the CRDs: set controller.enabled to false here, or uninstall the other release: hanse k8s uninstall -release ${owner.release} -namespace ${owner.namespace} -delete-data`
+      ? `only one release per cluster can own the CRDs: set controller.enabled to false here, or uninstall the other release by running: hanse k8s uninstall -release ${owner.release} -namespace ${owner.namespace} -delete-data`
       : 'set a unique global.name for this release'
     byOwner.set(`${of} ${hint}`, problem('objects', `${what}: owned by ${of}`, hint))
   }
@@ -288,7 +288,7 @@ async function checkSecondary(
   const name = tls.caCert.secretName
   const found = await tools.get<Secret>(['secret', name])
   if (found === undefined) {
-    const hint = `export it in the primary and apply it here: kubectl apply --filename ${name}-secret.yaml`
+    const hint = `export the Secret in the primary and apply it here: kubectl apply --filename ${name}-secret.yaml`
     return [problem(what, `Secret "${name}" not found in namespace "${tools.namespace}"`, hint)]
   }
   const findings: Finding[] = []
@@ -342,7 +342,7 @@ async function checkApiUrl(host: string, tools: ClusterTools): Promise<Finding> 
       `${host} is this cluster's API server when tested from this machine; the primary's pods must be able to reach it too`,
     )
   } catch (error) {
-    const hint = 'kubectl config view shows the URL; it must be reachable from the primary'
+    const hint = "run kubectl config view to see the API server's URL; it must be reachable from the primary"
     const isAnother = /CERT|SIGNATURE|ALTNAME/.test(codeOf(error) ?? '')
     const reason = isAnother ? 'its certificate was issued by another CA or for another name' : messageOf(error)
     return problem(what, `failed to verify ${host} as this cluster's API server: ${reason}`, hint)

@@ -42,7 +42,7 @@ export async function execInServer(
   // The token was issued by a different primary cluster than the one that this datacenter has been replicating from.
   if (/is not the (?:one that this datacenter copies|cluster that this datacenter replicates from)/.test(output)) {
     const exec = `kubectl ${tools.flags.join(' ')} exec ${server.metadata.name} --container consul`
-    const hint = `inspect the new primary before deciding how to proceed: ${exec} -- hanse federation status -token-file ${RECOVERY_TOKEN}`
+    const hint = `before deciding how to proceed, inspect the new primary by running: ${exec} -- hanse federation status -token-file ${RECOVERY_TOKEN}`
     return { level: 'problem', what: 'federation', text: output.trim(), hint }
   }
   // A server that has not replicated ACLs yet does not know the token.
@@ -59,6 +59,6 @@ function managementKey(settings: ControllerSettings): SecretKey {
 function unusableToken(settings: ControllerSettings, { secretName, secretKey }: SecretKey, text: string): Finding {
   const hint = isSecondary(settings)
     ? "apply the primary's federation secret again; a new secondary accepts the token once it has reached the primary"
-    : `write a token with the policy "global-management" to key "${secretKey}" of "${secretName}"`
+    : `write a token with the policy "global-management" to key "${secretKey}" of Secret "${secretName}"`
   return { level: 'problem', what: 'ACLs', text, hint }
 }

@@ -78,7 +78,7 @@ export async function uninstall({ release, deleteData, print }: UninstallOptions
     print(`  ${left.join('\n  ')}\nTo delete them as well, run the same command with -delete-data`)
   }
   if (secrets.others.length === 0) return
-  print('Never deleted, because this release may not have created them:')
+  print('These Secrets are never deleted, because this release may not have created them:')
   print(`  ${secrets.others.map((name) => `secret/${name}`).join('\n  ')}`)
 }
 

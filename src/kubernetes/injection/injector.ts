@@ -159,7 +159,7 @@ export class PodRegistrations {
       this.#permissions = login && (await LoginPermissions.read(login, this.#permissions))
     } catch (error) {
       if (this.#permissions === undefined) throw error
-      log.warn('failed to read the binding rules of pods; the previous ones apply', { error: messageOf(error) })
+      log.warn('failed to read the ACL binding rules for pod logins; using the rules that were last read', { error: messageOf(error) })
     }
     this.#catalog = await PodCatalog.read(client, name, this.#catalog)
     this.#readMs = nowMs

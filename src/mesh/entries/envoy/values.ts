@@ -110,7 +110,7 @@ export function* headerChangeProblems(name: string, changes: HeaderModifiers | n
 /** Checks the total number of headers that the modifiers add. */
 export function* addedHeaderCountProblems(name: string, all: readonly HeaderModifiers[]): Problems {
   const count = all.flatMap((each) => [...Object.keys(each.Add ?? {}), ...Object.keys(each.Set ?? {})]).length
-  if (count > MAX_ADDED_HEADERS) yield `${name} must add and set ${MAX_ADDED_HEADERS} headers or fewer`
+  if (count > MAX_ADDED_HEADERS) yield `${name} must have at most ${MAX_ADDED_HEADERS} headers in Add and Set combined`
 }
 
 /** Checks `RequestHeaders` and `ResponseHeaders`. */
