@@ -76,7 +76,7 @@ export class AgentTokens {
     for (const kind of TOKEN_KINDS) {
       const configured = this.#configured[kind] ?? ''
       if (configured === '' || configured === this.get(kind)) continue
-      const remedy = 'remove the setting, or set its token with "hanse acl set-agent-token"'
+      const remedy = 'remove the setting, or activate the configured token by running "hanse acl set-agent-token"'
       this.#log.warn('a configured token is ignored because a different token was set through the HTTP API', {
         setting: `acl.tokens.${kind}`,
         remedy,

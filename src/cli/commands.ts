@@ -183,7 +183,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
   },
   event: { summary: 'Sends a user event to the agents of a datacenter', load: () => import('./event.ts') },
   'federation follow-primary': {
-    summary: 'Replicates from a rebuilt primary datacenter, replacing the local replicated data',
+    summary: 'Makes a secondary replicate from a rebuilt primary datacenter, replacing the data replicated so far',
     load: () => import('./federation/follow-primary.ts'),
   },
   'federation import': {
@@ -221,7 +221,7 @@ export const COMMANDS: Readonly<Record<string, CommandEntry>> = {
   'kv delete': { summary: 'Deletes entries from the key/value store', load: () => import('./kv/delete.ts') },
   'kv export': { summary: 'Exports key/value entries as JSON', load: () => import('./kv/export.ts') },
   'k8s check': {
-    summary: 'Checks end to end, down to each pod, that a datacenter on Kubernetes works',
+    summary: 'Checks that a datacenter on Kubernetes works, from the servers down to each pod',
     load: () => import('./k8s/check.ts'),
   },
   'k8s controller': {

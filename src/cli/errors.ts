@@ -71,14 +71,14 @@ export const cliError = errorTable({
     status: 404,
     message: ({ id, node }: { id: string; node: string }) => `No proxy "${id}" is registered on node "${node}"`,
     hint: ({ node }: { id: string; node: string }) =>
-      `/v1/catalog/node-services/${node} lists the services registered on that node`,
+      `request /v1/catalog/node-services/${node} to list the services registered on that node`,
   },
   SERVICE_NOT_OF_POD: {
     status: 403,
     message: ({ service }: { service: string }) =>
       `The pod has no ACL token that is authorized for its service "${service}"`,
     hint: ({ service }: { service: string }) =>
-      `run the pod as ServiceAccount "${service}"; if the pod has several services, create a Secret "${service}" of type kubernetes.io/service-account-token for that ServiceAccount`,
+      `run the pod as ServiceAccount "${service}". If the pod has several services, create a Secret "${service}" of type kubernetes.io/service-account-token for that ServiceAccount`,
   },
   ENVOY_MISSING: {
     status: 400,

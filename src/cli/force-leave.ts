@@ -15,7 +15,7 @@ rejoins automatically.`,
   flags: {
     ...CLIENT_FLAGS,
     prune: { kind: 'bool', help: 'Remove the member from the member list instead of marking it as left' },
-    wan: { kind: 'bool', help: 'Use the WAN pool, where NODE has the form name.datacenter' },
+    wan: { kind: 'bool', help: 'Use the WAN pool; NODE must then have the form name.datacenter' },
   },
   run(context) {
     const { flags, args } = context

@@ -81,7 +81,7 @@ async function change(agent: AgentApi, context: CommandContext, name: keyof type
 export const command: Command = {
   name: 'keyring',
   help: `Specify exactly one of -list, -list-primary, -install, -use or -remove. A change fails unless it succeeds in all datacenters.
-A listing shows the reachable datacenters; if any is unreachable, it reports the reason and exits with status 1.
+A listing shows the keys of the reachable datacenters. If a datacenter is unreachable, the command reports the reason and exits with status 1.
 To rotate a key, -install the new key, -use it, and then -remove the old key.`,
   flags: {
     ...CLIENT_FLAGS,

@@ -85,7 +85,7 @@ function statusPattern(flags: Flags): RegExp {
 
 export const command: Command = {
   name: 'members',
-  help: `Lists the members of the LAN gossip pool or, with -wan, the servers of all datacenters. Servers come first, then members are sorted by name.`,
+  help: `Lists the members of the LAN gossip pool or, with -wan, the servers of all datacenters. Servers are listed before other members, and each group is sorted by name.`,
   exits: { [NO_MATCH_EXIT_STATUS]: 'no member matches' },
   flags: {
     ...CLIENT_FLAGS,

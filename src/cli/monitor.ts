@@ -10,7 +10,7 @@ import { writeChunk } from './output.ts'
 
 export const command: Command = {
   name: 'monitor',
-  help: 'Streams the agent’s log until you press Ctrl-C. The log level can be more verbose than the agent’s own.',
+  help: 'Streams the agent’s log until you press Ctrl-C. You can request a more verbose log level than the agent is configured with.',
   flags: {
     ...CLIENT_FLAGS,
     'log-level': { kind: 'string', value: 'level', help: `${LOG_LEVELS.join(', ')} (default: info)` },

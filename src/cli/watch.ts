@@ -16,7 +16,7 @@ export const command: Command = {
   usage: '[CHILD...]',
   help: [
     `Types: ${WATCH_TYPES.join(', ')}.`,
-    'Without CHILD, prints the current result once. Otherwise runs CHILD now and after each change, until it fails or you press Ctrl-C.',
+    'Without CHILD, prints the current result once. Otherwise runs CHILD now and after each change, until CHILD fails or you press Ctrl-C.',
     'CHILD receives the result as JSON on standard input and the index in CONSUL_INDEX. For type event, it receives only new events.',
   ].join('\n'),
   args: [0, Number.MAX_SAFE_INTEGER],

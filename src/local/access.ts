@@ -133,10 +133,10 @@ export async function revocationOf(client: HttpClient): Promise<string | undefin
 /** Describes what fails when the token of `owner` is lost, and how to recover. */
 export function describeTokenLoss(owner: TokenOwner): { readonly effect: string; readonly remedy: string } {
   const effect = {
-    bootstrap: 'the federation cannot be started without it',
+    bootstrap: 'the federation cannot be started without this token',
     replication: 'secondaries cannot replicate from the primary unless you set another token',
-    'mesh-gateway': 'the mesh gateway cannot run without it',
-    'demo-service': 'the demo service cannot be registered without it',
+    'mesh-gateway': 'the mesh gateway cannot run without this token',
+    'demo-service': 'the demo service cannot be registered without this token',
     dns: 'DNS queries return nothing unless you set another token on the server',
   }[owner]
   const remedy =

@@ -13,7 +13,7 @@ export const localError = errorTable({
     status: 400,
     message: ({ value, limit }: { value: number; limit: number }) =>
       `Invalid -servers "${value}": a local datacenter must have 1 to ${limit} servers`,
-    hint: () => 'three servers tolerate the loss of one: -servers 3',
+    hint: () => 'use -servers 3 to tolerate the loss of one server',
   },
   UP_RESUME_DIFFERS: {
     status: 400,

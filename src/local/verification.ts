@@ -84,7 +84,7 @@ export async function verify(plan: LocalPlan, options: VerifyOptions): Promise<b
   verified = (await verifyCall(plan, primary, options)) && verified
   options.print(
     verified
-      ? '\nVerified: every datacenter reads and calls the others through the mesh gateways, as intentions allow.'
+      ? '\nVerified: every datacenter can query the others and call their services through the mesh gateways, as intentions allow.'
       : '\nNOT verified.',
   )
   return verified
@@ -156,7 +156,7 @@ export async function verifyCall(plan: LocalPlan, at: DatacenterPlan, options: V
   const checked = await command(at, ['intention', 'check', ...pair], options)
   if (/^Denied/m.test(checked.output) && !(await call(at, options.signal)).answered) {
     options.print(`\nThe call from ${pair.join(' to ')} cannot be verified: no intention allows it any more.`)
-    options.print(`hint: allow it, and start again: hanse intention create -replace '*' ${pair[1]}`)
+    options.print(`hint: allow the call, and start again. To allow the call, run: hanse intention create -replace '*' ${pair[1]}`)
     return false
   }
   if (!(await callUntil(at, 'answered', options))) return false

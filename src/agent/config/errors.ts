@@ -37,13 +37,13 @@ export const configError = errorTable({
   CONFIG_FLAG: {
     status: 400,
     message: (facts: { flag: string; problem: string }) => `Invalid flag "-${facts.flag}": ${facts.problem}`,
-    hint: () => '`hanse agent -h` lists the flags',
+    hint: () => 'run `hanse agent -h` to list the flags',
   },
   CONFIG_CLIENT_UNSUPPORTED: {
     status: 400,
     message: (facts: { place: string }) =>
       `Cannot start: "server" at ${facts.place} is false, but Hanse runs only as a server; Consul client agents can join a Hanse datacenter`,
-    hint: () => 'Set server = true (or -server); a host that only runs services can register them with a server',
+    hint: () => 'Set server = true (or -server). If this host only runs services, register them with a server on another host instead',
   },
   CONFIG_SEVERAL: {
     status: 400,

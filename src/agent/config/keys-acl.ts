@@ -15,7 +15,7 @@ export const ACL_KEYS: KeyTable = {
     default_policy: used('string', 'Policy for requests that match no rule: `allow` or `deny`', { default: 'allow' }),
     down_policy: used(
       'string',
-      'Policy when the primary cannot be reached to resolve a token: `allow`, `deny`, `extend-cache` or `async-cache`',
+      'What a secondary does when the primary cannot be reached to resolve a token: `allow`, `deny`, `extend-cache` or `async-cache`',
       { default: 'extend-cache' },
     ),
     token_ttl: used('duration', 'How long a token resolved by the primary is cached, with its policies and roles', {
@@ -44,7 +44,7 @@ export const ACL_KEYS: KeyTable = {
       master: old('string', 'acl.tokens.initial_management', true),
       agent_recovery: used(
         'string',
-        'Recovery token for this agent only, which works even when tokens cannot be resolved. It grants `agent:write` on this agent, `node:read` on all members, and `hanse federation follow-primary`. The agent also generates such a token at each start, in `recovery.token` in the data directory',
+        'Recovery token, valid on this agent only. It works even when other tokens cannot be resolved. It permits `agent:write` on this agent, `node:read` on all members, and `hanse federation follow-primary`. The agent also generates such a token at each start, in `recovery.token` in the data directory',
         { secret: true },
       ),
       agent_master: old('string', 'acl.tokens.agent_recovery', true),

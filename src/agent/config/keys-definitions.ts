@@ -43,7 +43,7 @@ export const CHECK_KEYS: KeyTable = {
   timeout: used('duration', 'Timeout of each run', { unset: '"10s", or "30s" for script checks' }),
   tls_server_name: used('string', 'TLS server name (SNI), which the certificate must match'),
   tls_skip_verify: used('bool', 'Skip TLS certificate verification', { default: false }),
-  output_max_size: used('int', 'Maximum size of the stored output, in bytes; capped by the agent’s limit', {
+  output_max_size: used('int', 'Maximum size of the stored output, in bytes; capped by the agent’s `check_output_max_size`', {
     unset: 'check_output_max_size',
   }),
   success_before_passing: used('int', 'Consecutive successes required to become passing', { default: 0 }),
@@ -84,7 +84,7 @@ const UPSTREAM_KEYS: KeyTable = {
 const PORTS = {
   name: used('string', 'Port name, consisting of letters, digits and hyphens'),
   port: used('int', 'Port'),
-  default: used('bool', 'Use this port if the caller does not name a port', { unset: 'the first port' }),
+  default: used('bool', 'Use this port if the downstream service does not name a port', { unset: 'the first port' }),
 }
 
 const PROXY_KEYS: KeyTable = {
@@ -92,7 +92,7 @@ const PROXY_KEYS: KeyTable = {
   destination_service_id: used('string', 'ID of the service instance that the proxy represents'),
   local_service_address: used('string', 'Address on which the application listens', { default: '127.0.0.1' }),
   local_service_port: used('int', 'Port on which the application listens'),
-  local_service_ports: section('Named application ports that callers can select', PORTS, 'objects'),
+  local_service_ports: section('Named application ports that downstream services can select', PORTS, 'objects'),
   local_service_socket_path: used('string', 'Unix socket on which the application listens'),
   mode: used('string', '`direct` or `transparent`'),
   mutual_tls_mode: used('string', '`strict` or `permissive`'),
@@ -101,7 +101,7 @@ const PROXY_KEYS: KeyTable = {
   mesh_gateway: section('Mesh gateway mode for traffic to other datacenters', MESH_GATEWAY),
   transparent_proxy: section('Transparent proxy settings', {
     outbound_listener_port: used('int', 'Port that receives redirected outbound traffic'),
-    dialed_directly: used('bool', 'Allow callers to dial instances directly by IP address'),
+    dialed_directly: used('bool', 'Allow downstream services to dial instances directly by IP address'),
   }),
   expose: section('HTTP paths exposed to clients outside the mesh, without mTLS', {
     checks: used('bool', 'Expose the paths of the service’s HTTP checks'),

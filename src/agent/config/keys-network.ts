@@ -142,7 +142,7 @@ export const ADDRESS_KEYS: KeyTable = {
     },
   ),
   advertise_addr: used('string', 'Address advertised to other members of the datacenter', {
-    unset: 'bind_addr; for 0.0.0.0 the first private IPv4 address, for :: the first public IPv6 address',
+    unset: 'bind_addr. If that is 0.0.0.0, the first private IPv4 address; if it is ::, the first public IPv6 address',
   }),
   advertise_addr_wan: used('string', 'Address advertised to other datacenters', { unset: 'advertise_addr' }),
   translate_wan_addrs: used(
@@ -194,7 +194,7 @@ export const TLS_KEYS: KeyTable = {
     internal_rpc: section('RPC between servers', { ...TLS_LISTENER, ...VERIFY_SERVER_HOSTNAME }),
     https: section('HTTPS', TLS_LISTENER),
     grpc: section(
-      'gRPC. If no certificate is configured, the server uses one from the mesh CA and renews it automatically',
+      'TLS for gRPC. If no certificate is configured, the server uses a certificate from the mesh CA and renews it automatically',
       {
         ...TLS_LISTENER,
         ...known('use_auto_cert:b'),

@@ -44,7 +44,7 @@ const IDENTITY_KEYS: KeyTable = {
 
 const AUTOPILOT_KEYS: KeyTable = {
   autopilot: section(
-    'Initial settings for the leader’s cleanup of dead servers; change them later with `operator autopilot set-config`',
+    'Initial settings for the leader’s cleanup of dead servers; to change them later, run `hanse operator autopilot set-config`',
     {
       cleanup_dead_servers: used('bool', 'Remove dead servers once enough other servers are alive', { default: true }),
       last_contact_threshold: used(
@@ -60,7 +60,7 @@ const AUTOPILOT_KEYS: KeyTable = {
       }),
       server_stabilization_time: used(
         'duration',
-        'How long a server must be alive, or failed, before autopilot acts on that state',
+        'How long a server must be alive, or failed, without interruption before autopilot treats it as such',
         { default: 10_000 },
       ),
       ...known('redundancy_zone_tag:s disable_upgrade_migration:b upgrade_version_tag:s'),
@@ -72,7 +72,7 @@ const JOIN_KEYS: KeyTable = {
   start_join: used('strings', 'Addresses of LAN members to join once at startup; a failure is only logged'),
   retry_join: used(
     'strings',
-    'Addresses of LAN members to join, retried until a join succeeds and the member stays for `retry_interval`',
+    'Addresses of LAN members to join. The agent retries until a join succeeds and another member is still alive `retry_interval` later',
   ),
   retry_interval: used('duration', 'Maximum backoff between `retry_join` attempts; the first retries come sooner', {
     default: 30_000,
@@ -102,7 +102,7 @@ const JOIN_KEYS: KeyTable = {
     }),
     ca_config: used(
       'any',
-      'In the primary: the initial CA configuration; change it later with `connect ca set-config`. `cluster_id` names the trust domain',
+      'In the primary: the initial CA configuration. To change it later, run `hanse connect ca set-config`. `cluster_id` names the trust domain',
       {
         secret: true,
       },
@@ -188,8 +188,8 @@ const LIMIT_KEYS: KeyTable = {
     }),
     reader_threads: used(
       'int',
-      'Maximum number of worker threads that serve cached HTTP and DNS reads. If set, the workers run from startup and whenever reads repeat, as far as memory allows; 0 disables them',
-      { unset: 'one per additional core, up to 15, while such reads keep the server busy' },
+      'Maximum number of worker threads that serve cached HTTP and DNS reads; 0 disables them. If set, the workers start with the server, stop when idle, and start again under any sustained read load. Fewer start if memory is short',
+      { unset: 'one per additional core, up to 15, while cached reads keep the server busy' },
     ),
     http_fast_path: used(
       'bool',
@@ -216,7 +216,7 @@ const LIMIT_KEYS: KeyTable = {
 const CHECK_SETTINGS: KeyTable = {
   check_update_interval: used(
     'duration',
-    'Minimum interval between catalog updates for a check if only its output has changed',
+    'Minimum interval between catalog updates for a check whose output has changed but whose status has not',
     { default: 300_000 },
   ),
   check_output_max_size: used('int', 'Maximum size of the stored check output, in bytes; at most 32768', {

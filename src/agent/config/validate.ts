@@ -229,7 +229,7 @@ function validateAutoEncrypt(rules: ValidationContext): void {
   }
   if (verifyIncoming) return
   warnings.push(
-    '"auto_encrypt.allow_tls" is enabled but "tls.internal_rpc.verify_incoming" is not, so agents without a certificate are also accepted; enable it once all agents have certificates',
+    '"auto_encrypt.allow_tls" is enabled but "tls.internal_rpc.verify_incoming" is not, so agents without a certificate are also accepted; enable verify_incoming once all agents have certificates',
   )
 }
 

@@ -47,7 +47,7 @@ export async function awaitBootstrapDecision(
           },
         )
       } else if (expect === 0) {
-        log.info('waiting for an existing etcd member to join; the first server needs bootstrap_expect', {
+        log.info('waiting to join the cluster of an existing etcd member; the first server needs bootstrap_expect', {
           present,
         })
       } else log.info('waiting for other servers to bootstrap etcd', { present, expect })

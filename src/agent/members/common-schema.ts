@@ -38,7 +38,7 @@ export function raiseCommonSchema({ lan, state, clock, log }: CommonSchemaDepend
     try {
       await state.raiseSchema()
       log.info(
-        'upgraded the store schema: all servers run this release, and earlier releases can no longer open the data',
+        'upgraded the store schema: all servers run this Hanse release, and earlier releases can no longer open the data',
         { schema: STATE_SCHEMA_VERSION },
       )
     } catch (error) {

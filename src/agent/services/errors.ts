@@ -56,7 +56,7 @@ export const servicesError = errorTable({
   TOO_MANY_CHECKS: {
     status: 400,
     message: ({ service, checks, limit }: { service: string; checks: number; limit: number }) =>
-      `Cannot register checks for service "${service}": it would have ${checks} and the limit is ${limit}`,
+      `Cannot register checks for service "${service}": it would have ${checks} checks, and the limit is ${limit}`,
     hint: () => 'combine several checks into one, or split the service',
   },
   NESTED_SIDECAR: {

@@ -8,7 +8,7 @@ export const command: Command = {
   name: 'connect envoy',
   usage: '[-- ENVOY FLAGS...]',
   help: `Starts Envoy for a registered proxy. With -register, registers a gateway first. Envoy then receives its configuration from
-the server over xDS. Envoy replaces this process, so it receives signals directly and sets the exit status. Bootstrap
+the server over xDS. Envoy replaces this process, so Envoy receives signals directly and sets the exit status. Bootstrap
 settings (\`envoy_…\` keys in proxy-defaults or in the proxy's Config) are read only at startup.`,
   args: [0, Number.POSITIVE_INFINITY],
   flags: {
@@ -75,7 +75,7 @@ settings (\`envoy_…\` keys in proxy-defaults or in the proxy's Config) are rea
     'grpc-addr': {
       kind: 'string',
       value: 'address',
-      help: 'The server’s xDS address (CONSUL_GRPC_ADDR); prefix https:// for TLS (default: the port that the agent reports)',
+      help: 'xDS address of the Hanse server (CONSUL_GRPC_ADDR). For TLS, start it with https:// (default: the port that the agent reports)',
     },
     'grpc-ca-file': {
       kind: 'string',
@@ -94,12 +94,12 @@ settings (\`envoy_…\` keys in proxy-defaults or in the proxy's Config) are rea
     'prometheus-backend-port': {
       kind: 'number',
       value: 'port',
-      help: 'Local port of a merged metrics server, which envoy_prometheus_bind_addr then forwards scrapes to',
+      help: 'Local port of a server for merged metrics; Envoy forwards scrapes of envoy_prometheus_bind_addr to this port',
     },
     'prometheus-service-metrics-url': {
       kind: 'string',
       value: 'url',
-      help: 'URL of local application metrics to merge with Envoy’s metrics at envoy_prometheus_bind_addr',
+      help: 'URL of the local application’s metrics, which are merged with Envoy’s metrics and served at envoy_prometheus_bind_addr',
     },
     'prometheus-scrape-path': {
       kind: 'string',
@@ -114,7 +114,7 @@ settings (\`envoy_…\` keys in proxy-defaults or in the proxy's Config) are rea
     'envoy-ready-bind-port': { kind: 'number', value: 'port', help: 'Port of the /ready endpoint' },
     'answer-lifecycle': {
       kind: 'bool',
-      help: 'Also serve /graceful_startup and /graceful_shutdown on the /ready port; neither stops Envoy',
+      help: 'Also serve /graceful_startup and /graceful_shutdown on the /ready port; neither endpoint stops Envoy',
     },
     'omit-deprecated-tags': { kind: 'bool', help: 'Omit the metric labels that Consul deprecated in 1.9' },
   },

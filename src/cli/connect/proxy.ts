@@ -56,7 +56,7 @@ ClientHello, never terminates TLS, and holds no private key. It gets its routes 
     'refused-grace': {
       kind: 'string',
       value: 'duration',
-      help: 'Sidecar: how long to keep using the last proxy config while the agent denies requests for it (default: 1m)',
+      help: 'Sidecar: how long to keep using the last proxy config while the agent denies the sidecar’s config requests (default: 1m)',
     },
     'unreachable-grace': {
       kind: 'string',

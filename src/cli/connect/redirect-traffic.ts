@@ -113,15 +113,16 @@ async function redirect(context: CommandContext, known: RegisteredPorts): Promis
 
 export const command: Command = {
   name: 'connect redirect-traffic',
-  help: `Redirects the host's TCP traffic to its sidecar, whose \`proxy.mode\` is "transparent": outbound connections to its
-outbound port, inbound connections to its inbound port. Loopback traffic and connections of the sidecar's own user are not
-redirected, and IPv6 only with -ipv6. Needs root, and nftables or iptables. A second run replaces the rules of the first.`,
+  help: `Redirects the host's TCP traffic to its sidecar. The sidecar's \`proxy.mode\` must be "transparent". Outbound connections go to
+the sidecar's outbound port, and inbound connections go to its inbound port. Loopback traffic and connections of the sidecar's own user
+are not redirected. The rules cover IPv6 only with -ipv6. Needs root, and nftables or iptables. A second run replaces the rules of
+the first.`,
   flags: {
     ...API_FLAGS,
     'proxy-id': {
       kind: 'string',
       value: 'id',
-      help: 'ID of the registered sidecar; supplies the proxy ports and excludes its metrics, check and exposed-path ports',
+      help: 'ID of the registered sidecar. The proxy ports are read from its registration, and its metrics, check and exposed-path ports are not redirected',
     },
     'node-name': {
       kind: 'string',
@@ -131,7 +132,7 @@ redirected, and IPv6 only with -ipv6. Needs root, and nftables or iptables. A se
     'proxy-uid': {
       kind: 'string',
       value: 'user',
-      help: 'User that the sidecar runs as; no other process should use it (required)',
+      help: 'User that the sidecar runs as; no other process should run as this user (required)',
     },
     'proxy-inbound-port': {
       kind: 'string',
@@ -167,7 +168,7 @@ redirected, and IPv6 only with -ipv6. Needs root, and nftables or iptables. A se
     },
     ipv6: {
       kind: 'bool',
-      help: 'Also redirect IPv6, or block it if the kernel cannot redirect it. Requires dual_stack in the sidecar’s proxy.config',
+      help: 'Also redirect IPv6 traffic, or block that traffic if the kernel cannot redirect it. Requires dual_stack in the sidecar’s proxy.config',
     },
     netns: { kind: 'string', value: 'path', help: 'Network namespace to install the rules in, such as /run/netns/web' },
   },

@@ -75,7 +75,7 @@ async function announcedPort(
   } catch (error) {
     if (!isForbidden(error)) throw error
     warn(
-      `The token lacks agent:read, which is needed to look up the gRPC port. Using port ${GRPC_PLAINTEXT_PORT}; set -grpc-addr to override it`,
+      `The token lacks agent:read, which is needed to look up the gRPC port. Using port ${GRPC_PLAINTEXT_PORT}; set -grpc-addr to use another port`,
     )
     return { at: at(GRPC_PLAINTEXT_PORT), secure: false }
   }

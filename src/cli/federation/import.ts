@@ -87,7 +87,7 @@ async function configOf(directory: string): Promise<LoadedConfig['config'] | und
 async function existingDataWarning(dataDir: string | undefined): Promise<string | undefined> {
   const { hasServerData } = await import('#agent')
   if (!dataDir || !hasServerData(dataDir)) return undefined
-  return `The data directory "${dataDir}" already contains data. The intentions, other config entries, policies and roles created in this datacenter are kept, and replication from the primary does not start until you confirm it. Once the server is running, see \`hanse federation status\``
+  return `The data directory "${dataDir}" already contains data. The intentions, other config entries, policies and roles created in this datacenter are kept, and replication from the primary does not start until you confirm it. Once the server is running, run \`hanse federation status\` for the next step`
 }
 
 /**
@@ -106,9 +106,9 @@ export const command: Command = {
   name: 'federation import',
   usage: 'FILE',
   help: `Reads the primary's federation secret from FILE (- reads standard input), in the format written by \`hanse federation secret\` or
-\`kubectl get secret consul-federation --output yaml\`. Writes a directory for \`hanse agent -config-dir\` on a secondary's server,
-containing ${SETTINGS_FILE}, the CA certificate, and a server certificate with its key. Files that contain secrets are readable only
-by their owner. Without -force, existing files are reported and not overwritten.
+\`kubectl get secret consul-federation --output yaml\`. Writes a configuration directory for a secondary's server, to be loaded with
+\`hanse agent -config-dir\`. The directory contains ${SETTINGS_FILE}, the CA certificate, and a server certificate with its key. Files
+that contain secrets are readable only by their owner. Without -force, existing files are reported and not overwritten.
 
 The CA private key is not saved. Run this command on each server of the datacenter, and run it again with -force when the server
 certificate expires. Delete the secret afterwards.`,

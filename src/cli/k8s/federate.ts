@@ -24,8 +24,9 @@ export const command: Command = {
   name: 'k8s federate',
   help: `Installs the Helm chart in both clusters, copies the federation secret from the primary to the secondary (in memory, never through
 a file), and waits until each datacenter can query the other. If the command is interrupted, run it again to resume.
-An existing release keeps its values, and therefore its object names. The values required for federation are applied on top, followed
-by the values files and \`-set\` flags. A datacenter that becomes a secondary adopts the primary's CA and gossip key.`,
+An existing Helm release keeps its values, and therefore its Kubernetes object names. The values required for federation override
+the existing values, and the values files and \`-set\` flags are applied last. A datacenter that becomes a secondary adopts the
+primary's CA and gossip key.`,
   flags: {
     'primary-context': { kind: 'string', value: 'name', help: 'kubeconfig context of the primary cluster (required)' },
     'secondary-context': {

@@ -53,13 +53,13 @@ const servicesOf = (node: string): ApiResource<{ readonly Services: readonly Reg
 export const command: Command = {
   name: 'k8s pod-init',
   help: `Logs in with the pod's ServiceAccount, waits until the controller has registered the pod, writes a bootstrap file for each
-Envoy, and redirects the pod's traffic to Envoy. The admission webhook adds it to injected pods as an init container.`,
+Envoy, and redirects the pod's traffic to Envoy. The admission webhook adds this command to injected pods as an init container.`,
   flags: {
     pod: { kind: 'string', value: 'namespace/name', help: 'Namespace and name of the pod (required)' },
     'pod-uid': {
       kind: 'string',
       value: 'uid',
-      help: 'UID of the pod, used to find its ACL token after the pod is deleted',
+      help: 'UID of the pod, used to find the pod’s ACL token after the pod is deleted',
     },
     node: { kind: 'string', value: 'name', help: 'Kubernetes node that the pod runs on (required)' },
     gateway: { kind: 'bool', help: 'The pod is a gateway, registered under the pod’s name' },
@@ -76,32 +76,32 @@ Envoy, and redirects the pod's traffic to Envoy. The admission webhook adds it t
     'service-token-file': {
       kind: 'list',
       value: 'service=file',
-      help: 'ServiceAccount token file for one service of a multi-port pod, used once the file exists',
+      help: 'ServiceAccount token file for one service of a multi-port pod; the file is used as soon as it exists',
     },
     'proxy-uid': {
       kind: 'string',
       value: 'user',
       help: 'User that Envoy runs as; traffic from all other users is redirected to Envoy',
     },
-    ipv6: { kind: 'bool', help: 'Same as in connect redirect-traffic' },
+    ipv6: { kind: 'bool', help: 'See the same flag of `hanse connect redirect-traffic`' },
     'admin-socket': {
       kind: 'string',
       value: 'path',
       help: 'Unix socket for the admin interface of a gateway’s Envoy, instead of a port',
     },
-    'answer-lifecycle': { kind: 'bool', help: 'Same as in connect envoy' },
-    'prometheus-scrape-path': { kind: 'string', value: 'path', help: 'Same as in connect envoy' },
-    'prometheus-service-metrics-url': { kind: 'string', value: 'url', help: 'Same as in connect envoy' },
+    'answer-lifecycle': { kind: 'bool', help: 'See the same flag of `hanse connect envoy`' },
+    'prometheus-scrape-path': { kind: 'string', value: 'path', help: 'See the same flag of `hanse connect envoy`' },
+    'prometheus-service-metrics-url': { kind: 'string', value: 'url', help: 'See the same flag of `hanse connect envoy`' },
     redirector: {
       kind: 'string',
       value: 'address',
-      help: 'Address of the node’s redirector, which sets up redirection for pods that lack the privileges',
+      help: 'Address of the node’s redirector, which sets up traffic redirection for pods that lack the privileges to do so',
     },
     'redirector-port': { kind: 'number', value: 'port', help: 'Port of the redirector' },
-    'exclude-inbound-port': { kind: 'list', value: 'port', help: 'Same as in connect redirect-traffic' },
-    'exclude-outbound-port': { kind: 'list', value: 'port', help: 'Same as in connect redirect-traffic' },
-    'exclude-outbound-cidr': { kind: 'list', value: 'network', help: 'Same as in connect redirect-traffic' },
-    'exclude-uid': { kind: 'list', value: 'user', help: 'Same as in connect redirect-traffic' },
+    'exclude-inbound-port': { kind: 'list', value: 'port', help: 'See the same flag of `hanse connect redirect-traffic`' },
+    'exclude-outbound-port': { kind: 'list', value: 'port', help: 'See the same flag of `hanse connect redirect-traffic`' },
+    'exclude-outbound-cidr': { kind: 'list', value: 'network', help: 'See the same flag of `hanse connect redirect-traffic`' },
+    'exclude-uid': { kind: 'list', value: 'user', help: 'See the same flag of `hanse connect redirect-traffic`' },
   },
   async run(context) {
     const { flags, env, signal } = context

@@ -7,8 +7,8 @@ import { CLUSTER_FLAGS, clusterTools, printFindings } from '../k8s-flags.ts'
 
 export const command: Command = {
   name: 'k8s status',
-  help: `Shows the pods, resources that the controller failed to reconcile, config entries that are not synced to the primary, and
-federation problems reported by the servers, each with a suggested fix. Exits with status 1 if there is a problem.`,
+  help: `Shows the pods of a datacenter and any problems: resources that the controller failed to reconcile, config entries that are not
+synced to the primary, and federation problems reported by the servers, each with a suggested fix. Exits with status 1 if there is a problem.`,
   flags: {
     ...CLUSTER_FLAGS,
     release: { kind: 'string', value: 'name', help: 'Name of the Helm release, if the namespace has several' },

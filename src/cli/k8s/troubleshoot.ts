@@ -9,7 +9,7 @@ import { diagnosisStatus, prettyDiagnosis } from '../troubleshoot/call.ts'
 export const command: Command = {
   name: 'k8s troubleshoot',
   usage: 'POD SERVICE',
-  help: `Traces a call from a pod to a service through the mesh, using the servers' state, and reports what prevents it from working. See
+  help: `Traces a call from a pod to a service through the mesh, using the servers' state, and reports what prevents the call from working. See
 \`hanse troubleshoot call\`. Specify POD as namespace/name, or as name for the "default" namespace.`,
   args: [2, 2],
   flagsAnywhere: true,

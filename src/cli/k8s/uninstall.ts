@@ -8,7 +8,7 @@ export const command: Command = {
   name: 'k8s uninstall',
   flags: {
     ...CLUSTER_FLAGS,
-    'delete-data': { kind: 'bool', help: 'Also permanently delete the release’s volumes and Secrets' },
+    'delete-data': { kind: 'bool', help: 'Also permanently delete the Helm release’s volumes and Secrets' },
   },
   async run(context) {
     const { flags, print } = context

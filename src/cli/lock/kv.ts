@@ -128,7 +128,7 @@ export async function watchUntilLost(
   for (;;) {
     try {
       for await (const entries of kv.watch(watched, signal)) {
-        if (!watched.isHeld(entries)) return 'another client may hold it now'
+        if (!watched.isHeld(entries)) return 'another client may hold the lock now'
         backoff.reset()
       }
     } catch (error) {

@@ -45,14 +45,14 @@ export const command: Command = {
   name: 'lock',
   usage: 'PREFIX COMMAND...',
   help: `Acquires a lock at PREFIX in the key/value store, or a semaphore slot if -n is greater than 1, and runs COMMAND with
-CONSUL_LOCK_HELD=true in its environment. If the lock is lost, the agent stops responding or this command is stopped, COMMAND
-receives SIGTERM, and SIGKILL five seconds later. All clients of a prefix must use the same -n.`,
+CONSUL_LOCK_HELD=true in its environment. COMMAND is terminated if the lock is lost, the agent stops responding, or \`hanse lock\` is
+stopped. COMMAND then receives SIGTERM, and SIGKILL five seconds later. All clients of a prefix must use the same -n.`,
   args: [2, Number.POSITIVE_INFINITY],
   flags: {
     ...API_FLAGS,
     'child-exit-code': {
       kind: 'bool',
-      help: `Exit with status ${CHILD_FAILED_STATUS} if COMMAND fails; by default its exit status is ignored`,
+      help: `Exit with status ${CHILD_FAILED_STATUS} if COMMAND fails; by default the exit status of COMMAND is ignored`,
     },
     'monitor-retry': {
       kind: 'number',

@@ -79,7 +79,7 @@ export const setConfig: Command = {
     'server-stabilization-time': {
       kind: 'string',
       value: 'duration',
-      help: 'How long a server must be dead, or alive, before autopilot acts on that state',
+      help: 'How long a server must be continuously dead or alive before autopilot treats it as such',
     },
     cas: { kind: 'bool', help: 'Check-and-set: fail if the configuration was changed concurrently' },
   },

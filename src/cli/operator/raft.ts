@@ -74,7 +74,7 @@ export const removePeer: Command = {
 
 export const transferLeader: Command = {
   name: 'operator raft transfer-leader',
-  help: 'Transfers leadership to the server given by -id, or otherwise to any other live server.',
+  help: 'Transfers leadership to the server given by -id. Without -id, transfers it to any other live server.',
   flags: { ...API_FLAGS, id: { kind: 'string', value: 'id', help: 'ID of the new leader' } },
   run: (context) =>
     withAgent(context, async (agent) => {

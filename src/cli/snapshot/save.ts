@@ -31,7 +31,7 @@ export const command: Command = {
     'append-filename': {
       kind: 'string',
       value: 'parts',
-      help: 'Comma-separated values to append to the file name: version, dc, node, status',
+      help: 'Comma-separated list of details to append to the file name: version, dc, node, status',
     },
   },
   run(context) {

@@ -35,7 +35,7 @@ function isOpen(host: string, port: number, signal: AbortSignal): Promise<boolea
 
 export const command: Command = {
   name: 'troubleshoot ports',
-  help: 'Opens and closes a TCP connection to each port. Gossip also needs its ports over UDP, which this command does not test.',
+  help: 'Opens and closes a TCP connection to each port. The gossip ports must also be reachable over UDP, which this command does not test.',
   flags: {
     host: { kind: 'string', value: 'address', help: 'Host name or IP address of the server (default: localhost)' },
     ports: { kind: 'string', value: 'ports', help: `Comma-separated list of ports (default: ${DEFAULT_PORTS})` },

@@ -29,7 +29,7 @@ function findings(
     {
       isGood: facts.refused === 0,
       text: `Envoy has ${facts.refused} rejected configurations`,
-      remedy: 'hanse connect status shows which xDS updates it rejected, and why',
+      remedy: 'run hanse connect status to see which xDS updates Envoy rejected, and why',
     },
     {
       isGood: facts.failedConnections === 0,
@@ -64,7 +64,7 @@ function upstreamIn(flags: Flags): { readonly id: string; readonly ip: string } 
   const [id = '', ip = ''] = [flags.string('upstream-envoy-id'), flags.string('upstream-ip')]
   if ((id === '') === (ip === '')) {
     const message =
-      'Specify exactly one of -upstream-envoy-id or -upstream-ip; hanse troubleshoot upstreams lists the values'
+      'Specify exactly one of -upstream-envoy-id or -upstream-ip; run hanse troubleshoot upstreams to list the values'
     throw cliError('ARGUMENTS', { message })
   }
   return { id, ip }
@@ -72,7 +72,7 @@ function upstreamIn(flags: Flags): { readonly id: string; readonly ip: string } 
 
 export const command: Command = {
   name: 'troubleshoot proxy',
-  help: 'Uses Envoy’s admin API to check that it has the listener, the clusters and healthy endpoints for an upstream service.',
+  help: 'Queries an Envoy to check that it has the listener, the clusters and healthy endpoints for an upstream service. Uses Envoy’s admin API.',
   exits: { 1: 'a check failed' },
   flags: {
     ...ADMIN_FLAGS,

@@ -7,8 +7,8 @@ import { ADMIN_FLAGS, queryEnvoyAdmin } from './envoy-admin.ts'
 
 export const command: Command = {
   name: 'troubleshoot upstreams',
-  help: `Lists an Envoy's upstreams, using its admin API. Pass the output to \`hanse troubleshoot proxy\`: a name as -upstream-envoy-id or,
-in transparent proxy mode, an IP address as -upstream-ip.`,
+  help: `Lists an Envoy's upstreams, using its admin API. To check one of them, run \`hanse troubleshoot proxy\` and pass a name from the
+list as -upstream-envoy-id. In transparent proxy mode, pass an IP address from the list as -upstream-ip instead.`,
   flags: ADMIN_FLAGS,
   async run(context) {
     const { upstreams } = await queryEnvoyAdmin(context)
