@@ -103,7 +103,7 @@ export const agentError = errorTable({
   },
   JOIN_FAILED: {
     status: 500,
-    /** Each reason already includes its address. */
+    /** The message omits `address`, because each failure reason already names the address that it applies to. */
     message: ({ reasons }: { address: string; reasons: readonly string[] }) =>
       `${reasons.length} error${reasons.length === 1 ? '' : 's'} occurred:\n${reasons.map((reason) => `\t* ${reason}\n`).join('')}\n`,
   },

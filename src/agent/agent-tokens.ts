@@ -24,7 +24,9 @@ export const TOKEN_KINDS = [
 export type TokenKind = (typeof TOKEN_KINDS)[number]
 
 const FILE = 'acl-tokens.json'
-/** Marks a file that contains only tokens set through the API. */
+/**
+ * The JSON key that marks the current token file format, in which the file holds only tokens set through the HTTP API.
+ */
 const FORMAT_KEY = 'format'
 const FORMAT = 2
 const SECRET_FILE_MODE = 0o600
@@ -89,7 +91,7 @@ export class AgentTokens {
     return this.#set[kind] ?? this.#configured[kind] ?? ''
   }
 
-  /** Whether the effective token is the configured one. */
+  /** Whether the token in use comes from the configuration rather than from the HTTP API. */
   isConfigured(kind: TokenKind): boolean {
     return this.get(kind) === this.#configured[kind]
   }

@@ -77,8 +77,8 @@ export async function startServer(options: AgentOptions, dependencies: AgentDepe
     return await startComponents(options, dependencies, settings, directory, started)
   } catch (error) {
     await started.stop()
-    // If two servers start at once on an empty data directory, the new files belong to the server that locked the
-    // store. The other server must not remove them.
+    // If two servers start at once on the same empty data directory, the newly created files belong to the server that
+    // locked the store. The server that failed to get the lock must not remove them.
     if (!storeError.is(error, 'STORE_LOCKED')) directory.rollBack()
     throw error
   }

@@ -48,8 +48,8 @@ export class CertificateMonitor {
   }
 
   /**
-   * Supplies the leaf certificates of the agent's services, which are created later. @param leafs - returns the current
-   * certificates as PEM
+   * Sets the source of the leaf certificates of the agent's services. That source is created after this monitor. @param
+   * leafs - returns the current certificates as PEM
    */
   connect(leafs: () => readonly string[]): void {
     this.#leafs = leafs
@@ -88,7 +88,7 @@ export class CertificateMonitor {
     }
   }
 
-  /** Updates the gauges and drops those of removed certificates. */
+  /** Updates the expiry gauges, and deletes the gauges of certificates that no longer exist. */
   measure(): void {
     const { metrics } = this.#dependencies
     const gauges = this.#measured(this.list())

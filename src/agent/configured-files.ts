@@ -12,7 +12,10 @@ import { loadIdentity } from './tls-files.ts'
 
 /** The TLS identities that a configuration refers to. */
 export interface ConfiguredIdentities {
-  /** The RPC port's identity, with the names that other datacenters verify through mesh gateways. */
+  /**
+   * The RPC port's TLS identity. Its certificate includes the names that servers in other datacenters verify when they
+   * connect through mesh gateways.
+   */
   server: TlsIdentity | undefined
   /** The HTTPS listener's identity, if it is enabled. */
   https: TlsIdentity | undefined

@@ -10,7 +10,10 @@ import type { ServerPort } from '#net'
  * a dead one.
  */
 const GO_AWAY_ACK_TIMEOUT_MS = 3_000
-/** How long in-flight reads may take after those acknowledgements. Clients retry blocking queries on another server. */
+/**
+ * How long in-flight reads may continue after clients have acknowledged the drain. Blocking queries that are cut off
+ * are retried on another server.
+ */
 const READ_DRAIN_TIMEOUT_MS = 500
 /** How long writes may take. Clients must not retry writes, so this matches the store's own timeout. */
 const WRITE_DRAIN_TIMEOUT_MS = 10_000

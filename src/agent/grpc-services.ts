@@ -11,8 +11,8 @@ import { ServerCertificate } from './server-certificate.ts'
 import type { UserServers } from './user-servers.ts'
 
 /**
- * Prepares the gRPC services. A request without a token never falls back to the agent's tokens, which would expose the
- * services' private keys.
+ * Prepares the gRPC services. A request without a token never falls back to the agent's tokens, because anyone could
+ * then fetch the private keys of mesh services.
  *
  * @returns a function that starts serving
  */
@@ -50,7 +50,10 @@ export function startGrpcServices(
   return () => grpc.ports.open({ serve, streamed: new Set([DELTA_PATH]), tls: () => certificate.currentTls() })
 }
 
-/** Memoizes a lazy load, but retries after a failure: the process may have been out of file descriptors. */
+/**
+ * Memoizes a lazy module load. A failed load is not memoized, because the failure may be temporary, such as running out
+ * of file descriptors.
+ */
 function loadedOnce<T>(load: () => Promise<T>): () => Promise<T> {
   let loading: Promise<T> | undefined
   return () => {

@@ -3,7 +3,10 @@
  */
 import type { Logger } from '#base'
 
-/** Add a version only after the tests of `src/api/` have passed on it. */
+/**
+ * The Node versions on which the HTTP fast path is known to work. Add a version only after the tests of `src/api/` have
+ * passed on it.
+ */
 export const TESTED_NODE_VERSIONS: readonly string[] = ['24.24.0']
 
 /** @param isEnabled - `performance.http_fast_path` */

@@ -47,7 +47,7 @@ export interface LeafResult {
 interface LeafRequest {
   readonly firstRequestedMs: number
   lastRequestedMs: number
-  /** The most recent requester, whose quota the leaf counts against. */
+  /** The API client that requested this leaf most recently. The leaf counts against that client's quota. */
   client: string
   index: number
   /** The certificate's SANs, other than its SPIFFE ID. */
@@ -87,8 +87,8 @@ function wakeAll(waiting: Iterable<() => void>): void {
 }
 
 /**
- * Returns the time until which an error is withheld from clients waiting for a first leaf. The CA may only be
- * restarting.
+ * Returns the time until which requests for a service's first leaf keep waiting instead of failing with `error`. They
+ * wait because the CA may only be restarting.
  */
 function heldUntilMs(error: HanseError, { firstRequestedMs }: LeafRequest): number {
   return caError.is(error, 'CA_NOT_READY') ? firstRequestedMs + CA_WAIT_MS : Number.NEGATIVE_INFINITY
@@ -208,9 +208,11 @@ export class LeafCache {
   }
 
   /**
-   * Evicts the least recently used (LRU) leaf of the requester that holds the most leaves.
+   * Makes room in the cache: evicts the least recently used leaf of the client that has the most cached leaves.
    *
-   * @throws CA_TOO_MANY_LEAFS if that leaf is in use, unless its requester holds at least two more leaves than `client`
+   * A leaf that is still in use is evicted only if its client has at least two more leaves than `client`.
+   *
+   * @throws CA_TOO_MANY_LEAFS if the leaf cannot be evicted
    */
   #evictOne(client: string): void {
     const uri = this.#slots.next ?? ''
@@ -265,7 +267,10 @@ export class LeafCache {
     wakeAll(wanted.waiting)
   }
 
-  /** Wakes the requests waiting for a first leaf after a failure. The manager retries on its own. */
+  /**
+   * After signing fails, wakes the requests that are waiting for the first certificate of this SPIFFE ID. The leaf
+   * manager retries the signing by itself.
+   */
   #unavailable(uri: string): void {
     wakeAll(this.#wanted.get(uri)?.waiting ?? [])
   }

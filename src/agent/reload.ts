@@ -2,8 +2,8 @@
  * Classifies the differences between two configurations into those that a reload applies and those that require a
  * restart.
  *
- * The key table records reloadability per configuration key (`reload`). This file records it per RuntimeConfig field,
- * because those fields are what the components use.
+ * The key table marks which configuration keys are reloadable (`reload`). This file lists the same information by
+ * RuntimeConfig field, because the components read those fields.
  */
 import type { RuntimeConfig } from './config/runtime.ts'
 

@@ -40,8 +40,8 @@ export class ServerCertificate {
   }
 
   /**
-   * Returns the port's TLS settings. Undefined if there is no certificate yet, or if clients must be verified but there
-   * is no CA.
+   * Returns the gRPC port's TLS settings. Returns undefined if there is no server certificate yet. Also returns
+   * undefined if client certificates are required but no CA is available to verify them.
    */
   currentTls(): GrpcTls | undefined {
     const { verifyIncoming, minVersion, cipherSuites } = this.#options.tls().grpc

@@ -97,7 +97,7 @@ export class StatsdSender {
     return `${plain(name)}:${value}${all.length === 0 ? '' : `|#${all.join(',')}`}`
   }
 
-  /** Logs only the transitions between failing and working. */
+  /** Logs when sending metrics starts to fail and when it recovers, instead of logging every error. */
   #note(error: Error | null): void {
     const failed = error !== null
     if (failed === this.#failed) return

@@ -10,7 +10,10 @@ import type { GossipPool } from '#gossip'
 import type { ReadTx, State } from '#state'
 
 const MEASURE_INTERVAL_MS = 10_000
-/** Maximum fraction of time spent counting, because counting blocks requests. */
+/**
+ * Maximum fraction of time spent counting store objects for the gauges. Counting blocks the event loop, and so delays
+ * requests.
+ */
 const COUNTING_SHARE = 1 / 1000
 const DATA_PLANES: readonly ConnectedProxy['dataPlane'][] = ['envoy', 'built-in']
 

@@ -30,7 +30,8 @@ export function localApiAccess(
 ): WatchAccess | undefined {
   if (http[0]?.startsWith(UNIX_PREFIX)) return { address: http[0] }
   if (http[0] !== undefined) return { address: `http://${reachable(http[0])}` }
-  // Skip verification: only this process can listen on its own port, and the certificate may not cover this address.
+  // Skip TLS certificate verification. The connection goes to a port that this process has bound, and the certificate
+  // may not cover that address.
   if (https[0] === undefined) return undefined
   const own = identity ? { certPem: identity.certPem, keyPem: identity.keyPem } : {}
   return { address: `https://${reachable(https[0])}`, tls: { ...own, verify: false } }

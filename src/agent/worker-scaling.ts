@@ -15,7 +15,7 @@ export const SCALING_INTERVAL_MS = 5_000
 export const IDLE_MS = 30_000
 /** Resident memory of one worker under load. An empty Node worker thread uses 7 to 10 MiB. */
 export const WORKER_MEMORY_BYTES = 12 * 1024 * 1024
-/** Workers may increase the server's memory use by this fraction of what the server uses without workers. */
+/** Memory budget of all worker threads together, as a fraction of the memory that the server uses without them. */
 const WORKER_MEMORY_FRACTION = 0.5
 /** No worker is started beyond this fraction of the cgroup's memory limit. */
 const CGROUP_LIMIT_FRACTION = 0.75
@@ -111,8 +111,9 @@ class MemoryBudget {
   readonly #resources: Resources
   readonly #startBytes: number
   /**
-   * The number of threads whose memory may still be resident. The allocator may retain an exited thread's memory for
-   * the next thread, and that memory must not count as the server's own.
+   * The number of worker threads whose memory may still be resident, including threads that have exited. The allocator
+   * may retain an exited thread's memory for reuse. That memory must count as worker memory, not as part of the
+   * baseline from which the budget is computed.
    */
   #peakThreads = 0
 

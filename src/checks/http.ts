@@ -19,7 +19,10 @@ import { critical, outputBytesOf, type ProbeResult } from './results.ts'
 
 const MAX_REDIRECTS = 10
 const USER_AGENT = 'Consul Health Check'
-/** Default headers. Any other header may contain a secret, and is sent only to the original host. */
+/**
+ * Default request headers. Any other header of a check may contain a secret, so it is dropped on a redirect to another
+ * host.
+ */
 const DEFAULT_HEADERS: Readonly<Record<string, string>> = {
   'user-agent': USER_AGENT,
   accept: 'text/plain, text/*, */*',

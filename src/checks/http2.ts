@@ -67,7 +67,8 @@ async function overHttp2(
   const target = parseHostPort(address)
   if (!target) return critical(`dial tcp: address ${address}: missing port in address`)
   const url = `${secure ? 'https' : 'http'}://${address}`
-  // Node's HTTP/2 client would throw and leave a socket without an error handler, which would crash the process.
+  // Validate the URL first. For an invalid URL, Node's HTTP/2 client throws and leaves a socket without an error
+  // handler, which would crash the process.
   if (!URL.canParse(url)) return critical(`dial tcp: address ${address}: invalid host name`)
   return withProbeTimeout(dependencies, probeTimeoutMs(type), (limit) => {
     const socket = secure ? secureSocket(type, target, dependencies) : connect(target)

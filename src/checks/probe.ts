@@ -25,7 +25,7 @@ export interface ProbeDependencies {
   readonly warn: (message: string, fields: LogFields) => void
   /** Aborted when the check is removed. */
   readonly signal: AbortSignal
-  /** See outputBytesOf(). */
+  /** Maximum size of the check's output. See outputBytesOf(). */
   readonly maxOutputBytes: number
   /** The agent's client certificate and CA, if `enable_agent_tls_for_checks` is set. */
   readonly identity?: TlsIdentity | undefined

@@ -17,7 +17,7 @@ export function isStatus(text: string): text is ProbeResult['status'] {
 export const critical = (output: string): ProbeResult => ({ status: 'critical', output })
 
 export const NS_PER_MS = 1e6
-/** Longer delays overflow Node's timers. */
+/** The longest delay that Node's timers support. A longer delay overflows. */
 export const MAX_TIMER_MS = 2 ** 31 - 1
 /** Default limit on stored output. */
 export const DEFAULT_OUTPUT_BYTES = 4_096

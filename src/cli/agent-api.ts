@@ -52,7 +52,10 @@ export class AgentApi {
     return this.#withErrorPrefix(doing, () => this.#client.getAllowingNotFound(path, { query, signal: this.#signal }))
   }
 
-  /** Returns the index and the streamed body of a large response. @throws REQUEST_FAILED */
+  /**
+   * Sends a GET request for a large response, and returns its X-Consul-Index and its body as a stream. @throws
+   * REQUEST_FAILED
+   */
   async open(doing: string, path: string): Promise<{ readonly index: number; readonly body: AsyncIterable<Buffer> }> {
     return this.#withErrorPrefix(doing, () => this.#client.open('GET', path, { signal: this.#signal }))
   }

@@ -21,7 +21,7 @@ import { logOutput } from './log-output.ts'
 import { writePidFile } from './pid-file.ts'
 import { isInterruption } from './signals.ts'
 
-/** Runs an operation on a configured file and wraps its errors. @throws FILE_UNWRITABLE */
+/** Runs an operation on a file that the configuration names, and converts any error. @throws FILE_UNWRITABLE */
 function withFile<T>(path: string, work: () => T): T {
   try {
     return work()

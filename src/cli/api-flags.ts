@@ -102,7 +102,7 @@ export function longRunningClient(where: ClientContext): HttpClient {
 /** Consul's conventional HTTPS port. An address with this port and no scheme uses HTTPS if a CA is configured. */
 const HTTPS_PORT = /:8501$/
 
-/** Whether a namespace or partition name is set to something other than "default", which every datacenter has. */
+/** Whether a namespace or partition name is set and differs from "default". */
 const isNonDefault = (name: string | undefined): name is string =>
   name !== undefined && name !== '' && name !== 'default'
 

@@ -191,7 +191,7 @@ export function checkArgs(command: Command, args: readonly string[]): void {
   throw cliError('ARGUMENT_COUNT', { name: command.name, wanted: String(wanted), given: args.length, usage })
 }
 
-/** Minimum length that a mistyped word needs to be matched as a prefix of a known word. */
+/** A word shorter than this is not completed to a known word when a correction is suggested. */
 const MIN_PREFIX_CHARACTERS = 3
 
 /**
@@ -201,7 +201,7 @@ const MIN_PREFIX_CHARACTERS = 3
 export function closestMatch(word: string, known: readonly string[]): string {
   const begins = word.length < MIN_PREFIX_CHARACTERS ? undefined : known.find((each) => each.startsWith(word))
   let best = begins ?? ''
-  // A typo changes only a small part of the word.
+  // Accept only edit distances that are small relative to the length of the word.
   let bestDistance = Math.min(Math.max(2, Math.floor(word.length / 3)) + 1, word.length)
   for (const candidate of known) {
     if (Math.abs(candidate.length - word.length) >= bestDistance) continue

@@ -11,7 +11,10 @@ type CommandWithSummary = Command & { readonly summary: string }
 
 export type Shell = 'bash' | 'zsh' | 'fish'
 
-/** For a command prefix (`words`), the subcommands that can follow and the flags of that command. */
+/**
+ * The completions offered after the command words in `words`: the subcommands that can follow, and that command's
+ * flags.
+ */
 interface CompletionPoint {
   readonly words: string
   readonly next: readonly string[]

@@ -37,7 +37,7 @@ interface DebugFile {
   readonly query?: Query
 }
 
-/** The requests that are made only once, by -capture target. */
+/** For each -capture target that is fetched only once: its API requests and output files. */
 const STATIC_TARGETS: Readonly<Record<string, readonly DebugFile[]>> = {
   agent: [{ file: 'agent.json', path: AGENT_SELF.path }],
   host: [{ file: 'host.json', path: '/v1/agent/host' }],

@@ -8,7 +8,10 @@ import { textOf } from '#codec'
 import type { CommandContext } from './command.ts'
 import { cliError } from './errors.ts'
 
-/** Far above the server's limit for a single value, because a full export can be large. */
+/**
+ * Maximum size of a command's input. It is far above the server's limit for one KV value, because the input can be a
+ * whole `kv export`.
+ */
 export const MAX_INPUT_BYTES = 256 * 1024 * 1024
 
 async function readStdin({ stdin, signal }: Pick<CommandContext, 'stdin' | 'signal'>): Promise<Buffer> {

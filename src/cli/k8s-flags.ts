@@ -7,7 +7,7 @@ import type { ClusterTools, Finding } from '#kubernetes'
 import type { CommandContext, FlagSpecs } from './command.ts'
 import { humanDuration } from './human-duration.ts'
 
-/** Path of the bundled Helm chart, in either the source checkout or the release. */
+/** Path of the bundled Helm chart, in either a source checkout or an installed Hanse package. */
 export const BUNDLED_CHART_PATH = fileURLToPath(new URL('../../charts/hanse', import.meta.url))
 
 export const CLUSTER_FLAGS: FlagSpecs = {

@@ -69,7 +69,7 @@ export class LogFile {
       this.#file = file
       for (const old of this.#excessFiles()) rmSync(old, { force: true })
     } catch {
-      // Retry after another full size or age interval.
+      // Retry the rotation when the size or age limit is reached again.
     }
   }
 

@@ -1,5 +1,6 @@
 /**
- * `hanse login`: exchanges a bearer token from an identity provider for an ACL token, and writes that to a file.
+ * `hanse login`: exchanges a bearer token from an identity provider for an ACL token, and writes the ACL token to a
+ * file.
  */
 import { renameSync, rmSync, writeFileSync } from 'node:fs'
 import { messageOf } from '#base'

@@ -113,7 +113,8 @@ export async function run(words: readonly string[], io: CommandIo): Promise<numb
   } catch (error) {
     // A reader that closes the pipe early (`hanse monitor | head -1`) is not a failure.
     if (error instanceof OutputClosed) return 0
-    // Daemons report errors that occur during shutdown. For other commands, any error after an interrupt is expected.
+    // A long-running daemon still reports real errors that occur during shutdown. Other commands treat any error after
+    // an interrupt as a result of the interrupt.
     if (io.signal.aborted && (!isService(words) || isInterruption(error, io.signal))) return STATUS_INTERRUPTED
     const warn = linesTo(io.stderr)
     warn(messageOf(error))
@@ -141,7 +142,7 @@ export async function runProcess({ isHungUp }: { readonly isHungUp: boolean }): 
     if (codeOf(error) !== 'EPIPE') lost ||= messageOf(error)
   })
   stderr.on('error', () => {
-    // There is no stream left to report this on.
+    // Ignore the error: standard error itself has failed, so there is nowhere to report it.
   })
   // The clock's timers are unref'd, so they do not keep the process alive. Without this timer, a command that only
   // waits (for example for an agent) would exit early.

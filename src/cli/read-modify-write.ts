@@ -13,7 +13,10 @@ const STATUS_CAS_CONFLICT = 409
 const MAX_TRIES = 5
 const REPLICATION = { path: '/v1/acl/replication', kind: ACLReplicationStatus } as const
 
-/** Query for a non-stale read. The command's `-stale` flag applies only to data that is displayed. */
+/**
+ * Query parameters for a non-stale read. They override the command's `-stale` flag, which is meant only for reads whose
+ * result is printed.
+ */
 export const FRESH_READ: Query = { stale: false }
 
 /**

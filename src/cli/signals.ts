@@ -11,7 +11,10 @@ const STATUS_INTERRUPTED = 130
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGQUIT'] as const
 
 interface HangupOptions {
-  /** SIGHUP does not stop a daemon. It requests a reload, and may arrive before startup has finished. */
+  /**
+   * Whether the command is a long-running daemon. A daemon treats SIGHUP as a reload request, even during startup, and
+   * keeps running.
+   */
   readonly isService: boolean
   /** Whether SIGHUP has already arrived. */
   readonly isHungUp: boolean

@@ -62,7 +62,7 @@ are free and its directories are writable.`,
   },
 }
 
-/** Treats an exception as false: the read error is already being reported. */
+/** Runs a test that reads files, and returns false if the test throws. The read error is reported separately. */
 function isReadable(test: () => boolean): boolean {
   try {
     return test()

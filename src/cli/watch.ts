@@ -64,7 +64,7 @@ export const command: Command = {
       const handler = { words: args, shell: !flags.has('shell') || flags.bool('shell') }
       const failure = new AbortController()
       const end = AbortSignal.any([signal, failure.signal])
-      // A failing handler stops the watch. Scripts rely on this to exit it.
+      // A failing handler stops the watch. Scripts rely on this to make `hanse watch` exit.
       const handle = async (answer: string, index: string) => {
         const reason = await runHandler(handler, { text: answer, index }, context)
         if (reason !== undefined) failure.abort(watchError('WATCH_HANDLER_FAILED', { reason }))

@@ -204,7 +204,7 @@ export interface PoolOptions {
   readonly timing?: Partial<GossipTiming>
 }
 
-/** This node's identity and the pools that it joins. */
+/** Options for starting gossip: this node's identity and the pools that it joins. */
 export interface GossipOptions {
   readonly nodeName: string
   readonly datacenter: string

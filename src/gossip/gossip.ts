@@ -110,7 +110,10 @@ class ThreadClient {
   readonly #early: FromThread[] = []
   #readyYet = false
 
-  /** Any host can trigger a warning with every packet, so each warning is logged at most once per interval and peer. */
+  /**
+   * Logs a message from the gossip thread. Any host can trigger a warning with every packet, so each warning is logged
+   * at most once per interval for each remote node.
+   */
   #log({ pool, level, message, fields }: FromThread & { kind: 'log' }): void {
     const log = (this.#options.log ?? silentLogger).named(`serf.${pool}`)
     if (level !== 'warn' && level !== 'error') {
@@ -213,7 +216,10 @@ function threadOptions(options: GossipOptions): ThreadOptions {
   return { nodeName, datacenter, nodeId, ...pools, keyrings, dataDir, disableKeyringFile, rejoinAfterLeave }
 }
 
-/** Strips the carrier, because functions cannot be passed to another thread. */
+/**
+ * Returns the WAN options without `carrier` (the mesh gateway transport), because functions cannot be passed to another
+ * thread.
+ */
 function wanThreadOptions({ carrier, ...pool }: NonNullable<GossipOptions['wan']>): ThreadOptions['wan'] {
   return { ...pool, throughGateways: carrier !== undefined }
 }

@@ -59,8 +59,8 @@ class GossipThread {
   /** Serializes the writes of keyring files. */
   #saving: Promise<void> = Promise.resolve()
   /**
-   * Servers that seem to belong to another datacenter with the same name as this datacenter, each with the number of
-   * consecutive checks that found it.
+   * WAN members that claim this datacenter's name but are not in its LAN pool, which suggests a duplicate datacenter
+   * name. Each maps to the number of consecutive checks that found the member.
    */
   #duplicates = new Map<string, number>()
   // Outbound streams have even IDs; inbound streams, accepted by the main thread, have odd IDs.
@@ -244,8 +244,8 @@ class GossipThread {
   }
 
   /**
-   * Reports servers that belong to another datacenter with the same name as this datacenter. A server is first reported
-   * on the second check, since LAN gossip may lag, and then once a minute.
+   * Reports WAN members that appear to belong to a second datacenter with this datacenter's name. A member is reported
+   * only once two consecutive checks have found it, because LAN gossip may lag. The report then repeats once a minute.
    */
   #reportDuplicateDatacenter(): void {
     const wan = this.#pools.get('wan')?.core.members() ?? []

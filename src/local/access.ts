@@ -79,7 +79,10 @@ export async function bootstrap(client: HttpClient, primary: DatacenterPlan): Pr
   return secret
 }
 
-/** Lists a datacenter's tokens, other than the bootstrap token. The server uses the `dns` token for DNS queries. */
+/**
+ * Lists the processes of a datacenter that need a token of their own. The bootstrap token is not included. The `dns`
+ * entry is the token that the Hanse server uses for DNS queries.
+ */
 export function tokenOwnersIn({ primary }: DatacenterPlan): readonly MadeOwner[] {
   return [...(primary ? (['replication'] as const) : []), 'mesh-gateway', 'demo-service', 'dns']
 }

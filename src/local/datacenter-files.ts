@@ -33,8 +33,8 @@ export function filesOf({ directory }: Pick<DatacenterPlan, 'directory'>) {
     key: join(directory, 'server-key.pem'),
     secret: join(directory, 'federation-secret.yaml'),
     /**
-     * Exists while the verification's deny intention is in place. A later start that finds this file removes the
-     * intention.
+     * A marker file that exists while the temporary deny intention of the startup verification is in place. If a later
+     * start finds the file, it deletes that intention.
      */
     denial: join(directory, 'denied-by-verification'),
     /** Exists once the first start has created its tokens, policies and config entries. */
@@ -61,8 +61,8 @@ export function etcdBinary(env: Readonly<Record<string, string | undefined>>): s
 const writeSecret = (path: string, text: string) => writeFileSync(path, text, { mode: 0o600 })
 
 /**
- * The secrets and settings for setting up a datacenter. They are generated in the primary, and come from the federation
- * secret in a secondary.
+ * The secrets and settings needed to set up a datacenter. The primary generates them, and a secondary reads them from
+ * the federation secret.
  */
 export interface DatacenterMaterial {
   readonly ca: PemPair

@@ -49,7 +49,8 @@ const POLL_MS = 25
 const DEMO = fileURLToPath(new URL('./demo-service.ts', import.meta.url))
 
 /**
- * Arguments that start a built-in proxy. No draining is needed: all datacenters stop together, so no callers remain.
+ * Arguments that start a built-in proxy. Draining is disabled because all datacenters stop together, so no downstream
+ * connections remain.
  */
 const BUILT_IN_PROXY_ARGS = ['proxy', '-drain-timeout=0s']
 const sidecarOf = (datacenter: string) => `hello-${datacenter}-sidecar-proxy`
@@ -149,7 +150,10 @@ export class FederationRun {
     await Promise.all(this.#processes.map((each) => each.stop()))
   }
 
-  /** Rejects when any process exits unexpectedly, except for one of several servers, which is restarted. */
+  /**
+   * Rejects when a child process exits unexpectedly. In a datacenter with several servers, a server that exits is
+   * restarted instead.
+   */
   anyFailed(): Promise<never> {
     return Promise.race(this.#processes.filter((each) => !this.#restartable.has(each)).map((each) => each.failed))
   }
@@ -213,7 +217,8 @@ export class FederationRun {
       for (const seeded of this.#seeded) await this.#reportRevokedTokens(plan, seeded)
     }
     const due = tokenOwnersIn(plan).filter(isDue)
-    // The federation secret's replication token may have been revoked since the first start.
+    // After the first start, a secondary also uses the management token, because the replication token in the
+    // federation secret may have been revoked since.
     const token = primary || this.#seeded.has(plan) ? this.#managementToken : this.#replicationToken(plan)
     await this.#withClient(plan, token, (client) =>
       this.#until(`the tokens of ${name}`, () => Promise.all(due.map((owner) => makeToken(client, plan, owner)))),
@@ -239,8 +244,8 @@ export class FederationRun {
       const { effect, remedy } = describeTokenLoss(owner)
       const path = filesOf(plan).token(owner)
       const reason = `${how}, and ${effect}`
-      // Only warn for the replication and DNS tokens: servers persist these themselves, and the user may have replaced
-      // them on the servers.
+      // A revoked replication or DNS token causes only a warning. The servers persist these two tokens, so the user may
+      // already have replaced them through the API.
       if (owner !== 'replication' && owner !== 'dns') throw localError('UP_REVOKED', { path, reason, remedy })
       this.#options.progress(`WARNING: the token in "${path}": ${reason}\nhint: ${remedy}`)
     }
@@ -389,7 +394,10 @@ export class FederationRun {
     return secondaryMaterial(parseFederationSecret(manifest, secret))
   }
 
-  /** Routes cross-datacenter calls through the caller's local mesh gateway, unless proxy-defaults already exists. */
+  /**
+   * Creates proxy-defaults with mesh gateway mode `local`, so that cross-datacenter calls leave through the source
+   * datacenter's gateway. Existing proxy-defaults are left unchanged.
+   */
   async #callThroughGateways(primary: DatacenterPlan): Promise<void> {
     await this.client(primary).expect('PUT', '/v1/config', {
       query: { cas: 0 },
@@ -398,8 +406,9 @@ export class FederationRun {
   }
 
   /**
-   * Creates a wildcard intention for each demo service that has no intentions yet, because the default ACL policy
-   * denies all calls. An intention for a specific caller takes precedence over the wildcard.
+   * Creates an allow intention with a wildcard source for each demo service that has no intentions yet, because the
+   * default ACL policy denies all calls. An intention with a specific source service takes precedence over the
+   * wildcard.
    */
   async #allowCalls(primary: DatacenterPlan): Promise<void> {
     for (const { name } of this.#options.plan.datacenters) {

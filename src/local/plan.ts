@@ -109,7 +109,10 @@ export function upstreamDatacenterOf({ datacenters }: LocalPlan, plan: Datacente
   return next ?? plan
 }
 
-/** Two gateways, so that one remains if the other fails together with its server. */
+/**
+ * Mesh gateways per datacenter. With two, one gateway remains if the other fails together with the server that it is
+ * registered with.
+ */
 const MAX_GATEWAYS = 2
 
 /** Returns the servers that have a mesh gateway. */

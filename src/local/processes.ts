@@ -32,8 +32,8 @@ export interface LocalProcess {
 }
 
 /**
- * Returns a child's environment with its token file, if any. A token is never passed directly, and the user's own token
- * is removed.
+ * Returns a child's environment, with the path of its ACL token file if it has one. The token itself is never put in
+ * the environment, and any token inherited from the user's environment is removed.
  */
 export function withToken(
   env: Readonly<Record<string, string | undefined>>,
@@ -59,7 +59,8 @@ export function startProcess(spec: ProcessSpec): LocalProcess {
   })
   closeSync(log)
   child.stdin?.on('error', () => {
-    // The child closed its input. Its exit status reports any real failure.
+    // Ignore write errors, which mean that the child closed its standard input. The child's exit status reports any
+    // real failure.
   })
   let stopping = false
   let onExit: () => void = () => {}

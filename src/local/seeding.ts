@@ -9,7 +9,7 @@ import { type DatacenterPlan, serversOf } from './plan.ts'
 
 function isMarked(plan: DatacenterPlan): boolean {
   const files = filesOf(plan)
-  // Earlier releases wrote no marker, but created these files only after seeding.
+  // Earlier Hanse versions wrote no `seeded` marker. For them, check a file that they created only after seeding.
   return existsSync(files.seeded) || existsSync(plan.primary ? files.secret : files.log('mesh-gateway'))
 }
 
@@ -19,8 +19,8 @@ export function markSeeded(plan: DatacenterPlan): void {
 }
 
 /**
- * Whether all of a datacenter's servers start without data. Data behind a symlink or in a custom location does not
- * count as missing, because it may be only temporarily unavailable.
+ * Whether the data of all servers in a datacenter has been deleted. Data behind a symlink or in a custom location never
+ * counts as deleted, because it may be only temporarily unavailable.
  */
 export function isEmptied(plan: DatacenterPlan): boolean {
   return serversOf(plan).every((_, position) => {

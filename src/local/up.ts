@@ -23,18 +23,20 @@ const DEFAULT_DATACENTERS = 'dc1,dc2'
 const MAX_PLANS = 5
 
 export interface UpOptions {
-  /** Such as "dc1,dc2". Defaults to the data directory's value, or two datacenters. */
+  /**
+   * The datacenter names, such as "dc1,dc2". Defaults to those saved in the data directory, or else two datacenters.
+   */
   readonly datacenters?: string
   /** The directory to persist to and resume from. Defaults to a temporary directory that is deleted on exit. */
   readonly dataDir?: string
   readonly basePort?: number
-  /** Servers per datacenter. Defaults to the data directory's value, or 1. */
+  /** Servers per datacenter. Defaults to the number saved in the data directory, or else 1. */
   readonly servers?: number
-  /** Whether Envoy is the data plane. Defaults to the data directory's value, or false. */
+  /** Whether Envoy is the data plane. Defaults to the setting saved in the data directory, or else false. */
   readonly envoy?: boolean
-  /** Whether ACLs are enabled. Defaults to the data directory's value, or true. */
+  /** Whether ACLs are enabled. Defaults to the setting saved in the data directory, or else true. */
   readonly acls?: boolean
-  /** Whether gossip is encrypted. Defaults to the data directory's value, or true. */
+  /** Whether gossip is encrypted. Defaults to the setting saved in the data directory, or else true. */
   readonly gossipEncryption?: boolean
   /** Exit after the verification. */
   readonly check: boolean

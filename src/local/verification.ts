@@ -15,7 +15,7 @@ const CALL_TIMEOUT_MS = 3_000
 const COMMAND_TIMEOUT_MS = 60_000
 const MAX_OUTPUT_BYTES = 1024 * 1024
 const POLL_MS = 50
-/** Commands exit with the same status for every error, so these cases are recognized by their messages. */
+/** The CLI exits with the same status for every error, so specific errors are recognized by their messages. */
 const NO_INTENTION = /Intention not found/
 const INTENTIONS_IN_CONFIG_ENTRY = /cannot use legacy intention API/
 const INTENTION_EXISTS = /defines ".*" more than once/
@@ -143,11 +143,12 @@ export async function verifyCall(plan: LocalPlan, at: DatacenterPlan, options: V
     options.print(known.output.trimEnd())
     return false
   }
-  // The deny intention is left over if an earlier run was interrupted after creating it, and the servers stopped before
-  // it was deleted.
+  // Detect a deny intention that an earlier verification created but could not delete, because it was interrupted and
+  // the servers stopped.
   const leftOver = existsSync(denial) && /^Action: +deny$/m.test(known.output)
   if (leftOver && (await runAndPrint(at, ['intention', 'delete', ...pair], options)).code !== 0) return false
-  // A stale marker would make a later run delete an intention that the user creates in the meantime.
+  // Delete the marker file. If it stayed, a later run could mistake a deny intention of the user's for a leftover and
+  // delete it.
   rmSync(denial, { force: true })
   if (known.code === 0 && !leftOver) {
     options.print(`\nSkipping the call from ${pair.join(' to ')}: you have an intention for it.`)

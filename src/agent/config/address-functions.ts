@@ -22,7 +22,7 @@ import {
 interface NetworkAddress extends MachineAddress {
   /** Whether its interface has the default route. */
   readonly isDefault: boolean
-  /** See IFF. */
+  /** The interface's Linux flag bits, as listed in `IFF`. */
   readonly flags: number
   readonly network: IpNetwork
 }
@@ -290,7 +290,7 @@ const ATTRIBUTES: Readonly<Record<string, (entry: NetworkAddress) => string>> = 
 }
 
 const hostBits = ({ bits, prefixBits }: IpNetwork) => BigInt(bits - prefixBits)
-/** Whether the first and last addresses are reserved as the network and broadcast addresses. */
+/** Whether a network reserves its first and last addresses as the network and broadcast addresses. */
 const hasReservedEnds = ({ bits, prefixBits }: IpNetwork) => bits === 32 && prefixBits < 31
 const textOf = (value: bigint, { bits }: IpNetwork) => ipText(value, bits) ?? ''
 

@@ -49,8 +49,8 @@ export function resolveAddress(
 }
 
 /**
- * Chooses the advertise address of a server bound to a wildcard address, as Consul does: the first private IPv4 address
- * or, for `::`, the first public IPv6 address and then a private one. Falls back to loopback.
+ * Chooses the advertise address of a server bound to a wildcard address, as Consul does. For `0.0.0.0`, it is the first
+ * private IPv4 address. For `::`, it is the first public IPv6 address, or else a private one. The fallback is loopback.
  */
 export function defaultAdvertiseAddress(bindAddress: '0.0.0.0' | '::', machine: Machine): string {
   const reachable = machine.addresses().filter(({ internal, address }) => !internal && !isLinkLocal(address))

@@ -66,8 +66,8 @@ export function buildPorts(reader: TreeReader, dev: boolean, problems: ConfigPro
     reader.number('ports.grpc'),
     reader.number('ports.grpc_tls'),
   ])
-  // Disable a default gRPC port if its number is configured for another listener, so that such configurations keep
-  // working.
+  // If another listener is configured to use a default gRPC port number, disable that gRPC port instead of reporting a
+  // conflict.
   const gRPC = (name: 'grpc' | 'grpcTls', byDefault: number) =>
     !optionalPorts.includes(name) ? port(name) : taken.has(byDefault) ? -1 : byDefault
   const ports = { ...chosen, grpc: gRPC('grpc', dev ? GRPC_PORT : -1), grpcTls: gRPC('grpcTls', GRPC_TLS_PORT) }
@@ -159,7 +159,7 @@ export function buildJoinAddresses(
   return reader.strings(key).flatMap((entry) => {
     if (cloudProviderOf(entry) !== undefined) return []
     const expanded = expandAddresses(entry, machine)
-    // An entry without a template is not split.
+    // Split on whitespace only if the entry contained a template.
     if ('text' in expanded) return expanded.text === entry ? [entry] : expanded.text.split(/\s+/).filter(Boolean)
     const { problem } = expanded
     problems.add(configError('CONFIG_INVALID_VALUE', { key, place: reader.place(key), problem }))

@@ -1,6 +1,6 @@
 /**
- * Converts the merged tree to a `RuntimeConfig`, applying defaults, units and derived values. validate.ts checks the
- * rules between keys.
+ * Converts the merged configuration tree to a `RuntimeConfig`, applying defaults, units and derived values. Constraints
+ * that involve several keys are checked in validate.ts.
  */
 import { parseLogLevel } from '#base'
 import { buildAcl } from './build-acl.ts'

@@ -66,8 +66,8 @@ export function decodeTree(source: TextObject, table: KeyTable, context: DecodeC
       context.warnings.push(`Key "${fullKey}" is given at ${earlier} and again at ${place}: ${outcome}`)
     }
     if (isReplaced && !merges) continue
-    // A JSON parser would discard a section that a later duplicate replaces, so errors in such a section are only
-    // warnings.
+    // If a JSON key appears twice, the later section replaces the earlier one. Errors in the replaced section are
+    // therefore only warnings.
     const problems = isReplaced ? new ConfigProblems() : context.problems
     const decoded = decodeKey(value, spec, { ...context, problems }, fullKey, place)
     if (isReplaced) context.warnings.push(...problems.messages)

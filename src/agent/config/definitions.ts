@@ -45,7 +45,9 @@ const WORDS: Readonly<Record<string, string>> = {
   h2ping: 'H2PING',
   json: 'JSON',
 }
-/** Keys that request bodies omit or name differently. */
+/**
+ * Configuration keys that have a different name in the agent API's request bodies, or no equivalent there (undefined).
+ */
 const RENAMED: Readonly<Record<string, string | undefined>> = {
   namespace: undefined,
   partition: undefined,
@@ -54,7 +56,10 @@ const RENAMED: Readonly<Record<string, string | undefined>> = {
   destination_partition: 'DestinationPartition',
 }
 
-/** Converts `tls_server_name` to `TLSServerName`. Returns undefined for keys that request bodies do not have. */
+/**
+ * Converts a configuration key to its agent API field name, such as `tls_server_name` to `TLSServerName`. Returns
+ * undefined if the API has no such field.
+ */
 export function bodyKey(key: string): string | undefined {
   if (Object.hasOwn(RENAMED, key)) return RENAMED[key]
   return key
@@ -73,8 +78,8 @@ const CHECK_KINDS: readonly string[] = [
 ]
 
 /**
- * Removes checks that use only Consul's legacy `script` key, and reports an error for each that tells the user to use
- * `args`.
+ * Removes checks that use only Consul's legacy `script` key. Each removed check produces an error that recommends
+ * `args` instead.
  */
 function withoutScripts(checks: readonly Tree[], problems: ConfigProblems): Tree[] {
   return checks.filter((check) => {

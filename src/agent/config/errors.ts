@@ -64,7 +64,10 @@ export class ConfigProblems {
     return this.#problems.map((problem) => problem.message)
   }
 
-  /** Does nothing if there are no problems. @throws HanseError the only problem, or CONFIG_SEVERAL */
+  /**
+   * Throws the collected errors, if there are any. @throws HanseError the error itself if there is one; CONFIG_SEVERAL
+   * if there are several
+   */
   throwAny(): void {
     const [first] = this.#problems
     if (!first) return

@@ -150,8 +150,9 @@ export function parseAgentFlags(args: readonly string[]): AgentFlags {
 /**
  * Separates agent flags from positional arguments, for commands that accept both.
  *
- * @param isOther - decides whether the word after an empty `-name=` is a positional argument. If not, the word may be a
- *   secret, so it is returned with the flags: errors from flag parsing never print it.
+ * @param isOther - decides whether the word after an empty `-name=` is a positional argument. Any other word in that
+ *   position may be a secret. Such a word is returned with the flags, because the flag parser never prints it in
+ *   errors.
  */
 export function separateFlags(
   words: readonly string[],
@@ -208,8 +209,8 @@ function splitFlags(args: readonly string[]): { name: string; value: string }[] 
 }
 
 /**
- * Never prints a stray word that follows a flag: it may be a secret that was meant as the flag's value, as in
- * `-encrypt= KEY`.
+ * Builds the error for an unexpected positional argument. If the argument follows a flag, the message omits it: it may
+ * be a secret that was meant as the flag's value, as in `-encrypt= KEY`.
  */
 function strayWordError(word: string, flagBefore: string | undefined): HanseError {
   const problem = 'expected a flag such as -node=name'

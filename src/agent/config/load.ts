@@ -37,7 +37,10 @@ export interface LoadedConfig {
   readonly config: RuntimeConfig
   /** Warnings to print at startup, in order. */
   readonly warnings: readonly string[]
-  /** The source files and directories, plus the referenced files that a reload reads again. */
+  /**
+   * The configuration files and directories, plus the files that they refer to and that a reload reads again, such as
+   * certificates.
+   */
   readonly files: readonly string[]
 }
 
@@ -113,8 +116,9 @@ function namedFiles({ tls, store }: RuntimeConfig): string[] {
 const OPEN_ACL_BOOTSTRAP_RISK = 'anyone could bootstrap the ACL system'
 
 /**
- * Keys that leave the server less secure if they are empty, each mapped to the consequence. The other token keys are
- * not listed, because a missing token there only reduces permissions.
+ * Configuration keys for which an empty value makes the server less secure, each mapped to a description of the
+ * consequence. Token keys that are not listed are safe to leave empty, because a missing token only reduces
+ * permissions.
  */
 const INSECURE_IF_EMPTY: ReadonlyMap<string, string> = new Map([
   ['encrypt', 'gossip would not be encrypted'],

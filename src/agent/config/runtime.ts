@@ -81,7 +81,7 @@ export interface TelemetryConfig {
 
 export interface DnsConfig {
   readonly nodeTtlMs: number
-  /** By service name. `*` matches all services, and `web*` matches a prefix. */
+  /** DNS TTLs by service name. `*` matches all services, and `web*` matches a prefix. */
   readonly serviceTtlMs: Readonly<Record<string, number>>
   readonly onlyPassing: boolean
   readonly udpAnswerLimit: number
@@ -128,7 +128,7 @@ export interface AclConfig {
   readonly enableKeyListPolicy: boolean
   /** Policy for connections that match no intention. If undefined, the ACL default policy applies. */
   readonly intentionPolicy: 'allow' | 'deny' | undefined
-  /** Secret. Indexed by key name (`agent`, `replication`, …). */
+  /** The agent's ACL tokens, by their key in `acl.tokens` (`agent`, `replication`, …). The values are secret. */
   readonly tokens: Readonly<Record<string, string>>
 }
 
@@ -231,7 +231,7 @@ export interface RuntimeConfig {
   /** Whether the web interface is served. */
   readonly ui: boolean
 
-  /** Secret. 16, 24 or 32 bytes in base64. If undefined, gossip is not encrypted. */
+  /** The gossip encryption key (secret): 16, 24 or 32 bytes in base64. If undefined, gossip is not encrypted. */
   readonly encrypt: string | undefined
   readonly disableKeyringFile: boolean
   /** CIDRs that LAN members must be in. Empty allows all. */
@@ -254,7 +254,7 @@ export interface RuntimeConfig {
   readonly connect: {
     readonly enabled: boolean
     readonly enableMeshGatewayWanFederation: boolean
-    /** Secret. The validated initial configuration of the primary's CA. */
+    /** The validated initial configuration of the primary datacenter's CA. It may contain secrets. */
     readonly authority: CAConfiguration
     /** Names the trust domain of a new federation. Empty means a random ID. */
     readonly clusterId: string

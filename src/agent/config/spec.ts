@@ -29,7 +29,7 @@ export interface KeySpec {
   readonly status: 'used' | 'known'
   /** Default value. Durations are in milliseconds. */
   readonly default?: string | number | boolean
-  /** Description of the default, if it depends on something else. */
+  /** Description of the default for the documentation, used if the default is not a fixed value. */
   readonly unset?: string
   readonly about?: string
   /** Applied by a reload, without a restart. */
@@ -38,7 +38,7 @@ export interface KeySpec {
   readonly keys?: KeyTable
   /** Redacted wherever values are printed. */
   readonly secret?: true
-  /** For a `known` key: Hanse's fixed behaviour. */
+  /** For an ignored (`known`) key: the value that Hanse always uses. */
   readonly always?: FixedSetting
 }
 
@@ -46,8 +46,8 @@ export interface KeySpec {
 export interface FixedSetting {
   readonly value: string | number | boolean
   /**
-   * If set, configuring any other value is an error, and this text is the reason. It is used where the other value
-   * requests a restriction that Hanse does not implement.
+   * The error message for configuring any other value. It is set if another value would request a restriction that
+   * Hanse does not implement.
    */
   readonly refused?: string
 }
@@ -100,8 +100,8 @@ export function known(pairs: string): Record<string, KeySpec> {
 }
 
 /**
- * Declares a Consul key that has a fixed value in Hanse. Another value causes a warning or, if `refused` is given, a
- * startup error, so that no one relies on a restriction that is not enforced.
+ * Declares a Consul key that has a fixed value in Hanse. Configuring another value causes a warning. If `refused` is
+ * given, it causes a startup error instead, so that no one relies on a restriction that is not enforced.
  */
 export function always(value: FixedSetting['value'], refused?: string): KeySpec {
   const kind = typeof value === 'boolean' ? 'bool' : typeof value === 'number' ? 'int' : 'string'
@@ -114,8 +114,8 @@ export function knownSection(keys: KeyTable, kind: 'object' | 'objects' = 'objec
 }
 
 /**
- * Finds the canonical key by exact and then case-insensitive match. In definitions, underscores are ignored too
- * (`EnableTagOverride`).
+ * Finds a key's canonical name, trying an exact match and then a case-insensitive match. In service and check
+ * definitions, underscores are ignored too, so `EnableTagOverride` matches `enable_tag_override`.
  */
 export function findKey(table: KeyTable, key: string, camel: boolean): string | undefined {
   if (Object.hasOwn(table, key)) return key

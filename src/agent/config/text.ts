@@ -1,5 +1,5 @@
 /**
- * Parsed configuration files as plain values, with the source position of each key tracked on the side.
+ * Parsed configuration files as plain values. The source position of each key is stored separately from the values.
  */
 import type { parseHcl, parseJson } from '#codec'
 

@@ -1,5 +1,5 @@
 /**
- * The tree of decoded settings, with the source of each key tracked on the side.
+ * The tree of decoded settings. The file or flag that set each key is stored separately from the tree.
  */
 
 /** A decoded value. Its type matches the key table, and `null` has been removed. */

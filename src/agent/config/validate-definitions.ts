@@ -1,5 +1,6 @@
 /**
- * Validates the services and checks of a configuration, using the same planning function as agent startup and reload.
+ * Validates the service and check definitions in a configuration, using the code that prepares their registration at
+ * agent startup and reload.
  */
 import { apiError } from '#api'
 import { messageOf } from '#base'

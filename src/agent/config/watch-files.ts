@@ -25,8 +25,8 @@ export interface FileListener {
   /** Files have changed, and two consecutive polls found the same state. */
   changed(): void
   /**
-   * Files that had content are now empty. No change is reported until they have content again, are deleted, or are read
-   * explicitly.
+   * Called when files that had content have become empty. `changed()` is then suspended until those files are refilled,
+   * deleted, or loaded by `read()`.
    */
   emptied(paths: readonly string[]): void
 }
@@ -66,7 +66,7 @@ class FilePoller implements WatchedFiles {
   readonly #listener: FileListener
   #paths: readonly string[]
   #timer: Timer
-  /** The state at the last read. Its sizes show which files had content. */
+  /** The file states at the last `read()`. The sizes show which files had content at that time. */
   #read: FileStates
   /** The last state that was reported or read, so that each change is reported once. */
   #known: FileStates

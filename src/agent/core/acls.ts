@@ -9,7 +9,7 @@ import type { State } from '#state'
 import { type AgentTokens, takeBootstrapReset } from '../agent-tokens.ts'
 import type { CoreDependencies, CoreOptions } from './options.ts'
 
-/** Dependencies of the ACL port. */
+/** Dependencies of `aclPort()`, which supplies the ACL settings to the RPC endpoints. */
 export interface AclPortDependencies {
   readonly tokens: AgentTokens
   /** The recovery token from the data directory, or '' if there is none. */

@@ -12,7 +12,10 @@ import type { ClientAgents } from '#net'
 import type { State } from '#state'
 import type { CoreOptions } from './options.ts'
 
-/** Returns the RPC port's settings for client agents, or undefined if auto-encrypt is disabled. */
+/**
+ * Returns the settings with which the RPC port verifies client agents' certificates, or undefined if auto-encrypt is
+ * disabled.
+ */
 export function clientAgentsOf(
   { config }: CoreOptions,
   state: () => State | undefined,

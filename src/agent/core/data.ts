@@ -1,7 +1,8 @@
 /**
- * Opens a server's store and in-memory state, and identifies its data set: the stored state of the datacenter, which
- * gets a random ID when it is first created. A datacenter must have exactly one data set, so a server checks with its
- * peers before it initializes a new one.
+ * Opens a server's store and in-memory state, and determines the store's identity.
+ *
+ * A datacenter's stored state (its "data set") gets a random ID when it is first created. All servers of a datacenter
+ * must share the same stored state, so a server checks with the other servers before it initializes an empty store.
  */
 import { sleep, uuid } from '#base'
 import { DataSet } from '#codec'
@@ -20,14 +21,19 @@ import type { CoreDependencies, CoreOptions } from './options.ts'
 
 /** How long startup waits for the first attempt at every join address. */
 const FIRST_JOIN_TIMEOUT_MS = 5_000
-/** How often a server that waits for its peers checks whether one of them has a separate data set. */
+/**
+ * While this server waits for the other servers, how often it checks whether one of them already uses a separate store.
+ */
 const CONFLICT_POLL_MS = 3_000
 
 /** The store and state of a running server. */
 export interface CoreData {
   readonly store: OpenStore
   readonly state: State
-  /** Aborted, with the reason, if this server must shut down because a peer has a different data set. */
+  /**
+   * Aborted, with the reason, if this server must shut down because another server of the datacenter uses a different
+   * store.
+   */
   readonly mustStop: AbortSignal
 }
 
@@ -56,8 +62,8 @@ export async function openStandaloneStore(
 }
 
 /**
- * Opens the datacenter's state, after verifying that no peer has a conflicting data set. @throws OTHER_DATA,
- * DATA_ELSEWHERE, STORE_ codes
+ * Opens the datacenter's state, after verifying that no other server of the datacenter uses a different store. @throws
+ * OTHER_DATA, DATA_ELSEWHERE, STORE_ codes
  */
 export async function openData(
   options: CoreOptions,
@@ -84,7 +90,7 @@ export async function openData(
 /**
  * Opens the managed etcd store, once the servers have discovered each other.
  *
- * @throws OTHER_DATA if another server has a separate data set; the errors of `openManagedStore()`
+ * @throws OTHER_DATA if another server uses a separate store; the errors of `openManagedStore()`
  */
 async function openSharedStore(
   options: CoreOptions,
@@ -93,12 +99,12 @@ async function openSharedStore(
   oneDataSet: DataSetGuard,
 ): Promise<OpenStore> {
   const isNew = etcdRecordState(options.dataDir) === 'none'
-  // A server that migrates its existing data into the new store conflicts with any peer that has data, even if the
-  // peer's data is already in etcd.
+  // If this server is migrating its existing data into etcd, any other server that has data is a conflict, even if that
+  // data is already in etcd.
   const joins = options.moveFrom === undefined
   const conflict = isNew ? await oneDataSet.findConflict({ joins }) : undefined
   if (conflict) throw conflict
-  // A server with its own data may appear while this server waits for peers.
+  // A server with a separate store may appear while this server is waiting for the others.
   let waiting = isNew && joins
   const look = async () => {
     const found = waiting ? await oneDataSet.findConflict({ joins }) : undefined
@@ -115,8 +121,8 @@ async function openSharedStore(
 }
 
 /**
- * Returns the identity of the store's data set. Creates one if there is none, unless a peer already has data. @throws
- * OTHER_DATA
+ * Returns the record that identifies the store. If there is none, creates it, unless another server of the datacenter
+ * already has data. @throws OTHER_DATA
  */
 async function dataSetOf(
   state: State,
@@ -126,7 +132,7 @@ async function dataSetOf(
 ): Promise<DataSet> {
   const known = state.read((tx) => tx.dataSet()).value
   if (known) return known
-  // A store from an earlier release has data but no data set record.
+  // A store written by an earlier Hanse version has data but no identity record.
   const isEmpty = state.read((tx) => tx.nodes.all()).value.length === 0
   if (isEmpty) {
     const kept = dataLeftBehind(config.store, dataDir)
@@ -138,8 +144,9 @@ async function dataSetOf(
     if (shared) return shared
     if (conflict) throw conflict
   }
-  // An empty store counts as created now, however old its data directory is. The older data set wins a conflict, so an
-  // empty store with an old date would shut down the servers that have the datacenter's real data.
+  // Give an empty store the current time as its creation time, however old its data directory is. When two stores
+  // conflict, the older store wins. An empty store with an old date would therefore shut down the servers that have the
+  // datacenter's real data.
   const SinceMs = (isEmpty ? undefined : dataDirCreatedMs(dataDir)) ?? clock.wallMs()
   const begun = DataSet.of({ ID: uuid(random), SinceMs })
   const { value } = await state.write((tx) => {

@@ -38,7 +38,7 @@ export interface LeaderServer {
   readonly name: string
 }
 
-/** Stops a leader task. The next task is not stopped until this completes. */
+/** Stops a leader task. Tasks are stopped one at a time, so the next task waits for this function to complete. */
 export type StopLeaderTask = () => void | Promise<void>
 
 /** Starts a leader task and returns its stop function. The signal is aborted when the task must stop. */
@@ -71,7 +71,7 @@ interface LeaderTask {
 }
 
 interface RunningLeaderTask {
-  /** Resolves when the first start attempt has succeeded or failed. */
+  /** Resolves when the first attempt to start the task has succeeded or failed. */
   readonly tried: Promise<void>
   stop(): Promise<void>
 }

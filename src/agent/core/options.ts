@@ -10,7 +10,7 @@ export interface CoreOptions {
   readonly config: RuntimeConfig
   readonly nodeId: string
   readonly dataDir: string
-  /** See StoreLocation. */
+  /** The directory of an embedded store to migrate into the new etcd. See StoreLocation. */
   readonly moveFrom: string | undefined
   /** Returns the current RPC TLS identity, which a reload can change. */
   readonly identity: () => TlsIdentity | undefined
@@ -18,7 +18,7 @@ export interface CoreOptions {
   readonly https: () => TlsIdentity | undefined
   /** Returns the currently configured gRPC identity. */
   readonly grpc: () => TlsIdentity | undefined
-  /** Returns the remaining current TLS settings. */
+  /** Returns the current TLS settings other than the identities above. */
   readonly tls: () => TlsConfig
 }
 

@@ -59,7 +59,7 @@ export class ServerPortHandlers {
 }
 
 /**
- * Whether certificates distinguish servers from other clients. They do not without TLS, or if servers do not verify
+ * Whether a certificate can prove that a connection comes from a server. That requires TLS, and that servers verify
  * each other's host names.
  */
 function certificatesIdentifyServers({ config, identity, tls }: CoreOptions): boolean {

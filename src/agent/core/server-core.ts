@@ -118,8 +118,8 @@ export async function startServerCore(
   const endpoints = makeEndpoints(options, dependencies, parts)
   federation.connect(endpoints)
 
-  // Start the components. The drain is added last, so it runs first at shutdown: clients move to other servers while
-  // all components still work.
+  // Start the components. The RPC drain is registered last, so it runs first at shutdown. Clients then move to other
+  // servers while all components still work.
   tokens.onSet((kind) => kind === 'replication' && federation.retryReplication())
   started.add(federation, (running) => running.stop()).start()
   if (ca) await started.add(ca, (running) => running.stop()).start()

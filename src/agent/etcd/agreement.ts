@@ -20,7 +20,7 @@ export interface AgreementDependencies {
 }
 
 /**
- * Gossips this server's view of its peers until there is an etcd cluster to bootstrap or join.
+ * Gossips a digest of the servers that this server sees, until there is an etcd cluster to bootstrap or join.
  *
  * @param expect - number of servers that bootstrap together; 0 means that this server only joins
  * @throws the signal's reason

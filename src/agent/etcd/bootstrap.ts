@@ -123,9 +123,10 @@ export class EtcdBootstrap {
   }
 
   /**
-   * Joins a bootstrap that other servers have already begun, if this server is one of its members. There are two more
-   * conditions. This server must have made the same proposal, or would make it now (after a restart). It must also have
-   * made no later proposal that could succeed without the bootstrapping servers.
+   * Joins an etcd bootstrap that other servers have already begun. All of these conditions must hold:
+   * - This server is one of the initial members.
+   * - This server has made the same proposal, or would make it now (after a restart).
+   * - This server has made no later proposal that could reach quorum without the servers that are bootstrapping.
    */
   #adopted(bootstrapping: readonly EtcdCandidate[], own: Proposal): BootstrapDecision | undefined {
     const [token = '', ...different] = new Set(bootstrapping.map(({ proposal }) => proposal))

@@ -14,21 +14,24 @@ const PHASES = ['waiting', 'bootstrapping', 'member'] as const
 /** The startup phase of a server's etcd member. */
 export type EtcdPhase = (typeof PHASES)[number]
 
-/** The etcd state that a server advertises. */
+/** Servers that advertise a lower schema version run a Hanse version that cannot reconcile etcd membership. */
 export interface EtcdCandidate {
   readonly name: string
   readonly phase: EtcdPhase
   readonly clientUrl: string
   readonly peerUrl: string
-  /** Changes whenever the server's view of its peers changes. */
+  /** A random value that changes whenever the set of servers that this server sees changes. */
   readonly nonce: string
-  /** The server's proposal while waiting, the new cluster's token while bootstrapping, and empty otherwise. */
+  /**
+   * While waiting: a digest of the servers that this server proposes to bootstrap with. While bootstrapping: etcd's
+   * initial cluster token. Otherwise empty.
+   */
   readonly proposal: string
 }
 
 /**
- * Encodes the tag compactly, because all tags share 512 bytes. Only the port of the peer URL is sent, since its host is
- * the same as in the client URL.
+ * Encodes the etcd gossip tag. The encoding is compact, because all of a node's tags must fit in 512 bytes. The peer
+ * URL is reduced to its port, since it has the same host as the client URL.
  */
 export function tagOf({ phase, clientUrl, peerUrl, nonce, proposal }: Omit<EtcdCandidate, 'name'>): string {
   return [phase, clientUrl, /\d+$/.exec(peerUrl)?.[0] ?? '', nonce, proposal].join(' ')
@@ -44,8 +47,8 @@ export function candidatesAmong(members: readonly Member[], datacenter: string):
 }
 
 /**
- * Whether this server is responsible for reconciling etcd membership. Among the etcd members whose release supports
- * reconciling, the one with the lowest client URL is responsible.
+ * Whether this server is responsible for reconciling etcd membership. The responsible server is the etcd member with
+ * the lowest client URL, ignoring servers whose Hanse version cannot reconcile.
  *
  * @param others - all members of the LAN pool except this server
  */

@@ -1,7 +1,7 @@
 /**
  * mTLS with etcd. The managed etcd member uses the server's RPC certificate. That certificate is validated before etcd
- * starts, because with an invalid certificate the peers would report only a failed handshake. An external etcd has its
- * own TLS settings.
+ * starts, because with an invalid certificate the other etcd members would report only a failed handshake. An external
+ * etcd has its own TLS settings.
  */
 import { X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
@@ -13,7 +13,10 @@ import { agentError } from '../agent-errors.ts'
 import type { RuntimeConfig, StoreConfig } from '../config/runtime.ts'
 import { readTlsFile } from '../tls-files.ts'
 
-/** Returns the DNS name that only the datacenter's servers have in their certificates. */
+/**
+ * Returns `server.<datacenter>.<domain>`, the DNS name that appears only in the certificates of this datacenter's
+ * servers.
+ */
 export function serverNameOf({ datacenter, domain }: RuntimeConfig): string {
   return `server.${datacenter}.${domain}`
 }

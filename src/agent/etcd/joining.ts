@@ -14,7 +14,10 @@ import type { EtcdPeers } from './peers.ts'
 
 /** Delay between retries of a request that etcd rejected. */
 const RETRY_MS = 300
-/** How long a learner that belongs to no live server may block the join before the learner is removed. */
+/**
+ * How long an etcd learner whose server is no longer alive may block this server's join. After that, the learner is
+ * removed.
+ */
 const ABANDONED_LEARNER_TIMEOUT_MS = 30_000
 /** How often the wait is logged. */
 const LOG_INTERVAL_MS = 10_000
@@ -73,7 +76,8 @@ async function attempt(self: InitialMember, { peers, membership, log, signal }: 
   for (const member of members) {
     const { id, name, peerUrl, learner } = member
     const mine = peerUrl === self.peerUrl || name === self.name
-    // A learner that was added but never started has no data to lose, so reuse it.
+    // If this server's learner was added earlier but never started, reuse that learner. It has no data that could have
+    // been lost.
     if (mine && name === '' && learner) return members
     if (mine && name !== self.name && peers.isAlive(name)) {
       throw agentError('ETCD_ADDRESS_TAKEN', { peerUrl, name })
@@ -89,8 +93,8 @@ async function attempt(self: InitialMember, { peers, membership, log, signal }: 
 }
 
 /**
- * Checks a member that has this server's name but another address. If that member is running, it belongs to another
- * server. Otherwise it is this server's previous member.
+ * Checks an etcd member that has this server's name but a different address. If that member is running, another server
+ * is using the name. Otherwise the member is left over from an earlier run of this server.
  *
  * @throws ETCD_NAME_TAKEN
  */
@@ -164,7 +168,8 @@ export async function becomeVoter(self: StartedMember, dependencies: JoiningDepe
       await promoteAndUpdate(self, dependencies)
       membership.useEndpoints([self.clientUrl])
       const members = await membership.list({ signal, timeoutMs: READY_TIMEOUT_MS })
-      // Verify the identity: if another member owns this port, the response came from that member.
+      // Check that the member list includes this server's member. If another etcd had bound the port, the response
+      // would have come from that etcd.
       if (members.some(({ name, peerUrl }) => name === self.name && peerUrl === self.peerUrl)) return true
     } catch (error) {
       signal.throwIfAborted()
@@ -197,8 +202,9 @@ async function promoteAndUpdate(
   const members = await membership.list(call)
   const own = members.find((each) => each.name === name) ?? members.find(isNew)
   if (own && own.peerUrl !== peerUrl) {
-    // If the member responds at its old address, another server may have replaced this server under the same name. But
-    // the old address may also still route to this server, so check whether the local etcd is that same member.
+    // If this server's etcd member still responds at its old address, another server may have taken over its name. The
+    // old address may also simply still route to this server. To distinguish the two cases, check whether the local
+    // etcd has the same member ID.
     if ((await membership.isRunning(own, call)) && !(await membership.isRunning({ ...own, clientUrl }, call))) {
       throw agentError('ETCD_NAME_TAKEN', { name, peerUrl: own.peerUrl })
     }

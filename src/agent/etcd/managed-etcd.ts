@@ -57,7 +57,10 @@ const TOKEN_BYTES = 8
 interface LaunchSettings {
   readonly tls: EtcdTlsFiles | undefined
   readonly binary: EtcdBinary
-  /** Called once no process from an earlier start is running. Throws if the member must not start. */
+  /**
+   * Called before etcd is launched, after any etcd process from an earlier start has exited. Throws if the member must
+   * not start.
+   */
   readonly check?: () => Promise<void>
 }
 
@@ -246,7 +249,10 @@ export class ManagedEtcd {
     return becomeVoter({ ...this.#self, clientUrl, process, isRemoved: isOver }, this.#joining)
   }
 
-  /** Removes the local member and deletes its data, unless it is the last voter or too few members would remain. */
+  /**
+   * Removes this server's member from the etcd cluster and deletes its data. Does nothing if the member is the last
+   * voter, or if too few members would remain.
+   */
   async leave(): Promise<void> {
     const { log } = this.#dependencies
     if (this.#state !== 'running') return

@@ -17,14 +17,17 @@ export interface EtcdOwner {
 
 /** The persisted record of a server's etcd member. */
 export interface EtcdRecord extends EtcdOwner {
-  /** The bootstrap that the member took part in. Undefined if it joined an existing cluster. */
+  /**
+   * The initial members and cluster token, if this member helped to bootstrap the etcd cluster. Undefined if it joined
+   * an existing cluster.
+   */
   readonly bootstrap: { readonly members: readonly InitialMember[]; readonly token: string } | undefined
   /**
    * Whether the member has become a voter. From then on, other members rely on its votes and log entries, so its data
    * must not be lost.
    */
   readonly begun: boolean
-  /** The member's last peer URL. Undefined in records from earlier releases. */
+  /** The member's last peer URL. Undefined in records written by earlier Hanse versions. */
   readonly peerUrl?: string | undefined
 }
 

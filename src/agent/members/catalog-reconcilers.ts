@@ -37,7 +37,10 @@ export async function startCatalogReconcilers(
   }
 }
 
-/** Creates missing bootstrap config entries in the primary. A secondary replicates them instead. */
+/**
+ * Creates any missing bootstrap config entries, in the primary datacenter only. A secondary gets its config entries
+ * through replication.
+ */
 export async function seedEntries(
   config: RuntimeConfig,
   { state }: Pick<ServerCore, 'state'>,

@@ -1,9 +1,9 @@
 /**
  * Leader task that upgrades the store's schema version once every server in the datacenter supports the new version.
  *
- * Until then, servers of the previous release can run alongside servers of this release, which allows a rolling
- * upgrade. Afterwards, the older servers refuse to open the store and report the required release, instead of failing
- * on an unknown record.
+ * Until the upgrade, servers of the previous Hanse version can run alongside servers of this version, which allows a
+ * rolling upgrade. After the upgrade, an older server refuses to open the store and reports which Hanse version is
+ * required, instead of failing on an unknown record.
  */
 import { type Clock, type Logger, messageOf } from '#base'
 import { asServer } from '#federation'

@@ -87,8 +87,8 @@ export class DatacenterServers implements ServersPort {
   }
 
   /**
-   * Returns store members whose servers are not in the pool. They still count towards quorum. Details come from the
-   * catalog, if available.
+   * Returns the servers that are etcd members but are missing from the LAN pool. They still count towards quorum. Their
+   * details come from the catalog, if available.
    */
   #onlyStored(stored: readonly StoreMember[], known: readonly DatacenterServer[]): readonly DatacenterServer[] {
     const { state, clock } = this.#dependencies
@@ -194,8 +194,8 @@ export class DatacenterServers implements ServersPort {
   }
 
   /**
-   * Removes the server from the store first: if it were removed only from the pools, it would still count towards
-   * quorum.
+   * Removes a server from etcd and then from the gossip pools. A server that was removed only from the pools would
+   * still count towards etcd quorum.
    */
   async remove(server: DatacenterServer): Promise<void> {
     const { members, lan, wan } = this.#dependencies

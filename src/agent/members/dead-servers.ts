@@ -20,7 +20,7 @@ import type { StoreMembers } from '#store'
 
 /** Interval between cleanup runs. Each run queries every server and the store. */
 const INTERVAL_MS = 10_000
-/** How long a store member must be missing from the pool before it is removed. */
+/** How long an etcd member's server must be missing from the LAN pool before the member is removed. */
 export const MISSING_MS = 60_000
 const NS_PER_MS = 1e6
 
@@ -40,7 +40,7 @@ function stableServers(servers: readonly DatacenterServer[], config: AutopilotCo
   return servers.filter(({ sinceWallMs }) => nowWallMs - sinceWallMs >= stableMs)
 }
 
-/** Whether enough servers are alive to remove `gone` servers. */
+/** Whether enough live servers remain to allow dead server cleanup. @param gone - the number of servers to remove */
 function hasEnoughLiveServers(
   gone: number,
   servers: readonly DatacenterServer[],
@@ -52,7 +52,7 @@ function hasEnoughLiveServers(
   return config.CleanupDeadServers && alive >= Math.max(expected, config.MinQuorum, 1) && alive > gone
 }
 
-/** Tracks, by name, the store members that have no server in the pool. */
+/** Tracks, by name, the etcd members whose server is missing from the LAN pool. */
 export class MissingServers {
   readonly #sinceMs = new Map<string, number>()
 

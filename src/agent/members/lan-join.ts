@@ -28,15 +28,15 @@ type JoinSettings = Pick<RuntimeConfig, 'startJoin' | 'retryJoin' | 'retryJoinIn
 type JoinedPool = Pick<GossipPool, 'localName' | 'members' | 'join'>
 
 /**
- * Joins the `start_join` addresses once, and retries the `retry_join` addresses until a join succeeds. Backoff grows up
- * to `retry_interval`, and retrying stops after the time that `retry_max` attempts at that interval would take.
+ * Joins the `start_join` addresses once, and retries the `retry_join` addresses until a join succeeds. The backoff
+ * grows up to `retry_interval`. Retrying stops after the time that `retry_max` attempts would take at `retry_interval`.
  *
  * A join counts as successful only if this server still sees a live member one `retry_interval` later. The member that
  * responded may leave before it has gossiped any other member, and gossip reconnects only to failed members, not to
  * members that left.
  *
- * A server that becomes isolated later does not retry. By then the join addresses may belong to servers with a
- * different data set, and when two such servers meet, one of them shuts down.
+ * A server that becomes isolated later does not retry. By then the join addresses may belong to servers that use a
+ * different store, and when servers with different stores meet, one of them shuts down.
  */
 export function joinLan(lan: JoinedPool, config: JoinSettings, { clock, random, log }: JoinDependencies): LanJoin {
   const stop = new AbortController()

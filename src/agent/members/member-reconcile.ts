@@ -33,8 +33,8 @@ const BATCH_SIZE = 100
 /** How long a catalog node may be missing from the pool before it is marked as failed. */
 const MISSING_GRACE_MS = 30_000
 /**
- * How long the current leader must itself see a node missing before removing it, even if an earlier leader marked the
- * node unreachable long ago.
+ * The current leader removes a missing node only after observing its absence for this long. This applies even if an
+ * earlier leader marked the node unreachable long ago.
  */
 const REMOVAL_GRACE_MS = 10 * 60_000
 
@@ -62,8 +62,8 @@ export class MemberReconciler {
   /** Work queue: members that changed in gossip or need a retry. */
   #changed = new Set<string>()
   /**
-   * Maps a case-folded name to the name of the member that this process last saw under it. Entries remain after the
-   * member is reaped.
+   * Maps a case-folded node name to the exact name of the most recent gossip member with that name. Entries remain
+   * after the member is reaped.
    */
   readonly #seen = new Map<string, string>()
   /** Catalog nodes that have not been members during this leadership term, and when each was first found missing. */
@@ -160,8 +160,8 @@ export class MemberReconciler {
   }
 
   /**
-   * Returns the present members, followed by departed members and catalog-only nodes. Also drops the tracking state of
-   * all other names.
+   * Returns the names to reconcile: current members first, then departed members and nodes that exist only in the
+   * catalog. Also discards the state tracked for any other name.
    */
   #allNames(): readonly string[] {
     const members = this.#dependencies.lan.members()
@@ -183,8 +183,8 @@ export class MemberReconciler {
   }
 
   /**
-   * Reconciles the named nodes. Present members go first, because a renamed member may take over the registrations
-   * under its old name before that name is deregistered.
+   * Reconciles the named nodes. Current members go first, so that a renamed node can take over its services and checks
+   * before its old name is deregistered.
    *
    * @returns whether all succeeded. A failure does not block other nodes and is retried.
    */
@@ -288,7 +288,10 @@ export class MemberReconciler {
     }
   }
 
-  /** Returns how long, in this leadership term, the catalog has had a node that this process never saw as a member. */
+  /**
+   * For a catalog node that this process has never seen in gossip, returns how long the node has been missing during
+   * the current leadership term.
+   */
   #missingMs(key: string): number {
     const nowMs = this.#dependencies.clock.nowMs()
     const sinceMs = this.#missing.get(key) ?? nowMs

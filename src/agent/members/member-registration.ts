@@ -16,7 +16,10 @@ export const SERF_HEALTH = 'serfHealth'
 export const SERVER_SERVICE = 'consul'
 const UUID = /^[0-9a-f]{8}-([0-9a-f]{4}-){3}[0-9a-f]{12}$/i
 
-/** This server's node fields that gossip does not carry. Other agents register these fields for their own nodes. */
+/**
+ * The catalog fields of this server's node that gossip does not carry. Every agent registers these fields for its own
+ * node.
+ */
 export interface OwnNode {
   readonly name: string
   readonly address: string
@@ -48,7 +51,8 @@ function consulService(member: Member): NodeService | null {
 }
 
 /**
- * Returns a follower's own registration. It omits the health check and the "consul" service, which the leader writes.
+ * Returns the registration that a non-leader server writes for its own node. It omits the `serfHealth` check and the
+ * "consul" service, which the leader writes.
  */
 export function ownRegistration(member: Member, own: OwnNode): RegisterRequest {
   return { ...registrationOf(member, own, undefined), Service: null, Check: null }
@@ -92,8 +96,8 @@ function healthOf(Node: string, alive: boolean): HealthCheck {
 const MISSING_SINCE_PREFIX = 'not found in the LAN pool since '
 
 /**
- * Returns a registration that only marks a node as unreachable. The check's notes record since when, so that later
- * leaders know how long the node has been missing.
+ * Returns a registration that only marks a node as unreachable. The `serfHealth` check's notes record when the node
+ * went missing, so that later leaders know how long it has been gone.
  */
 export function unreachableRegistration({ Node, ID, Address }: Node, sinceWallMs: number): RegisterRequest {
   const Check = { ...healthOf(Node, false), Notes: `${MISSING_SINCE_PREFIX}${new Date(sinceWallMs).toISOString()}` }

@@ -24,7 +24,7 @@ export interface AliasTarget {
 export interface AliasView {
   /** Returns the checks of the target and its node, or undefined if the service does not exist. */
   checks(target: AliasTarget): readonly HealthCheck[] | undefined
-  /** Returns the target of a local check, if it is an alias. */
+  /** If `check` is an alias check on this agent, returns the service or node that it mirrors. */
   aliasOf(check: HealthCheck, target: AliasTarget): AliasTarget | undefined
 }
 

@@ -64,7 +64,8 @@ export class CatalogSync {
   #forget = () => {}
   #stopped = false
   /**
-   * Memoizes which local records were found equal to which catalog records. Both are immutable, so identity is enough.
+   * Caches comparison results: maps a local record to the catalog record that it was found equal to. Records are
+   * immutable, so a result stays valid for the same two objects.
    */
   readonly #equal = new WeakMap<object, object>()
 
@@ -188,7 +189,7 @@ export class CatalogSync {
     return { ...service, Tags: held.Tags }
   }
 
-  /** Ignores virtual IPs, which the catalog assigns. */
+  /** Compares a local service with its catalog record, ignoring the virtual IPs that the catalog assigns. */
   #sameService(local: NodeService, held: NodeService | undefined): boolean {
     if (held === undefined || this.#equal.get(local) === held) return held !== undefined
     const plain = (service: NodeService) => ({ ...withoutVirtualIpTags(service), CreateIndex: 0, ModifyIndex: 0 })
@@ -197,7 +198,7 @@ export class CatalogSync {
     return same
   }
 
-  /** Ignores the service's name and tags, which the catalog fills in. */
+  /** Compares a local check with its catalog record, ignoring the service name and tags that the catalog fills in. */
   #sameCheck(local: HealthCheck, held: HealthCheck | undefined): boolean {
     if (held === undefined || this.#equal.get(local) === held) return held !== undefined
     const output = this.#dependencies.records.isOutputDeferred(local.CheckID) ? { Output: '' } : {}

@@ -29,7 +29,7 @@ const MIN_INTERVAL_MS = 1_000
 const FIRST_PROBE_MS = 100
 /** A warning is logged if a check waits for a slot for this long, or for its whole interval. */
 const LONG_WAIT_MS = 60_000
-/** Until its first success, a check is retried after this fraction of the time since it started. */
+/** Until a check first succeeds, the delay between its probes is this fraction of the time since the check started. */
 const EARLY_RETRY_FRACTION = 1 / 4
 
 /** The host environment that probes run in. */
@@ -50,15 +50,12 @@ export interface RunnerDependencies extends ProbeEnvironment {
 
 interface Running {
   readonly spec: CheckSpec
-  /** The same check, routed through the sidecar's exposed port. */
+  /** A variant of the check that probes the sidecar's exposed port instead of the application. */
   readonly detour: CheckSpec | undefined
   readonly stop: AbortController
   readonly startedMs: number
   timer: Timer | undefined
-  /**
-   * Whether the check already runs at its own jittered offset within the interval. A check gets that offset after its
-   * first success.
-   */
+  /** Whether jitter has already been applied to the check's schedule. That happens after the check's first success. */
   isSpread: boolean
   successes: number
   failures: number
@@ -147,7 +144,7 @@ export class CheckRunner {
     const waitMs = Math.min(LONG_WAIT_MS, Math.max(MIN_INTERVAL_MS, type.Interval / NS_PER_MS))
     running.timer = clock.after(waitMs, () => {
       const fields = { check: id, service: serviceId, waitedMs: waitMs, running: this.probes }
-      // Use one rate-limit key for all checks: when slots run out, thousands may be waiting.
+      // All checks share one log rate-limit key, because thousands of checks may be delayed when probe slots run out.
       this.#log.warn('places', 'health check delayed: too many other checks are slow to respond', fields)
     })
   }
@@ -170,8 +167,8 @@ export class CheckRunner {
         this.#log.warn(spec.id, message, { check: spec.id, ...fields })
       const dependencies = { clock, env, identity: identity?.(), signal: stop.signal, maxOutputBytes, warn }
       result = await PROBES[kind]((detour ?? spec).type, dependencies)
-      // Fall back to a direct probe: sidecars that are still starting, or are from earlier releases, do not proxy
-      // checks.
+      // Fall back to probing the application directly. A sidecar does not proxy checks while it is starting, or if it
+      // runs an earlier Hanse version.
       if (detour && result.status === 'critical') {
         const direct = await PROBES[kind](spec.type, dependencies)
         if (direct.status !== 'critical') result = direct
@@ -183,8 +180,8 @@ export class CheckRunner {
     if (!stop.signal.aborted) {
       const wasSpread = running.isSpread
       this.#probeAfter(running, this.#pauseMs(running, result))
-      // Count all failures of the fast initial retries as one, because the thresholds assume results that are one
-      // interval apart.
+      // A new check is retried faster than its interval. Count the failures of those retries as a single failure,
+      // because the thresholds assume results that are one interval apart.
       if (wasSpread || running.failures === 0 || result.status !== 'critical') this.#applyThresholds(running, result)
     }
     this.#fillSlots()

@@ -240,10 +240,10 @@ export class LocalChecks {
   }
 
   /**
-   * Removes an entry from the indexes.
+   * Removes a check from the lookup indexes.
    *
-   * @param next - the record that replaces the entry. If it has the same service, it keeps the entry's position in that
-   *   service's list.
+   * @param next - the record that replaces the check. If `next` belongs to the same service, it takes the old check's
+   *   position in that service's list of checks.
    */
   #unindex(entry: CheckEntry, next?: HealthCheck): void {
     const { CheckID, ServiceID } = entry.record

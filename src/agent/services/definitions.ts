@@ -23,7 +23,10 @@ import { servicesError } from './errors.ts'
 export const SIDECAR_PORTS = { first: 21_000, last: 21_255 } as const
 const SIDECAR_CHECK_NS = 10e9
 const MAX_ID_CHARACTERS = 1_024
-/** Bounded because renaming or removing a service, with all its checks, must fit in one transaction. */
+/**
+ * Maximum number of checks per service. Renaming or removing a service updates all of its checks, and that must fit in
+ * one store transaction.
+ */
 export const MAX_CHECKS_PER_SERVICE = 100
 
 /** A normalized check definition. */
@@ -186,7 +189,7 @@ function defaultSidecarChecks(id: string, host: string, port: number): readonly 
   ]
 }
 
-/** IDs that are reserved for the server's own registrations. */
+/** The service ID and check ID that are reserved for Hanse servers: "consul" and `serfHealth`. */
 const RESERVED_IDS = { service: SERVER_SERVICE, check: SERF_HEALTH } as const
 
 /** Validates an ID, which becomes part of a catalog key. @throws ID_INVALID, ID_RESERVED */

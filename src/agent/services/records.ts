@@ -11,8 +11,10 @@ import { type CheckSpec, standaloneCheck } from './definitions.ts'
 const LENIENT_JSON_OPTIONS = { unknownKeys: 'skip' } as const
 
 /**
- * A persisted check: a standalone check, a check that its service's definition no longer lists, or a maintenance marker
- * (`serviceId` "" for the node).
+ * A check that is persisted in a file of its own. It is one of:
+ * - a check that was registered separately from a service
+ * - a check that its service's definition no longer lists
+ * - a maintenance marker, whose `serviceId` is "" for node maintenance
  */
 export type StoredCheck =
   | { readonly kind: 'check'; readonly spec: CheckSpec }

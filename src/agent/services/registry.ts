@@ -48,12 +48,12 @@ export interface RegistryDependencies {
   readonly onChange: (serviceId: string, what: 'service' | 'checks', syncNow: boolean) => void
 }
 
-/** After a longer downtime, the check states in the catalog are too stale to restore. */
+/** If the agent was down for longer than this, the check states in the catalog are too stale to restore at startup. */
 export const MAX_DOWNTIME_MS = 5 * 60_000
 
 /**
- * Throws for an invalid definition. A script check can pass configuration validation and still be rejected here,
- * because enabling script checks requires a restart. The error then says so.
+ * Throws for an invalid definition. On a reload, a script check can pass configuration validation and still be rejected
+ * here, because enabling script checks takes effect only after a restart. The error message explains this.
  */
 const rejectDefinition: OnFault = ({ Name = '' }, error) => {
   throw apiError.is(error, 'SCRIPTS_DISABLED') ? servicesError('PROGRAMS_NEED_RESTART', { name: String(Name) }) : error
@@ -291,7 +291,8 @@ export class LocalRegistry {
   }
 
   /**
-   * Looks up the existing records with an ID, on this agent and in the catalog, that a registration would overwrite.
+   * Looks up services and checks by ID, on this agent and in the catalog, to find the records that a registration would
+   * overwrite.
    */
   #existingRecords(): NodeRecords {
     const inCatalog = <T>(query: (held: NodeRecords) => readonly T[]): readonly T[] =>
@@ -315,8 +316,8 @@ export class LocalRegistry {
   }
 
   /**
-   * Applies the plans. @param how - startup and reload preserve tags that were overridden in the catalog; a
-   * registration does not
+   * Applies planned registrations. @param how - 'as defined' (startup and reload) preserves tags that were overridden
+   * in the catalog; 'registered' (an API request) replaces them
    */
   #applyPlans(plans: readonly ServicePlan[], how: 'registered' | 'as defined'): void {
     for (const { entry, checks } of plans) {
@@ -336,8 +337,8 @@ export class LocalRegistry {
   }
 
   /**
-   * Returns the services' existing checks that these plans do not define, except maintenance checks and standalone
-   * checks from the configuration.
+   * Returns the existing checks of the planned services that the plans no longer define. Maintenance checks and the
+   * configuration's standalone checks are excluded.
    */
   #checksLeft(plans: readonly ServicePlan[]): readonly CheckEntry[] {
     return plans.flatMap(({ entry, checks }) => {

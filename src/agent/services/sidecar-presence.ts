@@ -10,7 +10,10 @@ import { type Clock, type Logger, messageOf, type Timer } from '#base'
 import { HealthCheck, type NodeService } from '#codec'
 import { SIDECAR_RULES_CHECK_PREFIX } from '#mesh'
 
-/** Longer than the longest pause between two requests from an authorized sidecar. */
+/**
+ * A sidecar that has not polled for its proxy config for this long counts as absent. A working sidecar always polls
+ * more often.
+ */
 export const SIDECAR_ABSENT_MS = 15_000
 
 /** The agent's service registry, which stores the generated checks. */
@@ -62,8 +65,8 @@ export class SidecarPresence {
   }
 
   /**
-   * Marks a sidecar as stopping. Resolves once the catalog is updated, so that callers fail over before the sidecar
-   * exits.
+   * Marks a sidecar as stopping. Resolves once the catalog is updated, so that downstream services fail over before the
+   * sidecar exits.
    */
   async markStopping(proxyId: string): Promise<void> {
     if (!this.#dependencies.board.service(proxyId)) return

@@ -12,7 +12,9 @@ export interface DataDirectory {
   readonly path: string
   /** Deletes the directory after shutdown, if it is temporary (`-dev`). */
   release(): void
-  /** Marks the contents as known to other servers, so that they are kept even if the start fails. */
+  /**
+   * Records that other servers now depend on the directory's contents, so that a failed start no longer deletes them.
+   */
   keep(): void
   /**
    * Removes the files that a failed start created. Does nothing if the directory had data before, or if other servers
@@ -61,7 +63,7 @@ function removeEmpty(path: string, last: string): void {
       if (each === last) return
     }
   } catch {
-    // The directory is in use.
+    // Stop at the first directory that cannot be removed, usually because it is not empty.
   }
 }
 

@@ -1,11 +1,11 @@
 /**
- * Split-brain detection: a datacenter must have exactly one data set, that is, one store with one identity. Servers
- * with different data sets would have two CAs, two leaders, and keys known to only one side. The server with the newer
- * data set therefore shuts down and reports why.
+ * Split-brain detection: all servers of a datacenter must share one store, which is identified by its `DataSet` record.
+ * Servers with different stores would have two CAs, two leaders, and keys known to only one side. The server with the
+ * newer store therefore shuts down and reports why.
  *
- * Gossip only determines which servers to query. The decision is based on an RPC, which authenticates the server by its
- * certificate. A gossip member that merely claims to be a server therefore cannot shut a server down. A server that
- * does not respond, or reports a different data set, is queried again, because both servers may still be starting.
+ * Gossip only determines which servers to query. The decision is based on an RPC, which authenticates the other server
+ * by its certificate. A gossip member that merely claims to be a server therefore cannot shut a server down. A server
+ * that does not respond, or reports a different store, is queried again, because both servers may still be starting.
  */
 import { type Clock, formatHostPort, type HanseError, type Logger, messageOf, sleep, type Timer } from '#base'
 import { DataSet, decode, EmptyReadRequest, encode } from '#codec'
@@ -15,7 +15,7 @@ import type { GossipPool, Member } from '#gossip'
 import { agentError } from '../agent-errors.ts'
 import { ETCD_TAG } from '../etcd/candidates.ts'
 
-/** Poll interval for servers that have not yet confirmed the same data set. */
+/** Poll interval for servers that have not yet confirmed that they use the same store as this server. */
 const POLL_INTERVAL_MS = 500
 /** Interval for re-checking all servers: a server may restart with other data too quickly for gossip to notice. */
 const RECHECK_INTERVAL_MS = 60_000
@@ -31,15 +31,18 @@ export interface DataSetGuardDependencies {
 }
 
 /**
- * Detects whether another server in the datacenter has a different data set, and decides which of the two must stop.
+ * Detects whether another server in the datacenter uses a different store, and decides which of the two servers must
+ * stop.
  */
 export class DataSetGuard {
   readonly #self: { readonly datacenter: string; readonly nodeId: string }
   readonly #dependencies: DataSetGuardDependencies
   readonly #conflict = new AbortController()
-  /** Servers that have confirmed the same data set, keyed by their identity at that time. */
+  /**
+   * The servers that have confirmed that they use the same store as this server, keyed by their identity at that time.
+   */
   readonly #sharing = new Set<string>()
-  /** This server's data set. Undefined until it has been determined. */
+  /** The identity of this server's store. Undefined until it has been determined. */
   #own: DataSet | undefined
   #cancel = () => {}
   #timer: Timer | undefined
@@ -56,10 +59,13 @@ export class DataSetGuard {
   }
 
   /**
-   * For a server without data: returns an error if another server already has data. Checks twice, because gossip may
-   * lag: a server that bootstraps together with this one can appear before its etcd tag does.
+   * Returns an error if another server already has data. Called only if this server has no data.
    *
-   * @param joins - this server uses the managed etcd, so other servers that also use it are not a conflict
+   * The check runs twice, because gossip may lag: a server that bootstraps etcd together with this server can appear
+   * before its etcd tag does.
+   *
+   * @param joins - whether this server uses the managed etcd. If so, other servers that use the managed etcd are not a
+   *   conflict.
    */
   async findConflict({ joins }: { readonly joins: boolean }): Promise<HanseError | undefined> {
     if ((await this.#firstWithData(joins)) === undefined) return undefined
@@ -82,7 +88,10 @@ export class DataSetGuard {
     if (!this.signal.aborted) this.#conflict.abort(reason)
   }
 
-  /** Sets this server's data set, and compares it with that of every server in the pool until `stop()`. */
+  /**
+   * Records the identity of this server's store, and compares it with the store of every other server in the pool until
+   * `stop()`.
+   */
   monitor(own: DataSet): void {
     this.#own = own
     const { lan, clock } = this.#dependencies
@@ -107,7 +116,7 @@ export class DataSetGuard {
     this.#timer?.cancel()
   }
 
-  /** Queries the servers that have not yet confirmed the same data set. */
+  /** Queries the servers that have not yet confirmed that they use the same store as this server. */
   async checkPeers(): Promise<void> {
     const own = this.#own
     if (own === undefined || this.#looking) return
@@ -125,7 +134,7 @@ export class DataSetGuard {
       ),
     )
     this.#looking = false
-    // Includes servers that joined during this check.
+    // Read the server list again, because servers may have joined during this check.
     const isSure = this.#others().every((other) => this.#sharing.has(keyOf(other)))
     if (this.#own === undefined || isSure) return
     this.#timer?.cancel()
@@ -161,8 +170,8 @@ export class DataSetGuard {
 }
 
 /**
- * Returns whether a data set is older than another. If both were created in the same millisecond, the ID breaks the
- * tie, so that both servers reach the same result.
+ * Whether the store `theirs` was created before the store `own`. If both were created in the same millisecond, the ID
+ * breaks the tie, so that both servers reach the same result.
  */
 function isOlder(theirs: DataSet, own: DataSet): boolean {
   return theirs.SinceMs === own.SinceMs ? theirs.ID < own.ID : theirs.SinceMs < own.SinceMs

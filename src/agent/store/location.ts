@@ -1,6 +1,7 @@
 /**
- * Determines which store holds a server's data. A data directory with existing data keeps its store, regardless of
- * `bootstrap_expect`. Otherwise a changed setting would start the server empty, next to abandoned data.
+ * Determines which store holds a server's data. If the data directory already has data, the server continues to use the
+ * store that holds that data, regardless of `bootstrap_expect`. Otherwise a changed setting would start the server with
+ * an empty store and abandon the data.
  *
  * When a single server grows into a cluster, its data is migrated to etcd (`moveToEtcd()`). There is no migration back,
  * because etcd also runs with one member. If the configuration explicitly selects another store, startup fails as long

@@ -42,7 +42,7 @@ export interface OpenStore {
     /** Moves the member's data aside, so that the next start joins as a new member. */
     putAside(): void
   }
-  /** The store's membership, if each server runs its own member. */
+  /** The etcd cluster's membership. Set only for the managed etcd, where each server runs one member. */
   readonly members?: StoreMembers
   /**
    * Re-reads the store's client certificates. The returned function activates them.

@@ -51,7 +51,7 @@ function write(agent: AgentApi, doing: string, path: string, body: object, query
 const printMethod = (context: CommandContext, method: ACLAuthMethod) =>
   printFormatted(context, ACLAuthMethod.toJson(method), () => authMethodLines(method, context.flags))
 
-/** Applies the flags, except -name, to the fields of an auth method. */
+/** A function that applies the command's flags, except -name, to the fields of an auth method. */
 type Edit = (fields: Readonly<Record<string, unknown>>) => object
 
 /** Builds an `Edit` from the flags. @throws ARGUMENTS if -config is not valid JSON */

@@ -21,7 +21,10 @@ export const ROLE_LINK_FLAGS: FlagSpecs = {
   'role-name': { kind: 'list', value: 'name', help: 'Name of a role to link; repeatable' },
 }
 
-/** The links that tokens and roles have in common, that is, all except a token's roles. */
+/**
+ * Links to policies, service identities, node identities and templated policies. Both tokens and roles have these
+ * links.
+ */
 export type Links = Pick<ACLRole, 'Policies' | 'ServiceIdentities' | 'NodeIdentities' | 'TemplatedPolicies'>
 
 /** Parses the link flags of a token or role. @throws FLAG_VALUE */
@@ -110,7 +113,10 @@ export function mergeLinks(before: Links, more: Links): Links {
   }
 }
 
-/** Replaces each kind of link for which `by` has at least one entry. The other kinds stay as in `before`. */
+/**
+ * Returns the links in `before`, with each list (policies, service identities, …) replaced by the corresponding list in
+ * `by`, unless that list is empty.
+ */
 export function replaceLinks(before: Links, by: Links): Links {
   const some = <T>(list: readonly T[] | null, old: readonly T[] | null) =>
     list === null || list.length === 0 ? old : list

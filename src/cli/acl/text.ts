@@ -49,7 +49,10 @@ export function policyLines(policy: Policy, flags: Flags): string[] {
   ]
 }
 
-/** Formats a list as indented blocks, each under its name, followed by an empty line. An empty list has no lines. */
+/**
+ * Formats each item as its name and an indented block of details. The output ends with an empty line, unless there are
+ * no items.
+ */
 export function listLines<T>(items: readonly T[], name: (item: T) => string, block: (item: T) => readonly string[]) {
   const lines = items.flatMap((item) => [`${name(item)}:`, ...indented(block(item))])
   return lines.length === 0 ? [] : [...lines, '']

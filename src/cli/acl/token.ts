@@ -112,7 +112,10 @@ function bodyOf(token: ACLToken): object {
   return body
 }
 
-/** The -merge-… flags, which predate the -append-… flags. They add the given links to the existing ones. */
+/**
+ * The -merge-… flags, which predate the -append-… flags. They add policies, roles or identities to those that the token
+ * already has.
+ */
 const MERGE_FLAGS: FlagSpecs = Object.fromEntries(
   ['policies', 'roles', 'service-identities', 'node-identities'].map((kind): [string, FlagSpecs[string]] => [
     `merge-${kind}`,

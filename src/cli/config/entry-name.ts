@@ -5,7 +5,7 @@ import { segment } from '#client'
 import type { FlagSpec, FlagSpecs, Flags } from '../command.ts'
 import { cliError } from '../errors.ts'
 
-/** Kinds that have only one entry, mapped to that entry's fixed name. */
+/** Config entry kinds that allow only one entry, mapped to that entry's fixed name. */
 const SINGLETON_NAMES: Readonly<Record<string, string>> = { mesh: 'mesh' }
 
 export interface EntryName {

@@ -63,8 +63,8 @@ export async function checkEnvoyVersion(program: string, { env, signal }: Pick<C
 }
 
 /**
- * Envoy's hot restart flags. If none is given, hot restart is disabled, because all Envoys on a host would otherwise
- * claim the same base ID.
+ * Matches Envoy's hot restart flags. If the user passes none of them, hot restart is disabled, because all Envoys on a
+ * host would otherwise claim the same base ID.
  */
 const HOT_RESTART = /^--(restart-epoch|base-id|base-id-path|use-dynamic-base-id|disable-hot-restart)\b/
 

@@ -210,8 +210,8 @@ async function registerGateway(flags: Flags, agent: AgentApi, kind: string | und
 async function wanBindConfig(kind: string, lan: HostPort, wan: HostPort, flags: Flags) {
   const how = await envoyWanBind(lan, wan, !flags.bool('bootstrap'))
   if (how === 'bind') return { envoy_gateway_bind_tagged_addresses: true }
-  // Freebind uses a separate configuration key. Servers without freebind support then ignore the key, instead of
-  // sending a listener that Envoy would reject.
+  // Request freebind with a proxy config key of its own. A Hanse server without freebind support ignores that key, so
+  // it never sends a listener that Envoy cannot bind.
   return how === 'freebind' && kind === 'mesh-gateway' ? { [FREEBIND_WAN_CONFIG_KEY]: true } : undefined
 }
 

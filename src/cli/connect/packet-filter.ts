@@ -81,8 +81,8 @@ class PacketFilter {
     const rules = nftRules(this.#wanted, families)
     const run = (input: string) => this.#run(['nft', '-f', '-'], input)
     if (families.some(({ family }) => family === 'ip6')) return run(rules)
-    // Also delete the IPv6 rules of an earlier run. If that fails, the kernel does not support such rules and none can
-    // exist, so retry without the deletion.
+    // Also delete any IPv6 rules left by an earlier run. If the deletion fails, the kernel does not support IPv6 rules,
+    // so none can exist. In that case, install the new rules without the deletion.
     return (await run(NFT_DELETE_IPV6_RULES + rules)) && run(rules)
   }
 

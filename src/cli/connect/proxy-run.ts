@@ -18,7 +18,10 @@ import { logOutput } from '../log-output.ts'
 
 /** Default for -drain-timeout: how long open connections may continue after the stop signal. */
 export const DEFAULT_DRAIN_TIMEOUT_MS = 10_000
-/** Time for a proxy's deregistration to propagate to callers. The proxy still accepts connections during this delay. */
+/**
+ * Time for downstream proxies to learn that this proxy was deregistered. This proxy still accepts connections during
+ * the delay.
+ */
 const PROPAGATION_DELAY_MS = 1_000
 
 function logLevel(flags: Flags): LogLevel {
@@ -37,7 +40,7 @@ export function proxyLogger({ flags, stdout }: CommandContext, component: string
   return log
 }
 
-/** Waits for the deregistration to reach callers, then drains open connections. */
+/** Waits until downstream proxies have had time to see this proxy's deregistration, then drains open connections. */
 export async function drainGracefully(timeoutMs: number, drain: (timeoutMs: number) => Promise<void>): Promise<void> {
   const heardMs = Math.min(PROPAGATION_DELAY_MS, timeoutMs)
   await sleep(systemClock, heardMs)

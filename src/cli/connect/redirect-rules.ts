@@ -23,8 +23,8 @@ export interface Redirection {
 }
 
 /**
- * How one IP family is handled. `block` resets the connections that `redirect` would redirect, for kernels that lack
- * NAT for that family.
+ * How one IP family is handled. `redirect` sends connections to the sidecar. `block` resets those connections instead,
+ * and is used if the kernel lacks NAT for the family.
  */
 export interface FamilyRules {
   readonly family: 'ip' | 'ip6'
@@ -87,8 +87,8 @@ function nftTable(wanted: Redirection, { family, action }: FamilyRules): readonl
 }
 
 /**
- * Returns the iptables table for an action and the rules that jump from its built-in chains to Hanse's chains, without
- * `-A` or `-C`.
+ * Returns the iptables table that an action (redirect or block) uses, and the rules that jump from that table's
+ * built-in chains to Hanse's chains. The rules omit the leading `-A` or `-C`.
  */
 export function iptablesJumps(action: FamilyRules['action']): { table: string; jumps: readonly string[] } {
   const [table, inbound] = action === 'block' ? ['filter', 'INPUT'] : ['nat', 'PREROUTING']
@@ -135,7 +135,7 @@ export function iptablesRules(wanted: Redirection, { family, action }: FamilyRul
   ])
 }
 
-/** The input of `ip6tables-restore --noflush` that removes the rules of an action. */
+/** Renders the `ip6tables-restore --noflush` input that removes Hanse's redirect rules or block rules. */
 export const iptablesRemovalInput = (action: FamilyRules['action']): string => lines([...emptyChains(action), 'COMMIT'])
 
 /** Declaring a chain flushes it if it exists. */

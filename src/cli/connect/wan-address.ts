@@ -22,7 +22,7 @@ async function probe(at: HostPort): Promise<'bound' | 'no-address' | 'failed'> {
   return 'bound'
 }
 
-/** Whether a running interface has the address and it can be bound. A tentative IPv6 address cannot be bound. */
+/** Whether the IP address belongs to a running interface and can be bound. A tentative IPv6 address cannot be bound. */
 export async function isActiveAddress(host: string): Promise<boolean> {
   const isListed = Object.values(networkInterfaces()).some((all) => all?.some(({ address }) => address === host))
   return isListed && (await probe({ host, port: 0 })) === 'bound'
@@ -35,12 +35,13 @@ export function needsWanListener(bind: HostPort, wan: HostPort): boolean {
 }
 
 /**
- * Decides how Envoy binds the WAN address. Envoy rejects a listener that it cannot bind, so `freebind` is chosen only
- * if the port is unused and Envoy has the privileges to bind it. If the WAN address belongs to a load balancer, neither
- * is guaranteed on this host.
+ * Decides how Envoy binds a gateway's WAN address: normally, with `freebind`, or not at all.
  *
- * @param runsAsThisUser - false if only the bootstrap is printed, in which case Envoy may lack this process's
- *   privileges
+ * Envoy rejects a listener that it cannot bind, so `freebind` is chosen only if the port is unused and Envoy has the
+ * privileges for that port. Both need checking, because the WAN port may be a load balancer's port that was never meant
+ * for this host.
+ *
+ * @param runsAsThisUser - false if the command only prints the bootstrap. Envoy may then run with fewer privileges.
  */
 export async function envoyWanBind(
   lan: HostPort,

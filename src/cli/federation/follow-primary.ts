@@ -6,7 +6,10 @@ import { withAgent } from '../agent-api.ts'
 import { CLIENT_FLAGS, readTextFile } from '../api-flags.ts'
 import type { Command } from '../command.ts'
 
-/** Long, because with -keep each object is a separate write to the primary, possibly over a slow WAN link. */
+/**
+ * The timeout is long because -keep copies each of the secondary's objects to the primary in a separate write, possibly
+ * over a slow WAN link.
+ */
 const TIMEOUT_MS = 3_600_000
 
 export const command: Command = {

@@ -139,7 +139,8 @@ certificate expires. Delete the secret afterwards.`,
     for (const [index, { path }] of files.entries()) print(`==> ${OUTCOME_LABELS[outcomes[index] ?? 'saved']} ${path}`)
     const config = await configOf(directory)
     const dataDir = config?.dataDir
-    // If the settings file already existed, the datacenter may already be a secondary whose data is replicated.
+    // Warn about existing data only on the first import. On a later import, the datacenter may already be a secondary,
+    // whose data is replicated from the primary.
     const isNew = outcomes.at(-1) === 'saved'
     const warnings = [
       await unusedKeyWarning(dataDir, secret.gossipEncryptionKey),

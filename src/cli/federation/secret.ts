@@ -78,7 +78,8 @@ function write(path: string, text: string): void {
   try {
     const file = openSync(path, 'w', 0o600)
     try {
-      // open() does not change the mode of an existing file. The file is still empty, so the secret is never exposed.
+      // Set the mode explicitly, because open() does not change the mode of an existing file. The secret has not been
+      // written yet, so it is never exposed.
       if (fstatSync(file).isFile()) fchmodSync(file, 0o600)
       writeFileSync(file, text)
     } finally {

@@ -67,8 +67,9 @@ function bodyOf(intention: Intention): object {
 }
 
 /**
- * Replaces the intention between the same services, if one exists. No old field is preserved, so no check-and-set is
- * needed. The lookup goes to the primary, because a secondary may not have replicated the intention yet.
+ * Replaces the existing intention with the same source and destination, if there is one. All fields are overwritten, so
+ * no check-and-set is needed. The existing intention is looked up in the primary datacenter, because a secondary may
+ * not have replicated it yet.
  */
 async function replace(agent: AgentApi, doing: string, intention: Intention): Promise<boolean> {
   const { SourceName, SourceDatacenter, DestinationName } = intention

@@ -17,8 +17,8 @@ export const command: Command = {
   run(context) {
     const { path, query } = intentionLocation(context)
     return withAgent(context, async (agent) => {
-      // Look the intention up first, which fails if the agent does not support -source-datacenter. Such an agent would
-      // delete the intention that applies to all source datacenters.
+      // Read the intention first, because the read detects an agent that does not support -source-datacenter. Such an
+      // agent would ignore the flag and delete the intention that applies to all source datacenters.
       if (context.flags.has('source-datacenter')) await findIntention(agent, ERROR_PREFIX, context)
       await agent.send(ERROR_PREFIX, 'DELETE', path, { query })
       context.print('Intention deleted.')

@@ -18,7 +18,7 @@ export function sourceAndDestination(args: readonly string[]): { source: string;
   throw cliError('ARGUMENTS', { message: 'Error: Must specify two arguments: source and destination' })
 }
 
-/** The flag that restricts an intention to callers from one datacenter. */
+/** The flag that restricts an intention to source services in one datacenter. */
 export const SOURCE_DATACENTER = {
   'source-datacenter': {
     kind: 'string',
@@ -28,8 +28,8 @@ export const SOURCE_DATACENTER = {
 } as const
 
 /**
- * Verifies that the agent supports SourceDatacenter. Consul and earlier Hanse releases may ignore the field and apply
- * the request to callers from all datacenters.
+ * Verifies that the agent supports an intention's SourceDatacenter field. Consul and earlier Hanse versions may ignore
+ * the field, so the intention would apply to source services in all datacenters.
  */
 export async function requireSourceDatacenterSupport(
   agent: AgentApi,

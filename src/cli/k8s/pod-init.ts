@@ -21,8 +21,8 @@ import { PodLogins } from './pod-logins.ts'
 import { isRedirectedToProxy } from './pod-redirection.ts'
 
 /**
- * Backoff for retries. The pod cannot start without the servers, so it waits for as long as they are starting or being
- * replaced.
+ * Backoff for requests to the Hanse servers. The pod cannot start without the servers, so the requests are retried for
+ * as long as the servers are starting or being replaced.
  */
 const RETRY = { minMs: 100, maxMs: 2_000 }
 /** The files contain ACL tokens, so only the owner and Envoy's group may read them. */
@@ -175,7 +175,8 @@ async function fetchBootstrap(
     return await envoyBootstrap(context, agent, http, await findProxy(agent, { id: proxy.ID }, node), {
       node,
       admin: socket ?? { host: '127.0.0.1', port: FIRST_ADMIN_PORT + index },
-      // The kubelet probes the pod's primary IP, which is the registered one.
+      // Listen in the IP family of the proxy's registered address. That address is the pod's primary IP, which the
+      // kubelet probes.
       ready: { host: isIPv6(proxy.Address) ? '::' : '0.0.0.0', port: FIRST_READY_PORT + index },
       servesLifecycle: flags.bool('answer-lifecycle'),
       prometheus: prometheusSettings(flags),
@@ -194,9 +195,9 @@ function write(path: string, text: string): void {
 }
 
 /**
- * Checks whether an earlier run already completed its last step, installing the redirection rules, in this network
- * namespace. If so, the current run must not repeat any step: its requests would be redirected to Envoy, which starts
- * only after this container exits.
+ * Checks whether an earlier run of this init container finished in this network namespace, that is, installed the
+ * redirection rules. If so, the current run must not repeat any step: its requests would be redirected to Envoy, which
+ * starts only after this container exits.
  */
 async function isInitialized(context: CommandContext, folder: string, address: string): Promise<boolean> {
   const { flags, signal } = context

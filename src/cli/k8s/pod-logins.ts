@@ -30,7 +30,7 @@ export interface PodLoginOptions {
 /** Logs in at most once per ServiceAccount token and caches the resulting ACL tokens. */
 export class PodLogins {
   readonly #options: PodLoginOptions
-  /** ACL token secrets by ServiceAccount token. */
+  /** Maps each ServiceAccount token to the SecretID of the ACL token that its login returned. */
   readonly #tokens = new Map<string, string>()
 
   constructor(options: PodLoginOptions) {

@@ -39,7 +39,8 @@ export class LockedChild {
     this.#process.stderr?.pipe(io.stderr, { end: false })
     if (this.#process.stdin) io.stdin.pipe(this.#process.stdin)
     this.#process.stdin?.on('error', () => {
-      // The child closed its input. Its exit status reports any real failure.
+      // Ignore write errors, which mean that the child closed its standard input. The child's exit status reports any
+      // real failure.
     })
     const { pid } = this.#process
     const isOver = this.#grouped && pid !== undefined ? killGroupOnExit(pid) : undefined

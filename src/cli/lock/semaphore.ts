@@ -122,7 +122,7 @@ export class Semaphore implements HeldLock {
       if (entry === undefined) return
       const Holders = slots.Holders.filter((id) => id !== this.#session)
       const query = { cas: entry.ModifyIndex, flags: String(SEMAPHORE_FLAGS) }
-      // The last holder removes the list.
+      // The last holder to release its slot deletes the `.lock` key.
       const done =
         Holders.length === 0
           ? await this.#kv.remove(entry)

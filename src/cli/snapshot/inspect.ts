@@ -76,7 +76,7 @@ function table(title: string, shares: RecordGroups): string {
 
 const UNITS = ['B', 'KB', 'MB', 'GB'] as const
 
-/** 839 → "839B", 1024 → "1KB", 6861 → "6.7KB". */
+/** Formats a byte count: 839 → "839B", 1024 → "1KB", 6861 → "6.7KB". */
 function sizeText(bytes: number): string {
   const power = Math.min(UNITS.length - 1, bytes < 1 ? 0 : Math.floor(Math.log2(bytes) / 10))
   return `${Number((bytes / 1024 ** power).toFixed(1))}${UNITS[power]}`

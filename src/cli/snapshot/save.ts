@@ -47,7 +47,10 @@ export const command: Command = {
   },
 }
 
-/** "backup.snap" → "backup-1.21.0-dc1-s1-leader.snap". @throws FLAG_VALUE */
+/**
+ * Adds the selected details of the agent to a file name: "backup.snap" → "backup-1.21.0-dc1-s1-leader.snap". @throws
+ * FLAG_VALUE
+ */
 async function fileNameWithAgentInfo(agent: AgentApi, name: string, parts: string): Promise<string> {
   const self = await agent.get(ERROR_PREFIX, AGENT_SELF)
   const known: Readonly<Record<string, string>> = {

@@ -1,7 +1,8 @@
 /**
  * `hanse tls cert create`: creates a certificate for a server, a client agent or the CLI, signed by the CA.
  *
- * A server certificate has the name that servers verify in each other's certificates: `server.<datacenter>.<domain>`.
+ * A server certificate includes the name `server.<datacenter>.<domain>`, which servers verify when they connect to each
+ * other.
  *
  * Source: docs/protocol/rpc.md §2.
  */

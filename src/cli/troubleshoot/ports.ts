@@ -8,7 +8,7 @@ import { cliError } from '../errors.ts'
 /** A server's default ports: DNS, HTTP, LAN gossip, WAN gossip and server RPC. */
 const DEFAULT_PORTS = '8600,8500,8301,8302,8300'
 const MAX_PORT = 65_535
-/** Needed because a firewall that drops packets produces no error. */
+/** A timeout is needed because a firewall that drops packets produces no connection error. */
 const CONNECT_TIMEOUT_MS = 5_000
 
 /** @throws FLAG_VALUE */

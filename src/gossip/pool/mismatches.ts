@@ -10,8 +10,8 @@ export const MISMATCH_INTERVAL_MS = 60_000
 /** Maximum number of mismatches tracked. The oldest is evicted, and may then be reported again. */
 export const MAX_MISMATCHES = 1000
 /**
- * How many times another node must claim this node's name, despite refutations, before the claims count as a name
- * conflict rather than stale gossip.
+ * Number of times that another node must claim this node's name, although this node refutes each claim, before a name
+ * conflict is reported. Fewer claims may be only stale gossip.
  */
 const NAME_CONFLICT_THRESHOLD = 3
 
@@ -44,7 +44,8 @@ export class Mismatches {
   }
 
   /**
-   * Records a claim on this node's name. Returns whether claims are too frequent to be stale gossip about this node.
+   * Records that another address claimed this node's name. Returns true if the claims have repeated often enough to
+   * indicate a real name conflict.
    */
   claimOnOurName(): boolean {
     const now = this.#runtime.nowMs

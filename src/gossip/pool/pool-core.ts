@@ -154,8 +154,8 @@ export class PoolCore {
   // Requests.
 
   /**
-   * Runs a push/pull with each address in turn, then broadcasts a join intent. If this node has joined before and every
-   * target is already a member, the join only syncs state and needs no broadcast.
+   * Runs a push/pull with each address in turn, then broadcasts a join intent. The broadcast is skipped if this node
+   * has joined before and every target is already a member.
    */
   join(targets: readonly Destination[], ignoreOld: boolean, done: (result: JoinResult) => void): void {
     if (this.#serf.state !== 'alive') {

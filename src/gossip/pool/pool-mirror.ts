@@ -89,7 +89,8 @@ export class PoolMirror implements GossipPool {
     if (event.type !== 'query') return event
     const { type, name, payload, ltime, from, id } = event
     const respond = (response: Buffer) => {
-      // The thread drops late or oversized responses, and there is no caller to report that to.
+      // Ignore errors: the gossip thread rejects late or oversized responses, and `respond()` has no way to report
+      // that.
       this.#call({ op: 'respond', query: id, payload: copyForThread(response) }).catch(() => {})
     }
     return { type, name, payload: toBuffer(payload), ltime, from, respond }

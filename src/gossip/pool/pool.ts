@@ -49,13 +49,16 @@ export interface PoolDependencies {
   readonly random: Random
   readonly transport: Transport
   readonly knownMembers: KnownMembersFile | undefined
-  /** Absent if every member is reached directly. */
+  /** The transport that tunnels gossip through mesh gateways. Absent if every member is reached directly. */
   readonly carrier?: {
     sendPacket(node: string, datacenter: string, bytes: Buffer): void
     dial(node: string, datacenter: string): Duplex
   }
   post(message: FromThread): void
-  /** Called after every acknowledged probe, for both the member and this node. */
+  /**
+   * Called twice after every acknowledged probe: with the probed member's coordinate, and with this node's updated
+   * coordinate.
+   */
   onCoordinate(node: string, coordinate: Coordinate): void
   count(metric: string, by: number): void
   saveKeyring(keysBase64: readonly string[]): void

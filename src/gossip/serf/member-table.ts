@@ -70,7 +70,10 @@ export class MemberTable {
     return this.#members.get(name)?.status
   }
 
-  /** The member, other than `except`, that has this node ID (in lower case) and has not left. */
+  /**
+   * Returns the name of the member that has the given lower-case node ID. Ignores members that have left, and the
+   * member named `except`.
+   */
   holderOfId(nodeId: string, except: string): string | undefined {
     const holder = this.#members.get(this.#byId.get(nodeId) ?? '')
     return holder && holder.name !== except && holder.status !== 'left' ? holder.name : undefined
@@ -171,9 +174,10 @@ export class MemberTable {
   }
 
   /**
-   * Handles a probe ack. A member that still acks after being `leaving` for longer than a leave takes is reset to
-   * alive. Its leave intent must have been sent before a restart and delivered late. If the Lamport time of the rejoin
-   * did not exceed that of the intent, no message would ever undo the intent.
+   * Handles a probe ack. If the member has had status `leaving` for longer than a leave takes, resets it to `alive`.
+   *
+   * Such a member sent its leave intent before a restart, and the intent arrived late. If the member's new join intent
+   * has no higher Lamport time than that leave intent, no message would ever correct the status.
    */
   nodeAcked(node: NodeRecord): void {
     const member = this.#members.get(node.name)

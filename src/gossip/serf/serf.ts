@@ -124,8 +124,8 @@ export class Serf implements SwimDelegate {
   }
 
   /**
-   * Applied only to single nodes, not to a whole push/pull. Otherwise one member outside the allowed networks would
-   * block a join with every peer that knows that member.
+   * Rejects a node whose address is outside the allowed CIDRs. The check applies to each node separately, not to a
+   * whole push/pull. Otherwise one disallowed member would block a join with every node that knows that member.
    */
   #checkAllowedNetworks({ address }: NodeClaim, node: CheckedNode): MergeRejection | undefined {
     const { allowed, identity } = this.#options
@@ -166,9 +166,11 @@ export class Serf implements SwimDelegate {
   }
 
   /**
-   * Uses the node ID to distinguish a node that restarted at another address from a different node. Consul instead
-   * waits until the old address has been dead for 30 s. A node that repeatedly claims this node's name counts as a
-   * different node even if it has the same ID, which happens when a data directory is copied.
+   * Whether a claim from a new address comes from the same node after a restart, which is decided by the node ID.
+   * Consul instead waits until the old address has been dead for 30 s.
+   *
+   * A node that repeatedly claims this node's name counts as a different node even if it has the same ID. That happens
+   * when a data directory is copied.
    */
   sameNode(existing: NodeRecord, claim: NodeClaim): boolean {
     const id = tagsOf(existing.meta)['id']
@@ -281,7 +283,7 @@ export class Serf implements SwimDelegate {
     }
     if (name !== 'conflict') return undefined
     const queriedName = payload.toString('utf8')
-    // A conflict query about this node's own name is for other nodes to decide.
+    // Do not respond to a conflict query about this node's own name. The other nodes vote on that conflict.
     if (queriedName === this.context.name) return undefined
     const record = this.members.record(queriedName)
     if (!record) return Buffer.from([SERF_MESSAGE.conflictResponse, 0xc0])

@@ -153,7 +153,7 @@ export class Membership {
     }
     if (node.state !== 'alive') return
     if (node.name === name) {
-      // Not a warning: peers suspect a newly started server until they can reach it.
+      // Log at info level, because other nodes routinely suspect a newly started server until they can reach it.
       runtime.log('info', 'refuting a suspect message', { from: message.From })
       this.#refute(node, message.Incarnation)
       return

@@ -66,8 +66,8 @@ export class NodeTable {
   }
 
   /**
-   * Picks up to `count` distinct random nodes that pass `accept`. Gives up after three draws per node, as a full scan
-   * gains little.
+   * Picks up to `count` distinct random nodes that pass `accept`. The number of random draws is limited to three times
+   * the table size, so fewer nodes may be returned.
    */
   pick(count: number, accept: (node: NodeRecord) => boolean): NodeRecord[] {
     const picked: NodeRecord[] = []

@@ -19,7 +19,7 @@ import type { SwimContext } from './swim-context.ts'
 
 const NO_BYTES = Buffer.alloc(0)
 const MAX_SEQ = 0xffff_ffff
-/** A node supports TCP pings and nacks, respectively, if it supports at least these memberlist protocol versions. */
+/** The first memberlist protocol version that supports TCP pings, and the first that supports nacks. */
 const STREAM_PING_VERSION = 3
 const NACK_VERSION = 4
 /** Maximum number of pings awaiting an ack; further indirect pings are ignored. */

@@ -83,8 +83,8 @@ export class Swim {
       if (node.name === name || node.state === 'left') return false
       return node.state !== 'dead' || node.stateChangedMs > freshMs
     })
-    // A lone node stops gossiping, since a later join queues a new broadcast and restarts the loop. In a small pool the
-    // random pick may find no target although there are other nodes, so the loop continues in that case.
+    // Decide whether the gossip loop continues. It stops if this node is alone, because a later join restarts it. It
+    // continues if the random pick found no target although other nodes exist, which can happen in a small pool.
     const isMore = targets.length > 0 ? targets.every((node) => this.sender.gossipTo(node)) : nodes.liveCount() > 1
     if (isMore) this.#gossipAfter(timing.gossipIntervalMs)
   }
