@@ -100,7 +100,7 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
     'prometheus-scrape-port': [
       'port number',
       '`connectInject.metrics.defaultPrometheusScrapePort`',
-      'The port that Prometheus scrapes. Further sidecars of a multi-port pod use the following ports.',
+      'The port that Prometheus scrapes. In a multi-port pod, each additional sidecar uses the next higher port.',
     ],
     'prometheus-scrape-path': [
       'path',
@@ -123,12 +123,15 @@ export const POD_SECTIONS: Readonly<Record<string, PodAnnotations>> = {
 
 /** Annotations and labels that users set on objects other than pods. */
 export const ON_OTHER_OBJECTS: PlacedAnnotations = {
-  'transparent-proxy': ['Namespace (label)', "The default of the pod annotation for the namespace's pods."],
+  'transparent-proxy': ['Namespace (label)', "The default for the namespace's pods that lack this annotation."],
   'service-name': [
     'ServiceAccount (annotation)',
     "The service that the account logs in as, instead of the account's own name.",
   ],
-  'service-ignore': ['Service (label)', 'With `"true"`, the controller does not use this Service to name pods.'],
+  'service-ignore': [
+    'Service (label)',
+    'With `"true"`, the controller ignores this Service when it derives the service name of a pod.',
+  ],
   'migrate-entry': [
     '[custom resource](custom-resources.md) (annotation)',
     'With `"true"`, the resource takes over an existing config entry of the same kind and name.',
@@ -143,7 +146,7 @@ export const WRITTEN: PlacedAnnotations = {
   ],
   'connect-inject-managed-by': [
     'Pod (label)',
-    'Always `consul-k8s-endpoints-controller`, for dashboards that select pods by it.',
+    'Always `consul-k8s-endpoints-controller`, for dashboards that select pods by this label.',
   ],
   'transparent-proxy-status': ['Pod', '`enabled` if the pod was injected with transparent proxy.'],
   'transparent-proxy-ipv6-status': ['Pod', "`enabled` if the pod's IPv6 traffic is redirected too."],
@@ -155,9 +158,12 @@ export const WRITTEN: PlacedAnnotations = {
   'hanse/servers': ['Server pods', 'The number of servers that the pod was configured for.'],
   'hanse/bootstrapped': [
     'MutatingWebhookConfiguration',
-    '`"true"` once the first installation has reached the servers.',
+    '`"true"` once the controller has bootstrapped ACLs during the first installation.',
   ],
-  'hanse/content': ["A Gateway's workload objects", 'A hash of the desired object, to detect when it needs an update.'],
+  'hanse/content': [
+    'The objects that run a Gateway, such as its Deployment',
+    'A hash of the desired object, to detect when it needs an update.',
+  ],
   'hanse/stub-domains': ['The kube-dns ConfigMap', 'The stub domains that `hanse k8s dns` added.'],
 }
 

@@ -16,8 +16,8 @@ export interface Resource {
 }
 
 const NO_EFFECT = 'Accepted for compatibility with Consul. Has no effect.'
-const ENTERPRISE = 'Not supported (Consul Enterprise). A value is rejected.'
-const PEER_TARGET = 'Cluster peering is not supported: a target in a peer has no endpoints.'
+const ENTERPRISE = 'Not supported (Consul Enterprise). Setting this field is an error.'
+const PEER_TARGET = 'Cluster peering is not supported: a target that names a peer has no endpoints.'
 const TIMEOUT = 'Default 15 s. A negative value turns the timeout off.'
 const SDS = 'Not supported: gateways do not load certificates from an external SDS server.'
 
@@ -60,7 +60,7 @@ const PROXY_SETTINGS: Fields = {
 }
 
 const HEADER_MATCH: Fields = {
-  name: 'The header name. Also set exactly one of the ways to match it.',
+  name: 'The header name. Also set exactly one match condition, such as `exact` or `present`.',
   present: 'Matches if the header is present.',
   exact: 'Matches this exact value.',
   prefix: 'Matches values with this prefix.',
@@ -131,7 +131,7 @@ export const RESOURCES: Readonly<Record<string, Resource>> = {
         peer: 'Cluster peering is not supported: a source with a peer matches no caller.',
         samenessGroup: ENTERPRISE,
       }),
-      jwt: ['JWTRequirement', 'Requires a JWT for the whole destination.'],
+      jwt: ['JWTRequirement', 'Requires a JWT for all requests to the destination.'],
     },
   },
   ServiceResolver: {
@@ -149,7 +149,8 @@ export const RESOURCES: Readonly<Record<string, Resource>> = {
       defaultSubset: 'The subset for callers that select none. Default: all instances.',
       subsets: 'Named groups of instances. Names consist of lower-case letters, digits and `-`.',
       'subsets.*.filter': "A filter expression that selects the subset's instances.",
-      'subsets.*.onlyPassing': 'Excludes instances with a `warning` check too, not only `critical` ones.',
+      'subsets.*.onlyPassing':
+        'Excludes instances with a `warning` check, in addition to those with a `critical` check.',
       redirect: 'Sends all traffic to another target. Cannot be combined with `failover`.',
       ...under('redirect', {
         ...TARGET,
@@ -209,9 +210,9 @@ export const RESOURCES: Readonly<Record<string, Resource>> = {
       }),
       ...under('routes[].destination', {
         ...TARGET,
-        requestTimeout: `The timeout for the whole request, including retries. Overrides the resolver's. ${TIMEOUT}`,
+        requestTimeout: `The timeout for the whole request, including retries. Overrides the resolver's \`requestTimeout\`. ${TIMEOUT}`,
         idleTimeout:
-          'The timeout for a request without activity. Default 5 minutes. A negative value turns the timeout off.',
+          'How long a request may go without sending or receiving data. Default 5 minutes. A negative value turns the timeout off.',
         prefixRewrite: 'Replaces the matched `pathPrefix` or `pathExact`.',
         numRetries: 'The maximum number of retries. Without a retry condition, connection failures are retried.',
         retryOnConnectFailure: 'Retries when the connection fails.',
@@ -329,7 +330,7 @@ export const RESOURCES: Readonly<Record<string, Resource>> = {
     spec: { services: [{ name: 'api', consumers: [{ peer: 'partner' }] }] },
     fields: under('services[]', {
       name: 'The service to export.',
-      consumers: 'At least one is required.',
+      consumers: 'The peers that may call the service. At least one is required.',
       'consumers[].peer': 'The peer that may call the service.',
       'consumers[].samenessGroup': NO_EFFECT,
     }),
@@ -351,7 +352,8 @@ export const SHARED_TYPES: Readonly<Record<string, Fields>> = {
   PassiveHealthCheck: {
     interval:
       'The time between ejection sweeps. For the defaults of all five fields, see [Outlier detection](../operating/service-mesh.md#outlier-detection-and-failover).',
-    baseEjectionTime: 'How long an instance is ejected, multiplied by its number of ejections.',
+    baseEjectionTime:
+      'The base ejection time. An instance is ejected for this time multiplied by the number of times that it has been ejected.',
     maxFailures: 'The number of consecutive failures that ejects an instance.',
     enforcingConsecutive5xx: 'The probability, in percent, that reaching `maxFailures` ejects the instance.',
     maxEjectionPercent: 'The maximum percentage of instances that can be ejected.',
@@ -375,7 +377,7 @@ export const SHARED_TYPES: Readonly<Record<string, Fields>> = {
       'Closes the affected listener if the extension cannot be applied, so that traffic does not bypass the extension.',
     arguments: "The extension's settings.",
     consulVersion: NO_EFFECT,
-    envoyVersion: 'A constraint on the Envoy versions that get the extension, such as `>= 1.39`.',
+    envoyVersion: 'The Envoy versions to apply the extension to, such as `>= 1.39`.',
   },
   JWTRequirement: {
     'providers[].name':

@@ -157,11 +157,11 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       'service:write',
     ],
     'GET /v1/agent/health/service/id/:id': [
-      "Returns a local instance's health, also as the HTTP status.",
+      "Returns a local instance's health. The HTTP status code also reflects it.",
       'service:read',
     ],
     'GET /v1/agent/health/service/name/:service': [
-      "Returns the health of a service's local instances, also as the HTTP status.",
+      "Returns the health of a service's local instances. The HTTP status code also reflects it.",
       'service:read',
     ],
     'GET /v1/agent/checks': [
@@ -262,7 +262,7 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
     'PUT /v1/snapshot': ['Restores a snapshot.', 'acl:write'],
     'GET /v1/operator/keyring': ['Lists the gossip encryption keys.', 'keyring:read'],
     'POST /v1/operator/keyring': ['Installs a gossip encryption key.', 'keyring:write'],
-    'PUT /v1/operator/keyring': ['Makes an installed key the primary key.', 'keyring:write'],
+    'PUT /v1/operator/keyring': ['Makes an installed gossip key the one that encrypts messages.', 'keyring:write'],
     'DELETE /v1/operator/keyring': ['Removes a gossip encryption key.', 'keyring:write'],
     'GET /v1/operator/raft/configuration': ['Lists the servers and shows the leader.', 'operator:read'],
     'DELETE /v1/operator/raft/peer': ['Removes a server by `?id=` or `?address=`.', 'operator:write'],
@@ -273,7 +273,7 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
     'GET /v1/operator/autopilot/health': ["Returns the servers' health and failure tolerance.", 'operator:read'],
     'GET /v1/operator/autopilot/state': ["Returns each server's detailed autopilot state.", 'operator:read'],
     'GET /v1/operator/usage': [
-      'Counts nodes, services and instances, in all datacenters with `?global`.',
+      'Counts nodes, services and instances. With `?global`, covers all datacenters.',
       'operator:read',
     ],
   },
@@ -288,7 +288,7 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
     ],
   },
   'Internal: federation and proxies': {
-    'GET /v1/internal/ready': ['Readiness probe. Succeeds if this server knows a leader.', 'none'],
+    'GET /v1/internal/ready': ['Readiness probe. Succeeds if this server has a known leader.', 'none'],
     'GET /v1/internal/federation-status': ['Returns the report of `hanse federation status`.', 'agent:read'],
     'PUT /v1/internal/federation-primary': [
       'Selects the primary to replicate from (`hanse federation follow-primary`).',
@@ -309,7 +309,7 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       "Receives a mesh gateway's traffic report.",
       'service:write on the gateway, or event:write on `mesh-gateway-traffic`',
     ],
-    'GET /v1/internal/proxies': ['Lists the connected proxies, optionally of one `?service=`.', 'service:read'],
+    'GET /v1/internal/proxies': ['Lists the connected proxies. `?service=` filters them by service.', 'service:read'],
     'GET /v1/internal/proxy-snapshot/:id': [
       "Returns a built-in proxy's configuration, including its private key.",
       'service:write',

@@ -20,10 +20,10 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
       'datacenter',
     ),
     'hanse.federation.degraded': gauge(
-      '1 if this secondary has [lost its primary](../operating/federate.md#when-the-primary-is-unreachable), otherwise 0.',
+      '1 if this secondary has [lost contact with the primary](../operating/federate.md#when-the-primary-is-unreachable), otherwise 0.',
     ),
     'hanse.federation.primary_replaced': gauge(
-      '1 if the primary is a different cluster, or has different data, than this secondary replicated from, otherwise 0.',
+      '1 if the primary has been reinstalled or has lost its data since this secondary replicated from it, otherwise 0.',
     ),
     'hanse.federation.connections': gauge(
       'Open connections between the local mesh gateways and a remote datacenter, as the gateways report them.',
@@ -92,7 +92,7 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
       'Failed store operations, for example because the disk is full or etcd is unavailable.',
     ),
     'hanse.store.replaced': counter("Times that the store's whole contents were replaced, as in a snapshot restore."),
-    'hanse.store.stale_ms': gauge('Milliseconds that this server last needed to catch up with etcd.'),
+    'hanse.store.stale_ms': gauge('How long this server took to catch up with etcd the last time, in milliseconds.'),
     'hanse.snapshot.restored': counter('Snapshots restored through this server.'),
   },
   'Catalog size': {
@@ -121,7 +121,9 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
     'consul.dns.domain_query': timeTo('answer a DNS query'),
     'hanse.dns.malformed': counter('DNS messages that could not be parsed.'),
     'hanse.dns.recursors_failed': counter('Forwarded DNS queries that no recursor answered.'),
-    'hanse.dns.connections_closed': counter('DNS connections over TCP that were closed at the connection limit.'),
+    'hanse.dns.connections_closed': counter(
+      'DNS connections over TCP that were closed because the connection limit was reached.',
+    ),
     'hanse.grpc.calls': counter('gRPC calls received.'),
     'hanse.grpc.connections_refused': counter('gRPC connections that the server refused.', 'reason'),
   },
@@ -130,7 +132,7 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
     'consul.rpc.query': counter("Read queries evaluated. Responses from the HTTP API's caches are not counted."),
     'consul.rpc.queries_blocking': gauge('Blocking queries that are waiting for a change.'),
     'hanse.endpoints.waits_ended': counter(
-      'Blocking queries evicted at the limit on waiting requests (`TOO_MANY_WAITERS`).',
+      'Blocking queries ended early because too many were waiting (`TOO_MANY_WAITERS`).',
     ),
     'hanse.rpc.pool.dialled': counter('RPC connections opened to other servers.'),
     'hanse.rpc.pool.dial_failed': counter('Failed attempts to open an RPC connection.'),
@@ -140,7 +142,7 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
     'hanse.server_port.accepted': counter('Connections accepted on the server RPC port.', 'protocol'),
     'hanse.server_port.refused': counter('Connections refused on the server RPC port.', 'reason'),
     'hanse.server_port.memory_full': counter(
-      'Incoming RPCs evicted at the memory limit for requests (`REQUEST_MEMORY_FULL`).',
+      'Incoming RPCs aborted because in-flight requests reached their memory limit (`REQUEST_MEMORY_FULL`).',
     ),
   },
   'Operation latency': {
@@ -185,7 +187,7 @@ export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
     'consul.memberlist.msg.dead': counter('Times that a member was declared dead.'),
     'hanse.gossip.dropped': counter('Gossip messages that could not be read.'),
     'hanse.gossip.mismatch': counter(
-      'Configuration mismatches with another member, each counted at most once a minute.',
+      'Gossip settings, such as the key, that differ from those of another member. Each mismatch counts at most once a minute.',
     ),
     'hanse.gossip.unroutable': counter('Gossip packets dropped because there was no route to the member.'),
     'hanse.gossip.streams_refused': counter('Incoming gossip streams that the server refused.'),
