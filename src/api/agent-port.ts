@@ -132,7 +132,10 @@ export interface AgentPort {
 
   /** Lists the members of the LAN pool, or of the WAN pool (none on a client agent), in discovery order. */
   members(options: { readonly wan: boolean }): readonly AgentMember[]
-  /** Resolves once at least one address has responded; otherwise rejects with the error of each. */
+  /**
+   * Joins a gossip pool. Resolves once at least one address has responded; otherwise rejects with every address's
+   * error.
+   */
   join(address: string, options: { readonly wan: boolean }): Promise<void>
   /** Leaves both pools. The process exits shortly after this resolves. */
   leave(): Promise<void>
@@ -162,7 +165,9 @@ export interface AgentPort {
 
   /** See ProxyConfigWatcher.get() in proxy-watch/. */
   proxyConfig(name: ProxyName, options: ProxyConfigOptions): Promise<ProxyConfigSnapshot>
-  /** Reports that a local sidecar is stopping. It counts as critical until a proxy requests its config again. */
+  /**
+   * Reports that a local sidecar is stopping. The sidecar counts as critical until its proxy config is requested again.
+   */
   reportProxyStopping(proxyId: string, token: string): Promise<void>
 
   /**

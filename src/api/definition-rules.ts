@@ -21,7 +21,7 @@ const MAX_META_KEY_CHARACTERS = 128
 const MAX_META_VALUE_CHARACTERS = 512
 const META_KEY = /^[a-zA-Z0-9_-]+$/
 const RESERVED_META_PREFIX = 'consul-'
-/** Reserved keys that gateways set themselves. */
+/** Reserved service metadata keys that gateways set themselves. */
 const GATEWAY_META = new Set(['consul-wan-federation'])
 const GATEWAY_KINDS = new Set(['mesh-gateway', 'terminating-gateway', 'ingress-gateway', 'api-gateway'])
 

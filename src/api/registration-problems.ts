@@ -2,8 +2,8 @@
  * Rejects service definitions that cannot work as specified, as Consul does: two upstreams on one port, a weight too
  * large for DNS, or an address of the wrong family.
  *
- * A service that an earlier release accepted remains and may be registered again. Only a problem that the service did
- * not already have is rejected.
+ * A service that an earlier Hanse version accepted remains and may be registered again. A registration is rejected only
+ * for a problem that the service did not already have.
  */
 import { ipToBytes } from '#base'
 import type { AgentServiceDefinition, NodeService } from '#codec'

@@ -14,7 +14,10 @@ import type { ApiRequest } from './http/request.ts'
 import { type ApiResponse, type HeaderList, TEXT_TYPE } from './http/response.ts'
 import { call, type Route } from './http/route.ts'
 
-/** The directory of the built web interface. The relative path is the same in a checkout and in a release. */
+/**
+ * The directory of the built web interface. The relative path is the same in a source checkout and in a released
+ * package.
+ */
 const BUILT_UI_DIRECTORY = new URL('../../ui/built/', import.meta.url)
 const PAGE = 'index.html'
 /** The placeholder in the page for the server's settings. */

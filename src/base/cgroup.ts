@@ -29,7 +29,7 @@ export function cgroupLimits(read: ReadFile = readOrEmpty): CgroupLimits {
   })
   const memory = groupsOf('memory', read).flatMap((group) => [
     ...['memory.max', 'memory.high', 'memory.limit_in_bytes'].map((file) => Number(read(`${group}/${file}`))),
-    // Includes the ancestors that a container cannot see.
+    // `hierarchical_memory_limit` also covers the ancestor cgroups that a container cannot see.
     Number(/^hierarchical_memory_limit (\d+)$/m.exec(read(`${group}/memory.stat`))?.[1]),
   ])
   return { cores: lowest(cores), memoryBytes: lowest(memory) }
@@ -54,7 +54,7 @@ function groupsOf(controller: string, read: ReadFile): string[] {
       const isHierarchy = v1 ? type === 'cgroup' && options.split(',').includes(controller) : type === 'cgroup2'
       if (!isHierarchy) return []
       const [, , , root = '', mountPoint = ''] = mount.split(' ').map(unescaped)
-      // A container's mount often starts at its own group.
+      // In a container, the mount's root is often the container's own cgroup.
       const below = posix.relative(root, path).split('/').filter(Boolean)
       const names = below.includes('..') ? [] : below
       return [mountPoint, ...names.map((_, at) => posix.join(mountPoint, ...names.slice(0, at + 1)))]

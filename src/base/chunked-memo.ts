@@ -60,7 +60,10 @@ function chunked<I extends object>(list: readonly I[]): readonly (readonly I[])[
   return chunks
 }
 
-/** Ends a chunk before the next item that already starts one, so that the chunks after a change stay the same. */
+/**
+ * Returns the end of the chunk that starts at `from`. The chunk ends before the next item that starts an existing
+ * chunk, so that the chunks after a changed item stay the same.
+ */
 function chunkEnd(list: Items, from: number): number {
   const most = Math.min(from + 2 * CHUNK_ITEMS, list.length)
   for (let end = from + 1; end < most; end++) if (chunkAt.has(list[end]!)) return end

@@ -1,8 +1,8 @@
 /**
  * An injectable clock: wall time, monotonic time and timers.
  *
- * No code outside base/ reads the process clock. Pure protocol cores take `now` as an argument and their drivers take a
- * Clock, so simulations and tests run the same code on a clock that they control.
+ * No code outside base/ reads the process clock. Pure protocol state machines take `now` as an argument, and the code
+ * that drives them takes a Clock. Simulations and tests can therefore run the same code on a clock that they control.
  */
 import { Deadlines } from './deadlines.ts'
 

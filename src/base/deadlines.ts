@@ -1,6 +1,6 @@
 /**
- * A timer queue for pure protocol cores, implemented as a binary heap. The driver polls for the next deadline and runs
- * the due tasks; this module never reads a clock.
+ * A timer queue for pure protocol state machines, implemented as a binary heap. The code that drives the state machine
+ * polls for the next deadline and runs the due tasks; this module never reads a clock.
  */
 
 /** A handle for cancelling a scheduled task. */

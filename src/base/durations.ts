@@ -2,7 +2,10 @@
  * Parses and formats Go durations ("1h30m", "500ms", "1m0s"). Values are in nanoseconds, as on the wire.
  */
 
-/** A number while that is exact, and a bigint above 2^53 (104 days), so that stored values round-trip unchanged. */
+/**
+ * A duration in nanoseconds. It is a number up to 2^53 (104 days) and a bigint above that, so that stored values
+ * round-trip unchanged.
+ */
 export type Nanoseconds = number | bigint
 
 const UNIT_NS: Readonly<Record<string, bigint>> = {

@@ -3,7 +3,9 @@
  */
 import { env } from 'node:process'
 
-/** Returns the current environment, including any secrets. Callers must filter what they pass on. */
+/**
+ * Returns the current environment variables, including any secrets. Filter them before passing them to a child process.
+ */
 export function environment(): Readonly<NodeJS.ProcessEnv> {
   return env
 }

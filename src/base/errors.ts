@@ -16,7 +16,7 @@ export interface ErrorRow<F extends ErrorFacts = ErrorFacts> {
   readonly status: number
   readonly message: (facts: F) => string
   readonly hint?: (facts: F) => string
-  /** The call had no effect, so it is safe to retry, here or on another server. */
+  /** Set if the failed call had no effect, so it is safe to retry on the same server or another server. */
   readonly mayRepeat?: true
 }
 

@@ -1,6 +1,6 @@
 /**
- * Handling of uncaught exceptions. A server process reports and survives exceptions from timer tasks, and from
- * connections that have no error listener or were given an invalid value.
+ * Handling of uncaught exceptions. A server process reports and survives two kinds: exceptions from timer tasks, and
+ * errors from connections (no error listener, or an invalid value passed to the connection).
  *
  * Any other uncaught exception exits the process, as Node.js does by default, because in-memory data may be left
  * inconsistent.
@@ -20,7 +20,7 @@ const CONNECTION_ERROR_CODES =
 const SOCKET_SYSCALLS: ReadonlySet<unknown> = new Set(['connect', 'getaddrinfo', 'recvmsg', 'send', 'shutdown'])
 
 /**
- * Makes this thread report such exceptions and keep running.
+ * Makes this thread report uncaught exceptions from timer tasks and connections, and keep running.
  *
  * @param options.holdsData - false if the thread has no data that could be left inconsistent; it then survives every
  *   exception

@@ -1,12 +1,12 @@
 /**
- * A bounded set of slots, shared fairly so that no holder can starve the others.
+ * A bounded set of slots, shared fairly so that no holder (usually a client) can starve the others.
  *
  * Every new item gets a slot. When all slots are taken, the oldest item of a holder with the most slots is evicted.
  * Holders are bucketed by slot count in powers of two, so eviction needs no search and "the most" is accurate to a
  * factor of two.
  */
 
-/** Enough for any count that fits into 32 bits. */
+/** The number of power-of-two buckets, enough for any slot count that fits into 32 bits. */
 const RANKS = 32
 
 /** Holds up to `limit` items, grouped by holder, and picks the item to evict when another is added. */

@@ -35,7 +35,8 @@ export interface Heap {
 export function ownHeap(): Heap | undefined {
   const { gc } = globalThis
   if (gc === undefined) return undefined
-  // Only this flavor returns memory to the operating system and shrinks the young generation.
+  // Only the `last-resort` kind of garbage collection returns memory to the operating system and shrinks the young
+  // generation.
   const collect = () => void gc({ type: 'major', execution: 'sync', flavor: 'last-resort' })
   return { usedBytes: () => process.memoryUsage().heapUsed, busyShare: eventLoopUtilization(), collect }
 }

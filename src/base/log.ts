@@ -2,7 +2,7 @@
  * Logging in Consul's format: time, [LEVEL], component, message and key=value pairs.
  *
  * A Logger writes to a LogSink, which filters by level, formats as text or JSON, and feeds `monitor` listeners at their
- * own levels. Callers must log only the names of tokens and keys, never their values.
+ * own levels. Log only the names of tokens and keys, never their values.
  */
 
 import { visibleText } from './visible-text.ts'

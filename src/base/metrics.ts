@@ -118,7 +118,7 @@ export class Metrics {
     else if (!this.#full()) this.gauges.set(key, { name, labels, value })
   }
 
-  /** Removes a gauge whose subject no longer exists. */
+  /** Removes a gauge when the thing that it measures no longer exists. */
   dropGauge(name: string, labels = NO_LABELS): void {
     this.gauges.delete(keyOf(name, labels))
   }

@@ -1,5 +1,6 @@
 /**
- * A memory budget shared by many holders. When it is exceeded, the largest holder is evicted.
+ * A memory budget shared by many consumers (holders). When the budget is exceeded, the holder that uses the most memory
+ * is evicted.
  */
 
 /** Tracks the bytes that each holder uses, and picks the largest holder when the total exceeds the limit. */

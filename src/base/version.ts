@@ -1,7 +1,8 @@
 /**
  * Version numbers: the Hanse release, and the Consul version that Hanse announces.
  *
- * Peers enable features based on the Consul version (the `build` tag must parse as 1.6.0 or later), and tools parse it.
+ * Other servers and agents enable features based on the announced Consul version (the `build` tag must parse as 1.6.0
+ * or later). Tools parse that version too.
  */
 import manifest from '../../package.json' with { type: 'json' }
 

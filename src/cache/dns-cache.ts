@@ -19,11 +19,14 @@ export interface CacheableResolution {
 /** Maximum cached queries. The oldest is evicted first. */
 export const MAX_DNS_ENTRIES = 4096
 /**
- * Memory limit for answers and their resolutions. One name has many case variants and a large service has long TCP
- * answers, so a count limit alone would allow gigabytes.
+ * Memory limit for the cached answers and the records that they were encoded from. One name has many case variants and
+ * a large service has long TCP answers, so a count limit alone would allow gigabytes.
  */
 export const MAX_DNS_CACHE_BYTES = 64 * 1024 * 1024
-/** Approximate size of one unit of a resolution, which the entry retains for re-encoding. */
+/**
+ * Approximate size of one record group (an answer record with its additional records), which the entry retains for
+ * re-encoding.
+ */
 const UNIT_BYTES = 512
 /** Approximate size of an entry with its parsed question and closures. */
 const ENTRY_BYTES = 1024
@@ -52,7 +55,7 @@ interface CachedAnswer {
 /** A cache entry that worker threads may serve until it is invalidated. */
 export interface ShareableDnsEntry {
   readonly entry: object
-  /** Whether the answer has several orders, to be served round-robin. */
+  /** Whether the answer has several differently shuffled variants, to be served round-robin. */
   readonly isBalanced: boolean
   readonly onInvalidated: (callback: () => void) => () => void
 }
@@ -168,7 +171,10 @@ function next(entry: CachedAnswer): Buffer {
   return made
 }
 
-/** A slice of Node's buffer pool would keep the whole pool alive, which the byte limit does not count. */
+/**
+ * Returns the bytes in memory of their own. A slice of Node's buffer pool would keep the whole pool alive, and the
+ * cache's byte limit does not count that memory.
+ */
 function unpooled(bytes: Buffer): Buffer {
   return bytes.length === bytes.buffer.byteLength ? bytes : Buffer.from(new Uint8Array(bytes).buffer)
 }

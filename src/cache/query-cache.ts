@@ -31,7 +31,10 @@ export const QUERY_CACHE_LIMITS: QueryCacheLimits = {
 
 /** Approximate size of an item in a reply's list. Some queries build a new object for each. */
 const ITEM_BYTES = 256
-/** A reply counts for at most this share of the cache, so that a very long list can still be cached. */
+/**
+ * A reply is counted as at most this fraction of the cache's memory limit, so that a very long list can still be
+ * cached.
+ */
 const MAX_REPLY_SHARE = 1 / 8
 
 /** Waiters woken per event-loop tick, so that waking thousands does not starve other work. */
@@ -87,7 +90,10 @@ export interface CacheableQuery<R extends QueryMeta> {
   readonly key: string
   /** The operation name, for error messages. */
   readonly operation: string
-  /** Whether the result is uncacheable because it depends on data that its watch does not cover (distances). */
+  /**
+   * Whether the result is uncacheable because it depends on data that the query does not watch, such as network
+   * coordinates.
+   */
   readonly volatile: boolean
   /** The arguments that `run` retains in memory, including any that are not in the key. */
   readonly args?: object

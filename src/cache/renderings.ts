@@ -41,7 +41,7 @@ export class Renderings {
     }
     this.#onGrowth(byBytes)
     if (made instanceof Promise) {
-      // A failure is reported to the callers that await the promise.
+      // A rendering failure is reported to the requests that await the promise.
       made.then(
         (bytes) => this.#settle(format, made, bytes),
         () => this.#settle(format, made, undefined),

@@ -15,8 +15,8 @@ import { crc32 } from 'node:zlib'
 export const ADMISSION_THRESHOLD = 3
 const INDEX_BITS = 18
 /**
- * The table is cleared after this many counts. The number is low enough that collisions stay rare, and high enough to
- * admit as many keys as a full cache holds.
+ * The table is cleared after this many requests have been counted. The number is low enough that collisions stay rare,
+ * and high enough to admit as many keys as a full cache holds.
  */
 const COUNTS_PER_RESET = 32_768
 const GOLDEN_RATIO = 0x9e3779b1

@@ -30,7 +30,10 @@ export function requestCacheKey(chunk: Buffer): string {
 
 interface Entry<R> {
   readonly request: R
-  /** Requests that differ only in headers share a body, which is counted for each of them. */
+  /**
+   * The size of the retained response body. Requests that differ only in headers share a body, but it is counted for
+   * each of them.
+   */
   readonly heldBytes: number
 }
 

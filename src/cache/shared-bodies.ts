@@ -16,7 +16,10 @@ interface Range {
 
 export class SharedBodies {
   readonly buffer: SharedArrayBuffer
-  /** Sorted by offset. First fit keeps the bodies at the start, so that few pages are ever written. */
+  /**
+   * The free ranges, sorted by offset. First-fit allocation keeps the bodies at the start of the block, so that few
+   * pages are ever written.
+   */
   readonly #free: Range[]
   /** Stored bodies, keyed by Buffer identity, so that requests that differ only in their headers share one body. */
   readonly #stored = new Map<Buffer, { readonly offset: number; users: number }>()

@@ -7,7 +7,8 @@ import { SharedBodies } from './shared-bodies.ts'
 
 const NO_BODY = Buffer.alloc(0)
 /**
- * To make room for a new body, the cache evicts up to twice that body's size, or up to this many bytes if that is more.
+ * Minimum eviction budget. To make room for a new body, the cache evicts at most twice that body's size or this many
+ * bytes, whichever is more.
  */
 const EVICTION_BYTES = 64 * 1024
 
@@ -98,8 +99,8 @@ export class SharedCache {
   }
 
   #store(body: Buffer): number | undefined {
-    // Eviction is bounded, or a large body that never fits between pinned bodies would empty the cache on every
-    // request.
+    // Limit how much is evicted. Otherwise a large body that never fits between the pinned bodies would empty the cache
+    // on every request.
     let evictable = Math.max(EVICTION_BYTES, 2 * body.length)
     for (;;) {
       const offset = this.bodies.acquire(body)

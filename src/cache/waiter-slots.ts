@@ -47,7 +47,7 @@ export class WaiterSlots {
   /**
    * Holds a slot while `wait` runs.
    *
-   * @param wait - receives a signal that aborts with the caller's signal or when the slot is evicted
+   * @param wait - receives a signal that aborts when the request is cancelled or the slot is evicted
    * @throws HanseError TOO_MANY_WAITERS; errors from `wait`
    */
   async withSlot<T>(
@@ -72,8 +72,9 @@ export class WaiterSlots {
 }
 
 /**
- * Returns the key that blocking queries are counted under: the client's address plus, if known, its token. A token
- * alone may be shared by a whole fleet, and an address alone by a gateway or by many processes on one host.
+ * Returns the key that blocking queries are counted under: the client's address plus, if known, its token. Neither
+ * identifies a client alone. A whole fleet may share a token, and the clients behind a gateway or on one host share an
+ * address.
  */
 export function clientKeyOf(remoteAddress = '', accessor = ''): string {
   return `${networkOf(remoteAddress)} ${accessor}`

@@ -38,7 +38,7 @@ export interface BlockingResponse {
 export interface BlockingDependencies {
   readonly ask: SendQuery
   readonly clock: Clock
-  /** Cancels the query. `ask` must also honor it. */
+  /** Cancels the query. The request function (`ask`) must also honor this signal. */
   readonly signal: AbortSignal
 }
 

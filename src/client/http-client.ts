@@ -14,7 +14,7 @@ import type { ApiResource } from './resources.ts'
 /** Maximum response size. */
 export const MAX_RESPONSE_BYTES = 256 * 1024 * 1024
 const DEFAULT_TIMEOUT_MS = 60_000
-/** The connect timeout is short because a deleted pod never responds, and a retry may reach another pod. */
+/** The connect timeout is short because a deleted server pod never responds, and a retry may reach another pod. */
 const CONNECT_TIMEOUT_MS = 5_000
 /** Added to `wait`, to allow for the server's jitter and the round trip. */
 const WAIT_SLACK_MS = 60_000

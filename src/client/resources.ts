@@ -79,7 +79,7 @@ export const CALL_DIAGNOSIS: ApiResource<CallDiagnosis> = {
   kind: CallDiagnosis,
 }
 
-/** A service's explained routing, optionally for one `source`. Only Hanse servers support it. */
+/** An explanation of a service's discovery chain, optionally for one `source`. Only Hanse servers support it. */
 export const explainedChainOf = (service: string): ApiResource<ExplainedChain> => ({
   path: `/v1/internal/troubleshoot/chain/${segment(service)}`,
   kind: ExplainedChain,
@@ -97,7 +97,7 @@ export const KEYRING: ApiResource<readonly KeyringResponse[]> = {
 /** The login endpoint. Send it with POST; the response is the new token. */
 export const LOGIN: ApiResource<ACLToken> = { path: '/v1/acl/login', kind: ACLToken }
 
-/** The request's own token. */
+/** The ACL token that the request is made with. */
 export const OWN_TOKEN: ApiResource<ACLToken> = { path: '/v1/acl/token/self', kind: ACLToken }
 
 /** An ACL policy by name. */

@@ -137,7 +137,7 @@ export const CallDiagnosis = struct('CallDiagnosis', {
 })
 export type CallDiagnosis = ReturnType<typeof CallDiagnosis.of>
 
-/** A service's routing, explained: the wire form of `ExplainedChain` in troubleshoot/. */
+/** An explanation of a service's discovery chain: the wire form of `ExplainedChain` in troubleshoot/. */
 export const ExplainedChain = struct('ExplainedChain', {
   Service: string,
   Datacenter: string,

@@ -27,18 +27,19 @@ export function canReadCheckedInstance(permissions: SharedPermissions, { Node, S
 }
 
 /**
- * Returns how much of a node the token may see. A lookup by ID counts as full access, because IDs cannot be guessed.
+ * Returns whether the token may see all, some or none of a node's records. A lookup by node ID counts as full access,
+ * because IDs cannot be guessed.
  */
 export function nodeReadCoverage({ Node }: { readonly Node: string }, { allows }: SharedPermissions): ReadCoverage {
   return isUuid(Node) ? 'all' : allows.readCoverage('node', Node)
 }
 
-/** Returns how much of the whole catalog the token may see. */
+/** Returns whether the token may see the whole catalog (`all`) or only part of it (`some`). */
 export function catalogReadCoverage({ allows }: SharedPermissions): ReadCoverage {
   return allows.nodeReadAll() && allows.serviceReadAll() ? 'all' : 'some'
 }
 
-/** Returns how much of a named service the token may see. */
+/** Returns whether the token may see all, some or none of a service's instances. */
 export function serviceReadCoverage(
   { ServiceName }: { readonly ServiceName: string },
   { allows }: SharedPermissions,

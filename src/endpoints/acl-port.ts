@@ -26,11 +26,13 @@ export interface AclPort {
   /** Returns an empty string if no replication token is set. */
   replicationToken(): string
   /**
-   * Returns the agent recovery tokens (`tokens`, empty strings if unset), those of them that were not set through the
-   * HTTP API (`ofFiles`), and the agent's node name.
+   * Returns the agent's recovery tokens and node name. `tokens` has every recovery token, with an empty string for an
+   * unset token. `ofFiles` omits the tokens that were set through the HTTP API.
    */
   recovery?(): { readonly tokens: readonly string[]; readonly ofFiles: readonly string[]; readonly node: string }
-  /** Consumes the reset index that an operator wrote to allow another ACL bootstrap. It can be read only once. */
+  /**
+   * Consumes the reset index that an operator wrote to allow another ACL bootstrap. The index can be read only once.
+   */
   takeBootstrapReset(): Promise<number | undefined>
   /** Returns the ACL replication progress of a secondary datacenter. */
   replicationStatus(): ACLReplicationStatus

@@ -16,7 +16,7 @@ const MAX_LINKS = 32
 /** The subset of `State` that an operation may use. */
 export type CallState = Pick<State, 'read' | 'write' | 'consistent' | 'index'>
 
-/** Returns a watch on the token, its roles, and the policies of both. */
+/** Returns a watch on the token, its roles, and the policies linked to the token or to those roles. */
 export function aclPreconditionsOf(state: Pick<State, 'read'>, accessor: string): Watch {
   return state.read((tx) => {
     const token = tx.aclTokens.get(accessor)
@@ -27,8 +27,9 @@ export function aclPreconditionsOf(state: Pick<State, 'read'>, accessor: string)
 }
 
 /**
- * Wraps the state so that a call's first write has ACL preconditions: write() throws STATE_GROUNDS_CHANGED if the call
- * must be authorized again. After the first write succeeds, the call continues even if its permissions change.
+ * Wraps the state so that a call's first write has ACL preconditions. If the token's records have changed, write()
+ * throws STATE_GROUNDS_CHANGED and the call must be authorized again. After the first write succeeds, the call
+ * continues even if the token's permissions change.
  */
 export function withAclPreconditions(state: State, preconditions: Watch): CallState {
   let begun = false

@@ -1,9 +1,9 @@
 /**
- * Expiry tracking for renewable items such as session TTLs. Each item has a version, and a new version restarts its
- * timer.
+ * Expiry tracking for renewable items such as session TTLs. Each item has a version, and a new version restarts the
+ * item's timer.
  *
  * Items store only durations, so a new leader gives each item its full duration again. Expiry can be late but never
- * early, regardless of clock skew between servers. The module is pure: callers pass in the time.
+ * early, regardless of clock skew between servers. The module is pure: the current time is passed in as an argument.
  */
 
 /** An item that expires if it has not changed for `durationMs`. */

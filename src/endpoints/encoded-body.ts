@@ -1,10 +1,10 @@
 /**
- * Adapts bodies that are not plain maps on the wire (config entries) to the struct type that operations are declared
- * with.
+ * Adapts RPC bodies with a custom wire encoding, such as config entries, to the struct schema type that operation
+ * declarations require.
  */
 import type { Kind, Struct } from '#codec'
 
-/** Returns a struct that is encoded like `kind`. `fields` lists the value's field names. */
+/** Returns a struct schema that encodes its values with the schema `kind`. `fields` lists the value's field names. */
 export function encodedAs<T extends object>(
   kind: Kind<T>,
   fields: Readonly<Record<keyof T & string, true>>,

@@ -37,7 +37,10 @@ export interface EndpointsOptions {
 export interface CallOptions {
   /** Cancels the call when the client disconnects. */
   readonly signal?: AbortSignal | undefined
-  /** Marks the server's own call, which bypasses ACLs in this datacenter. Other datacenters still check `Token`. */
+  /**
+   * Marks an internal call, made by the server itself and not for a client. It bypasses ACLs in this datacenter, but
+   * other datacenters still check `Token`.
+   */
   readonly internal?: boolean
   /** The client's token, used if the arguments contain none. */
   readonly token?: string
@@ -46,7 +49,7 @@ export interface CallOptions {
    * error.
    */
   readonly onUnreadable?: OnUnreadable
-  /** The client's address, used to share blocking query slots fairly. Empty for the server's own calls. */
+  /** The client's address, used to share blocking query slots fairly. Empty for the server's internal calls. */
   readonly remoteAddress?: string
 }
 

@@ -49,7 +49,7 @@ import { Snapshots } from './snapshot/snapshots.ts'
 import { DEFAULT_QUERY_TIMEOUTS } from './timeouts.ts'
 import { TokenResolver } from './token-resolver.ts'
 
-/** Runs operations for this server's own components and for incoming RPC calls. */
+/** Runs RPC operations, both for components inside this server and for incoming RPC calls. */
 export class Endpoints {
   readonly datacenter: string
   readonly primaryDatacenter: string
@@ -161,8 +161,11 @@ export class Endpoints {
    * Returns the cached result of a local read, valid for as long as the token may see it. This does not block: use the
    * result's `wait()` for `MinQueryIndex`.
    *
-   * @returns undefined if the caller must use call() instead: the read targets another datacenter, needs fresher state
-   *   than this server has, is sorted by distance, or has a token that the primary must resolve
+   * @returns undefined if call() must be used instead, which is the case if the read:
+   * - targets another datacenter,
+   * - needs fresher state than this server has,
+   * - is sorted by distance, or
+   * - has a token that the primary must resolve
    * @throws HanseError from the operation
    */
   cachedRead<A extends ReadArgs, R extends QueryMeta>(
@@ -332,9 +335,9 @@ export class Endpoints {
       try {
         return await operation.run(this.#callContext(options, permissions, currentPermissions, isRetry), args)
       } catch (error) {
-        // Nothing was written, and local state now includes every write acknowledged before the call, so retry with the
-        // current permissions. The retry has no ACL preconditions, or a frequently changing policy could block it
-        // forever.
+        // The call wrote nothing, and local state now includes every write acknowledged before the call, so retry with
+        // the current permissions. The retry has no ACL preconditions, because otherwise a frequently changing policy
+        // could block the call forever.
         if (isRetry || !stateError.is(error, 'STATE_GROUNDS_CHANGED')) throw error
       } finally {
         recordLatency(operation.name, startedMs, this.#options)
@@ -366,8 +369,8 @@ export class Endpoints {
   }
 
   /**
-   * Like #forward(), for reads. When the primary resolves a token for this datacenter, its response grants permissions
-   * here, so the primary's identity is verified.
+   * Like #forward(), for reads. If the read resolves a token in the primary, the primary's identity is verified,
+   * because the response grants permissions in this datacenter.
    */
   async #forwardRead<A extends ReadArgs, R extends QueryMeta>(
     operation: ReadOperation<A, R>,
@@ -414,8 +417,8 @@ export class Endpoints {
     const waits = 'MinQueryIndex' in args && args.MinQueryIndex !== 0
     if (!waits) {
       const reply = await send(signal)
-      // After a forwarded write, wait until it has been replicated back. A client that targets the primary explicitly
-      // also reads from the primary, so that client need not wait.
+      // After a forwarded write, wait until the write has been replicated to this datacenter. A client that targets the
+      // primary explicitly also reads from the primary, so that client need not wait.
       const isWrittenForHere = operation.access === 'write' && datacenterOf(args) !== datacenter
       if (isWrittenForHere) await this.#options.ports.untilCopied?.(operation.name)
       return reply
@@ -447,7 +450,9 @@ export class Endpoints {
     return this.#reads.waitMs(maxQueryTimeNs)
   }
 
-  /** @param areLatest - the permissions were just resolved again, so writes need no ACL preconditions */
+  /**
+   * @param areLatest - whether the permissions were just resolved again, in which case writes need no ACL preconditions
+   */
   #callContext(
     options: CallOptions,
     permissions: AclPermissions,
@@ -473,7 +478,7 @@ export class Endpoints {
     }
   }
 
-  /** Returns the arguments with each token replaced by the token that may be sent to another datacenter. */
+  /** Returns the arguments to forward to another datacenter, with any local token stripped. */
   #withForwardedToken<A>(args: A): A {
     if (typeof args !== 'object' || args === null || !('Token' in args)) return args
     const Token = this.#tokens.forwarded(tokenOf(args))

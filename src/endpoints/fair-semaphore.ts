@@ -1,6 +1,6 @@
 /**
  * A fair semaphore. Waiting tasks are served round-robin by client, so a client with thousands of tasks does not delay
- * the others. When the queue is full, the client with the most queued tasks is rejected.
+ * the others. When the queue is full, the newest task of the client with the most queued tasks is rejected.
  */
 
 export interface SemaphoreLimits {

@@ -56,7 +56,7 @@ export interface ForwardableOperation<A> {
 export interface ForwardingClient {
   /** Key for sharing blocking query slots fairly. */
   readonly name: string
-  /** Whether this is the server's own call. */
+  /** Whether this is an internal call, made by the server itself and not for a client. */
   readonly own: boolean
   readonly signal: AbortSignal | undefined
 }
@@ -78,7 +78,7 @@ export class Forwarder {
    *
    * @param wasGood - whether the token was valid a moment ago. If so, a stale read is enough, provided that the
    *   responding server is still in contact with its store. The client then does not wait for an unresponsive store.
-   *   The call also counts as the server's own, so that client load cannot delay a revocation.
+   *   The call also uses the capacity reserved for internal calls, so that client load cannot delay a revocation.
    */
   async fetchToken(secret: string, datacenter: string, wasGood: boolean): Promise<ACLTokenResponse> {
     const call = (how: Pick<QueryOptions, 'AllowStale'> | Pick<QueryOptions, 'RequireConsistent'>) => {

@@ -56,7 +56,8 @@ export async function catchUp(
     return
   }
   const waitMs = STORE_UNRESPONSIVE_MS - (freshness?.lastContactMs() ?? 0)
-  // The store watcher is already retrying, and one more request per read would only pile up.
+  // The store watcher is already retrying. If every read sent another request to the store, those requests would only
+  // pile up.
   if (waitMs <= 0) return
   const done = new AbortController()
   const answered = state.consistent().catch(() => {})
@@ -79,8 +80,8 @@ export function leaderContactOf(freshness: Freshness | undefined): LeaderContact
 }
 
 /**
- * The metadata of a server that is fully up to date, which is what cached results contain. It is a singleton, so that
- * it can be compared by identity.
+ * The freshness metadata of a server that is fully up to date. Cached results always contain these values. The object
+ * is a singleton, so that it can be compared by identity.
  */
 export const ALWAYS_FRESH: LeaderContact = { knownLeader: true, lastContactMs: 0 }
 

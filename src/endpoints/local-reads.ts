@@ -107,8 +107,8 @@ export class LocalReads {
       // Authorize first, so that a denied request causes no round trip to the store.
       this.#authorizedQuery(operation, args, permissions)
       await catchUp({ state, clock, freshness: ports.freshness }, args)
-      // Resolve again: the tables may now show that the token is deleted, or that the requested object exists or has a
-      // different owner.
+      // Resolve the token again. After catching up, the tables may show that the token was deleted, that the requested
+      // object now exists, or that the object has a different owner.
       permissions = await resolveRequestPermissions(tokens, operation, args, options)
     }
     const result = this.#tokenScoped(operation, args, permissions)
@@ -129,7 +129,7 @@ export class LocalReads {
     return this.#queries.of(operation, args, permissions)
   }
 
-  /** Returns the cached result, scoped to one token. */
+  /** Returns the cached result, wrapped so that it is also invalidated when the token's permissions change. */
   #tokenScoped<A extends ReadArgs, R extends QueryMeta>(
     operation: ReadOperation<A, R>,
     args: A,

@@ -45,7 +45,10 @@ export interface DatacenterField<A> {
   with(args: A, datacenter: string): A
 }
 
-/** Wildcard for `callers`. It is not a valid datacenter name. */
+/**
+ * The value that an operation's `callers()` returns to allow the servers of every datacenter. It is not a valid
+ * datacenter name.
+ */
 export const ANY_DATACENTER = '*'
 
 /** The fields that all kinds of operation share. */
@@ -69,8 +72,9 @@ export interface OperationBase<A extends RoutedArgs, R> {
   /** Returns the token that authorizes the request, if it is not `Token`. */
   bearer?(args: A): string
   /**
-   * Restricts RPC access, regardless of the token, to the servers of the returned datacenter, or of all datacenters for
-   * `ANY_DATACENTER`. Undefined allows any client that can reach the RPC port. This server's own calls are not checked.
+   * Makes the operation server-only over RPC, regardless of the token. Returns the datacenter whose servers may call
+   * it, or `ANY_DATACENTER` for the servers of all datacenters. Undefined allows any client that can reach the RPC
+   * port. This server's internal calls are not checked.
    */
   callers?(args: A, here: Pick<ReadContext, 'datacenter' | 'primaryDatacenter'>): string | undefined
   /** Rejects forwarding to a datacenter whose servers would misinterpret the arguments. @throws HanseError */
@@ -106,8 +110,8 @@ export interface SelectContext extends ReadContext {
  * A query on the state tables. The dispatcher adds blocking, caching and query metadata.
  *
  * The steps are: query() reads what the arguments name, filter() applies ACLs, and select() applies the client's
- * filters and sorting. This order means that a client's filter can neither reveal hidden records nor make the server
- * evaluate them.
+ * filters and sorting. Because ACLs come first, a client's filter is never evaluated on hidden records and cannot
+ * reveal them.
  */
 export interface ReadOperation<A extends ReadArgs, R extends QueryMeta> extends OperationBase<A, R> {
   readonly access: 'read'
@@ -122,15 +126,16 @@ export interface ReadOperation<A extends ReadArgs, R extends QueryMeta> extends 
   /** Removes the records that the token may not see. It must be pure. */
   filter?(reply: R, permissions: SharedPermissions, args: UnfilteredArgs<A>): FilteredReply<R>
   /**
-   * Returns how much of the query's scope the token may see: `all` (the default), `some` or `none`. Unless it is `all`,
-   * every response is flagged as filtered by ACLs, even if nothing was removed. With `none`, the response never
-   * changes. Otherwise the flag, a rising index or a blocking query that returns early would reveal that hidden names
-   * exist.
+   * Returns how much of the query's scope the token may see: `all` (the default), `some` or `none`.
+   *
+   * With `some` or `none`, every response is flagged as filtered by ACLs, even if nothing was removed. With `none`, the
+   * response also never changes. Without these rules, the flag, a rising index or a blocking query that returns early
+   * would reveal that hidden names exist.
    */
   reach?(args: UnfilteredArgs<A>, permissions: SharedPermissions): ReadCoverage
   /**
-   * Reads every record that any query of this type can cover. It runs for tokens with partial access, so that the index
-   * rises whenever any of those records changes and reveals nothing about which one did.
+   * Reads every record that any query of this operation could return. It runs for tokens with partial access. The index
+   * then rises whenever any of those records changes, and so does not reveal which record changed.
    */
   among?(tx: ReadTx): void
   /** Applies the client's filters and sorting. It must be pure. @throws HanseError FILTER_INVALID, FILTER_TOO_COSTLY */
@@ -154,7 +159,7 @@ export interface CallContext extends ReadContext {
   /** The permissions of the request's token. */
   readonly permissions: AclPermissions
   readonly acl: AclPort
-  /** The client's address; empty for the server's own calls. */
+  /** The client's address; empty for the server's internal calls. */
   readonly remoteAddress: string
   /** Resolves the token's permissions again, for calls that have waited. @throws HanseError ACL_NOT_FOUND */
   currentPermissions(): AclPermissions | Promise<AclPermissions>
@@ -183,12 +188,12 @@ export interface CallOperation<A extends RoutedArgs, R> extends OperationBase<A,
   readonly access: 'write' | 'call'
   /**
    * Whether the operation has effects outside store transactions, such as signing, sending or removing something. If
-   * so, the server catches up with the store and authorizes again first.
+   * so, the server catches up with the store and repeats the ACL check before it runs the operation.
    */
   readonly hasExternalEffects?: boolean
   /**
-   * Returns whether `inPrimary` depends on a record that is missing locally. Another server may have just created it,
-   * so the server catches up with the store before forwarding to the primary.
+   * Returns whether `inPrimary` depends on a record that is missing locally. Another server may have just created the
+   * record, so this server catches up with the store before forwarding to the primary.
    */
   missesRecord?(args: A, facts: AuthorizationContext): boolean
   run(context: CallContext, args: A): Promise<R>

@@ -16,7 +16,7 @@ export interface AuthorizationContext {
 
 /** A token's identity and authorizer. */
 export class AclPermissions {
-  /** The token's accessor ID; empty for the server's own calls and when ACLs are disabled. */
+  /** The token's accessor ID; empty for the server's internal calls and when ACLs are disabled. */
   readonly accessor: string
   readonly allows: Authorizer
   /** Identifies the set of rules. Tokens with the same key can share cached results. */
@@ -49,10 +49,13 @@ export class AclPermissions {
   }
 }
 
-/** The part of the permissions that all tokens with the same key share. Cached results may depend only on this part. */
+/**
+ * The part of `AclPermissions` that is identical for all tokens with the same rules. Cached results may depend only on
+ * this part.
+ */
 export type SharedPermissions = Pick<AclPermissions, 'allows'>
 
-/** Full permissions, for the server's own calls and when ACLs are disabled. */
+/** Full permissions, for the server's internal calls and when ACLs are disabled. */
 export const ALL_PERMISSIONS = new AclPermissions('', manageAll, '', false)
 
 /** A reply after ACL filtering. */

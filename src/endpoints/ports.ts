@@ -35,7 +35,10 @@ export interface ForwardRequest {
   readonly timeoutMs: number
   /** Whether the call is read-only, and so may be retried if the connection breaks before the response. */
   readonly repeatable?: boolean
-  /** Whether this is the server's own call. Such calls have reserved capacity that client calls cannot exhaust. */
+  /**
+   * Whether this is an internal call, made by the server itself. Such calls have reserved capacity that client calls
+   * cannot exhaust.
+   */
   readonly own?: boolean
   /** Cancels the call when the client disconnects. */
   readonly signal?: AbortSignal
@@ -89,7 +92,7 @@ export interface CAPort {
 
 /** The TLS settings that auto-encrypt sends to client agents along with their certificates. */
 export interface AutoEncryptPort {
-  /** Returns the PEM of each CA that issues the servers' own certificates. */
+  /** Returns the PEM of each CA that issues the servers' TLS certificates. */
   manualRoots(): readonly string[]
   /** Returns whether agents must verify the server hostname. */
   verifyServerHostname(): boolean
@@ -162,9 +165,9 @@ export interface ConnectedProxy {
   told(): { readonly certificateEnds: string; readonly upstreams: readonly ProxyUpstream[] } | undefined
 }
 
-/** The parts of the federation that may not support intentions with a source datacenter. */
+/** The servers and datacenters that lack, or may lack, support for intentions with a source datacenter. */
 export interface SourceDatacenterSupport {
-  /** Servers without support. */
+  /** The servers that do not support intentions with a source datacenter. */
   readonly unaware: readonly FederatedServer[]
   /** The requested datacenters from which no server has been seen yet. */
   readonly unheard: readonly string[]
@@ -180,7 +183,10 @@ export interface FederatedServer {
   readonly build: string
 }
 
-/** The agent components that operations use. Most are optional; operations then fall back or fail. */
+/**
+ * The agent components that operations use. Most are optional. If a component is missing, an operation that needs it
+ * uses a default behavior or fails.
+ */
 export interface Ports {
   /** This datacenter's servers. If unset, leader-only operations run locally. */
   readonly servers?: ServersPort

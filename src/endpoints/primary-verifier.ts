@@ -2,9 +2,9 @@
  * Verifies that a token lookup was served by the primary that this datacenter replicates from. A different primary may
  * be freshly installed, in which case anyone can bootstrap its ACLs and get a management token.
  *
- * A Hanse response identifies its datacenter. Responses of Consul and earlier releases do not, so they are trusted only
- * if the primary's identity is verified both before and after the lookup, since the primary could lose or regain its
- * data at any moment.
+ * A Hanse response identifies its datacenter. Responses from Consul and from earlier Hanse versions do not. They are
+ * trusted only if the primary's identity is verified both before and after the lookup, since the primary could lose or
+ * regain its data at any moment.
  */
 import { aclError } from '#acl'
 import { type HanseError, messageOf } from '#base'
@@ -18,11 +18,11 @@ export interface SourcedResponse {
 }
 
 interface LookupOptions {
-  /** Whether the token was valid before. If so, only the trusted primary can declare it not found. */
+  /** Whether the token was valid before. If so, an "ACL not found" error is accepted only from the trusted primary. */
   readonly wasGood: boolean
   /**
-   * Whether the calls count as this server's own, which have reserved slots. Set it only for calls that a client cannot
-   * trigger in bulk.
+   * Whether the calls use the slots reserved for the server's internal calls. Set it only for calls that a client
+   * cannot trigger in bulk.
    */
   readonly own: boolean
 }
@@ -74,7 +74,7 @@ export class PrimaryVerifier {
     return (await isTrusted()) ? between : undefined
   }
 
-  /** Whether a different primary has been detected and no operator has yet decided to replicate from it. */
+  /** Whether a different primary has been detected and is waiting for an operator's decision to replicate from it. */
   get isUndecided(): boolean {
     const { state, primaryDatacenter } = this.#options
     return (state.read((tx) => knownPrimary(tx, primaryDatacenter)?.Offered).value ?? '') !== ''

@@ -46,7 +46,10 @@ const FILTER_FIELDS = [
 /** The arguments that select the data, without the filters, which are applied after ACL filtering. */
 export type UnfilteredArgs<A> = Omit<QueryArgs<A>, (typeof FILTER_FIELDS)[number]>
 
-/** Also excluded from the key: the datacenter is always local, and only the source's node matters (sourceNodeOf). */
+/**
+ * The fields that are left out of the cache key. Besides the per-request options, these are `Datacenter`, which is
+ * always the local datacenter, and `Source`, of which only the node matters (sourceNodeOf).
+ */
 const NOT_IN_KEY: ReadonlySet<string> = new Set([...REQUEST_OPTION_FIELDS, 'Datacenter', 'Source'])
 
 /** Returns the arguments without the per-request options. */
@@ -87,7 +90,7 @@ const fieldsOf = new WeakMap<object, KeyFields>()
 function keyFields(operation: Omit<KeyedOperation, 'name'>): KeyFields {
   const known = fieldsOf.get(operation)
   if (known !== undefined) return known
-  // If another field routes the request, `Datacenter` is part of the query.
+  // If another field routes the request, `Datacenter` selects the data and so belongs in the cache key.
   const routedOtherwise = operation.route !== undefined
   const all = Object.keys(operation.args.fields).filter(
     (field) => !NOT_IN_KEY.has(field) || (field === 'Datacenter' && routedOtherwise),

@@ -20,7 +20,10 @@ export interface RemoteQuery {
   readonly method: string
   /** The encoded arguments. */
   readonly body: Buffer
-  /** Whether the result must include every write before the request, in which case it cannot join an earlier call. */
+  /**
+   * Whether the result must include every write made before the request. Such a query cannot join a call that is
+   * already in flight.
+   */
   readonly consistent: boolean
   /** The client whose slot the query uses. */
   readonly client: string

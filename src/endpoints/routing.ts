@@ -42,8 +42,8 @@ export function forwardingTarget<A extends RoutedArgs>(
 }
 
 /**
- * Rejects a primary-only call from a datacenter that mistakes this one for the primary. Forwarding it could create a
- * loop.
+ * Rejects a primary-only call from a datacenter that wrongly takes this datacenter for the primary. Forwarding the call
+ * could create a loop.
  *
  * @throws HanseError NOT_PRIMARY
  */
@@ -60,7 +60,10 @@ export function rejectMisdirectedPrimaryCall(
 export interface WireCaller {
   /** The client's address, for logging. */
   readonly remote: string
-  /** Returns whether the client has authenticated as a server of a given datacenter, or of any. Unset if it has not. */
+  /**
+   * Returns whether the client has authenticated as a server of the given datacenter, or of any datacenter if none is
+   * given. Unset if the client has not authenticated as a server.
+   */
   readonly isServerOf?: ((datacenter: string | undefined) => boolean) | undefined
 }
 

@@ -2,16 +2,18 @@
  * ACL token resolution: maps a token's secret to its permissions, with an LRU cache.
  *
  * Locally stored tokens are resolved from the tables and cached until a watch invalidates them or they expire. If a
- * token or one of its policies has not been replicated yet, a secondary looks it up in the primary, so a newly created
- * or logged-in token works immediately. The primary's response is cached for the token TTL.
+ * token or one of its policies has not been replicated yet, a secondary looks the token up in the primary, so a token
+ * that was just created or issued by a login works immediately. The primary's response is cached for the token TTL.
  *
- * While the primary is unreachable, cached and stored tokens stay valid. An unknown token is not found if token
- * replication is on; otherwise the down policy applies. The down policy never applies while the primary responds,
- * however high the load: anyone can send made-up tokens, and with the down policy `allow` a flood of them would bypass
- * ACLs. Lookups of unknown tokens are therefore queued, separately from lookups of known tokens.
+ * While the primary is unreachable, cached and stored tokens stay valid. An unknown token fails with "ACL not found" if
+ * token replication is on; otherwise the down policy applies.
  *
- * If the primary has been replaced by one that this datacenter does not replicate from, known tokens also stay valid
- * and unknown tokens are not found: see primary-verifier.ts.
+ * The down policy never applies while the primary responds, however high the load. Anyone can send made-up tokens, and
+ * with the down policy `allow` a flood of them would bypass ACLs. Lookups of unknown tokens are therefore queued,
+ * separately from lookups of known tokens.
+ *
+ * If the primary has been replaced by a primary that this datacenter does not replicate from, known tokens also stay
+ * valid and unknown tokens fail with "ACL not found": see primary-verifier.ts.
  *
  * Source: docs/protocol/rpc.md §10 "ACL"; docs/protocol/federation.md §11.
  */
@@ -41,7 +43,10 @@ import { isTokenNotFound, type PrimaryVerifier } from './primary-verifier.ts'
 export const MAX_RESOLVED_TOKENS = 8192
 /** Limits on running and queued lookups of unknown tokens in the primary. Further lookups are rejected. */
 export const UNKNOWN_TOKEN_LIMITS: SemaphoreLimits = { running: 256, waiting: 8192 }
-/** The same limits for previously valid tokens, whose number is bounded by the cache size. */
+/**
+ * Limits on running and queued lookups of previously valid tokens in the primary. The cache size bounds the number of
+ * such tokens.
+ */
 const KNOWN_TOKEN_LIMITS: SemaphoreLimits = { running: 256, waiting: MAX_RESOLVED_TOKENS }
 /** Longer secrets are rejected: a token is a UUID or a value from the configuration. */
 const MAX_TOKEN_CHARACTERS = 256
@@ -281,7 +286,7 @@ export class TokenResolver {
     if (local !== undefined && before?.watch.fired !== false) {
       return this.#cache(secret, local.token, local.policies, lifetime)
     }
-    // With token replication, a watch that has fired for a token that is missing locally means that the token was
+    // With token replication, check for a token that is missing locally although its watch has fired. Such a token was
     // replicated after the primary's response and then deleted. That holds even if the replicated token was never used
     // here.
     if (before === undefined || (local === undefined && before.watch.fired && hasTokenReplication(acl)))
@@ -291,7 +296,7 @@ export class TokenResolver {
   }
 
   /**
-   * Applies `acl.down_policy` to a completely unknown token.
+   * Applies `acl.down_policy` to a token that is neither stored locally nor cached.
    *
    * @throws HanseError ACL_NOT_FOUND, TOKEN_NOT_CHECKED
    */
@@ -304,7 +309,7 @@ export class TokenResolver {
     return new AclPermissions('', authorizer, this.#keyOf(authorizer, true), true)
   }
 
-  /** Probes the primary. Concurrent callers share one probe. */
+  /** Checks whether the primary is reachable. Concurrent calls share one probe. */
   #probePrimary(): Promise<boolean> {
     this.#probe ??= this.#options.isPrimaryReachable().finally(() => {
       this.#probe = undefined

@@ -25,8 +25,8 @@ export interface WatchQuery extends BlockingQuery {
   /** Extracts the handler's input. `body` is undefined if the resource does not exist. */
   pick(body: string | undefined): JsonValue
   /**
-   * For a response that lists events instead of state: the field that identifies an event. The handler gets each event
-   * once.
+   * The field that identifies an event, set only if the response lists events instead of state. The handler gets each
+   * event once.
    */
   readonly newsBy?: string
 }

@@ -1,6 +1,6 @@
 /**
- * Encodes a resolution as a DNS message: shuffles the records, limits their number and truncates to the transport's
- * size. Pure except for the shuffle.
+ * Encodes a resolved DNS answer as a message: shuffles the records, limits their number and truncates the message to
+ * the transport's size limit. Pure except for the shuffle.
  */
 import type { Random } from '#base'
 import { type DnsRecord, MAX_MESSAGE_BYTES, PLAIN_UDP_BYTES, type Question, type Reply, TYPE } from './message.ts'
@@ -60,7 +60,7 @@ function limitedByTransport(count: number, total: number, settings: DnsSettings)
   return count < total && count === settings.udpAnswerLimit
 }
 
-/** Picks `count` units in random order with a partial Fisher-Yates shuffle. */
+/** Picks `count` record groups (`Unit`) in random order with a partial Fisher-Yates shuffle. */
 function picked(units: readonly Unit[], count: number, random: Random): Unit[] {
   const out = [...units]
   for (let index = 0; index < count; index++) {
@@ -74,7 +74,10 @@ function picked(units: readonly Unit[], count: number, random: Random): Unit[] {
   return out.slice(0, count)
 }
 
-/** Encodes as many units as fit. Units have similar sizes, so the first estimate is close. */
+/**
+ * Encodes as many record groups (`Unit`) as fit in the message. The groups have similar sizes, so the first estimate of
+ * their number is close.
+ */
 function cutToSize(
   units: readonly Unit[],
   allBytes: number,

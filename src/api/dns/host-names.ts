@@ -19,7 +19,7 @@ export interface DnsQueryContext {
   readonly address: string
   /** The ACL token for the query, if ACLs are enabled. */
   readonly token: string
-  /** Aborted when the query is evicted from its slot. */
+  /** Aborted when the query is evicted because too many DNS queries are pending. */
   readonly signal: AbortSignal
   /** How many more aliases may be followed. */
   readonly aliasesLeft: number
@@ -143,7 +143,10 @@ function withTargets(
   return Promise.all(completed).then((units) => ({ ...found, units, sources: undefined }))
 }
 
-/** Returns the address type to resolve behind an alias for this query type, or undefined for none. */
+/**
+ * Returns the record type (A or AAAA) to look up for a CNAME's target, given the query type. Returns undefined if the
+ * query type needs no addresses.
+ */
 function typeBehind(type: number): number | undefined {
   if (type === TYPE.AAAA) return TYPE.AAAA
   return type === TYPE.A || type === TYPE.ANY || type === TYPE.TXT ? TYPE.A : undefined

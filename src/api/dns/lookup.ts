@@ -35,7 +35,7 @@ export type Lookup =
 const KINDS = ['node', 'service', 'connect', 'virtual', 'ingress', 'query', 'addr'] as const
 type KindName = (typeof KINDS)[number]
 
-/** The domains that this server is authoritative for, and the default datacenter. */
+/** The domains that this DNS server is authoritative for, and the default datacenter. */
 export interface Zone {
   readonly domain: string
   readonly altDomain: string

@@ -25,7 +25,7 @@ import {
 } from './message.ts'
 
 const POINTER_FLAG_16 = 0xc000
-/** The largest offset that a pointer can hold. */
+/** The largest offset that a name compression pointer can hold. */
 const MAX_POINTER_OFFSET = 0x3fff
 
 class Writer {

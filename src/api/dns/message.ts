@@ -23,7 +23,7 @@ export const CLASS_IN = 1
 export const RCODE = { NOERROR: 0, FORMERR: 1, SERVFAIL: 2, NXDOMAIN: 3, NOTIMP: 4, REFUSED: 5, BADVERS: 16 } as const
 
 export const HEADER_BYTES = 12
-/** UDP without EDNS. RFC 1035 §4.2.1. */
+/** Maximum size of a UDP message without EDNS. RFC 1035 §4.2.1. */
 export const PLAIN_UDP_BYTES = 512
 export const MAX_MESSAGE_BYTES = 65_535
 /** Maximum size of a query message. The question itself is at most 259 bytes. */
@@ -159,7 +159,7 @@ export function malformed(problem: string): Error {
 }
 
 export interface WireName {
-  /** Lower case, for comparing. */
+  /** The name in lower case, for comparisons. */
   readonly key: string
   readonly labels: readonly string[]
   readonly wire: Buffer

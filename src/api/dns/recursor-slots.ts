@@ -1,9 +1,9 @@
 /**
  * Limits the queries in flight to recursors, so that no single client or domain can starve the others.
  *
- * Many well-behaved clients may query one domain with unresponsive servers, and one client may query many different
- * domains, so queries are counted both ways. At the limit, the oldest query of the client or domain with the most
- * queries is aborted.
+ * Queries are counted both per client and per domain. Many well-behaved clients may query one domain whose name servers
+ * are unresponsive, and one client may query many different domains. At the limit, the oldest query of the client or
+ * domain with the most queries is aborted.
  */
 import { FairSlots, networkOf } from '#base'
 

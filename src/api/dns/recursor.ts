@@ -120,7 +120,10 @@ export class Recursor {
   }
 }
 
-/** Returns whether a response is about the name (NOERROR or NXDOMAIN) as opposed to a failure of the recursor. */
+/**
+ * Returns whether a recursor's response is a definitive result (NOERROR or NXDOMAIN) as opposed to a failure of the
+ * recursor.
+ */
 function isGood(answer: Buffer): boolean {
   const rcode = (answer[3] ?? 0) & 0xf
   return rcode === RCODE.NOERROR || rcode === RCODE.NXDOMAIN

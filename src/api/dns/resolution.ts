@@ -7,8 +7,8 @@ import type { Validity } from '#cache'
 import { type DnsRecord, RCODE, type RecordData, TYPE, type WireName, wireName } from './message.ts'
 
 /**
- * An answer record with its additional records, which are dropped together. `extra` is dropped first when space is
- * short.
+ * A group of records that are shuffled and dropped together: one answer record and its additional records (`extra`).
+ * When space is short, the additional records are dropped first.
  */
 export interface Unit {
   readonly answer: DnsRecord
@@ -21,7 +21,7 @@ export interface Resolution {
   readonly authoritative: boolean
   readonly units: readonly Unit[]
   readonly authority: readonly DnsRecord[]
-  /** The additional records that belong to no unit. */
+  /** The additional records that do not belong to any one answer record. */
   readonly additional: readonly DnsRecord[]
   /**
    * Which answers to keep when their number is limited: a random selection (`any`) or the first ones. `no` disables the
@@ -29,8 +29,8 @@ export interface Resolution {
    */
   readonly choice: 'any' | 'first' | 'no'
   /**
-   * The query results that this derives from. It is cacheable until one of them is invalidated, and uncacheable if
-   * undefined.
+   * The validity of the query results that this answer was built from. The answer can be cached until one of those
+   * results is invalidated. Undefined if the answer must not be cached.
    */
   readonly sources: readonly Validity[] | undefined
 }

@@ -2,7 +2,7 @@
  * Resolves DNS lookups to records, using the same operations as the HTTP API.
  *
  * Lookups in the local datacenter are served synchronously from the query cache. Lookups in other datacenters use RPC,
- * with a timeout below that of common resolvers.
+ * with a timeout below that of common DNS clients.
  */
 
 import { aclError } from '#acl'
@@ -48,7 +48,7 @@ import { addressRecord, answersType, type Resolution, record, resolution, type U
 import { ReverseNames } from './reverse.ts'
 import { type DnsSettings, serviceTtl } from './settings.ts'
 
-/** Timeout for another datacenter. Resolvers give up after 5 s. */
+/** Timeout for a lookup in another datacenter. DNS clients give up after 5 s. */
 const REMOTE_TIMEOUT_MS = 4000
 /** Servers of the datacenter are registered under this name. */
 const SERVER_SERVICE = 'consul'

@@ -165,8 +165,8 @@ export class Responder {
     if (lookup.kind === 'foreign') return 'foreign'
     const found = this.#resolver.resolve(question, lookup, queryContext)
     if (lookup.kind === 'reverse' && settings.recursors.length > 0) {
-      // Forward after a failure too, so that reverse lookups of external addresses keep working while the primary is
-      // unreachable.
+      // Forward a failed reverse lookup to the recursors too, so that reverse lookups of external addresses keep
+      // working while the primary is unreachable.
       if (found instanceof Promise)
         return found.then((late) => (late.rcode === RCODE.NOERROR ? late : FORWARD_TO_RECURSORS))
       if (found.rcode === RCODE.NXDOMAIN) return 'foreign'
@@ -200,7 +200,7 @@ export class Responder {
 function keyOf(message: Buffer, transport: Transport): string | undefined {
   if (message.length < HEADER_BYTES || message.length > MAX_DNS_KEY_BYTES) return undefined
   const hasRecords = message.readUInt16BE(ARCOUNT_OFFSET) !== 0
-  // A bare OPT record ends in a length of zero.
+  // An OPT record without EDNS options ends in a data length of zero.
   if (hasRecords && message.readUInt16BE(message.length - 2) !== 0) return undefined
   // The key starts with the transport for both UDP and TCP. Otherwise a UDP packet that starts with "tcp" could match a
   // cached TCP answer, which may be much longer.

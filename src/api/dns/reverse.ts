@@ -1,7 +1,8 @@
 /**
- * Reverse DNS (PTR) lookups: maps an address to a node, or else to a service with its own address.
+ * Reverse DNS (PTR) lookups: maps an address to the node that has it, or else to a service that was registered with
+ * that address.
  *
- * The address tables are memoized per query result and are garbage-collected with it.
+ * The address tables are memoized per query result and are garbage-collected with that result.
  */
 import type { IndexedNodeDump } from '#codec'
 import { nameText } from './message.ts'
@@ -35,7 +36,7 @@ function tableOf(nodes: Nodes, datacenter: string): Map<string, string> {
       if (Address !== '' && !names.has(Address)) names.set(Address, `${nameText(Service)}.service.${datacenter}`)
     }
   }
-  // Nodes come last, so that they win over services.
+  // Add the nodes last, so that a node takes precedence over a service with the same address.
   for (const { Address, Node } of [...nodes].reverse()) names.set(Address, `${nameText(Node)}.node.${datacenter}`)
   return names
 }

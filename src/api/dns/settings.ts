@@ -27,7 +27,7 @@ export interface DnsSettings {
     readonly expireSeconds: number
     readonly minTtlSeconds: number
   }
-  /** "host:port" of the upstream servers for names outside our domains. If empty, such queries are refused. */
+  /** "host:port" of the upstream DNS servers for names outside our domains. If empty, such queries are refused. */
   readonly recursors: readonly string[]
   readonly recursorTimeoutMs: number
   /** Whether recursors are tried in the configured order or in random order. */

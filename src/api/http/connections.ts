@@ -15,8 +15,8 @@ export const DEFAULT_MAX_CONNECTIONS_PER_CLIENT = 200
 
 export interface HttpLimits {
   /**
-   * Maximum connections, across all clients, that have not sent a request yet. Above the limit, the oldest such
-   * connection of the client with the most is closed.
+   * Maximum connections, across all clients, that have not sent a request yet. Above the limit, the client with the
+   * most such connections has its oldest one closed.
    */
   readonly pendingConnections: number
   /**
@@ -26,7 +26,9 @@ export interface HttpLimits {
   readonly headersTimeoutMs: number
   /** Maximum pipelined requests per connection. */
   readonly pipelined: number
-  /** A client that reads none of its response for this long (at most twice this long) is disconnected. */
+  /**
+   * A client that reads none of its response for this long is disconnected. Detection can take up to twice this long.
+   */
   readonly unreadTimeoutMs: number
 }
 
@@ -99,8 +101,8 @@ export class Connections {
   }
 
   /**
-   * Defers a pipelined request until the previous response is sent, so each connection has one request in progress,
-   * which is cancelled when the connection closes.
+   * Defers a pipelined request until the previous response is sent. Each connection therefore has only one request in
+   * progress, and that request is cancelled when the connection closes.
    */
   queuePipelined(socket: Socket, response: ServerResponse, answer: () => void): void {
     const waiting = (this.#pipelined.get(socket) ?? 0) + 1
@@ -121,7 +123,7 @@ export class Connections {
     const { socket } = response
     if (socket === null) return
     response.setTimeout(this.#options.limits.unreadTimeoutMs, () => {
-      // A stream with nothing to send is also idle, and must stay open.
+      // The timeout also fires for a streaming response that has nothing to send. Such a connection must stay open.
       if (response.writableLength === 0) return
       this.#recordRejection(socket, 'an answer is not read')
       socket.destroy()

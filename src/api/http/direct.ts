@@ -1,5 +1,6 @@
 /**
- * Fast-path exchange: serves a request that arrived in one piece (whole-request.ts) without node:http.
+ * An HTTP request and response on the fast path: serves a request that arrived in one piece (whole-request.ts) without
+ * node:http.
  */
 import type { Socket } from 'node:net'
 import type { Clock, HanseError } from '#base'
@@ -58,7 +59,7 @@ export class DirectExchange extends Exchange {
     return this.#request.headers.get(name)
   }
 
-  /** The body is always small enough to accept from any client. */
+  /** Returns the body. A fast-path body is always small enough to accept without an ACL check. */
   async body(limitBytes: number, tooLarge: (size: number) => HanseError): Promise<Buffer> {
     const { body } = this.#request
     if (body.length > limitBytes) throw tooLarge(body.length)

@@ -2,8 +2,8 @@
  * The HTTP fast path, which bypasses node:http. A request found in the request cache is served immediately, and a
  * simple request that arrived in one piece (whole-request.ts) goes straight to its handler.
  *
- * Everything else, and anything doubtful, takes the slow path through node:http. So does each connection's first
- * request, because that sets up the idle timeout and checks the per-client connection limit.
+ * Every other request, including any doubtful case, takes the slow path through node:http. So does each connection's
+ * first request, because the slow path sets up the idle timeout and checks the per-client connection limit.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
@@ -39,7 +39,10 @@ export class FastPath {
   readonly #writeBatcher = new WriteBatcher()
   /** The connection whose bytes node:http is currently parsing. */
   #read: Connection | undefined
-  /** The fraction of existing connections to close, so that they reconnect to other threads. */
+  /**
+   * The latest rebalancing round: its number (`time`), and the fraction of existing connections to close (`share`) so
+   * that their clients reconnect to other threads.
+   */
   #rebalance = { share: 0, time: 0 }
   #cacheHits = 0
   /** In-flight requests on the fast path. */
@@ -62,7 +65,8 @@ export class FastPath {
     this.#connections.set(socket, connection)
     socket.removeListener('data', toParser as (chunk: Buffer) => void)
     const read = (chunk: Buffer) => {
-      // node:http frees the parser of a connection that it closes, unaware of the bytes still queued here.
+      // Drop the bytes that are still queued for a closed connection, because node:http has already freed the
+      // connection's parser.
       if (socket.destroyed) return
       const bytes = connection.isAtStart ? requestCacheKey(chunk) : ''
       const cached = bytes === '' ? undefined : this.#requests.get(bytes)
@@ -139,9 +143,9 @@ export class FastPath {
 }
 
 /**
- * Tracks request boundaries on a connection. node:http's parser decides whether a request is complete. It does not
- * report whether the chunk also held the start of another request, so bytes are counted as well. If the two ever
- * disagree, the connection stays on the slow path permanently.
+ * Tracks request boundaries on a connection. node:http's parser decides whether a request is complete, but does not
+ * report whether the chunk also held the start of another request. This class therefore counts the bytes as well. If
+ * the byte count and the parser ever disagree, the connection stays on the slow path permanently.
  */
 class Connection {
   /** Bytes still expected of the current request; NaN once request boundaries are lost. */
@@ -208,7 +212,8 @@ class Connection {
     const isBody = this.#missing > 0
     if (isBody) this.#missing = this.#arrived === 0 ? this.#missing - chunk.length : Number.NaN
     else if (this.#missing === 0) this.#missing = this.#left(chunk)
-    // `headers` can omit a header that the parser obeys: some versions of Node drop all after the 1,000th.
+    // Check the byte count against the parser, because `headers` can omit a header that the parser obeys: some Node.js
+    // versions drop every header after the 1,000th.
     if (this.#missing < 0 || (this.#missing === 0) !== this.#request?.complete) this.#missing = Number.NaN
     // A response may be sent before the request's body has arrived.
     if (isBody && this.isFree) this.#onIdle?.(undefined)
@@ -218,16 +223,18 @@ class Connection {
   #left(chunk: Buffer): number {
     const { headers } = this.#request ?? {}
     if (this.#arrived !== 1 || headers === undefined || headers['transfer-encoding'] !== undefined) return Number.NaN
-    // node:http skips empty lines before a request, and they could be mistaken for the end of its head.
+    // node:http skips empty lines before a request, but the byte count could mistake them for the end of the request
+    // head.
     if ((chunk[0] ?? 0) <= SPACE) return Number.NaN
     return chunk.indexOf(HEAD_END) + HEAD_END.length + Number(headers['content-length'] ?? 0) - chunk.length
   }
 }
 
 /**
- * Suppresses node:http's idle timeout while `isManagedElsewhere` returns true. There are two such cases: a fast-path
- * request is in progress, which node:http is unaware of; or a worker thread forwards the connection, serves some of its
- * requests, and enforces the idle timeout itself.
+ * Suppresses node:http's idle timeout while `isManagedElsewhere` returns true. There are two such cases:
+ * - A fast-path request is in progress, which node:http is unaware of.
+ * - A worker thread forwards the connection. The worker serves some of the requests and enforces the idle timeout
+ *   itself.
  */
 function suppressIdleTimeout(socket: Socket, isManagedElsewhere: () => boolean): void {
   const [onTimeout] = socket.listeners('timeout')

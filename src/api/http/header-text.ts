@@ -1,5 +1,6 @@
 /**
- * Sanitizes external text for use in HTTP header values, which allow fewer characters than names do.
+ * Sanitizes external text for use in HTTP header values, which cannot hold every character that a user-supplied name
+ * can.
  */
 import { validateHeaderName } from 'node:http'
 import type { HeaderList } from './response.ts'

@@ -1,6 +1,6 @@
 /**
- * Slow-path exchange: adapts a node:http request to the API, with header access, body size limits and disconnect
- * detection.
+ * An HTTP request and response on the slow path: adapts a node:http request to the API, with header access, body size
+ * limits and disconnect detection.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Clock, HanseError } from '#base'
@@ -11,7 +11,10 @@ import { deferHalfClose } from './half-close.ts'
 import type { CachedRequest } from './read-plan.ts'
 import type { ApiResponse } from './response.ts'
 
-/** A larger body is accepted only from a token with some write permission. */
+/**
+ * Maximum request body size without an ACL check. A larger body is accepted only from a token with some write
+ * permission.
+ */
 export const MAX_UNAUTHORIZED_BODY_BYTES = 32 * 1024
 
 /** Maximum chunks per body. Processing even a one-byte chunk costs as much as processing several hundred bytes. */
@@ -149,7 +152,8 @@ function readBody(
     // node:http emits an error when the client disconnects, which is not a server failure.
     request.on('error', (error) => reject(apiError('BAD_BODY', { problem: 'unexpected EOF' }, error)))
     const onClose = () => {
-      // 'close' follows every body, and creating an error would cost more than everything else here.
+      // 'close' is also emitted after a complete body. Create the error only for an incomplete body, because creating
+      // it costs more than the rest of this function.
       if (!request.readableEnded) reject(apiError('BAD_BODY', { problem: 'unexpected EOF' }))
     }
     if (request.closed) onClose()

@@ -221,8 +221,8 @@ export class HttpPorts {
     const waitWhile = async (condition: () => boolean) => {
       while (condition() && mayContinue(systemClock.nowMs() - startedMs)) await sleep(systemClock, DRAIN_POLL_MS)
     }
-    // Only stop accepting. The close() of node:http would also close connections with a request that it has not parsed
-    // or a response that is not fully sent.
+    // Only stop accepting connections. The close() of node:http would also close connections that have an unparsed
+    // request or a partly sent response.
     const closed = new Promise<void>((resolve) => NetServer.prototype.close.call(server, () => resolve())).then(() => {
       isClosed = true
     })

@@ -73,7 +73,7 @@ export interface ReadPlan {
   serve(gzip: boolean, caller: ReadCaller): ApiResponse | undefined
   /** Returns the cached response without freshness headers, for worker threads to serve until it is invalidated. */
   share(gzip: boolean): { readonly answer: ApiResponse; readonly onInvalidated: Validity['onInvalidated'] } | undefined
-  /** The body bytes that the plan retains. */
+  /** The size of the response bodies that the plan retains, in bytes. */
   readonly heldBytes: number
 }
 
@@ -163,8 +163,8 @@ class Plan<A, R> implements ReadPlan {
 
   share(gzip: boolean): ReturnType<ReadPlan['share']> {
     const prepared = this.#prepared
-    // Not shareable: the `X-Cache` header depends on which request comes first, and a request's own `max_stale` must be
-    // checked every time.
+    // Do not share the response with worker threads if the request has `cached` or `max_stale`. The `X-Cache` header
+    // depends on which request comes first, and `max_stale` must be checked on every request.
     const isOwn = this.#cached || this.#options.args.MaxStaleDuration > 0
     if (prepared === undefined || isOwn || this.cachedResponse(gzip) === undefined) return undefined
     return {
@@ -207,8 +207,8 @@ class Plan<A, R> implements ReadPlan {
         return this.#response(prepared, gzip, false)
       }
       caller.deferHalfCloseFor(prepared)
-      // Do not store the prepared response in the plan, because the plan's size is accounted for only at request time.
-      // The next request finds the bytes in the query cache.
+      // Do not store the prepared response in the plan. The request cache measures a plan's size only while it handles
+      // a request, so it would miss these bytes. The next request finds them in the query cache.
       void prepared
         .then((late) => this.#response(late, gzip, false))
         .catch((thrown: unknown) => this.#error(thrown))
@@ -256,8 +256,8 @@ class Plan<A, R> implements ReadPlan {
   }
 
   /**
-   * Returns the cache key of the rendered bytes. `pretty` is a prefix, because a route's format may end with client
-   * input, which could imitate a suffix.
+   * Returns the cache key of the rendered bytes. `pretty` goes at the start of the key, because a route's format may
+   * end with client input, which could imitate a `pretty` suffix.
    */
   #format(): string {
     return this.#options.pretty ? `pretty ${this.#options.format}` : this.#options.format

@@ -35,7 +35,8 @@ export class WriteBatcher {
     try {
       while (begun < waiting.length) waiting[begun++]?.()
     } finally {
-      // The process survives an exception from one connection, so the others must not be left waiting.
+      // If one connection's write threw an exception, requeue the remaining writes. The process survives the exception,
+      // so those connections would otherwise wait forever.
       for (const resume of waiting.slice(begun)) this.add(resume)
     }
   }
@@ -96,8 +97,8 @@ export class RequestQueue {
         onFree()
         return
       }
-      // The code that delivers the response may be in the middle of a change that the next request must not observe or
-      // re-enter.
+      // Start the next request on the next tick. The code that delivered this response may be in the middle of a change
+      // that the next request must not observe or re-enter.
       process.nextTick(() => {
         if (this.#end() !== undefined) this.#readHeld()
       })

@@ -101,7 +101,8 @@ export class ResponseWriter {
       response.destroy()
       return
     }
-    // A string body is sent in one write with the headers. Large bodies are not worth the copy.
+    // Pass a small body as a string, which node:http sends in one write with the headers. For a large body, the saving
+    // is not worth the copy.
     if (answer.body.length <= MAX_SINGLE_WRITE_BYTES) response.end(answer.body.toString('latin1'), 'latin1')
     else response.end(answer.body)
     if (response.writableLength > 0) this.#options.onPending(response)

@@ -27,7 +27,10 @@ export const NO_BODY = Buffer.alloc(0)
 const JSON_TYPE: HeaderList = ['Content-Type', 'application/json']
 export const TEXT_TYPE: HeaderList = ['Content-Type', 'text/plain; charset=utf-8']
 
-/** If ACLs are enabled, the server replaces this header's value with its default policy. */
+/**
+ * The header that reports the default ACL policy. If ACLs are enabled, the HTTP server replaces its value with the
+ * configured policy.
+ */
 export const DEFAULT_POLICY_HEADER = 'X-Consul-Default-Acl-Policy'
 /** Headers on every response from a known endpoint. */
 export const API_HEADERS: HeaderList = ['Vary', 'Accept-Encoding', DEFAULT_POLICY_HEADER, 'allow']

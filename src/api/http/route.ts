@@ -34,7 +34,7 @@ export interface PlanRequest {
   readonly query: URLSearchParams
   readonly datacenter: string
   readonly pretty: boolean
-  /** The request's token. A plan with a token is not retained. */
+  /** The request's ACL token, or the agent's default token if the request has none. */
   readonly token: string
   /**
    * Whether the client sent the token. Otherwise it is the agent's default token, which the client may use but not see.

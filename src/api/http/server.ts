@@ -2,8 +2,8 @@
  * The HTTP API server: connections, routing, limits and response writing.
  *
  * A repeated GET is recognized by its bytes and served from its cached plan (read-plan.ts). Every other request goes
- * through path parsing, routing, method and access checks, parameter parsing and its handler, whether it was parsed by
- * node:http or, for simple requests, by the fast path (fast-path.ts).
+ * through path parsing, routing, method and access checks, parameter parsing and its handler. These steps are the same
+ * for requests parsed by node:http and for simple requests parsed by the fast path (fast-path.ts).
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
@@ -233,7 +233,8 @@ export class HttpServer {
     const shared = this.isPlain && this.#isForCaller(cached) ? cached.plan.share(cached.gzip) : undefined
     if (shared === undefined) return undefined
     const { answer: response, onInvalidated } = shared
-    // The shared cache entry must not retain the plan, whose bodies would then be unaccounted for.
+    // The shared cache entry must not reference the plan. That would keep the plan's response bodies in memory without
+    // any cache counting them.
     const { times } = cached
     const used = (count: number) => times.add(0, count)
     return { answer: response, head: this.#writer.headOf(response), body: response.body, onInvalidated, used }
@@ -251,8 +252,8 @@ export class HttpServer {
   }
 
   /**
-   * Returns whether a cached request may still be reused. One that relied on the agent's default token may not if that
-   * token has changed.
+   * Returns whether a cached request may still be reused. A request that relied on the agent's default token cannot be
+   * reused once that token has changed.
    */
   #isForCaller({ defaultToken }: CachedRequest): boolean {
     return defaultToken === undefined || defaultToken === this.#options.acl?.defaultToken()

@@ -64,8 +64,8 @@ export class TimeSlicer {
   }
 
   /**
-   * Alternates between the shortest and the oldest task, so that short tasks do not wait behind long ones, none
-   * starves, and few are half done at once.
+   * Runs one time slice, alternating between the shortest and the oldest task. Short tasks then do not wait behind long
+   * tasks, no task starves, and few tasks are half done at once.
    */
   #runSlice(): void {
     this.#oldestIsNext = !this.#oldestIsNext

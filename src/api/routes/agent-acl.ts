@@ -25,8 +25,8 @@ export function requestPermissions(
 }
 
 /**
- * Returns the call options for an operation that the recovery token may use. With that token the call runs as the
- * server's own. The token is never forwarded, and is invalid for other datacenters.
+ * Returns the call options for an operation that the recovery token may use. With that token, the call runs as an
+ * internal call of the server and bypasses ACLs. The token is never forwarded, and is invalid for other datacenters.
  *
  * @param among - the set of recovery tokens to accept
  */

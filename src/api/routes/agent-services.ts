@@ -145,8 +145,8 @@ const SERVICE_BODY = { type: 'structs.ServiceDefinition', path: '.Alias' }
 const CHECK_BODY = { type: 'structs.CheckDefinition', path: '.Alias' }
 
 /**
- * Returns the catalog's ACL check, which the agent applies to every record that a definition produces, including a
- * sidecar.
+ * Returns the ACL check for a registration, which is the same as for the catalog. The agent applies it to every record
+ * that a definition produces, including a sidecar.
  */
 const registrationAuthorizer =
   (permissions: AclPermissions): AuthorizeRegistration =>
@@ -192,7 +192,7 @@ function updateHandler(context: RouteContext, agent: AgentPort, need: AclCheck):
     const { Status, Output } = decodeBody(UpdateBody, await request.body(MAX_JSON_BODY_BYTES), names)
     const status = STATUSES.find((known) => known === Status)
     if (status === undefined) throw apiError('BAD_PARAMETER', { text: `Invalid check status: '${Status}'` })
-    // The check may have moved to another service while the body was being read.
+    // Authorize again, because the health check may have moved to another service while the body was being read.
     need(await requestPermissions(context, request), request)
     await agent.local.updateTtl(id, status, Output)
   })

@@ -1,8 +1,8 @@
 /**
  * /v1/agent/connect/authorize: tells a connect-native application whether to accept a connection.
  *
- * The application terminates mTLS itself, verifies the caller's certificate against the CA roots, and sends the
- * certificate's identity. The decision is per connection (L4), so an L7 intention counts as a denial.
+ * The application terminates mTLS itself, verifies the downstream service's certificate against the CA roots, and sends
+ * the certificate's identity. The decision is per connection (L4), so an L7 intention counts as a denial.
  *
  * Source: test/vectors/http-connect.json; the public reference of /v1/agent/connect.
  */

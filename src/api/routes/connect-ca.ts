@@ -34,7 +34,7 @@ export function connectCaRoutes(context: RouteContext, agent: AgentPort): Route[
     },
     { pattern: '/v1/connect/ca/configuration', methods: configuration },
     {
-      // Proxies of all releases fetch their proxy config from this path.
+      // Proxies of every Hanse version fetch their proxy config from this path.
       pattern: '/v1/internal/proxy-snapshot/',
       methods: { GET: proxyConfigHandler(context, agent), DELETE: proxyStoppingHandler(agent) },
     },
@@ -43,7 +43,7 @@ export function connectCaRoutes(context: RouteContext, agent: AgentPort): Route[
 }
 
 /**
- * Lists the instances of one kind (`?kind=connect-proxy`). Mesh gateways of Hanse's first release build their routes
+ * Lists the instances of one kind (`?kind=connect-proxy`). Mesh gateways of the first Hanse version build their routes
  * from this list.
  */
 function dumpHandler(context: RouteContext): Handler {

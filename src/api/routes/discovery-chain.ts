@@ -1,5 +1,5 @@
 /**
- * /v1/discovery-chain: a service's compiled discovery chain. POST applies per-caller overrides.
+ * /v1/discovery-chain: a service's compiled discovery chain. POST also applies the overrides in the request body.
  */
 import { HanseError, parseDuration } from '#base'
 import { CompiledDiscoveryChain, DiscoveryChainRequest, parseGoJson, pointer } from '#codec'

@@ -24,8 +24,8 @@ import { filteredHeaders, requestPermissions } from './agent-acl.ts'
 import type { RouteContext } from './read-route.ts'
 
 /**
- * Maximum body size to read. Gossip allows only 512 bytes, including the event's other fields, but a larger body is
- * read so that the error can report that the payload is too large.
+ * Maximum request body size for a user event. Gossip allows only 512 bytes, including the event's other fields. This
+ * limit is higher so that an oversized payload gets the specific error that says it is too large.
  */
 const MAX_PAYLOAD_BYTES = 4_096
 /** The index of a list without events. */

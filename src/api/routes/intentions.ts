@@ -64,7 +64,9 @@ function apply(context: RouteContext, request: ApiRequest, Op: string, given: In
   return context.endpoints.call(intentions.apply, args, request)
 }
 
-/** Writes an intention. With `?cas=`, it is written only if it has that index in the primary. */
+/**
+ * Writes an intention. With `?cas=`, the write succeeds only if the intention's index in the primary equals that value.
+ */
 async function write(context: RouteContext, request: ApiRequest, Op: string, given: Intention): Promise<string> {
   const { ID: IntentionID, SourceName, SourceDatacenter, DestinationName } = given
   const { CAS, object } = await withCasParameter(request, given, {
@@ -123,8 +125,8 @@ function putExact(context: RouteContext): Handler {
   return call(async (request) => {
     const pair = pairOf(request)
     const given = await bodyOf(request)
-    // If the body and the query parameter name different source datacenters, using either one could affect different
-    // callers than the client intended.
+    // Reject a body and a query parameter that name different source datacenters. Using either value could affect
+    // different source services than the client intended.
     if (given.SourceDatacenter !== '' && given.SourceDatacenter.toLowerCase() !== pair.SourceDatacenter) {
       throw apiError('BAD_PARAMETER', { text: 'SourceDatacenter and the parameter source-datacenter must be the same' })
     }

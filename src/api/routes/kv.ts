@@ -131,7 +131,7 @@ function putParameters(query: URLSearchParams) {
   }
 }
 
-/** The parameters of nearly all writes. */
+/** The parsed parameters of a PUT without a query string, which is nearly every write. */
 const PLAIN_PUT = putParameters(new URLSearchParams())
 
 function putOperation(query: URLSearchParams): string {

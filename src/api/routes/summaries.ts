@@ -3,7 +3,7 @@
  * services and nodes. With these summaries, a web interface page that lists all services or nodes needs only one small
  * response.
  *
- * `?about=web` (repeatable) limits the services to the named ones and their callers.
+ * `?about=web` (repeatable) limits the result to the named services and their downstream services.
  */
 import {
   type CheckServiceNode,
@@ -101,7 +101,7 @@ function summarizeServices(instances: readonly CheckServiceNode[]): readonly Ser
   }))
 }
 
-/** Returns the named services and their callers, or all services if no names are given. */
+/** Returns the named services and their downstream services, or all services if no names are given. */
 function about(names: readonly string[], services: readonly ServiceSummary[]): readonly ServiceSummary[] {
   if (names.length === 0) return services
   return services.filter(({ Name, Calls }) => [{ Name }, ...Calls].some((each) => names.includes(each.Name)))

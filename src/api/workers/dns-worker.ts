@@ -14,12 +14,15 @@ const RECEIVE_BUFFER_BYTES = 1024 * 1024
 /** Approximate size of a cache entry, and of each of its buffers, without their contents. */
 const OBJECT_BYTES = 192
 /**
- * How many differently shuffled variants (orders) of a load-balanced answer are cached, and the number of hits after
- * which one variant is regenerated.
+ * The number of differently shuffled variants that are cached for a load-balanced answer. One variant is regenerated
+ * after every `HITS_PER_REGENERATION` hits.
  */
 const SHUFFLED_VARIANTS = 8
 const HITS_PER_REGENERATION = 64
-/** Maximum queries pending in the main thread. Further queries are dropped, as by a full socket buffer. */
+/**
+ * Maximum queries pending in the main thread. Further queries are dropped, just as a full socket buffer would drop
+ * them.
+ */
 const MAX_PENDING = 4096
 
 const bytesOf = (order: Buffer | undefined): number => (order === undefined ? 0 : OBJECT_BYTES + order.length)
@@ -35,7 +38,7 @@ interface CachedAnswer {
   readonly orders: Buffer[]
   readonly maxOrders: number
   uses: number
-  /** The number of orders received from the main thread. */
+  /** The number of shuffled variants received from the main thread. */
   made: number
 }
 

@@ -131,8 +131,8 @@ export class HttpWorker {
   }
 
   /**
-   * Unpins the body from the callback of an empty write. Node.js calls back in the order of writes, even when the
-   * socket fails, so by then the body is no longer referenced.
+   * Unpins a cached body once it has been sent, using the callback of an empty write. Node.js runs write callbacks in
+   * order, even when the socket fails, so by then the socket no longer references the body.
    */
   #unpinWhenSent(handle: CacheHandle, socket: Socket): void {
     socket.write('', () => this.#pins.unpin(handle))
@@ -194,15 +194,15 @@ class ClientConnection {
   readonly #main: Socket
   readonly #unreadTimeoutMs: number
   readonly #onForwarded: (bytes: number) => void
-  /** Bytes forwarded in each direction. */
+  /** Bytes forwarded to the main thread (`#sent`) and received from it (`#received`). */
   #sent: number
   #received = 0
   /**
-   * The main thread's byte counts at the last time that it had served all requests. `written` starts at -1, so that the
-   * first request always goes to the main thread, which checks the connection limits.
+   * The bytes that the main thread had read and written when it last reported that all requests were served. `written`
+   * starts at -1, so that the first request always goes to the main thread, which checks the connection limits.
    */
   #settled: { readonly read: number; readonly written: number }
-  /** The bytes received since then, if they arrived in one chunk. */
+  /** The bytes received from the client since all requests were last served, if they arrived in one chunk. */
   #lastRequest = ''
 
   constructor(

@@ -3,8 +3,10 @@
  *
  * The main thread acknowledges each connection before the worker forwards any client data, so a failed attempt can be
  * retried. The acknowledgement is needed because libuv silently accepts and closes connections when the process is out
- * of file descriptors. The acknowledgement is a secret value, because another user could recreate a socket that was
- * removed from the temporary directory and pose as the main thread.
+ * of file descriptors.
+ *
+ * The acknowledgement is a secret value. If the socket file were removed from the temporary directory, another user
+ * could otherwise recreate it and pose as the main thread.
  */
 import { connect, type Socket } from 'node:net'
 import { type Clock, codeOf } from '#base'
@@ -35,8 +37,8 @@ export class MainLink {
   readonly #clock: Clock
   readonly #post: (message: FromWorker) => void
   /**
-   * Read buffer shared by all connections. Data are passed on as strings, which count towards the heap limits. Buffers
-   * do not, so tens of megabytes of them would pile up in each thread between garbage collections.
+   * Read buffer shared by all connections. Data are passed on as strings, because strings count towards the heap limits
+   * and so trigger garbage collection. Buffers do not count, so tens of megabytes of them would pile up in each thread.
    */
   readonly #buffer = Buffer.allocUnsafeSlow(READ_BYTES)
   #waiting = 0

@@ -24,7 +24,10 @@ export interface WorkerThreadOptions {
 
 export interface MainSocket {
   readonly path: string
-  /** The first bytes that the main thread writes to each connection; new for each socket. */
+  /**
+   * The secret that the main thread writes first on each connection, to prove its identity. Each new listening socket
+   * gets a new secret.
+   */
   readonly secret: string
 }
 
@@ -41,8 +44,8 @@ export interface Address {
 export interface SharedResponse {
   readonly cacheHandle: CacheHandle
   /**
-   * The status line and headers, except Date and the connection headers. It has two parts if the staleness must be
-   * inserted between them.
+   * The status line and headers, except Date and the connection headers. The text is split in two if the worker must
+   * insert the current value of the staleness header.
    */
   readonly head: readonly [string] | readonly [string, string]
   /** The body's location in shared memory, while the entry is valid. */
@@ -104,7 +107,7 @@ export type FromWorker =
       /** The local address of the socket that received it. */
       readonly host: string
     }
-  /** Connecting to the main thread's socket with this secret has failed. */
+  /** The worker failed to connect to the main thread's socket. `secret` identifies that socket. */
   | { readonly kind: 'unreachable'; readonly code: string; readonly secret: string }
   /** A client got status 503 because its connection could not be forwarded. */
   | { readonly kind: 'rejected'; readonly code: string }

@@ -49,8 +49,9 @@ export interface WorkerPoolOptions {
   /** Whether a leader is known. */
   readonly contact: () => Pick<LeaderContact, 'knownLeader'>
   /**
-   * Returns the current staleness. Workers treat 0 as always current, so return 0 only if no other process changes the
-   * data. Otherwise the data would age unnoticed while this thread is too busy to publish a new value.
+   * Returns the current staleness of the data. Return 0 only if no other process changes the data, because workers
+   * treat 0 as current forever. Any other value keeps growing in the workers, even while this thread is too busy to
+   * publish an update.
    */
   readonly staleMs: () => number
 }
@@ -70,7 +71,10 @@ export class WorkerPool {
   #lastWorkerId = 0
   #connections = 0
   #publishTimer: Timer | undefined
-  /** Counts calls of `start()` and `stop()`. Such a call cancels any pending replacement of a dead worker. */
+  /**
+   * Counts calls of `start()` and `stop()`. When the count changes, any pending replacement of a dead worker is
+   * cancelled.
+   */
   #scalings = 0
   #pausedUntilMs = Number.NEGATIVE_INFINITY
   #isClosing = false
@@ -318,7 +322,7 @@ export class WorkerPool {
       Object.defineProperties(socket, {
         remoteAddress: { value: clientHost.join(' ') || undefined },
         remotePort: { value: Number(clientPort) },
-        // A connection is identified by both of its endpoints.
+        // Set the local address too, because a connection is identified by both of its endpoints.
         localAddress: { value: host },
         localPort: { value: Number(port) },
       })

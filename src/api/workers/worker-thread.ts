@@ -81,7 +81,10 @@ async function run(
   }
 }
 
-/** Resolves right after a poll that found the port's queue empty. Linux discards the queue of a socket that is closed. */
+/**
+ * Resolves right after an event-loop poll finds no connections or datagrams queued on the port. The port can then be
+ * closed safely; Linux discards whatever is queued on a closed socket.
+ */
 async function whenQuiet(port: Port): Promise<void> {
   let isQuiet = false
   const onArrival = () => {

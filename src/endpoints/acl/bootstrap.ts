@@ -1,8 +1,8 @@
 /**
  * ACL.BootstrapTokens, ACL.Authorize, and the built-in ACL objects that every datacenter starts with.
  *
- * Bootstrap issues the first token, once. An operator with write access to a server's data directory can allow another
- * bootstrap by writing the index of the last one (the reset index) there.
+ * Bootstrap issues the first token, once. An operator can allow another bootstrap by writing the index of the previous
+ * bootstrap (the reset index) to a server's data directory.
  */
 import {
   aclError,

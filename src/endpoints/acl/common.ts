@@ -45,10 +45,11 @@ export function storedObjects(tx: ReadTx): StoredObjects {
 }
 
 /**
- * Returns the ACL lookups for writing a token. `federation follow-primary` copies this datacenter's policies and roles
- * to the new primary, and the originals remain here until the first replication round deletes them. A link to an
- * original therefore resolves to its copy. Otherwise the token would lose the linked deny rules when the original is
- * deleted.
+ * Returns the ACL lookups for writing a token. They resolve a link to a migrated policy or role to its copy in the
+ * primary.
+ *
+ * `federation follow-primary` copies this datacenter's policies and roles to the new primary, and the first replication
+ * round then deletes the originals. A token that still linked to an original would lose that original's deny rules.
  */
 export function objectsForToken(tx: ReadTx, { datacenter, primaryDatacenter }: CallContext): StoredObjects {
   const stored = storedObjects(tx)

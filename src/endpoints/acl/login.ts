@@ -1,9 +1,9 @@
 /**
  * ACL.Login and ACL.Logout: exchange a credential of an external identity provider for a token, and delete that token.
  *
- * A login runs in the requested datacenter with that datacenter's auth methods; only the primary's methods issue global
- * tokens. Logins are unauthenticated and each may call the identity provider, so their concurrency is limited and
- * clients are queued fairly.
+ * A login runs in the requested datacenter with that datacenter's auth methods; only the primary's auth methods issue
+ * global tokens. Logins are unauthenticated and each may call the identity provider, so their concurrency is limited
+ * and clients are queued fairly.
  *
  * Source: docs/protocol/rpc.md §10 "Login".
  */
@@ -72,7 +72,8 @@ export const login = writeOperation({
       if (tx.aclAuthMethods.get(name) !== method) throw aclError('AUTH_METHOD_NOT_FOUND', { name })
       const stored = objectsForToken(tx, context)
       const matching = matchingRules(tx.aclBindingRules.ofAuthMethod(method.Name), identity, shape)
-      // Read each rule by ID so that the commit requires it to exist: a rule that was just deleted must grant nothing.
+      // Read each binding rule by ID, which makes its existence a precondition of the commit. A rule that was just
+      // deleted must grant nothing.
       const rules = matching.flatMap(({ ID }) => tx.aclBindingRules.get(ID) ?? [])
       const links = bindIdentity(rules, identity, stored, datacenter)
       if (links === undefined) throw aclError('PERMISSION_REFUSED', { reason: '' })

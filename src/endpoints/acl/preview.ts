@@ -1,6 +1,6 @@
 /**
  * Hanse.ACLPreview: evaluates a policy, role or token before it is written. The preview uses the same authorizer as
- * real requests, so it always matches what they would be allowed to do.
+ * real requests, so its result always matches the real ACL decisions.
  */
 import { checkIdentities, compileAuthorizer, mergeRules, parseRules, policiesForDatacenter } from '#acl'
 import { ACLPreview, ACLPreviewRequest, ACLToken } from '#codec'

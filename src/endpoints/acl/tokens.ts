@@ -58,7 +58,7 @@ function withCurrentLinks(tx: ReadTx, token: ACLToken): ACLToken {
 }
 
 /**
- * Returns this datacenter's current identity (trust domain, data set, CA roots), for the secondaries that replicate
+ * Returns this datacenter's current identity (trust domain, store ID, CA roots), for the secondaries that replicate
  * from it.
  */
 function readSourceIdentity(tx: ReadTx): PrimaryRoots {

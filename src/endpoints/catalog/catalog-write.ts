@@ -22,7 +22,7 @@ import { writeOperation } from '../operation.ts'
 import { authorizeCatalogRegistration, authorizeDeregistration, SERF_HEALTH } from './registration-acl.ts'
 import { withAllocatedVirtualIps } from './virtual-ips.ts'
 
-/** More checks would not fit in one transaction. */
+/** Maximum health checks in one registration. More would not fit in one transaction. */
 const MAX_CHECKS_PER_REQUEST = 60
 
 function invalid(text: string): Error {
@@ -47,8 +47,8 @@ export const register = writeOperation({
       if (service !== undefined) {
         const before = tx.services.get(name, service.ID)
         rejectUnspecifiedAddress(service, before?.Address)
-        // Skip validation for the server's own agent, which syncs services that it has already accepted, possibly under
-        // an earlier release.
+        // Skip validation when the request comes from the agent that runs in this server. That agent syncs services
+        // that it has already accepted, possibly under an earlier Hanse version.
         if (context.remoteAddress !== '') checkProxy(service, before, context.datacenter)
         tx.putService(name, withAllocatedVirtualIps(tx, service))
       }

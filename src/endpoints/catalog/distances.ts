@@ -1,8 +1,8 @@
 /**
  * Estimated round-trip times between the nodes of this datacenter, for `?near=` sorting.
  *
- * Coordinates are read outside the query. They change constantly and must not raise the index of a sorted list or wake
- * its blocking queries.
+ * Coordinates are read outside the query's transaction, so the query does not watch them. They change constantly, and
+ * must not raise the index of a sorted list or wake its blocking queries.
  */
 import type { Coordinate as CoordinateRecord, NodeCoordinate, QuerySource } from '#codec'
 import { type Coordinate, coordinateDistanceS } from '#gossip'

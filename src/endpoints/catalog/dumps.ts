@@ -47,8 +47,8 @@ export const serviceDump = readOperation({
 })
 
 /**
- * Typical services have the empty kind and make up most of the catalog. For them, the query watches all instances as a
- * whole, which is cheaper than watching each instance.
+ * Returns the instances of one service kind. Ordinary services have the empty kind and make up most of the catalog. For
+ * that kind, the query uses one watch on all instances, which is cheaper than one watch per instance.
  */
 function instancesOfKind(tx: ReadTx, kind: string): readonly CheckServiceNode[] {
   if (kind === '') return tx.allInstances().filter(({ Service }) => Service?.Kind === '')

@@ -129,7 +129,7 @@ function terminatingLinks(
 
 interface LinkedService<T> {
   readonly name: string
-  /** The item of the config entry that matched, by name or as "*". */
+  /** The item in the config entry's service list that matched this service, by name or as "*". */
   readonly said: T
   readonly FromWildcard: boolean
 }
@@ -155,8 +155,8 @@ function expandServices<T extends { readonly Name: string }>(
 }
 
 /**
- * Returns the names of all non-proxy services. Instances may spell a name in different case, and the spelling appears
- * in the service's certificate, so the oldest instance's spelling is used.
+ * Returns the names of all non-proxy services. If the instances of a service write its name in different letter case,
+ * the oldest instance's spelling is used. The spelling matters because it appears in the service's certificate.
  */
 function typicalServiceNames(tx: ReadTx): readonly string[] {
   const oldest = new Map<string, NodeService>()

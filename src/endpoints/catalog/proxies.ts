@@ -14,7 +14,10 @@ import type { AclPermissions } from '../permissions.ts'
 import type { ConnectedProxy, DatacenterServer, ServersPort } from '../ports.ts'
 import { logicalServiceName } from './service-topology.ts'
 
-/** Envoy quotes the rejected configuration in its error, which can be long. */
+/**
+ * Maximum length of the reported reason for a NACK. Envoy quotes the rejected configuration in its error, so the error
+ * can be long.
+ */
 const MAX_REASON_CHARACTERS = 2_000
 
 function requireService({ Service }: ProxiesRequest, permissions: AclPermissions): void {

@@ -2,7 +2,7 @@
  * ACL checks for registering and deregistering nodes, services and checks. The catalog operations, transactions and
  * agent registrations all use them.
  *
- * A record can affect more than its own name:
+ * Some registrations need more than write permission on the registered name:
  * - A proxy receives its destination's traffic, so it also requires write permission on the destination.
  * - A mesh gateway is advertised to every datacenter. `service:write` is enough only for the conventional gateway name,
  *   which no workload uses; any other name requires `mesh:write`.
@@ -18,7 +18,7 @@ import type { AclPermissions } from '../permissions.ts'
 const GATEWAY_SERVICE = 'mesh-gateway'
 /** ID of the check that reports whether a node's agent is alive. */
 export const SERF_HEALTH = 'serfHealth'
-/** Checks that always belong to the node, whichever service they name. */
+/** IDs of the checks that are always node checks, even if their registration names a service. */
 const NODE_CHECK_IDS: ReadonlySet<string> = new Set([SERF_HEALTH, '_node_maintenance'])
 
 type ServiceRecord = Pick<NodeService, 'ID' | 'Kind' | 'Service' | 'Port' | 'Proxy'>

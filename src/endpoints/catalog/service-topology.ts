@@ -90,7 +90,7 @@ export const serviceTopology = readOperation({
     })
     return { reply: { ...reply, ServiceTopology: seen, FilteredByACLs: filtered }, filtered }
   },
-  // Do not reveal which services hidden by ACLs call this service.
+  // Do not reveal whether any service that ACLs hide is a downstream of this service.
   reach: (_, permissions) => catalogReadCoverage(permissions),
   among: (tx) => void [tx.services.all(), tx.checks.inState('any')],
 })

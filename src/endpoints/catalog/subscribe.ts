@@ -33,8 +33,8 @@ import { serviceNodes } from './health.ts'
 export const SUBSCRIBE_PATH = '/subscribe.StateChangeSubscription/Subscribe'
 
 /**
- * Maximum duration of one blocking query. If a token that only another datacenter knows is revoked, its stream can stay
- * open this long, but receives no further changes.
+ * Maximum duration of one blocking query. If a stream's token is stored only in another datacenter and is revoked
+ * there, the stream can stay open this long, but receives no further changes.
  */
 const RECHECK_NS = 60_000_000_000
 /** Maximum size of the events in one message. Clients accept 4 MiB. */
@@ -100,7 +100,10 @@ async function* subscription(
   }
 }
 
-/** Blocks for the next result. Returns undefined if the token's permissions may have changed first. */
+/**
+ * Blocks for the next query result. Returns undefined if the token's permissions may have changed before the result
+ * arrived.
+ */
 async function nextResult(
   endpoints: Endpoints,
   args: ServiceSpecificRequest,
@@ -143,7 +146,10 @@ async function withUnchangedPermissions<T>(
   throw changed()
 }
 
-/** Returns a key that identifies the token's permissions, or a constant if another datacenter enforces them. */
+/**
+ * Returns a key that identifies the token's permissions. The key is a constant if the request targets another
+ * datacenter, which then enforces the ACLs.
+ */
 async function localPermissionsKey(
   endpoints: Endpoints,
   { Datacenter, Token }: ServiceSpecificRequest,
@@ -209,8 +215,8 @@ function eventOf(Index: number, Op: number, instance: CheckServiceNode): Buffer 
 }
 
 /**
- * Emits a single event as is and several events as a batch. An oversized batch is split, and only its last message
- * carries the new index, so a client that has that index has every event.
+ * Emits a single event by itself and several events as a batch. An oversized batch is split into several messages, and
+ * only the last message carries the new index. A client that has seen the new index has therefore received every event.
  */
 function* updates(before: number, index: number, events: Iterable<Buffer>): Generator<Buffer> {
   let batch: Buffer[] = []

@@ -1,8 +1,9 @@
 /**
- * The `consul-virtual` tagged addresses of an instance: the virtual IPs of the services reached through it.
+ * The `consul-virtual` tagged addresses of an instance: the virtual IPs of the services reached through the instance.
  *
  * A sidecar or connect-native instance has one such address, with the instance's port. A terminating gateway has one
- * per linked service, without a port. Transparent proxy clients use them to find the addresses to redirect.
+ * address per linked service, without a port. Transparent proxy clients use these tagged addresses to find the
+ * addresses to redirect.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { NodeService } from '#codec'

@@ -100,12 +100,15 @@ export async function assignVirtualIps(state: State): Promise<boolean> {
   return (await applyPendingChanges(state)) === undefined
 }
 
-/** @returns the read's watch if there was nothing to do */
+/**
+ * Applies one batch of pending virtual IP changes. @returns if nothing was pending, a watch on the state that was read
+ */
 async function applyPendingChanges(state: State): Promise<Watch | undefined> {
   const look = () => state.read((tx) => pendingChanges(tx, state.datacenter))
   const seen = look()
-  // Catch up before releasing. On a lagging server an address may look unused although a new registration needs it, and
-  // the commit would not detect that, because it does not validate the lists that were read.
+  // Catch up with the store before releasing virtual IPs. On a lagging server, an address may look unused although a
+  // new registration needs it. The commit would not detect that registration, because a commit does not validate the
+  // lists that were read.
   if (seen.value.unused.length > 0) await state.consistent()
   const { value: due, watch } = seen.watch.fired ? look() : seen
   if (!hasChanges(due)) return watch

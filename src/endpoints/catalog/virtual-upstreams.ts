@@ -18,8 +18,8 @@ import { filterVisible } from '../permissions.ts'
 export const IMPLICIT_UPSTREAM_GATEWAY_MODE = 'local'
 
 /**
- * Lists the implicit upstreams of a calling service. It reads no instances, so the result changes only when services
- * are added, removed or reconfigured.
+ * Lists the implicit upstreams of a downstream service. The query reads no instances, so the result changes only when
+ * services are added, removed or reconfigured.
  */
 export const virtualUpstreams = readOperation({
   name: 'Hanse.VirtualUpstreams',
@@ -47,7 +47,10 @@ export const virtualUpstreams = readOperation({
   },
 })
 
-/** Returns a lookup of the config entry settings that apply to a service's callers. */
+/**
+ * Returns a function that looks up how downstream services must dial a service, according to service-defaults and
+ * proxy-defaults.
+ */
 function settingsIn(
   tx: ReadTx,
 ): (

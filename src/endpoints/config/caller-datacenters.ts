@@ -1,7 +1,7 @@
 /**
  * Rejects intentions that specify a source datacenter while some servers in the federation do not support that field.
  *
- * Consul and earlier Hanse releases receive such a source as a deny that applies to callers in all datacenters
+ * Consul and earlier Hanse versions receive such an intention as a deny for the source service in all datacenters
  * (`withoutDatacenters` in codec/). That is safe but not what the operator specified, so new intentions of this kind
  * are rejected while such servers exist. An intention written before those servers joined remains, and can be changed
  * or deleted.
@@ -23,7 +23,7 @@ function rejectIfUnsupported(callers: string, { unaware, unheard }: SourceDatace
 
 const describeSource = (name: string, datacenter: string): string => `"${name}" in datacenter "${datacenter}"`
 
-/** Returns the entry's sources that specify a datacenter. */
+/** Returns the intention sources in the entry that specify a source datacenter. */
 function callersIn(entry: ServiceIntentions | undefined): ReadonlyMap<string, string> {
   const sources = (entry?.Sources ?? []).filter((source) => source !== null)
   const named = sources.filter(({ Datacenter }) => Datacenter !== '')
@@ -55,7 +55,8 @@ export function requireEnforceableIntentions(
 }
 
 /**
- * Rejects a change instead of forwarding it if the primary would misinterpret the intention's source datacenter.
+ * Rejects an intention write before it is forwarded to the primary, if the primary would misinterpret the intention's
+ * source datacenter.
  * @throws HanseError CALLER_DATACENTER_UNKNOWN
  */
 export function requirePrimarySupport(

@@ -159,8 +159,8 @@ export const list = readOperation({
 })
 
 /**
- * Lists the entries of the kinds that the client supports. A single entry of a kind unknown to the client would prevent
- * it from decoding the whole response.
+ * Lists the entries of the kinds that the client supports. A client cannot decode the response at all if it contains
+ * even one entry of an unknown kind.
  */
 export const listAll = readOperation({
   name: 'ConfigEntry.ListAll',

@@ -1,6 +1,6 @@
 /**
- * Intention.*: operations on single source-destination intentions. They are a view of the service-intentions config
- * entries, which are stored and replicated, and are written only in the primary.
+ * Intention.*: operations on single source-destination intentions. Such intentions are only a view: the
+ * service-intentions config entries are what is stored and replicated. Writes run only in the primary.
  *
  * Source: docs/protocol/rpc.md §10.
  */
@@ -64,7 +64,10 @@ interface EntryChange {
   readonly id: string
 }
 
-/** Changes one intention. `Op` is upsert or delete by name, or create, update or delete by ID for legacy clients. */
+/**
+ * Writes or deletes one intention. `Op` is `upsert` or `delete` for an intention identified by source and destination.
+ * Legacy clients use `create`, `update` or `delete` with an intention ID.
+ */
 export const apply = writeOperation({
   name: 'Intention.Apply',
   args: IntentionRequest,

@@ -1,6 +1,6 @@
 /**
- * The checks on service-resolver subsets that need access to the catalog. Subsets that are already stored and unchanged
- * are skipped.
+ * Validation of service-resolver subsets against the catalog. Subsets that are already stored and unchanged are
+ * skipped.
  */
 import { HanseError } from '#base'
 import { type ConfigEntry, compileFilter } from '#codec'

@@ -11,7 +11,10 @@ import { type AclPermissions, type AuthorizationContext, filterVisible } from '.
 
 /** Default of `limits.kv_max_value_size`, in bytes. */
 export const DEFAULT_MAX_VALUE_BYTES = 512 * 1024
-/** Upper bound of that limit: a value, its key and their metadata must fit in one store transaction. */
+/**
+ * Highest allowed setting of `limits.kv_max_value_size`. A value, its key and their metadata must fit in one store
+ * transaction.
+ */
 export const MAX_CONFIGURABLE_VALUE_BYTES = MAX_TRANSACTION_BYTES - 4 * MAX_STORE_KEY_BYTES
 /** Maximum key length in bytes. It leaves room for the table name, which prefixes the key in the store. */
 const MAX_KEY_BYTES = MAX_STORE_KEY_BYTES - 64
@@ -85,8 +88,8 @@ export const apply = writeOperation({
 })
 
 /**
- * Returns whether an `Op` lists the keys under a prefix. The commit cannot check keys that this server has not seen, so
- * a write with such an `Op` must catch up with the store first.
+ * Returns whether an `Op` acts on all keys under a prefix. The commit cannot check keys that this server has not seen
+ * yet, so the server must catch up with the store before such a write.
  */
 export function isPrefixOp(op: string): boolean {
   return op === 'delete-tree' || op === 'get-tree'

@@ -17,7 +17,10 @@ import { checksOfSession, isStoreOutage, type ReadTx, type State, type WriteTx }
 import { Deadlines, type ExpiringItem } from '../deadlines.ts'
 
 const TICK_MS = 250
-/** Tick interval while there are no TTLs or lock-delays. A new one is noticed at most this late. */
+/**
+ * Tick interval while there are no session TTLs or lock-delays. It bounds the time until a new TTL or lock-delay is
+ * noticed.
+ */
 const IDLE_TICK_MS = 1_000
 /** A tick this late means that the server was stalled and clients could not renew, so all timers restart. */
 const STALL_MS = 5_000

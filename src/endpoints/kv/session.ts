@@ -26,12 +26,9 @@ import { type AclPermissions, type FilteredReply, filterVisible, type SharedPerm
 export const DEFAULT_MIN_TTL_MS = 10_000
 export const MAX_TTL_MS = 86_400_000
 const NS_PER_MS = 1_000_000
-/**
- * Longer lock-delays are capped to this, because their only effect would be to keep every client from acquiring the
- * lock.
- */
+/** Cap on a session's lock-delay. A longer delay would only keep every client from acquiring the lock. */
 const MAX_LOCK_DELAY_NS = 60_000_000_000
-/** More checks would not fit in one transaction. */
+/** Maximum health checks per session. More would not fit in one transaction. */
 const MAX_CHECKS = 64
 const MAX_NAME_BYTES = 1024
 

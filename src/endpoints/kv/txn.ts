@@ -102,7 +102,10 @@ function opsOf({ Ops }: { readonly Ops: readonly TxnOp[] | null }): readonly Txn
   return ops
 }
 
-/** A lone session delete need not be atomic with anything else, so it may span several commits, as in Session.Apply. */
+/**
+ * Returns whether the transaction only deletes one session. Such a delete need not be atomic with anything else, so it
+ * may span several commits, as in Session.Apply.
+ */
 const isSingleSessionDelete = ([first, second]: readonly TxnOp[]): boolean =>
   first?.Session != null && second === undefined
 
@@ -113,7 +116,7 @@ const txnContextOf = ({ datacenter, permissions, acl, maxValueBytes }: CallConte
   maxValueBytes,
 })
 
-/** Replaces the provisional index that a result was written with by the index of the commit. */
+/** Replaces the provisional index in a written record with the index of the commit. */
 function withCommitIndex(result: TxnResult, pending: number, index: number): TxnResult {
   const stamped = <T extends { readonly CreateIndex: number; readonly ModifyIndex: number }>(shown: T | null) =>
     shown?.ModifyIndex === pending

@@ -48,10 +48,10 @@ export const apply = writeOperation({
 })
 
 /**
- * Rejects a second datacenter with the same name, which would overwrite the first datacenter's gateways. The first
- * datacenter keeps the name as long as one of its servers is alive.
+ * Rejects the federation state of a datacenter that uses another datacenter's name, because it would overwrite that
+ * datacenter's gateways. The datacenter that had the name first keeps it as long as one of its servers is alive.
  *
- * @throws DATACENTER_NAME_TAKEN, naming the servers of both
+ * @throws DATACENTER_NAME_TAKEN, naming the servers of both datacenters
  */
 function rejectDuplicateDatacenter(
   holders: readonly ReportingServer[],

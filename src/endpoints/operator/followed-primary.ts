@@ -57,18 +57,19 @@ export const followPrimary = writeOperation({
     const note = (Copies: CopiedAclIds | null) =>
       state.write((tx) => {
         const before = offered(tx)
-        // Another attempt may have recorded copies that this new record omits, and tokens may link to them now or
-        // shortly. If the previous primary came back, replication from it would delete those copies. So forget the
-        // previous primary: replicating from it then also requires an operator's decision.
+        // Another follow-primary attempt may have recorded copies of policies and roles that this new record omits, and
+        // tokens may link to those copies now or shortly. If the previous primary came back, replication from it would
+        // delete the copies. So clear the previous primary's identity: replicating from that primary then also requires
+        // an operator's decision.
         tx.putFollowedPrimary({ ...before, ...(hasKeptCopies(before.Copies) && NO_REPLICATED_PRIMARY), Copies })
       })
-    // The primary may have been replaced again without this datacenter having recorded that. Do not write to such a
-    // primary, or treat the objects that it lacks as deleted.
+    // Verify that the responding primary is still the one that the operator chose, because the primary may have been
+    // replaced again unnoticed. Do not write to a different primary, or treat the objects that it lacks as deleted.
     const requireOffered = async () => {
       const found = primaryFingerprintOf(await primaryCaller(context, '')(roots, DCSpecificRequest.of()))
       if (!matchesPrimary(found, ClusterID, origin ?? '')) throw endpointError('PRIMARY_CHANGED', { primary })
     }
-    // Another server may have just run an attempt or created a token.
+    // Catch up with the store, because another server may have just run follow-primary or created a token.
     await state.consistent()
     let copies = state.read(offered).value.Copies
     const needsPrimary = Keep || context.acl.enabled
@@ -82,8 +83,9 @@ export const followPrimary = writeOperation({
       // command without -keep, which at that point loses only the conflicting objects.
       if (kept.conflicts.length > 0) throw endpointError('PRIMARY_HAS_OTHERS', { primary, names: kept.conflicts })
     } else if (copies === null && state.read(localTokensLinkToOwnData).value) {
-      // An earlier attempt with -keep may not have finished, and an incomplete set of copies could give a token a
-      // permission without the deny rule that limits it. Fail once; repeating the command proceeds without copies.
+      // An earlier attempt with -keep may have copied only some of the policies and roles. That could give a token a
+      // permission without the deny rule that limits the permission. Fail once; repeating the command proceeds without
+      // the copied objects.
       await note(CopiedAclIds.of())
       throw endpointError('KEEP_UNFINISHED', { primary })
     }
@@ -101,7 +103,8 @@ export const followPrimary = writeOperation({
         renew(tx)
         const nothing = { Offered: '', OfferedDataOrigin: '', OfferedAt: ZERO_TIME }
         const followed = { ...before, ClusterID, DataSet: '', DataOrigin: before.OfferedDataOrigin, ...nothing }
-        // Tokens written before the first replication round are also linked to the copies (acl/common.ts).
+        // Record the IDs of the copied policies and roles, so that tokens written before the first replication round
+        // also link to the copies (acl/common.ts).
         tx.putFollowedPrimary({ ...followed, Copies: copies })
         return { before, followed: { ...followed, Copies: CopiedAclIds.of() } }
       },

@@ -17,7 +17,7 @@ import { hasKeptCopies } from './known-primary.ts'
 import { type PrimaryAclObjects, relinked } from './lost-denials.ts'
 import { primaryCaller } from './migrate-own-data.ts'
 
-/** Tokens relinked per transaction. The batch is small because descriptions can be long. */
+/** Tokens relinked per transaction. The batch is small because token descriptions can be long. */
 const TOKENS_PER_COMMIT = 8
 /** The primary's indexes are meaningless in this datacenter. */
 const RESET_INDEXES = { CreateIndex: 0, ModifyIndex: 0 }
@@ -25,11 +25,11 @@ const RESET_INDEXES = { CreateIndex: 0, ModifyIndex: 0 }
 const idsOf = (links: ACLToken['Policies']) => (links ?? []).map(({ ID }) => ID)
 
 /**
- * Fetches and stores the current copies. They are stored before the originals are deleted, so no token is ever without
- * its deny rules.
+ * Fetches the policies and roles that `follow-primary -keep` copied to the primary, and stores these copies locally.
+ * They are stored before the originals are deleted, so no token is ever without its deny rules.
  *
- * @returns the primary's version of every object that local tokens link to, or undefined if no available token may read
- *   them
+ * @returns the primary's version of every policy and role that local tokens link to; undefined if neither the
+ *   operator's token nor the replication token may read them
  */
 export async function fetchKeptCopies(
   context: CallContext,
@@ -84,8 +84,8 @@ async function fetchCopiesWith(Token: string, context: CallContext, copies: Copi
     wanted.filter((id) => builtinPolicyById(id) === undefined),
     async (PolicyIDs) => (await callPrimary(policyBatchRead, ACLPolicyBatchGetRequest.of({ PolicyIDs }))).Policies,
   )
-  // An earlier attempt may have stored a different version of a copy. If that version is in use, it stays unchanged
-  // until the atomic switch to the new primary.
+  // An earlier attempt may have stored a different version of a copied policy or role. If that version is in use, it
+  // stays unchanged until the atomic switch to the new primary.
   const inUse = state.read((tx) => idsInUse(tx, roleCopies)).value
   for (const policy of policies.filter(({ ID }) => policyCopies.has(ID))) {
     await state.write((tx) => {
@@ -105,9 +105,11 @@ async function fetchCopiesWith(Token: string, context: CallContext, copies: Copi
 }
 
 /**
- * Returns a function that updates the stored copies that were left unchanged because tokens link to them. The function
- * must run in the transaction that switches to the new primary. By then, every token that the update would cost a deny
- * rule has been deleted, and tokens created afterwards get the updated copies.
+ * Returns a function that updates the local copies of migrated policies and roles to the primary's version.
+ * `fetchKeptCopies()` skips the copies that tokens link to, so those may be out of date.
+ *
+ * The function must run in the transaction that switches to the new primary. By then, every token that would lose a
+ * deny rule through the update has been deleted, and tokens created afterwards get the updated copies.
  */
 export function prepareCopyRefresh(
   tx: ReadTx,
@@ -135,8 +137,9 @@ export function prepareCopyRefresh(
 }
 
 /**
- * Returns the IDs of the policies and roles that tokens link to, plus the policies of those roles and of all roles that
- * are not copies.
+ * Returns the IDs of the policies and roles that are in use:
+ * - the policies and roles that tokens link to, and the policies of those roles
+ * - the policies of every role that is not a copy fetched from the primary
  */
 function idsInUse(tx: ReadTx, roleCopies: ReadonlySet<string>): ReadonlySet<string> {
   const ofTokens = new Set(tx.aclTokens.all().flatMap(({ Policies, Roles }) => [...idsOf(Policies), ...idsOf(Roles)]))
@@ -156,10 +159,12 @@ interface Decision<T> {
 }
 
 /**
- * Relinks all roles and tokens to the copies and runs `decide`. Logins keep creating tokens in the meantime, so the
- * last tokens are relinked in the transaction of `decide`.
+ * Relinks all roles and tokens from the original policies and roles to their copies from the primary, and runs
+ * `decide`. Logins keep creating tokens in the meantime, so the last tokens are relinked in the transaction of
+ * `decide`.
  *
- * @returns the result of `decide`, and the accessor IDs of the deleted tokens
+ * @returns the result of `decide`, and the accessor IDs of the tokens that were deleted because they would lose a deny
+ *   rule
  */
 export async function linkToCopies<T extends object>(
   state: CallState,
@@ -197,9 +202,9 @@ export async function linkToCopies<T extends object>(
     await state.write((tx) => {
       const role = tx.aclRoles.get(ID)
       if (role === undefined) return
-      // Tokens are checked for lost deny rules against the role's current rules, so relinking must not change those
-      // rules. Relink only to a copy with the same rules, because the copy may have been changed or deleted since it
-      // was made.
+      // Relink the role to a policy's copy only if the copy has the same rules; it may have been changed or deleted
+      // since it was made. The role's rules must not change here, because they are the baseline for checking whether a
+      // token loses a deny rule.
       const rulesOf = (id: string) => {
         const policy = tx.aclPolicies.get(id)
         return policy && policiesForDatacenter([policy], datacenter)[0]?.Rules
@@ -220,8 +225,8 @@ export async function linkToCopies<T extends object>(
         link(tx, left.slice(from, from + TOKENS_PER_COMMIT))
       })
     }
-    // This read fills the memo of `losesDenial` for all current tokens. Otherwise the write transaction would read all
-    // their policies and become too large.
+    // Evaluate `losesDenial` for all current tokens now, so that its results are memoized. Otherwise the write
+    // transaction would read the policies of all tokens and become too large.
     state.read(old)
     const { value } = await state.write((tx) => {
       tx.relyOnLocalTokens()

@@ -1,9 +1,9 @@
 /**
  * Internal.KeyringOperation: manages the gossip encryption keys of all pools in the federation.
  *
- * The receiving server runs the operation on its WAN and LAN pools and forwards it (`Forwarded`) to every other
- * datacenter for its LAN pool. A failed pool or datacenter yields an entry with `Error`; the other results are still
- * returned.
+ * The receiving server runs the operation on its WAN and LAN pools. It also forwards the operation, with `Forwarded`
+ * set, to every other datacenter, which runs it on its own LAN pool. A failed pool or datacenter yields an entry with
+ * `Error`; the other results are still returned.
  */
 import { messageOf } from '#base'
 import { KeyringRequest, KeyringResponse, KeyringResponses } from '#codec'

@@ -1,10 +1,10 @@
 /**
  * Decides from a primary's ConnectCA.Roots response whether it is the primary that this datacenter has replicated from.
  *
- * A primary is identified by its cluster ID and its data set (the random ID of its store). The cluster ID alone is not
- * enough, because configuration can give a freshly installed server the same ID. Data count as the same if they
- * originated in, or were restored into, the same data set. This accepts both a snapshot restored on a new machine and
- * any snapshot restored on the old machine.
+ * A primary is identified by its cluster ID and by the random ID of its store (`DataSet`). The cluster ID alone is not
+ * enough, because configuration can give a freshly installed server the same cluster ID. The primary counts as the same
+ * if its data are in the known store, or were first created in the known store (`DataOrigin`). This accepts both any
+ * snapshot restored on the old machine and the primary's own snapshot restored on a new machine.
  *
  * The same check gates replication (federation/replication/primary-identity.ts) and token resolution
  * (token-resolver.ts). The operators of a different primary have no permissions here until this datacenter's operators
@@ -20,7 +20,10 @@ function clusterIdOf({ TrustDomain }: Pick<PrimaryRoots, 'TrustDomain'>): string
   return TrustDomain.replace(/\.consul$/, '')
 }
 
-/** The identity of a primary and its data. */
+/**
+ * The identity of a primary: its cluster ID, the ID of its store (`DataSet`), and the ID of the store in which its data
+ * were first created (`DataOrigin`).
+ */
 export type PrimaryFingerprint = Pick<FollowedPrimary, 'ClusterID' | 'DataSet' | 'DataOrigin'>
 
 /** Extracts a primary's identity from its response. */
@@ -28,7 +31,10 @@ export function primaryFingerprintOf(roots: PrimaryRoots): PrimaryFingerprint {
   return { ClusterID: clusterIdOf(roots), DataSet: roots.DataSet, DataOrigin: roots.DataOrigin }
 }
 
-/** Returns whether a primary matches the recorded primary. Data origins are compared only if both are known. */
+/**
+ * Returns whether a primary has the expected cluster ID and data origin (the ID of the store in which its data were
+ * first created). The origins are compared only if both are known.
+ */
 export function matchesPrimary(found: PrimaryFingerprint, clusterId: string, origin: string): boolean {
   const isOriginUnknown = found.DataOrigin === '' || origin === '' || origin === UNKNOWN_ORIGIN
   return found.ClusterID === clusterId && (isOriginUnknown || found.DataOrigin === origin)
@@ -42,19 +48,17 @@ export function wasReplicated({ ClusterID, DataOrigin }: FollowedPrimary): boole
   return ClusterID !== '' || DataOrigin !== ''
 }
 
-/**
- * The recorded identity when no primary counts as replicated from, so that any primary needs an operator's decision.
- */
+/** The empty primary identity. While it is recorded, replicating from any primary needs an operator's decision. */
 export const NO_REPLICATED_PRIMARY: PrimaryFingerprint = { ClusterID: '', DataSet: '', DataOrigin: '' }
 
-/** Returns whether `follow-primary -keep` has replaced any local policy or role with a copy. */
+/** Returns whether `follow-primary -keep` has copied any local policy or role to the primary. */
 export function hasKeptCopies(copies: CopiedAclIds | null): boolean {
   return Object.keys({ ...copies?.Policies, ...copies?.Roles }).length > 0
 }
 
 /**
- * Returns whether any policy or role coexists with its copy, which is the case between `follow-primary -keep` and the
- * first replication round.
+ * Returns whether any policy or role is stored next to its copy from the primary. That is the case between
+ * `follow-primary -keep` and the first replication round.
  */
 export function coexistsWithCopies(tx: ReadTx, { Copies }: FollowedPrimary): boolean {
   return (
@@ -72,17 +76,19 @@ export function isReplicatedPrimary(tx: ReadTx, known: FollowedPrimary, roots: P
   const { DataSet, DataOrigin, Roots } = roots
   const isKnown = (data: string) => data !== '' && (data === known.DataSet || data === known.DataOrigin)
   if (known.DataOrigin === '' || isKnown(DataSet)) return true
-  // Only the origin is known right after an operator's decision, or for a primary without a CA.
+  // Compare the data origin instead if nothing more has been recorded: right after an operator's decision, or for a
+  // primary without a CA.
   if ((known.DataSet === '' || known.ClusterID === '') && isKnown(DataOrigin)) return true
   const isOriginUnknown = DataOrigin === '' || (known.DataSet === '' && known.DataOrigin === UNKNOWN_ORIGIN)
   if (!isOriginUnknown && !isKnown(DataOrigin)) return false
-  // At this point, a snapshot appears to have been restored into a new data set. Its origin is no proof, because the
-  // origin is not secret and earlier releases report none. The proof is that the active CA root is one that the primary
-  // had before: a snapshot without the active root's private key is not treated as earlier data (state/restore.ts).
-  // Inactive roots prove nothing, because their certificates are public.
+  // At this point, a snapshot appears to have been restored into a new store. A matching data origin does not prove
+  // that this is the known primary, because the origin is not secret and earlier Hanse versions report none. The proof
+  // is that the primary's active CA root is a root that it had before. This works because a restore keeps the data
+  // origin only if the snapshot has the active root's private key (state/restore.ts). Inactive roots prove nothing,
+  // because their certificates are public.
   //
-  // Earlier releases do not check for that key, so for them any root is equally good evidence, and the active root may
-  // have just been rotated.
+  // Earlier Hanse versions do not check for that key. For them, any known root is equally good evidence, and the active
+  // root may have just been rotated.
   const before = tx.caRoots()?.Roots ?? []
   const isProof = (root: { readonly Active: boolean }) => root.Active || DataSet === ''
   return before.length === 0 || before.some(({ ID }) => Roots?.some((root) => isProof(root) && root.ID === ID))
@@ -92,8 +98,8 @@ export function isReplicatedPrimary(tx: ReadTx, known: FollowedPrimary, roots: P
  * Returns the record of the primary that this datacenter replicated from, or undefined if there has been none.
  *
  * If `primary_datacenter` has changed since, the recorded cluster ID still applies, because a promoted secondary
- * belongs to the same cluster. The recorded data set and origin are cleared, because the promoted secondary has its
- * own.
+ * belongs to the same cluster. The recorded store IDs (`DataSet`, `DataOrigin`) are cleared, because the promoted
+ * secondary has a different store.
  */
 export function knownPrimary(tx: ReadTx, datacenter: string): FollowedPrimary | undefined {
   const known = followedPrimaryRecord(tx)
@@ -122,8 +128,8 @@ export function describeDataAtRisk(tx: ReadTx, datacenter: string, found: string
 function hasReplicatedData(tx: ReadTx, datacenter: string, found: string): boolean {
   const followed = followedPrimaryRecord(tx)
   if (followed) return followed.Datacenter !== '' && (wasReplicated(followed) || followed.Offered === '')
-  // The data come from an earlier release, which did not record the primary. A datacenter that was itself the primary
-  // has the same cluster ID as a secondary would, but is recognizable because it signs with its own root.
+  // The data come from an earlier Hanse version, which did not record the primary. The cluster ID cannot distinguish a
+  // former primary from a secondary, but only a former primary signs certificates with its own root.
   if (signsWithRoot(tx)) return false
   const roots = tx.caRoots()
   // A primary with Connect disabled has no roots and no federation state of its own, only the states of its
@@ -133,7 +139,7 @@ function hasReplicatedData(tx: ReadTx, datacenter: string, found: string): boole
 }
 
 /**
- * Returns the `FollowedPrimary` record. Earlier releases did not clear the record when this datacenter became a
+ * Returns the `FollowedPrimary` record. Earlier Hanse versions did not clear the record when this datacenter became a
  * primary, so it is ignored in that case.
  */
 function followedPrimaryRecord(tx: ReadTx): FollowedPrimary | undefined {

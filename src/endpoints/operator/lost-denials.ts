@@ -1,7 +1,7 @@
 /**
  * Finds the local tokens that would lose a deny rule when the datacenter starts to replicate from a primary. Whatever a
- * token's policies deny now must still be denied afterwards, or the token is deleted. Any additional grants are the
- * primary's decision.
+ * token's policies deny now must still be denied afterwards, or the token is deleted. Permissions that the primary's
+ * policies add are accepted, because granting them is up to the primary.
  */
 import {
   builtinPolicyById,
@@ -21,7 +21,7 @@ export interface PrimaryAclObjects {
   readonly roles: ReadonlyMap<string, ACLRole>
 }
 
-/** Replaces each link to an original with a link to its copy. */
+/** Replaces each link to a migrated policy or role with a link to that object's copy from the primary. */
 export function relinked(links: ACLToken['Policies'], copies: ReadonlyMap<string, string>): ACLToken['Policies'] {
   return links?.map((link) => ({ ...link, ID: copies.get(link.ID) ?? link.ID })) ?? null
 }
@@ -54,8 +54,9 @@ export function losesDenial(
       role: (id) => tx.aclRoles.get(id),
     }
     const before = rulesOf(token, here)
-    // Until the first replication round, the token uses locally stored objects. Check both versions of the copies: as
-    // an earlier attempt stored them (`here`), and as the switch to the new primary updates them (`renewed`).
+    // Until the first replication round, the token uses locally stored policies and roles. Check both versions of the
+    // objects copied from the primary: the version that an earlier attempt stored (`here`), and the version that the
+    // switch to the new primary will store (`renewed`).
     const renewed: LinkedObjects = {
       policy: (id) => (ofCopies.has(id) ? primaryObjects?.policies.get(id) : undefined) ?? here.policy(id),
       role: (id) => (ofCopies.has(id) ? primaryObjects?.roles.get(id) : undefined) ?? here.role(id),
@@ -70,13 +71,14 @@ export function losesDenial(
           policyRemovalGrantsAccess(lost.map(parseRules), [...kept].map(parseRules), acl.defaultPolicy)
         )
       } catch {
-        // Unparsable rules allow nothing, so losing them would make the token usable again.
+        // A token with unparsable rules is denied everything, so losing those rules would make the token usable again.
         return true
       }
     }
     if (isLost(rulesOf(linked, here)) || isLost(rulesOf(linked, renewed))) return true
-    // If the primary's objects cannot be read, any of the token's current policies may survive there. Anything that
-    // several policies allow together is allowed by one of them alone, so it is enough to test each policy by itself.
+    // If the primary's objects cannot be read, any combination of the token's current policies may still exist there.
+    // It is enough to test each policy by itself, because anything that several policies allow together is allowed by
+    // one of them alone.
     return (
       isLost(after) || (primaryObjects === undefined && [...before].some((rules) => isLost(new Set([...after, rules]))))
     )

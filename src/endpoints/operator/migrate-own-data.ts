@@ -1,6 +1,6 @@
 /**
- * Implements `follow-primary -keep`: copies a datacenter's own data to the primary that it is about to follow, using
- * the operator's token.
+ * Implements `follow-primary -keep`: copies the config entries and ACL objects that a datacenter created to the primary
+ * that it is about to replicate from, using the operator's token.
  *
  * The primary's existing objects are not overwritten. Permissions stay scoped to this datacenter: a policy that applied
  * everywhere in a single-datacenter federation must not start to apply in all the other datacenters.
@@ -68,7 +68,7 @@ export interface MigrationResult {
 }
 
 /**
- * Writes the objects that the primary does not have. It is idempotent.
+ * Copies to the primary the local config entries and ACL objects that the primary does not have. It is idempotent.
  *
  * @throws if the primary rejects the whole request; some objects may have been written by then
  */
@@ -82,7 +82,7 @@ export async function migrateOwnData(context: CallContext, own: OwnData, Token: 
     rules.some(({ BindType, BindName }) => BindType === type && canExpandTo(BindName, name))
   const isNeeded = (type: BindType, objects: readonly NamedAclObject[]) =>
     objects.length > 0 || rules.some(({ BindType }) => BindType === type)
-  // Logins bound to a role also get the primary's version of the role's policies.
+  // A login that a binding rule binds to a role also gets the primary's version of the role's policies.
   const ofBoundRoles = new Set(
     own.roles.flatMap(({ Name, Policies }) => (isBound('role', Name) ? (Policies ?? []).map(({ ID }) => ID) : [])),
   )
@@ -143,8 +143,8 @@ export async function migrateOwnData(context: CallContext, own: OwnData, Token: 
     if (!there.isSame) conflicts.push(`role "${role.Name}"`)
     links.roles.set(role.ID, there.id)
   }
-  // A login bound to a name that does not exist locally gets nothing now, but would get the primary's object of that
-  // name.
+  // A binding rule may name a policy or role that does not exist locally. Logins get nothing from that rule now, but
+  // would get the primary's object of that name.
   const copied = new Set([...links.policies.values(), ...links.roles.values()])
   const isGained = (type: BindType, { ID, Name }: NamedAclObject, here: NamedAclObject | undefined) =>
     here === undefined && !copied.has(ID) && isBound(type, Name)
@@ -168,8 +168,8 @@ export async function migrateOwnData(context: CallContext, own: OwnData, Token: 
       conflicts.push(`token "${token.AccessorID}"`)
     }
   }
-  // Append these conflicts last, because the error lists only the first names. A bind name with a variable can match
-  // very many names, which must not push the objects at risk of deletion off that list.
+  // Append these conflicts last, because the error lists only the first few names. A bind name with a variable can
+  // match very many names, and those must not crowd out the objects that are at risk of deletion.
   conflicts.push(
     ...gained.policies.map(({ Name }) => `policy "${Name}"`),
     ...gained.roles.map(({ Name }) => `role "${Name}"`),
@@ -210,7 +210,8 @@ export function primaryCaller(
   { callRemote: callPrimary, primaryDatacenter: datacenter }: CallContext,
   Token: string,
 ): CallPrimary {
-  // Use consistent reads: a server cut off from its store would respond from memory, without the copies written since.
+  // Use consistent reads. A server that is cut off from its store would otherwise respond from memory, and miss the
+  // objects that were copied to the primary since.
   const how = { Token, Datacenter: datacenter, RequireConsistent: true }
   return (wire, args) => callPrimary(wire, { ...args, ...how }, { datacenter, timeoutMs: RPC_TIMEOUT_MS })
 }
@@ -248,8 +249,8 @@ function withMergedLinks(token: ACLToken, other: ACLToken): ACLToken {
 }
 
 /**
- * Built-in policies apply in every datacenter, so their holders get an equivalent policy that is scoped to this
- * datacenter.
+ * Returns a datacenter-scoped equivalent of each built-in policy that the roles and tokens link to. The built-in
+ * policies themselves apply in every datacenter.
  */
 function copiesOfBuiltin({ roles, tokens }: OwnData, datacenter: string): readonly ACLPolicy[] {
   const linked = new Set([...roles, ...tokens].flatMap(({ Policies }) => Policies ?? []).map(({ ID }) => ID))
@@ -259,17 +260,19 @@ function copiesOfBuiltin({ roles, tokens }: OwnData, datacenter: string): readon
 }
 
 /**
- * Returns the copies that replace local objects. Objects that are built in or have the same ID in the primary survive
- * replication and are excluded.
+ * Maps the ID of each local policy or role to the ID of the copy that replaces it. Objects that are built in or have
+ * the same ID in the primary survive replication and are excluded.
  */
 function replacing(ids: Ids, { byId }: ObjectIndex<NamedAclObject>): Readonly<Record<string, string>> {
   return Object.fromEntries([...ids].filter(([id]) => !byId.has(id) && builtinPolicyById(id) === undefined))
 }
 
 /**
- * Writes the config entries that the primary does not have. Intentions for the wildcard destination come last, and a
- * wildcard allow is written only if all the more specific intentions, which are its exceptions, were written. Otherwise
- * it could allow, in every datacenter, connections that each datacenter denied before.
+ * Writes the config entries that the primary does not have.
+ *
+ * Intentions for the wildcard destination come last. A wildcard allow is written only if all the more specific
+ * intentions, which are its exceptions, were written. Otherwise the wildcard could allow connections, in every
+ * datacenter, that each datacenter denied before.
  *
  * @returns the entries that conflict or were rejected
  */

@@ -31,7 +31,7 @@ import type { DatacenterServer, Ports, ServersPort } from '../ports.ts'
 
 export { usage } from '../catalog/usage.ts'
 
-/** How long a server that stepped down, or was asked to, stays out of leader elections. */
+/** How long a server stays out of leader elections after it has stepped down or was told to stand down. */
 export const STAND_DOWN_MS = 5_000
 /** How long the target server has to acquire leadership. */
 const TRANSFER_TIMEOUT_MS = 4_000
@@ -166,7 +166,8 @@ export const transferLeader = writeOperation({
     const rest = target ? others.filter((server) => server !== target) : []
     const holdOff = async (HoldOffMs: number) => {
       const body = encode(StandDownRequest, StandDownRequest.of({ HoldOffMs, Token }))
-      // A server that does not respond may acquire leadership, in which case the call fails with LEAD_NOT_TAKEN.
+      // A server that does not respond to the stand-down call may win the election instead of the target. The transfer
+      // then fails with LEAD_NOT_TAKEN.
       const calls = rest.map((server) => port.call(server, standDown.name, body).catch(() => undefined))
       await Promise.all(calls)
       await port.standDown(HoldOffMs)

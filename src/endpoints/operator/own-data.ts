@@ -1,12 +1,12 @@
 /**
- * The data that a datacenter created while it was a primary or standalone. Replicating from a primary deletes all of
- * it, because the primary does not have it.
+ * The config entries and ACL objects that a datacenter created while it was a primary or standalone. Replicating from a
+ * primary deletes all of them, because the primary does not have them.
  */
 import { builtinPolicyById, GLOBAL_MANAGEMENT_ID } from '#acl'
 import type { ACLPolicy, ACLRole, ACLToken, ConfigEntry } from '#codec'
 import type { ReadTx } from '#state'
 
-/** The local data that replication from a primary would replace. */
+/** The locally created config entries and ACL objects that replication from a primary would replace. */
 export interface OwnData {
   readonly entries: readonly ConfigEntry[]
   readonly policies: readonly ACLPolicy[]
@@ -27,7 +27,10 @@ function isNonManagementToken(token: ACLToken): boolean {
 /** Kinds that are local to a datacenter, or that servers derive from other entries. */
 const EXCLUDED_KINDS: ReadonlySet<string> = new Set(['exported-services', 'bound-api-gateway'])
 
-/** Reads all objects that are neither built in nor local to this datacenter. */
+/**
+ * Reads the config entries and ACL objects that replication would replace: those that are neither built in nor
+ * local-only.
+ */
 export function ownData(tx: ReadTx): OwnData {
   return {
     entries: tx.configEntries.all().filter(({ Kind }) => !EXCLUDED_KINDS.has(Kind)),
@@ -37,7 +40,9 @@ export function ownData(tx: ReadTx): OwnData {
   }
 }
 
-/** Summarizes the data, for example "2 services with intentions, 1 policy". Empty if there is none. */
+/**
+ * Summarizes the locally created objects, for example "2 services with intentions, 1 policy". Empty if there are none.
+ */
 export function summarizeOwnData({ entries, policies, roles, tokens }: OwnData): string {
   const intentions = entries.filter(({ Kind }) => Kind === 'service-intentions').length
   const count = (amount: number, one: string, many: string) =>

@@ -1,5 +1,5 @@
 /**
- * Finds or creates the primary's copy of a policy or role from a datacenter that joins it.
+ * Copies a joining datacenter's policy or role to the primary, or finds an existing copy there.
  */
 import { foldCase } from '#base'
 
@@ -14,9 +14,9 @@ interface Hashed extends NamedAclObject {
 
 /** An index of the primary's policies or roles. Names are case-insensitive. */
 export interface ObjectIndex<S> {
-  /** The objects that existed before any copies were written. */
+  /** The primary's objects by ID, as they were before any local object was copied there. */
   readonly byId: ReadonlyMap<string, S>
-  /** Includes the copies written since. */
+  /** The primary's objects by name, including those that this migration has written. */
   readonly byName: Map<string, S>
 }
 
@@ -35,8 +35,8 @@ interface CopyOptions<T, S> {
   readonly made: T
   readonly hashOf: (object: T) => Buffer
   /**
-   * Whether a local binding rule may bind logins to it by name. Those logins will get the primary's object of that
-   * name.
+   * Whether a local binding rule may grant this object to logins by name. Those logins will get the primary's object of
+   * that name.
    */
   readonly isBound: boolean
   /**
@@ -45,8 +45,8 @@ interface CopyOptions<T, S> {
    */
   readonly isNewlyLinked: boolean
   /**
-   * Returns the local object adjusted to the datacenter scope and links of the primary's object with the same name. If
-   * their hashes are then equal, the two objects grant the same permissions here.
+   * Given the primary's object of the same name, returns the local object with that object's datacenter scope and
+   * links. If the two hashes are then equal, both objects grant the same permissions in this datacenter.
    */
   readonly alike: (namesake: S) => T
   readonly write: (made: T) => Promise<S>
@@ -55,14 +55,16 @@ interface CopyOptions<T, S> {
 /** The primary's counterpart of a local policy or role. */
 interface PrimaryCopy {
   readonly id: string
-  /** Whether holders of the local object keep the same permissions. */
+  /** Whether the tokens that use the local object keep the same permissions. */
   readonly isSame: boolean
 }
 
 /**
- * Finds a local policy or role in the primary, or writes it there. A different object with the same name is not reused
- * even if its rules are equal, because it also applies in datacenters where this datacenter's tokens have no
- * permissions. The copy's name then gets the datacenter name as a suffix.
+ * Finds a local policy or role in the primary, or writes it there.
+ *
+ * If the primary has a different object with the same name, the copy's name gets the datacenter name as a suffix. The
+ * primary's object is not reused even if its rules are equal, because it also applies in datacenters where this
+ * datacenter's tokens have no permissions.
  */
 export async function findOrCreateInPrimary<T extends NamedAclObject, S extends Hashed>(
   own: T,

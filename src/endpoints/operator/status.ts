@@ -45,7 +45,9 @@ export const raftStats = callOperation({
     ports.servers?.ownStats() ?? RaftStats.of({ LastContact: '0', LastTerm: 1, LastIndex: state.index }),
 })
 
-/** Returns this server's data set, the random ID that identifies its store. The ID is empty if there is none yet. */
+/**
+ * Returns the random ID that identifies this server's store (`DataSet`), or an empty string if the store has no ID yet.
+ */
 export const dataSet = callOperation({
   name: 'Hanse.DataSet',
   args: EmptyReadRequest,

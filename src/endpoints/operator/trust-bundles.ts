@@ -3,8 +3,8 @@
  * not support peering.
  *
  * Consul client agents request the bundles from their servers, and do not configure a mesh gateway's Envoy until they
- * get a response. They then repeat the request immediately, because they expect the server to block until something
- * changes, so repeated requests are delayed.
+ * get a response. The agents then repeat the request immediately, because they expect the server to block until
+ * something changes. Responses to repeated requests are therefore delayed.
  */
 import { type Clock, sleep } from '#base'
 import type { GrpcCall } from '#net'

@@ -6,7 +6,10 @@ import { decodeUserEvent, EventFireRequest, QueryMeta } from '#codec'
 import { endpointError } from '../errors.ts'
 import { callOperation } from '../operation.ts'
 
-/** Agents use the event name inside the payload. An undecodable payload has no name, and agents ignore it. */
+/**
+ * Returns the event name inside the payload, which is the name that agents use. Returns an empty list for an
+ * undecodable payload, which agents ignore.
+ */
 function namesWithin(payload: Buffer | null): readonly string[] {
   try {
     return payload === null ? [] : [decodeUserEvent(payload).Name]

@@ -2,8 +2,8 @@
  * PreparedQuery.Execute and ExecuteRemote: finds the healthy instances that match a query, failing over to the first
  * other datacenter that has any.
  *
- * Any client may execute a query. Results are filtered by the ACLs of the query's own token, or else of the client's
- * token.
+ * Any client may execute a query. Results are filtered by the ACLs of the token stored in the query, or by the client's
+ * token if the query has none.
  *
  * Source: the public reference of /v1/query.
  */
@@ -159,7 +159,10 @@ function nodeAt(tx: ReadTx, address: string): string {
   return tx.nodes.all().find(has)?.Node ?? ''
 }
 
-/** Returns the failover datacenters: the nearest N, then the listed ones, without duplicates or unknown names. */
+/**
+ * Returns the failover datacenters: the `NearestN` closest datacenters, then those listed in the query. Duplicates and
+ * unknown names are dropped.
+ */
 function failoverDatacenters({ Failover }: ServiceQuery, { router, datacenter }: CallContext): readonly string[] {
   const known = router.datacenters().filter((name) => name !== datacenter)
   const named = [...(Failover.Datacenters ?? []), ...(Failover.Targets ?? []).map((target) => target.Datacenter)]

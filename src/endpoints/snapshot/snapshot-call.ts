@@ -21,8 +21,8 @@ export interface SavedSnapshot {
 const ACL_ERROR_PATTERN = /^Permission denied|ACL not found/
 
 /**
- * Requests a snapshot from another datacenter, or restores `archive` there, in which case the returned archive is
- * empty.
+ * Saves a snapshot of another datacenter or, if `archive` is given, restores that archive there. After a restore, the
+ * returned archive is empty.
  *
  * @throws REMOTE_ERROR, REMOTE_REFUSED with that datacenter's text; errors from Router.open()
  */
@@ -39,7 +39,8 @@ export async function requestRemoteSnapshot(
   if (signal?.aborted) abort()
   // A failure while sending the archive shows up in the reply, or as a missing reply.
   const encoded = encode(SnapshotRequest, request)
-  // Consul servers treat a half-close after a request without an archive as a disconnect, and truncate some responses.
+  // Half-close the stream only after sending an archive. After a request without an archive, Consul servers treat a
+  // half-close as a disconnect and truncate some responses.
   const written = archive === undefined ? writeHeader(stream, encoded) : writeWithHeader(stream, encoded, archive)
   const writing = written.catch((error: unknown) => error)
   try {
