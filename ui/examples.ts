@@ -25,7 +25,7 @@ const neighbour = (name: string, datacenter: string, health: Health, pair: Servi
   pair,
 })
 
-/** A service's callers and upstreams. */
+/** A sample service's downstreams and upstreams. */
 export const CALLS = {
   callers: [neighbour('mobile', 'dc2', 'passing', { source: 'mobile', sourceDatacenter: 'dc2', destination: 'web' })],
   upstreams: [

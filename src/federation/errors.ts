@@ -3,11 +3,15 @@
  */
 import { errorTable } from '#base'
 
-/** Warns the operator what happens to local tokens when the primary's data is adopted. */
+/**
+ * Warning for the operator about what happens to local tokens when this datacenter starts to replicate from a newly
+ * accepted primary.
+ */
 export const TOKEN_DELETION_NOTE = 'local tokens that would lose a deny rule are deleted'
 
 /**
- * Explains which token can accept a primary when ACLs are enabled; the primary's own tokens are not valid until then.
+ * Hint about which ACL token an operator must use to accept a new primary. Tokens issued by that primary are not valid
+ * here until it has been accepted.
  */
 export const OPERATOR_TOKEN_NOTE =
   '(with ACLs, use a token of this datacenter with operator:write, or the file "recovery.token" in the data directory of a local server)'

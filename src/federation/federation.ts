@@ -67,9 +67,9 @@ export class Federation {
   readonly #replicators: Replicators
   readonly #history: FederationHistory
   readonly #replicateNow = replicateNowOperation((type) => this.#replicators.replicateNow(type))
-  /** Tracks which primary cluster a secondary replicates from. */
+  /** Tracks the identity of the primary cluster that this secondary replicates from. */
   readonly identity: PrimaryIdentity
-  /** Returns this server's federation status to servers of any datacenter. */
+  /** The RPC operation that returns this server's federation status. Servers of any datacenter can call it. */
   readonly statusOperation: StatusOperation
   /** Receives the traffic reports of mesh gateways. */
   readonly trafficOperation: TrafficOperation
@@ -162,7 +162,8 @@ export class Federation {
   }
 
   /**
-   * Rejects a status request for a datacenter whose servers do not support it.
+   * Rejects a federation status request for a datacenter that has only Consul servers, which do not support the
+   * request.
    * @throws STATUS_OF_CONSUL
    */
   requireStatusOf(datacenter: string): void {
@@ -182,7 +183,10 @@ export class Federation {
     return this.#diagnostics.degraded()
   }
 
-  /** Sets the endpoints for federation's own calls. They depend on the router, so they are created later. */
+  /**
+   * Sets the RPC endpoints through which federation makes its calls. The endpoints depend on the WAN router, so they
+   * cannot be passed to the constructor.
+   */
   connect(endpoints: Endpoints): void {
     this.#endpoints = endpoints
   }
@@ -224,8 +228,8 @@ export class Federation {
   }
 
   /**
-   * Starts the leader tasks: federation state anti-entropy, plus gateway pushes in the primary or replication in a
-   * secondary.
+   * Starts the leader tasks. Every datacenter runs federation state anti-entropy. In addition, the primary pushes its
+   * mesh gateway addresses to the secondaries, and a secondary runs replication.
    *
    * @param signal - aborts as soon as this server loses leadership
    * @returns a function that stops the tasks
@@ -240,7 +244,8 @@ export class Federation {
       stopRest()
       stopAntiEntropy()
     }
-    // Stop immediately: other leader tasks may be slow to stop, while the next leader is already replicating.
+    // Stop as soon as leadership is lost, without waiting for other leader tasks to shut down. The next leader may
+    // already be replicating.
     signal.addEventListener('abort', stop, { once: true })
     return stop
   }

@@ -10,10 +10,10 @@ import type { PrimaryIdentity } from './replication/primary-identity.ts'
 const ROOTS_WAIT_NS = 600 * 1e9
 
 /**
- * Returns a client that fetches roots from the primary's CA and has it sign intermediates.
+ * Returns a client that fetches roots from the primary's CA and asks that CA to sign intermediate certificates.
  *
  * @param token - returns the current replication token; empty without ACLs
- * @param identity - rejects roots from a different primary than the one being replicated
+ * @param identity - rejects roots that come from any cluster other than the primary being replicated
  */
 export function createPrimaryCaClient(
   endpoints: () => Endpoints,

@@ -20,7 +20,7 @@ interface AccessProps {
 
 const NAMES = Object.keys(ACCESS_KINDS) as readonly AccessName[]
 
-/** The kind named in the URL; defaults to tokens. */
+/** The kind of ACL record (tokens, policies or roles) that a URL segment names; defaults to tokens. */
 export function accessKind(name: string): AccessName {
   return NAMES.find((each) => each === name) ?? 'tokens'
 }

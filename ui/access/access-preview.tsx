@@ -88,7 +88,8 @@ export function AccessPreview(props: {
 }
 
 function Allowed({ rules, byDefault }: { readonly rules: readonly Rule[]; readonly byDefault: string }) {
-  // Group rules into one line if they differ only in the name, or if they each cover a whole resource type.
+  // Show several rules on one line if they differ only in the resource name. Rules that each cover a whole resource
+  // type share a line too.
   const lines = new Map<string, Rule[]>()
   for (const rule of rules) {
     const what = isWhole(rule) ? `~${hasNames(rule)}` : `${rule.Resource} ${rule.IsPrefix}`
@@ -119,7 +120,10 @@ function Allowed({ rules, byDefault }: { readonly rules: readonly Rule[]; readon
 const isWhole = ({ IsPrefix, Segment }: Rule) => IsPrefix && Segment === ''
 const hasNames = ({ Resource }: { readonly Resource: string }) => RESOURCE_LABELS[Resource]?.[1] !== undefined
 
-/** Any access to a service implies reading its intentions, so only other intention levels are shown. */
+/**
+ * Describes a service rule's `intentions` level. Empty if that level is the one that the rule's access level already
+ * implies.
+ */
 function intentionsOf({ Access, Intentions }: Rule): string {
   return Intentions === '' || Intentions === (Access === 'deny' ? 'deny' : 'read') ? '' : `, intentions: ${Intentions}`
 }

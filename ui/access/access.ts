@@ -81,7 +81,7 @@ export const ACCESS_KINDS = {
     fields: ['Name', 'Policies', 'Identities'],
   },
 } as const satisfies Readonly<Record<string, AccessKind>>
-/** A kind's name in URLs. */
+/** The URL segment for a kind of ACL record: tokens, policies or roles. */
 export type AccessName = keyof typeof ACCESS_KINDS
 
 /** Whether a policy is built in, so that its rules cannot be changed. */

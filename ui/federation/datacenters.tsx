@@ -8,7 +8,7 @@ import { Badges } from './datacenter-menu.tsx'
 import { type DatacenterView, healthOfDatacenter, statusOf } from './federation.ts'
 import { Gateways, ReplicationState, serversOf } from './status-parts.tsx'
 
-/** Lists the datacenters, using each one's own view of itself if it is reachable. */
+/** Lists the datacenters. A reachable datacenter is shown with the status that it reports about itself. */
 export function Datacenters({ views }: { readonly views: readonly DatacenterView[] }) {
   const hasOthers = views.length > 1
   return (

@@ -8,7 +8,7 @@ import { pathTo } from '../parts/router.ts'
 import { useLiveQueries } from '../server/live.ts'
 import { apiPath, withQuery } from '../server/request.ts'
 
-/** More names would push the links below out of view. */
+/** Maximum number of services and nodes named. More would push the datacenter links below this summary out of view. */
 const MAX_NAMED = 5
 
 /** A service with failing checks, or a node with failing node-level checks. */

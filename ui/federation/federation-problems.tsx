@@ -29,7 +29,7 @@ export function PrimaryBanner() {
           : 'intentions and config entries'}{' '}
         are rejected.
       </p>
-      {/* Outside the alert, or a screen reader would announce every update of the time. */}
+      {/* The time is outside the alert element, or a screen reader would announce every update of the time. */}
       <p class="soft">
         The connection was lost <RelativeTime at={since} />.
       </p>

@@ -38,7 +38,10 @@ export function useViews(): readonly DatacenterView[] {
   return names.map((from, index) => ({ from, live: lives[index] ?? {} }))
 }
 
-/** A datacenter's own status or, if it is unreachable, its status as seen by any other. */
+/**
+ * The status that a datacenter reports about itself. If the datacenter is unreachable, returns the status that another
+ * datacenter reports about it.
+ */
 export function statusOf(name: string, views: readonly DatacenterView[]): DatacenterStatus | undefined {
   const itselfFirst = views.toSorted((left, right) => Number(right.from === name) - Number(left.from === name))
   return itselfFirst.flatMap(({ live: { value, error } }) =>

@@ -1,6 +1,6 @@
 /**
- * The federation map: datacenters with their mesh gateways, and a line between each pair. Each half of a line shows the
- * health of the outgoing connection of the datacenter at that end.
+ * The federation map: datacenters with their mesh gateways, and a line between each pair. Each line has two halves. The
+ * half next to a datacenter shows the health of that datacenter's outgoing connection.
  */
 import type { RefObject } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
@@ -11,7 +11,7 @@ import { type Link, rateOf } from './directions.ts'
 import { healthOfDatacenter } from './federation.ts'
 import { type Halves, halvesBetween, type MapSizes, type Point, positionsFor, sizesFor } from './map-layout.ts'
 
-/** With more datacenters the lines cross, so only the selected link is labeled. */
+/** With more datacenters than this, the lines cross, so only the selected link is labeled. */
 const MAX_LABELLED = 3
 
 export interface LinkMapProps {

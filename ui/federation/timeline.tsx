@@ -57,7 +57,7 @@ export function Timeline({ views }: { readonly views: readonly DatacenterView[] 
   )
 }
 
-/** Only positive and negative changes get a health mark. */
+/** Shows one change. Improvements and failures get a health icon; neutral changes are plain text. */
 function Change({ health, words }: { readonly health: Health | undefined; readonly words: string }) {
   return health === undefined ? <span class="plain">{words}</span> : <HealthMark health={health} words={words} />
 }

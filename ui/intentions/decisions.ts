@@ -11,14 +11,14 @@ import { appliesToDatacenter, isSameName } from './intention.ts'
 /** A call from a service in one datacenter to another service in any datacenter. */
 export interface ServicePair {
   readonly source: string
-  /** The caller's datacenter, which may differ from the page's. */
+  /** The source service's datacenter, which may differ from the datacenter that the page shows. */
   readonly sourceDatacenter: string
   readonly destination: string
 }
 
 /**
- * Whether a call is allowed, denied or evaluated per request (L7); `unknown` without permission, `asking` while
- * loading.
+ * The result of evaluating intentions for a call. `per request` means that L7 permissions decide. `unknown` means that
+ * the user may not read the intentions, and `asking` that they are still loading.
  */
 export type Verdict = 'allowed' | 'denied' | 'per request' | 'unknown' | 'asking'
 
@@ -27,8 +27,8 @@ export interface Decision {
   readonly verdict: Verdict
   readonly intention?: Intention
   /**
-   * Any Kubernetes-managed intention of the destination. If there is one, Kubernetes manages all of the destination's
-   * intentions.
+   * One of the destination's intentions that is managed by a Kubernetes custom resource, if any. In that case the
+   * custom resource manages all of the destination's intentions.
    */
   readonly managed?: Intention | undefined
 }

@@ -48,7 +48,10 @@ export function intentionPath(datacenter: string, { source, sourceDatacenter, de
   return withQuery(`${ALL}/exact`, { ...callers, destination, dc: datacenter })
 }
 
-/** The API path for the URL segments: source, destination and optional source datacenter, or a legacy intention ID. */
+/**
+ * Builds an intention's API path from the segments of a UI URL. The segments are either a source, a destination and an
+ * optional source datacenter, or the ID of a legacy intention.
+ */
 export function intentionPathFromSegments(
   datacenter: string,
   [first = '', second, third = '']: readonly string[],
@@ -91,7 +94,10 @@ export function isSameName(one: string, other: string): boolean {
   return one.toLowerCase() === other.toLowerCase()
 }
 
-/** Whether an intention applies to callers in a datacenter: it names that datacenter or none. */
+/**
+ * Whether an intention applies to source services in the given datacenter. An intention without a source datacenter
+ * applies to all datacenters.
+ */
 export function appliesToDatacenter({ SourceDatacenter }: Intention, datacenter: string): boolean {
   return !SourceDatacenter || isSameName(SourceDatacenter, datacenter)
 }

@@ -20,7 +20,9 @@ export interface Edit<D> {
   readonly change: (fields: Partial<D>) => void
   /** Whether another client has changed the record since editing began. */
   readonly hasConflict: boolean
-  /** Merges the other client's changes into the draft. On a conflicting field, their value wins. */
+  /**
+   * Merges the other client's changes into the draft. If both changed the same field, the other client's value wins.
+   */
   readonly mergeTheirs: () => Promise<void>
   /**
    * Saves the draft if the record still matches the base version.
@@ -68,7 +70,9 @@ export function useEdit<R extends { readonly ModifyIndex?: number }, D extends o
   }
 }
 
-/** Three-way merge: starts from `theirs` and applies the local changes to fields that they did not change. */
+/**
+ * Three-way merge: starts from `theirs`, and applies the changes in `mine` to the fields that `theirs` left unchanged.
+ */
 function merged<D extends object>(base: D, mine: D, theirs: D): D {
   const names = Object.keys({ ...theirs, ...mine }) as (keyof D)[]
   const kept = names.filter((name) => !isSame(mine[name], base[name]) && isSame(theirs[name], base[name]))

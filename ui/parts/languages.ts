@@ -84,8 +84,8 @@ function bracketProblem(text: string): Problem | undefined {
 }
 
 /**
- * Finds the line in a JSON or YAML text that a server error such as "Sources[0].Type must be set" refers to: the named
- * field, or its nearest existing parent. Returns 0 if the error names no field.
+ * Finds the line in a JSON or YAML text that a server error such as "Sources[0].Type must be set" refers to. That is
+ * the line of the named field or, if the field is absent, of its nearest parent. Returns 0 if the error names no field.
  */
 export function lineOfRejectedField(rejection: string, text: string): number {
   const lineCounter = new LineCounter()

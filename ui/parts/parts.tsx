@@ -55,7 +55,10 @@ export interface QueryResultProps<T> {
   readonly live: Live<T>
   /** The required ACL permission, e.g. "service:read". */
   readonly needs: string
-  /** The permission needed to see all results, if different; empty if child components report it. */
+  /**
+   * The ACL permission needed to see unfiltered results, if it differs from `needs`. Empty if child components show
+   * that notice themselves.
+   */
   readonly needsForAll?: string
   readonly isEmpty?: (value: T) => boolean
   /** Shown when the result is empty. */

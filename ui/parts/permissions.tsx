@@ -33,7 +33,8 @@ export function usePermission({ datacenter, right, on = '' }: PermissionCheck): 
         const results = await (await apiRequest(path, { method: 'POST', body, signal: stop.signal })).json()
         if (!stop.signal.aborted) setAllowed(results[0]?.Allow !== false)
       } catch (thrown) {
-        // Assume allowed if the server is unreachable, since it can still deny later. An unknown token allows nothing.
+        // If the server is unreachable, assume that the action is allowed, since the server can still deny it later. A
+        // 403 means that the token is unknown, so nothing is allowed.
         if (!stop.signal.aborted) setAllowed(!(thrown instanceof RequestError && thrown.status === 403))
       }
     }

@@ -22,7 +22,7 @@ export interface UiRoute {
   readonly datacenter: string
   /** The page segment of the URL, which may not be one of PAGES. */
   readonly page: string
-  /** The decoded segments after the page, e.g. a service; or a service, "instances", a node and an ID. */
+  /** The decoded URL segments after the page, e.g. `[service]` or `[service, "instances", node, id]`. */
   readonly names: readonly string[]
   readonly query: URLSearchParams
 }

@@ -5,7 +5,7 @@
 /** Metadata about a config entry kind. */
 export interface EntryKind {
   readonly about: string
-  /** The ACL resource that requires write permission. */
+  /** The ACL resource on which write permission is needed to change entries of this kind. */
   readonly write: 'service' | 'intention' | 'mesh'
   /** An example entry, for kinds that users can create. */
   readonly example?: Readonly<Record<string, unknown>>

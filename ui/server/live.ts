@@ -59,7 +59,7 @@ class Resource {
     }
     return () => {
       this.#users--
-      // Linger, because the next page may use the resource too but has not mounted yet.
+      // Delay the cleanup, because the next page may use the same resource but has not mounted yet.
       setTimeout(() => {
         if (this.#users > 0 || !this.#isWatched) return
         this.#isWatched = false
@@ -94,7 +94,10 @@ class Resource {
     }
   }
 
-  /** Long lists cost the server more, and users cannot read them that fast anyway. */
+  /**
+   * The delay before the next request. It grows with the list's length, because long lists cost the server more and
+   * users cannot read them that fast anyway.
+   */
   #gapMs(): number {
     const { value } = this.state.value
     return GAP_MS + (Array.isArray(value) ? value.length * GAP_PER_ENTRY_MS : 0)
@@ -179,7 +182,7 @@ async function untilVisible(ended: AbortSignal): Promise<void> {
 }
 
 /**
- * With live updates off, waits for a change made in this UI or for live updates to be turned on.
+ * While live updates are off, waits until the user either makes a change in this UI or turns live updates on.
  * @returns index 0, so that the next request is not a blocking query
  */
 async function changed(ended: AbortSignal): Promise<0> {

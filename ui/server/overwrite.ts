@@ -6,8 +6,8 @@ import { apiRequest, changes, RequestError, withQuery } from './request.ts'
 
 const HTTP_CONFLICT = 409
 /**
- * A check-and-set conflict is retried, because it may be caused by another record: all intentions of a service share
- * one ModifyIndex.
+ * Maximum number of attempts per write. A check-and-set conflict is retried, because a change to another record may
+ * have caused it: all intentions of a service share one ModifyIndex.
  */
 const MAX_TRIES = 5
 

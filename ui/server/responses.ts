@@ -18,7 +18,7 @@ export interface ServiceSummary extends CheckCounts {
   readonly ExternalSources: readonly string[]
   readonly InstanceCount: number
   readonly ConnectedWithProxy: boolean
-  /** The upstreams that its sidecars are registered with; an empty datacenter means the local one. */
+  /** The upstreams registered on the service's sidecars. An empty `Datacenter` means the local datacenter. */
   readonly Calls: readonly { readonly Name: string; readonly Datacenter: string }[]
 }
 
@@ -116,7 +116,7 @@ export interface ConnectedProxy {
   readonly Refusals: readonly { readonly Kind: string; readonly Names: readonly string[]; readonly Reason: string }[]
 }
 
-/** A datacenter's connected proxies, and the servers that failed to report theirs. */
+/** The proxies that are connected to a datacenter's servers, plus the servers that failed to list their proxies. */
 export interface ConnectedProxies {
   readonly Proxies: readonly ConnectedProxy[]
   readonly Silent: readonly { readonly Node: string }[]

@@ -75,7 +75,10 @@ function resolverOf(chain: DiscoveryChain, id: string, { Name, Resolver }: Chain
   }
 }
 
-/** Describes a target: its service if different, its subset and its datacenter. */
+/**
+ * Describes a discovery chain target by its subset and datacenter. The target's service is included only if it differs
+ * from `name`.
+ */
 function targetText({ Service, ServiceSubset, Datacenter }: ChainTarget, name: string): string {
   const which = [Service === name ? '' : Service, ServiceSubset ?? ''].filter((text) => text !== '')
   return [...which, `in ${Datacenter}`].join(' ')

@@ -25,13 +25,17 @@ export interface EdgeIntentionProps {
   readonly onClose: () => void
 }
 
-/** Describes a call. The caller's datacenter is included only if it differs from the page's. */
+/**
+ * Describes a call between two services. The source's datacenter is included only if it differs from the datacenter
+ * that the page shows.
+ */
 export function describeCall({ source, sourceDatacenter, destination }: ServicePair, datacenter: string): string {
   return `${source}${sourceDatacenter === datacenter ? '' : ` in ${sourceDatacenter}`} calls ${destination}`
 }
 
 /**
- * Explains the current decision for a call and lets the user change it, by default only for the caller's datacenter.
+ * Explains the current intention decision for a call, and lets the user change it. By default, the change applies only
+ * to calls from the source service's datacenter.
  */
 export function EdgeIntention({ datacenter, pair, decision, onClose }: EdgeIntentionProps) {
   const { source, sourceDatacenter, destination } = pair
@@ -49,8 +53,8 @@ export function EdgeIntention({ datacenter, pair, decision, onClose }: EdgeInten
   // An intention for all datacenters affects other calls too, so overwrite it only if the user chose that.
   const begun = hasOwn || isForAll ? opened : undefined
   const save = async (form: FormData) => {
-    // If an intention for the caller's datacenter was created while the dialog was open, it would take precedence over
-    // the one being saved, so report a conflict.
+    // If an intention for the source service's datacenter was created while the dialog was open, it would take
+    // precedence over the intention being saved, so report a conflict.
     if (isForAll && exact?.SourceDatacenter) throw new EditConflictError()
     const SourceDatacenter = isForAll ? '' : sourceDatacenter
     const shown = draftOf(begun ?? { SourceName: source, SourceDatacenter, DestinationName: destination })
@@ -94,8 +98,8 @@ interface CallersProps {
 }
 
 /**
- * Lets the user apply the intention to callers in one datacenter or in all. Both are offered, because a federation with
- * Consul servers only accepts intentions for all datacenters.
+ * Lets the user apply the intention to the source service in one datacenter or in all datacenters. The second option is
+ * needed because a federation with Consul servers only accepts intentions for all datacenters.
  */
 function Callers({ pair: { source, sourceDatacenter }, isForAll, onChange }: CallersProps) {
   return (

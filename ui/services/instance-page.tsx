@@ -123,7 +123,10 @@ interface WithSidecarProps {
   readonly children: (proxy: ProxyRegistration) => ComponentChildren
 }
 
-/** Loads the proxy registration of an instance's sidecar, or the instance's own if it is a proxy. */
+/**
+ * Loads the `Proxy` registration of an instance's sidecar. If the instance is itself a proxy, its own registration is
+ * used.
+ */
 function WithSidecar({ datacenter, instance: { Node, Service }, children }: WithSidecarProps) {
   const isProxy = Service.Kind === 'connect-proxy'
   const filter = `Node.Node == ${quoted(Node.Node)} and Service.Proxy.DestinationServiceID == ${quoted(Service.ID)}`

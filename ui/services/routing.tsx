@@ -105,7 +105,10 @@ export function ChainDrawing({ datacenter, chain, reachOf }: ChainProps) {
   )
 }
 
-/** The label of a step when it is shown as a branch's destination. A resolver's label includes its first target. */
+/**
+ * The label of a discovery chain step, as shown on the branches that point to it. A resolver's label includes its first
+ * target.
+ */
 function nameOf({ type, name, branches }: ChainStep): string {
   return type === 'resolver' ? `${name} ${branches[0]?.text ?? ''}` : name
 }

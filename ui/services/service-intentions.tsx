@@ -54,7 +54,7 @@ function Matching({ datacenter, service, by, title, none }: MatchingProps) {
   const live = useLive<Readonly<Record<string, readonly Intention[]>>>(
     withQuery(apiPath(datacenter, '/v1/connect/intentions/match'), { by, name: service }),
   )
-  // An intention for callers in another datacenter does not apply to calls from this one.
+  // An intention whose source is in another datacenter does not apply to calls from this datacenter.
   const fitting = (found: Readonly<Record<string, readonly Intention[]>>) =>
     (found[service] ?? []).filter((each) => by === 'destination' || appliesToDatacenter(each, datacenter))
   return (

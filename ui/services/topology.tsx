@@ -1,5 +1,5 @@
 /**
- * The topology tab: a service's callers and upstreams across all datacenters, with the intention decision for each
+ * The topology tab: a service's downstreams and upstreams across all datacenters, with the intention decision for each
  * call.
  */
 import { useState } from 'preact/hooks'
@@ -19,7 +19,7 @@ interface ServiceRef {
   readonly datacenter: string
 }
 
-/** A caller or upstream of the page's service. */
+/** A downstream or upstream of the service that the page shows. */
 interface Neighbour extends ServiceRef {
   readonly health: Health
   readonly pair: ServicePair
@@ -28,7 +28,7 @@ interface Neighbour extends ServiceRef {
 interface TopologyProps {
   readonly datacenter: string
   readonly service: string
-  /** The service and its callers in the same datacenter. */
+  /** The service and its downstreams in the same datacenter. */
   readonly live: Live<readonly ServiceSummary[]>
 }
 
@@ -112,14 +112,17 @@ function Calls({ datacenter, service, near }: CallsProps) {
   )
 }
 
-/** An empty datacenter means the caller's own. */
+/** An upstream without a datacenter is in the same datacenter as the calling service. */
 function calleesOf(calls: ServiceSummary['Calls'], from: string): readonly ServiceRef[] {
   return calls.map(({ Name, Datacenter }) => ({ name: Name, datacenter: Datacenter || from }))
 }
 
 /** A card's height and the pitch between cards, in pixels; they must match the style sheet. */
 const [CARD_PX, PITCH_PX] = [60, 72]
-/** The gap between columns, and its horizontal part next to a card, which holds the decision badge. */
+/**
+ * `GAP_PX` is the gap between columns. `LEVEL_PX` is the horizontal part of a line next to a card, which holds the
+ * intention badge.
+ */
 const [GAP_PX, LEVEL_PX] = [148, 106]
 /** Number of services shown per side until the user expands the list. */
 const INITIAL_NEIGHBOUR_COUNT = 12
@@ -133,7 +136,7 @@ interface TopologyDiagramProps {
   readonly decide: (pair: ServicePair) => Decision
 }
 
-/** Draws callers on the left, the service in the middle and its upstreams on the right. */
+/** Draws the downstreams on the left, the service in the middle and the upstreams on the right. */
 export function TopologyDiagram({ datacenter, service, health, callers, upstreams, decide }: TopologyDiagramProps) {
   const [isAll, setAll] = useState(false)
   const [edited, setEdited] = useState<ServicePair>()

@@ -1,9 +1,9 @@
 /**
  * In the primary, deletes the federation states of decommissioned datacenters.
  *
- * A datacenter is gone once it has left the WAN pool, or gossip has reaped it after a long failure. If a datacenter has
- * not been seen since this server became leader, its state is retained for DATACENTER_RETENTION_MS, because the
- * gateways stored there are the only way to reach that datacenter.
+ * A datacenter counts as decommissioned once it has left the WAN pool, or gossip has reaped it after a long failure. If
+ * a datacenter has not been seen since this server became leader, its federation state is retained for
+ * DATACENTER_RETENTION_MS, because the gateway addresses in that state are the only way to reach the datacenter.
  */
 import { type Clock, type Logger, messageOf } from '#base'
 import type { FederationState } from '#codec'
@@ -13,7 +13,10 @@ import type { State } from '#state'
 export const POOL_POLL_INTERVAL_MS = 60_000
 /** Number of polls between cleanup rounds. */
 const POLLS_PER_CLEANUP = 60
-/** A datacenter that has not been seen for this long is also gone. Gossip reaps failed members after the same time. */
+/**
+ * A datacenter that has not been in the WAN pool for this long counts as decommissioned. Gossip reaps failed members
+ * after the same time.
+ */
 export const DATACENTER_RETENTION_MS = 72 * 3_600_000
 
 export interface DatacenterReaperDependencies {

@@ -42,7 +42,10 @@ interface ConnectOptions {
 
 /** The router's view of other datacenters. */
 export interface RemoteDatacenterView {
-  /** Whether this is the only live server in its datacenter, so that its failure is the datacenter's failure. */
+  /**
+   * Whether the given server is the only live server in its datacenter. If so, a failure to reach the server means that
+   * the datacenter is unreachable.
+   */
   isOnly(server: RemoteServer): boolean
   /**
    * Whether an RPC connection to the datacenter is open. If so, RPC calls determine reachability, and a failed gossip
@@ -61,7 +64,7 @@ export class RemoteDialer {
     this.#dependencies = dependencies
   }
 
-  /** Called once the router exists; gossip dials before that. */
+  /** Supplies the WAN router's view once the router exists. Gossip starts dialing before that. */
   connect(remote: RemoteDatacenterView): void {
     this.#remote = remote
   }
@@ -92,7 +95,7 @@ export class RemoteDialer {
         reachability.gatewaySucceeded(server.datacenter, address)
         return stream
       } catch (error) {
-        // An abort or a local limit is not a failure of the gateway or the datacenter.
+        // An abort or a local resource limit is not a failure of the gateway or the datacenter.
         if (signal?.aborted || isLocalLimitError(error)) throw error
         // If only one of several servers is down, the gateway itself may be healthy.
         if (isConnectFailure(error) || this.#remote.isOnly(server))

@@ -25,7 +25,10 @@ import { LastingFailure } from '../replication/lasting-failure.ts'
 import { toReplicaChanges, writeReplicas } from '../replication/replicated-writes.ts'
 import { type ReplicatedType, type ReplicationDiff, stringField } from '../replication/replication.ts'
 
-/** Short, because other datacenters need this state to reach us: a recovered primary is updated within seconds. */
+/**
+ * The retry backoff for publishing. It is short, because other datacenters need the federation state to reach this
+ * datacenter. A primary that recovers gets the state within seconds.
+ */
 const RETRY: BackoffLimits = { minMs: 250, maxMs: 5_000 }
 /** Debounce: a burst of changes, such as a gateway and its check registering, is published once. */
 const DEBOUNCE_MS = 25

@@ -26,7 +26,7 @@ export interface LocatorOptions {
   readonly configured: readonly { readonly host: string; readonly port: number }[]
 }
 
-/** Maximum number of pushed gateways; the rest are ignored. */
+/** Maximum number of gateway addresses accepted in one push from the primary; the rest are ignored. */
 export const MAX_PUSHED_GATEWAYS = 64
 
 /** Consecutive replication failures after which the leader dials the primary's gateways directly. */

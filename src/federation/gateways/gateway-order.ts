@@ -1,9 +1,9 @@
 /**
- * Orders a datacenter's gateways by the result of the last dial through each.
+ * Orders a datacenter's mesh gateways by the result of the last dial through each.
  *
- * Most addresses are unverified: pushed by the primary, replicated, or from an old configuration. So working gateways
- * come first, untried ones are interleaved by source, and failed ones come last. A dial tries only a few, but every
- * address is tried eventually.
+ * Most gateway addresses are unverified, whether their source is a push from the primary, replication or an old
+ * configuration. So working gateways come first and failed gateways last. In between come the untried gateways,
+ * alternating between the address sources. One dial tries only a few gateways, but every address is tried eventually.
  */
 import { formatHostPort } from '#base'
 

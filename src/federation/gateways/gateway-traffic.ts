@@ -59,7 +59,10 @@ export class GatewayTraffic {
     return Object.fromEntries(sums)
   }
 
-  /** Records a report of totals since the gateway started. A decrease means that it has restarted. */
+  /**
+   * Records a gateway's report of its cumulative traffic counters. A counter that has decreased means that the gateway
+   * has restarted.
+   */
   report({ Service, Address, Passed }: GatewayTrafficRequest): void {
     const { clock, metrics, datacenters } = this.#dependencies
     const gateway = `${Service} ${Address}`.slice(0, MAX_KEY_LENGTH)
@@ -80,7 +83,7 @@ export class GatewayTraffic {
         SentPerSecond: perSecond(sent),
         ReceivedPerSecond: perSecond(received),
       })
-      // The previous leader may already have counted the totals in the first report.
+      // Use a gateway's first report only as the baseline: the previous leader may already have counted that traffic.
       if (before === undefined) continue
       metrics.count('hanse.federation.bytes_sent', sent, { datacenter })
       metrics.count('hanse.federation.bytes_received', received, { datacenter })

@@ -1,5 +1,5 @@
 /**
- * The primary pushes its mesh gateway addresses to the secondaries whenever they change.
+ * The primary pushes its mesh gateway addresses to the secondaries whenever the addresses change.
  *
  * Replication cannot deliver a changed address, because the secondary still dials the old gateway address. Connections
  * from the primary to the secondaries still work, so the primary sends the new address itself. Consul servers do not
@@ -27,7 +27,10 @@ export type PrimaryGatewaysRequest = ReturnType<typeof PrimaryGatewaysRequest.of
 
 const METHOD = 'Hanse.PrimaryGateways'
 const PUSH_TIMEOUT_MS = 10_000
-/** Secondaries also learn the gateways through replication; the push matters only when replication is failing. */
+/**
+ * The retry backoff for a push. Secondaries also learn the gateways through replication, so the push matters only when
+ * replication is failing.
+ */
 const RETRY: BackoffLimits = { minMs: 250, maxMs: 10_000 }
 
 /**

@@ -1,8 +1,8 @@
 /**
- * Health-checks every other datacenter with Status.Ping: rarely while it is reachable, frequently while it is not, and
- * immediately after a change in its gateways or members.
+ * Health-checks every other datacenter with Status.Ping. A reachable datacenter is pinged rarely, and an unreachable
+ * one frequently. A change in a datacenter's gateways or gossip members triggers an immediate ping.
  *
- * This detects a recovery without making a user's call wait for it, and measures how long a datacenter has been
+ * The pings detect a recovery without making a user's call wait, and measure how long a datacenter has been
  * unreachable.
  */
 

@@ -1,8 +1,8 @@
 /**
  * Tracks the reachability of each datacenter: the last success, the last failure, and the result per gateway.
  *
- * The dialer writes it. It is read by the router (as a circuit breaker that fails fast while a datacenter is down), by
- * the replicators (to retry on recovery) and by diagnostics.
+ * The dialer records the results. The router uses them as a circuit breaker, which fails calls fast while a datacenter
+ * is down. The replicators use them to retry on recovery, and diagnostics report them.
  */
 import { type Clock, codeOf, HanseError, messageOf } from '#base'
 import { netError } from '#net'
@@ -26,7 +26,7 @@ export interface DatacenterPath {
   readonly lastErrorCode: string
   /** The "host:port" of the gateway in the last failure; empty if none was tried. */
   readonly lastGateway: string
-  /** When it last became reachable or unreachable, wall time. */
+  /** Wall-clock time at which the datacenter last became reachable or unreachable. */
   readonly sinceWallMs: number
   readonly reachable: boolean
 }
@@ -141,8 +141,8 @@ export class Reachability {
   }
 
   /**
-   * Whether a datacenter's circuit breaker is open: it failed so recently that another attempt would only make callers
-   * wait.
+   * Whether a datacenter's circuit breaker is open: the datacenter failed so recently that another attempt would only
+   * delay the error response.
    */
   circuitOpen(datacenter: string): boolean {
     const path = this.#paths.get(datacenter)

@@ -70,8 +70,8 @@ export const samePolicy = (own: ListedPolicy, theirs: ListedPolicy): boolean => 
 export const sameRole = (own: ListedRole, theirs: ListedRole): boolean => isSame(own, theirs)
 
 /**
- * Also compares CreateTime: replacing a secret means recreating the token under the same accessor, which the hash does
- * not reflect.
+ * Whether a token's replica matches the primary's token. CreateTime is compared too, because replacing a SecretID
+ * recreates the token under the same AccessorID, which does not change the hash.
  */
 export function sameToken(own: ListedToken, theirs: ListedToken): boolean {
   return Date.parse(own.CreateTime) === Date.parse(theirs.CreateTime) && isSame(own, theirs)
@@ -124,10 +124,13 @@ export class AclReplicaWriter {
     })
   }
 
-  /** Replicates the tokens that differ. Falls back to all ACL objects if their linked policies or roles differ too. */
+  /**
+   * Replicates the tokens that differ from the primary's. If their linked policies or roles differ too, replicates all
+   * ACL objects instead.
+   */
   replicateTokens({ deletions, upserts }: ReplicationDiff<ListedToken>, round: ReplicationRound): Promise<void> {
     return this.withLock(round, async () => {
-      // Delete first, so that revocations apply even if the primary redacts secrets and the upserts fail.
+      // Delete tokens first, so that revocations apply even if the upserts fail because the primary redacts SecretIDs.
       const isDone =
         (await this.#replicateTokens({ deletions, upserts: [] }, round)) &&
         (await this.#replicateTokens({ deletions: [], upserts }, round))
@@ -136,9 +139,9 @@ export class AclReplicaWriter {
   }
 
   /**
-   * Resolves when all previously queued writes have finished. Callers wait for this before computing a diff. Otherwise,
-   * if the primary has since reverted a change that is still being written here, the diff would show no difference and
-   * the revert would never be replicated.
+   * Resolves when all previously queued writes have finished. A replicator must wait for this before computing a diff.
+   * Otherwise, if the primary has since reverted a change that is still being written here, the diff would show no
+   * difference and the revert would never be replicated.
    */
   async untilWritten(signal: AbortSignal): Promise<void> {
     await this.#lock
@@ -170,7 +173,7 @@ export class AclReplicaWriter {
       const own = here.get(token.AccessorID)
       return own !== undefined && sameToken(own, token)
     }
-    // Some may have been replicated since the list was fetched.
+    // Some of these changes may already have been replicated since the token list was fetched.
     const gone = deletions.flatMap(({ AccessorID }) => here.get(AccessorID) ?? [])
     const wanted = upserts.filter((token) => !isHere(token))
     if (gone.length + wanted.length === 0) return true
@@ -184,7 +187,8 @@ export class AclReplicaWriter {
           ),
       this.#hasLinksOf(wanted, round),
     ])
-    // New tokens that have changed since the list are picked up by the next round.
+    // If a token changed after it was listed, fall back to replicating all ACL objects. A token that has no replica yet
+    // is exempt: the next round picks it up.
     if (isCurrent === false || details.staleIds.some((accessor) => here.has(accessor)) || back.length > 0) return false
     await round.confirmPrimary()
     const found =
@@ -195,10 +199,10 @@ export class AclReplicaWriter {
   }
 
   /**
-   * Strips all valid links and identities from a token if some of its policies or roles are missing locally and cannot
-   * be replicated. The token is then resolved in the primary. While the primary is down, the stripped token allows
-   * nothing that a missing policy might deny. The token's hash is cleared, so that the token is replicated again once
-   * the missing objects arrive.
+   * Restricts a token that links to policies or roles that are missing locally and cannot be replicated. All of the
+   * token's other links and its identities are stripped, and the token is resolved in the primary instead. While the
+   * primary is down, the stripped token allows nothing that a missing policy might deny. The token's hash is cleared,
+   * so that the token is replicated again once the missing objects arrive.
    */
   #restrictIfLinksMissing(token: ACLToken): ACLToken {
     const { Policies, Roles } = this.#dependencies.state.read((tx) => {
@@ -236,7 +240,8 @@ export class AclReplicaWriter {
         return [...policyIds].every((ID) => builtinPolicyById(ID) || isPolicyHere(ID)) && [...roleIds].every(isRoleHere)
       }).value
     } catch (error) {
-      // The anonymous token is replicated without a replication token; in that case there are no policies to wait for.
+      // The anonymous token is replicated even without a replication token. Policies cannot be read then, so do not
+      // wait for them.
       const isRefused =
         federationError.is(error, 'REPLICATION_TOKEN_MISSING') || endpointError.is(error, 'REMOTE_REFUSED')
       if (isRefused) return undefined

@@ -3,9 +3,10 @@
  *
  * Objects are matched by ID. An object's ModifyIndex in the primary shows whether it may have changed since the last
  * round, and its hash shows whether it did. Differences are written together (acl-replica-writer.ts). Local tokens
- * belong to their datacenter and are never compared. If the replication token is too weak to read token secrets,
- * deletions of tokens are still replicated but upserts are not, because replicas with redacted secrets would lock out
- * valid users.
+ * belong to their datacenter and are never compared.
+ *
+ * If the replication token lacks `acl:write`, the primary redacts SecretIDs. Token deletions are then still replicated,
+ * but upserts are not, because replicas with redacted SecretIDs would lock out valid users.
  *
  * Source: docs/protocol/rpc.md §11.
  */
@@ -90,13 +91,13 @@ export interface AclReplicationDependencies extends PrimaryDependencies {
 const idOf = ({ ID }: { readonly ID: string }) => ID
 const accessorOf = ({ AccessorID }: { readonly AccessorID: string }) => AccessorID
 
-/** The replicated type for ACL policies. */
+/** Defines how ACL policies are listed, diffed and written during replication. */
 export function replicatedPolicies(dependencies: AclReplicationDependencies): ReplicatedType<ACLPolicyListStub> {
   const local = () => dependencies.state.read((tx) => tx.aclPolicies.all()).value
   return replicatedLinks('acl-policies', { list: listPolicies, local, isSame: samePolicy }, dependencies)
 }
 
-/** The replicated type for ACL roles. */
+/** Defines how ACL roles are listed, diffed and written during replication. */
 export function replicatedRoles(dependencies: AclReplicationDependencies): ReplicatedType<ACLRole> {
   const local = () => dependencies.state.read((tx) => tx.aclRoles.all()).value
   return replicatedLinks('acl-roles', { list: listRoles, local, isSame: sameRole }, dependencies)
@@ -126,7 +127,10 @@ function replicatedLinks<T extends Hashed & { readonly ID: string }>(
   }
 }
 
-/** The replicated type for all global tokens, or for just the anonymous token, which is always replicated. */
+/**
+ * Defines how ACL tokens are listed, diffed and written during replication. Covers all global tokens or, with token
+ * replication disabled, only the anonymous token.
+ */
 export function replicatedTokens(
   name: 'acl-tokens' | 'acl-anonymous',
   source: TokenSource,

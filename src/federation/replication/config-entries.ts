@@ -29,8 +29,8 @@ function keyOf(entry: unknown): string {
 }
 
 /**
- * Hashes are numbers or, above 2^53, bigints. Even with equal hashes, the replica may lack fields that an earlier
- * release of this server did not support.
+ * Whether a replica matches the primary's config entry. Hashes are numbers or, above 2^53, bigints. Equal hashes are
+ * not enough: a replica written by an earlier Hanse version may lack fields that the version did not support.
  */
 function isSame(ours: ConfigEntry, theirs: ConfigEntry): boolean {
   const contentOf = (entry: ConfigEntry) => ({ ...entry, Hash: 0, CreateIndex: 0, ModifyIndex: 0 })
@@ -60,7 +60,10 @@ export function compareConfigEntries(
   }
 }
 
-/** The replicated type for config entries. `list` calls the primary's ConfigEntry.ListAll for all supported kinds. */
+/**
+ * Defines how config entries are listed, diffed and written during replication. `list` calls the primary's
+ * ConfigEntry.ListAll for all supported kinds.
+ */
 export function replicatedConfigEntries(
   state: State,
   list: ReplicatedType<ConfigEntry>['list'],

@@ -1,6 +1,6 @@
 /**
- * Logs a retried failure as a warning only once it has persisted. A starting server's first attempts fail until the
- * gateways are up, and a warning at every start would be ignored.
+ * Logs a failure that is being retried as a warning only once it has persisted. A starting server's first attempts fail
+ * until the gateways are up, and operators would learn to ignore a warning that appears at every start.
  */
 import type { Clock } from '#base'
 

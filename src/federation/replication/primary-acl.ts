@@ -42,7 +42,7 @@ export type ListedToken = Pick<
 /** The source of the tokens that a secondary replicates. */
 export interface TokenSource {
   list(minIndex: number, round: ReplicationRound): Promise<PrimaryList<ListedToken>>
-  /** Returns those of the tokens that exist, including their secrets. */
+  /** Reads the tokens with these AccessorIDs, including their SecretIDs. Tokens that no longer exist are omitted. */
   read(accessors: readonly string[], round: ReplicationRound): Promise<readonly ACLToken[]>
 }
 
@@ -145,8 +145,8 @@ export async function readInFull<
   const latest = left.size === 0 ? [] : await read([...left.keys()], { ...round, onUnreadable })
   const found = latest.filter((one) => left.get(stringField(one, id)) === one.ModifyIndex)
   for (const one of found) left.delete(stringField(one, id))
-  // Undecodable records do not count as changed. An undecodable record without a key could be any of the missing
-  // objects, so none of them counts as changed.
+  // Records that could not be decoded do not count as changed. If even the key of such a record is unknown, the record
+  // could be any of the missing objects, so no missing object counts as changed.
   const staleIds = unreadable.has('') ? [] : [...left.keys()].filter((key) => !unreadable.has(key))
   return { found, staleIds, latest }
 }

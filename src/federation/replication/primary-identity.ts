@@ -3,17 +3,18 @@
  *
  * A primary that has lost its data comes back under the same name, empty and with a new CA root. Replicating it would
  * delete the local policies, tokens and config entries, and replace every certificate. So the secondary stores the
- * primary's cluster ID. It also stores the origin of the primary's data set, because configuration can give an empty
- * server the same cluster ID. Snapshots preserve both. Nothing is replicated from a different primary until an operator
- * accepts it (endpoints/operator/followed-primary.ts). A primary that is waiting for that decision is called "offered".
+ * primary's cluster ID. Configuration can give an empty server the same cluster ID, so the secondary also stores
+ * `DataOrigin`, which identifies the data in the primary's store. Snapshots preserve both values. Nothing is replicated
+ * from a different primary until an operator accepts it (endpoints/operator/followed-primary.ts). A primary that is
+ * waiting for that decision is called "offered".
  *
  * An operator must also accept the first primary of a datacenter that already has its own data: replication would
  * delete that data, and so allow traffic that the datacenter's intentions denied.
  *
- * `follow-primary -keep` copies the local policies and roles to the primary, and for a while the datacenter has both
- * the originals and the copies. If a different primary appears during that time, the datacenter is treated as never
- * having replicated. Its tokens may link to either version, and only an operator's decision ensures that they retain
- * their deny rules.
+ * `follow-primary -keep` copies the local policies and roles to the primary, and replication brings those copies back.
+ * For a while the datacenter therefore has two versions of each policy and role. If a different primary appears during
+ * that time, the datacenter is treated as never having replicated. Its tokens may link to either version, and only an
+ * operator's decision ensures that the tokens retain their deny rules.
  */
 import { type Clock, type Logger, messageOf } from '#base'
 import { CopiedAclIds, DCSpecificRequest, FollowedPrimary, type PrimaryRoots, UNKNOWN_ORIGIN, ZERO_TIME } from '#codec'
@@ -85,8 +86,9 @@ export class PrimaryIdentity {
       return (await this.#checkFirstPrimary(found, known)) ? undefined : this.check(roots)
     }
     const isCopied = state.read((tx) => isReplicatedPrimary(tx, known, roots)).value
-    // Whether the responding primary is the one that received the copies recorded in `known.Copies`. That is the
-    // offered primary or, while none is offered, the followed primary.
+    // `known.Copies` records the policies and roles that `follow-primary -keep` copied to a primary. Check whether the
+    // responding primary is that one: the primary awaiting acceptance if there is one, otherwise the primary being
+    // replicated.
     const hasGotCopies =
       known.Offered === ''
         ? isCopied && matchesPrimary(found, known.ClusterID, known.DataOrigin)
@@ -132,8 +134,8 @@ export class PrimaryIdentity {
       describeDataAtRisk(tx, this.#datacenter, found.ClusterID),
     ).value
     if (amount === '') {
-      // Record the primary even if it has no CA: a new primary has none yet, and a primary with connect disabled never
-      // does. Without the record, data replicated from such a primary would later count as locally created.
+      // Record the primary even if it has no CA: a new primary has no CA yet, and a primary with Connect disabled never
+      // gets one. Without the record, data replicated from such a primary would later count as locally created.
       if (known?.Offered === '' && isSame(found, known)) return true
       return this.#write({ ...found, ...NOT_OFFERED }, known)
     }
@@ -169,8 +171,9 @@ export class PrimaryIdentity {
    * @returns whether the change was written
    */
   async #write(change: Change, known: FollowedPrimary | undefined): Promise<boolean> {
-    // If a cluster was offered before, the record of copies becomes unknown (null): that cluster may have received
-    // copies at the time, and may have come back. For the followed cluster the record is retained, because this write
+    // `Copies` records the policies and roles that `follow-primary -keep` copied to a primary. If a cluster was
+    // awaiting acceptance before, `Copies` becomes unknown (null): that cluster may have received policies and roles at
+    // the time, and may have come back. For the primary being replicated, `Copies` is retained, because this write
     // happens before the first replication round deletes the original policies and roles.
     const kept = change.Offered === '' ? known?.Copies : undefined
     const Copies = known?.Offered ? null : (kept ?? CopiedAclIds.of())

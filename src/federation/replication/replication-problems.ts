@@ -58,7 +58,7 @@ export class ReplicationProblems {
     return Object.fromEntries(types)
   }
 
-  /** Briefly explains why replication is stalled although the primary is reachable; undefined if it is not stalled. */
+  /** Briefly explains why replication from a reachable primary is stalled; undefined while replication works. */
   summary(): string | undefined {
     const { primaryDatacenter } = this.#options
     const { unacceptedPrimary: stranger } = this.#dependencies.identity
@@ -90,7 +90,7 @@ export class ReplicationProblems {
     ]
   }
 
-  /** Explains why replication is paused until an operator decides. */
+  /** Explains that replication is paused until an operator accepts the primary. */
   #notFollowed(stranger: FollowedPrimary): FederationProblem {
     if (wasReplicated(stranger)) return diagnoseReplacedPrimary(stranger, this.#options)
     return diagnoseLocalData(stranger, summarizeOwnData(this.#dependencies.state.read(ownData).value), this.#options)

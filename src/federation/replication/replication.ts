@@ -52,7 +52,7 @@ export interface ReplicatedRecord {
 export interface PrimaryList<T> {
   readonly index: number
   readonly items: readonly T[]
-  /** Whether the responding server is connected to its store. */
+  /** Whether the primary server that responded is connected to its store, so that the list is up to date. */
   readonly isCurrent: boolean
 }
 
@@ -60,7 +60,10 @@ export interface PrimaryList<T> {
 export const MAX_STALE_MS = 5_000
 const NS_PER_MS = 1e6
 
-/** Converts a list response. Consul servers respond however stale their data is, and only report its age. */
+/**
+ * Converts the primary's list response. Consul servers respond even when their data is very stale and merely report its
+ * age, so the age is checked here.
+ */
 export function toPrimaryList<T>(reply: QueryMeta, items: readonly T[] | null): PrimaryList<T> {
   const isCurrent = reply.KnownLeader && reply.LastContact <= MAX_STALE_MS * NS_PER_MS
   return { index: reply.Index, items: items ?? [], isCurrent }
@@ -73,8 +76,8 @@ export interface ReplicatedType<T extends ReplicatedRecord> {
   list(minIndex: number, round: ReplicationRound): Promise<PrimaryList<T>>
   local(): readonly T[]
   /**
-   * For types that other replicators also write: resolves when all pending writes that may predate a list received now
-   * have finished.
+   * Resolves when all writes that are already pending have finished, so that a list received now is not diffed against
+   * half-written data. Only needed for record types that other replicators also write.
    */
   untilWritten?(signal: AbortSignal): Promise<void>
   /** Returns a record's key, even if the record was only partly decoded. */
@@ -106,11 +109,14 @@ export interface ReplicationStatus {
 
 /** Minimum time between rounds, so that a busy primary is queried at most five times a second per type. */
 export const ROUND_INTERVAL_MS = 200
-/** Short, because replicas are stale until the next attempt: a recovered primary is retried within seconds. */
+/**
+ * The retry backoff for replication. It is short, because replicas are stale until the next attempt. Replication
+ * resumes within seconds after the primary recovers.
+ */
 export const RETRY: BackoffLimits = { minMs: 250, maxMs: 5_000 }
 /** Maximum number of unreadable records listed by name; the rest are only counted. */
 const MAX_LISTED_UNREADABLE = 8
-/** Maximum number of callers waiting for one round; further calls return immediately. */
+/** Maximum number of replicateNow() calls that wait for one round; further calls return immediately. */
 const MAX_WAITING = 4_096
 
 export interface ReplicatorDependencies {
@@ -206,7 +212,8 @@ export class Replicator<T extends ReplicatedRecord> {
       return Promise.resolve(false)
     const { promise, resolve } = Promise.withResolvers<boolean>()
     this.#waiting.push(resolve)
-    // Never abort a round that is writing, or a stream of callers could prevent all rounds from finishing.
+    // Never abort a round that is writing, or a steady stream of replicateNow() calls could prevent all rounds from
+    // finishing.
     if (this.#isIdle) this.#resync.abort(new Error('an immediate round was requested'))
     return promise
   }
@@ -270,8 +277,8 @@ export class Replicator<T extends ReplicatedRecord> {
     const since = await term.begin()
     const unreadable = new Map<string, string>()
     const round = { signal, internal: true, since, confirmPrimary: () => confirmPrimary(signal) } as const
-    // Verify the primary before the list as well as after it. The list could come from an empty primary whose data is
-    // restored before the second check.
+    // Verify the primary's identity before listing as well as after. Otherwise the list could come from an empty
+    // primary whose data is restored just before the later check.
     if (!this.#isConfirmed) await round.confirmPrimary()
     this.#isConfirmed = true
     const { index, items, isCurrent } = await this.#list(lastIndex, {

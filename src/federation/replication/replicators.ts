@@ -155,7 +155,7 @@ export class Replicators {
     let offered: string | undefined
     const follow = () => {
       const { value, watch } = this.#dependencies.state.read((tx) => tx.followedPrimary()?.Offered)
-      // A list read before the decision lacks the local data that the decision copied to the primary.
+      // Accepting a primary can copy local data to it. A list fetched before that lacks the copied records, so resync.
       if (value === '' && offered) this.resync()
       offered = value
       cancel = watch.onFire(follow)
@@ -271,7 +271,8 @@ export class Replicators {
       term,
       onRound: (error) => {
         if (error === undefined) locator.replicationSucceeded()
-        // A denial by the primary or a missing local token is not a gateway failure.
+        // Only network errors count as gateway failures. An ACL denial by the primary or a missing replication token
+        // does not.
         else if (netError.is(error)) locator.replicationFailed()
         const { failingSinceWallMs } = replicator.status
         if (failingSinceWallMs !== undefined) audit?.replicationFailed(error, clock.wallMs() - failingSinceWallMs)

@@ -33,12 +33,19 @@ import type { ReplicationTerm } from './replication-term.ts'
 
 /** Concurrent reads, and deletions per transaction. */
 const BATCH_SIZE = 16
-/** Shortest pause between two audits. A long audit is followed by a pause of its own length, to bound the load on the primary. */
+/**
+ * Minimum pause between two audits. After an audit that took longer than this, the pause is as long as that audit took,
+ * to bound the load on the primary.
+ */
 const MIN_PAUSE_MS = 2_000
-/** Limits a secondary to 100 reads a second on average: secondaries share the replication token, so all audit at the same time. */
+/**
+ * Limits a secondary to 100 reads a second on average. Secondaries share one replication token, so when it is deleted
+ * they all audit at the same time.
+ */
 const PAUSE_PER_READ_MS = 10
 /**
- * Failures other than a denial start an audit only after this time, since most are a leader election in the primary.
+ * Replication failures other than an ACL denial start an audit only after this time, since most are caused by a leader
+ * election in the primary.
  */
 const TRANSIENT_FAILURE_MS = 10_000
 /** Maximum number of times that a token is read again because one of its policies or roles changed during the audit. */
@@ -85,7 +92,7 @@ export class TokenAudit {
     void this.#run(this.#running.signal)
   }
 
-  /** Cancels the audit in progress, which replication would have to wait for. */
+  /** Cancels the audit in progress, so that replication does not have to wait for it. */
   cancel(): void {
     this.#running?.abort(new Error('the token audit was cancelled'))
   }
@@ -117,7 +124,7 @@ export class TokenAudit {
 
   async #audit(round: ReplicationRound): Promise<void> {
     const { state, endpoints } = this.#dependencies
-    // Verify the primary first, because the requests carry secrets.
+    // Verify the primary's identity first, because the requests carry token SecretIDs.
     await round.confirmPrimary()
     const held = storedGlobalTokens(state)
     if (!(await this.#wereReplicated(held, round))) return
@@ -199,10 +206,12 @@ export class TokenAudit {
       // new token up in the primary.
       if (token === null || token.Local || token.AccessorID !== own.AccessorID) return 'revoked'
       const roles = ExpandedRoles ?? []
-      // Consul also expands identities into policies, which are not stored.
+      // Consul also returns synthetic policies for service and node identities. Those are not stored, so take only the
+      // linked policies.
       const linked = new Set([token, ...roles].flatMap(({ Policies }) => Policies ?? []).map(({ ID }) => ID))
       const policies = (ExpandedPolicies ?? []).filter(({ ID }) => linked.has(ID))
-      // Only Hanse, which sets SourceRoots, is known to expand every linked policy that exists.
+      // A linked policy that is missing from the response counts as deleted only if the primary runs Hanse, as
+      // indicated by `SourceRoots`. Only Hanse is known to return every linked policy that exists.
       const deletedPolicies = SourceRoots ? [...linked].filter((id) => !policies.some(({ ID }) => ID === id)) : []
       return { token: { ...token, SecretID: own.SecretID }, policies, roles, deletedPolicies }
     } catch (error) {
@@ -264,7 +273,10 @@ function newest<T extends { readonly ID: string; readonly ModifyIndex: number }>
   return [...byId.values()]
 }
 
-/** Returns the tokens that were read with an older version of a policy or role than another token. */
+/**
+ * Returns the tokens whose response held an outdated policy or role, meaning that another token's response held a newer
+ * version of it.
+ */
 function withOutdatedLinks(tokens: readonly ExpandedToken[]): ReadonlySet<ExpandedToken> {
   const linksOf = ({ policies, roles }: ExpandedToken) => [...policies, ...roles]
   const versions = new Map(newest(tokens.flatMap(linksOf)).map(({ ID, ModifyIndex }) => [ID, ModifyIndex]))

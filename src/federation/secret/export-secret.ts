@@ -47,7 +47,8 @@ export async function exportFederationSecret(client: HttpClient, files: SecretFi
 }
 
 /**
- * Returns the primary gossip encryption key; undefined if gossip is not encrypted.
+ * Returns the gossip encryption key that the servers currently encrypt with (the keyring's primary key); undefined if
+ * gossip is not encrypted.
  *
  * @param self - the `/v1/agent/self` response, if already fetched
  * @throws the client's errors

@@ -1,20 +1,20 @@
 /**
- * Checks that the parts of a federation secret are valid and consistent. This runs before a server starts with them,
- * because afterwards the only symptom is a refused connection.
+ * Checks that the parts of a federation secret are valid and consistent. The check runs before a server starts with the
+ * secret, because afterwards the only symptom of a bad secret is a refused connection.
  */
 import { messageOf, parseHostPort } from '#base'
 import { certificatesFromPem, privateKeyFromPem, summarizeCertificate } from '#codec'
 import { parseGossipKey } from '#gossip'
 import type { FederationSecret } from './secret.ts'
 
-/** An invalid key of the secret. Never contains the key's value. */
+/** A problem with one field of a federation secret. Never contains the field's value. */
 export interface SecretFlaw {
   readonly key: string
   readonly reason: string
 }
 
 /**
- * Returns all problems that can be found in the secret alone.
+ * Returns all problems that can be found by inspecting the federation secret alone.
  *
  * @param nowMs - the time at which the CA certificate must be valid
  */

@@ -1,6 +1,6 @@
 /**
- * Reports servers that do not support intention sources scoped to a datacenter. Such servers deny the source service,
- * whichever datacenter it calls from.
+ * Reports servers that do not support restricting an intention's source to one datacenter. Such servers deny that
+ * source service from every datacenter.
  */
 import type { State } from '#state'
 import type { ServerMember } from '../wan/servers.ts'

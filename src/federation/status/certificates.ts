@@ -31,7 +31,10 @@ interface Advice {
   hint(context: DiagnosisContext): string
 }
 
-/** A cross-signed root needs no advice: it only has to last until all certificates are issued by the new root. */
+/**
+ * Advice for an expiring certificate, by kind. There is none for a cross-signed root, which only has to last until all
+ * certificates are issued by the new root.
+ */
 const ADVICE: Readonly<Partial<Record<CertificateKind, Advice>>> = {
   root: {
     title: 'Mesh root certificate',

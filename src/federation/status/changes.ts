@@ -16,7 +16,7 @@ type ChangeCode =
   | 'CERTIFICATE_RENEWED'
   | 'ROOT_ROTATED'
 
-/** Maximum number of names in one change. */
+/** Maximum number of names listed in the description of one change. */
 const MAX_NAMES = 3
 
 /**
@@ -53,8 +53,8 @@ export function changesBetween(
 type Make = (code: ChangeCode, message: string, at?: string) => FederationChange
 
 /**
- * Lists the links that broke or recovered. A datacenter that has never responded is skipped: it is still joining, or is
- * reported as a problem.
+ * Lists the links to other datacenters that broke or recovered. A datacenter that has never responded is skipped,
+ * because it is either still joining or already reported as a problem.
  */
 function linkChanges(before: DatacenterStatus | undefined, after: DatacenterStatus, change: Make): FederationChange[] {
   const { Name, Local, Primary, RPC } = after
@@ -98,7 +98,7 @@ function certificateChanges(before: FederationView, after: FederationView, chang
       return last !== undefined && last.NotAfter !== each.NotAfter
     })
     if (renewed.length === 0) return []
-    // All datacenters share the primary's roots, so only the primary reports a rotation.
+    // All datacenters share the primary's CA roots, so only the primary reports a CA rotation.
     if (kind === 'root') {
       return after.Datacenter === after.PrimaryDatacenter
         ? [change('ROOT_ROTATED', 'The mesh root certificate was rotated')]

@@ -23,19 +23,22 @@ import { sidecarProblems } from './sidecars.ts'
 import type { DatacenterState, DatacenterStatus, FederationProblem, FederationView, GatewayStatus } from './status.ts'
 
 /**
- * A mismatch is considered resolved if gossip has not reported it again for this long. Gossip reports each one once per
- * interval.
+ * A configuration mismatch detected by gossip counts as resolved if it has not been reported again for this long.
+ * Gossip repeats each report once per MISMATCH_INTERVAL_MS.
  */
 export const MISMATCH_TTL_MS = 2.5 * MISMATCH_INTERVAL_MS
 /** Maximum number of distinct mismatches tracked. */
 const MAX_MISMATCHES = 64
 /** A problem is logged again after this long. */
 const LOG_REPEAT_MS = 300_000
-/** Shorter outages are not logged, because starting gateways cause them. */
+/** Outages shorter than this are not logged, because they are normal while mesh gateways start. */
 const LOG_AFTER_MS = 3_000
 /** Grace period for a datacenter that has just joined the WAN pool. Consul polls for changes every 30 s. */
 const JOIN_GRACE_MS = 60_000
-/** Problems that are expected until a datacenter's gateways are known and have discovered its servers. */
+/**
+ * Problem codes that are expected while a datacenter joins, until its mesh gateways are known here and have discovered
+ * that datacenter's servers.
+ */
 const JOINING_PROBLEMS = new Set(['GATEWAY_MISSING', 'GATEWAY_UNREACHABLE', 'GATEWAY_WRONG', 'DATACENTER_SILENT'])
 /** How long a server with this datacenter's name may be in the WAN pool but not in the LAN pool. */
 const WAN_ONLY_GRACE_MS = 3_000
@@ -278,7 +281,7 @@ export class Diagnostics {
     return differs ? [diagnoseAccessControl(name, acls, this.#options)] : []
   }
 
-  /** Reports a primary that is not in the WAN pool and has never been dialed, which no other problem would explain. */
+  /** Reports a primary that is not in the WAN pool and has never been dialed. No other check covers this case. */
   #unknownDatacenterProblems(name: string, known: boolean, dialled: boolean): readonly FederationProblem[] {
     if (known || dialled) return []
     return [

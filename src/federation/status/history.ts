@@ -1,8 +1,8 @@
 /**
  * Bounded in-memory history of the federation: recent changes, and the traffic reported by gateways.
  *
- * Every server records changes, so that a new leader has a history too. All servers return the leader's history, since
- * gateways report to the leader, so their responses are identical.
+ * Every server records changes, so that a new leader has a history too. Gateways report only to the leader, so every
+ * server responds with the leader's history, and all responses are identical.
  */
 import { type Clock, type Logger, messageOf } from '#base'
 import { History as HistoryReply } from '#client'
@@ -62,7 +62,7 @@ export class FederationHistory {
     }
   }
 
-  /** Fetches the leader's history, falling back to this server's own. */
+  /** Fetches the leader's history. If that fails, returns the history that this server recorded. */
   async fetchFromLeader(endpoints: Endpoints): Promise<HistoryReply> {
     try {
       return await endpoints.call(this.operation, ReplicationStatusRequest.of(), { internal: true })

@@ -108,7 +108,8 @@ export function diagnoseAccessControl(datacenter: string, here: boolean, context
 }
 
 /**
- * Whether a replaced primary differs only in its data, not in its cluster ID. A primary without a CA has no cluster ID.
+ * Whether a replaced primary has the same cluster ID as before, and differs only in its stored data. A primary without
+ * a CA has no cluster ID.
  */
 export function wasReinitialized({ ClusterID, Offered }: Pick<FollowedPrimary, 'ClusterID' | 'Offered'>): boolean {
   return ClusterID === '' || ClusterID === Offered

@@ -1,6 +1,6 @@
 /**
- * The Hanse.FederationStatus RPC: returns a server's view of the federation. Each direction of a link is only known to
- * the datacenter where it originates.
+ * The Hanse.FederationStatus RPC: returns a server's view of the federation. Only datacenter A knows whether its
+ * connections to datacenter B work, so each datacenter has to be queried.
  */
 import { FederationStatus as StatusReply } from '#client'
 import { DCSpecificRequest } from '#codec'

@@ -43,7 +43,7 @@ export interface DatacenterStatus {
   readonly Primary: boolean
   readonly Local: boolean
   readonly State: DatacenterState
-  /** RFC 3339 time at which it entered this state; empty if unknown. */
+  /** RFC 3339 time at which the datacenter entered its current state; empty if unknown. */
   readonly Since: string
   readonly Gateways: readonly GatewayStatus[]
   readonly Gossip: { readonly Alive: number; readonly Failed: number; readonly Left: number }
@@ -53,7 +53,7 @@ export interface DatacenterStatus {
     readonly LastError: string
     readonly Since: string
   }
-  /** Replication status by type; null unless this is the primary being replicated. */
+  /** Replication status by record type. Set only in a secondary's entry for its primary; null otherwise. */
   readonly Replication: Readonly<Record<string, ReplicationTypeStatus>> | null
   readonly Problems: readonly FederationProblem[]
 }
@@ -70,7 +70,7 @@ export interface CertificateStatus {
   readonly RemainingSeconds: number
   /** `soon`: less than a tenth of its lifetime remains. */
   readonly State: 'ok' | 'soon' | 'expired'
-  /** Whether it is in use; a rotated-out root is not. */
+  /** Whether the certificate is in use. False for a root that a CA rotation has replaced. */
   readonly Active: boolean
 }
 
@@ -113,8 +113,8 @@ export interface FederationView {
   readonly GossipEncrypted: boolean
   readonly Datacenters: readonly DatacenterStatus[]
   /**
-   * This datacenter's CA certificates, the server's TLS certificates and its cached leaf certificates, earliest expiry
-   * first.
+   * Certificates, earliest expiry first: this datacenter's CA certificates, and this server's TLS certificates and
+   * cached leaf certificates.
    */
   readonly Certificates: readonly CertificateStatus[]
   /** Problems that are not specific to one datacenter. */

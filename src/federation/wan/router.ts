@@ -50,7 +50,7 @@ export class WanRouter implements Router {
   readonly #dependencies: RouterDependencies
   /** The server that last responded in each datacenter, for at most REBALANCE_MS. */
   readonly #preferred = new Map<string, { readonly node: string; readonly sinceMs: number }>()
-  /** The member list from which the next two fields were derived. */
+  /** The gossip member list from which `#servers` and `#byDatacenter` were derived. */
   #members: readonly Member[] = NO_MEMBERS
   #servers: readonly ServerMember[] = []
   #byDatacenter: ReadonlyMap<string, readonly ServerMember[]> = new Map()
@@ -186,7 +186,10 @@ export class WanRouter implements Router {
     return node === undefined ? servers : servers.filter((server) => server.node === node)
   }
 
-  /** The servers to attempt, in order. A read is tried twice on a lone server, because its gateway may have died. */
+  /**
+   * The servers to attempt, in order. If a datacenter has only one server, a read tries that server twice, because the
+   * first attempt may have gone through a dead mesh gateway.
+   */
   #attempts(servers: readonly ServerMember[], { repeatable }: ProbeRequest): readonly ServerMember[] {
     const [only] = servers
     if (repeatable && servers.length === 1 && only) return [only, only]

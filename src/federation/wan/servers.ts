@@ -1,7 +1,8 @@
 /**
  * Server gossip tags: builds this server's tags, and parses those of other servers.
  *
- * Peers only treat a member as a server if all its tags parse, so the builder and the parser are in one file.
+ * Other gossip members only treat a member as a server if all its tags parse, so the builder and the parser are in one
+ * file.
  *
  * Source: docs/protocol/gossip.md §15.
  */
@@ -20,8 +21,8 @@ const SCHEMA_TAG = 'ft_schema'
 const CALLER_DATACENTERS_TAG = 'ft_cd'
 
 /**
- * Inputs for the tags. Peers enable features based on `acls`, `ft_fs` (federation states) and `ft_si` (service
- * intentions).
+ * Inputs for a server's gossip tags. Other servers enable features based on the tags `acls`, `ft_fs` (federation
+ * states) and `ft_si` (service intentions).
  */
 export interface ServerTagOptions {
   readonly datacenter: string
@@ -43,8 +44,8 @@ export interface ServerTagOptions {
 }
 
 /**
- * Builds a server's tags. They are the same in both pools, except for LAN-only tags: `wan_join_port`, used to
- * flood-join the WAN, and the CAs.
+ * Builds a server's gossip tags. They are the same in the LAN and WAN pools, except that some appear only in the LAN
+ * pool, such as the trusted CAs and `wan_join_port` (used to flood-join the WAN).
  */
 export function serverTags(options: ServerTagOptions, wanJoinPort?: number): Record<string, string> {
   const tags: Record<string, string> = {

@@ -2,9 +2,9 @@
  * Tunnels WAN gossip through mesh gateways: packets as frames on pooled TLS connections, and each stream on its own
  * connection.
  *
- * Packet connections are pooled per destination node, not per gateway, and closed after two idle minutes; the peer
- * dials its own connection for replies. Delivery is best effort, like UDP: packets that cannot be sent are dropped and
- * counted, and the gossip protocol handles the loss.
+ * Packet connections are pooled per destination node, not per gateway, and closed after two idle minutes. They are
+ * one-way: the remote server dials a separate connection for its replies. Delivery is best effort, like UDP: packets
+ * that cannot be sent are dropped and counted, and the gossip protocol handles the loss.
  *
  * Source: docs/protocol/rpc.md §12.
  */
@@ -109,7 +109,7 @@ export class GatewayWanCarrier implements WanCarrier {
     lane.dialing = true
     try {
       const stream = await dialer.dial({ node, datacenter }, PACKET_ALPN, this.#closing.signal)
-      // The carrier may have been closed during the dial.
+      // This gossip transport may have been closed during the dial.
       if (this.#closing.signal.aborted) return void stream.destroy()
       const gone = () => {
         if (lane.stream === stream) lane.stream = undefined

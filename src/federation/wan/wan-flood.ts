@@ -1,10 +1,10 @@
 /**
  * Flood-joins this datacenter's servers to the WAN pool. Each server advertises its WAN port in its LAN tags, and every
- * server joins any local peer that is missing from its WAN pool. So a server that only its local peers can reach still
- * becomes known everywhere.
+ * server joins any other local server that is missing from its WAN pool. So a server that is only reachable from within
+ * its datacenter still becomes known everywhere.
  *
- * When no peer is missing, a push/pull runs with each local server in turn. If gossip messages were lost in the
- * gateways and only one local server has an update, the others then get it soon afterwards.
+ * When no local server is missing, a push/pull sync runs with each local server in turn. If gossip messages were lost
+ * in the gateways and only one local server received an update, the others then get the update soon afterwards.
  *
  * Source: docs/protocol/gossip.md §15 (`wan_join_port`).
  */

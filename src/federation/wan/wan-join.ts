@@ -12,11 +12,14 @@ import { Backoff, type BackoffLimits, type Clock, type Logger, messageOf, Pause,
 import type { GossipPool } from '#gossip'
 import { LastingFailure } from '../replication/lasting-failure.ts'
 
-/** Fast at first, for a gateway that starts together with this server; every few seconds during a long outage. */
+/**
+ * The retry backoff for joining. It starts short, because a mesh gateway may be starting at the same time as this
+ * server, and grows to a few seconds during a long outage.
+ */
 const RETRY: BackoffLimits = { minMs: 100, maxMs: 5_000 }
 /** How often a joined secondary checks that it is still joined. */
 const CHECK_INTERVAL_MS = 1_000
-/** A TEST-NET address that is never dialed, because the carrier routes by name. */
+/** A TEST-NET address that is never dialed, because WAN gossip is routed through the mesh gateways by node name. */
 const PLACEHOLDER_ADDRESS = '192.0.2.2:8302'
 
 export interface WanJoinDependencies {

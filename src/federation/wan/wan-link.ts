@@ -1,7 +1,8 @@
 /**
- * The federation components that gossip needs in order to start: gateway locator, reachability, dialer and WAN carrier.
+ * The federation components that gossip needs in order to start: the gateway locator, the reachability tracker, the
+ * dialer and the WAN gossip transport.
  *
- * They are created separately because the router, in turn, depends on gossip's member list.
+ * They are created before the rest of federation, because the WAN router depends on gossip's member list.
  */
 import type { Clock, Logger, Metrics, Random } from '#base'
 import type { TlsIdentity } from '#net'

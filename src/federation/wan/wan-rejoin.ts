@@ -1,9 +1,10 @@
 /**
  * Rejoins previously known datacenters after a restart, using the stored federation states.
  *
- * The WAN pool is empty at startup. A secondary learns of other datacenters from its primary, but not while the primary
- * is down, and no datacenter can find a restarted primary whose gateway address has changed. So each known datacenter
- * is joined through its stored gateways until one of its servers is in the pool.
+ * The WAN pool is empty at startup, and joining through the primary is not always enough. While the primary is down, a
+ * secondary cannot learn of other datacenters from it. And no datacenter can find a restarted primary whose gateway
+ * address has changed. So each known datacenter is joined through its stored gateways until one of its servers is in
+ * the pool.
  */
 import type { Clock, Logger, Random, Timer } from '#base'
 import type { GossipPool, Member } from '#gossip'
@@ -30,13 +31,20 @@ export interface WanRejoinDependencies {
 /** Joins known datacenters that are missing from the pool. */
 export class WanRejoin {
   readonly #dependencies: WanRejoinDependencies
-  /** Running joins. Only missing datacenters have one, since a large federation has a thousand datacenters. */
+  /**
+   * The running join loops, by datacenter. A loop exists only while its datacenter is missing from the pool, since a
+   * large federation has a thousand datacenters.
+   */
   readonly #joins = new Map<string, WanJoin>()
-  /** When each datacenter without a running join was first missed, on the monotonic clock. */
+  /**
+   * For each missing datacenter that has no join loop yet, when its absence was first noticed, on the monotonic clock.
+   */
   #missing: ReadonlyMap<string, number> = new Map()
   readonly #watch: Timer
   #datacenters: ReadonlySet<string> = new Set()
-  /** The member list at the last check, and the one from which `#present` was derived. */
+  /**
+   * `#checkedMembers` is the member list at the last check. `#members` is the list from which `#present` was derived.
+   */
   #checkedMembers: readonly Pick<Member, 'tags'>[] = []
   #members: readonly Pick<Member, 'tags'>[] = []
   #present: ReadonlySet<string | undefined> = new Set()

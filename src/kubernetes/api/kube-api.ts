@@ -87,7 +87,7 @@ const WATCH_IDLE_TIMEOUT_MS = 5 * 60_000
 /** The `timeoutSeconds` of a watch request. */
 const WATCH_TIMEOUT_SECONDS = 240
 const DEFAULT_PAGE_SIZE = 500
-/** Kubernetes limits a single object to 1.5 MiB. */
+/** Maximum size of one API response. A list response holds many objects, each of up to 1.5 MiB. */
 const MAX_RESPONSE_BYTES = 256 * 1024 * 1024
 const FIELD_MANAGER = 'hanse'
 

@@ -1,6 +1,6 @@
 /**
- * Names of a release's Secrets. They match Consul's Helm chart, so existing documentation, scripts and dashboards still
- * apply.
+ * Names of the Kubernetes Secrets of a Helm release. The names match Consul's Helm chart, so existing documentation,
+ * scripts and dashboards still apply.
  */
 import type { ControllerSettings, SecretKey } from '../controller/settings.ts'
 
@@ -19,11 +19,11 @@ export interface SecretNames {
   readonly replicationToken: SecretKey
   readonly federation: string
   readonly webhookCert: string
-  /** The ServiceAccount token that servers use for TokenReview requests during login. */
+  /** Name of the Secret with the ServiceAccount token that Hanse servers use for TokenReview requests during login. */
   readonly authMethod: string
 }
 
-/** Returns the names of a release's Secrets, with defaults for those that the Helm values do not name. */
+/** Returns the names of a Helm release's Secrets. A Secret that the Helm values do not name gets its default name. */
 export function secretNames({ name, tls, gossip, acls }: ControllerSettings): SecretNames {
   return {
     caCert: orGenerated(tls.caCert, key(`${name}-ca-cert`, 'tls.crt')),

@@ -106,7 +106,10 @@ export interface Pod extends KubeObject {
 export const isReady = ({ status }: Pod): boolean =>
   status?.conditions?.some(({ type, status: is }) => type === 'Ready' && is === 'True') === true
 
-/** Whether the pod mounts the Secret and a container has started, which proves that the Secret existed. */
+/**
+ * Whether the pod mounts the Secret and one of its containers has started. That proves that the Secret existed, because
+ * the kubelet mounts volumes before it starts containers.
+ */
 export const hasStartedWithSecret = (secret: string, { spec, status }: Pod): boolean =>
   spec?.volumes?.some((volume) => volume.secret?.secretName === secret) === true &&
   status?.containerStatuses?.some(({ state, lastState }) => state?.running ?? lastState?.terminated) === true

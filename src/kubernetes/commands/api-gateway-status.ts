@@ -12,7 +12,7 @@ interface Status {
   readonly listeners?: readonly { readonly name: string; readonly conditions?: readonly Condition[] }[]
 }
 
-/** Checks all Gateways and routes that belong to this release. */
+/** Checks the status of all Gateway API Gateways and routes that belong to this Helm release. */
 export async function apiGatewayFindings(
   { apiGateways }: Pick<ControllerSettings, 'apiGateways'>,
   tools: ClusterTools,
@@ -31,7 +31,7 @@ function gatewayFinding({ metadata, status }: Gateway): readonly Finding[] {
   const wrong = [
     ...failedConditions(conditions).map((each) => problem(what, each)),
     ...listeners.flatMap((listener) =>
-      // `Programmed` is false only as a consequence of another condition.
+      // Skip `Programmed`: it is false only when another condition has failed, and that condition names the cause.
       failedConditions(listener.conditions)
         .filter(({ type }) => type !== 'Programmed')
         .map((each) => problem(`${what}, listener ${listener.name}`, each)),

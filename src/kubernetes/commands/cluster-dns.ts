@@ -1,9 +1,9 @@
 /**
- * Configures cluster DNS to forward a datacenter's domain to its servers, so that every pod can resolve mesh names.
+ * Configures cluster DNS to forward queries for a datacenter's domain to the Hanse servers, so that every pod can
+ * resolve mesh names.
  *
  * Three setups are supported: the CoreDNS Corefile; the `coredns-custom` ConfigMap, if a cloud provider manages the
- * Corefile; and kube-dns stub domains. Every pod depends on this configuration, so any change that might break it is
- * rejected.
+ * Corefile; and kube-dns stub domains. Every pod depends on cluster DNS, so any change that might break it is rejected.
  */
 import { messageOf } from '#base'
 import type { Service } from '../api/resources.ts'
@@ -43,7 +43,7 @@ interface Deployment {
   }
 }
 
-/** A key of a ConfigMap. */
+/** One key of a ConfigMap, which the DNS pods see as a file. */
 interface File {
   readonly configMap: string
   readonly key: string
@@ -98,7 +98,10 @@ function canVerify(image: string): boolean {
   return Number(minor) > 9 || (Number(minor) === 9 && Number(patch) >= 3)
 }
 
-/** Computes the CoreDNS edits. The removal comes first, so that CoreDNS never loads the zone twice. */
+/**
+ * Computes the edits to the Corefile and to `coredns-custom`. The domain's server block belongs in only one of them,
+ * and is first removed from the other, so that CoreDNS never loads the zone twice.
+ */
 async function coreDnsEdits(main: File, forwarded: ForwardedDomain, tools: Tools): Promise<readonly Edit[]> {
   const { domain } = forwarded
   const { custom, imports, isManaged } = await customFileOf(main, domain, tools)
@@ -203,8 +206,8 @@ async function clusterIpOf(service: string, tools: Tools): Promise<string | unde
 }
 
 /**
- * Returns the ConfigMap name of a NodeLocal DNSCache that prevents queries for the domain from reaching the datacenter,
- * if any.
+ * Detects a NodeLocal DNSCache that would not forward queries for the domain to the Hanse servers, and returns the name
+ * of its ConfigMap.
  *
  * By default the cache sends only the cluster's own zones to cluster DNS, and everything else to the node's resolver.
  * The cache also honors kube-dns stub domains. If an operator has added a rule for the domain, that rule is assumed to
@@ -300,7 +303,7 @@ export async function forwardingProblem(
 }
 
 /**
- * Whether cluster DNS forwards the domain to the address exactly as this release would configure it.
+ * Whether cluster DNS is already configured for the domain exactly as forwardDomain() would configure it.
  * @throws the same errors as forwardDomain()
  */
 export async function isForwarded(forwarded: ForwardedDomain, tools: Tools): Promise<boolean> {
@@ -308,7 +311,7 @@ export async function isForwarded(forwarded: ForwardedDomain, tools: Tools): Pro
 }
 
 /**
- * Lets a cluster's pods resolve the DNS names of its datacenter.
+ * Configures cluster DNS so that pods can resolve the mesh DNS names of the datacenter that runs in this cluster.
  *
  * @param release - Helm release name; may be undefined if the namespace has only one
  * @throws RELEASE_UNKNOWN, DNS_OFF, and the errors of forwardDomain()

@@ -24,7 +24,10 @@ interface List<T> {
   readonly items: readonly T[]
 }
 
-/** Older events are ignored, because the controller repeats the event while a problem persists. */
+/**
+ * Kubernetes Events older than this are ignored. The controller repeats an Event while its problem persists, so an old
+ * Event is out of date.
+ */
 const RECENT_MS = 2 * REPEAT_AFTER_MS
 
 /**
@@ -44,7 +47,7 @@ export async function clusterStatus(
   try {
     installed = await installedReleases(tools, 'here')
   } catch (error) {
-    // All other checks need the Kubernetes API too.
+    // Stop here: all other checks need the Kubernetes API too.
     const hint = 'check that the Kubernetes API server is running and reachable from here: run kubectl cluster-info'
     return [{ level: 'problem', what: `cluster of ${tools.name}`, text: messageOf(error), hint }]
   }

@@ -16,7 +16,7 @@ export interface ClusterOptions {
   /** The kubeconfig context; undefined selects the current context. */
   readonly context: string | undefined
   readonly namespace: string
-  /** Terminates running child processes. */
+  /** Aborting this signal terminates any running kubectl or helm process. */
   readonly signal: AbortSignal
 }
 

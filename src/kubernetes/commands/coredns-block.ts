@@ -6,7 +6,7 @@
 import { kubernetesError } from '../errors.ts'
 import { argumentsOf, blockFor, parseCorefile, type ServerBlock, zoneOf } from './corefile.ts'
 
-/** How long a DNS answer is cached, and how long it is served stale while no server responds. */
+/** How long CoreDNS caches a DNS answer, and how long it serves a stale answer while no Hanse server responds. */
 const CACHE_TTL_SECONDS = 10
 const SERVE_STALE_DURATION = '24h'
 
@@ -16,7 +16,7 @@ export interface ForwardedDomain {
   readonly address: string
 }
 
-/** The rest of the CoreDNS installation that a file belongs to. */
+/** What is known about the CoreDNS installation beyond the file being edited. */
 export interface CoreDnsContext {
   /** Name of the ConfigMap that holds the file, for error messages. */
   readonly configMap?: string
@@ -30,8 +30,8 @@ const startMarker = (domain: string): string => `# hanse: names of "${domain}"`
 const endMarker = (domain: string): string => `# hanse: end of "${domain}"`
 
 /**
- * Uses the root zone's port and bind address: queries arrive only there, and CoreDNS may lack the privilege to bind
- * port 53.
+ * Builds the server block for the domain, with the same port and bind address as the root zone's block. Queries arrive
+ * only on that port and address, and CoreDNS may lack the privilege to bind port 53.
  */
 function serverBlock({ domain, address }: ForwardedDomain, blocks: readonly ServerBlock[], canVerify: boolean): string {
   const isRoot = (key: string) => /^(?:dns:\/\/)?\.(?::|$)/.test(key)
@@ -78,7 +78,7 @@ export function corefileWith(corefile: string, forwarded: ForwardedDomain, conte
   const parsed = parseCorefile(others)
   if (parsed === undefined) throw unsafe(`ConfigMap "${configMap}" has missing or unbalanced braces`)
   const blocks = [...parsed.blocks, ...otherBlocks]
-  // A block for the cluster domain would shadow every Kubernetes name.
+  // A server block for the Kubernetes cluster domain (such as `cluster.local`) would shadow every Kubernetes DNS name.
   const isClusterDomain = blocks.some((block) => argumentsOf('kubernetes', block)?.map(zoneOf).includes(zoneOf(domain)))
   if (isClusterDomain || blockFor(domain, blocks) !== undefined) throw kubernetesError('DNS_TAKEN', { domain })
   const block = serverBlock(forwarded, blocks, canVerify)

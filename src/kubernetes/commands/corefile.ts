@@ -7,11 +7,11 @@
 
 /** A server block or snippet at the top level. */
 export interface ServerBlock {
-  /** As written: `dns://example.org:53`. */
+  /** The block's zone keys as written, e.g. `dns://example.org:53`. */
   readonly keys: readonly string[]
   /** The words of each plugin line, without the plugin's own block. */
   readonly directives: readonly (readonly string[])[]
-  /** Offsets of its first key and of the character after its closing brace. */
+  /** `start` is the offset of the block's first key, and `end` is the offset just after its closing brace. */
   readonly start: number
   readonly end: number
 }

@@ -45,8 +45,8 @@ export interface FederateDependencies {
 }
 
 /**
- * Installs the primary and the secondary, or upgrades them with their existing values, and copies the federation
- * secret.
+ * Installs the primary and the secondary datacenter, and copies the federation secret from the primary's cluster to the
+ * secondary's. An existing Helm release is upgraded, and retains its values.
  *
  * @throws CLUSTERS_UNFIT, TOOL_FAILED, TOOL_MISSING, CHART_UNKNOWN, STEP_TIMEOUT; SECRET_*
  */
@@ -137,7 +137,8 @@ async function preflightBothClusters({ primary, secondary, release, chart }: Fed
   if (settings !== undefined) {
     const { datacenter, acls } = settings
     const names = secretNames(settings)
-    // The secret does not exist yet. Only the set of keys that it will have matters here.
+    // Use a placeholder, because the federation secret does not exist yet. Only the set of keys that it will have
+    // matters here.
     const secret = {
       caCert: '',
       caKey: '',
@@ -160,8 +161,8 @@ async function preflightBothClusters({ primary, secondary, release, chart }: Fed
 }
 
 /**
- * Helm's errors for a release that another Helm process has locked. That process may have outlived a killed run of this
- * command.
+ * Matches Helm's errors for a release that another Helm process has locked. That process may be left over from an
+ * earlier `hanse k8s federate` that was killed.
  */
 const HELM_BUSY_PATTERN = /another operation .* is in progress|release: already exists/
 /**

@@ -63,11 +63,14 @@ export function primaryValues(present: Values | undefined, datacenter: string): 
     acls: { manageSystemACLs: true },
     ...(hasKey ? {} : { gossipEncryption: { autoGenerate: true } }),
   }
-  // Enabling gossip encryption or ACLs now would disconnect existing secondaries, which lack the key and tokens.
+  // Do not enable gossip encryption or ACLs on a primary that is already federated. Its secondaries lack the key and
+  // tokens, and would be disconnected.
   return merged(baseOf(present, datacenter), { global: merged(needed, isFederated(present) ? {} : protection) })
 }
 
-/** Whether a release has its own CA or gossip key, which it must give up to become a secondary. */
+/**
+ * Whether a Helm release has its own CA or gossip key. To become a secondary, it must replace them with the primary's.
+ */
 export function hasOwnKeys(present: Values | undefined): boolean {
   const hasKeys =
     isOn(present, 'global.tls.enabled') ||
@@ -78,7 +81,7 @@ export function hasOwnKeys(present: Values | undefined): boolean {
 
 function isSecondary(present: Values | undefined): boolean {
   const named = (path: string) => String(at(present, path) ?? '').toLowerCase()
-  // If no primary is named, the chart uses the one in server.extraConfig.
+  // If the Helm values name no primary datacenter, the chart uses the one in `server.extraConfig`.
   const primary = named('global.federation.primaryDatacenter')
   if (primary === '') return isFederated(present) && listAt(present, 'server.extraVolumes').some(isFederationVolume)
   return isFederated(present) && primary !== (named('global.datacenter') || 'dc1')
@@ -123,7 +126,8 @@ export function secondaryValues(present: Values | undefined, joining: SecondaryJ
       : { gossipEncryption: { autoGenerate: false, ...inSecret('gossipEncryption', 'gossipEncryptionKey') } }),
   }
   const extraVolumes = volumes.filter((volume) => !replaced.includes(volume))
-  // Later configuration files override earlier ones, so preserve the volume's position.
+  // A server's later configuration files override earlier ones, so the federation secret's volume takes the list
+  // position of the volume that it replaces.
   const place = replaced.length === 0 ? 0 : volumes.indexOf(replaced[0])
   extraVolumes.splice(place, 0, { type: 'secret', name: secretName, items, load: true })
   return merged(baseOf(present, datacenter), { global, server: { extraVolumes } })

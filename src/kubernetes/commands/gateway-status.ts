@@ -21,7 +21,7 @@ const RESOURCES: Readonly<Record<string, string>> = {
   'terminating-gateway': 'TerminatingGateway',
 }
 
-/** Reports what each gateway serves, or why it serves nothing. */
+/** Reports the services that each ingress or terminating gateway routes to, or why the gateway routes to none. */
 export async function gatewayFindings(target: ServerExecTarget, tools: ClusterTools): Promise<readonly Finding[]> {
   const found = target.settings.gateways.map(async (gateway): Promise<readonly Finding[]> => {
     const { kind, name } = gateway

@@ -11,7 +11,7 @@ import { execInServer } from './server-exec.ts'
 
 /** Identifies a call from a pod to a service. */
 export interface PodCall {
-  /** `name`, in the namespace "default", or `namespace/name`. */
+  /** The pod, as `namespace/name`. A name alone refers to the namespace "default". */
   readonly pod: string
   readonly service: string
   /** The service's datacenter; undefined uses the datacenter of the pod's upstream. */

@@ -1,9 +1,9 @@
 /**
- * Checks application and gateway pods: each Envoy must be connected to a server, accept its xDS configuration and run
- * the same image as new pods.
+ * Checks application and gateway pods: each Envoy must be connected to a Hanse server, accept its xDS configuration and
+ * run the same image as new pods.
  *
- * A disconnected Envoy continues with its last configuration, so it does not enforce deny intentions written since
- * then.
+ * A disconnected Envoy continues with its last configuration, so it does not enforce deny intentions written after it
+ * was disconnected.
  */
 import { ProxiesReply, type ProxyStatus } from '#codec'
 import type { KubeObject } from '../api/kube-api.ts'
@@ -30,8 +30,8 @@ interface MeshPod extends Pod {
 const GATEWAY_SELECTOR = 'component in (mesh-gateway,ingress-gateway,terminating-gateway,api-gateway)'
 
 /**
- * Checks all injected pods in the cluster, pods that should have been injected but were not, and the release's
- * gateways.
+ * Checks three groups of pods: all injected pods in the cluster, pods that should have been injected but were not, and
+ * the Helm release's gateway pods.
  */
 export async function podChecks(
   target: ServerExecTarget,
@@ -46,7 +46,8 @@ export async function podChecks(
   const isInjecting = target.settings.injection.enabled
   const injected = isInjecting ? await podsOf('--all-namespaces', '--selector', INJECTED_PODS_SELECTOR) : []
   const gateways = await podsOf('--selector', `${GATEWAY_SELECTOR},release=${target.settings.release}`)
-  // Built-in gateways have no init container to bootstrap Envoy, and do not use xDS.
+  // Skip gateway pods that run Hanse's built-in gateway instead of Envoy, because they do not use xDS. Only Envoy
+  // gateways have an init container.
   const pods = [...injected, ...gateways.filter(({ spec }) => spec?.initContainers !== undefined)]
   const running = pods.filter(({ status, metadata }) => status?.phase === 'Running' && !metadata.deletionTimestamp)
   const wrong = [
@@ -68,8 +69,8 @@ export async function podChecks(
 }
 
 /**
- * Returns the proxies whose IDs start with the pod's name, except those that belong to another pod whose name has this
- * pod's name as a prefix.
+ * Returns a pod's proxies, recognized by IDs that start with the pod's name. Another pod's name can start with this
+ * pod's name too (`web` and `web-2`), so that other pod's proxies are excluded.
  */
 function proxiesOf(
   { metadata: { name, namespace }, spec }: MeshPod,

@@ -1,5 +1,6 @@
 /**
- * Reports whether a release's pods are ready, with the reason that Kubernetes gives for those that are not.
+ * Reports whether the pods of a Helm release are ready. For each unready pod, includes the reason that Kubernetes
+ * gives.
  */
 
 import { isReady, type Pod } from '../api/resources.ts'

@@ -214,7 +214,9 @@ async function checkPermissions(objects: readonly KubeObject[], tools: ClusterTo
   return [problem('permissions', `not allowed to create ${refused.join(', ')}`, 'install as a cluster administrator')]
 }
 
-/** Finds objects owned by another release, which Helm would not adopt. */
+/**
+ * Finds objects of the chart that already exist and belong to another Helm release. Helm refuses to adopt such objects.
+ */
 async function checkOwners(
   objects: readonly KubeObject[],
   own: Release,
@@ -270,7 +272,10 @@ async function checkUpgrade(
   return [ok('upgrade', text), ...losses, ...ignoredValues(notes)]
 }
 
-/** Extracts the ignored values listed in the chart's notes. Helm prints notes only when it contacts a cluster. */
+/**
+ * Extracts from the chart's notes (NOTES.txt) the list of Helm values that the chart ignores. Helm prints the notes
+ * only when it contacts a cluster.
+ */
 function ignoredValues(notes: string): readonly Finding[] {
   const [, list = ''] = /^These values have no effect:\n((?: {2}- .*\n?)*)/m.exec(notes) ?? []
   return [...list.matchAll(/^ {2}- (.*)$/gm)].map(([, text = '']) =>

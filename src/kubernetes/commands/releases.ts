@@ -18,7 +18,8 @@ export const isSameRelease = (one: Release, other: Release): boolean =>
   one.release === other.release && one.namespace === other.namespace
 
 /**
- * Returns the settings of all releases, either cluster-wide or in the namespace of `tools`.
+ * Returns the controller settings of all Helm releases of the chart, either cluster-wide or in the namespace of
+ * `tools`.
  * @throws TOOL_FAILED, TOOL_MISSING
  */
 export async function installedReleases(
@@ -32,7 +33,7 @@ export async function installedReleases(
 }
 
 /**
- * Returns the settings of one release in the namespace of `tools`.
+ * Returns the controller settings of one Helm release in the namespace of `tools`.
  *
  * @param release - Helm release name; may be undefined if the namespace has only one
  * @throws RELEASE_UNKNOWN, TOOL_FAILED, TOOL_MISSING
@@ -45,7 +46,7 @@ export async function installedRelease(release: string | undefined, tools: Clust
   throw kubernetesError('RELEASE_UNKNOWN', { namespace: tools.namespace, names })
 }
 
-/** Every release state except superseded. Not all Helm versions support `--all`. */
+/** `helm list` flags that select every release state except superseded. Not all Helm versions support `--all`. */
 const STATES = ['--deployed', '--failed', '--pending', '--uninstalled', '--uninstalling']
 
 /**

@@ -11,7 +11,7 @@ const EXEC_TIMEOUT_MS = 30_000
 /** Path of the server's recovery token, which works when all other tokens fail. */
 const RECOVERY_TOKEN = '/consul/data/recovery.token'
 
-/** A release and one of its ready server pods. */
+/** A Helm release and one of its ready server pods. */
 export interface ServerExecTarget {
   readonly settings: ControllerSettings
   readonly server: Pod
@@ -39,7 +39,8 @@ export async function execInServer(
   const words = ['exec', '--stdin', server.metadata.name, '--container', 'consul', '--', 'sh', '-c', script]
   const output = await tools.kubectl(words, { input: token, timeoutMs: EXEC_TIMEOUT_MS })
   if (output.startsWith('{')) return output
-  // The token was issued by a different primary cluster than the one that this datacenter has been replicating from.
+  // The primary has been replaced: the management token comes from a new primary cluster, which this datacenter does
+  // not replicate from.
   if (/is not the (?:one that this datacenter copies|cluster that this datacenter replicates from)/.test(output)) {
     const exec = `kubectl ${tools.flags.join(' ')} exec ${server.metadata.name} --container consul`
     const hint = `before deciding how to proceed, inspect the new primary by running: ${exec} -- hanse federation status -token-file ${RECOVERY_TOKEN}`

@@ -1,5 +1,5 @@
 /**
- * Uninstalls a release and reports what remains. Data and keys are deleted only on request.
+ * Uninstalls a Helm release and reports which objects remain. Data and keys are deleted only on request.
  */
 
 import { messageOf } from '#base'
@@ -39,7 +39,7 @@ export async function uninstall({ release, deleteData, print }: UninstallOptions
   const own = { release, namespace: tools.namespace }
   const releases = await installedReleases(tools)
   const others = releases.filter((each) => !isSameRelease(each, own))
-  // Read the settings before they are deleted with the release: they identify its objects.
+  // Read the controller settings first. They identify the Helm release's objects, and are deleted with the release.
   const settings = releases.find((each) => isSameRelease(each, own))
   const dns = settings && (await domainOf(settings, tools).catch(() => undefined))
   const secrets = await secretsOf(release, settings, others, tools)
@@ -83,8 +83,8 @@ export async function uninstall({ release, deleteData, print }: UninstallOptions
 }
 
 /**
- * Finds the namespace's Secrets that hold datacenter keys, split into those the release created and those of unknown
- * ownership.
+ * Finds the namespace's Secrets that hold the datacenter's keys. Returns two groups: Secrets that this Helm release
+ * created, and Secrets whose owner is unknown.
  */
 async function secretsOf(
   release: string,
@@ -105,8 +105,8 @@ async function secretsOf(
       !isManagedByRelease(release, secret) && settings !== undefined && isLegacyGeneratedSecret(settings, secret),
   )
   if (unnoted.length > 0) {
-    // The settings are deleted with the release. This label lets a later run with `-delete-data` identify the Secrets
-    // to delete.
+    // These Secrets were recognized from the controller settings, which are deleted with the Helm release. Label the
+    // Secrets, so that a later run with `-delete-data` can still identify them.
     const names = unnoted.map(({ metadata }) => metadata.name)
     const note = [`hanse/release=${release}`, '--overwrite', `--field-manager=${fieldManagerOf(release)}`]
     await tools.kubectl(['label', 'secret', ...names, ...note])
@@ -140,8 +140,8 @@ async function definitionsOf(
 }
 
 /**
- * Scales the controller to zero. A running controller would block the deletion of each custom resource until the
- * corresponding config entry has been deleted.
+ * Scales the controller to zero replicas. A running controller would block the deletion of each custom resource until
+ * the corresponding config entry has been deleted.
  */
 async function stopController(release: string, tools: ClusterTools): Promise<void> {
   const selector = `app=consul,component=controller,release=${release}`

@@ -3,7 +3,7 @@
  */
 import type { ControllerSettings } from '../controller/settings.ts'
 
-/** A release before or after an upgrade. */
+/** The state of a Helm release before or after an upgrade. */
 export interface ReleaseSnapshot {
   readonly settings: Pick<ControllerSettings, 'tls' | 'acls' | 'servers'>
   readonly servers: number
@@ -34,10 +34,16 @@ export function upgradeEffects(before: ReleaseSnapshot, after: ReleaseSnapshot, 
   return effects.join('; ')
 }
 
-/** The settings that protect a release or its data. */
+/**
+ * The security settings of a Helm release (TLS, ACLs and gossip encryption), plus its name prefix, which determines the
+ * volumes that its servers use.
+ */
 export type ProtectionSettings = Pick<ControllerSettings, 'name' | 'tls' | 'acls' | 'gossip'>
 
-/** Lists the protections that an upgrade would remove, typically because a value was omitted. */
+/**
+ * Lists what a Helm upgrade would lose, such as TLS, ACLs or gossip encryption. The usual cause is an omitted Helm
+ * value.
+ */
 export function upgradeLosses(before: ProtectionSettings, after: ProtectionSettings): readonly string[] {
   const encrypts = ({ gossip }: ProtectionSettings) => gossip.autoGenerate || gossip.key.secretName !== ''
   const losses: string[] = []

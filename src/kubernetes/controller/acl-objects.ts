@@ -2,8 +2,8 @@
  * Desired ACL objects of a datacenter on Kubernetes: policies, roles, auth methods and binding rules. No I/O.
  *
  * The names match Consul's Helm chart, so existing scripts find them. A secondary appends its datacenter name to the
- * objects that are stored in the primary. The description marks an object as owned by the controller; the name alone
- * cannot, because users choose Gateway names.
+ * names of objects that are stored in the primary. The controller recognizes the objects that it owns by their
+ * description. Names are not enough for that, because some are derived from Gateway names, which users choose.
  */
 import { SYSTEM_SERVICES } from '../injection/pod-authorization.ts'
 import type { LinkedServices } from './linked-services.ts'
@@ -14,8 +14,8 @@ export interface NamedObject {
   readonly Name: string
   readonly Description: string
   /**
-   * The description that earlier Hanse versions wrote. Consul's chart writes the same description, so an object that
-   * has it belongs to the controller only if its content also matches.
+   * The description that earlier Hanse versions wrote. Consul's chart writes the same text, so an ACL object with this
+   * description belongs to the controller only if the object's content also matches.
    */
   readonly earlierDescription?: string
 }
@@ -29,14 +29,14 @@ export interface RoleObject extends NamedObject {
   readonly Policies: readonly string[]
 }
 
-/** An auth method without its credentials, which are in `Reviewer`. */
+/** An auth method without its TokenReview credentials, which are passed separately as `TokenReviewCredentials`. */
 export interface AuthMethodObject {
   readonly Name: string
   readonly Type: 'kubernetes'
   readonly Description: string
   /** `global` tokens are valid in all datacenters, and only the primary can issue them. */
   readonly TokenLocality: 'local' | 'global'
-  /** URL of the Kubernetes API whose ServiceAccounts log in. */
+  /** URL of the Kubernetes API server that verifies the ServiceAccount tokens presented at login. */
   readonly host: string
 }
 
@@ -77,8 +77,8 @@ service_prefix "" { policy = "read" }
 event "mesh-gateway-traffic" { policy = "write" }`
 
 /**
- * An ingress or terminating gateway is a service that also discovers other services. A terminating gateway terminates
- * mTLS for its linked services, so it needs their certificates.
+ * ACL rules of an ingress or terminating gateway, which acts as a service and also discovers other services. A
+ * terminating gateway terminates mTLS for its linked services, so it also needs access to their certificates.
  */
 function edgeGatewayRules(name: string, linked: readonly string[]): string {
   const own = [name, ...linked].map((service) => `service ${JSON.stringify(service)} { policy = "write" }`)
@@ -99,8 +99,9 @@ const ANONYMOUS_RULES = `node_prefix "" { policy = "read" }
 service_prefix "" { policy = "read" }`
 
 /**
- * Permissions that a secondary needs in the primary: to replicate policies, roles, tokens and config entries, to
- * publish its gateways, and for its controller to check that its gossip key is the one in use.
+ * The policy of a secondary's replication token. It lets the secondary replicate policies, roles, tokens and config
+ * entries, and publish its mesh gateways to the primary. It also lets the secondary's controller check that its gossip
+ * key matches the key in use.
  */
 export const REPLICATION_POLICY: PolicyObject = {
   Name: 'acl-replication-token',
@@ -219,10 +220,11 @@ export function desiredAcl(settings: ControllerSettings, linked: LinkedServices 
 }
 
 /**
- * Builds the selector for the ServiceAccounts that may log in as applications. An empty `selector` matches all.
+ * Builds the binding rule selector for the ServiceAccounts that may log in as applications. An empty `selector` matches
+ * all.
  *
- * The names of the servers and gateways are always excluded: other services' traffic is routed to whatever registers
- * under these names, and anyone who can create a ServiceAccount can choose its name.
+ * ServiceAccounts named like the Hanse servers or a gateway are always excluded. Other services' traffic is routed to
+ * whatever registers under these names, and anyone who can create a ServiceAccount can choose its name.
  */
 function applicationSelector(selector: string, gateways: readonly EdgeGateway[]): string {
   const names = [...SYSTEM_SERVICES, ...gateways.map(({ name }) => name)]

@@ -55,10 +55,13 @@ export async function bootstrap(client: HttpClient, secretId: string, secretName
   throw kubernetesError('SERVERS_NOT_READY', { reason: text })
 }
 
-/** Candidate names for a policy or role. The second is the fallback if an operator's object already uses the first. */
+/**
+ * Candidate names for a policy or role. The second name is the fallback for when a user has already created a policy or
+ * role with the first name.
+ */
 const namesFor = (name: string): readonly string[] => [name, `${name}-k8s`]
 
-/** The controller's existing object, if any, and the name to write it under. */
+/** The policy or role that the controller created earlier, if any, and the name to use when writing it. */
 interface Slot<T> {
   readonly stored: T | undefined
   /** Undefined if all candidate names are taken by other objects. */
@@ -174,7 +177,10 @@ export async function reconcileApiGatewayAcl(
   if (failures.length > 0) throw failures[0]
 }
 
-/** Deletes the binding rule last, because after a failure the next run uses it to find the remaining objects. */
+/**
+ * Deletes a gateway's ACL objects. The binding rule is deleted last, because after a failure the next run uses that
+ * rule to find the remaining objects.
+ */
 async function deleteGatewayAcl(
   client: HttpClient,
   settings: ControllerSettings,
@@ -267,7 +273,10 @@ export async function ensureToken(client: HttpClient, secretId: string, policy: 
   await client.expect('PUT', '/v1/acl/token', { body })
 }
 
-/** Reads an object; undefined if it does not exist, whichever way the server reports that. */
+/**
+ * Reads an ACL object; undefined if it does not exist. Handles the different responses with which servers report a
+ * missing object.
+ */
 async function find<T>(
   client: HttpClient,
   question: ApiResource<T>,

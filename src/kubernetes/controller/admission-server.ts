@@ -43,7 +43,8 @@ export class AdmissionServer {
     const { datacenter, injection } = settings
     const names = secretNames(settings)
     this.#options = options
-    // A secondary gets its token from the primary, so its readiness must not wait for that: the primary may be down.
+    // In a secondary, readiness does not wait for ACL setup, because the setup depends on the primary, which may be
+    // down.
     this.#isBootstrapped = !settings.acls.manage || isSecondary(settings)
     const servers = () => serversForPods(settings, names, secrets)
     const pods = injection.enabled ? new PodAdmissions(injection, servers, dependencies) : undefined
@@ -69,12 +70,15 @@ export class AdmissionServer {
     if (injection.enabled && !this.#isBootstrapped) this.#watchServerPods(dependencies)
   }
 
-  /** Called when another replica is the leader. Helm then waits for that replica's readiness instead. */
+  /**
+   * Called when another replica is the leader. This replica's readiness then stops waiting for the ACL bootstrap,
+   * because `helm install --wait` also waits for the leader.
+   */
   onFollowing(): void {
     this.#isBootstrapped = true
   }
 
-  /** Called when this replica is the leader and components can log in. */
+  /** Called on the leader once ACL setup is complete, so that components can log in. */
   onAccess(): void {
     this.#isBootstrapped = true
     this.#hasAccess = true

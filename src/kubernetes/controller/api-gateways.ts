@@ -85,7 +85,10 @@ export class ApiGateways {
   readonly #grants: Informer<ReferenceGrant>
   readonly #namespaces: Informer<KubeObject>
   readonly #certificates: Informer<Secret>
-  /** Covers the whole release namespace, so that objects with other owners are detected and not overwritten. */
+  /**
+   * Informers for the kinds of objects that run a gateway. They watch the whole Helm release namespace, so that objects
+   * with other owners are detected and not overwritten.
+   */
   readonly #workloads: readonly { readonly resource: Resource; readonly cache: Informer<KubeObject> }[]
   readonly #services: Informer<Service>
   readonly #deployments: Informer<KubeObject>
@@ -99,7 +102,7 @@ export class ApiGateways {
    */
   #foreignEntries: ReadonlySet<string> = new Set()
   #plannedForeignEntries = this.#foreignEntries
-  /** The config entries that this controller wrote, as last seen at the servers. */
+  /** The config entries that this controller wrote, as last read from the Hanse servers. */
   #ownEntries: ReadonlySet<string> = new Set()
   /** UID of the Role that owns the generated workloads. */
   #owner: string | undefined
@@ -200,7 +203,8 @@ export class ApiGateways {
     }
     const namesOf = (plans: readonly GatewayPlan[]) => new Set(plans.map(({ name }) => `${prefix}-${name}`))
     for (const { resource, cache } of this.#workloads.toReversed()) {
-      // Retain the Service of a Gateway that is not accepted: deleting a load balancer loses its address for good.
+      // Retain the Service of a Gateway that is not accepted: deleting a LoadBalancer Service would permanently lose
+      // its external address.
       const names = namesOf(resource === SERVICES ? (this.#plan?.gateways ?? []) : there)
       for (const object of cache.all) {
         const { name, deletionTimestamp } = object.metadata
@@ -219,7 +223,8 @@ export class ApiGateways {
       const object = objects.find(({ kind }) => kind === resource.kind)
       if (object === undefined) continue
       const there = cache.get(object.metadata.name, namespace)
-      // The conflicting object appeared after planning; the next plan rejects the Gateway.
+      // Another owner created an object with this name after the plan was computed. Skip it; the next plan rejects the
+      // Gateway.
       if (there !== undefined && !isWorkloadOf(release, there)) return
       if (resource === SERVICE_ACCOUNTS) {
         // A ServiceAccount has no fields to update.
@@ -252,7 +257,8 @@ export class ApiGateways {
     }
     const foreign = new Set([...held].flatMap(([key, entry]) => (isMadeHere(entry) ? [] : [key])))
     this.#foreignEntries = foreign
-    // Replan first: a stale plan could bind routes to another owner's gateway.
+    // The set of config entries with other owners has changed, so recompute the plan first. A stale plan could bind
+    // routes to another owner's gateway.
     if (!isDeepStrictEqual(foreign, this.#plannedForeignEntries)) return this.#onChange()
     const own = new Set([...held.keys()].filter((key) => !foreign.has(key)))
     const wanted = new Map((this.#plan?.entries ?? []).map((entry) => [keyOf(entry), entry]))

@@ -1,9 +1,9 @@
 /**
- * Creates and renews a release's TLS certificates: the CA, the server certificate and the admission webhook's
+ * Creates and renews a Helm release's TLS certificates: the CA, the server certificate and the admission webhook's
  * certificate.
  *
- * The CA certificate and key are stored in one Secret, so that an interrupted start cannot leave only one of them. A
- * second Secret holds just the certificate, for distribution.
+ * The CA certificate and its key are stored in the same Secret, so that a controller crash cannot leave one without the
+ * other. A second Secret holds just the CA certificate, for distribution.
  */
 import { X509Certificate } from 'node:crypto'
 import type { Clock } from '#base'
@@ -36,7 +36,7 @@ interface CertificateNames {
 }
 
 /**
- * Reconciles the server certificate, and the CA unless the Helm values provide one.
+ * Reconciles the Hanse servers' TLS certificate. Also reconciles the CA, unless the Helm values provide a CA.
  *
  * @throws SECRET_MISSING while a Secret named in the values does not exist; CA_KEY_LOST; X509_* for invalid contents
  */
@@ -78,7 +78,8 @@ async function ensureCa(
 }
 
 /**
- * The SANs of the server certificate: all names used by components, other servers and `kubectl exec` inside the pod.
+ * The SANs of the server certificate: every name under which a server is dialed, whether by components, by other
+ * servers or by the CLI inside the server's pod.
  */
 function serverAddresses({ name, namespace, datacenter, domain, tls }: ControllerSettings) {
   const service = `${name}-server`

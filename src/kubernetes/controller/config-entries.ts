@@ -1,9 +1,9 @@
 /**
- * Syncs custom resources to config entries in the primary datacenter: writes the entry when the object changes,
- * corrects drift, and deletes the entry with the object.
+ * Syncs custom resources to config entries in the primary datacenter: writes the entry when the custom resource
+ * changes, corrects drift, and deletes the entry when the custom resource is deleted.
  *
- * An entry created by another datacenter or tool is never overwritten; the object's status names its owner. The
- * annotation `consul.hashicorp.com/migrate-entry: "true"` adopts such an entry.
+ * An entry created by another datacenter or tool is never overwritten; the custom resource's status then names the
+ * entry's owner. The annotation `consul.hashicorp.com/migrate-entry: "true"` adopts such an entry.
  */
 import { type Clock, HanseError, type Logger, messageOf } from '#base'
 import { type HttpClient, listOf, segment } from '#client'
@@ -110,8 +110,8 @@ async function reconcileEntry(kind: CustomResourceKind, object: CustomObject, ro
   try {
     const name = entryNameOf(kind, object)
     const owner = owners.get(name)
-    // An object that was synced once still owns its entry, even if a later Hanse version rejects its spec. Deleting the
-    // object must then still delete the entry.
+    // A custom resource that was synced once still owns its config entry, even if a later Hanse version rejects the
+    // resource's spec. Deleting the resource must then still delete the entry.
     const hasEntry = object.metadata.finalizers?.includes(FINALIZER) === true
     if (isDeleted(object)) {
       if (!hasEntry) return
@@ -192,7 +192,7 @@ export async function removeEntry(
   { primaryDatacenter }: EntryDatacenters,
   client: HttpClient,
 ): Promise<void> {
-  // Check-and-set, so that only the version whose owner was checked is deleted.
+  // Use check-and-set, so that the entry is not deleted if it has changed since its owner was checked.
   const question = { path: `/v1/config/${entry.Kind}/${segment(nameOf(entry))}`, kind: bool }
   const deleted = await client.send('DELETE', question, { query: { dc: primaryDatacenter, cas: entry.ModifyIndex } })
   if (!deleted) throw new Error('the config entry was modified concurrently')

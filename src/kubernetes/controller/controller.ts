@@ -1,5 +1,6 @@
 /**
- * The Kubernetes controller of a release: reconciles everything that the servers, gateways and other datacenters need.
+ * The Kubernetes controller of a Helm release: reconciles everything that the Hanse servers, the gateways and other
+ * datacenters need.
  *
  * With several replicas, only the leader reconciles, but all serve the admission webhook. Reconcile tasks are
  * independent: an unreachable primary blocks config entry writes, but not gateway registration.
@@ -137,7 +138,10 @@ class Leader {
     await this.#tasks.stopped()
   }
 
-  /** Generates the Secrets that servers mount and the secret IDs of ACL tokens. This needs no running server. */
+  /**
+   * Generates the Secrets that the server pods mount, and the Secrets that hold the SecretIDs of ACL tokens. This works
+   * without a running Hanse server.
+   */
   async #reconcileSecrets(): Promise<void> {
     const { settings } = this.#options
     const secrets = this.#tasks.secrets
@@ -171,8 +175,8 @@ class Leader {
       canQueryServers = true
       task.trigger()
     }
-    // The task starts before ACL login works, because the servers cannot start without the key. It queries the servers
-    // only once login works.
+    // The gossip key task starts before ACL login works, because the servers cannot start without the key. The task
+    // queries the servers only once login works.
     this.#tasks.localAclReady.promise.then(begin, () => undefined)
   }
 
@@ -182,7 +186,7 @@ class Leader {
    */
   #watchReceivedSecret(): void {
     const { tls } = this.#options.settings
-    // If each value is in a separate Secret, there is no federation secret to check.
+    // If the Helm values reference a separate Secret for each credential, there is no federation secret to check.
     if (tls.caCert.secretKey !== FEDERATION_CA_KEY) return
     const expected = secretExpectationsOf(this.#options.settings)
     const task = this.#tasks.start('the federation secret', MINUTE_MS, async (signal) => {

@@ -33,8 +33,8 @@ export interface EventsDependencies {
 /**
  * Reports that a reconcile task is failing or, if `problem` is undefined, that it has recovered.
  *
- * Each task has a single Event with its current state. `firstTimestamp` is when the failure began, whichever replica
- * saw it first, and `lastTimestamp` is when it was last seen.
+ * Each task has a single Kubernetes Event with its current state. `firstTimestamp` is when any controller replica first
+ * saw the failure, and `lastTimestamp` is when the failure was last seen.
  */
 export async function reportTaskEvent(
   { resource, metadata }: EventTarget,

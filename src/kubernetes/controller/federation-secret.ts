@@ -1,6 +1,6 @@
 /**
- * Reconciles the federation secret, which holds everything a secondary needs from this primary, as certificates, keys
- * and addresses change.
+ * Reconciles the federation secret, which holds everything that a secondary needs from this primary. The Secret is
+ * updated whenever certificates, keys or gateway addresses change.
  */
 import { formatHostPort } from '#base'
 import type { SecretNames } from '../api/object-names.ts'

@@ -30,7 +30,8 @@ export function wanAddress(
 }
 
 /**
- * Returns the most external address that the Service's type offers.
+ * Returns the address at which a Kubernetes Service is reached, preferring an external address if the Service's type
+ * provides one.
  * @throws GATEWAY_NO_ADDRESS while there is none
  */
 export function serviceAddress(service: Service | undefined, pod: Pod | undefined): HostPort {

@@ -30,7 +30,7 @@ export interface GatewayInstance {
 }
 
 const READY_CHECK = 'Kubernetes Readiness Check'
-/** ID prefix that is unique to this check. */
+/** ID prefix of the health check that mirrors a gateway pod's readiness. */
 const READY_CHECK_ID_PREFIX = 'kubernetes-readiness/'
 /** Service meta key that marks instances the controller registered and may deregister. */
 const MANAGED_META_KEY = 'hanse-kubernetes'

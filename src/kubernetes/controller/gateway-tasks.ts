@@ -52,7 +52,10 @@ export class GatewayTasks {
     else this.#apiGatewaysKnown.resolve()
   }
 
-  /** Sets the namespaces of each service's pods. A route needs a ReferenceGrant for pods in other namespaces. */
+  /**
+   * Records which namespaces each service's pods run in. A route needs a ReferenceGrant to reach pods outside its own
+   * namespace.
+   */
   setPodNamespaces(namespaces: ServiceNamespaces): void {
     this.#podNamespacesKnown.resolve()
     if (isDeepStrictEqual(namespaces, this.#podNamespaces)) return
@@ -143,7 +146,8 @@ export class GatewayTasks {
     this.#tasks.startTokenCleanup('gateways', COMPONENT_AUTH_METHOD, { labelSelector }, namespace)
     return this.#tasks.start('the cleanup of deleted gateways', HOUR_MS, async () => {
       await this.#tasks.localAclReady.promise
-      // Wait for the initial plan, or API gateways would be mistaken for deleted ones.
+      // Wait until the Gateway objects have been read for the first time, or existing API gateways would be mistaken
+      // for deleted ones.
       await this.#apiGatewaysKnown.promise
       const names = () => [
         ...(meshGateway.enabled ? [meshGateway.service] : []),

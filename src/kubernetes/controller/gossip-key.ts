@@ -20,13 +20,14 @@ export interface GossipKeyDependencies {
   readonly secrets: Secrets
   /** A client that can read the keyring; undefined until ACL login works. */
   readonly servers: () => HttpClient | undefined
-  /** Whether a server has started with the Secret, and so already has a key. */
+  /** Whether a server pod has started with the gossip key Secret mounted, and so already has a key in its keyring. */
   readonly isKeyInUse: () => Promise<boolean>
   readonly log: Logger
 }
 
 /**
- * Generates a key if there is none yet, and restores the key in use if the Secret has lost it.
+ * Generates a gossip key if there is none yet. If the Secret no longer holds the key that the servers use, writes that
+ * key back to the Secret.
  *
  * @throws GOSSIP_KEY_DIFFERS for a user-managed Secret; GOSSIP_KEY_UNKNOWN while servers are running but cannot be
  *   queried

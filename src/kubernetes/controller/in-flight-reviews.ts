@@ -1,10 +1,14 @@
 /**
- * Limits the number and total size of in-flight admission reviews. Hundreds of small reviews can arrive at once, but
- * any pod can reach the port, and must not be able to exhaust the controller's memory or starve other requests.
+ * Limits the number and total size of in-flight admission reviews. The limits allow hundreds of small reviews at once.
+ * They are needed because any pod can reach the webhook port, and could otherwise exhaust the controller's memory or
+ * starve other requests.
  */
 import type { IncomingMessage } from 'node:http'
 
-/** By default, the API server runs no more mutating requests than this at a time. */
+/**
+ * Maximum number of in-flight admission reviews. By default, the Kubernetes API server runs no more concurrent mutating
+ * requests than this.
+ */
 export const MAX_REVIEWS = 256
 const MAX_BYTES = 32 * 1024 * 1024
 

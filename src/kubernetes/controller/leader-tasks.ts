@@ -73,7 +73,8 @@ export class LeaderTasks {
   }
 
   /**
-   * Registers a callback for when the servers no longer recognize a token, which suggests that they lost their data.
+   * Registers a callback for when the Hanse servers no longer recognize one of the controller's ACL tokens. That
+   * suggests that the servers have lost their data.
    */
   onAccessLost(callback: () => void): void {
     this.#onAccessLost = callback

@@ -1,6 +1,6 @@
 /**
- * Finds the external services linked to each terminating gateway. A gateway only gets certificates for services that it
- * has write permission on, so its ACL policy must track its config entry.
+ * Finds the external services linked to each terminating gateway. A gateway only gets certificates for services on
+ * which it has `service:write`, so the gateway's ACL policy must be updated whenever its config entry changes.
  */
 import { type HttpClient, listOf, segment } from '#client'
 import { GatewayService } from '#codec'

@@ -14,7 +14,10 @@ const AUTH_METHODS = { path: '/v1/acl/auth-methods', kind: listOf(ACLAuthMethodL
 const SECONDARY_METHOD_PREFIX = `${COMPONENT_AUTH_METHOD}-`
 /** The servers' response to a valid token that matches no binding rule. */
 const EXPECTED_DENIAL = /Permission denied$/
-/** The error prefix that names the auth method. It is stripped, because the message names datacenters instead. */
+/**
+ * Matches the prefix of a login error that names the auth method. The prefix is stripped, because the reported problem
+ * names the two datacenters instead.
+ */
 const PREAMBLE = /^.*auth method "[^"]*"(?: refused the bearer token)?: /s
 
 interface Probe {
@@ -44,7 +47,10 @@ export async function probeLogin(client: HttpClient, { primary, secondary, jwt }
   await client.expect('POST', '/v1/acl/logout', { token: SecretID })
 }
 
-/** Probes every secondary that has an auth method here. @throws LOGINS_UNCHECKED for the first that fails */
+/**
+ * Runs probeLogin() for every secondary that has an auth method in the primary.
+ * @throws LOGINS_UNCHECKED for the first secondary that fails
+ */
 export async function probeSecondaries(client: HttpClient, primary: string): Promise<void> {
   const names = (await client.get(AUTH_METHODS))
     .map(({ Name }) => Name)

@@ -1,5 +1,5 @@
 /**
- * Extracts the release settings that pod registration needs.
+ * Extracts from the controller settings what is needed to register pods in the catalog.
  */
 import type { HttpClient } from '#client'
 import { ACLBindingRule } from '#codec'
@@ -8,7 +8,8 @@ import { applicationBindingRule } from './acl-objects.ts'
 import type { ControllerSettings } from './settings.ts'
 
 /**
- * The names of API gateways are not reserved: creating a Gateway must not deregister a service with the same name.
+ * Returns the settings for registering pods. API gateway names are left out of the reserved service names, because
+ * creating a Gateway must not deregister a service with the same name.
  *
  * @param client - must be able to read ACL objects
  */

@@ -1,13 +1,13 @@
 /**
  * Readiness of a controller pod, which has to satisfy both the webhook Service and Helm.
  *
- * The webhook's Service needs a ready pod as soon as admission works, because the servers may depend on a pod that
- * needs admission, such as a CSI driver. But `helm install --wait` must not return until the bootstrap token works and
- * components can log in.
+ * The webhook's Service needs a ready pod as soon as admission works, because the Hanse servers may depend on a pod
+ * that needs admission, such as a CSI driver. But `helm install --wait` must not return until the bootstrap token works
+ * and components can log in.
  *
- * So the leader's readiness waits for the servers only during the first installation. Even then it stops waiting while
- * a server pod is unschedulable: that pod's volume may depend on a pod that needs admission, and Helm keeps waiting for
- * the server pod anyway.
+ * So the leader's readiness waits for the Hanse servers only during the first installation. Even then, the leader
+ * reports ready while a server pod is unschedulable, because that pod's volume may depend on a pod that needs
+ * admission. Helm does not return early in that case, since it still waits for the server pod.
  */
 import type { Pod } from '../api/resources.ts'
 
@@ -22,11 +22,14 @@ const SCHEDULING_GRACE_MS = 30_000
 
 /** The facts that readiness depends on. */
 export interface ReadinessFacts {
-  /** The webhook serves, and the API server has been given its CA. */
+  /** Whether the webhook is serving and its CA has been written to the `caBundle` of the webhook configurations. */
   readonly isAdmitting: boolean
-  /** ACLs have been bootstrapped once, or this replica does not need to wait for that. */
+  /** Whether the wait for the ACL bootstrap is over: it has completed, or this replica is exempt from waiting. */
   readonly isBootstrapped: boolean
-  /** Undefined if not listed yet, or if pod admission does not depend on readiness. */
+  /**
+   * The Hanse server pods. Undefined until they have been listed, and when pod admission does not depend on the
+   * controller's readiness.
+   */
   readonly serverPods: readonly Pod[] | undefined
 }
 

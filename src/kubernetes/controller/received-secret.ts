@@ -1,6 +1,6 @@
 /**
- * Validates the federation secret in a secondary: it must be complete, match this datacenter's settings, and belong to
- * the federation behind its gateway addresses.
+ * Validates the federation secret in a secondary. The secret must be complete and match this datacenter's settings, and
+ * its CA must be the CA of the primary at the listed mesh gateway addresses.
  */
 import { type Clock, parseHostPort } from '#base'
 import { createCertificate } from '#codec'
@@ -116,7 +116,7 @@ function accessProblems(
 }
 
 /**
- * Validates the Secret, and checks that the primary trusts its CA.
+ * Validates the federation secret, and checks that the primary trusts the CA in that secret.
  * @throws SECRET_*, FEDERATION_SECRET_WRONG
  */
 export async function checkReceivedSecret(

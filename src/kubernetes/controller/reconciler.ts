@@ -8,16 +8,19 @@ import { Backoff, type Clock, HanseError, type Logger, messageOf, type Random, s
 import { Progress } from '../api/progress.ts'
 import { RepeatFilter } from './repeat-filter.ts'
 
-/** Short, because other components wait for a task's results and an attempt is cheap. */
+/** The retry backoff. It is short, because other components wait for a task's results and an attempt is cheap. */
 const RETRY = { minMs: 100, maxMs: 1_000 }
 /** Failures are reported only after this long, since at startup tasks wait for each other and for the servers. */
 const FAILURE_GRACE_MS = 5_000
 /** Debounce: changes that arrive together cause one run. */
 const DEBOUNCE_MS = 20
-/** A run is stuck when it has neither finished nor waited for the Kubernetes API or the servers for this long. */
+/**
+ * A run counts as stuck after this long without progress. Waiting for the Kubernetes API or the Hanse servers counts as
+ * progress.
+ */
 export const STUCK_AFTER_MS = 120_000
 
-/** A task that keeps some part of the state as desired. */
+/** A task that repeatedly brings one part of the actual state in line with the desired state. */
 export interface ReconcileTask {
   /** The subject of the task in logs and status output, e.g. "the federation secret". */
   readonly name: string

@@ -1,5 +1,5 @@
 /**
- * Determines which Secrets a release created, since it may delete only those. No I/O.
+ * Determines which Secrets a Helm release created, since only those may be deleted with it. No I/O.
  *
  * Ownership comes from `managedFields`. Labels are unreliable: they are copied along with a Secret between clusters,
  * and Consul's own chart uses the same ones.
@@ -16,7 +16,7 @@ export const fieldManagerOf = (release: string): string => `hanse-${release}`
 /** Annotation that `kubectl apply` adds to user-applied objects. */
 const LAST_APPLIED_ANNOTATION = 'kubectl.kubernetes.io/last-applied-configuration'
 
-/** The field manager that Kubernetes records when the client names none, as earlier versions did. */
+/** The field manager that Kubernetes records when the client names none. Earlier Hanse versions named none. */
 const UNNAMED_FIELD_MANAGER = 'unknown'
 
 /** Whether a Secret's `managedFields` show that the release created it. */
@@ -28,8 +28,9 @@ export function isManagedByRelease(release: string, { metadata }: KubeObject): b
 }
 
 /**
- * Whether an earlier version, which set no field manager, created the Secret: its name is one that the controller
- * generates with these settings, and no other manager has written to it.
+ * Whether an earlier Hanse version created the Secret. Those versions set no field manager, so two other signs are
+ * used: the Secret has a name that the controller generates with these settings, and no other field manager has written
+ * to it.
  */
 export function isLegacyGeneratedSecret(settings: ControllerSettings, { metadata }: KubeObject): boolean {
   return (

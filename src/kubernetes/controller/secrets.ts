@@ -1,8 +1,8 @@
 /**
- * Reads the release namespace's Secrets from an informer cache, and creates those that are missing.
+ * Reads the Secrets in the Helm release's namespace from an informer cache, and creates those that are missing.
  *
- * Random or signed values are never overwritten, because they may already be in use. Values derived from other Secrets
- * are rewritten whenever they differ.
+ * Generated keys, tokens and certificates are never overwritten, because they may already be in use. Values derived
+ * from other Secrets are rewritten whenever they are out of date.
  */
 
 import { aborted } from '#base'
@@ -115,7 +115,10 @@ export class Secrets {
     else await this.#api.replace<Secret>(SECRETS, { ...there, data }, this.#writer)
   }
 
-  /** Every controller version labels its Secrets. If the label was removed, the field manager still shows ownership. */
+  /**
+   * Whether another tool or user created the Secret. Every controller version labels the Secrets that it creates. If
+   * the label was removed, the field manager still shows ownership.
+   */
   #isForeign({ metadata: { labels, managedFields = [] } }: Secret): boolean {
     if (labels?.['managed-by'] === MANAGED_BY['managed-by']) return false
     return managedFields.length > 0 && managedFields.every(({ manager }) => manager !== this.#writer)

@@ -1,5 +1,6 @@
 /**
- * HTTP clients for this release's servers, addressed by their Service name and verified against the release's CA.
+ * HTTP clients for the Hanse servers of this Helm release. The servers are addressed by their Service name and verified
+ * against the release's CA.
  */
 import {
   type ClientResponse,
@@ -39,15 +40,18 @@ export function serversForPods(
 }
 
 /**
- * How a client authenticates: with the token in a Secret, by logging in for a local or a global token, or not at all.
+ * How a client authenticates to the Hanse servers:
+ * - `tokenIn`: with the ACL token stored in that Secret key
+ * - `local`, `global`: by logging in for a local or a global token
+ * - `nobody`: anonymously
  */
 export type ServerCredentials = { readonly tokenIn: SecretKey } | 'local' | 'global' | 'nobody'
 
 const LOGOUT_TIMEOUT_MS = 2_000
 
 /**
- * Marks its requests as external waits, so that the liveness probe does not treat a long run against slow servers as
- * stuck.
+ * A client with a fixed ACL token. It wraps its requests in `externalWait()`, so that the liveness probe does not
+ * mistake slow servers for a stuck reconciler.
  */
 class TokenClient extends HttpClient {
   override request(method: string, path: string, options?: RequestOptions): Promise<ClientResponse> {
@@ -55,7 +59,7 @@ class TokenClient extends HttpClient {
   }
 }
 
-/** Marks its requests as external waits, like TokenClient. */
+/** A client that logs in. Like TokenClient, it wraps its requests in `externalWait()`. */
 class ComponentClient extends LoginClient {
   override request(method: string, path: string, options?: RequestOptions): Promise<ClientResponse> {
     return externalWait(super.request(method, path, options))

@@ -1,5 +1,6 @@
 /**
- * The controller's settings: JSON files rendered by the Helm chart, with the release's object names and values.
+ * The controller's settings: JSON files rendered by the Helm chart, with the Helm values and the names of the chart's
+ * objects.
  */
 import { existsSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -18,11 +19,14 @@ const WAN_ADDRESS = struct('WanAddress', { source: string, port: int, static: st
 const EdgeGateway = struct('EdgeGateway', {
   /** The service kind in the catalog: `ingress-gateway` or `terminating-gateway`. */
   kind: string,
-  /** The service name in the catalog. Its Kubernetes objects have this name with the release prefix. */
+  /**
+   * The gateway's service name in the catalog. The gateway's Kubernetes objects are named by adding the Helm release's
+   * name prefix to it.
+   */
   name: string,
   /**
-   * Listener ports. For an ingress gateway these are the Service's ports, whether or not its config entry has listeners
-   * on them.
+   * The gateway's listener ports. For an ingress gateway these are all ports of its Kubernetes Service, even ports
+   * without a listener in the config entry.
    */
   ports: listOf(int),
 })
@@ -44,7 +48,10 @@ export const ControllerSettings = struct('ControllerSettings', {
   injection: InjectionSettings,
   servers: struct('Servers', {
     port: int,
-    /** Whether servers mount certificates. With TLS disabled, only their managed etcd members use them. */
+    /**
+     * Whether server pods mount TLS certificates. With TLS disabled, the certificates are used only by the etcd members
+     * that the servers manage.
+     */
     certificates: bool,
     /** The StatefulSet's update partition: pods with a lower ordinal are not upgraded. */
     updatePartition: int,

@@ -1,6 +1,7 @@
 /**
- * Detects a stuck StatefulSet rollout of the servers. Kubernetes updates the last pod first and waits for it to become
- * ready, but servers that are bootstrapping a datacenter only become ready together. No I/O.
+ * Detects a stuck StatefulSet rollout of the Hanse servers. Kubernetes updates the last pod first and waits for it to
+ * become ready. But servers that are bootstrapping a datacenter only become ready together, so that wait may never end.
+ * No I/O.
  *
  * Source: "Forced rollback", https://kubernetes.io/docs/concepts/workloads/controllers/statefulset/
  */
@@ -15,8 +16,10 @@ const UNREADY_MS = 20_000
 const STARTED_MS = 5_000
 
 /**
- * Finds the old-revision pods that block a rollout. Deleting them is safe in both cases: either no server is serving at
- * all, or the old pod was the only server, and the newly added servers are waiting for it because it has the data.
+ * Finds the old-revision pods that block a rollout and are safe to delete. There are two such cases:
+ * - No server is ready, so deleting a pod interrupts nothing.
+ * - The datacenter is being scaled up from one server, and the new servers are waiting for the old one because it has
+ *   the data.
  *
  * @param pods - all server pods
  */

@@ -75,7 +75,8 @@ export function validateCustomResource(
     const entry = configEntryName(written)
     const old = before ? writtenNameOf(kind, before, datacenter) : entry
     if (old === undefined || old === entry) return undefined
-    // The old entry would remain in effect with no object that owns it.
+    // Changing the destination would rename the config entry. The old entry would then stay in effect, with no custom
+    // resource that owns it.
     return `spec.destination.name: cannot change from "${old}" to "${entry}": delete this object and create a new one`
   } catch (error) {
     return messageOf(error)
@@ -84,7 +85,7 @@ export function validateCustomResource(
 
 /** @returns undefined for an object that was never synced to an entry */
 function writtenNameOf(kind: CustomResourceKind, object: CustomObject, datacenter: string): string | undefined {
-  // An earlier release may have accepted a spec that this one rejects.
+  // An earlier Hanse version may have accepted and synced a spec that this version rejects.
   if (object.metadata.finalizers?.includes(FINALIZER)) return entryNameOf(kind, object)
   const entry = validEntryOf(kind, object, datacenter)
   return entry && configEntryName(entry)

@@ -47,8 +47,9 @@ const ENUM_VALUES: Readonly<Record<string, readonly string[]>> = {
 }
 
 /**
- * Lists of services whose items may have `namespace` and `partition` fields in Consul's CRDs. Kubernetes prunes fields
- * that a CRD does not declare, so omitting these two would make a rule meant for one partition apply to all partitions.
+ * Config entry fields that list services. In Consul's CRDs, the items of these lists may have `namespace` and
+ * `partition` fields. Kubernetes prunes fields that a CRD does not declare, so without those two fields a rule meant
+ * for one partition would apply to all partitions.
  */
 const TENANCY_LISTS = new Set(['Sources[]', 'Overrides[]', 'Services[]'])
 const TENANCY_FIELD = { type: 'string', description: 'There is only "default"' }

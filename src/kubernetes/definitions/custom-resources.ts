@@ -67,9 +67,10 @@ const NAMELESS: ConfigEntry['Kind'] = 'mesh'
 const DEFAULT_TENANCY_VALUES: ReadonlySet<unknown> = new Set(['', 'default', '*'])
 
 /**
- * Whether an unknown field is a namespace or partition that can be ignored, because it is "default" or a wildcard.
+ * Whether an unknown field is a `namespace` or `partition` field that can be ignored, because its value is "default" or
+ * a wildcard.
  *
- * @throws PLACE_MISSING for any other value: dropping it would widen the entry's scope
+ * @throws PLACE_MISSING for any other namespace or partition: dropping the field would widen the config entry's scope
  */
 function isDefaultTenancyField(spec: object, key: string): boolean {
   const words = key.split(/[.[\]]+/).filter(Boolean)
@@ -103,7 +104,8 @@ export function entryOf(
   const { destination, ...rest } = spec
   const isIntentions = kind.entryKind === 'service-intentions'
   const named = isIntentions && typeof destination === 'object' && destination !== null && 'name' in destination
-  // Intentions for a service in one namespace would otherwise apply to that service name in all namespaces.
+  // Reject a destination in a non-default namespace. Otherwise, intentions meant for a service in one namespace would
+  // apply to that service name in all namespaces.
   if (isIntentions) for (const key of Object.keys(destination ?? {})) isDefaultTenancyField(spec, `destination.${key}`)
   const value = {
     ...(isIntentions ? rest : spec),

@@ -3,7 +3,7 @@
  *
  * Mesh service names have no namespace, so checking the backendRef's namespace is not enough: the name may resolve to
  * pods in another namespace. A name that nothing in the cluster uses refers to a service on VMs or in another
- * datacenter, and only intentions restrict it.
+ * datacenter. Access to such a service is restricted only by intentions.
  */
 import { foldCase } from '#base'
 import type { KubeObject } from '../api/kube-api.ts'
@@ -26,13 +26,16 @@ export interface BackendObjects {
   readonly grants: readonly ReferenceGrant[]
   /** The Services of the namespaces that may join the mesh. */
   readonly services?: readonly BackendService[]
-  /** The namespaces whose pods are registered as each service, by its case-folded name. */
+  /** For each case-folded service name, the namespaces whose pods are registered under that name. */
   readonly podNamespaces?: ReadonlyMap<string, ReadonlySet<string>>
 }
 
 export interface ResolvedBackend {
   readonly name: string
-  /** Reports a port that the Service lacks. The route is still served: requests go to the pod's service port in any case. */
+  /**
+   * A condition that reports a backendRef port that the Kubernetes Service does not have. The route is still served,
+   * because requests always go to the port that the pod registered.
+   */
   readonly warning?: Condition
 }
 
@@ -80,8 +83,9 @@ export function backendResolver({ grants, services = [], podNamespaces }: Backen
 }
 
 /**
- * Returns the namespaces that own a service name while the service has no pods. The oldest Service of that name owns
- * it, unless the route is older still: a Service created later must not take over the route's backend.
+ * Returns the namespaces that own a mesh service name while the service has no pods. The owner is the namespace of the
+ * oldest Kubernetes Service with that name. Services created after the route do not count, so that they cannot take
+ * over the route's backend.
  */
 function ownersWithoutPods(services: readonly BackendService[], route: Route): readonly string[] {
   const [oldest] = [createdAt(route), ...services.map(createdAt)].filter((time) => time !== '').sort()

@@ -60,7 +60,7 @@ export function planListeners(gateway: Gateway, objects: CertificateObjects): re
   })
 }
 
-/** The Secrets that a gateway may mount, whether they exist or not. */
+/** The certificate Secrets that a gateway is permitted to mount, including Secrets that do not exist yet. */
 export function permittedSecrets(gateway: Gateway, objects: CertificateObjects): readonly string[] {
   const refs = gateway.spec.listeners.flatMap(secretsOf).filter((ref) => !secretRejection(gateway, ref, objects))
   return [...new Set(refs.map(({ name }) => name))].sort()
@@ -72,7 +72,10 @@ const secretsOf = ({ protocol, tls }: GatewayListener) =>
 const isSupported = ({ protocol, tls }: GatewayListener): boolean =>
   PROTOCOLS.has(protocol) && (PROTOCOLS.get(protocol)?.tls === false || (tls?.mode ?? 'Terminate') === 'Terminate')
 
-/** All listeners on a port share one Envoy listener. If they conflict, the Gateway API forbids picking a winner. */
+/**
+ * Finds conflicts with other listeners on the same port, which all share one Envoy listener. The Gateway API requires
+ * rejecting all conflicting listeners instead of picking a winner.
+ */
 function conflictsOf(listener: GatewayListener, all: readonly GatewayListener[]): readonly Condition[] {
   if (!isSupported(listener)) return []
   for (const other of all) {

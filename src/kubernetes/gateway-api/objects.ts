@@ -155,7 +155,7 @@ export interface Route extends KubeObject {
   readonly status?: { readonly parents?: readonly ParentStatus[] }
 }
 
-/** Permits objects in other namespaces to reference objects in its namespace. */
+/** A ReferenceGrant, which permits objects in other namespaces to reference objects in the grant's namespace. */
 export interface ReferenceGrant extends KubeObject {
   readonly spec: {
     readonly from: readonly { readonly group: string; readonly kind: string; readonly namespace: string }[]

@@ -44,7 +44,7 @@ export const GATEWAY_API_META = 'hanse/gateway-api'
 /** Mount path of certificate Secrets in gateway pods, with one subdirectory per Secret. */
 export const CERTIFICATES_MOUNT_PATH = '/consul/certificates'
 
-/** All inputs of the plan. */
+/** All inputs of planGateways(). */
 export interface GatewayApiObjects extends BackendObjects, CertificateObjects {
   readonly datacenter: string
   /** The Gateways of this release's GatewayClass. */
@@ -69,7 +69,7 @@ export interface GatewayPlan {
   readonly name: string
   /** Why the Gateway is rejected; undefined if it is accepted. */
   readonly problem: string | undefined
-  /** The reason of the condition `Accepted` that reports the problem. */
+  /** The `reason` of the `Accepted` condition if the Gateway is rejected. */
   readonly reason: 'Invalid' | 'InvalidParameters' | 'UnsupportedAddress'
   /** The fields that have no effect. */
   readonly ignored: readonly string[]
@@ -160,8 +160,8 @@ function gatewayPlan(gateway: Gateway, rejection: string | undefined, objects: G
     return rejected(field.endsWith('parametersRef') ? 'InvalidParameters' : 'Invalid', `${field} is not supported`)
   }
   try {
-    // A gateway is rejected if someone else wrote a config entry of the same name, because routes bind to a gateway by
-    // name alone. A gateway that is already running is not rejected: the entry may come from the same Gateway in
+    // Reject the Gateway if someone else wrote an `api-gateway` config entry with the same name, because routes bind to
+    // a gateway by name alone. A gateway that is already running is exempt: the entry may come from the same Gateway in
     // another cluster, or an operator may have taken the entry over.
     if (objects.isRunning?.(name) !== true) rejectTaken('api-gateway', name, objects)
     else if (objects.foreignEntries?.has(entryKey('api-gateway', name))) {
@@ -192,8 +192,8 @@ function entry(Kind: ConfigEntry['Kind'], Name: string, fields: object, objects:
 }
 
 /**
- * Memoizes the check of each object's entry: all routes are replanned on every change, and compiling regexes is
- * expensive.
+ * Caches the result of assertEnvoyAccepts() for each Gateway and route, because all routes are translated again on
+ * every change and compiling regexes is expensive.
  */
 const envoyChecks = new WeakMap<Gateway | Route, { readonly hash: bigint; readonly problem: string | undefined }>()
 

@@ -37,7 +37,8 @@ export function entryRules(rules: readonly RouteRule[], serviceOf: (backend: Bac
         ...filtersOf(backend.filters ?? []),
       }))
     const conditions = matches.flatMap((match) => conditionsOf(match, prefix))
-    // An entry rule has a single path rewrite, so group the matches by their rewrite.
+    // A rule in the config entry can have only one path rewrite, so group the matches by rewrite and emit one rule per
+    // group.
     return [...Map.groupBy(conditions, ({ path }) => path)].map(([path, together]) => ({
       ...filtersOf(filters, { timeouts, retry }, path),
       Matches: together.map(({ match }) => match),
@@ -133,5 +134,8 @@ function headersOf({ set = [], add = [], remove = [] }: NonNullable<RouteFilter[
   return { Set: pairs(set), Add: pairs(add), Remove: remove }
 }
 
-/** Header values of config entries are Envoy format strings, in which `%ENVIRONMENT(…)%` would read the gateway's environment. */
+/**
+ * Escapes `%`. Header values in config entries are Envoy format strings, in which `%ENVIRONMENT(…)%` would read the
+ * gateway's environment variables.
+ */
 const literal = (value: string): string => value.replaceAll('%', '%%')

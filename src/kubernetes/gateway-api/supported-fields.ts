@@ -8,7 +8,10 @@
 import { networksOf } from '#base'
 import type { Gateway, GatewayListener, Route } from './objects.ts'
 
-/** `true` means that everything below the field is implemented, or is validated where it is read. */
+/**
+ * A tree of field names. `true` allows a field with all its nested fields, because they are implemented or are
+ * validated by the code that reads them.
+ */
 interface Fields {
   readonly [name: string]: Fields | true | 'ignored'
 }
@@ -143,8 +146,8 @@ const isPrivate = networksOf([
 ])
 
 /**
- * Whether a Gateway requests an address that may be private and that its Service does not have. Such a Gateway must be
- * rejected, because it would get a public address by default.
+ * Whether a Gateway requests a possibly private address that has not been assigned to the gateway's Service. Such a
+ * Gateway must be rejected, because the Service would get a public address by default.
  */
 export const lacksPrivateAddress = ({ spec }: Gateway, assigned: readonly string[]): boolean =>
   (spec.addresses ?? []).some(({ type = 'IPAddress', value = '' }) => {
@@ -154,8 +157,8 @@ export const lacksPrivateAddress = ({ spec }: Gateway, assigned: readonly string
 
 /**
  * Annotations, with their allowed values, that make a cloud load balancer internal or restrict its clients. Only these
- * are copied to a gateway's Service, because that Service is in the release's namespace, where other annotations could
- * claim DNS names, certificates or addresses.
+ * are copied from a Gateway to its Service. That Service is in the Helm release's namespace, where other annotations
+ * could claim DNS names, certificates or addresses.
  */
 const SERVICE_ANNOTATIONS: ReadonlyMap<string, RegExp> = new Map([
   ['service.beta.kubernetes.io/aws-load-balancer-internal', /^true$/],

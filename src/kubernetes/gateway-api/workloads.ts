@@ -27,7 +27,7 @@ interface Workload extends KubeObject {
   }
 }
 
-/** Whether the controller of a release created an object to run a gateway. */
+/** Whether a Kubernetes object is a gateway workload that was created by the controller of this Helm release. */
 export const isWorkloadOf = (release: string, { metadata: { labels, annotations } }: KubeObject): boolean =>
   labels?.['component'] === 'api-gateway' &&
   labels['release'] === release &&

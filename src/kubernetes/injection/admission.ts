@@ -13,8 +13,8 @@ import { assertNoContainerRunsAsProxy } from './proxy-user.ts'
 export interface InjectionContext {
   readonly settings: InjectionSettings
   /**
-   * Returns how pods reach the servers.
-   * @throws if that is not known yet, in which case pods that need injection are rejected
+   * Returns the server addresses, CA and auth method to configure in an injected pod.
+   * @throws if they are not known yet, in which case pods that need injection are rejected
    */
   readonly servers: () => ServersForPods
   /** The labels of a namespace; empty if it is unknown. */
@@ -66,8 +66,8 @@ export function admitEphemeralContainers(
 }
 
 /**
- * Whether a pod in the release's own namespace is exempt from injection. `connectInject.default` does not apply there,
- * and the release's own pods are never injected.
+ * Whether a pod in the Helm release's namespace is exempt from injection. `connectInject.default` does not apply in
+ * that namespace, and the chart's own pods are never injected.
  */
 export const isExemptInReleaseNamespace = ({ metadata }: InjectablePod): boolean =>
   metadata.labels?.['app'] === 'consul' || new Annotations(metadata.annotations).text('connect-inject') === ''

@@ -1,6 +1,6 @@
 /**
- * Parses the `consul.hashicorp.com/` pod annotations. Each is validated on read, so an invalid one fails admission with
- * its name and the expected format.
+ * Parses the `consul.hashicorp.com/` pod annotations. Each is validated on read, so an invalid annotation fails
+ * admission with an error that gives the annotation's name and expected format.
  *
  * Source: Consul's documentation of Kubernetes annotations and labels.
  */

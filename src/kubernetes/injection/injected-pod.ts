@@ -10,9 +10,9 @@ import type { ExposedPath, PodOptions, PodService } from './pod-options.ts'
 import { type Container, type InjectablePod, isNativeSidecar, type Probe } from './pods.ts'
 import { upstreamVariables } from './upstream-annotation.ts'
 
-/** Ports of a pod's first sidecar. Each additional service increments them by one. */
+/** Ports of a pod's first sidecar. In a multi-service pod, each further sidecar adds one to these port numbers. */
 export const SIDECAR_PORTS = { public: 20_000, admin: 19_000, ready: 20_600, outbound: 15_001 } as const
-/** Envoy's UID, whose connections are not redirected. */
+/** The UID that Envoy runs as. Connections made by this UID are exempt from traffic redirection. */
 export const PROXY_UID = 5995
 /** UID of the init container when it needs no privileges. */
 const INIT_UID = 5996
@@ -23,7 +23,10 @@ const DATA_DIR = '/consul/connect-inject'
 /** A dedicated projected token for login, because many pods disable `automountServiceAccountToken`. */
 const LOGIN_VOLUME_MOUNT = { name: 'consul-connect-inject-login', mountPath: '/consul/login', readOnly: true }
 const LOGIN_TOKEN_TTL_SECONDS = 3_600
-/** File name of an additional service's token, next to the pod's own. */
+/**
+ * File name of the ServiceAccount token for an additional service of a multi-service pod. The file is in the same
+ * directory as the pod's main token.
+ */
 const tokenFile = (index: number): string => `service-${index}`
 /** Required in namespaces that enforce the restricted Pod Security Standard. */
 const SECCOMP = { seccompProfile: { type: 'RuntimeDefault' } } as const
@@ -77,9 +80,9 @@ export function injectedPod(
 }
 
 /**
- * The services of a multi-service pod, except the service named after the pod's ServiceAccount. Each logs in with a
- * ServiceAccount of its own, whose token can only be mounted from a Secret. That Secret must have the same name as the
- * account.
+ * The additional services of a multi-service pod: all except the service named after the pod's ServiceAccount. Each
+ * additional service logs in with a separate ServiceAccount. That account's token can only be mounted from a Secret,
+ * which must have the same name as the account.
  */
 const additionalServices = ({ spec }: InjectablePod, { services }: PodOptions) =>
   services.length < 2
@@ -91,7 +94,7 @@ const additionalServices = ({ spec }: InjectablePod, { services }: PodOptions) =
 function volumesFor(pod: InjectablePod, options: PodOptions, { authMethod }: ServersForPods): readonly object[] {
   const { metadata } = pod
   const token = { serviceAccountToken: { path: 'token', expirationSeconds: LOGIN_TOKEN_TTL_SECONDS } }
-  // Optional, so that the pod starts without the Secret and logs what it is waiting for.
+  // The Secret is optional, so that the pod can start without it and log which token it is waiting for.
   const further = additionalServices(pod, options).map(({ name, file }) => ({
     secret: { name, optional: true, items: [{ key: 'token', path: file }] },
   }))
@@ -132,8 +135,9 @@ const withVariables = (container: Container, variables: readonly object[]): Cont
   variables.length === 0 ? container : { ...container, env: [...(container.env ?? []), ...variables] }
 
 /**
- * Adds a preStop delay, so that the application continues to serve briefly after termination begins. Callers in other
- * clusters learn of the termination a little later, and without the delay their connections would be refused.
+ * Adds a preStop delay, so that the application continues to serve briefly after termination begins. Downstream
+ * services in other clusters learn of the termination a little later, and without the delay their connections would be
+ * refused.
  */
 function withDrain(container: Container, seconds: number): Container {
   if (seconds === 0 || container.lifecycle?.preStop !== undefined) return container
@@ -256,7 +260,8 @@ function sidecar(
     restartPolicy: 'Always',
     command: [
       ...['envoy', '--config-path', bootstrapFile(service, options), '--concurrency', String(threads)],
-      // Ask callers to close long-lived connections as soon as the configuration changes or the pod terminates.
+      // Make Envoy signal downstream clients to close long-lived connections as soon as the configuration changes or
+      // the pod terminates.
       ...['--disable-hot-restart', '--drain-strategy', 'immediate'],
       ...annotations.text('envoy-extra-args').split(/\s+/).filter(Boolean),
     ],

@@ -23,8 +23,8 @@ export const InjectionSettings = struct('InjectionSettings', {
   /** Whether the cluster supports native sidecars (Kubernetes 1.29 and later). */
   nativeSidecars: bool,
   /**
-   * The preStop delay of application containers, which gives callers time to stop sending; 0 if the cluster lacks the
-   * sleep action.
+   * The preStop delay of application containers, which gives downstream services time to stop sending requests; 0 if
+   * the cluster does not support the preStop `sleep` action.
    */
   drainSeconds: int,
   /** The Hanse image and the Envoy image. */

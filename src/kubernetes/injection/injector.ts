@@ -65,7 +65,7 @@ export class PodAdmissions {
 /** Catalog resync interval, to detect external writes and data lost by the servers. */
 export const CATALOG_RESYNC_MS = 30_000
 
-/** A release with the chart's default names and without ACLs. */
+/** The pod registration settings of a Helm release with the chart's default names and without ACLs. */
 const DEFAULT_RELEASE: PodRelease = {
   name: 'consul',
   namespace: 'consul',
@@ -79,7 +79,9 @@ interface PodOutcome {
   readonly problem?: unknown
 }
 
-/** Registers a release's injected pods as the services that they are authorized for. */
+/**
+ * Registers a Helm release's injected pods in the catalog, each only under service names that it is authorized to use.
+ */
 export class PodRegistrations {
   readonly #settings: InjectionSettings
   readonly #release: PodRelease
@@ -89,7 +91,7 @@ export class PodRegistrations {
   /** `#accounts` and `#permissions` are undefined without ACLs. */
   readonly #accounts: Informer<KubeObject> | undefined
   #permissions: LoginPermissions | undefined
-  /** By namespace and name: the ServiceAccounts that exist, and the deleted ones that pods still run as. */
+  /** ServiceAccounts by namespace and name. Includes deleted ServiceAccounts that running pods still use. */
   #knownAccounts: ReadonlyMap<string, KubeObject> = new Map()
   readonly #events: PodEvents
   #catalog: PodCatalog | undefined
@@ -117,7 +119,10 @@ export class PodRegistrations {
     this.#accounts = release.login && new Informer({ resource: SERVICE_ACCOUNTS, onChange: invalidate }, dependencies)
   }
 
-  /** The namespaces whose pods are, or last were, registered as each service; undefined until that is known. */
+  /**
+   * For each service, the namespaces that its pods run in. A service without pods retains its last known namespaces.
+   * Undefined until the pods have been processed.
+   */
   get namespaces(): ServiceNamespaces | undefined {
     return this.#namespaces
   }
@@ -212,7 +217,7 @@ export class PodRegistrations {
   }
 }
 
-/** Namespaces by the case-folded name of a service. */
+/** Maps a case-folded service name to the namespaces of the service's pods. */
 export type ServiceNamespaces = ReadonlyMap<string, ReadonlySet<string>>
 
 const isApplication = ({ Service }: Registration): boolean => Service['Kind'] === undefined

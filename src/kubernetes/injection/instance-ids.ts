@@ -8,7 +8,7 @@
  */
 import { foldCase } from '#base'
 
-/** Appended to a service's name and ID to form those of its sidecar. */
+/** Suffix that turns a service's name or ID into its sidecar's name or ID. */
 export const SIDECAR_SUFFIX = '-sidecar-proxy'
 /** Matches a gateway pod's name: no dots, and the random suffix that Kubernetes generates. */
 const GENERATED_NAME = /^[^.]*[bcdfghjklmnpqrstvwxz2456789]{5}$/

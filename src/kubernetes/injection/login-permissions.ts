@@ -22,7 +22,7 @@ const ROLES = { path: '/v1/acl/roles', kind: listOf(ACLRole) }
 /** The list response omits the policies' rules. */
 const POLICIES = { path: '/v1/acl/policies', kind: listOf(ACLPolicy) }
 
-/** How the pods of a release log in. */
+/** The ACL login settings for the pods of a Helm release. */
 export interface PodLogin {
   readonly datacenter: string
   /** The binding rule defined by the Helm values. */

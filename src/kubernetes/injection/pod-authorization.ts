@@ -13,17 +13,19 @@ import type { LoginPermissions, PodLogin } from './login-permissions.ts'
 import type { InjectablePod } from './pods.ts'
 
 /**
- * Reserved, because traffic for the servers and for other datacenters is routed to whatever is registered under these
- * names.
+ * Service names that pods may not register. Traffic for the Hanse servers and for other datacenters is routed to
+ * whatever is registered under these names.
  */
 export const SYSTEM_SERVICES: readonly string[] = ['consul', 'mesh-gateway']
 
-/** The release for which pods are registered. */
+/** The settings of a Helm release that determine which pods are registered, and under which service names. */
 export interface PodRelease {
-  /** The prefix of the release's objects. */
+  /** The name prefix of the Helm release's Kubernetes objects. */
   readonly name: string
   readonly namespace: string
-  /** The service names of the servers and of the gateways that the chart's values list. */
+  /**
+   * Service names that pods may not register: those of the Hanse servers and of the gateways listed in the Helm values.
+   */
   readonly reservedNames: readonly string[]
   /** Undefined without ACLs. */
   readonly login: PodLogin | undefined
@@ -37,7 +39,7 @@ export interface NamespaceLogins {
 
 const SERVERS_FLAG = '-http-addr='
 
-/** Whether the pod was injected to use the servers of another release. */
+/** Whether the pod was injected to use the servers of another Helm release. */
 export function belongsToOtherRelease({ spec }: InjectablePod, { name, namespace }: PodRelease): boolean {
   const command = spec.initContainers?.find((container) => container.name === INIT_CONTAINER)?.['command']
   const words: readonly unknown[] = Array.isArray(command) ? command : []
@@ -67,7 +69,7 @@ export function rejectionOf(
     if (folded.endsWith(SIDECAR_SUFFIX))
       return `service names that end with "${SIDECAR_SUFFIX}" are reserved for sidecars`
     if (logins === undefined) continue
-    // A pod keeps its token when its ServiceAccount is deleted.
+    // A pod's ACL token stays valid after the pod's ServiceAccount is deleted.
     const own = logins.accounts.find(({ metadata }) => metadata.name === name) ?? { metadata: { name, namespace } }
     // A pod with several services mounts the tokens of other ServiceAccounts of its namespace.
     const accounts = services.length > 1 ? [own, ...logins.accounts] : [own]

@@ -19,7 +19,10 @@ import { NODE_SUFFIX, POD_MANAGED_BY, type Registration } from './pod-instances.
 const CONTENT_HASH_META = 'hanse-content'
 /** Maximum number of concurrent requests. */
 const MAX_CONCURRENCY = 16
-/** Stop after this many rejections, which indicate a problem with the servers. */
+/**
+ * Stop after the Hanse servers have rejected this many requests, because so many rejections indicate a problem with the
+ * servers.
+ */
 const MAX_REJECTIONS = 64
 
 /** Lists nodes, to find the synthetic ones on which pods are registered. */
@@ -61,10 +64,10 @@ export class PodCatalog {
   }
 
   /**
-   * Reads the catalog, and deregisters nodes that were also empty at the previous read, since clusters replace their
-   * nodes regularly.
+   * Reads the pod instances from the catalog. Also deregisters synthetic nodes that had no services in both this read
+   * and the previous one, because Kubernetes clusters replace their nodes regularly.
    *
-   * @param release - the release's name prefix
+   * @param release - the Helm release's name prefix
    * @throws the servers' errors
    */
   static async read(client: HttpClient, release: string, before?: PodCatalog): Promise<PodCatalog> {

@@ -3,7 +3,7 @@
  * while the pod is ready. No I/O.
  *
  * Names, IDs and service meta match Consul's, so existing dashboards and scripts work. A terminating pod becomes
- * unhealthy immediately, so that callers stop sending while it can still respond.
+ * unhealthy immediately, so that downstream services stop sending requests before the pod stops responding.
  */
 import { isIPv6 } from 'node:net'
 import { formatHostPort } from '#base'
@@ -81,7 +81,8 @@ export function registrarOf(
       return registrationsOf({
         ...{ pod, options, name, port, index, id: idOf(owner, name) },
         found: selecting.find((service) => service.metadata.name === name) ?? selecting[0],
-        // A Job may run with a service's ServiceAccount without serving its traffic.
+        // A pod that no Kubernetes Service selects, such as a Job's pod, may share a service's ServiceAccount and name.
+        // It must not receive that service's traffic.
         isCalled: selecting.length > 0 || !names.has(name),
       })
     })
@@ -100,8 +101,9 @@ function selects({ metadata, spec }: SelectingService, pod: InjectablePod): bool
 const nodeOf = ({ spec }: InjectablePod): string => `${spec.nodeName}${NODE_SUFFIX}`
 
 /**
- * The default service name of a pod. If several Services select it, such as a headless and a regular one, the one named
- * like its ServiceAccount wins, or else the oldest, so that a new Service does not affect running pods.
+ * The default mesh service name of a pod. Several Kubernetes Services may select the pod, such as a headless and a
+ * regular one. The Service named like the pod's ServiceAccount then wins. Otherwise the oldest Service wins, so that a
+ * new Service does not affect running pods.
  *
  * @param selecting - oldest first
  */
@@ -160,7 +162,9 @@ function registrationsOf(instance: Instance): readonly Registration[] {
   ]
 }
 
-/** The tagged addresses (virtual IPs) by which callers' transparent proxies recognize the service. */
+/**
+ * The tagged addresses (virtual IPs) by which the transparent proxies of downstream services recognize this service.
+ */
 function taggedAddressesOf({ pod, options, found, port }: Instance): object {
   if (!options.transparentProxy) return {}
   const { clusterIP, clusterIPs, ports } = found?.spec ?? {}

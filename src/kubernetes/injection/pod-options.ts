@@ -7,7 +7,7 @@ import type { InjectionSettings } from './injection-settings.ts'
 import { type InjectablePod, isNativeSidecar, PROBES, type Probe, portOf } from './pods.ts'
 import { type PodUpstream, upstreamsOf } from './upstream-annotation.ts'
 
-/** Kubernetes system namespaces, whose pods must never be blocked. */
+/** Kubernetes system namespaces. Sidecar injection must never prevent their pods from starting. */
 const SYSTEM_NAMESPACES = new Set(['kube-system', 'kube-public'])
 /** Base port for each kind of rewritten probe. The container's index is added to it. */
 const FIRST_PROBE_PORT = { livenessProbe: 20_300, readinessProbe: 20_400, startupProbe: 20_500 } as const
@@ -142,8 +142,8 @@ export function podOptions(
       enabled: annotations.bool('enable-metrics', settings.metrics.enabled),
       port: annotations.int('prometheus-scrape-port', settings.metrics.scrapePort, { min: 1 }),
       path: annotations.text('prometheus-scrape-path') || settings.metrics.scrapePath,
-      // Only needed at injection, so it is not parsed for an injected pod: an invalid annotation would deregister that
-      // pod.
+      // The metrics merging annotations are only needed at injection. They are not parsed for a pod that is already
+      // injected, because an invalid annotation would deregister that pod.
       program: isStored ? undefined : mergedMetrics(pod, annotations, settings, services),
     },
     tags: [...annotations.words('service-tags'), ...annotations.words('connect-service-tags')],
@@ -152,7 +152,8 @@ export function podOptions(
 }
 
 /**
- * A pod's services: those named in its annotations with their ports, or else a single one on its first container port.
+ * Returns the services and ports named in a pod's annotations. Without such annotations, the pod has a single service
+ * on its first container port.
  */
 function servicesOf({ spec }: InjectablePod, annotations: Annotations): readonly PodService[] {
   const names = annotations.words('connect-service')

@@ -1,6 +1,7 @@
 /**
- * Rejects application containers that run as Envoy's user. The redirection rules exempt that user, so their outbound connections
- * would bypass the proxy. Admission sees only `runAsUser`, not the USER of an image. Pure.
+ * Rejects application containers that run as Envoy's UID. The redirection rules exempt that UID, so the outbound
+ * connections of such containers would bypass the proxy. Admission sees only `runAsUser`, not the USER of an image. No
+ * I/O.
  */
 import { kubernetesError } from '../errors.ts'
 import { INJECTION_KEYS } from './annotations.ts'

@@ -2,8 +2,8 @@
  * The redirector: a per-node daemon that installs transparent proxy rules in pods' network namespaces, for clusters
  * that do not grant pods NET_ADMIN. It takes the place of a CNI plugin.
  *
- * A pod's init container requests the redirection and waits for it. The rules come from the pod's immutable spec, so a
- * request from any other client cannot change them.
+ * A pod's init container requests the redirection and waits for it. The rules are derived from the pod's immutable spec
+ * and not from the request, so no client can choose different rules.
  */
 import { createServer, type IncomingMessage } from 'node:http'
 import { HanseError, type HostPort, type Logger, messageOf } from '#base'
