@@ -44,7 +44,10 @@ export interface CAStepContext {
   readonly random: Random
 }
 
-/** The signer of leaves in this datacenter: the root in the primary, an intermediate in a secondary. */
+/**
+ * The CA certificate and key that sign leaf certificates in this datacenter: the root in the primary, an intermediate
+ * in a secondary.
+ */
 export interface SigningAuthority {
   readonly signer: Signer
   /** The certificates that are appended to each leaf's PEM. */
@@ -87,7 +90,7 @@ export type CAEffect =
   | Reply
   /** Must be durable before the next effect runs. */
   | { readonly kind: 'store'; readonly record: StoredCA }
-  /** The driver responds with the input `key` or `key-failed`. */
+  /** The driver generates a key, and responds with the input `key` or `key-failed`. */
   | { readonly kind: 'make-key'; readonly key: KeySpec }
   | { readonly kind: 'log'; readonly level: 'info' | 'warn' | 'error'; readonly text: string }
   /**
@@ -102,7 +105,7 @@ export type CADatacenter = Pick<CACore, 'datacenter' | 'domain'>
 /** The state common to primary and secondary CAs. */
 export interface CACore {
   readonly datacenter: string
-  /** The DNS domain in the servers' names. */
+  /** The DNS domain in the TLS server names of the Hanse servers. */
   readonly domain: string
   /** Empty until the federation's CA is known. */
   readonly clusterId: string
@@ -187,8 +190,8 @@ export function recordOf(state: CACore): StoredCA {
 }
 
 /**
- * Returns the effect that stores a state. The serial numbers that the state reserves are never reused, even if nothing
- * else is stored afterwards.
+ * Returns the effect that stores a CA state. Once the state is stored, its reserved serial numbers are never reused,
+ * even if no later state is stored.
  */
 export function storeEffect(state: CACore): CAEffect {
   return { kind: 'store', record: recordOf(state) }
@@ -201,8 +204,8 @@ export function keyPem(key: KeyObject): string {
 }
 
 /**
- * Allocates a serial number. If a new block had to be reserved, `stored` has the effect that must be durable before the
- * number is used.
+ * Allocates a serial number. If a new block of numbers had to be reserved, `stored` holds a `store` effect, which must
+ * complete before the number is used.
  */
 export function takeSerial<S extends CACore>(state: S): { state: S; serial: number; stored: readonly CAEffect[] } {
   const { nextSerial, reservedSerial, storedSerial } = state
@@ -269,8 +272,8 @@ function checkServerNames({ dnsNames, ipAddresses }: CertificateRequest, { datac
 }
 
 function checkScope({ id }: CsrIdentity, trustDomain: string, datacenter: string, uri: string): void {
-  // An agent that requests its first certificate does not know the trust domain yet, so the CSR's value is replaced
-  // with the real one.
+  // An agent that requests its first certificate does not know the trust domain yet, so the trust domain in its CSR is
+  // replaced with the real trust domain.
   if (id.kind !== 'agent' && id.trustDomain !== trustDomain) {
     throw caError('CA_CSR_TRUST_DOMAIN', { asked: id.trustDomain, ours: trustDomain })
   }

@@ -26,7 +26,10 @@ import { formatSpiffeId, type SpiffeId, trustDomainOf } from './names.ts'
 
 const MINUTE_MS = 60_000
 const DAY_MS = 86_400_000
-/** How long peers that trust only the old root can verify certificates from the new root. */
+/**
+ * Lifetime of a cross-signed root certificate. For this long, proxies that trust only the old root can verify
+ * certificates issued under the new root.
+ */
 export const CROSS_SIGNED_TTL_MS = 7 * DAY_MS
 const ROOT_NAME = 'Consul CA Primary Cert'
 
@@ -100,8 +103,8 @@ export function makeRoot({ clusterId, nameId, serial, publicKey, privateKey, now
 }
 
 /**
- * Cross-signs the new root's name and key with the old root, so that peers that trust only the old root can verify new
- * leaves.
+ * Cross-signs the new root's name and key with the old root, so that proxies that trust only the old root can verify
+ * new leaves.
  */
 export function crossSign(newRootPem: string, oldRoot: Signer, serial: number, nowMs: number): string {
   const root = new X509Certificate(newRootPem)
@@ -110,8 +113,8 @@ export function crossSign(newRootPem: string, oldRoot: Signer, serial: number, n
     {
       serial: BigInt(serial),
       subject,
-      // Copies the root's key identifier instead of computing it. Peers find a leaf's issuer by this identifier, and an
-      // operator-supplied root may derive it differently.
+      // Copies the root's key identifier instead of computing it. TLS implementations find a leaf's issuer by this
+      // identifier, and an operator-supplied root may derive the identifier differently.
       keyId: subjectKeyId,
       publicKey: root.publicKey,
       ...backdated(oldRoot, nowMs, CROSS_SIGNED_TTL_MS),
@@ -170,8 +173,8 @@ export function makeLeaf(
     ...identityFields(id, uri),
     ValidAfter: timeText(dates.notBeforeMs),
     ValidBefore: timeText(dates.notAfterMs),
-    // The indexes are timestamps, because a client agent accepts a certificate only if its index is higher than that of
-    // the agent's previous certificate, which another server may have signed.
+    // The indexes are timestamps. A client agent accepts a certificate only if its index is higher than that of the
+    // agent's previous certificate, and a different server may have signed the previous certificate.
     CreateIndex: nowMs,
     ModifyIndex: nowMs,
   })

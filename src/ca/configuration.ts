@@ -41,7 +41,10 @@ export interface CASettings {
   /** Maximum number of leaves signed per second; 0 means no limit. */
   readonly csrMaxPerSecond: number
   readonly forceWithoutCrossSigning: boolean
-  /** An operator-supplied root, or only a key to create one with. The key is a secret. */
+  /**
+   * An operator-supplied root certificate and key. If only the key is supplied, the CA creates a root with it. The key
+   * is a secret.
+   */
   readonly given: { readonly rootPem: string; readonly keyPem: string } | undefined
 }
 

@@ -123,7 +123,7 @@ export class CADriver {
   #nextRequest = 1
   #timer: Timer | undefined
   #leading = false
-  /** The records as last read or written, and the watch that signals a change. */
+  /** The CA records as last read or written, and the watch that signals a change to them. */
   #known: { readonly text: string; readonly watch: Watch | undefined } = { text: NOTHING_STORED, watch: undefined }
   #cancelWatch: () => void = () => {}
   #cancelRestores: () => void = () => {}
@@ -292,8 +292,8 @@ export class CADriver {
   }
 
   /**
-   * Stores the CA again after the restore of a snapshot that predates the CA's initialization. Such a restore removes
-   * the CA from the store, but clients still trust the CA.
+   * Stores the CA state again after restoring a snapshot that was taken before the CA was initialized. Such a restore
+   * removes the CA from the store, but clients still trust the CA.
    */
   async #writeAgain(): Promise<void> {
     if (!this.#leading || this.#ca.authority === undefined || this.#known.text !== NOTHING_STORED) return
@@ -301,7 +301,10 @@ export class CADriver {
     await this.#save(recordOf(this.#ca))
   }
 
-  /** Watches for other servers' changes between requests too, because the leader may have to act on them. */
+  /**
+   * Watches for other servers' changes even while there are no requests, because the leader may have to act on those
+   * changes.
+   */
   #watchState(): void {
     this.#cancelWatch = this.#dependencies.state.read(storedIn).watch.onFire(() => {
       if (this.#stop.signal.aborted) return
@@ -328,7 +331,7 @@ export class CADriver {
         this.#reply(effect.requestId, effect.ok ? undefined : effect.error, effect.ok ? effect.value : undefined)
         return undefined
       case 'store':
-        // Already written when its step ran.
+        // Nothing to do: the record was written when the step that produced this effect ran.
         return undefined
       case 'log':
         this.#dependencies.log[effect.level](effect.text)
@@ -388,9 +391,9 @@ export class CADriver {
       if (textOf(storedIn(tx)) !== this.#known.text) throw WRITE_CONFLICT
       tx.putCaAuthority(signer)
       tx.putCaRoots(trusted)
-      // The roots from one snapshot may be stored again after a different snapshot was restored. As in a restore
-      // (state/restore.ts), the data set loses its origin if the active root's private key is missing, so that it
-      // cannot be mistaken for the earlier data set.
+      // The roots from one snapshot may be stored again after a different snapshot was restored. If the active root's
+      // private key is missing, clear `Origin`, the ID of the store that the restored data came from. This store then
+      // cannot be mistaken for that earlier store. A restore does the same (state/restore.ts).
       const dataSet = tx.dataSet()
       if (dataSet?.Origin && !hasRootKey(trusted, signer)) tx.putDataSet({ ...dataSet, Origin: '' })
       return textOf(storedIn(tx))

@@ -1,5 +1,6 @@
 /**
- * Certificate expiry for status output and metrics: roots, intermediates, leaves and the server's own certificates.
+ * Certificate expiry for status output and metrics: roots, intermediates, leaves, and the TLS certificates of this
+ * server's ports.
  */
 import { type CARoot, certificatesFromPem, summarizeCertificate } from '#codec'
 import { colonHex, keyIdOf } from './certificates.ts'
@@ -13,7 +14,7 @@ export interface CertificateExpiry {
   /** The common name, or else the URI or DNS name. */
   readonly name: string
   readonly serial: string
-  /** The subject key identifier, by which other certificates refer to it. */
+  /** The subject key identifier, by which other certificates refer to this certificate. */
   readonly keyId: string
   readonly notBeforeMs: number
   readonly notAfterMs: number
@@ -70,7 +71,7 @@ function expiryOf(
 
 /** Lists certificate expiry times, and caches the parsed certificates between calls. */
 export class CertificateExpiries {
-  /** Parsed certificates by PEM, limited to those in the last call. */
+  /** Parsed certificates by PEM. Holds only the certificates from the last call of list(). */
   #known = new Map<string, ReadCertificate | undefined>()
 
   /**

@@ -39,7 +39,7 @@ export interface Leaf {
   readonly uri: string
   /** The certificate in use; undefined until the first is signed. Its private key is a secret. */
   readonly certificate: IssuedCert | undefined
-  /** The key identifier of its issuer. */
+  /** The key identifier of the certificate's issuer. */
   readonly authorityKeyId: string
   /** When to request the next certificate, in wall-clock time. */
   readonly dueAtMs: number
@@ -170,10 +170,12 @@ function issued(state: LeafManager, uri: string, signed: IssuedCert, keyPem: str
     return refused(state, uri, 'the signed certificate cannot be parsed', context)
   }
   const certificate = IssuedCert.of({ ...signed, PrivateKeyPEM: keyPem })
-  // If the signer has been replaced in the meantime, renew soon, like all other leaves.
+  // If the signing CA certificate was replaced while this leaf was being issued, renew the leaf soon, like all other
+  // leaves.
   const outdated = state.signingKeyId !== '' && authorityKeyId !== state.signingKeyId
   const renewal = Math.max(renewAtMs(signed, context), context.nowMs + MIN_RENEW_INTERVAL_MS)
-  // If the signer's clock is ahead of the local clock, retry after a delay rather than immediately.
+  // If the signing server's clock is ahead of the local clock, the leaf is not valid yet. Retry after a delay rather
+  // than immediately.
   const early = Date.parse(signed.ValidAfter) > context.nowMs
   const dueAtMs = outdated ? Math.min(renewal, jitteredSoon(context)) : early ? context.nowMs + RETRY.maxMs : renewal
   const next: Leaf = { uri, certificate, authorityKeyId, dueAtMs, requestedAtMs: undefined, failures: 0, lastError: '' }
@@ -199,8 +201,8 @@ function wakeOf({ dueAtMs, requestedAtMs }: Leaf): number {
 }
 
 /**
- * Whether it is time to request the next certificate. Also handles a clock that was set back: the leaf may then not be
- * valid yet, and its recorded request and renewal times may lie too far in the future.
+ * Whether it is time to request the next certificate. Also handles a clock that was set back. In that case the leaf may
+ * not be valid yet, and its recorded request and renewal times may lie too far in the future.
  */
 function isDue(leaf: Leaf, nowMs: number): boolean {
   if (wakeOf(leaf) <= nowMs) return true

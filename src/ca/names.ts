@@ -1,7 +1,7 @@
 /**
  * Parses and formats the mesh's trust domains and SPIFFE IDs.
  *
- * One trust domain spans all datacenters of a federation. An identity includes its datacenter, so a peer that checks
+ * One trust domain spans all datacenters of a federation. An identity includes its datacenter, so a proxy that checks
  * the SPIFFE ID can distinguish a service in dc1 from the same service in dc2.
  *
  * Source: SPIFFE-ID §2; docs/protocol/federation.md §7.

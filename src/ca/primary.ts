@@ -187,8 +187,8 @@ function configure(
 }
 
 /**
- * Returns all roots except `exceptId`, deduplicated: earlier releases stored a second record when rotating back to a
- * root.
+ * Returns all roots except `exceptId`, without duplicates. Earlier Hanse versions stored a second record for a root
+ * when the CA rotated back to that root.
  */
 function otherRoots(roots: readonly CARoot[], exceptId: string | undefined): CARoot[] {
   return [...new Map(roots.map((row) => [row.ID, row])).values()].filter(({ ID }) => ID !== exceptId)
@@ -265,8 +265,8 @@ function change(
 }
 
 /**
- * An operator-supplied key must be of a type that the CA also generates. Peers cannot verify signatures from other
- * types.
+ * An operator-supplied key must be of a type that the CA also generates. Proxies cannot verify signatures from other
+ * key types.
  */
 function checkKeyKind(key: KeyObject): void {
   const { namedCurve = '', modulusLength = 0 } = key.asymmetricKeyDetails ?? {}
@@ -283,7 +283,7 @@ function rotate(
   context: CAStepContext,
 ): Step<PrimaryCA> {
   const { making } = state
-  // Ignore a key that was requested before a restart, or twice.
+  // Ignore a generated key that no rotation is waiting for: it was requested before a restart, or requested twice.
   if (!making) return { state, effects: [] }
   // Another server has created the first root in the meantime.
   if (making.requestId === undefined && signsWithRoot(state))
@@ -309,8 +309,8 @@ function rotate(
   const signer = signerFrom(rootPem, key, 'root')
   const authority: SigningAuthority = { signer, chain: crossed, rootId: row.ID, trustDomain: trustDomainOf(clusterId) }
   const oldTtlMs = Math.max(state.configuration.settings.leafTtlMs, settings.leafTtlMs)
-  // Prune the old root no later than its expiry. If the new root is a renewal of it, a peer that trusts both could pick
-  // the expired root and reject the chain.
+  // Prune the old root no later than its expiry. If the new root is a renewal of the old root, a proxy that trusts both
+  // could pick the expired root and reject the chain.
   const oldExpiresMs = old && signsWithRoot(state) ? old.signer.notAfterMs : Number.POSITIVE_INFINITY
   const { [row.ID]: _, ...others } = state.pruneAtMs
   const pruneAtMs = old ? { ...others, [old.rootId]: Math.min(nowMs + 2 * oldTtlMs, oldExpiresMs) } : others

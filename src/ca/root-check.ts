@@ -19,7 +19,7 @@ import { formatSpiffeId, serviceId } from './names.ts'
 const CLOCK_SKEW_MS = 60_000
 const TRIAL_TTL_MS = 3_600_000
 
-/** The context in which a root will be used. */
+/** The context in which a root certificate will be used. */
 export interface RootUse {
   readonly trustDomain: string
   readonly datacenter: string

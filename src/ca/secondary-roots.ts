@@ -46,7 +46,8 @@ export function checkedRoots(roots: RootsResponse): readonly CARoot[] {
   }
   if (!rows.some(({ ID }) => ID === roots.ActiveRootID)) throw bad('none is active')
   if (!/^[a-z0-9._-]+\.consul$/.test(roots.TrustDomain)) throw bad(`trust domain "${roots.TrustDomain}"`)
-  // Earlier releases list a root twice after a rotation back to it; the last row is the current one.
+  // Earlier Hanse versions list a root twice after the CA has rotated back to that root. The last record is the current
+  // one.
   const distinct = [...new Map(rows.map((row) => [row.ID, row])).values()]
   return distinct.map((row) => CARoot.of({ ...row, Active: row.ID === roots.ActiveRootID, SigningKey: '' }))
 }
@@ -95,8 +96,8 @@ function signingRow(row: CARoot, keyId: Buffer, cross: readonly string[], interm
 }
 
 /**
- * Returns the root that signed an intermediate. If a root was renewed with the same key and both match, returns the
- * active one.
+ * Returns the root that signed an intermediate. Two roots can match if a root was renewed with the same key; the active
+ * root is then returned.
  */
 export function rootOf(intermediate: X509Certificate, rows: readonly CARoot[]): CARoot | undefined {
   const issuers = rows.filter(({ RootCert }) => isIssuedBy(intermediate, new X509Certificate(RootCert)))

@@ -77,8 +77,8 @@ export interface SecondaryCA extends CACore {
   /** Set when a different key type has been configured. */
   readonly renewNow: boolean
   /**
-   * Set if the intermediate was already past its renewal time when it arrived. Holds the wall-clock period during which
-   * the intermediate is used anyway.
+   * Set if the intermediate was already past its renewal time when it arrived. Holds the grace period, in wall-clock
+   * time, during which the intermediate is used without being renewed.
    */
   readonly lateArrival: { readonly atMs: number; readonly untilMs: number } | undefined
   readonly failures: number
@@ -347,8 +347,8 @@ function activate(state: SecondaryCA, oldRootId: string | undefined, context: CA
   const effects: CAEffect[] = [storeEffect(next), { kind: 'log', level: 'info', text }]
   if (lateArrival) effects.push({ kind: 'log', level: 'warn', text: LATE_INTERMEDIATE_WARNING })
   if (rootId === activeOf(state.primaryRoots)?.ID) return prependEffects(effects, reconcileIntermediate(next, context))
-  // An intermediate under an inactive root is better than none, but must be replaced. The next attempt backs off like
-  // any other retry.
+  // An intermediate that was signed by an inactive root is better than no intermediate, but must be replaced. The next
+  // attempt backs off like any other retry.
   return prependEffects(effects, failed({ ...next, failures: state.failures }, INACTIVE_ROOT_ERROR, context))
 }
 

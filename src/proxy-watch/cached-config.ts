@@ -1,6 +1,6 @@
 /**
- * Caches one proxy's config and its watches while there are clients for it, and rebuilds the config when an input
- * changes.
+ * Caches one proxy's config, and keeps the watches on its inputs running, for as long as clients request the config.
+ * Rebuilds the config when an input changes.
  */
 import { createHash } from 'node:crypto'
 import { meshError, type ProxyConfig, proxyConfigJson } from '#mesh'

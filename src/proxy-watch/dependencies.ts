@@ -10,7 +10,7 @@ import type { State } from '#state'
 /** The server that builds proxy configs. */
 export interface ProxyWatchServer {
   readonly datacenter: string
-  /** The DNS domain in the servers' names. */
+  /** The DNS domain in the TLS server names of the Hanse servers. */
   readonly domain: string
   /** The default node for a proxy that specifies none. */
   readonly nodeName: string

@@ -20,7 +20,7 @@ export class LeafWatch {
     this.#factory = factory
   }
 
-  /** Stops watching the leaves of all other services. */
+  /** Stops watching the leaf certificates of all services except the given ones. */
   keepOnly(services: Iterable<string>): void {
     this.#leafs.keepOnly(services)
   }

@@ -39,7 +39,7 @@ import { subsetInstances } from './subset-instances.ts'
 import type { WatchFactory } from './watch-factory.ts'
 import { Memo, type QueryWatch, type StateWatch, WatchMap } from './watches.ts'
 
-/** The service that servers are registered as. */
+/** The catalog service under which Hanse servers are registered. */
 const SERVER_SERVICE = 'consul'
 const TERMINATING_GATEWAY = 'terminating-gateway'
 

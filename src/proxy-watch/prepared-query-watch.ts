@@ -10,8 +10,8 @@ import { type QueryWatch, REMOTE_INITIAL_WAIT_MS, WatchMap } from './watches.ts'
 
 const POLL_INTERVAL_MS = 10_000
 /**
- * How long an empty failover result is initially treated as pending: a server that has just started cannot reach other
- * datacenters yet.
+ * For this long after polling starts, an empty failover result is treated as pending, because a server that has just
+ * started cannot reach other datacenters yet.
  */
 const FAILOVER_GRACE_MS = 15_000
 /** HTTP statuses which mean that the query does not exist, or that the token may not execute it. */
@@ -21,7 +21,8 @@ const FINAL_STATUSES: ReadonlySet<number> = new Set([403, 404])
 interface PolledQuery {
   readonly part: QueryWatch<PreparedQueryExecuteResponse>
   /**
-   * Whether the query failed with one of FINAL_STATUSES. The upstream then has no instances, rather than pending ones.
+   * Whether the query failed with one of FINAL_STATUSES. The upstream's endpoints are then reported as empty rather
+   * than pending.
    */
   isFinal: boolean
   end(): void

@@ -17,16 +17,19 @@ import { createWatchPools } from './watch-factory.ts'
 
 /** Debounce interval: changes that arrive together cause one rebuild. */
 const DEBOUNCE_MS = 10
-/** How long a config without clients is kept up to date. */
+/** How long a cached config is kept up to date after its last request has finished. */
 const IDLE_TTL_MS = 30_000
-/** How long a built-in proxy's first config waits for pending endpoints. */
+/** How long a built-in proxy's first config request waits for endpoints that have not been fetched yet. */
 const PENDING_WAIT_MS = 3_000
-/** Maximum number of cached configs without clients. */
+/** Maximum number of cached configs that no request is currently using. */
 const MAX_IDLE_CONFIGS = 1_000
 
 /** A registered proxy. `node` defaults to this server's node. */
 export type NamedProxy = { readonly id: string; readonly node?: string | undefined }
-/** Identifies a proxy: a registered one, or a mesh gateway that is not registered yet, by its service name. */
+/**
+ * Identifies a proxy. A registered proxy is identified by its ID. A mesh gateway that is not registered yet is
+ * identified by its service name.
+ */
 export type ProxyName = NamedProxy | { readonly meshGateway: string }
 
 /** The client that requests a proxy config: its token and abort signal. */
@@ -64,7 +67,7 @@ export class ProxyConfigWatcher {
   readonly #dependencies: ProxyWatchDependencies
   /** Keyed by proxy, token and the token's permissions. */
   readonly #cache = new Map<string, CacheEntry>()
-  /** The cached configs without clients in LRU order, with their eviction timers. */
+  /** The cached configs that no request is using, in LRU order, with their eviction timers. */
   readonly #idle = new Map<CacheEntry, Timer>()
   readonly #subscribers: ProxySubscribers
   readonly #pools = createWatchPools()
@@ -124,7 +127,8 @@ export class ProxyConfigWatcher {
       const ends = [watch.onFire(onChange), entry.proxyConfig.onChange(onChange), () => this.#release(entry)]
       try {
         const snapshot = await entry.proxyConfig.get(proxy)
-        // Check again: the build may have waited for the certificate and the upstreams.
+        // Check the token again: its permissions may have changed while the build waited for the certificate and the
+        // upstreams.
         await this.#authorize(proxy.service, token)
         ends.push(endpoints.onPermissionsChange(token, onChange), this.#reportPresence(proxy))
         yield snapshot
@@ -145,11 +149,11 @@ export class ProxyConfigWatcher {
   }
 
   /**
-   * Identifies a client by its token, before it is known which proxy the client is. Only a token with `service:write`
-   * on some service is accepted.
+   * Identifies a client by its token, before the client has said which proxy it is. The token must have `service:write`
+   * on at least one service.
    *
-   * @returns the token's accessor ID; empty for an anonymous client that has `service:write`; undefined if the token
-   *   has `service:write` on no service
+   * @returns the token's accessor ID, which is empty for an anonymous client; undefined if the token lacks that
+   *   permission
    */
   async writerOf(token: string): Promise<string | undefined> {
     try {

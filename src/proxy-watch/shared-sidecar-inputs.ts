@@ -51,7 +51,10 @@ export function jwtProviderNames(intentions: readonly Intention[]): readonly str
   return [...new Set(requirements.flatMap((each) => each?.Providers ?? []).flatMap((each) => each?.Name ?? []))]
 }
 
-/** The service-level inputs. Keeps its object identity while only upstream endpoints change. */
+/**
+ * The inputs that apply to the service as a whole. The same object is reused when nothing but upstream endpoints has
+ * changed.
+ */
 interface ServiceInputs {
   readonly caRoots: StoredRoots | undefined
   readonly trustDomain: string
@@ -61,8 +64,8 @@ interface ServiceInputs {
   readonly mesh: Mesh | undefined
   readonly leaf: ProxyLeaf
   /**
-   * Warnings about upstreams whose chain is invalid, or whose instances the proxy's token cannot read in another
-   * datacenter.
+   * One warning for each upstream that has an invalid chain, or that is in another datacenter where the proxy's token
+   * cannot read its instances.
    */
   readonly warnings: readonly string[]
 }

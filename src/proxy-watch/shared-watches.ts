@@ -1,5 +1,6 @@
 /**
- * Reference-counted watches that several proxy configs share, such as the instances of a service with many callers.
+ * Reference-counted watches that several proxy configs share, such as the watch on the instances of a widely used
+ * upstream.
  */
 import type { WatchHandle } from './watches.ts'
 

@@ -6,8 +6,8 @@ import type { Clock, Timer } from '#base'
 import type { ProxyConfig } from '#mesh'
 
 /**
- * How long a proxy stays listed after its last request. Longer than an authorized proxy's longest pause between
- * requests.
+ * How long a proxy stays listed after its last request. This exceeds the longest pause that an authorized proxy makes
+ * between requests.
  */
 export const SUBSCRIBER_TIMEOUT_MS = 15_000
 
@@ -18,8 +18,8 @@ export interface ProxySubscriber {
   readonly sinceMs: number
   readonly proxyConfig: ProxyConfig
   /**
-   * Whether the proxy is an Envoy. An Envoy counts as connected only while its xDS stream is open, although it stays
-   * listed here for longer.
+   * Whether the proxy is an Envoy. An Envoy counts as connected only while its xDS stream is open, even though it stays
+   * in the subscriber list for a while after the stream closes.
    */
   readonly isEnvoy: boolean
 }

@@ -51,10 +51,16 @@ const chainKey = (query: UpstreamQuery): string => chainKeys.get([query], () => 
 /** Memoized by the chain, its instances and its gateways. */
 const chainClusters = new IdentityMemo<ChainClusters>()
 
-/** Memoized by the chain, which belongs to a single query. */
+/**
+ * The targets to watch for each chain. The chain is a sufficient memoization key, because it belongs to a single
+ * upstream query.
+ */
 const watched = new IdentityMemo<readonly DiscoveryTarget[]>()
 
-/** The targets of a chain. A transparent upstream also needs the service's own instances, whose addresses the application dials. */
+/**
+ * Returns the targets to watch for a chain. In transparent proxy mode, the upstream service itself is watched too,
+ * because the application dials the addresses of its instances.
+ */
 const watchedTargets = (
   { name, port, datacenter, isOptional }: UpstreamQuery,
   chain: CompiledDiscoveryChain,
@@ -85,8 +91,8 @@ export class UpstreamWatch {
   }
 
   /**
-   * Warnings about upstreams whose chain is invalid, or whose instances the proxy's token cannot read in another
-   * datacenter.
+   * One warning for each upstream that has an invalid chain, or that is in another datacenter where the proxy's token
+   * cannot read its instances.
    */
   get warnings(): readonly string[] {
     return [
@@ -134,8 +140,9 @@ export class UpstreamWatch {
   }
 
   /**
-   * Returns the instances of all targets that are dialed without a gateway. A target without a result yet is PENDING:
-   * its datacenter may be unreachable, and intention updates must not wait for it.
+   * Returns the instances of all targets that are dialed without a gateway. A target whose query has no result yet is
+   * marked PENDING instead of being awaited, because its datacenter may be unreachable and intention updates must not
+   * be delayed.
    */
   async #instancesOf(targets: readonly DiscoveryTarget[]): Promise<ReadonlyMap<string, readonly CheckServiceNode[]>> {
     const { datacenter } = this.#factory.here

@@ -1,5 +1,5 @@
 /**
- * Creates the watches for one proxy's config. Operations are called with the proxy's own token, so that the config
+ * Creates the watches for one proxy's config. RPC operations are called with the proxy's ACL token, so that the config
  * never contains an instance that the proxy could not read itself.
  */
 import { type Logger, messageOf } from '#base'
@@ -172,7 +172,10 @@ export class WatchFactory {
     }
   }
 
-  /** Returns a note if the proxy's token is a local token that `datacenter` cannot resolve; otherwise undefined. */
+  /**
+   * Returns a warning text if the proxy's token is a datacenter-local token that `datacenter` cannot resolve; otherwise
+   * undefined.
+   */
   localTokenNote(datacenter: string): string | undefined {
     return this.dependencies.endpoints.localTokenNote(this.#owner.token, datacenter)
   }

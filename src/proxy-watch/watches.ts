@@ -11,13 +11,13 @@ import type { ReadTx, State } from '#state'
 
 /** Backoff for retrying a failed query. */
 const RETRY: BackoffLimits = { minMs: 500, maxMs: 10_000 }
-/** Pause after an unchanged result, in case the server did not block. */
+/** Pause after an unchanged result, to avoid a busy loop if the queried server did not block. */
 const UNCHANGED_PAUSE_MS = 1_000
 /** How long the first build waits for an optional input. */
 const INITIAL_WAIT_MS = 5_000
 /**
- * The same wait for an input from another datacenter. It is short because that datacenter may be unreachable, and
- * intention updates wait for the build.
+ * How long the first build waits for an input from another datacenter. The wait is short because that datacenter may be
+ * unreachable, and intention updates wait for the build.
  */
 export const REMOTE_INITIAL_WAIT_MS = 400
 
@@ -89,7 +89,7 @@ export type BlockingQueryFn<T> = (
 export interface BlockingWatchDependencies {
   readonly clock: Clock
   readonly random: Random
-  /** Called for each new result, except for the first result if readers are still waiting for it. */
+  /** Called for each new result. Not called for the first result if `get()` or `soon()` is still waiting for it. */
   readonly onChange: () => void
   /** Called when a query fails. The query is retried, and the last result stays in use. */
   readonly onFailure: (error: unknown) => void
@@ -104,8 +104,8 @@ export interface QueryWatch<T> extends WatchHandle {
    */
   get(): Promise<T>
   /**
-   * Returns the latest result, or undefined if none arrives within a short wait. In that case, the first result is
-   * reported as a change when it arrives.
+   * Returns the latest result, or undefined if none arrives within a short wait. A first result that arrives after the
+   * wait is reported as a change.
    */
   soon(waitMs?: number): Promise<T | undefined>
 }
@@ -116,7 +116,10 @@ export class BlockingWatch<T> implements QueryWatch<T> {
   readonly #first = Promise.withResolvers<void>()
   readonly #clock: Clock
   #initialWait: Promise<void> | undefined
-  /** Whether readers have stopped waiting, so that the next result must be reported as a change. */
+  /**
+   * Whether `get()` and `soon()` have stopped waiting for the first result. If so, the next result must be reported as
+   * a change.
+   */
   #isSettled = false
   #result: { readonly value: T } | undefined
   #error: unknown
@@ -162,7 +165,7 @@ export class BlockingWatch<T> implements QueryWatch<T> {
     this.#done.abort(this.#error)
   }
 
-  /** Releases the readers that wait for the first result or failure. */
+  /** Wakes the `get()` and `soon()` calls that are waiting for the first result or failure. */
   #settle(): void {
     this.#isSettled = true
     this.#first.resolve()
@@ -189,7 +192,7 @@ export class WatchMap<P extends WatchHandle> implements WatchHandle {
     return part
   }
 
-  /** Stops and removes all other watches. */
+  /** Stops and removes all watches except the named ones. */
   keepOnly(names: Iterable<string>): void {
     const kept = new Set(names)
     for (const [name, part] of this.#watches) {

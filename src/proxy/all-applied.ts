@@ -4,7 +4,7 @@
  */
 
 /**
- * Resolves when all parts have been attempted.
+ * Waits until every part of a configuration has been applied or has failed.
  *
  * @throws the first failure
  */

@@ -22,7 +22,7 @@ export interface Drainable {
   end(): void
 }
 
-/** Awaits a connection setup step, and counts it as a request in progress until it settles. */
+/** Awaits a connection setup step. For draining, the step counts as a request in progress until it settles. */
 export async function whileConnecting<T>(drainables: Set<Drainable>, connecting: Promise<T>): Promise<T> {
   const call: Drainable = { quiet: false, end: () => {} }
   drainables.add(call)
@@ -111,12 +111,13 @@ export class Relay implements Drainable {
     })
     const onEnd = () => {
       if (to.readableEnded && isWritten(from) && isWritten(to)) {
-        // Closing also sends a FIN, and takes one step instead of three.
+        // Destroying the socket also sends a FIN, and is cheaper than a graceful shutdown (one step instead of three).
         from.destroy()
         to.destroy()
       } else to.end()
     }
-    // Even a paused socket emits 'end', and only once. That may have happened while the other side was connecting.
+    // A socket emits 'end' only once, even while it is paused. The event may already have fired while the other side
+    // was connecting.
     if (from.readableEnded) onEnd()
     else from.on('end', onEnd)
     from.resume()
@@ -124,8 +125,8 @@ export class Relay implements Drainable {
 }
 
 /**
- * Returns the buffer behind a large chunk, so that it can be freed after the write. Undefined if the chunk is only part
- * of the buffer, which other chunks may share, as with TLS.
+ * Returns the ArrayBuffer behind a large chunk, so that it can be freed after the write. Returns undefined if the chunk
+ * covers only part of its ArrayBuffer, because other chunks may share that memory, as TLS chunks do.
  */
 function memoryOf(chunk: Buffer): ArrayBuffer | undefined {
   if (chunk.length < LARGE_BYTES) return undefined

@@ -10,7 +10,7 @@ const UNKNOWN_ENDPOINT = /not a recognized HTTP API endpoint|^404 page not found
 
 /** @throws SERVER_WITHOUT_PROXIES if `error` shows that the server does not have the proxy config endpoint */
 export function throwIfUnsupportedServer(error: unknown): void {
-  // An inner call has already detected it.
+  // Rethrow the error if an earlier call of this function has already converted it.
   if (proxyError.is(error, 'SERVER_WITHOUT_PROXIES')) throw error
   if (!clientError.is(error, 'API_STATUS')) return
   const { statusCode, body } = error.facts

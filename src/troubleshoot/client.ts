@@ -19,7 +19,7 @@ import type { Fetched } from './facts.ts'
 export interface TroubleshootSources {
   /** The proxies that are connected to a datacenter's servers. */
   proxies(args: ProxiesRequest, caller: CallOptions): Promise<ProxiesReply>
-  /** The errors of gateways that servers could not reach, by "host:port". */
+  /** The errors that a datacenter's servers got when dialing mesh gateways, by the gateway's "host:port". */
   deadGateways(datacenter: string, caller: CallOptions): Promise<Readonly<Record<string, string>>>
 }
 

@@ -1,6 +1,6 @@
 /**
- * Diagnoses a call from the gathered facts: lists every hop in order, and reports the first broken one with its cause
- * and fix. Pure.
+ * Diagnoses a service-to-service call from the gathered facts: lists every hop in order, and reports the first broken
+ * hop with its cause and fix. Pure.
  */
 import { formatHostPort } from '#base'
 import type { IndexedCARoots, NodeService } from '#codec'
@@ -15,7 +15,7 @@ import { findUpstream } from './upstream.ts'
 export interface CallDiagnosis {
   readonly Source: string
   readonly Destination: string
-  /** The caller's datacenter. */
+  /** The source service's datacenter. */
   readonly Datacenter: string
   /** `unknown`: nothing visible is broken, but not everything could be checked. */
   readonly Verdict: 'works' | 'broken' | 'unknown'
@@ -175,8 +175,8 @@ function targetHops(facts: CallFacts, end: TargetFacts): readonly Hop[] {
 }
 
 /**
- * Checks that the caller's proxy has received the endpoints. A proxy receives only the endpoints that its own token may
- * read.
+ * Checks that the source service's proxy has received the endpoints. A proxy receives only the endpoints that its ACL
+ * token may read.
  */
 function proxyConfigHops({ question, caller, upstreamId, clusters: ways }: CallFacts): readonly Hop[] {
   const { source, destination } = question

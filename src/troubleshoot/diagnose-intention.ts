@@ -1,5 +1,6 @@
 /**
- * Diagnoses the intention hop: whether the caller is allowed, which intention decides, and how to allow the call.
+ * Diagnoses the intention hop: whether the source service is allowed, which intention decides, and how to allow the
+ * call.
  */
 import type { Intention } from '#codec'
 import { authorizeRequest, evaluateIntentions, intentionRules, isL7Protocol, serviceSpiffeId } from '#mesh'

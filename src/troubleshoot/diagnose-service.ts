@@ -75,7 +75,7 @@ function connectionOf({ Node, Service, Checks }: CheckServiceNode, proxies: Fetc
   const proxy = (Proxies ?? []).find((each) => each.ID === id && each.Node === node)
   if (proxy) return { kind: 'follows', proxy }
   const silent = (Silent ?? []).map((server) => server.Node)
-  // On a node with a Consul agent, proxies connect to that agent instead.
+  // On a node with a Consul agent, proxies connect to that agent instead of a Hanse server.
   const hasOwnAgent =
     (Checks ?? []).some(({ CheckID }) => CheckID === NODE_CHECK) && ![...(Servers ?? []), ...silent].includes(node)
   if ('value' in proxies && !proxies.isPartial && silent.length === 0 && !hasOwnAgent) return { kind: 'absent' }
@@ -187,7 +187,7 @@ function hasExpired(time: string, nowMs: number): boolean {
   return time !== '' && Date.parse(time) < nowMs
 }
 
-/** Returns the caller's sidecars to check: those on healthy nodes, or all of them if no node is healthy. */
+/** Returns the source service's sidecars to check: those on healthy nodes, or all of them if no node is healthy. */
 export function onHealthyNodes(meshEndpoints: readonly CheckServiceNode[]): readonly CheckServiceNode[] {
   const living = meshEndpoints.filter(
     ({ Checks }) => !(Checks ?? []).some(({ ServiceID, Status }) => ServiceID === '' && Status === 'critical'),

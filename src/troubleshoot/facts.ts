@@ -1,5 +1,6 @@
 /**
- * The query about a call and the facts gathered for it. The diagnosis depends only on these values.
+ * Types for diagnosing a service-to-service call: which call to diagnose, and the facts gathered about it. The
+ * diagnosis depends only on these values.
  */
 import type {
   CheckServiceNode,
@@ -37,9 +38,12 @@ export function valueOr<T>(result: Fetched<T>, otherwise: T): T {
 export interface CallQuery {
   readonly source: string
   readonly destination: string
-  /** The caller's datacenter. */
+  /** The source service's datacenter. */
   readonly datacenter: string
-  /** The expected datacenter of the destination; empty to use whatever the caller's upstream resolves to. */
+  /**
+   * The expected datacenter of the destination. If empty, the datacenter that the source service's upstream resolves to
+   * is used.
+   */
   readonly target: string
   /** Used for HTTP services. */
   readonly request: CallRequest
@@ -69,7 +73,7 @@ export interface TargetFacts {
   readonly gateways: Fetched<GatewaysByDatacenter>
   /** The destination's intentions, as its datacenter enforces them. */
   readonly intentions: Fetched<readonly Intention[]>
-  /** The result of that datacenter's intention check for the caller. */
+  /** The result of the intention check for the source service, in the target's datacenter. */
   readonly isAllowed: Fetched<boolean>
 }
 
@@ -86,13 +90,13 @@ export interface CallFacts {
   /** Whether a call is allowed if no intention matches. */
   readonly allowsWithoutIntention: boolean
   readonly caller: ServiceFacts
-  /** The ID of the caller's upstream, such as `api?dc=dc2`. */
+  /** The ID of the source service's upstream, such as `api?dc=dc2`. */
   readonly upstreamId: string
   readonly authority: Fetched<IndexedCARoots>
   readonly chain: Fetched<CompiledDiscoveryChain>
   readonly clusters: readonly ClusterFacts[]
-  /** The mesh gateways as seen from the caller's datacenter. */
+  /** The mesh gateways as seen from the source service's datacenter. */
   readonly gateways: Fetched<GatewaysByDatacenter>
-  /** The errors that servers in the caller's datacenter got when dialing gateways, by "host:port". */
+  /** The errors that servers in the source service's datacenter got when dialing gateways, by "host:port". */
   readonly deadGateways: Readonly<Record<string, string>>
 }

@@ -2,7 +2,7 @@
  * One step (hop) in the diagnosis of a call, as shown to the user.
  */
 
-/** The subject of a hop, in the order in which a call passes through them. */
+/** What a hop checks. The names are listed in the order in which a call passes through the hops. */
 export type HopName =
   | 'registration'
   | 'sidecar'
@@ -14,8 +14,8 @@ export type HopName =
   | 'endpoints'
 
 /**
- * `warning`: a problem that does not break this call. `unknown`: the token cannot read the state, or it is not
- * reported.
+ * The result of a hop. `warning` is a problem that does not break this call. `unknown` means that the token cannot read
+ * the hop's state, or that the state is not reported.
  */
 export type HopState = 'works' | 'warning' | 'broken' | 'unknown'
 
@@ -25,9 +25,9 @@ export interface Hop {
   readonly State: HopState
   /** The finding. */
   readonly Text: string
-  /** Advice on fixing it; empty if there is none or the command is self-explanatory. */
+  /** Advice on fixing the problem; empty if there is no advice or the command is self-explanatory. */
   readonly Hint: string
-  /** A command that fixes it or shows details; empty if there is none. */
+  /** A command that fixes the problem or shows details; empty if there is none. */
   readonly Command: string
 }
 

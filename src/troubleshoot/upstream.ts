@@ -9,8 +9,8 @@ import type { CallQuery } from './facts.ts'
 type UpstreamSelector = Pick<CallQuery, 'destination' | 'datacenter' | 'target'>
 
 /**
- * Returns the sidecar's upstream for the destination service in the expected datacenter. If there is none, returns
- * another upstream for that service, whose chain may still resolve to that datacenter.
+ * Returns the sidecar's upstream for the destination service in the expected datacenter. If there is none, returns any
+ * other upstream for that service, because its chain may still resolve to the expected datacenter.
  */
 export function findUpstream({ Proxy: { Upstreams } }: NodeService, call: UpstreamSelector): Upstream | undefined {
   const named = (Upstreams ?? []).filter(

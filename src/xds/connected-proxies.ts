@@ -27,7 +27,7 @@ export interface StreamRegistration {
 
 /**
  * The registry entry for one xDS stream. It is a class to save memory: there are thousands of streams, and an object
- * literal with its own getter is several times larger.
+ * literal that defines a getter is several times larger than a class instance.
  */
 class Stream implements ConnectedProxy {
   readonly id: string

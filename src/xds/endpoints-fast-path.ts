@@ -16,10 +16,10 @@ export interface RenderedEndpoints extends Pick<ProxyResources, 'endpoints'> {
 }
 
 /**
- * Returns the EDS resources for a config that differs from the previous one only in its endpoints.
+ * Returns the EDS resources for a config that differs from the previous config only in its endpoints.
  *
- * @returns undefined if anything else differs, or if an EDS resource that needs updating had been modified by user
- *   configuration, such as an extension
+ * @returns undefined if anything else differs. Also undefined if user configuration, such as an extension, had modified
+ *   one of the affected EDS resources.
  */
 export function endpointsOnlyUpdate(
   proxyConfig: ProxyConfig,

@@ -24,8 +24,8 @@ export function resourcesFor(proxyConfig: ProxyConfig, context: RenderContext): 
 }
 
 /**
- * Returns the resources without the features that security does not depend on: access logs, tracing and optional
- * extensions. Used as the fallback after a NACK, which one of these features may have caused.
+ * Returns the resources without access logs, tracing and optional extensions, none of which affect security. This is
+ * the fallback after a NACK, because one of those features may have caused it.
  */
 export function plainResourcesFor(proxyConfig: ProxyConfig, context: RenderContext): ProxyResources {
   const settings = {
@@ -49,7 +49,7 @@ function customized(proxyConfig: ProxyConfig, settings: ListenerSettings, contex
 }
 
 const TRACING = 'envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager.Tracing'
-/** Envoy's own limit. */
+/** The highest request header size limit that Envoy accepts. */
 const MAX_HEADERS_KB = 8_192
 
 const maxHeadersKb = ({ Config }: ProxyConfig) =>

@@ -1,10 +1,10 @@
 /**
- * Evaluates intentions: L4 for a connection, by the identity in the caller's certificate, and L7 for each request when
- * the intention has permissions.
+ * Evaluates intentions: L4 for a connection, by the identity in the downstream service's certificate, and L7 for each
+ * request when the intention has permissions.
  *
  * Evaluation fails closed. A permission that requires a JWT denies the requests that it matches, because the token
- * cannot be verified here. If a request is ambiguous, an allow must match all of its interpretations, and a deny only
- * one.
+ * cannot be verified here. If a request can be interpreted in several ways, an allow must match every interpretation,
+ * whereas a deny needs to match only one.
  *
  * Source: Consul's documentation of service-intentions (order of permissions, default when none matches).
  */
@@ -17,7 +17,10 @@ import { type CallRequest, headerValues, matchesAllHeaderForms, matchesAnyHeader
 import { type PathReadings, pathConditions, readPath } from './request-path.ts'
 import { isPresenceOnly, matchesCondition, type TextCondition } from './text-match.ts'
 
-/** The L4 decision for a caller and the matching rule. `rule` is undefined if the default policy applied. */
+/**
+ * The L4 decision for a downstream service, with the intention rule that matched. `rule` is undefined if the default
+ * policy applied.
+ */
 export interface ConnectionDecision {
   readonly allowed: boolean
   /** Whether each request on the connection must be checked with `authorizeRequest()` (L7). */
@@ -32,9 +35,9 @@ export interface CallerRules extends Pick<SidecarConfig, 'TrustDomain'> {
 }
 
 /**
- * Decides whether a caller with a verified certificate may connect.
+ * Decides whether a downstream service with a verified certificate may connect.
  *
- * @param spiffeId - the URI SAN of the caller's certificate
+ * @param spiffeId - the URI SAN of the downstream service's certificate
  */
 export function authorizeConnection(proxyConfig: CallerRules, spiffeId: string): ConnectionDecision {
   const caller = parseServiceSpiffeId(spiffeId)
@@ -55,7 +58,10 @@ export function authorizeConnection(proxyConfig: CallerRules, spiffeId: string):
   return { allowed: rule.Action === 'allow', byRequest: rule.Permissions.length > 0 && isL7Protocol(Protocol), rule }
 }
 
-/** Decides whether a caller's request is allowed, independently of the decision made when the connection was opened. */
+/**
+ * Decides whether a downstream service's request is allowed, independently of the decision made when the connection was
+ * opened.
+ */
 export function authorizeRequest(proxyConfig: CallerRules, spiffeId: string, request: CallRequest): boolean {
   const { allowed, byRequest, rule } = authorizeConnection(proxyConfig, spiffeId)
   if (!byRequest || !rule) return allowed
@@ -67,7 +73,7 @@ export function authorizeRequest(proxyConfig: CallerRules, spiffeId: string, req
   return decisive ? allowsWithoutJwt(decisive) : proxyConfig.Public.DefaultAllow
 }
 
-/** Whether the permission is an allow that does not require a JWT. */
+/** Whether the permission allows matching requests without requiring a JWT. */
 const allowsWithoutJwt = ({ Action, JWT }: IntentionPermission): boolean => Action === 'allow' && JWT === null
 
 type Paths = PathReadings & { readonly sent: readonly string[]; readonly isNormalized: boolean }

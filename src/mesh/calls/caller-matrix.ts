@@ -1,7 +1,7 @@
 /**
- * L4 access matrix of a service: groups all possible callers into the classes that its intentions distinguish, for data
- * planes that need the decision for every caller up front.
- * A caller with L7 permissions counts as denied at L4.
+ * L4 access matrix of a service, for data planes that need every connection decision up front. Groups all possible
+ * callers (downstream services) into classes that the service's intentions treat alike. A caller whose intention has L7
+ * permissions counts as denied at L4.
  */
 import { foldCase } from '#base'
 import { winningRule } from '../intentions/view.ts'
@@ -10,14 +10,20 @@ import type { IntentionRule, PublicListener } from '../proxy-config/types.ts'
 /** A service's intention rules and default policy. */
 export type CallerPolicy = Pick<PublicListener, 'Rules' | 'DefaultAllow'>
 
-/** Placeholder for all callers that no rule names. It is not a valid service or datacenter name. */
+/**
+ * Placeholder for all source services or datacenters that no intention rule names. The value cannot collide with a
+ * valid service or datacenter name.
+ */
 export const OTHER_CALLERS = ''
 
-/** The L4 decision for each class of callers that the rules distinguish. Names are normalized with `foldCase()`. */
+/**
+ * The L4 decision for each class of downstream services that the intention rules distinguish. Names are normalized with
+ * `foldCase()`.
+ */
 export class CallerMatrix {
   readonly #byService = new Map<string, IntentionRule[]>()
   readonly #defaultAllow: boolean
-  /** The services that rules name, plus OTHER_CALLERS. */
+  /** The source services named in intention rules, plus OTHER_CALLERS. */
   readonly services: ReadonlySet<string>
   readonly datacenters: ReadonlySet<string>
 
@@ -45,7 +51,7 @@ export class CallerMatrix {
   }
 }
 
-/** Whether the change denies any caller that was allowed to connect before. */
+/** Whether the policy `now` denies any downstream service that the policy `before` allowed to connect. */
 export function revokesCallers(before: CallerPolicy, now: CallerPolicy): boolean {
   const [old, next] = [new CallerMatrix(before), new CallerMatrix(now)]
   const datacenters = [...new Set([...old.datacenters, ...next.datacenters])]

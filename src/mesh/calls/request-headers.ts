@@ -13,7 +13,10 @@ export interface CallRequest {
   readonly headers: ReadonlyMap<string, readonly string[]>
 }
 
-/** A header with more distinct values than this never matches an allow. Envoy needs one matcher per value. */
+/**
+ * A header with more distinct values than this never matches an allow permission. The limit exists because Envoy needs
+ * one matcher per value.
+ */
 export const MAX_HEADER_VALUES = 3
 
 /** Returns a header's values, or undefined if it is missing. As in Envoy, HTTP/1.1 requests have pseudo-headers too. */
@@ -37,7 +40,7 @@ export function matchesAnyHeaderForm(values: readonly string[], matches: (value:
   return [...new Set([...values, joined, ...elements])].some(matches)
 }
 
-/** Envoy joins the values of these headers when it parses a request (its "inline" headers). */
+/** Envoy's "inline" headers. If one of them is repeated in a request, Envoy joins its values while parsing. */
 const INLINE_HEADERS: ReadonlySet<string> = new Set([
   ...['accept', 'accept-encoding', 'authentication', 'authorization', 'cache-control', 'cdn-loop', 'content-encoding'],
   ...['access-control-request-headers', 'access-control-request-method', 'access-control-request-private-network'],
@@ -46,7 +49,9 @@ const INLINE_HEADERS: ReadonlySet<string> = new Set([
   ...['x-forwarded-for', 'x-forwarded-host', 'x-forwarded-port', 'x-forwarded-proto', 'x-request-id'],
 ])
 
-/** Returns the header values that a route matches individually, as in Envoy 1.40. */
+/**
+ * Returns a header's values as Envoy 1.40 sees them when matching a route. Each returned value is matched separately.
+ */
 export function routeHeaderValues(request: CallRequest, name: string): readonly string[] | undefined {
   const values = headerValues(request, name)
   return values && INLINE_HEADERS.has(name.toLowerCase()) ? [values.filter((value) => value !== '').join(',')] : values

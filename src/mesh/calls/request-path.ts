@@ -17,26 +17,29 @@ export const MAX_DECODINGS = 3
 const UNRESERVED = /^[A-Za-z0-9._~-]$/
 /** Control characters stay encoded: `.` in a regex does not match a line break. */
 const PRINTABLE = /^[ -~]$/
-/** Fast path: a path without escapes, parameters, dot segments or empty segments has only one reading. */
+/** Fast path: a path without escapes, parameters, dot segments or empty segments has only one interpretation. */
 const PLAIN = /^(?!.*\/[/.])\/[\w/.~-]*$/
 /** Characters that clients should percent-encode and that Envoy may encode. */
 const UNSAFE = /["<>^`{|}]/
 const VALID = /^\/(?:[!"$&-~]|%(?!00)[0-9A-Fa-f]{2})*$/
 
-/** The distinct readings of a path. `generous` lists only the lenient readings that differ from the exact reading. */
+/**
+ * The distinct interpretations ("readings") of a request path. `exact` uses RFC 3986 normalization. `generous` lists
+ * how a lenient server would decode the path, where that differs from `exact`.
+ */
 export interface PathReadings {
-  /** The strings that the application may receive. A deny is matched against these too. */
+  /** The forms of the path that the application may receive. Deny permissions are matched against these too. */
   readonly literal: readonly string[]
   readonly exact: readonly string[]
   readonly generous: readonly string[]
 }
 
 /**
- * Returns the readings of a request target, ignoring the query. Returns undefined if the target is not a path (`*`,
- * `http://…`) or contains a malformed escape, `%00`, a fragment, a space or a non-ASCII character.
+ * Returns the interpretations of a request target's path, ignoring the query. Returns undefined if the target is not a
+ * path (`*`, `http://…`) or contains a malformed escape, `%00`, a fragment, a space or a non-ASCII character.
  *
- * Envoy normalizes a path first and forwards the result. The readings of that result are included, so that no request
- * is allowed that Envoy would deny.
+ * Envoy normalizes a path first and forwards the result. The interpretations of the normalized path are included too,
+ * so that no request is allowed that Envoy would deny.
  */
 export function readPath(target: string): PathReadings | undefined {
   const [path = ''] = target.split('?', 1)
@@ -51,20 +54,23 @@ export function readPath(target: string): PathReadings | undefined {
     exact.add(strict)
     if (loose !== strict) generous.add(loose)
   }
-  // The built-in sidecar forwards these characters unescaped, also in parts of a path that the other readings drop.
+  // The built-in sidecar forwards these characters unescaped, even in path segments that normalization would drop.
   const unescaped = UNSAFE.test(path) ? [path, decoded(path, UNRESERVED)] : []
   return { literal: [...new Set([...forwarded, ...unescaped])], exact: [...exact], generous: [...generous] }
 }
 
-/** A permission's path condition, translated for each reading. */
+/** A permission's path condition, in one form for each interpretation of the request path (see PathReadings). */
 export interface PathConditions {
-  /** Applies to the path as the application receives it. Used for a deny, and when normalization is disabled. */
+  /**
+   * The condition for the path as the application receives it. Used for deny permissions, and when normalization is
+   * disabled.
+   */
   readonly literal: TextCondition
   readonly exact: TextCondition
   readonly generous: TextCondition
   /**
-   * Whether the `generous` condition also applies to the exact reading. A deny of `/a%40b` must deny `/a@b`, which has
-   * only an exact reading.
+   * Whether the `generous` condition is also matched against the RFC 3986 (`exact`) form of the path. For example, a
+   * permission that denies `/a%40b` must also deny `/a@b`, a path that has no separate `generous` form.
    */
   readonly deniesDecoded?: boolean
   /** Whether the permission denies a path with a dot segment. Dot segments occur only in the raw path. */
@@ -91,7 +97,7 @@ function conditionsOf(http: HttpPermission, grants: boolean): PathConditions | u
     PathExact === '' ? { Prefix: prefixReading(path, reading) } : { Exact: reading(path) }
   const literal = PathExact === '' ? { Prefix: path } : { Exact: path }
   if (grants) return { literal, exact: condition(exactReading), generous: condition(generousReading) }
-  // A deny of `/../`, `//` or `/a;` targets that exact spelling, not everything under `/` or `/a`.
+  // A permission that denies `/../`, `//` or `/a;` targets that exact spelling, not everything under `/` or `/a`.
   const plain = fullyDecoded(path)
   if (/\/\.\.?\/$/.test(PathExact === '' || plain.endsWith('/') ? plain : `${plain}/`)) {
     const spelled = condition((text) => decoded(escaped(text), UNRESERVED))
@@ -99,7 +105,7 @@ function conditionsOf(http: HttpPermission, grants: boolean): PathConditions | u
   }
   const exact = condition(exactReading)
   if (/\/\/|[;\\]/.test(plain)) return { literal, exact, generous: exact }
-  // A deny of `/a%2F` does not affect `/a/b`.
+  // A permission that denies `/a%2F` does not affect `/a/b`.
   const deniesDecoded = !/%2[f5]/i.test(path) && exactReading(path) !== generousReading(path)
   return { literal, exact, generous: condition(generousReading), deniesDecoded }
 }

@@ -38,8 +38,8 @@ export const isPresenceOnly = ({ Exact, Prefix, Suffix, Contains, Regex }: TextC
 /**
  * Whether a regex matches the entire string.
  *
- * @param ifTooCostly - also the result for an invalid regex, which only an entry written by an earlier release can
- *   contain
+ * @param ifTooCostly - the result for a regex that exceeds the matching budget or is invalid. Only a config entry
+ *   written by an earlier Hanse version can contain an invalid regex.
  */
 export function matchesWhole(pattern: string, text: string, ifTooCostly: boolean): boolean {
   try {

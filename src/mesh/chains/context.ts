@@ -61,7 +61,7 @@ export class ChainContext {
     return override !== '' && !isL7Protocol(override)
   }
 
-  /** Records that the protocol override caused a router or splitter to be skipped. */
+  /** Records that a router or splitter was skipped because of the protocol override. */
   routesIgnored(): void {
     this.effective.protocol = this.request.overrideProtocol ?? ''
   }

@@ -8,7 +8,7 @@
  */
 import type { Nanoseconds } from '#base'
 
-/** The overrides that affected compilation. The others have zero values. */
+/** The overrides that affected compilation. An override that had no effect is empty or 0. */
 export interface EffectiveOverrides {
   readonly meshGatewayMode: string
   readonly protocol: string

@@ -45,8 +45,9 @@ export class ChainResolvers {
   }
 
   /**
-   * Distinguishes a service with dots in its name from another service's subset, named port or destination with the
-   * same spelling. Otherwise a proxy would use one cluster for both and misroute their traffic.
+   * Returns a prefix that disambiguates a service name with dots. For example, the service `v1.web` is spelled like the
+   * subset `v1` of `web`; named ports and destinations can collide in the same way. Without the prefix, a proxy would
+   * use one cluster for both targets and misroute their traffic.
    */
   #prefixOf({ service, subset }: TargetName): string {
     const dot = service.indexOf('.')
@@ -136,7 +137,8 @@ export class ChainResolvers {
         Partition: 'default',
         Datacenter: name.peer === '' ? name.datacenter : '',
         Peer: name.peer,
-        // Gateways do not know the SNI of an external service: it is called directly, whatever mode is configured.
+        // Mesh gateways cannot route the SNI of an external service, so the service is dialed directly, whatever mode
+        // is configured.
         MeshGateway: MeshGatewayMode.of({ Mode: external === '' ? this.#context.meshGatewayMode(mode) : '' }),
         Subset: entry?.Subsets?.[name.subset] ?? ResolverSubset.of(),
         ...(defaults === undefined ? {} : { TransparentProxy: defaults.TransparentProxy }),

@@ -22,7 +22,10 @@ type Config = Readonly<Record<string, MsgpackValue>>
 /** A request for the defaults of a service and of its proxy's upstreams. */
 export interface ServiceConfigQuery {
   readonly service: string
-  /** The proxy's registered mode. `transparent` also requests the configuration of implicit upstreams. */
+  /**
+   * The proxy's registered mode. If it is `transparent`, the response also includes the configuration of implicit
+   * upstreams.
+   */
   readonly mode: string
   /** The proxy's registered mesh gateway mode, which overrides the defaults. */
   readonly meshGatewayMode: string
@@ -48,8 +51,8 @@ export function resolveServiceConfig(source: EntrySource, question: ServiceConfi
 }
 
 /**
- * Merges the settings outside `ProxyConfig`. TransparentProxy is merged per field; each of the others is taken whole
- * from one entry.
+ * Merges the settings outside `ProxyConfig`. TransparentProxy is merged per field. Every other setting is taken as a
+ * whole from either service-defaults or proxy-defaults.
  */
 function merged(everyone: ProxyDefaults | undefined, own: ServiceDefaults | undefined): Partial<ServiceConfigResponse> {
   const tproxy = own?.TransparentProxy
@@ -80,7 +83,7 @@ function ownConfig(own: ServiceDefaults | undefined): Config {
   })
 }
 
-/** Integers of typed fields stay integers on the wire. */
+/** Integer fields of the config entry must still be encoded as integers once they are in the opaque map. */
 const integer = (value: number | bigint | null | undefined) =>
   value === null || value === undefined ? null : BigInt(value)
 

@@ -66,7 +66,7 @@ function isCompatible(route: Route, { Protocol, Hostname }: Listener): boolean {
   )
 }
 
-/** Whether a hostname, whose first label may be a wildcard, matches another hostname. */
+/** Whether the hostname `name`, whose first label may be a wildcard, matches the hostname `other`. */
 export function hostnameCovers(name: string, other: string): boolean {
   if (name === '' || name === '*') return true
   return name.startsWith('*.') ? foldCase(other).endsWith(foldCase(name.slice(1))) : foldCase(name) === foldCase(other)

@@ -44,9 +44,9 @@ export function checkWrite(source: EntrySource, entry: ConfigEntry, datacenter: 
 }
 
 /**
- * Several services may have the same destination address. A caller that is allowed to use all of them reaches the
- * service with the oldest entry. An older entry therefore must not add an address that a newer entry has, because that
- * would hijack the traffic of the newer service.
+ * The service-defaults of several services may list the same destination address. If a downstream service may call all
+ * of those services, its traffic goes to the service with the oldest entry. An older entry therefore must not add an
+ * address that a newer entry already lists, because that would hijack the newer service's traffic.
  */
 function takeoverProblem(source: EntrySource, entry: ConfigEntry): string | undefined {
   if (entry.Kind !== 'service-defaults' || entry.Destination === null) return undefined

@@ -1,10 +1,10 @@
 /**
- * Validation for compatibility with Consul: entries that Hanse could store and read, but Consul rejects. A Consul
- * secondary validates entries during replication, skips invalid ones, and reports that replication failed.
+ * Rejects config entries that Hanse could store and read, but that Consul considers invalid. A secondary datacenter
+ * that runs Consul would skip such entries during replication and report that replication failed.
  *
- * Entries that an earlier release accepted are kept and may be rewritten: a write is rejected only for a problem that
- * the entry did not have before. The same applies to invalid Envoy extensions, which earlier releases stored but never
- * sent to a proxy.
+ * Entries that an earlier Hanse version accepted are kept and may be rewritten: a write is rejected only for a problem
+ * that the entry did not have before. The same applies to invalid Envoy extensions, which earlier versions stored but
+ * never sent to a proxy.
  */
 import type {
   ApiGateway,

@@ -30,7 +30,7 @@ function parsed(parse: () => unknown): unknown {
 /**
  * Decodes an entry from a parsed value.
  *
- * @param isIgnorable - whether an unknown key can be ignored, such as `Sources[0].Namespace`
+ * @param isIgnorable - whether an unknown key, such as `Sources[0].Namespace`, can be ignored
  * @throws HanseError ENTRY_DECODE
  */
 export function entryFromValue(value: unknown, isIgnorable: (key: string) => boolean = () => false): ConfigEntry {

@@ -1,6 +1,6 @@
 /**
- * Read access to config entries: a server's tables, an in-memory set in tests, or either with one pending change
- * applied.
+ * Read access to config entries, from a server's state store or from an in-memory set in tests. Either source can be
+ * viewed with one pending write applied.
  */
 import { type ConfigEntry, type ConfigEntryKind, configEntryName, type EntryOf } from '#codec'
 

@@ -16,7 +16,7 @@ const HOST_LABEL = /^[0-9A-Za-z_](?:[0-9A-Za-z_-]{0,61}[0-9A-Za-z_])?$/
 /**
  * Checks the syntax and program size of an RE2 pattern.
  *
- * @param work - a budget shared by all patterns that are checked with it
+ * @param work - limits the total cost of checking several patterns
  */
 export function regexProblem(pattern: string, work?: FilterBudget): string | undefined {
   try {

@@ -1,7 +1,7 @@
 /**
- * Validates Envoy format strings. Envoy parses the value of every added header as one: `%%` is a percent sign, and
- * `%NAME(argument):length%` is a variable (command operator). A single unknown variable or stray `%` makes Envoy reject
- * the whole route configuration.
+ * Validates Envoy format strings. Envoy parses the value of every added header as a format string: `%%` is a percent
+ * sign, and `%NAME(argument):length%` is a variable (command operator). A single unknown variable or stray `%` makes
+ * Envoy reject the whole route configuration.
  *
  * The variables and their syntax are the ones that Envoy 1.40 accepts.
  */
@@ -9,7 +9,7 @@ import { lazy } from '#base'
 
 /** The syntax of a variable. */
 interface VariableForm {
-  /** Matches the valid arguments. It matches the empty string if the argument is optional. */
+  /** Matches the variable's valid arguments, including the empty string if the argument is optional. */
   readonly argument: RegExp
   /** Whether `:length` may follow. */
   readonly truncates?: true
@@ -121,7 +121,7 @@ const METADATA_VARIABLE = /%(?:UPSTREAM|DYNAMIC)_METADATA\(/
 
 /**
  * Returns why a header value could leak a proxy's secrets, such as its ACL token, to a service. The risk exists because
- * the owner of a service writes the service's routes, but the proxies of all its callers apply those routes.
+ * a service's owner writes its routes, but those routes run in the proxies of all downstream services.
  *
  * Searches the string instead of parsing it, so that the result does not depend on how a given Envoy version splits the
  * string into variables.
@@ -134,6 +134,9 @@ export function disclosureProblem(value: string): string | undefined {
   return variable && `must not use ${variable}…)%, which can read the secrets of the proxy`
 }
 
-/** Makes a header value safe to send to Envoy: a stored value that has a disclosureProblem() becomes plain text. */
+/**
+ * Makes a stored header value safe to send to Envoy. If the value could leak the proxy's secrets (see
+ * disclosureProblem()), all `%` characters are removed so that Envoy treats the value as plain text.
+ */
 export const withoutDisclosure = (value: string): string =>
   disclosureProblem(value) === undefined ? value : value.replaceAll('%', '')

@@ -4,7 +4,10 @@
  */
 import type { ConfigEntry } from '#codec'
 
-/** The ACL resource that guards an entry: the service or the intentions with the entry's name, or the mesh. */
+/**
+ * The ACL resource that guards a config entry. For `service` and `intention`, the ACL rule for the entry's name
+ * applies.
+ */
 export type EntryAclResource = 'service' | 'intention' | 'mesh'
 
 /** A config entry kind. Its fields are defined by a schema in `#codec`, because they are also the wire format. */
@@ -14,10 +17,11 @@ export interface EntryKind<E extends ConfigEntry> {
   /** A sample entry without its `Kind`. Absent for kinds that the servers write. */
   readonly example?: Readonly<Record<string, unknown>>
   /**
-   * The ACL resource on which a reader of the entry needs read access; `anyone` for entries that every proxy must read.
+   * The ACL resource on which a token needs read access to read the entry. `anyone` is for entries that every proxy
+   * must read.
    */
   readonly read: EntryAclResource | 'anyone'
-  /** The ACL resource on which a writer of the entry needs write access. */
+  /** The ACL resource on which a token needs write access to write the entry. */
   readonly write: EntryAclResource
   /** The kind of the Kubernetes custom resource (CRD), and its required name if it is a singleton. */
   readonly resource?: { readonly kind: string; readonly onlyName?: string }

@@ -19,7 +19,10 @@ import { exportedServices, samenessGroup } from './peering.ts'
 import { serviceResolver } from './resolver.ts'
 import { serviceRouter, serviceSplitter } from './routes.ts'
 
-/** Defaults come first, and bulk writes use this order: routes are rejected until the defaults set an L7 protocol. */
+/**
+ * Bulk writes apply entries in the order of these keys. The defaults kinds come first, because routes are rejected
+ * until a defaults entry sets an L7 protocol.
+ */
 export const ENTRY_KINDS: { readonly [K in ConfigEntryKind]: EntryKind<EntryOf<K>> } = {
   'proxy-defaults': proxyDefaults,
   mesh,

@@ -23,7 +23,7 @@ function* resolverProblems(entry: ServiceResolver): Generator<string> {
     if (key !== '*' && !isSubset(key)) yield `Bad Failover[${quoted(key)}]: not a valid subset subset`
     yield* failoverProblems(`Bad Failover[${quoted(key)}]`, failover[key]!, isSubset)
   }
-  // RequestTimeout has no such check: a negative value disables the timeout.
+  // Only ConnectTimeout must not be negative. A negative RequestTimeout is valid and disables the timeout.
   if (entry.ConnectTimeout < 0) yield `Bad ConnectTimeout '${formatDuration(entry.ConnectTimeout)}', must be >= 0`
   if (entry.PrioritizeByLocality !== null) yield 'Setting PrioritizeByLocality requires Consul Enterprise'
   if (entry.LoadBalancer !== null) yield* balancerProblems(entry.LoadBalancer)

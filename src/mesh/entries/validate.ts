@@ -12,7 +12,7 @@ export const MAX_LIST_ITEMS = 4096
 /**
  * Validates a normalized entry.
  *
- * @throws HanseError ENTRY_INVALID with the message that was recorded from Consul
+ * @throws HanseError ENTRY_INVALID, with the same message as in recorded Consul responses
  */
 export function validateEntry(entry: ConfigEntry): void {
   for (const problem of problemsOf(entry)) {

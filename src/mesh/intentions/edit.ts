@@ -30,7 +30,8 @@ export function upsertIntention(
   if (intention.Meta !== null && Object.keys(intention.Meta).length > 0) fail('Meta must not be specified')
   const value = SourceIntention.of({ ...sourceFields(intention), Name: source })
   const callers = { name: source, datacenter: intention.SourceDatacenter }
-  // Match case-insensitively: otherwise a new deny would have no effect next to an allow that differs only in case.
+  // Match names case-insensitively. Otherwise a new deny intention would be added next to an allow intention whose
+  // source differs only in case, and would have no effect.
   return withSource(entries.get('service-intentions', destination), destination, value, (each) =>
     isSameSource({ ...each, Peer: '' }, callers),
   )

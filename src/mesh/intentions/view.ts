@@ -87,7 +87,10 @@ export function matchIntentions(source: EntrySource, { by, name }: IntentionMatc
   return entries.flatMap(intentionsOf).filter(matches).sort(byPrecedence)
 }
 
-/** Service names are case-insensitive in the catalog, so a deny must apply to every spelling. */
+/**
+ * Service names are case-insensitive in the catalog, so a deny intention must apply however the source's name is
+ * capitalized.
+ */
 function isOfSource({ SourceName, SourcePeer }: Intention, source: string): boolean {
   return SourcePeer === '' && (SourceName === '*' || foldCase(SourceName) === foldCase(source))
 }
@@ -130,9 +133,9 @@ export interface RankedRule {
 }
 
 /**
- * Picks the winning rule from those that match a caller, which must be sorted by precedence. Among rules of equal
- * precedence the most restrictive wins, because an entry from an earlier release may list the caller in two spellings
- * with different actions.
+ * Picks the winning rule from those that match a source service. The rules must be sorted by precedence. Among rules of
+ * equal precedence the most restrictive wins, because an entry from an earlier Hanse version may list the same source
+ * twice, capitalized differently and with different actions.
  */
 export function winningRule<T extends RankedRule>(fitting: readonly T[]): T | undefined {
   const [first] = fitting
@@ -151,13 +154,13 @@ export interface IntentionDecision {
   readonly intention: Intention | undefined
 }
 
-/** A query whether a source service may open connections. */
+/** The inputs for deciding whether a source service may open connections. */
 export interface IntentionQuery {
   readonly source: string
   /** The source's datacenter. */
   readonly datacenter: string
   readonly defaultAllow: boolean
-  /** The result to report for an intention with L7 permissions. */
+  /** Whether an intention with L7 permissions is reported as allowing the connection. */
   readonly allowsRequests?: boolean
 }
 

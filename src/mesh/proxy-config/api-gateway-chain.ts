@@ -108,8 +108,8 @@ function nextNode(
       : [{ Definition, Weight: shares[index]! * PERCENT, NextNode: node }]
     const { RetryFilter, TimeoutFilter, URLRewrite } = backend.Filters
     if (!RetryFilter && !TimeoutFilter && !URLRewrite) return own
-    // A split can only carry header modifiers. The service's other filters go into a single-route router after the
-    // split.
+    // A split supports only header modifiers. The backend service's other filters go into a router with a single route,
+    // placed after the split.
     return own.map((split, position) => {
       const NextNode = `router:${key}:${index}:${position}`
       const Routes = [routeOf(undefined, destinationOf([rule, backend]), split.NextNode)]

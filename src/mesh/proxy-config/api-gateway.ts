@@ -49,13 +49,13 @@ export function apiGatewayListeners(source: EntrySource, name: string): readonly
 const byAge = (a: HttpRoute | TcpRoute, b: HttpRoute | TcpRoute) =>
   Number(a.CreateIndex) - Number(b.CreateIndex) || (a.Name < b.Name ? -1 : 1)
 
-/** Inputs to an API gateway's plan. */
+/** Inputs for resolving an API gateway's listeners and upstream queries. */
 export interface ApiGatewayInputs extends UpstreamContext {
   readonly node: Node
   readonly listeners: readonly BoundListener[]
 }
 
-/** Resolves the entries of an API gateway. */
+/** Resolves an API gateway's config entries into its listeners and upstream queries. */
 export function apiGatewayPlan(inputs: ApiGatewayInputs): IngressPlan {
   const { proxy, node, listeners } = inputs
   const Address = proxy.Address || wildcardAddress(node.Address)
@@ -119,9 +119,9 @@ interface RoutedHost {
 const hostnameOf = ({ listener }: BoundListener): string => listener.Hostname || '*'
 
 /**
- * Returns the listener's hosts, except those for which another listener on the port is more specific. A listener claims
- * its own hostname even without a route for that hostname. Such requests get a 404 instead of reaching the routes of a
- * wildcard listener.
+ * Returns the listener's hosts, except those that another listener on the same port matches more specifically. A
+ * listener claims its hostname even if it has no route for it. Requests for such a hostname get a 404 instead of
+ * reaching the routes of a wildcard listener.
  */
 function ownedHosts(gateway: string, bound: BoundListener, ofPort: readonly BoundListener[]): readonly RoutedHost[] {
   const own = hostnameOf(bound)

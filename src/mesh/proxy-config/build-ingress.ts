@@ -12,7 +12,9 @@ import { inboundHttpOf } from './inbound-http.ts'
 import type { ProxyLeaf, ResolvedUpstream } from './types.ts'
 import type { UpstreamContext, UpstreamQuery } from './upstreams.ts'
 
-/** A gateway's config entries, resolved for one registration. */
+/**
+ * The listeners and upstream queries that result from resolving a gateway's config entries for one gateway instance.
+ */
 export interface IngressPlan {
   readonly listeners: readonly IngressListenerConfig[]
   readonly certificates: readonly IngressCertificate[]

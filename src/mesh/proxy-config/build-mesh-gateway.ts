@@ -34,7 +34,7 @@ export interface MeshGatewayServiceInputs {
 /** Inputs to a mesh gateway's proxy config. */
 export interface MeshGatewayInputs {
   readonly datacenter: string
-  /** The DNS domain in the servers' names. */
+  /** The DNS domain in the TLS server names of the Hanse servers. */
   readonly domain: string
   /** Empty until the datacenter's CA is initialized. */
   readonly trustDomain: string

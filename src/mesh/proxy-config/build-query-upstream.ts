@@ -48,8 +48,8 @@ export function buildQueryUpstream(
   const Endpoints = instanceEndpoints(found?.Nodes ?? [], where === here ? 'plain' : 'wan', false)
     .map((each) => ({ ...each, Healthy: true }))
     .sort((a, b) => (a.Address < b.Address ? -1 : a.Address > b.Address ? 1 : a.Port - b.Port))
-  // While the result is pending, expect a placeholder SPIFFE ID. The endpoints may reach Envoy before the cluster with
-  // the real ID does, and with an empty list Envoy would accept any identity.
+  // While the query result is pending, make Envoy expect a placeholder SPIFFE ID. Envoy may receive the endpoints
+  // before it receives the cluster with the real ID, and with an empty list of IDs it would accept any identity.
   const service = found?.Service ?? (Pending ? ID : undefined)
   const SpiffeIDs = service === undefined ? [] : [serviceSpiffeId(trustDomain, where, service)]
   const target = { Name, TargetID: ID, Datacenter: where, SNI: Name, SpiffeIDs, Gateway: 'none' as const }

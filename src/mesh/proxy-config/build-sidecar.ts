@@ -140,12 +140,12 @@ export function meshTlsParams(mesh: Mesh | undefined, direction: 'Incoming' | 'O
   return { MinVersion: TLSMinVersion, MaxVersion: TLSMaxVersion, CipherSuites: CipherSuites ?? [] }
 }
 
-/** Keeps extensions with an unknown proxy type, so that the problem is reported. */
+/** An extension with an unknown proxy type counts as a sidecar extension, so that the invalid type is reported. */
 const isForSidecars = (extension: EnvoyExtension): boolean =>
   !GATEWAYS.some((kind) => appliesToProxyKind(extension, kind))
 const GATEWAYS = ['api-gateway', 'terminating-gateway']
 
-/** Lists the extensions that target a gateway kind that does not support extensions. */
+/** For a gateway kind that does not support extensions, lists the configured extensions that target that kind. */
 export const unsupportedExtensions = (kind: string, { EnvoyExtensions }: ServiceConfigResponse): readonly string[] =>
   (EnvoyExtensions ?? []).filter((each) => appliesToProxyKind(each, kind)).map(({ Name }) => `extension "${Name}"`)
 

@@ -63,7 +63,7 @@ export function buildLinkedService(inputs: LinkedServiceInputs): LinkedServiceCo
     CertFile: link.CertFile,
     KeyFile: link.KeyFile,
     SNI: link.SNI,
-    // Callers address a destination by its real host names, so their Host header must be preserved.
+    // Downstream services address an external destination by its real host names, so the Host header must be preserved.
     RewritesHost: link.AutoHostRewrite && !destination,
     RequestTimeoutMs: Number(resolver?.RequestTimeout ?? 0) / NS_PER_MS,
     ConnectTimeoutMs: Math.max(0, Math.ceil(Number(resolver?.ConnectTimeout ?? 0) / NS_PER_MS)),
@@ -88,7 +88,7 @@ const addresses = (
     Endpoints: [{ Address, Port, Healthy: true, Weight: 1 }],
   }))
 
-/** The remaining inputs to a terminating gateway's proxy config. */
+/** Inputs to a terminating gateway's proxy config. */
 export interface TerminatingGatewayInputs {
   readonly datacenter: string
   readonly trustDomain: string

@@ -1,8 +1,9 @@
 /**
  * Builds one upstream of a proxy config, and its clusters, from the discovery chain and endpoints.
  *
- * Each upstream is built separately, so that a change to one does not affect the others. Its clusters are built
- * separately too: they are shared by all proxies with the same chain, and change whenever an instance does.
+ * Each upstream is built separately, so that a change to one upstream does not affect the others. Clusters are built
+ * apart from their upstream, because all proxies with the same chain share them, and because they change whenever an
+ * instance changes.
  */
 import type { CompiledDiscoveryChain } from '#codec'
 import { frozen } from '../entries/frozen.ts'

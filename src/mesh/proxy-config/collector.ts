@@ -1,6 +1,6 @@
 /**
- * The telemetry collector upstream (`envoy_telemetry_collector_bind_socket_dir`). Envoy writes its metrics to one of
- * its own listeners on a Unix socket, which forwards them to the collector like any other upstream.
+ * The telemetry collector upstream (`envoy_telemetry_collector_bind_socket_dir`). Envoy sends its metrics to one of its
+ * own listeners, on a Unix socket. That listener forwards them to the collector as it would to any other upstream.
  */
 import { createHash } from 'node:crypto'
 import type { BuiltUpstream } from './build-upstream.ts'

@@ -113,11 +113,14 @@ export interface LinkedServiceConfig {
   readonly Leaf: ProxyLeaf
   readonly Protocol: string
   readonly DefaultAllow: boolean
-  /** The first rule that matches the caller wins. */
+  /** The service's intention rules. The first rule that matches the downstream service wins. */
   readonly Rules: readonly IntentionRule[]
   /** The JWT providers that `Rules` reference. */
   readonly JwtProviders: readonly JwtProvider[]
-  /** The service and its subsets, or each of its addresses if service-defaults define a destination. */
+  /**
+   * The targets: the service and its subsets. If service-defaults define a destination, there is instead one target per
+   * destination address.
+   */
   readonly Targets: readonly LinkedServiceTarget[]
   /** TLS origination, enabled if a CA file is set. The files are paths on the gateway's host. */
   readonly CAFile: string
@@ -127,7 +130,10 @@ export interface LinkedServiceConfig {
   readonly SNI: string
   /** Whether the Host header is rewritten to the host name of the endpoint. */
   readonly RewritesHost: boolean
-  /** From the service's resolver, for all targets. A timeout is 0 if not set, and negative if disabled. */
+  /**
+   * The request timeout from the service-resolver, which applies to all targets. A timeout is 0 if not set, and
+   * negative if disabled.
+   */
   readonly RequestTimeoutMs: number
   readonly ConnectTimeoutMs: number
   readonly LoadBalancer: LoadBalancer | null

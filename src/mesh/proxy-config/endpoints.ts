@@ -126,7 +126,10 @@ const DUAL_STACK_TAGS = { virtual: 'dual_stack_virtual', instance: 'dual_stack' 
 export const wholeService = (Service: string, Datacenter: string): DiscoveryTarget =>
   DiscoveryTarget.of({ Service, Datacenter })
 
-/** The addresses come from the service's own instances, so that a redirect or subset does not remove its ClusterIP. */
+/**
+ * Returns the addresses at which a service may be dialed. They come from all instances of the named service, not from
+ * its chain's targets, so that a redirect or subset does not remove the service's ClusterIP.
+ */
 export function addressesOf(name: string, datacenter: string, sources: EndpointSources): InstanceAddresses {
   const instances = datacenter === sources.datacenter ? sources.instances(wholeService(name, datacenter)) : []
   // A terminating gateway's address is shared by many services.

@@ -16,8 +16,8 @@ type Config = Readonly<Record<string, unknown>>
 const VIRTUAL_IP_TAG_PREFIX = 'consul-virtual'
 
 /**
- * The config key that makes a mesh gateway listen on its `wan` tagged address with IP_FREEBIND, so that the host need
- * not have the address yet.
+ * The config key that makes a mesh gateway listen on its `wan` tagged address with IP_FREEBIND, which works even before
+ * that address is assigned to the host.
  */
 export const FREEBIND_WAN_CONFIG_KEY = 'envoy_gateway_freebind_wan_address'
 

@@ -1,5 +1,6 @@
 /**
- * The HTTP settings of the `mesh` config entry, which apply to the inbound listeners of sidecars and of all edge gateways.
+ * The HTTP settings of the `mesh` config entry, which apply to the inbound listeners of sidecars and of ingress, API
+ * and terminating gateways.
  */
 import { type Mesh, RequestNormalization } from '#codec'
 import type { PublicListener } from './types.ts'

@@ -14,7 +14,7 @@ import type { UpstreamContext, UpstreamQuery } from './upstreams.ts'
 type Service = NonNullable<IngressListener['Services']>[number]
 type Config = Readonly<Record<string, MsgpackValue>>
 
-/** Inputs to an ingress gateway's plan. */
+/** Inputs for resolving an ingress gateway's listeners and upstream queries. */
 export interface IngressInputs extends UpstreamContext {
   readonly node: Node
   /** Undefined if the entry does not exist; the gateway then has no listeners. */
@@ -23,7 +23,7 @@ export interface IngressInputs extends UpstreamContext {
   readonly links: readonly GatewayService[]
 }
 
-/** Resolves the entry of an ingress gateway. */
+/** Resolves an ingress gateway's config entry into its listeners and upstream queries. */
 export function ingressPlan(inputs: IngressInputs): IngressPlan {
   const { entry, proxy, node } = inputs
   const Address = proxy.Address || wildcardAddress(node.Address)
@@ -55,7 +55,10 @@ export function ingressPlan(inputs: IngressInputs): IngressPlan {
   return { listeners, certificates: [], queries: [...queries.values()], unsupported: unsupported(entry) }
 }
 
-/** Returns a listener's services, each with its own settings or the wildcard's. */
+/**
+ * Returns a listener's services. A service that the listener does not name gets the settings of the wildcard (`*`)
+ * service.
+ */
 function servicesOf(
   links: readonly GatewayService[],
   { Port, Services }: IngressListener,

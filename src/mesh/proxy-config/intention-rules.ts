@@ -1,11 +1,14 @@
 /**
- * Converts intentions to the rules that a sidecar applies to its callers, in precedence order.
+ * Converts intentions to the rules that a sidecar applies to downstream services, in precedence order.
  */
 import type { Intention, IntentionPermission } from '#codec'
 import { byPrecedence } from '../intentions/view.ts'
 import type { IntentionRule } from './types.ts'
 
-/** Builds the rules. Intentions with a peer source are omitted, because callers from peers are not supported. */
+/**
+ * Builds the rules. Intentions whose source is in a peered cluster are omitted, because traffic from cluster peers is
+ * not supported.
+ */
 export function intentionRules(trustDomain: string, intentions: readonly Intention[]): readonly IntentionRule[] {
   return [...intentions].sort(byPrecedence).flatMap((intention) => {
     const { SourceName: Source, SourceDatacenter, SourcePeer, Precedence } = intention
@@ -32,8 +35,8 @@ function principal(trustDomain: string, { SourceName, SourceDatacenter }: Intent
 const escaped = (name: string) => encodeURIComponent(name).replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
 
 /**
- * Returns an intention's L7 permissions. An intention-wide JWT requirement is copied into each allow that has none of
- * its own, so that a proxy that reads only the permissions never allows a request without a token.
+ * Returns an intention's L7 permissions. The intention's JWT requirement is copied into each allow permission that has
+ * no such requirement. A proxy that reads only the permissions then never allows a request without a JWT.
  */
 function permissionsOf({ Permissions, Action, JWT }: Intention): IntentionPermission[] {
   const own = (Permissions ?? []).filter((permission) => permission !== null)

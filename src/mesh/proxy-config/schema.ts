@@ -2,7 +2,7 @@
  * Wire schema of proxy configs, for msgpack and JSON. A config is rejected as a whole if a field is missing or has the
  * wrong type.
  *
- * A proxy receives its config only from its own server, but validates it anyway.
+ * A proxy receives its config only from the Hanse server that it is connected to, but validates the config anyway.
  */
 import { foldCase } from '#base'
 import {
@@ -183,7 +183,10 @@ const Extension: Struct<ruleset.ProxyExtension> = struct('RulesetExtension', {
   Arguments: entries(plainAny),
   EnvoyVersion: string,
 })
-/** Sidecars from earlier releases ignore a rule's source datacenter and apply it to all callers. */
+/**
+ * Sidecars from earlier Hanse versions ignore a rule's source datacenter, and apply the rule to sources in all
+ * datacenters.
+ */
 const PublicListener = withLegacyForm(listener, {
   field: 'Rules',
   fullField: 'RulesWithDatacenters',

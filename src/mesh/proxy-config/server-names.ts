@@ -6,9 +6,10 @@
 import { serverNameProblem } from '../entries/envoy/values.ts'
 
 /**
- * Returns the targets with valid, unique server names. In a collision, the service with the shorter name wins, because
- * the names of subsets and ports are reserved for their service: the subset `v1` of `wiki` wins over the service
- * `v1.wiki`. The rule relies on validation to prevent a new subset from taking the name of an existing service.
+ * Returns the targets with valid, unique TLS server names (SNI). In a collision, the service with the shorter name
+ * wins, because the SNIs of a service's subsets and ports are reserved for that service. For example, the subset `v1`
+ * of `wiki` wins over the service `v1.wiki`. Validation must therefore prevent a new subset from taking the SNI of an
+ * existing service.
  *
  * @param targets - if the service names have equal length, the first target wins
  */

@@ -73,7 +73,7 @@ export function transparentRules(
   }
 }
 
-/** Returns the implicit upstreams inside the mesh, whose clusters the rules need. */
+/** Returns the implicit upstreams that are inside the mesh. The transparent proxy rules route to their clusters. */
 export const implicitMeshUpstreams = (inputs: TransparentInputs | undefined): readonly BuiltUpstream[] =>
   inputs
     ? pairsOf(inputs)

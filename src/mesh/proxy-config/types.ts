@@ -33,7 +33,10 @@ export interface SidecarConfig {
   readonly Extensions: readonly ProxyExtension[]
   readonly Public: PublicListener
   readonly ExposedPaths: readonly ExposedPath[]
-  /** Separate from `ExposedPaths`, so that a sidecar from an earlier release does not open them to every client. */
+  /**
+   * The paths exposed for health checks. They are not listed in `ExposedPaths`, because a sidecar from an earlier Hanse
+   * version would open them to every client.
+   */
   readonly ExposedChecks: readonly ExposedCheck[]
   /** The opaque, user-supplied proxy configuration, including Envoy escape-hatch overrides. */
   readonly Config: Readonly<Record<string, unknown>>
@@ -83,7 +86,10 @@ export interface PublicListener {
   readonly LocalApp: LocalApp
   readonly Ports: readonly NamedPort[]
   readonly MaxInboundConnections: number
-  /** Request rate limits for this instance, across all callers. The first limit that matches a request applies. */
+  /**
+   * Request rate limits for this instance, across all downstream services. The first limit that matches a request
+   * applies.
+   */
   readonly RateLimits: readonly RateLimit[]
   /**
    * Permissive mTLS: whether clients outside the mesh may connect to the application's own port, without TLS or
@@ -91,11 +97,11 @@ export interface PublicListener {
    */
   readonly Permissive: boolean
   readonly DefaultAllow: boolean
-  /** The first rule that matches the caller wins. */
+  /** The intention rules. The first rule that matches the downstream service wins. */
   readonly Rules: readonly IntentionRule[]
   /** The JWT providers that `Rules` reference. */
   readonly JwtProviders: readonly JwtProvider[]
-  /** Whether the caller's identity (the XFCC header) is withheld from the application. */
+  /** Whether the downstream service's identity (the XFCC header) is withheld from the application. */
   readonly HidesCaller: boolean
   /** How requests are normalized before intentions are evaluated. */
   readonly Normalization: RequestNormalization
@@ -135,14 +141,14 @@ export interface LocalApp {
   readonly IdleTimeoutMs: number
 }
 
-/** An intention as a sidecar applies it to its callers. */
+/** An intention in the form in which a sidecar applies it to downstream services. */
 export interface IntentionRule {
   /** A service's name or `*`. */
   readonly Source: string
   /** The source datacenter; empty for any datacenter. */
   readonly SourceDatacenter: string
   readonly Precedence: number
-  /** A regex for the full SPIFFE ID of the callers that the rule applies to. */
+  /** A regex for the full SPIFFE ID of the source services that the rule applies to. */
   readonly Principal: string
   /** `allow` or `deny`; empty if `Permissions` are evaluated per request. */
   readonly Action: string
@@ -159,7 +165,10 @@ export interface ExposedPath {
   readonly Path: string
   readonly ListenerPort: number
   readonly LocalPathPort: number
-  /** `http` or `http2` applies to both sides. `https` accepts plaintext HTTP/1.1 and forwards it over TLS. */
+  /**
+   * `http` and `http2` apply both to the listener and to the connection to the application. `https` accepts plaintext
+   * HTTP/1.1 and forwards it over TLS.
+   */
   readonly Protocol: string
 }
 
@@ -258,15 +267,15 @@ export interface ResolvedTarget {
   readonly TargetID: string
   readonly Datacenter: string
   readonly SNI: string
-  /** The identities accepted in the server certificate; empty for a target outside the mesh. */
+  /** The identities accepted in the certificate that an endpoint presents; empty for a target outside the mesh. */
   readonly SpiffeIDs: readonly string[]
   /** The mesh gateway mode: direct, through the local gateways, or through the gateways of the target's datacenter. */
   readonly Gateway: 'none' | 'local' | 'remote'
   readonly ConnectTimeoutMs: number
   readonly Endpoints: readonly ResolvedEndpoint[]
   /**
-   * Whether the server has not fetched the endpoints yet. A proxy then keeps its current endpoints and the SPIFFE IDs
-   * that it expects from them.
+   * Whether the Hanse server is still waiting for the target's endpoints. In the meantime, a proxy keeps its current
+   * endpoints and the SPIFFE IDs that it expects from them.
    */
   readonly Pending: boolean
 }
@@ -287,9 +296,9 @@ export interface MeshGatewayProxyConfig {
   /** The name of the gateway's own service. */
   readonly Service: string
   readonly Datacenter: string
-  /** The DNS domain in the servers' names; `consul` by default. */
+  /** The DNS domain in the TLS server names of the Hanse servers; `consul` by default. */
   readonly Domain: string
-  /** Empty until the datacenter's CA is initialized; only server names are routed until then. */
+  /** Empty until the datacenter's CA is initialized. Until then, the gateway routes only traffic to Hanse servers. */
   readonly TrustDomain: string
   /** The gateway's registered address and port; empty and 0 if it is not registered yet. */
   readonly Address: string
@@ -297,7 +306,8 @@ export interface MeshGatewayProxyConfig {
   /** All bind addresses, for a gateway that is configured only by its registration. */
   readonly Binds: readonly GatewayBind[]
   /**
-   * Whether the registration enables server-to-server traffic (WAN federation). The built-in gateway always carries it.
+   * Whether the registration enables server-to-server traffic (WAN federation). The built-in gateway carries that
+   * traffic regardless.
    */
   readonly ExposesServers: boolean
   /** Connect timeout; 0 uses the data plane's default. */

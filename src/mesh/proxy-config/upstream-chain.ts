@@ -21,9 +21,9 @@ const defaultsOf = (source: EntrySource): EntrySource => ({
 const PLACEHOLDER_CLUSTER_PREFIX = 'invalid'
 
 /**
- * Returns a placeholder for a chain that cannot be compiled. The placeholder has a single cluster, which must get no
- * endpoints. The cluster is needed because a chain without one would get no route, and a gateway would then send the
- * service's requests to the next matching route.
+ * Returns a placeholder for a chain that cannot be compiled. The placeholder has a single cluster, which must stay
+ * without endpoints. A chain with no cluster at all would get no route, and a gateway would then send the service's
+ * requests to the next matching route.
  */
 export const placeholderChain = (
   source: EntrySource,

@@ -16,8 +16,8 @@ import { type Drainable, Relay } from '../relay.ts'
 /** Timeouts for the steps of a new connection. */
 export interface StepTimeouts {
   /**
-   * From accept until the client sends the handshake message after its ClientHello. Covers the ClientHello, all connect
-   * attempts, and the server's handshake time.
+   * Time from accept until the client sends the handshake message that follows its ClientHello. Covers receiving the
+   * ClientHello, all connect attempts, and the destination's part of the handshake.
    */
   readonly handshakeTimeoutMs: number
   /** For receiving the complete ClientHello. */
@@ -29,7 +29,8 @@ export interface StepTimeouts {
 }
 
 /**
- * The gateway's interface for its connections. Each callback runs at most once per connection, and `onEnd` always runs.
+ * The callbacks through which a connection notifies its gateway. Each runs at most once per connection, and `onEnd`
+ * always runs.
  */
 export interface ConnectionHost<C> {
   readonly clock: Clock
@@ -38,8 +39,8 @@ export interface ConnectionHost<C> {
   onHello(connection: C, sni: string | undefined, hello: Buffer): void
   onConnected(connection: C, upstream: Socket): void
   /**
-   * The client has sent more data after the ClientHello was forwarded. The server validates that data, and closes the
-   * connection if it is invalid.
+   * The client has sent more data after the ClientHello was forwarded. The destination validates that data, and closes
+   * the connection if it is invalid.
    */
   onHandshakeContinued(connection: C): void
   /** The gateway must respond by calling `cut()`, as it must for `onNoEndpoint`. */

@@ -10,8 +10,8 @@ import type { GatewaySource } from './mesh-gateway.ts'
 /** Wait time of each blocking query. */
 const WAIT = '1m'
 /**
- * Polling interval for a server that runs the first Hanse release. Such a server cannot build gateway configs, so all
- * catalog data is fetched each time.
+ * Polling interval for a server that runs the first version of Hanse. Such a server cannot build gateway configs, so
+ * all catalog data is fetched each time.
  */
 const LEGACY_POLL_MS = 5_000
 

@@ -1,5 +1,6 @@
 /**
- * Registers a gateway with its server's agent, and registers it again whenever the agent has lost the registration.
+ * Registers a gateway with the agent API of a Hanse server, and registers it again whenever the agent has lost the
+ * registration.
  */
 import {
   Backoff,
@@ -127,7 +128,10 @@ export class GatewayRegistration {
     }
   }
 
-  /** Whether the agent has this process's registration. A registration from an earlier process is replaced. */
+  /**
+   * Whether the agent has the registration that this gateway process made. A registration from an earlier process does
+   * not count, and is replaced.
+   */
   async #isRegistered(signal: AbortSignal): Promise<boolean> {
     if (!this.#registered) return false
     const { client } = this.#dependencies

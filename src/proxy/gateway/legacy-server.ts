@@ -11,11 +11,11 @@ import { CheckServiceNode, IndexedCARoots, list, map, Node, NodeService, Service
 import { buildGatewayService, buildMeshGatewayConfig, type MeshGatewayProxyConfig } from '#mesh'
 import { throwIfUnsupportedServer } from '../unsupported-server.ts'
 
-/** A path that every later release serves. */
+/** An HTTP path that every Hanse version except the first serves. */
 const READY_PATH = '/v1/internal/ready'
 /**
- * The statuses with which a first-release server rejects a request for a gateway's config: not registered (404), or not
- * a sidecar (500).
+ * The HTTP statuses with which the first version of Hanse rejects a request for a gateway's config: not registered
+ * (404), or not a sidecar (500).
  */
 const LEGACY_ERROR_STATUSES: ReadonlySet<unknown> = new Set([404, 500])
 /**
@@ -24,7 +24,7 @@ const LEGACY_ERROR_STATUSES: ReadonlySet<unknown> = new Set([404, 500])
  */
 const MESH_DISABLED_ERROR = /Connect must be enabled/
 
-/** Whether a request for a mesh gateway's config failed because the server runs the first release. */
+/** Whether a request for a mesh gateway's config failed because the server runs the first version of Hanse. */
 export async function isLegacyServer(error: unknown, client: HttpClient, signal: AbortSignal): Promise<boolean> {
   if (!clientError.is(error, 'API_STATUS') || !LEGACY_ERROR_STATUSES.has(error.facts['statusCode'])) return false
   throwIfUnsupportedServer(error)

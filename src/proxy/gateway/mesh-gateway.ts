@@ -36,7 +36,7 @@ export interface MeshGatewayOptions extends SniGatewayOptions {
 export interface MeshGatewayStatus {
   /** Whether a proxy config has arrived. The gateway does not listen before that. */
   readonly ready: boolean
-  /** The source's current error; undefined while it works. */
+  /** The current error of the proxy config source; undefined while the source works. */
   readonly sourceError: string | undefined
   readonly updates: number
 }
@@ -60,8 +60,8 @@ export class MeshGateway {
   }
 
   /**
-   * Starts watching the source, and listens once the first routes arrive. Resolves when the gateway is listening or has
-   * been closed.
+   * Starts watching the proxy config source, and listens once the first routes arrive. Resolves when the gateway is
+   * listening or has been closed.
    *
    * @throws LISTEN_IN_USE, LISTEN_FAILED; SERVER_WITHOUT_PROXIES if the source can never provide routes
    */

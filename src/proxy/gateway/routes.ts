@@ -38,9 +38,13 @@ export const NO_ROUTES: SniRoutes = { exact: new Map(), wildcards: [] }
 /**
  * Builds a mesh gateway's route table.
  *
- * Local datacenter: `server.<dc>.<domain>` (any server, for the first join), `<node>.server.<dc>.<domain>`, and the SNI
- * of each service and subset. Remote datacenters: the same server names and everything under `<dc>.internal.<trust
- * domain>`, routed to their gateways.
+ * The local datacenter has these routes:
+ * - `server.<dc>.<domain>`: any Hanse server, for the first join
+ * - `<node>.server.<dc>.<domain>`: one Hanse server
+ * - the SNI of each service and subset
+ *
+ * For a remote datacenter, the same server names and everything under `<dc>.internal.<trust domain>` are routed to that
+ * datacenter's gateways.
  */
 export function routesFor(proxyConfig: MeshGatewayProxyConfig): SniRoutes {
   const { Datacenter, Domain, TrustDomain, Servers, Services, OtherDatacenters } = proxyConfig

@@ -39,11 +39,14 @@ import { TrafficCounters } from './traffic-counters.ts'
 /** A gateway's connection limits and timeouts. */
 export interface GatewayLimits extends StepTimeouts {
   /**
-   * Maximum number of connections whose client has continued the handshake. At the limit, the oldest connection of the
-   * client network with the most connections is closed.
+   * Maximum number of established connections, that is, connections whose client has sent more than its ClientHello. At
+   * the limit, the client network with the most connections loses its oldest connection.
    */
   readonly connections: number
-  /** Maximum number of connections whose client has not continued the handshake yet. */
+  /**
+   * Maximum number of pending connections, that is, connections whose client has sent nothing beyond its ClientHello
+   * yet.
+   */
   readonly pendingConnections: number
   /** Maximum number of endpoints tried per connection. */
   readonly attempts: number
@@ -103,7 +106,7 @@ type Connection = GatewayConnection<Routed>
 /** How often the timeouts of new connections are checked, which is also their precision. */
 const TIMEOUT_CHECK_MS = 250
 /**
- * Maximum number of distinct subjects in the rate-limited log. A limit is needed because the subjects include the SNI,
+ * Maximum number of distinct keys that the rate-limited log tracks. A limit is needed because the keys include the SNI,
  * which clients choose.
  */
 const MAX_LOG_SUBJECTS = 16
@@ -120,9 +123,9 @@ export class SniGateway {
   readonly #clock: Clock
   readonly #log: LimitedLog
   readonly #server: Server
-  /** The servers for `alsoAt`, each with its address. */
+  /** The listening sockets for the `alsoAt` addresses, each with its address. */
   readonly #others: ReadonlyMap<Server, HostPort>
-  /** The servers for `whenAvailable`. */
+  /** The listening sockets for the `whenAvailable` addresses. */
   readonly #late: ReadonlyMap<Server, HostPort>
   readonly #closing = new AbortController()
   readonly #host: ConnectionHost<Connection>
@@ -254,7 +257,8 @@ export class SniGateway {
 
   #route(connection: Connection, sni: string | undefined, hello: Buffer): void {
     const route = sni === undefined ? undefined : this.#routes.match(sni)
-    // No two connections have the same ClientHello random, so a duplicate has looped back through other gateways.
+    // The ClientHello's random field is unique to a connection, so a duplicate means that the connection has looped
+    // back through other gateways.
     const helloPrefix = hello.toString('latin1', 0, RANDOM_END)
     if (sni === undefined) this.#refuse(connection, 'no server name')
     else if (route === undefined) this.#refuseTransient(connection, 'no route', sni)
@@ -315,8 +319,8 @@ export class SniGateway {
   }
 
   /**
-   * Refuses a connection that may succeed later. While a datacenter starts or joins, other datacenters dial it before
-   * its gateways and servers are known, so only a persistent failure is logged as a warning.
+   * Refuses a connection that may succeed later. Only a persistent failure is logged as a warning, because a datacenter
+   * that is starting or joining is dialed before its gateways and servers are known.
    */
   #refuseTransient(connection: Connection, reason: string, sni: string, detail = sni): void {
     this.#log.warnIfPersistent(`${reason} ${sni}`, 'connection refused', this.#refused(connection, reason, detail))

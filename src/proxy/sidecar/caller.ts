@@ -5,8 +5,8 @@ import type { TLSSocket } from 'node:tls'
 import { summarizeCertificate } from '#codec'
 
 /**
- * Returns the SPIFFE ID of a verified certificate. Returns an empty string if the certificate has no URI SAN. It also
- * does so if there are several, because other implementations might pick a different URI.
+ * Returns the SPIFFE ID of a verified certificate, or an empty string unless the certificate has exactly one URI SAN.
+ * Several URI SANs are not accepted, because other implementations might pick a different URI.
  */
 export function peerSpiffeId(socket: TLSSocket): string {
   const certificate = socket.getPeerX509Certificate()

@@ -11,11 +11,14 @@ export const MAX_PIPELINED = 32
 
 /** A request's destination, with its request and response header changes. */
 export interface Destination extends Omit<RequestRoute, 'cluster'> {
-  /** Pool key: a caller's requests share connections if their destinations have the same name. */
+  /**
+   * Pool key: requests from one downstream connection share upstream connections if their destinations have the same
+   * name.
+   */
   readonly name: string
-  /** Opens a connection. `signal` aborts when the caller disconnects. */
+  /** Opens a connection. `signal` aborts when the downstream client disconnects. */
   readonly dial: (signal: AbortSignal) => Promise<Socket>
-  /** Whether a pooled connection's endpoint is still one that new connections would use. */
+  /** Whether the endpoint of a pooled connection would still be chosen for a new connection. */
   readonly isCurrent: (socket: Duplex) => boolean
 }
 
@@ -29,7 +32,7 @@ export const DESTINATION_DEFAULTS: Omit<Destination, 'name' | 'dial' | 'target'>
   isCurrent: () => true,
 }
 
-/** Pools one caller's HTTP/1.1 connections to one destination. */
+/** Pools the HTTP/1.1 connections to one destination, for one downstream connection. */
 export class DestinationAgent extends Agent {
   readonly #dial: Destination['dial']
   readonly #isCurrent: Destination['isCurrent']

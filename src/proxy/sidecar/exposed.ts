@@ -42,8 +42,8 @@ export class ExposedListeners {
   /** Connections that have not requested an exposed path yet. */
   readonly #pending: PendingConnections
   /**
-   * Connection slots by client network. At the limit, the oldest connection of the network with the most connections is
-   * closed.
+   * Connection slots by client network. At the limit, the network with the most connections loses its oldest
+   * connection.
    */
   readonly #slots = new FairSlots<Socket>(MAX_CONNECTIONS)
   readonly #http1 = new Http1Requests()

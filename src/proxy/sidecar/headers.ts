@@ -51,8 +51,8 @@ const asUtf8 = (bytes: string): string => (/[\x80-\xff]/.test(bytes) ? Buffer.fr
 const HOST_NAMES = [':authority', 'host']
 
 /**
- * Returns a request's headers for rule matching. The host is `host` in HTTP/1.1 and `:authority` in HTTP/2, where a
- * caller may send both, so a rule on either name is matched against all of the values.
+ * Returns a request's headers for rule matching. The host is in `host` for HTTP/1.1 and in `:authority` for HTTP/2, and
+ * an HTTP/2 client may send both. A rule on either name is therefore matched against the values of both.
  */
 export function headersForMatching(raw: readonly string[]): Map<string, readonly string[]> {
   const values = groupHeaders(raw.map(asUtf8))

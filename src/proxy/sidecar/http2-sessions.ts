@@ -1,8 +1,8 @@
 /**
- * Pools one caller's upstream HTTP/2 sessions: one per destination, for as long as the endpoint is current and
- * responsive.
+ * Pools the upstream HTTP/2 sessions of one downstream connection. There is one session per destination, kept for as
+ * long as its endpoint is responsive and would still be chosen for a new connection.
  *
- * Callers such as gRPC clients keep one connection for days. A session to a removed instance therefore takes no new
+ * Clients such as gRPC clients keep one connection for days. A session to a removed instance therefore takes no new
  * streams. If a request gets no response, its session is pinged, because a dead host sends no TCP reset.
  */
 import { type ClientHttp2Session, connect as connectHttp2 } from 'node:http2'
@@ -12,7 +12,7 @@ import type { RequestsContext } from './requests.ts'
 
 /** A destination that does not acknowledge a ping within this time is considered dead. */
 export const PING_TIMEOUT_MS = 10_000
-/** Minimum time between pings, because servers close connections that ping too often. */
+/** Minimum time between pings, because HTTP/2 servers close connections that ping too often. */
 const PING_INTERVAL_MS = 60_000
 
 interface PooledSession {
@@ -21,7 +21,7 @@ interface PooledSession {
   socket: Socket | undefined
 }
 
-/** One caller's HTTP/2 sessions, by destination. */
+/** The upstream HTTP/2 sessions of one downstream connection, by destination. */
 export class Http2Sessions {
   readonly #context: RequestsContext
   readonly #pool = new Map<string, PooledSession>()
@@ -56,7 +56,8 @@ export class Http2Sessions {
     if (pooled.socket === undefined || pooled.destination.isCurrent(pooled.socket)) return false
     this.#forget(pooled)
     void pooled.opened.then((session) => {
-      // The session will not be pinged again, so check it now; otherwise a dead peer would be awaited forever.
+      // The session will not be pinged again, so ping it now. Otherwise its open streams would wait forever on a dead
+      // endpoint.
       this.#destroyUnlessAlive(session)
       session.close()
     })

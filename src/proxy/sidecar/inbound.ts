@@ -2,8 +2,12 @@
  * The inbound side of the built-in sidecar: terminates mTLS, enforces intentions, and forwards to the application.
  *
  * Intentions also apply to open connections: when intentions change, every connection that would now be denied is
- * closed immediately. Requests are parsed (requests.ts) if the caller's intention is L7, if requests have a timeout, or
- * if the `mesh` config entry enables request normalization or XFCC sanitizing.
+ * closed immediately.
+ *
+ * HTTP requests are parsed (requests.ts) in any of these cases:
+ * - the downstream service's intention has L7 permissions
+ * - requests have a timeout
+ * - the `mesh` config entry enables request normalization or XFCC sanitizing
  */
 import type { Socket } from 'node:net'
 import { createServer, type TLSSocket, type Server as TlsServer } from 'node:tls'
@@ -70,7 +74,8 @@ export class Inbound {
   readonly #rawSockets = new Set<Socket>()
   readonly #connections = new Set<InboundConnection>()
   /**
-   * Connection slots by caller. At the limit, the oldest connection of the caller with the most connections is closed.
+   * Connection slots by downstream service. At the limit, the service with the most connections loses its oldest
+   * connection.
    */
   #slots = new FairSlots<InboundConnection>(MAX_CONNECTIONS)
   readonly drainables = new Set<Drainable>()
@@ -132,7 +137,7 @@ export class Inbound {
     })
     server.on('secureConnection', (socket) => {
       this.#pending.markEstablished(socket)
-      // Renegotiation could change the caller's identity after it was authorized.
+      // Renegotiation could change the client's identity after it was authorized.
       socket.disableRenegotiation()
       // Half-open connections are allowed only after the handshake. Otherwise the socket would stay open when a client,
       // such as a TCP health check, disconnects during the handshake.
@@ -198,7 +203,7 @@ export class Inbound {
     const context: RequestsContext = {
       clock,
       rejects: (request) => rejectionOf(normalized(request)),
-      // The application's address and timeouts may have changed since the caller connected.
+      // The application's address and timeouts may have changed since the client connected.
       destination: (sent) => {
         const { request, removedHeaders } = normalized(sent)
         const { LocalApp } = (this.#ruleset ?? proxyConfig).Public
@@ -231,7 +236,7 @@ export class Inbound {
     socket.once('close', () => this.drainables.delete(drainable))
   }
 
-  /** Decides how a caller's connection is forwarded; undefined if it is denied. */
+  /** Decides how a downstream service's connection is forwarded; undefined if it is denied. */
   #forwardingMode(proxyConfig: SidecarConfig, caller: string): 'bytes' | 'requests' | undefined {
     const { allowed, byRequest, rule } = authorizeConnection(proxyConfig, caller)
     const { Protocol, LocalApp } = proxyConfig.Public
@@ -272,7 +277,7 @@ export class Inbound {
     for (const { caller, serverName, socket, requests } of this.#connections) {
       const rules = configForServerName(proxyConfig, serverName)
       const mode = rules && this.#forwardingMode(rules, caller)
-      // A relayed L4 connection cannot switch to L7, because its request boundaries are unknown. The caller must
+      // A relayed L4 connection cannot switch to L7, because its request boundaries are unknown. The client must
       // reconnect.
       const staysOpen = requests ? mode !== undefined && requests.allowed : mode === 'bytes'
       if (!staysOpen) socket.destroy()

@@ -16,7 +16,7 @@ export interface AppLimits {
   readonly connectTimeoutMs: number
 }
 
-/** The response to a caller when the application is unreachable. */
+/** The response to a downstream client when the application is unreachable. */
 export const APP_FAILURE = { status: 502, text: 'the application is not responding' }
 
 /** Returns the application's address from the proxy config. */

@@ -1,5 +1,5 @@
 /**
- * Selects a named port of the application by the caller's SNI.
+ * Selects a named port of the application by the SNI of the inbound connection.
  */
 import { portSni, type SidecarConfig } from '#mesh'
 

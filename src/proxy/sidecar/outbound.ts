@@ -2,9 +2,9 @@
  * The outbound side of the built-in sidecar: one local listener per upstream.
  *
  * For an HTTP upstream, each request is routed individually (requests.ts) by the routes and splits. Any other
- * connection goes to one cluster, picked by split weight. In both cases the sidecar tries the endpoints in the order of
- * the dial plan, and uses the first whose certificate has one of the target's SPIFFE IDs. No application data is sent
- * before that check.
+ * connection goes to one cluster, picked by split weight. In both cases the sidecar tries the endpoints in the order
+ * that dialPlan() returns, and uses the first endpoint whose certificate has one of the target's SPIFFE IDs. No
+ * application data is sent before that check.
  */
 import { createServer, type Server, type Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
@@ -223,7 +223,8 @@ export class Outbound {
   }
 
   /**
-   * Whether a new connection would use the same endpoint: it is healthy, and no higher-priority target has recovered.
+   * Whether a new connection would use this socket's endpoint, that is, the endpoint is healthy and no higher-priority
+   * target has recovered.
    */
   #isCurrent(socket: object): boolean {
     const to = this.#endpointOf.get(socket)
@@ -278,7 +279,7 @@ export class Outbound {
   }
 }
 
-/** The caller's abort signal, and whether the connection may stay half-open. */
+/** The downstream connection's abort signal, and whether the dialed connection may stay half-open. */
 interface DialSettings {
   readonly signal: AbortSignal
   readonly allowHalfOpen: boolean

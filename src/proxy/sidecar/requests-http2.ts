@@ -21,7 +21,7 @@ import { changedHeaders, groupHeaders, headersForMatching } from './headers.ts'
 import { Http2Sessions } from './http2-sessions.ts'
 import { type LocalReply, RequestsConnection, type RequestsContext, TIMEOUT_REPLY } from './requests.ts'
 
-/** Maximum concurrent streams per connection, the same as on most servers. */
+/** Maximum concurrent streams per connection, the same as on most HTTP/2 servers. */
 const MAX_STREAMS = 100
 const SETTINGS = { maxConcurrentStreams: MAX_STREAMS, enableConnectProtocol: false }
 

@@ -1,8 +1,9 @@
 /**
  * L7 proxying in the built-in sidecar: each request is authorized before it is forwarded.
  *
- * Requests are parsed and re-serialized, so the destination receives exactly what was authorized, however the caller
- * frames or pipelines them. This prevents request smuggling. HTTP/1.1 is here; HTTP/2 is in requests-http2.ts.
+ * Requests are parsed and re-serialized, so the destination receives exactly what was authorized, no matter how the
+ * client frames or pipelines its requests. This prevents request smuggling. HTTP/1.1 is here; HTTP/2 is in
+ * requests-http2.ts.
  */
 import {
   type ClientRequest,
@@ -49,7 +50,7 @@ export interface RequestsContext {
   readonly onError: (error: unknown) => void
 }
 
-/** A caller's L7 connection. */
+/** A downstream connection whose requests are parsed (L7). */
 export class RequestsConnection implements Drainable {
   readonly context: RequestsContext
   readonly #socket: Socket
@@ -95,7 +96,8 @@ export class RequestsConnection implements Drainable {
 interface ConnectionState {
   readonly connection: RequestsConnection
   /**
-   * Connection pools by destination. Each caller has its own, because some applications identify callers by connection.
+   * Upstream connection pools by destination. Each downstream connection has separate pools, because some applications
+   * identify their clients by connection.
    */
   readonly agents: Map<string, DestinationAgent>
   pending: number
@@ -138,8 +140,8 @@ export class Http1Requests {
   }
 
   /**
-   * Node can parse some requests that it refuses to send. Such a request closes its own connection instead of crashing
-   * the process.
+   * Node can parse some requests that it then refuses to forward. In that case, closes the request's connection instead
+   * of letting the error crash the process.
    */
   #orClose(request: IncomingMessage, pass: () => void): void {
     try {
@@ -245,7 +247,7 @@ function proxyRequest(
     if (!response.headersSent && retry(undefined)) return
     context.onError(error)
     // The request may have failed because a reused keep-alive connection to the destination had just closed. Close the
-    // caller's connection too, so that the caller may retry as it would without a proxy.
+    // downstream connection too, so that the client may retry as it would without a proxy.
     if (response.headersSent || forwarded.reusedSocket) request.socket.destroy()
     else sendLocalReply(response, context.failure)
   })

@@ -68,7 +68,7 @@ export async function watchSidecarConfig(
     },
     onFailure: (error) => {
       if (!last) throwIfUnsupportedServer(error)
-      // A config that cannot be applied, for example because a port is in use, is still current.
+      // A config that cannot be fully applied, for example because a port is in use, still counts as up to date.
       if (proxyError.is(error, 'SIDECAR_NOT_IN_FORCE')) log.error(messageOf(error))
       else expiry.failed(isDenied(error) ? 'refused' : 'unreachable', messageOf(error))
     },
@@ -106,7 +106,10 @@ function isDenied(error: unknown): boolean {
   return error instanceof HanseError && DENIED_STATUSES.has(error.facts['statusCode'])
 }
 
-/** Notifies the agent that a sidecar is shutting down, so that callers move to other instances first. */
+/**
+ * Notifies the agent that a sidecar is shutting down, so that downstream services move to other instances before it
+ * stops.
+ */
 export async function leaveAgent(proxyId: string, { client, log }: SidecarFeedDependencies): Promise<void> {
   try {
     await client.expect('DELETE', configRequest(proxyId).path, { timeoutMs: LEAVE_TIMEOUT_MS })

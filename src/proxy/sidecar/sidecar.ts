@@ -1,9 +1,10 @@
 /**
  * The built-in sidecar: inbound and outbound mTLS for one service, driven by its proxy config.
  *
- * Inbound (inbound.ts) verifies the caller's certificate, enforces intentions and forwards to the application. Outbound
- * (outbound.ts) accepts the application's local connections and forwards them to an endpoint of the target, after
- * verifying the endpoint's identity. Exposed (exposed.ts) serves selected paths without mTLS.
+ * - inbound.ts verifies the downstream service's certificate, enforces intentions and forwards to the application.
+ * - outbound.ts accepts the application's local connections and forwards them to an upstream endpoint, after verifying
+ *   the endpoint's identity.
+ * - exposed.ts serves selected paths without mTLS.
  *
  * Source: docs/protocol/federation.md §7, §8, §10.
  */

@@ -17,14 +17,17 @@ import { type ChainFacts, entryKey } from './gather-chain.ts'
 export interface ExplainedLine {
   readonly Depth: number
   readonly Text: string
-  /** The config entry, such as `service-router/api`, or the caller's upstream settings; empty for default behavior. */
+  /**
+   * Where the behavior is configured: a config entry such as `service-router/api`, or the source service's upstream
+   * settings. Empty for default behavior.
+   */
   readonly Source: string
 }
 
 /** An explanation of how traffic to a service is routed. */
 export interface ExplainedChain {
   readonly Service: string
-  /** The caller's datacenter. */
+  /** The source service's datacenter. */
   readonly Datacenter: string
   readonly Lines: readonly ExplainedLine[]
 }
@@ -60,8 +63,8 @@ class Explanation {
   }
 
   /**
-   * The source label for a setting that comes from the caller's upstream settings, which override the destination's
-   * config entries.
+   * The `Source` label for a setting from the downstream service's upstream configuration, which overrides the
+   * destination's config entries.
    */
   get #caller(): string {
     return `upstream settings of ${this.#facts.question.source}`

@@ -1,5 +1,5 @@
 /**
- * Fetches the discovery chain that a caller gets, and the config entries that shape it.
+ * Fetches the discovery chain that a source service gets, and the config entries that shape it.
  */
 import { foldCase } from '#base'
 import {
@@ -19,7 +19,7 @@ import type { TroubleshootClient } from '../client.ts'
 import { type CallQuery, type Fetched, valueOr } from '../facts.ts'
 import { findUpstream, upstreamQueryOf } from '../upstream.ts'
 
-/** The destination and the caller. An empty `source` means any caller. */
+/** The source and destination services. An empty `source` means any service. */
 export type ExplainQuery = Pick<CallQuery, 'source' | 'destination' | 'datacenter' | 'target'>
 
 /**
@@ -29,9 +29,9 @@ export type ExplainQuery = Pick<CallQuery, 'source' | 'destination' | 'datacente
 const MAX_SERVICES = 100
 
 export interface FoundChain {
-  /** The ID of the caller's upstream. */
+  /** The ID of the source service's upstream. */
   readonly id: string
-  /** The caller's overrides. */
+  /** The source service's overrides of the discovery chain. */
   readonly overrides: UpstreamQuery['chain']
   readonly chain: Fetched<CompiledDiscoveryChain>
 }
@@ -46,7 +46,7 @@ export interface ChainFacts extends Omit<FoundChain, 'chain'> {
 
 export const entryKey = (kind: ConfigEntryKind, name: string): string => `${kind}/${foldCase(name)}`
 
-/** Fetches the chain that a caller's sidecar gets, or would get. */
+/** Fetches the chain that the source service's sidecar gets, or would get. */
 export async function gatherChain(
   client: TroubleshootClient,
   question: ExplainQuery,

@@ -38,7 +38,10 @@ export interface BootstrapOptions {
   /** The node that the proxy is registered on, if it is not the server's node. */
   readonly node?: string
   readonly server: XdsServer
-  /** The address of the admin interface, or the path of a Unix socket, which only Envoy's user can open. */
+  /**
+   * The address of Envoy's admin interface, or the path of its Unix socket. Only the user that runs Envoy can open that
+   * socket.
+   */
   readonly admin: HostPort | string
   /** Access log path for the admin interface; defaults to the `accessLogs` settings. */
   readonly adminLog?: string
@@ -158,9 +161,9 @@ const dynamicResources = (token: string): Bootstrap['dynamic_resources'] => ({
 })
 
 /**
- * Kubernetes Jobs call consul-dataplane's shutdown endpoint when they finish, and some fail if it does not respond.
- * Here the call does nothing: the proxy keeps serving traffic until its supervisor stops it, after the application
- * containers.
+ * Kubernetes Jobs call consul-dataplane's shutdown endpoint when they finish, and some Jobs fail if the endpoint does
+ * not respond. In Hanse the call does nothing: the proxy keeps serving traffic until its supervisor stops it, which
+ * happens after the application containers have exited.
  */
 const LIFECYCLE_ROUTES: readonly Route[] = [
   { match: { path: '/graceful_startup' }, route: { cluster: ADMIN_CLUSTER, prefix_rewrite: '/ready' } },
@@ -194,7 +197,7 @@ function adminPathListeners({ ready, servesLifecycle, prometheus }: BootstrapOpt
     ).map((each) => ({ ...each, filters })),
     ...shown('envoy_metrics_listener', 'envoy_metrics', stats, { prefix: '/stats' }, '/stats'),
     ...shown('envoy_ready_listener', 'envoy_ready', ready, { path: '/ready' }, '/ready').map((each) =>
-      // Jobs call 127.0.0.1, in IPv6 pods too.
+      // Kubernetes Jobs call the lifecycle endpoints on 127.0.0.1, even in IPv6 pods.
       servesLifecycle === true ? { ...each, extraRoutes: LIFECYCLE_ROUTES, acceptsIPv4: true } : each,
     ),
   ]

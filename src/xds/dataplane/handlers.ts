@@ -59,8 +59,8 @@ interface Indexed {
 }
 
 /**
- * Creates the handler for an authenticated watch method. It repeats a blocking query, and sends the first result and
- * each result whose encoding differs from the previous one.
+ * Creates the handler for an authenticated watch method. The handler repeats a blocking query and sends the first
+ * result. Later results are sent only if their encoding has changed.
  */
 export const watchHandler = <R extends Indexed>(
   endpoints: Endpoints,

@@ -45,7 +45,7 @@ export class DeltaStream {
   #sent = 0
   #nowMs = 0
   #wakeMs = Infinity
-  /** Whether the last call of next() held something back. */
+  /** Whether the last call of next() delayed a response that it could not send yet. */
   #isHolding = false
   #holdsIntentions = false
   #intentionsHeldSinceMs: number | undefined
@@ -55,7 +55,7 @@ export class DeltaStream {
   /**
    * Sets the desired resources.
    *
-   * @param substitutes - sent instead of same-named resources that Envoy rejects
+   * @param substitutes - simpler versions of resources, each sent if Envoy rejects the resource with the same name
    * @param codec - lets the stream disable individual parts of a rejected listener or route configuration
    */
   update(
@@ -115,8 +115,8 @@ export class DeltaStream {
   /**
    * Processes a request from Envoy.
    *
-   * @returns the NACK, if the request is one that was not reported before. A NACK of a response with several resources
-   *   returns undefined, because the invalid resource is not known yet.
+   * @returns the NACK, if the request is a NACK that has not been reported before. Returns undefined if the NACKed
+   *   response had several resources, because the invalid resource is not known yet.
    */
   request(request: DeltaRequest): Nack | undefined {
     const { kind, responseNonce, errorDetail: reason } = request
@@ -135,8 +135,8 @@ export class DeltaStream {
       this.#fallbacks.acked(response, subscription)
       return undefined
     }
-    // A NACKed response that contains only removals is reported but not resent, because resending it would loop
-    // forever.
+    // If Envoy NACKs a response that contains only removals, report the NACK but do not resend the response, which
+    // would loop forever.
     if (response.resources.length === 0) return { kind, names: response.removed, reason }
     const rejected = subscription.nacked(response, reason)
     return rejected && { kind, names: [rejected.name], reason }
@@ -172,8 +172,8 @@ export class DeltaStream {
   }
 
   /**
-   * Whether Envoy has a resource and has ACKed everything that enforces intentions. Call this after next() has returned
-   * nothing.
+   * Whether Envoy has the named resource, and has also ACKed every resource that enforces intentions. Call this method
+   * after next() has returned no responses.
    */
   isAcked(kind: ResourceKind, name: string): boolean {
     const isBusy = this.#holdsIntentions || this.#isInFlight(['listeners', 'routes'])
@@ -231,8 +231,8 @@ export class DeltaStream {
    */
   #intentionsAhead(kind: ResourceKind, subscription: Subscription, all: EncodedResources): DeltaResponse | undefined {
     if (subscription.inFlight.length >= MAX_LDS_RDS_IN_FLIGHT || subscription.isBisecting) return undefined
-    // New listeners are excluded: a new listener may take over the address of an old one, which must be removed in the
-    // same response.
+    // New listeners are not sent early: a new listener may take over the address of an old listener, and the old
+    // listener must be removed in the same response.
     const urgent = this.#unsent(kind, subscription, all).filter(
       (each) => each.enforces && (kind === 'routes' || subscription.has(each.name)),
     )
@@ -278,20 +278,23 @@ export class DeltaStream {
     return response
   }
 
-  /** When Envoy receives a resource, it waits for the resource's children (EDS or RDS) even if it already had them. */
+  /**
+   * When Envoy receives a cluster or listener, it waits for the corresponding EDS or RDS resources, even if it already
+   * had them.
+   */
   #expectChildren(kind: ResourceKind, resources: readonly EncodedResource[]): void {
     const childKind = CHILD_KIND[kind]
     const children = childKind && this.#subscriptions.get(childKind)
     for (const resource of resources) for (const name of resource.children) children?.expect(name)
   }
 
-  /** Runs the next step of the search for the parts that Envoy rejects. */
+  /** Sends the next probe in the search for the parts of a listener or route configuration that Envoy rejects. */
   #probe(all: EncodedResources): DeltaResponse[] {
     const listeners = this.#subscriptions.get('listeners')
     if (!this.#fallbacks.isolates || !listeners || listeners.inFlight.length > 0) return []
     const trial = this.#fallbacks.nextTrial((probe) => !this.#waitsForClusters(probe, all))
     if (trial) return [this.#send('listeners', listeners, [trial.probe], [], trial)]
-    // A search may have just finished, and its result has not been sent yet.
+    // A search for invalid parts may have just finished, in which case the resulting resource still has to be sent.
     return (['listeners', 'routes'] as const).flatMap((kind) => this.#changes(kind, all) ?? [])
   }
 

@@ -2,8 +2,8 @@
  * Encodes xDS resources for the wire. A resource's version is a hash of its content, so an unchanged resource is never
  * resent, even after Envoy reconnects to another server.
  *
- * Many proxies get identical resources, and most resources survive a change, so encoded resources are memoized and kept
- * in an LRU cache.
+ * Many proxies get identical resources, and a config change leaves most resources as they were, so encoded resources
+ * are memoized and kept in an LRU cache.
  */
 import { createHash, hash } from 'node:crypto'
 import { messageOf } from '#base'

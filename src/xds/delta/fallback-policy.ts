@@ -46,8 +46,8 @@ const invalidOf = (proxyConfig: ProxyConfig): readonly string[] =>
 const pendingNames = new IdentityMemo<ReadonlySet<string>>()
 
 /**
- * Returns the names of the targets with pending endpoints. While nothing is pending, the result is always the same
- * object, which saves the stream a pass over all clusters on every endpoint change.
+ * Returns the names of the targets with pending endpoints. If no target is pending, always returns the same empty set.
+ * The stream can then skip a pass over all clusters on every endpoint change.
  */
 const pendingOf = (clusters: readonly ResolvedCluster[]): ReadonlySet<string> =>
   pendingNames.get([clusters], () => {

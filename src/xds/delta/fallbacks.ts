@@ -33,7 +33,7 @@ interface Isolated {
   /** The last version that was offered. */
   version?: string | undefined
   searchingSinceMs?: number | undefined
-  /** The faults that takeFaults() has already returned. */
+  /** The invalid parts that takeFaults() has already reported. */
   reported: ReadonlySet<string>
   /** Whether a probe has found a fault since the last takeFaults(). */
   hasNewFaults: boolean
@@ -104,7 +104,10 @@ export class Fallbacks {
     return closed && !subscription.isRejected(closed) ? closed : undefined
   }
 
-  /** Returns an interim version that replaces stale intentions when the search takes too long. */
+  /**
+   * If the search for invalid parts takes too long, returns an interim version of the resource, so that stale
+   * intentions do not stay in effect.
+   */
   #interim(isolated: Isolated, subscription: Subscription): EncodedResource | undefined {
     const { isolation, searchingSinceMs = Infinity } = isolated
     if (this.#nowMs < searchingSinceMs + SEARCH_TIMEOUT_MS) return undefined
@@ -115,8 +118,8 @@ export class Fallbacks {
   }
 
   /**
-   * Whether a listener must be removed, because Envoy accepts no new version of it and its last good version would
-   * admit denied callers.
+   * Whether a listener must be removed to fail closed. That is the case if Envoy rejects every new version of the
+   * listener, and its last good version would admit downstream services that are now denied.
    */
   isClosed(kind: DivisibleKind, subscription: Subscription, name: string): boolean {
     const wanted = this.#desired?.resources[kind].get(name)
@@ -170,8 +173,8 @@ export class Fallbacks {
   }
 
   /**
-   * Returns the next probe that may be sent. Searches come before retries, and resources that enforce intentions come
-   * first.
+   * Returns the next probe that may be sent. Probes that search for invalid parts take priority over probes that retry
+   * known invalid parts, and resources that enforce intentions come first.
    */
   nextTrial(maySend: (probe: EncodedResource) => boolean): Trial | undefined {
     const rank = ({ kind, name, isolation }: Isolated) =>
@@ -207,7 +210,7 @@ export class Fallbacks {
     const whole = [...subscriptions].flatMap(([kind, { rejections }]) =>
       [...rejections].flatMap(([name, versions]) => {
         const isolated = this.#isolated.get(keyOf(kind, name))
-        // The faults of its parts explain why the resource as a whole is rejected.
+        // If the invalid parts are known, they already explain why Envoy rejects the whole resource.
         const shown = versions.filter(({ version }) => !isolated?.isolation.hasFaults || version === isolated.version)
         return [...new Set(shown.map(({ reason }) => reason))].map((reason) => ({ kind, names: [name], reason }))
       }),
@@ -215,7 +218,10 @@ export class Fallbacks {
     return [...parts, ...whole]
   }
 
-  /** Returns the clusters that last good versions still route to, including their members and endpoints. */
+  /**
+   * Returns the clusters that the last good versions of rejected resources still route to. Includes the members of
+   * aggregate clusters, and the EDS resources.
+   */
   clustersInUse(subscriptions: Subscriptions): ReadonlySet<string> {
     const names = new Set<string>()
     for (const kind of ['listeners', 'routes'] as const) {
@@ -224,8 +230,8 @@ export class Fallbacks {
       for (const [name, resource] of subscription.accepted) {
         const isPending = this.#desired?.policy.pending.has(name)
         if (!isPending && !subscription.rejections.has(name) && !this.#isolated.has(keyOf(kind, name))) continue
-        // The content of a version from an earlier stream is unknown, so assume that it references every cluster of
-        // that stream.
+        // If Envoy received its version on an earlier stream, the content is unknown. Assume that it references every
+        // cluster from that stream.
         for (const each of resource?.clusters ?? earlierClusters(subscriptions)) names.add(each)
       }
     }

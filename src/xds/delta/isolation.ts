@@ -4,7 +4,8 @@
  *
  * Envoy's error messages do not identify the invalid part, so the parts are bisected. Each trial is sent as a probe
  * listener that receives no traffic, because a trial under the real name would briefly cut off healthy services. Each
- * probe includes all parts that are known to be valid, so if two parts conflict, the one that Envoy had first is kept.
+ * probe includes all parts that are known to be valid. If two parts conflict, the part that Envoy accepted first is
+ * therefore kept.
  *
  * Source: docs/protocol/xds.md §8.
  */
@@ -22,7 +23,7 @@ import type { DivisibleKind, EncodedResource } from './types.ts'
 
 export type ResourceCodec = Pick<ResourceEncoder, 'encodeOne' | 'decode'>
 
-/** One variant of a part. */
+/** One candidate version of a part of a listener or route configuration. */
 interface Variant {
   /** A content hash that is stable across versions of the resource. */
   readonly id: string
@@ -31,14 +32,14 @@ interface Variant {
   readonly outcome: string
 }
 
-/** The versions of a resource that supply the variants. */
+/** The versions of a resource from which the variants of its parts are taken. */
 export interface Versions {
   readonly wanted: EncodedResource
   /** The desired version without access logs and optional extensions. */
   readonly plain: EncodedResource | undefined
   /** The last version that Envoy ACKed on this stream. */
   readonly accepted: EncodedResource | undefined
-  /** Whether a rejected part may keep its variant from `accepted`. */
+  /** Whether a part that Envoy rejects may fall back to its version in `accepted`. */
   readonly keepsLastGood: boolean
 }
 
@@ -52,7 +53,10 @@ export interface Trial {
   readonly settle: (reason: string | undefined) => boolean
 }
 
-/** A split resource, with each part's ID and a key that identifies the part in other versions. */
+/**
+ * A resource split into parts. Each part has an ID, and a key that identifies the same part in other versions of the
+ * resource.
+ */
 interface Analysis extends SplitResource {
   readonly ids: readonly string[]
   readonly keys: readonly string[]
@@ -90,15 +94,15 @@ export class Isolation {
   /** Rejected variants that are due for a retry. */
   #due = new Set<string>()
   /**
-   * The number of suspect parts in the next probe; undefined if no search is running. 0 means that the probe rechecks
-   * the parts that are considered valid, because a file that they reference may have been deleted.
+   * The number of unverified parts to include in the next probe; undefined if no search is running. If 0, the probe
+   * only rechecks the parts that are considered valid, because a file that they reference may have been deleted.
    */
   #span: number | undefined
   /** How many faults this search has found. */
   #found = 0
   /**
-   * Whether the span doubles after each ACK. Enabled once several faults are found, because bisecting all suspects
-   * again for each fault would be slow.
+   * Whether the number of parts per probe doubles after each ACK. Enabled once several invalid parts are found, because
+   * bisecting all unverified parts again for each would be slow.
    */
   #widens = false
   #interim: { readonly wanted: EncodedResource; readonly resource: EncodedResource } | undefined
@@ -147,8 +151,8 @@ export class Isolation {
   }
 
   /**
-   * The resource with the best variant of each part that is not known to be rejected; undefined if nothing usable
-   * remains.
+   * The resource as assembled from the best variant of each part, skipping variants that Envoy is known to reject.
+   * Undefined if nothing usable remains.
    */
   get candidate(): EncodedResource | undefined {
     if (!this.hasFaults) return this.#versions.wanted
@@ -161,9 +165,9 @@ export class Isolation {
   }
 
   /**
-   * The version to send during a slow search: the resource with every part closed that has changed and is not verified
-   * yet. Computed once per desired version. Undefined while Envoy's version is from an earlier stream, because every
-   * part would count as changed.
+   * The version to send during a slow search for invalid parts. In this version, every changed part that is not
+   * verified yet rejects its traffic. Computed once per desired version. Undefined while Envoy's version is from an
+   * earlier stream, because every part would count as changed.
    */
   get interim(): EncodedResource | undefined {
     const { wanted, accepted } = this.#versions
@@ -181,7 +185,7 @@ export class Isolation {
     return this.#interim.resource
   }
 
-  /** Starts a search after Envoy has rejected the candidate, unless there is nothing left to find. */
+  /** Starts a search for invalid parts after Envoy has rejected `candidate`, unless there is nothing left to find. */
   search(): void {
     if (this.#span === undefined && this.candidate?.version !== this.#verified) this.#span = 0
   }
@@ -252,7 +256,8 @@ export class Isolation {
     )
     const probe = this.#codec.encodeOne('listeners', probeListenerFor(this.#kind, this.#analysis.assemble(choice)))
     const settle = (reason: string | undefined): boolean => {
-      // After one half is ACKed the span stays the same, because the invalid part is in the other half.
+      // If Envoy ACKs one half of the unverified parts, the invalid part is in the other half, so the probe size stays
+      // the same.
       if (this.#span === 0 || (this.#span !== undefined && reason !== undefined)) this.#span = Infinity
       if (reason !== undefined) return onRejected(reason)
       if (this.#widens && this.#span) this.#span *= 2
@@ -275,7 +280,10 @@ export class Isolation {
     return variant !== undefined && !this.#valid.has(variant.id) && this.#isContained(chosen, index)
   }
 
-  /** Whether all ancestors of a part are open, so that the part appears in the resource. */
+  /**
+   * Whether a part appears in the resource, which requires that none of its ancestors was replaced by a variant that
+   * rejects all traffic.
+   */
   #isContained(chosen: readonly (Variant | undefined)[], index: number): boolean {
     const { parts } = this.#analysis
     const parent = parts[index]?.parent
@@ -309,7 +317,7 @@ export class Isolation {
   #variantsByKey(resource: EncodedResource | undefined, outcome: string): ReadonlyMap<string, Variant> {
     if (!resource) return new Map()
     const { parts, ids, keys } = this.#analysisOf(resource)
-    // Skip parts that are closed in that version: they must not be offered as a working variant.
+    // Skip parts that reject all traffic in that version: they must not be offered as a working variant.
     const isClosed = ({ value, closed }: ResourcePart) => closed.some((each) => hashOf(each) === hashOf(value))
     return new Map(
       parts.flatMap((part, at) => (isClosed(part) ? [] : [[keys[at]!, { id: ids[at]!, value: part.value, outcome }]])),

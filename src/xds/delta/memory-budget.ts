@@ -1,9 +1,9 @@
 /**
- * Limits the memory that clients can make their xDS streams use: the request that is being received, and any resource
- * names and versions beyond what the proxy's own configuration needs.
+ * Limits the memory that clients can make their xDS streams use. Two things count: the request that is being received,
+ * and any resource names and versions beyond what the proxy's configuration needs.
  *
- * At the limit, the largest stream of the client that uses the most memory is evicted, so that no client can lock the
- * others out.
+ * At the limit, the client that uses the most memory loses its largest stream, so that no client can lock the others
+ * out.
  */
 import { GRPC_STATUS, GrpcError } from '#net'
 
@@ -17,11 +17,14 @@ export interface BudgetLimits {
 }
 
 /**
- * Limits for a client whose token has `service:write` on no service, until the client is granted a proxy config. They
- * allow at most 256 streams.
+ * Limits for a client whose token lacks `service:write` on any service. They apply until the client is authorized to
+ * receive a proxy config, and allow at most 256 streams.
  */
 export const ANONYMOUS_LIMITS: BudgetLimits = { totalBytes: 16 * MB, streamBytes: 4 * MB, floorBytes: 64 * 1024 }
-/** Limits for all other clients. A stream has room for a large Envoy's initial versions of every resource type. */
+/**
+ * Limits for authenticated clients. Each stream has room for the `initial_resource_versions` that a large Envoy sends
+ * for every resource type.
+ */
 export const AUTHENTICATED_LIMITS: BudgetLimits = { totalBytes: 128 * MB, streamBytes: 32 * MB, floorBytes: 0 }
 
 interface Client {
@@ -126,7 +129,7 @@ export class StreamMemory {
   #isAnonymous: boolean
   #keptBytes = 0
   #incomingBytes = 0
-  /** Undefined until the stream has been granted a configuration. */
+  /** Undefined until the stream has been authorized to receive a proxy config. */
   #allowedBytes: number | undefined
 
   /** @throws GrpcError if there is no room for the stream */
@@ -161,7 +164,7 @@ export class StreamMemory {
     this.#hold()
   }
 
-  /** Raises the allowance after the stream is granted a configuration with this many resources. */
+  /** Raises the stream's memory allowance once it is authorized to receive a proxy config with this many resources. */
   onGranted(resources: number): void {
     // The allowance never shrinks, because Envoy unsubscribes from resources only after it has been sent their removal.
     this.#allowedBytes = Math.max(this.#allowedBytes ?? 0, resources * BYTES_PER_RESOURCE)

@@ -2,8 +2,8 @@
  * Splits a listener or route configuration into parts that can be closed (disabled) individually: filter chains,
  * virtual hosts and routes. Pure.
  *
- * A closed part keeps its match, so that its traffic is rejected instead of falling through to another service. If the
- * match itself is invalid, the part keeps as much of it as is valid.
+ * A closed part keeps its match condition, so that its traffic is rejected instead of falling through to another
+ * service. If the match condition itself is invalid, only its valid portion is kept.
  */
 import { typed } from '../messages.ts'
 import type { FilterChain, Listener, ResourceKind, Route, RouteConfiguration } from '../resources/kinds.ts'
@@ -16,7 +16,10 @@ type RouteMatch = NonNullable<Route['match']>
 
 export const isDivisible = (kind: ResourceKind): kind is DivisibleKind => kind === 'listeners' || kind === 'routes'
 
-/** One part of a resource. The first part is the frame: all fields that belong to no other part. */
+/**
+ * One part of a listener or route configuration: a filter chain, virtual host or route. The first part is special: it
+ * is the frame, which holds all remaining fields.
+ */
 export interface ResourcePart {
   /** Identifies the part in reports and across versions of the resource. */
   readonly label: string
@@ -33,18 +36,23 @@ export type PartChoice = readonly (object | undefined)[]
 export interface SplitResource {
   readonly parts: readonly ResourcePart[]
   readonly assemble: (choice: PartChoice) => DivisibleResource
-  /** Whether a resource with these parts is better than no resource. */
+  /** Whether sending the resource with this choice of parts is better than sending no resource at all. */
   readonly serves: (choice: PartChoice) => boolean
 }
 
 export const splitResource = (kind: DivisibleKind, resource: DivisibleResource): SplitResource =>
   kind === 'listeners' ? splitListener(resource) : splitRoutes(resource)
 
-/** Whether a part is present and not closed. */
+/**
+ * Whether a part still serves traffic, that is, was neither omitted nor replaced by a variant that rejects all traffic.
+ */
 export const isOpen = ({ closed }: ResourcePart, form: object | undefined): boolean =>
   form !== undefined && !closed.includes(form)
 
-/** Returns the resource with every part closed for which `write` throws; undefined if nothing usable remains. */
+/**
+ * Returns the resource with its unencodable parts replaced by variants that reject all traffic. A part is unencodable
+ * if `write` throws for it. Returns undefined if nothing usable remains.
+ */
 export function withWritableParts(
   { parts, assemble, serves }: SplitResource,
   write: (resource: DivisibleResource) => unknown,
@@ -86,8 +94,8 @@ function splitListener({ filter_chains: chains = [], ...frame }: Listener): Spli
   return {
     parts,
     assemble: ([chosen, ...rest]) => ({ ...chosen, filter_chains: rest.filter((each) => each !== undefined) }),
-    // A listener whose filter chains are all closed is worse than none: it would still accept connections, and so pass
-    // TCP health checks.
+    // A listener whose filter chains all reject their traffic is worse than no listener: it would still accept
+    // connections, and so pass TCP health checks.
     serves: (choice) =>
       choice[0] !== undefined &&
       (frame.default_filter_chain !== undefined || parts.some((part, at) => at > 0 && isOpen(part, choice[at]))),
@@ -108,7 +116,7 @@ function splitRoutes({ virtual_hosts: hosts = [], ...frame }: RouteConfiguration
     (domain) => domain,
   )
   const isOwn = (domain: string) => claims.get(domain)?.length === 1 && /^[!-~]+$/.test(domain)
-  /** Closed routes whose match is wider than the configured match. */
+  /** The rejecting routes that match more paths than the configured routes that they replace. */
   const widened = new Set<Route>()
   const ranges = hosts.map(({ routes = [], ...host }) => {
     const at = parts.length
@@ -154,8 +162,8 @@ const closedHost = ({ name }: VirtualHost, domains: readonly string[]): VirtualH
 export const closedRoutes = (name: string): RouteConfiguration => ({ name, virtual_hosts: [closedHost({}, ['*'])] })
 
 /**
- * Returns a closed route with a wider match: the literal prefix of the original match's path. Returns no route if that
- * prefix matches every path, because such a route would not be specific to one service.
+ * Returns a rejecting route for everything under the literal prefix of the original route's path. Returns no route if
+ * that prefix matches every path, because such a route would not be specific to one service.
  */
 function widenedRoutes(match: RouteMatch): Route[] {
   const literal = literalPathOf(match)
@@ -175,8 +183,9 @@ function literalPathOf({ path, prefix, path_separated_prefix, safe_regex }: Rout
 }
 
 /**
- * Reorders routes so that a widened route does not shadow other routes that it overlaps. The widened route is moved
- * down to just before the first route with a shorter prefix. Its requests would otherwise fall through to that route.
+ * Reorders routes so that a rejecting route from widenedRoutes() does not shadow other routes that it overlaps. The
+ * rejecting route moves down to just before the first route with a shorter prefix. It cannot move further, or its
+ * requests would fall through to that route.
  */
 function withWidenedMoved(routes: readonly Route[], widened: ReadonlySet<Route>): Route[] {
   const moved: Route[] = []
@@ -197,7 +206,10 @@ function withWidenedMoved(routes: readonly Route[], widened: ReadonlySet<Route>)
   return [...moved, ...waiting]
 }
 
-/** The name of the probe listener, which is used to have Envoy validate parts. */
+/**
+ * The name of the probe listener, which receives no traffic. It is sent only to find out whether Envoy accepts parts of
+ * a resource.
+ */
 export const PROBE_LISTENER = 'hanse_validation_probe'
 
 /** The probe binds no socket and receives no connections, so it does not affect traffic. */

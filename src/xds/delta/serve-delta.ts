@@ -1,6 +1,6 @@
 /**
- * The delta xDS stream handler: serves one Envoy until it disconnects. The first request identifies the proxy; the
- * handler watches that proxy's config, renders it, and sends the changes as Envoy ACKs earlier ones.
+ * The delta xDS stream handler: serves one Envoy until it disconnects. The first request identifies the proxy. The
+ * handler watches that proxy's config, renders it, and sends each change once Envoy has ACKed the earlier responses.
  *
  * If the config cannot be built, Envoy keeps its current resources. The stream is closed only when the token loses
  * access to the proxy.
@@ -25,7 +25,7 @@ import { type DecodedRequest, type EnvoyNode, readNode, readRequest, responseByt
 
 /** The gRPC metadata key of the proxy's ACL token. */
 const TOKEN_METADATA_KEY = 'x-consul-token'
-/** Timeout of one blocking query for the proxy config. The token is authorized again after it. */
+/** Timeout of one blocking query for the proxy config. The token is authorized again after each query. */
 const CONFIG_WAIT_MS = 300_000
 /** Delay before retrying after the proxy config failed to build. */
 const RETRY_MS = 1_000
@@ -90,7 +90,7 @@ export async function* serveDelta(dependencies: DeltaDependencies, call: GrpcCal
       void session.watchConfig(call.metadata(TOKEN_METADATA_KEY), signal).catch(end)
       void session.listen(requests).then(() => end(undefined), end)
       signal.addEventListener('abort', () => session?.wake(), { once: true })
-      // `yield*` on another generator would retain the last response until the next one.
+      // Avoid `yield*` on another generator: it would keep each response in memory until the next response is sent.
       while (!signal.aborted) for (const response of await session.next(signal)) yield responseBytes(response)
     }
     if (ended.signal.reason instanceof Error) throw ended.signal.reason
@@ -105,8 +105,8 @@ export async function* serveDelta(dependencies: DeltaDependencies, call: GrpcCal
 }
 
 /**
- * Reads the first request, which identifies the proxy. It is a separate function so that no long-lived frame retains
- * the request, which takes about 50 KB.
+ * Reads the first request, which identifies the proxy. This is a separate function so that the request, about 50 KB in
+ * size, is not retained by a long-lived stack frame.
  */
 async function openSession(
   dependencies: DeltaDependencies,
@@ -224,7 +224,7 @@ class DeltaSession {
     }
     if (refusal) {
       this.#warn(refusal)
-      // A new NACK does not inherit the backoff of an old one.
+      // Reset the resend backoff, so that a new NACK does not inherit the delay of an earlier NACK.
       if (this.#resendMs > RESEND_MS.first) {
         this.#resend?.cancel()
         this.#resend = undefined

@@ -24,7 +24,7 @@ export interface Rejection {
 export interface InFlight {
   readonly response: DeltaResponse
   readonly sentMs: number
-  /** The resources in the response of which Envoy has no usable version until it ACKs. */
+  /** The names of the resources in this response that Envoy cannot use, in any version, until it ACKs the response. */
   readonly fresh: ReadonlySet<string>
   readonly trial?: Trial
 }
@@ -41,7 +41,10 @@ export class Subscription {
    * undefined until recognize() supplies the content.
    */
   readonly accepted = new Map<string, EncodedResource | undefined>()
-  /** The last version of resources that are now removed or pending, but that Envoy may still be using. */
+  /**
+   * The last sent version of each resource that Envoy may still be using, although the resource is now removed or its
+   * endpoints are pending.
+   */
   readonly leaving = new Map<string, EncodedResource>()
   readonly rejections = new Map<string, readonly Rejection[]>()
   /**
@@ -54,7 +57,7 @@ export class Subscription {
   /** Whether Envoy has received a response, even an empty one. */
   hasResponded = false
   #nameBytes = 0
-  /** The initial versions that are still in `known`, with their sizes. */
+  /** The `initial_resource_versions` entries that are still in `known`, with their sizes in bytes. */
   #initial: Map<string, number> | undefined
 
   constructor({ kind, subscribe, initialVersions }: DeltaRequest) {
@@ -83,14 +86,14 @@ export class Subscription {
     return (this.known.get(name) ?? UNCERTAIN) !== UNCERTAIN
   }
 
-  /** The resources that Envoy still has in the version that it reported from an earlier stream. */
+  /** The names of the resources that Envoy received on an earlier stream and that have not been updated since. */
   get initialNames(): Iterable<string> {
     return this.#initial?.keys() ?? []
   }
 
   /**
-   * Records that Envoy has this version of a resource. If Envoy got the version on an earlier stream, the match reveals
-   * the content, because versions are content hashes.
+   * Records that Envoy has this version of a resource. Versions are content hashes, so if Envoy reported the same
+   * version from an earlier stream, the content of Envoy's resource is now known too.
    */
   recognize(resource: EncodedResource): void {
     if (this.#initial?.has(resource.name)) this.accepted.set(resource.name, resource)
@@ -129,8 +132,8 @@ export class Subscription {
 
   send(response: DeltaResponse, sentMs: number, trial?: Trial): void {
     const { resources, removed } = response
-    // An updated EDS cluster counts as fresh, because it warms within a round trip. An updated DNS cluster does not: it
-    // may never warm, and its old version keeps serving.
+    // An updated EDS cluster counts as unusable until the ACK, because it warms within a round trip. An updated DNS
+    // cluster does not count, because it may never warm, and its old version keeps serving.
     const fresh = resources.filter(({ name, children }) => !this.has(name) || children.length > 0)
     for (const { name, version } of resources) {
       this.#forgetVersion(name)
@@ -157,7 +160,7 @@ export class Subscription {
     for (const name of removed) this.accepted.delete(name)
   }
 
-  /** @returns the rejected resource, if it was alone in the response and was not already known to be rejected */
+  /** @returns the rejected resource, if it was the only resource in the response and the rejection is new */
   nacked({ resources, removed }: DeltaResponse, reason: string): EncodedResource | undefined {
     // Envoy may have applied any part of the response.
     for (const name of removed) {

@@ -13,7 +13,10 @@ export interface EncodedResource {
   readonly children: readonly string[]
   /** The clusters that the resource routes to. For an aggregate cluster, its members. */
   readonly clusters: readonly string[]
-  /** Whether the resource enforces intentions, so that a stale version could admit denied callers. */
+  /**
+   * Whether the resource enforces intentions, so that a stale version could admit downstream services that are now
+   * denied.
+   */
   readonly enforces: boolean
 }
 
@@ -27,8 +30,10 @@ export interface FallbackPolicy {
   /** Whether a route configuration contains the routes of several services. */
   readonly isShared: (routes: string) => boolean
   /**
-   * Placeholder resources, sent only if Envoy has no resource with that name: clusters with pending endpoints, those
-   * endpoints, and the listener and route configuration of an upstream with an invalid chain.
+   * The names of placeholder resources, which are sent only if Envoy has no resource with the same name. The
+   * placeholders are:
+   * - clusters with pending endpoints, and their EDS resources
+   * - the listener and route configuration of an upstream with an invalid chain
    */
   readonly pending: ReadonlySet<string>
 }

@@ -1,6 +1,7 @@
 /**
- * Hand-written protobuf codec for the delta xDS envelopes. Envoy repeats its node description (about 50 KB) in every
- * request, and little of it is needed. A resource that many proxies receive is encoded only once.
+ * Hand-written protobuf codec for delta xDS requests and responses. It is hand-written for two reasons. Envoy repeats
+ * its `node` message (about 50 KB) in every request, and most of it can be skipped. Also, a resource that many proxies
+ * receive has to be encoded only once.
  *
  * Source: Envoy's discovery.proto (DeltaDiscoveryRequest, DeltaDiscoveryResponse) and base.proto (Node).
  */
@@ -12,11 +13,11 @@ import type { DeltaRequest, DeltaResponse } from './types.ts'
 /** The identity that a proxy reports. */
 export interface EnvoyNode {
   readonly id: string
-  /** The catalog node from its metadata; empty if absent. */
+  /** The catalog node name from Envoy's node metadata; empty if absent. */
   readonly nodeName: string
   /** Such as `1.40.0`; empty if not reported. */
   readonly version: string
-  /** Its TLS library, such as `BoringSSL`; empty if not reported. */
+  /** Envoy's TLS library, such as `BoringSSL`; empty if not reported. */
   readonly tls: string
 }
 
@@ -33,13 +34,13 @@ const KIND_OF_URL = new Map(
 )
 
 /**
- * Maximum number of resource names in one request. A real request of the maximum size has about 40,000; one with empty
- * names could have millions.
+ * Maximum number of resource names in one request. A legitimate request of the maximum size has about 40,000 names, but
+ * a request filled with empty names could have millions.
  */
 export const MAX_NAMES_PER_REQUEST = 100_000
 /** Maximum size of the proxy ID and of each metadata string that is read. */
 export const MAX_NODE_TEXT_BYTES = 2_048
-/** Maximum size of a NACK message. Envoy appends the whole resource to some of them. */
+/** Maximum size of a NACK's error message. Envoy appends the whole resource to some of these messages. */
 export const MAX_REASON_BYTES = 2_048
 const MAX_TYPE_URL_BYTES = 256
 

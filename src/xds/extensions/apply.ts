@@ -59,8 +59,8 @@ export function withExtensions(
   context: RenderContext,
 ): ProxyResources {
   const classifier = new ResourceClassifier(proxy)
-  // The Lambda extension is configured on the upstream service but applied by the calling proxy. It is applied once per
-  // service, even if several upstreams point to that service.
+  // The Lambda extension is configured on the upstream service but applied by the downstream proxy. It is applied once
+  // per service, even if several upstreams point to that service.
   const called = new Map(proxy.upstreams.map((upstream) => [upstream.Name, upstream]))
   const ofUpstreams = [...called.values()].flatMap(({ Name, Chain }) =>
     (Chain.EnvoyExtensions ?? [])
@@ -183,7 +183,8 @@ function extensionOf(read: ParsedExtension, isRequired: boolean, scope: Scope): 
 }
 
 /**
- * Returns the direction of the listeners that an extension targets. Works on invalid arguments too, as far as possible.
+ * Returns the direction (inbound or outbound) of the listeners that an extension targets. Makes a best effort if the
+ * extension's arguments are invalid.
  */
 export function directionOf({ Arguments }: ProxyExtension, upstream: string): Direction {
   const type = Arguments['ListenerType'] ?? Arguments['Listener']

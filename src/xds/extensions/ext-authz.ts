@@ -1,6 +1,6 @@
 /**
- * `builtin/ext-authz`: after intentions allow a connection or request, checks it with an external authorization
- * service.
+ * `builtin/ext-authz`: checks each connection or request with an external authorization service, after intentions have
+ * allowed it.
  */
 import type { ExtAuthzArguments, TextMatch } from '#codec'
 import { type Message, typed } from '../messages.ts'
@@ -71,7 +71,7 @@ function requestFilter(config: Config, service: TargetCluster, isRequired: boole
       ...(config.BootstrapMetadataLabelsKey === ''
         ? {}
         : { bootstrap_metadata_labels_key: config.BootstrapMetadataLabelsKey }),
-      // The `consul` namespace holds the caller's identity.
+      // The `consul` metadata namespace holds the downstream service's identity.
       metadata_context_namespaces: ['consul', ...(config.MetadataContextNamespaces ?? [])],
       include_peer_certificate: config.IncludePeerCertificate,
       transport_api_version: 'V3',

@@ -17,9 +17,9 @@ export interface ExtendedProxy {
   /** All of its upstreams. */
   readonly upstreams: readonly ResolvedUpstream[]
   readonly clusters: readonly ResolvedCluster[]
-  /** The names of its inbound listeners. */
+  /** The names of the proxy's inbound listeners. */
   readonly listeners: ReadonlySet<string>
-  /** The names of its other inbound resources. */
+  /** The names of the proxy's inbound resources other than listeners. */
   readonly inbound: ReadonlySet<string>
   /** The inbound protocol. */
   readonly protocol: string
@@ -109,7 +109,8 @@ export interface TargetCluster {
 }
 
 /**
- * Resolves an extension's target: an upstream, reached the same way as the application reaches it, or a local address.
+ * Resolves the service that an extension calls to a cluster. The service is either a local address or one of the
+ * proxy's upstreams. An upstream is reached through the same cluster that the application uses.
  *
  * @param local - the cluster name to use for a local address
  * @throws Error if the service is not an upstream of the proxy

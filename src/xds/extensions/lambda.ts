@@ -1,6 +1,6 @@
 /**
- * `builtin/aws/lambda`: makes an upstream an AWS Lambda function. Callers sign their requests with the credentials of
- * their host or container.
+ * `builtin/aws/lambda`: sends an upstream's requests to an AWS Lambda function. The downstream proxies sign the
+ * requests with the AWS credentials of their host or container.
  */
 import type { LambdaArguments } from '#codec'
 import { LAMBDA_ARN, type ResolvedUpstream } from '#mesh'

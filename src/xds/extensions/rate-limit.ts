@@ -1,5 +1,5 @@
 /**
- * `builtin/http/localratelimit`: limits the request rate of each instance, across all callers.
+ * `builtin/http/localratelimit`: limits the request rate of each instance, across all downstream services.
  */
 import type { LocalRateLimitArguments } from '#codec'
 import { rateLimit } from '../resources/rate-limits.ts'

@@ -24,7 +24,9 @@ type PluginArguments = WasmArguments['PluginConfig']
 const LOCAL_CLUSTER = 'local_wasm'
 const RUNTIME = 'v8'
 
-/** Earlier Envoy versions crash when they load their first module at runtime, on CPUs with memory protection keys. */
+/**
+ * Earlier Envoy versions crash on CPUs with memory protection keys when they load their first Wasm module at runtime.
+ */
 const MIN_ENVOY_VERSION = [1, 39]
 
 /**

@@ -1,9 +1,9 @@
 /**
- * Enforces L4 intentions in the TLS handshake, as SAN matchers for the caller's certificate.
+ * Enforces L4 intentions in the TLS handshake, as SAN matchers for the downstream service's certificate.
  *
- * Envoy's RBAC network filter runs only once the caller has sent data. Before that, an application with a server-first
- * protocol would send its greeting to any caller. Denied callers are therefore rejected earlier, in the handshake. A
- * caller whose name has unusual characters passes the handshake and is evaluated by RBAC.
+ * Envoy's RBAC network filter runs only once the client has sent data. Before that, an application with a server-first
+ * protocol would send its greeting to any client. Denied services are therefore rejected earlier, in the handshake. A
+ * service whose name has unusual characters passes the handshake and is evaluated by RBAC.
  */
 import { CallerMatrix, type CallerPolicy, OTHER_CALLERS } from '#mesh'
 import type { SubjectNames } from './tls.ts'
@@ -17,14 +17,14 @@ const NOBODY: SubjectNames = [{ san_type: 'URI', matcher: { exact: 'nobody' } }]
 
 /**
  * Matches every service in the trust domain. The same CA also signs certificates for agents, servers and mesh gateways,
- * which intentions do not cover. Without this check, those certificates would be accepted wherever RBAC lists only the
- * callers to deny.
+ * which intentions do not cover. Without this check, an RBAC filter that lists only the denied services would accept
+ * those certificates.
  */
 export const anyServiceSanMatchers = (trustDomain: string): SubjectNames => [
   { san_type: 'URI', matcher: { prefix: `spiffe://${trustDomain}/ns/default/dc/` } },
 ]
 
-/** Returns the SAN matchers for the callers that the TLS handshake admits. */
+/** Returns the SAN matchers for the downstream services that the TLS handshake admits. */
 export function callerSanMatchers(policy: CallerPolicy, trustDomain: string): SubjectNames {
   const callers = new CallerMatrix(policy)
   /** Groups datacenters by the regex for their allowed services. */

@@ -49,7 +49,8 @@ function clustersOf(
     connect_timeout: seconds(cluster.ConnectTimeoutMs),
     lb_policy: 'CLUSTER_PROVIDED',
     alt_stat_name: cluster.Name,
-    // Envoy counts retries against the cluster that the route names.
+    // Envoy counts retries against the cluster that the route names, so the aggregate cluster needs the retry budget
+    // too.
     circuit_breakers: { thresholds: [RETRY_BUDGET] },
     cluster_type: {
       name: 'envoy.clusters.aggregate',

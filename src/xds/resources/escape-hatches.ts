@@ -1,9 +1,9 @@
 /**
  * Escape-hatch overrides: user-supplied listeners and clusters (`envoy_*_json`) that replace the generated ones.
  *
- * Intentions still apply: a custom public listener gets the mesh's mTLS, and RBAC filters are inserted before its own
- * filters. An override that cannot be parsed is dropped, and the generated resource is not used either, because the
- * override may have been more restrictive than the intentions.
+ * Intentions still apply: a custom public listener gets the mesh's mTLS, and RBAC filters are inserted before the
+ * user's filters. An override that cannot be parsed is dropped. The generated resource is then not used either, because
+ * the override may have been more restrictive than the intentions.
  */
 import { messageOf } from '#base'
 import { isL7Protocol, type PublicListener, type SidecarConfig } from '#mesh'
@@ -123,7 +123,7 @@ function withIntentions(own: Listener, proxyConfig: SidecarConfig): Listener {
       ],
     }
   })
-  // A custom listener ignores named ports, so callers that select one are denied.
+  // A custom listener does not serve named ports, so connections that select a named port are denied.
   const closed = unservedPortChains(proxyConfig)
   if (closed.length === 0 || own.filter_chain_matcher) return enforced
   return {

@@ -13,7 +13,7 @@ export interface HttpHandling {
   readonly protocol: string
   /** An inline route configuration, or its name for RDS. */
   readonly routes: RouteConfiguration | string
-  /** HTTP filters to insert between the protocol's own filters and the router. */
+  /** HTTP filters to insert after the protocol-specific filters (such as those for gRPC) and before the router. */
   readonly filters?: readonly HttpFilter[]
   readonly more?: Manager
 }
@@ -68,8 +68,8 @@ export const tcpProxy = (statPrefix: string, destination: TcpDestination): Filte
 })
 
 /**
- * Connect attempts per connection, the same number as in the built-in proxy. An instance may have just moved, and a
- * host name may resolve to an unreachable address.
+ * Connect attempts per connection, the same number as in the built-in proxy. Retries are needed because an instance may
+ * have just moved, or a host name may resolve to an unreachable address.
  */
 const CONNECT_ATTEMPTS = 4
 

@@ -24,8 +24,8 @@ import { addressOf, connectionBalance, ORIGINAL_DESTINATION, seconds, speaksHttp
 export const LOCAL_APP_CLUSTER = 'local_app'
 const PUBLIC_LISTENER = 'public_listener'
 /**
- * Extracts the caller's SPIFFE ID from the XFCC header that Envoy adds, so that logs and filters can use its
- * components.
+ * Extracts the downstream service's SPIFFE ID from the XFCC header that Envoy adds, so that logs and filters can use
+ * the ID's components.
  */
 const CALLER_SPIFFE_ID_REGEX = '.*URI=spiffe://([^/]+.[^/]+)(?:/ap/([^/]+))?/ns/([^/]+)/dc/([^/]+)/svc/([^/;,]+).*'
 const CALLER_PARTS = ['trust-domain', 'partition', 'namespace', 'datacenter', 'service']
@@ -68,9 +68,9 @@ function defaultPortChain(proxyConfig: SidecarConfig): FilterChain {
 }
 
 /**
- * Whether anything could read the components of the caller's identity: extensions, or log and tracing formats that use
- * metadata. The identity is parsed only if so, because parsing costs more than everything else that a sidecar does per
- * request.
+ * Whether an extension, or a log or tracing format that uses metadata, could read the components of the downstream
+ * service's SPIFFE ID. Otherwise the ID is not parsed, because parsing costs more than everything else that a sidecar
+ * does per request.
  */
 const isCallerRead = ({ Extensions, AccessLogs, Config }: SidecarConfig): boolean =>
   Extensions.length > 0 ||
@@ -80,7 +80,7 @@ const isCallerRead = ({ Extensions, AccessLogs, Config }: SidecarConfig): boolea
 
 /**
  * Filter chains for named ports. The default port gets the same L7 filters as the service. Other ports are proxied at
- * L4, so they are closed if a required extension has to see the requests.
+ * L4, so their connections are denied if a required extension must inspect HTTP requests.
  */
 function namedPortChains(proxyConfig: SidecarConfig): FilterChain[] {
   const { Public, Service, TLS, Config, TrustDomain } = proxyConfig
@@ -96,7 +96,7 @@ function namedPortChains(proxyConfig: SidecarConfig): FilterChain[] {
   return [...named, ...unservedPortChains(proxyConfig)]
 }
 
-/** A filter chain that denies callers who select a named port that no other chain serves. */
+/** A filter chain that denies connections to any named port that no other filter chain serves. */
 export function unservedPortChains({ Public, Service, TLS, TrustDomain }: SidecarConfig): FilterChain[] {
   const [first] = Public.Ports
   if (!first) return []
@@ -234,8 +234,8 @@ export const http2Options = (protocol: string): Pick<Cluster, 'typed_extension_p
 const exposedCluster = (port: number) => `exposed_cluster_${port}`
 
 /**
- * Whether an exposed path can use the main application cluster: it has the same port, no TLS, and does not need HTTP/2
- * when the application uses HTTP/1.1.
+ * Whether an exposed path can use the main application cluster. The path must be on the application's main port and use
+ * no TLS. It must also not require HTTP/2 if the application uses HTTP/1.1.
  */
 const usesLocalAppCluster = ({ LocalApp, Protocol }: PublicListener, path: ExposedPath): boolean =>
   path.LocalPathPort === LocalApp.Port &&

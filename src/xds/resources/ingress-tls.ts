@@ -1,5 +1,5 @@
 /**
- * TLS termination on ingress and API gateways, for external clients that need no client certificate.
+ * TLS termination on ingress and API gateways. External clients do not have to present a client certificate.
  */
 import { dirname } from 'node:path'
 import { type IngressConfig, type IngressListenerConfig, isL7Protocol } from '#mesh'

@@ -2,8 +2,9 @@
  * Compiles intentions to Envoy RBAC filters (L4 and L7).
  *
  * An RBAC filter has one action for all of its policies, so the policies list only the exceptions to the default: the
- * callers to deny under default allow, and the callers to allow under default deny. Each intention excludes the callers
- * that a more specific intention covers, and each permission excludes the requests that an earlier permission matches.
+ * source services to deny under default allow, and those to allow under default deny. Each intention excludes the
+ * sources that a more specific intention covers, and each permission excludes the requests that an earlier permission
+ * matches.
  */
 import { foldCase } from '#base'
 import type { IntentionPermission, JwtProvider, JwtRequirement } from '#codec'
@@ -22,8 +23,10 @@ export type Access = Pick<PublicListener, 'Rules' | 'DefaultAllow' | 'Protocol' 
   Partial<Pick<PublicListener, 'Normalization'>>
 
 /**
- * How a filter handles callers with L7 permissions: it evaluates each request (`judged here`), it leaves that to a
- * later filter (`judged later`), or it denies them because the listener is L4 (`not seen`).
+ * How an RBAC filter handles source services whose intention has L7 permissions:
+ * - `judged here`: this filter evaluates each request.
+ * - `judged later`: a later filter evaluates each request.
+ * - `not seen`: the listener is L4, so the connection is denied.
  */
 type L7Handling = 'judged here' | 'judged later' | 'not seen'
 
@@ -107,19 +110,19 @@ const isBefore = (a: IntentionRule, b: IntentionRule): boolean =>
 
 const isSameSource = (a: IntentionRule, b: IntentionRule): boolean => foldCase(a.Source) === foldCase(b.Source)
 
-/** Whether a rule covers all callers of another rule. */
+/** Whether `rule` matches every source service that `other` matches. */
 const includes = (rule: IntentionRule, other: IntentionRule): boolean =>
   (rule.Source === '*' || isSameSource(rule, other)) &&
   (rule.SourceDatacenter === '' || rule.SourceDatacenter === other.SourceDatacenter)
 
-/** Whether two rules have any caller in common. */
+/** Whether any source service matches both rules. */
 const overlaps = (a: IntentionRule, b: IntentionRule): boolean =>
   (a.Source === '*' || b.Source === '*' || isSameSource(a, b)) &&
   (a.SourceDatacenter === '' || b.SourceDatacenter === '' || a.SourceDatacenter === b.SourceDatacenter)
 
 /**
- * Returns the principal for the callers that a rule decides: those that no higher-precedence rule covers. Undefined if
- * there are none.
+ * Returns the RBAC principal for the source services that a rule matches, excluding those that a higher-precedence rule
+ * matches. Undefined if none remain.
  */
 function callersOf(rule: IntentionRule, rules: readonly IntentionRule[]): Principal | undefined {
   const before = rules.filter((other) => isBefore(other, rule) && overlaps(other, rule))
@@ -141,8 +144,8 @@ function permissionsOf(rule: IntentionRule, { DefaultAllow, JwtProviders, Normal
     const isAllow = permission.Action === 'allow'
     const tokens = isAllow ? requirementsOf(rule, permission).map((each) => tokenPermission(each, JwtProviders)) : []
     if (tokens.length > 0) {
-      // Without a valid JWT the permission acts as a deny, so it covers a request even if only one reading
-      // (interpretation) of the request matches.
+      // Without a valid JWT the permission acts as a deny. Like any deny, it then matches an ambiguous request if any
+      // one interpretation of the request matches.
       const covered = matching(false)
       const granted = [matching(true), ...tokens]
       listed.push(

@@ -22,7 +22,7 @@ const FILTER = 'envoy.filters.http.jwt_authn'
 const CLOCK_SKEW_SECONDS = 30
 const FETCH_TIMEOUT_MS = 5_000
 const CONNECT_TIMEOUT_MS = 5_000
-/** Discovery types that need no further configuration. The first works for any host name. */
+/** The cluster discovery types that need no further configuration. STRICT_DNS works for any host name. */
 const DISCOVERY = ['STRICT_DNS', 'LOGICAL_DNS', 'STATIC'] as const
 
 const payloadOf = (provider: string) => `jwt_payload_${provider}`
@@ -132,7 +132,7 @@ function jwksCluster(
     type: wanted === 'STATIC' && isIP(host) === 0 ? DISCOVERY[0] : wanted,
     connect_timeout: seconds(Number(configured?.ConnectTimeout || 0) / NS_PER_MS || CONNECT_TIMEOUT_MS),
     load_assignment: { cluster_name: name, endpoints: [{ lb_endpoints: [{ endpoint: { address } }] }] },
-    // Keys are accepted only from a server whose certificate is valid for this host.
+    // Keys are accepted only from a JWKS endpoint whose certificate is valid for this host.
     ...(isSecure ? { transport_socket: publicTls(host, rootsOf(configured)) } : {}),
   }
 }
@@ -155,8 +155,8 @@ function rootsOf(cluster: RemoteKeys['JWKSCluster']): TrustedRoots | undefined {
 }
 
 /**
- * Returns the conditions on a verified token, per provider. All conditions of any one provider must hold. An unknown
- * provider matches no token, so nothing matches if no provider is known.
+ * Returns the conditions on a verified JWT, one list per provider. A JWT is accepted if it meets all conditions of at
+ * least one provider. An unknown provider matches no JWT, so if all providers are unknown, nothing matches.
  */
 export const tokenConditions = (
   requirement: JwtRequirement,

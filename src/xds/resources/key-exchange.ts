@@ -9,11 +9,13 @@ import { type EnvoyBuild, isVersionAtLeast } from './render-context.ts'
 
 const GROUPS = ['X25519MLKEM768', 'X25519', 'P-256']
 /**
- * The oldest Envoy version known to accept these groups. An Envoy that does not accept them would reject every resource
- * that uses TLS.
+ * The oldest Envoy version known to accept these key exchange groups. An Envoy that does not accept them would reject
+ * every resource that uses TLS.
  */
 const MIN_ENVOY_VERSION = [1, 36, 2]
-/** The TLS library that supports these groups. FIPS builds use a different library with different groups. */
+/**
+ * The TLS library that supports these key exchange groups. FIPS builds use a different library with different groups.
+ */
 const SUPPORTED_TLS_LIBRARY = 'BoringSSL'
 
 /** Adds the key exchange groups to every TLS context that does not set its own, if this Envoy supports them. */
@@ -41,8 +43,8 @@ const ALLOW_TLS_1_3: Parameters = { tls_maximum_protocol_version: 'TLSv1_3' }
 /**
  * Adds the key exchange groups to a transport socket.
  *
- * @param more - default TLS parameters. A version that the user set overrides them. They are ignored if the user set
- *   cipher suites, because those imply TLS 1.2.
+ * @param more - default TLS parameters. A TLS version that the user set takes precedence. The defaults are ignored if
+ *   the user set cipher suites, because cipher suites imply TLS 1.2.
  */
 function withGroups(
   { transport_socket: socket }: { readonly transport_socket?: TransportSocket },

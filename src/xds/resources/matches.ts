@@ -43,7 +43,10 @@ export function headerMatch(condition: HeaderCondition): HeaderMatcher {
   }
 }
 
-/** Escapes a method, because entries from earlier releases can contain any string. */
+/**
+ * Escapes an HTTP method for use in a regex. Config entries written by earlier Hanse versions can contain any string as
+ * a method.
+ */
 const literal = (text: string): string => text.replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
 
 /** Builds a matcher for any of the given methods. */

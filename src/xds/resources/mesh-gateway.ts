@@ -22,7 +22,10 @@ import { addressOf, HEALTHY_ONLY, seconds, TLS_INSPECTOR } from './values.ts'
 
 const CONNECT_TIMEOUT_MS = 5_000
 
-/** Short enough that the last of several remote gateways is tried before the caller's sidecar times out. */
+/**
+ * Connect timeout for a remote gateway. It is short so that several remote gateways can be tried before the downstream
+ * sidecar times out.
+ */
 const REMOTE_CONNECT_TIMEOUT_MS = 1_000
 
 /** Cluster settings that recover quickly when a remote gateway moves or disappears. */
@@ -94,7 +97,7 @@ function remoteServices({ TrustDomain, OtherDatacenters }: MeshGatewayProxyConfi
   })
 }
 
-/** The servers of other datacenters. */
+/** Returns the destinations for server-to-server traffic to other datacenters. */
 function remoteServers({ Domain, ExposesServers, OtherDatacenters }: MeshGatewayProxyConfig): NamedDestination[] {
   const known = OtherDatacenters.filter(({ ServerGateways }) => ExposesServers && ServerGateways.length > 0)
   return known.map(({ Name, ServerGateways }) => {
@@ -104,8 +107,8 @@ function remoteServers({ Domain, ExposesServers, OtherDatacenters }: MeshGateway
 }
 
 /**
- * The local servers: one destination per server, and one for any server, for clients that do not know a server's name
- * yet.
+ * Returns the destinations for this datacenter's Hanse servers: one per server, plus one that reaches any server, for
+ * clients that do not know a server's node name yet.
  */
 function localServers({ Datacenter, Domain, ExposesServers, Servers }: MeshGatewayProxyConfig): NamedDestination[] {
   if (!ExposesServers || Servers.length === 0) return []

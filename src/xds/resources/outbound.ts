@@ -35,8 +35,8 @@ export function upstreamRoutes(proxyConfig: SidecarConfig, upstream: ResolvedUps
 }
 
 /**
- * The two possible names of an upstream's route configuration: its ID, or a unique name if another upstream has the
- * same ID.
+ * The two possible names of an upstream's route configuration. The first is the upstream's ID. The second is unique,
+ * and is used if another upstream has the same ID.
  */
 export const routesNames = ({ ID, Listener }: ResolvedUpstream): readonly [shared: string, own: string] => [
   ID,

@@ -17,7 +17,10 @@ type Endpoints = readonly ResolvedEndpoint[]
 const ENVOY_DEFAULT_PERCENT = 10
 const ALL = 100
 
-/** Counts connection failures and ignores responses: a 5xx comes from the application, whichever gateway carried it. */
+/**
+ * Ejects on connection failures only. A 5xx response comes from the application, so it says nothing about the gateway
+ * that carried it.
+ */
 const EJECT_UNREACHABLE: OutlierDetection = {
   split_external_local_origin_errors: true,
   // Lower than the number of attempts for one request, so that the request's remaining retries go to another endpoint.
@@ -30,8 +33,8 @@ const EJECT_UNREACHABLE: OutlierDetection = {
 }
 
 /**
- * Ejects for longer, because no health check reports an unreachable datacenter, and each new attempt to reach it delays
- * a request by the connect timeout.
+ * Uses a longer ejection time for an unreachable datacenter. No health check reports that condition, and each new
+ * attempt to reach the datacenter delays a request by the connect timeout.
  */
 const EJECT_UNREACHABLE_DATACENTER: OutlierDetection = {
   ...EJECT_UNREACHABLE,
@@ -39,13 +42,16 @@ const EJECT_UNREACHABLE_DATACENTER: OutlierDetection = {
   max_ejection_time: '60s',
 }
 
-/** For a cluster of service instances: ejects a failing instance, even if there are only two. */
+/**
+ * Outlier detection for a cluster of service instances. Ejects a failing instance even if the cluster has only two
+ * instances.
+ */
 export const instanceOutliers = (endpoints: Endpoints): OutlierDetection => leavingOneHealthyEndpoint(endpoints, {})
 
 /**
- * For a cluster of gateways: ejects unreachable gateways. A gateway also looks unreachable if the service behind it has
- * no instances. One gateway is therefore never ejected; otherwise requests would keep failing after the service
- * recovers.
+ * Outlier detection for a cluster of gateways: ejects unreachable gateways, but always keeps one. A gateway also looks
+ * unreachable if the service behind it has no instances. If all gateways were ejected, requests would keep failing
+ * after that service recovers.
  */
 export const gatewayOutliers = (endpoints: Endpoints): OutlierDetection =>
   leavingOneHealthyEndpoint(endpoints, EJECT_UNREACHABLE)

@@ -1,5 +1,5 @@
 /**
- * Local rate limits for the requests to one instance, across all callers. Excess requests get status 429.
+ * Local rate limits for the requests to one instance, across all downstream services. Excess requests get status 429.
  */
 import type { RateLimit } from '#mesh'
 import { type AnyMessage, typed } from '../messages.ts'
@@ -16,8 +16,8 @@ export interface Bucket {
   readonly perFill: number
   readonly fillMs: number
   /**
-   * The percentage of requests that are counted (`enabled`), and of those, the percentage that can be rejected
-   * (`enforced`).
+   * `enabled` is the percentage of requests that count against the limit. `enforced` is the percentage of those
+   * requests that can be rejected.
    */
   readonly enabled?: number
   readonly enforced?: number
@@ -31,7 +31,7 @@ export function rateLimit({ max, perFill, fillMs, enabled = 100, enforced = 100 
     token_bucket: { max_tokens: max, tokens_per_fill: perFill, fill_interval: seconds(fillMs) },
     filter_enabled: share(enabled, 'local_ratelimit_enabled'),
     filter_enforced: share(enforced, 'local_ratelimit_enforced'),
-    // gRPC callers get RESOURCE_EXHAUSTED.
+    // gRPC clients get RESOURCE_EXHAUSTED.
     rate_limited_as_resource_exhausted: true,
   })
 }

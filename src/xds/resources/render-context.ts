@@ -8,7 +8,7 @@ import type { MessageWriter } from '../messages.ts'
 export interface EnvoyBuild {
   /** Such as `1.40.0`; empty if unknown. */
   readonly version: string
-  /** Its TLS library, such as `BoringSSL`. */
+  /** Envoy's TLS library, such as `BoringSSL`. */
   readonly tls: string
 }
 
@@ -19,7 +19,7 @@ export interface RenderContext {
   readonly onProblem: (problem: Nack) => void
 }
 
-/** Whether a version is at least `first`. An unknown version is not. */
+/** Whether a version is at least `first`. Returns false for an unknown version. */
 export function isVersionAtLeast(version: string, first: readonly number[]): boolean {
   if (version === '') return false
   const numbers = version.split('.').map(Number)

@@ -2,8 +2,8 @@
  * Compiles the HTTP conditions of an intention's permission to RBAC permissions, with the semantics of
  * mesh/calls/authorize.ts.
  *
- * Each condition uses Envoy's own matcher for an unambiguous request, and the metadata from request-reader.ts for a
- * request with several readings (interpretations).
+ * An unambiguous request is matched with Envoy's built-in matchers. A request that can be interpreted in several ways
+ * is matched against the metadata that request-reader.ts writes.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { HttpPermission } from '#codec'
@@ -31,9 +31,10 @@ export const INVALID_REQUEST = has(READINGS.invalid)
 /**
  * Returns the RBAC permission for the requests that an HTTP permission matches.
  *
- * @param grants - whether a match allows the request. If so, every reading must match; otherwise one is enough.
- * @param isNormalized - whether Envoy normalizes paths. If not, the application gets the raw path, which is one more
- *   reading.
+ * @param grants - whether a match allows the request. If so, every interpretation of an ambiguous request must match;
+ *   otherwise one is enough.
+ * @param isNormalized - whether Envoy normalizes paths. If not, the application gets the raw path, which counts as one
+ *   more interpretation.
  */
 export function requestsOf(http: HttpPermission | null, grants: boolean, isNormalized: boolean): Permission {
   if (http === null) return { any: true }
@@ -68,7 +69,7 @@ function pathRules(http: HttpPermission, grants: boolean, isNormalized: boolean)
   return [anyRule([literally, ...(isDeepStrictEqual(literal, exact) ? [] : [plain]), exactly, generously, ...decoded])]
 }
 
-/** An absent header matches an inverted condition, which Envoy's `invert_match` would not do. */
+/** An absent header must match an inverted condition. Envoy's `invert_match` would not match it. */
 function headerRule(condition: HeaderCondition, grants: boolean): Permission {
   const string_match = stringMatch(condition)
   if (!string_match) return { header: headerMatch(condition) }

@@ -19,18 +19,19 @@ export const READINGS = {
   invalid: 'invalid',
   /** The RFC 3986 normalized path. Set only if the path is ambiguous. */
   exact: 'exact',
-  /** The path as a lenient server decodes it. Set only if it differs from the exact reading. */
+  /** The path as a lenient HTTP server decodes it. Set only if it differs from the `exact` path. */
   generous: 'generous',
   /**
-   * The key for a header, set if the header is repeated, is a comma-separated list or is not ASCII. Its value has the
-   * fields `some` and `every…`.
+   * The metadata key for a header. Set if the header is repeated, is a comma-separated list or is not ASCII. The
+   * metadata value has the fields `some` and `every0`, `every1` and so on.
    */
   header: (name: string) => `header:${name.toLowerCase()}`,
-  /** A list of all readings. */
+  /** The field that lists all interpretations of a header's value. */
   some: 'some',
   /**
-   * The fields that an allow must all match: the comma-joined values, then each distinct value. All are absent if the
-   * header has more than MAX_HEADER_VALUES distinct values.
+   * The metadata fields that must all match for an allow permission to apply. The first holds the header's comma-joined
+   * values, and the others hold one distinct value each. All are absent if the header has more than MAX_HEADER_VALUES
+   * distinct values.
    */
   every: Array.from({ length: MAX_HEADER_VALUES + 1 }, (_, index) => `every${index}`),
 } as const
@@ -58,13 +59,13 @@ export function requestReader(rules: readonly IntentionRule[]): HttpFilter {
   return { name: REQUEST_READER, typed_config: typed(type, { default_source_code: { inline_string } }) }
 }
 
-/** Quotes user input as a Lua string literal, escaping every byte that could have a meaning. */
+/** Quotes user input as a Lua string literal, escaping every byte that could have a special meaning in Lua. */
 function quoted(text: string): string {
   const bytes = Buffer.from(text).toString('latin1')
   return `"${bytes.replace(/[^\w:.-]/g, (byte) => `\\${String(byte.charCodeAt(0)).padStart(3, '0')}`)}"`
 }
 
-/** Every pattern runs in linear time. */
+/** The filter's Lua script. Every Lua pattern in it runs in linear time. */
 const SCRIPT = String.raw`
 local function set(handle, key, value)
   handle:streamInfo():dynamicMetadata():set("${REQUEST_READER}", key, value)

@@ -88,8 +88,8 @@ function filtersOf(
 }
 
 /**
- * The route has no default timeouts, because the caller's proxy enforces the timeouts of its own route, which the
- * gateway does not know.
+ * The route has no default timeouts. The downstream proxy enforces the timeouts of its own route, and the gateway does
+ * not know their values.
  */
 const routesTo = (cluster: string, service: LinkedServiceConfig): RouteConfiguration => ({
   ...oneRoute(cluster, cluster, cluster, {
@@ -113,8 +113,9 @@ function clusterOf(
     ...(IsAddress ? atAddress(target, dnsType) : discoveryOf(name, Endpoints, dnsType)),
     connect_timeout: seconds(proxyConfig.ConnectTimeoutMs || service.ConnectTimeoutMs || CONNECT_TIMEOUT_MS),
     ...loadBalancingConfig(service.LoadBalancer),
-    // Outlier settings depend on the endpoints, so a TCP cluster gets none. Changing a cluster makes Envoy replace it,
-    // and revocation (tcp-close.ts) cannot close the connections of a replaced cluster.
+    // A TCP cluster gets no outlier detection, because those settings would change with the endpoints. Envoy replaces a
+    // cluster whenever it changes, and tcp-close.ts cannot close the connections of a replaced cluster when a deny
+    // intention is added.
     outlier_detection: isL7Protocol(service.Protocol) ? instanceOutliers(Endpoints) : {},
     ...(service.CAFile === '' ? {} : { transport_socket: originationTls(service) }),
     ...http2Options(service.Protocol),

@@ -9,7 +9,7 @@ import { type Message, typed } from '../messages.ts'
 import type { Secret, TransportSocket } from './kinds.ts'
 import { ADS } from './values.ts'
 
-/** The name of the secret with the CA roots that verify callers and upstreams. */
+/** The name of the SDS secret with the CA roots that verify downstream and upstream certificates. */
 export const ROOTS_SECRET_NAME = 'roots'
 /** The name of the secret with a service's leaf certificate. */
 export const leafSecretName = (service: string) => `leaf:${service}`
@@ -95,7 +95,7 @@ export function downstreamTls(
 /**
  * Builds the transport socket for mTLS connections to a mesh service.
  *
- * @param spiffeIds - the identities accepted in the server certificate
+ * @param spiffeIds - the identities accepted in the upstream's certificate
  */
 export function upstreamTls(
   service: string,

@@ -1,8 +1,8 @@
 /**
- * Revocation of TCP connections that were opened before a service's protocol changed to HTTP. Callers send all their
+ * Closes TCP connections that were opened before a service's protocol changed to HTTP. Downstream proxies keep sending
  * requests over these connections, which would bypass L7 intentions for the ten minutes that the old listener drains.
- * The connections are therefore closed in the same way as those of denied callers (tcp-close.ts). Until they are
- * closed, their clusters stay unchanged, and new requests use renamed copies of the clusters.
+ * The connections are therefore closed in the same way as those of denied services (tcp-close.ts). Until then, their
+ * clusters stay unchanged, and new requests use duplicate clusters with different names.
  */
 import type { ProxyConfig } from '#mesh'
 import { LOCAL_APP_CLUSTER } from '../resources/inbound.ts'
@@ -45,8 +45,8 @@ export function legacyConnections(
 }
 
 /**
- * Merges two sets of legacy resources. If two clusters have the same name, the older cluster wins, because that is the
- * version that Envoy has.
+ * Merges two sets of resources that were kept for connections that predate a protocol change. If two clusters have the
+ * same name, the older cluster wins, because that is the version that Envoy has.
  */
 export function mergeLegacyConnections(older: LegacyConnections, newer: LegacyConnections): LegacyConnections {
   const clusters = new Set(older.clusters.map(({ name }) => name))

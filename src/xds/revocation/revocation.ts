@@ -21,19 +21,19 @@ import { withRouteRbac } from './route-rbac.ts'
 import { CloseSchedule } from './schedule.ts'
 import { healthCheckRoutes, revocableServices, servicesLosingCallers, withTcpClose } from './tcp-close.ts'
 
-/** Adds the routes, health checks and listener that revocation needs to a proxy's resources. */
+/** Adds the routes, health checks and listener that let a new deny intention take effect on open connections. */
 export const withRevocation = (config: ProxyConfig, resources: ProxyResources): ProxyResources =>
   withTcpClose(config, withRouteRbac(resources))
 
 /** The result of advancing the schedule. */
 export interface RevocationStep {
-  /** What must be rendered again: only the health check's route table, or all resources. */
+  /** What must be rendered again. `routes` means only the route table of the health check listener (tcp-close.ts). */
   readonly changed: 'nothing' | 'routes' | 'all'
-  /** When to step again; undefined if the next step waits for an ACK or a new config. */
+  /** When to call step() again; undefined if the next step waits for an ACK or a new config. */
   readonly nextMs: number | undefined
 }
 
-/** The revocation state of one xDS stream. */
+/** Tracks, for one xDS stream, which open connections must be closed because intentions now deny them. */
 export class Revocation {
   readonly #schedule = new CloseSchedule()
   #legacy: LegacyConnections | undefined
@@ -67,16 +67,17 @@ export class Revocation {
     return this.#legacy ? withLegacyClusters(config, revocable, this.#legacy) : revocable
   }
 
-  /** Records the version of the health check's route table that Envoy had when it connected. */
+  /** Records which version of the health check listener's route table Envoy had when it connected. */
   resumeFrom(version: string | undefined): void {
     this.#resumedVersion ??= version
   }
 
   /**
    * Schedules the closing of all TCP connections if the intentions changed while Envoy was disconnected. All must be
-   * closed because this server does not know which callers the previous intentions admitted.
+   * closed because this server does not know which downstream services the previous intentions admitted.
    *
-   * @param version - the version of the health check's route table for `config`, with no revocation in progress
+   * @param version - the version that the health check listener's route table has for `config` when no connections are
+   *   being closed
    * @returns whether Envoy has missed a change
    */
   catchUp(config: ProxyConfig, version: string | undefined): boolean {

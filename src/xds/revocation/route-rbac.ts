@@ -1,5 +1,6 @@
 /**
- * Revocation for HTTP keep-alive connections: repeats each listener's RBAC policy in its route table.
+ * Applies a new deny intention to open HTTP keep-alive connections, by repeating each listener's RBAC policy in its
+ * route table.
  *
  * After a listener update, Envoy evaluates requests on older connections with the old filters: each connection admits
  * one more request, up to ten minutes later. An RDS update applies to all connections at once, so a per-route RBAC

@@ -1,18 +1,18 @@
 /**
- * Schedules when Envoy closes the TCP connections of a service that now denies a previously allowed caller. They are
- * closed as soon as Envoy has ACKed the new intentions, so that those intentions apply to callers that reconnect. Pure:
- * time is an argument.
+ * Schedules when Envoy closes a service's TCP connections after its intentions deny a previously allowed downstream
+ * service. The connections are closed as soon as Envoy has ACKed the new intentions, so that clients that reconnect are
+ * checked against them. Pure: time is an argument.
  *
- * In each round, the health check of the affected services fails for a while. Envoy closes connections only on the
- * transition from healthy to unhealthy, so two rounds need a pause between them.
+ * Connections are closed in rounds. In each round, the health check of the affected services fails for a while. Envoy
+ * closes connections only on the transition from healthy to unhealthy, so two rounds need a pause between them.
  */
 
 /**
- * How long the health check fails in one round. It spans several check intervals (tcp-close.ts), so that a delayed
- * check still sees the failure.
+ * How long the health check fails in order to close connections (one round). This spans several check intervals
+ * (tcp-close.ts), so that a delayed check still sees the failure.
  */
 const ROUND_MS = 3_000
-/** The shorter duration used when another round is waiting. */
+/** How long the health check fails if other services are already waiting for the next round. */
 const SHORT_ROUND_MS = 1_000
 const PAUSE_MS = 1_000
 

@@ -1,11 +1,12 @@
 /**
- * Revocation for open TCP (L4) connections. Envoy authorizes a connection only once. After a listener update, the
- * connection stays open while the old listener drains for ten minutes, even if the caller is now denied.
+ * Closes open TCP (L4) connections that a new intention denies. Envoy authorizes a connection only once. After a
+ * listener update, the connection stays open while the old listener drains for ten minutes, even if the downstream
+ * service is now denied.
  *
  * Only a failed active health check of the upstream cluster makes Envoy close connections immediately. So the clusters
- * behind L4 listeners are health-checked against a loopback listener of the same Envoy, whose route table returns 503
- * for the services to revoke. New connections still succeed while the check fails: all endpoints are unhealthy, so the
- * cluster is in panic mode and uses them all.
+ * behind L4 listeners are health-checked against a loopback listener of the same Envoy. That listener's route table
+ * returns 503 for the services whose connections must be closed. New connections still succeed while the check fails:
+ * all endpoints are unhealthy, so the cluster is in panic mode and uses them all.
  */
 import { hash } from 'node:crypto'
 import {
@@ -22,7 +23,10 @@ import { LOCAL_APP_CLUSTER, portCluster } from '../resources/inbound.ts'
 import type { Cluster, Listener, LoadAssignment, ProxyResources, RouteConfiguration } from '../resources/kinds.ts'
 import { addressOf, seconds } from '../resources/values.ts'
 
-/** The name of the health check listener and of its route table. */
+/**
+ * The name of the loopback listener, and of its route table, whose failing health check makes Envoy close open
+ * connections.
+ */
 export const OPEN_CONNECTIONS = 'open_connections'
 /** The health check interval, which bounds how quickly connections close. */
 const HEALTH_CHECK_INTERVAL_MS = 500
@@ -76,7 +80,7 @@ export const l4Clusters = (proxyConfig: ProxyConfig): ReadonlyMap<string, string
       : [],
   )
 
-/** Returns the L4 services that now deny at least one previously allowed caller. */
+/** Returns the L4 services whose intentions now deny at least one previously allowed downstream service. */
 export function servicesLosingCallers(before: ProxyConfig, now: ProxyConfig): readonly string[] {
   if (!enforcesIntentions(before) || !enforcesIntentions(now)) return []
   const earlier = new Map(l4Services(before).map(({ service, said: inbound }) => [service, inbound]))
@@ -86,7 +90,7 @@ export function servicesLosingCallers(before: ProxyConfig, now: ProxyConfig): re
   })
 }
 
-/** Adds the health checks, listener and route table that let the server close open TCP connections. */
+/** Adds the health checks, listener and route table that let the xDS server make Envoy close open TCP connections. */
 export function withTcpClose(proxyConfig: ProxyConfig, resources: ProxyResources): ProxyResources {
   const services = enforcesIntentions(proxyConfig) && proxyConfig.TrustDomain !== '' ? l4Services(proxyConfig) : []
   if (!enforcesIntentions(proxyConfig) || services.length === 0) return resources
@@ -109,7 +113,8 @@ export function withTcpClose(proxyConfig: ProxyConfig, resources: ProxyResources
     // An escape-hatch cluster may define its own health checks, and Envoy accepts no second set.
     if (service === undefined || cluster.health_checks) return cluster
     const name = cluster.eds_cluster_config?.service_name || cluster.name || ''
-    // An escape-hatch cluster may also discover endpoints elsewhere; the check would then hit the application.
+    // An escape-hatch cluster may get its endpoints from another source. The health check would then go to the
+    // application instead of the loopback listener.
     if (!cluster.load_assignment && !edsNames.has(name)) return cluster
     checked.add(name)
     return {
@@ -172,7 +177,8 @@ const PLAIN = { plain: true }
 const withCheck = (cluster: Cluster, service: string): Cluster => ({
   ...cluster,
   close_connections_on_host_health_failure: true,
-  // The checks always pass, so without this Envoy would keep using removed endpoints.
+  // Envoy keeps a removed endpoint for as long as its health check passes. These checks normally always pass, so that
+  // behavior must be turned off.
   ignore_health_on_host_removal: true,
   health_checks: [
     {
@@ -203,13 +209,13 @@ const withCheck = (cluster: Cluster, service: string): Cluster => ({
 })
 
 /**
- * Builds the route table of the health check listener. The table's version changes whenever the set of allowed callers
- * changes, so that a server can detect that a reconnecting Envoy has missed a change. The version must not change for
- * any other reason, because a missed change closes all connections.
+ * Builds the route table of the health check listener. The table's version changes whenever the set of allowed
+ * downstream services changes, so that a server can detect that a reconnecting Envoy has missed a change. The version
+ * must not change for any other reason, because a missed change closes all connections.
  *
  * @param closing - the services whose connections are being closed
- * @param isUnfinished - changes the table's version until all denied connections are closed, so that another server
- *   finishes the revocation if this server stops
+ * @param isUnfinished - whether denied connections remain to be closed. If so, the table gets a different version, so
+ *   that another server closes them if this server stops.
  */
 export function healthCheckRoutes(
   proxyConfig: ProxyConfig,

@@ -82,7 +82,8 @@ export function* terminatingProblems({ Services }: TerminatingGateway, check: En
   const services = items('Services', Services)
   yield* linkProblems(services, check)
   for (const [at, service] of services) {
-    // Envoy only sends this SNI and never matches on it, so the SNI may be a certificate's wildcard name.
+    // Envoy only sends this SNI and never uses it in a filter chain match, so the SNI may be a certificate's wildcard
+    // name.
     yield* field(`${at}.SNI`, serverNameProblem(service.SNI.replace(/^\*/, '-')))
     for (const file of ['CAFile', 'CertFile', 'KeyFile'] as const) {
       yield* field(`${at}.${file}`, controlCharacterProblem(service[file]))

@@ -1,6 +1,7 @@
 /**
- * Rejects only the problems that a write introduces, so that an entry or registration stored by an earlier release can
- * still be rewritten and edited. For example, adding a deny must not require fixing another source's regex first.
+ * Rejects only the problems that a write introduces, so that a config entry or registration stored by an earlier Hanse
+ * version can still be rewritten and edited. For example, adding a deny intention must not require first fixing an
+ * invalid regex in another intention of the same entry.
  */
 import type { ConfigEntry } from '#codec'
 import { envoyProblems } from './problems.ts'

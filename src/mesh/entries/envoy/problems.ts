@@ -1,9 +1,9 @@
 /**
  * Finds values in a config entry that Envoy would reject (NACK). Envoy accepts or rejects a listener or route
- * configuration as a whole, so one invalid value would block updates for every service that shares it.
+ * configuration as a whole, so one invalid value would block updates for every service that shares that resource.
  *
- * Earlier releases stored such entries, so only client writes are validated (new-problems.ts), never loading, snapshot
- * restore or replication.
+ * Earlier Hanse versions stored such entries, so only client writes are validated (new-problems.ts). Entries that are
+ * loaded, restored from a snapshot or replicated are not.
  */
 import type { ConfigEntry } from '#codec'
 import { apiGatewayProblems, ingressProblems, tcpRouteProblems, terminatingProblems } from './gateways.ts'

@@ -32,7 +32,10 @@ const NO_MINIMUM = -MAX_DURATION_MS
 
 type Bounds = Readonly<Record<string, readonly [min: number, max: number]>>
 
-/** Keyed by lower-case name without underscores. Negative values are valid where they disable a timeout or limit. */
+/**
+ * The valid range of each numeric proxy setting, keyed by lower-case name without underscores. Negative values are
+ * valid where they disable a timeout or limit.
+ */
 const PROXY_BOUNDS: Bounds = {
   bindport: [0, MAX_PORT],
   connecttimeoutms: [0, MAX_DURATION_MS],

@@ -31,7 +31,10 @@ import {
 const MAX_QUERY_NAME_BYTES = 1024
 /** Envoy's default minimum ring size, and its default (and highest allowed) maximum ring size. */
 const RING_SIZE = { min: 1024, max: 8_388_608 }
-/** Envoy samples this many endpoints for every request, so a large count stalls the proxies of all callers. */
+/**
+ * Upper limit on `ChoiceCount`. Envoy samples that many endpoints for every request, so a large count would stall the
+ * proxies of all downstream services.
+ */
 const MAX_CHOICE_COUNT = 10_000
 
 export function* intentionProblems(entry: ServiceIntentions, check: EntryCheck): Problems {

@@ -126,8 +126,8 @@ export function* headerModifierProblems(
 const UNKNOWN_TO_ENVOY = /^ECDHE-.*-AES(128-SHA256|256-SHA384)$/
 
 /**
- * Checks that Envoy supports at least one of the cipher suites; the others are ignored. A list that uses OpenSSL names
- * is passed to Envoy unchanged, so all of its suites must be supported.
+ * Checks that Envoy supports at least one of the cipher suites; unsupported suites are ignored. The exception is a list
+ * that uses OpenSSL names: it is passed to Envoy unchanged, so all of its suites must be supported.
  */
 export function cipherSuitesProblem(suites: readonly string[] | null): string | undefined {
   const supported = new Set(Object.values(CIPHER_SUITES).filter((name) => !UNKNOWN_TO_ENVOY.test(name)))
