@@ -83,12 +83,12 @@ const FACTORIES: Readonly<Record<AuthMethodType, AuthMethodFactory>> = {
 }
 
 /**
- * Auth method settings that are shown only to callers with write access. Lower case, because config keys are
+ * Auth method settings that are shown only to tokens with `acl:write`. Lower case, because config keys are
  * case-insensitive.
  */
 const SECRET_KEYS: ReadonlySet<string> = new Set(['serviceaccountjwt'])
 
-/** Redacts an auth method's secrets, for callers with read but not write access. */
+/** Redacts an auth method's secrets, for tokens with `acl:read` but not `acl:write`. */
 export function withoutMethodSecrets(method: ACLAuthMethod): ACLAuthMethod {
   if (method.Config === null) return method
   const shown = Object.entries(method.Config).map(([key, value]) =>

@@ -31,7 +31,8 @@ export class AuthorizerCache {
    * @throws HanseError RULES_SYNTAX, RULES_INVALID
    */
   of(policies: readonly ACLPolicy[]): Authorizer {
-    // Include ModifyIndex, because a replicated hash comes from another datacenter and may not match the rules.
+    // Include ModifyIndex in the cache key, because a replicated policy's Hash comes from another datacenter and may
+    // not match its rules.
     const keys = policies.map(({ ID, ModifyIndex, Hash, Rules }) => {
       return `${ID}:${ModifyIndex}:${Hash?.toString('base64') ?? Rules}`
     })

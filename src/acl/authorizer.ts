@@ -6,9 +6,9 @@
  * snapshots, which expose every secret and are never granted by default. `mesh` and `peering` fall back to `operator`
  * if they have no rule.
  *
- * The store treats node and service names as case-insensitive, and so do rules that restrict: a deny on `payroll` also
- * applies to `PAYROLL`. A rule that grants applies only to its exact spelling, because certificates carry names as
- * spelled and a verifier may be case-sensitive.
+ * The store treats node and service names as case-insensitive. Rules that restrict access are therefore
+ * case-insensitive too: a deny on `payroll` also applies to `PAYROLL`. A rule that grants access is case-sensitive,
+ * because certificates preserve the case of names and a verifier may compare them exactly.
  *
  * Source: the public ACL rules reference; test/vectors/http-acl.json.
  */
@@ -27,17 +27,20 @@ import {
 export type DefaultPolicy = 'allow' | 'deny'
 /** The requested type of access. `list` applies only to keys. */
 export type Access = 'read' | 'list' | 'write'
-/** How much of a queried range a token may read, regardless of which records exist. */
+/**
+ * Whether a token may read all, some or none of what a query could return. Determined from the ACL rules alone, not
+ * from which records exist.
+ */
 export type ReadCoverage = 'all' | 'some' | 'none'
 
-/** The name rules of one resource, both as written and case-folded. */
+/** The exact and prefix rules of one resource type, both as written and with case-folded names. */
 export interface NamedRules {
   readonly written: RuleTable
   /** The same rules with case-folded names. Undefined if the resource's names are case-sensitive. */
   readonly folded: RuleTable | undefined
 }
 
-/** The name rules of each resource, plus the rules for service intentions. */
+/** The exact and prefix rules of each resource type, plus the rules for service intentions. */
 export type NamedTables = Readonly<Record<NamedResource | 'intention', NamedRules>>
 
 const grantsRead = (level: AccessLevel) => level !== 'deny'
@@ -60,8 +63,8 @@ export class Authorizer {
   readonly #aclByDefault: boolean
 
   /**
-   * @param manages - whether `acl` permissions are also granted by default; true for a server with ACLs disabled and
-   *   for the server's own requests
+   * @param manages - whether `acl` permissions are also granted by default; true when ACLs are disabled, and for a
+   *   server's internal requests
    */
   constructor(
     scalars: ReadonlyMap<ScalarResource, AccessLevel>,
@@ -189,8 +192,8 @@ export class Authorizer {
   }
 
   /**
-   * Whether the token may need to send large requests: it has some write permission, or it has `key:read`, because one
-   * transaction can read many keys.
+   * Whether the token has a legitimate reason to send large requests. True if it has any write permission, or has
+   * `key:read`, because one transaction can read many keys.
    */
   sendsLargeRequests(): boolean {
     if (this.#byDefault || this.#tables.key.written.some(grantsRead) || [...this.#scalars.values()].some(grantsWrite))
@@ -210,7 +213,10 @@ export class Authorizer {
     return this.#named('key', key, grantsRead)
   }
 
-  /** How much is readable under a prefix, based only on the rules and not on which keys exist. */
+  /**
+   * Whether all, some or none of the keys under a prefix are readable, based only on the rules and not on which keys
+   * exist.
+   */
   keyReadCoverage(prefix: string): ReadCoverage {
     if (this.#all('key', prefix, grantsRead)) return 'all'
     const { written } = this.#tables.key
@@ -219,7 +225,10 @@ export class Authorizer {
       : 'none'
   }
 
-  /** How much is readable for a requested name, given that stored records may spell it in a different case. */
+  /**
+   * Whether all, some or none of the records with this name are readable. The result can be `some` because lookups
+   * ignore case, whereas a grant applies only to its exact spelling.
+   */
   readCoverage(resource: 'node' | 'service' | 'session', name: string): ReadCoverage {
     if (this.#named(resource, name, grantsRead)) return 'all'
     const { folded } = this.#tables[resource]
@@ -243,14 +252,14 @@ export class Authorizer {
     return this.#all('key', prefix, grantsWrite)
   }
 
-  /** The wildcard is readable if any service's intentions are readable. */
+  /** Whether a service's intentions are readable. `*` is readable if any service's intentions are readable. */
   intentionRead(name: string): boolean {
     return name === WILDCARD
       ? this.#byDefault || this.#tables.intention.written.some(grantsRead)
       : this.#named('intention', name, grantsRead)
   }
 
-  /** The wildcard is writable only if every service's intentions are writable. */
+  /** Whether a service's intentions are writable. `*` is writable only if every service's intentions are writable. */
   intentionWrite(name: string): boolean {
     return name === WILDCARD ? this.#all('intention', '', grantsWrite) : this.#named('intention', name, grantsWrite)
   }
@@ -261,8 +270,8 @@ export class Authorizer {
   }
 
   /**
-   * Checks a permission given by resource and access name, for clients that authorize on another caller's behalf
-   * (`/v1/internal/acl/authorize`).
+   * Checks a permission given as resource and access strings. Used by `/v1/internal/acl/authorize`, through which other
+   * components check their clients' tokens.
    *
    * @throws HanseError RESOURCE_UNKNOWN, ACCESS_UNKNOWN
    */
@@ -279,7 +288,10 @@ export class Authorizer {
     return access === 'write' ? this.intentionWrite(segment) : this.intentionRead(segment)
   }
 
-  /** Checks access to a resource without names. Returns undefined for a named resource. */
+  /**
+   * Checks access to a resource whose rules take no name, such as `acl` or `operator`. Returns undefined for any other
+   * resource.
+   */
   #scalarAllows(resource: string, access: string): boolean | undefined {
     if (!SCALAR_RESOURCES.some((name) => name === resource)) return undefined
     const reads = access === 'read'

@@ -33,7 +33,7 @@ export interface LoginIdentity {
   readonly variables: ReadonlyMap<string, string>
 }
 
-/** The links that a login's token gets. */
+/** The policies, roles and identities to attach to the token that a login creates. */
 export type LoginLinks = Pick<
   ACLToken,
   'Policies' | 'Roles' | 'ServiceIdentities' | 'NodeIdentities' | 'TemplatedPolicies'

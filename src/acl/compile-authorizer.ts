@@ -46,7 +46,7 @@ function mergedScalars(policies: readonly PolicyRules[]): ReadonlyMap<ScalarReso
   return scalars
 }
 
-/** Grants everything, including ACL access. For servers with ACLs disabled and for the server's own requests. */
+/** Grants everything, including ACL access. Used when ACLs are disabled, and for a server's internal requests. */
 export const manageAll = new Authorizer(new Map(), tablesOf([]), true, true)
 
 function levels(merges: readonly Merged[]): readonly TableEntry[] {
@@ -80,7 +80,10 @@ function tablesOf(policies: readonly PolicyRules[]): NamedTables {
 
 interface Merged {
   readonly entry: TableEntry
-  /** The level for intentions. If no rule for the name sets it, any access to the service implies read. */
+  /**
+   * The access level for the service's intentions. If no rule for the service sets `intentions`, any access to the
+   * service implies `read`.
+   */
   readonly intentions: AccessLevel
 }
 

@@ -8,7 +8,10 @@ import { type ACLNodeIdentity, ACLPolicy, type ACLRole, type ACLServiceIdentity,
 import { policyHash } from './hashes.ts'
 import { NODE_TEMPLATE, renderTemplate, SERVICE_TEMPLATE } from './templated-policies.ts'
 
-/** The IDs in the test vectors end with the 128-bit FNV-1a offset basis, which is the hash of empty input. */
+/**
+ * The fixed suffix of synthetic policy IDs, as seen in the test vectors. It is the 128-bit FNV-1a offset basis, that
+ * is, the hash of empty input.
+ */
 const ID_SUFFIX = '6c62272e07bb014262b821756295c58d'
 
 export function serviceIdentityPolicy(identity: ACLServiceIdentity): ACLPolicy {
@@ -58,7 +61,10 @@ export function identityPolicies(holders: readonly Holder[]): ACLPolicy[] {
   ]
 }
 
-/** Merges duplicates into one that applies in the union of their datacenters. No datacenters means all. */
+/**
+ * Merges duplicate identities into one that applies in the union of their datacenters. An empty datacenter list means
+ * all datacenters.
+ */
 function mergeDatacenters<T extends { readonly Datacenters: readonly string[] | null }>(
   all: readonly T[],
   key: (one: T) => string,

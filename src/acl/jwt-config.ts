@@ -30,8 +30,8 @@ export interface JwtConfig {
   readonly keys: JwtKeyLocation
   readonly algorithms: readonly string[]
   /**
-   * The required issuer. If empty, the issuer from OIDC discovery is required; without discovery, any issuer is
-   * accepted.
+   * The required `iss` claim. If empty, `iss` must equal the issuer in the OIDC discovery document. If there is no
+   * discovery either, any issuer is accepted.
    */
   readonly boundIssuer: string
   /** A token must have one of these audiences. If the list is empty, a token must have no audience. */
@@ -53,7 +53,7 @@ export interface JwtConfig {
 export interface Leeways {
   /** How long a token without `exp` is valid after its `nbf` or `iat`. */
   readonly withoutExpirationMs: number
-  /** Added to the clock skew tolerance, if configured. */
+  /** Extra tolerance for the `exp` claim, added to the clock skew tolerance if configured. */
   readonly expirationMs: number
   readonly notBeforeMs: number
   /** The tolerated clock skew of the issuer. */
@@ -144,9 +144,9 @@ function secureUrl(key: string, url: string): string {
 }
 
 /**
- * Returns the allowed signature algorithms. With keys in the config, all algorithms are allowed by default, because
- * each key works only with the algorithms of its type. A fetched key could be of any type, so the default is then
- * RS256.
+ * Returns the allowed signature algorithms. If the public keys are in the config, all algorithms are allowed by
+ * default, because each key works only with the algorithms of its type. If keys are fetched from the provider, they
+ * could be of any type, so the default is RS256 only.
  */
 function algorithms(reader: ConfigReader, keys: JwtKeyLocation): readonly string[] {
   const wanted = reader.texts('JWTSupportedAlgs')

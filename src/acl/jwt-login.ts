@@ -110,7 +110,7 @@ export function claimsProblem(
   const { boundIssuer, boundAudiences, leeways } = config
   if (boundIssuer !== '' && claims['iss'] !== boundIssuer) return 'its issuer (iss) does not match Config.BoundIssuer'
   const audiences = listOf(claims['aud'] ?? null)
-  // RFC 7519 §4.1.3: a token with an audience must be rejected by any other recipient.
+  // RFC 7519 §4.1.3: a JWT that names an audience must be rejected by a recipient that is not in that audience.
   if (boundAudiences.length === 0 && audiences.length > 0) {
     return 'it has an audience (aud), but the auth method has none: set Config.BoundAudiences'
   }

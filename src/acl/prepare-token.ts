@@ -104,7 +104,7 @@ export function prepareClone(source: ACLToken, description: string, dependencies
 }
 
 /**
- * Rejects the deletion of the anonymous token or of the caller's own token.
+ * Rejects the deletion of the anonymous token or of the token that made the request.
  *
  * @param caller - the accessor ID of the request's token
  * @throws HanseError BUILTIN_IMMUTABLE, TOKEN_CHANGE_REFUSED

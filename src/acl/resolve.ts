@@ -37,7 +37,10 @@ export function policiesForDatacenter(policies: readonly ACLPolicy[], datacenter
   })
 }
 
-/** Returns links for a response, with current names and without links to deleted objects. */
+/**
+ * Returns a token's or role's links for an API response. Names are updated to the linked objects' current names, and
+ * links to deleted objects are dropped.
+ */
 export function currentLinks(
   links: readonly ACLLink[] | null,
   find: (id: string) => { readonly Name: string } | undefined,

@@ -7,8 +7,8 @@
 import type { AccessLevel } from './rules.ts'
 
 /**
- * Ascending precedence when two of a token's policies have a rule for the same name: deny wins, then write, list and
- * read.
+ * Access levels in ascending precedence, for when two of a token's policies have a rule for the same name. Deny wins
+ * over write, write over list, and list over read.
  */
 const PRECEDENCE: readonly AccessLevel[] = ['read', 'list', 'write', 'deny']
 
@@ -25,7 +25,7 @@ export interface TableEntry {
   readonly level: AccessLevel
 }
 
-/** The rules on the names of one resource, merged and sorted for fast checks. */
+/** The exact and prefix rules of one resource type, merged and sorted for fast checks. */
 export class RuleTable {
   readonly #exact = new Map<string, AccessLevel>()
   /** Sorted prefixes, their levels, and the index of each one's longest enclosing prefix (-1 for none). */
@@ -66,7 +66,10 @@ export class RuleTable {
     return index < 0 ? undefined : this.#levels[index]
   }
 
-  /** Whether every rule under `prefix` passes. The caller must check the level of `prefix` itself. */
+  /**
+   * Whether `passes` accepts the level of every rule under `prefix`. The caller must check the level of `prefix`
+   * itself.
+   */
   everyBelow(prefix: string, passes: (level: AccessLevel) => boolean): boolean {
     for (const [name, level] of this.#exact) if (name.startsWith(prefix) && !passes(level)) return false
     return this.#prefixes.every((name, index) => !name.startsWith(prefix) || passes(at(this.#levels, index, 'deny')))

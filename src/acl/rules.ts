@@ -15,7 +15,7 @@ import { aclError } from './errors.ts'
 export type AccessLevel = 'deny' | 'read' | 'list' | 'write'
 
 export const SCALAR_RESOURCES = ['acl', 'keyring', 'mesh', 'operator', 'peering'] as const
-/** A resource that rules grant as a whole, because it has no names. */
+/** A resource whose rules take no name, such as `acl` or `operator`. */
 export type ScalarResource = (typeof SCALAR_RESOURCES)[number]
 
 export const NAMED_RESOURCES = ['agent', 'event', 'identity', 'key', 'node', 'query', 'service', 'session'] as const
@@ -114,7 +114,10 @@ function namedRule(resource: NamedResource, name: string, prefix: boolean, body:
   return { ...rule, intentions: granted }
 }
 
-/** Consul's message prints its internal rule struct, whose format is known from the test vectors only for keys. */
+/**
+ * Builds the error message for an invalid access level. Consul's message prints its internal rule struct, and the test
+ * vectors show that format only for key rules.
+ */
 function badPolicy(resource: NamedResource, name: string, policy: string): string {
   if (resource === 'key') {
     return `&acl.KeyRule{Prefix:${JSON.stringify(name)}, Policy:${JSON.stringify(policy)}, EnterpriseRule:acl.EnterpriseRule{}}`

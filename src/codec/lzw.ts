@@ -2,8 +2,8 @@
  * LZW compression as used by gossip: least significant bit first, 8-bit literals, clear code 256, end code 257, codes
  * of 9 to 12 bits.
  *
- * Decompression is required because peers compress every stream; compression saves bytes in datagrams. Both are pure.
- * The caller bounds the output size, because a few kilobytes can expand to megabytes.
+ * Decompression is required because other gossip members compress every stream; compression saves bytes in datagrams.
+ * Both functions are pure. The caller bounds the output size, because a few kilobytes can expand to megabytes.
  *
  * Source: docs/protocol/gossip.md §4.
  */
@@ -51,7 +51,8 @@ export function compressLzw(bytes: Uint8Array): Buffer {
       bitCount -= 8
     }
   }
-  // Returns false if the table was cleared, in which case the new pair must not be stored.
+  // Advances to the next free code. Returns false if the codes ran out and the table was cleared; the new (prefix,
+  // byte) pair must then not be stored.
   const advance = (): boolean => {
     highest++
     if (highest === overflow) {

@@ -3,8 +3,8 @@
  *
  * Node verifies the certificate but does not report which root it chains to, so the issuer name is used. Mesh
  * certificates are signed by a mesh root or by an intermediate with an empty subject. Every other CA has a non-empty
- * subject (RFC 5280 §4.1.2.6), and the certificates that it signs verify only if they name that subject as their
- * issuer.
+ * subject (RFC 5280 §4.1.2.6), which must appear as the issuer of the certificates that it signs. An empty issuer
+ * therefore always means the mesh CA.
  */
 import { certificatesFromPem } from '#codec'
 

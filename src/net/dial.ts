@@ -42,7 +42,7 @@ export interface DialTlsOptions extends DialOptions {
    * instead.
    */
   readonly alpn?: string
-  /** Sends byte 3 before the handshake, as local-datacenter connections do. */
+  /** Sends the protocol byte 3 (TLS) before the handshake, as local-datacenter connections do. */
   readonly tlsByte?: boolean
 }
 
@@ -194,7 +194,8 @@ function awaitConnected<S extends Socket, R>(
         fail(error)
       }
     })
-    // Never removed, so that an error cannot crash the process before the caller adds its own listener.
+    // This listener is never removed, so that a socket error cannot crash the process before the calling function adds
+    // its listener.
     socket.on('error', (error) => {
       if (!isSettled) fail(toDialError(error, step, where, socket))
     })

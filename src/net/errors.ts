@@ -2,8 +2,8 @@
  * Network errors: dialing, handshakes, frames, streams and RPC calls.
  *
  * A dial error always includes the address, the server name (SNI) and the failed step, which together distinguish a
- * wrong gateway from a wrong certificate. Remote errors (RPC_REMOTE) carry the peer's message byte for byte. The first
- * two messages start like Consul's, because clients match on them.
+ * wrong gateway from a wrong certificate. Remote errors (RPC_REMOTE) carry the remote server's message byte for byte.
+ * The first two messages in this file start with the same text as Consul's, because clients match on that text.
  */
 import { errorTable } from '#base'
 
@@ -263,7 +263,10 @@ export const netError = errorTable({
   },
 })
 
-/** Whether a call failed because of a local limit, which says nothing about the peer's health. */
+/**
+ * Whether a call failed because of a resource limit in this process. Such a failure says nothing about the remote
+ * server's health.
+ */
 export function isLocalLimitError(error: unknown): boolean {
   return netError.is(error, 'DIAL_EXHAUSTED', 'YAMUX_STREAMS', 'RPC_POOL_FULL', 'RPC_CALLS_FULL')
 }

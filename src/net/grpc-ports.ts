@@ -1,10 +1,13 @@
 /**
- * A server's gRPC listeners for proxies and their launchers: plaintext, TLS and Unix sockets.
+ * A server's gRPC listeners for proxies and the processes that launch them: plaintext, TLS and Unix sockets.
  *
- * The ports open before the services are ready, because gossip advertises the port numbers. No client can starve
- * others: connections that make no call are closed, each client has a connection limit, and at the call limit the
- * oldest call of the client with the most calls is ended. A server that shuts down notifies its clients, which
- * reconnect to another server.
+ * The ports open before the services are ready, because gossip advertises the port numbers. A server that shuts down
+ * notifies its clients, which reconnect to another server.
+ *
+ * No client can starve others:
+ * - Connections that make no call are closed.
+ * - Each client has a connection limit.
+ * - At the call limit, the client with the most calls has its oldest call ended.
  */
 import { createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls'
@@ -22,7 +25,7 @@ const FIRST_CALL_TIMEOUT_MS = 15_000
 const MAX_CALLS = 5_000
 /** Maximum concurrent calls per connection. */
 const MAX_CALLS_PER_CONNECTION = 100
-/** Maximum bytes of partly received, and so unauthenticated, requests per connection. */
+/** Maximum bytes of partly received requests per connection. These requests are not yet authenticated. */
 const MAX_INCOMPLETE_BYTES = 128 * 1024
 /** How long clients have to read pending responses at shutdown. */
 const DRAIN_TIMEOUT_MS = 500
@@ -222,9 +225,10 @@ export class GrpcPorts {
   }
 
   /**
-   * Runs a call and counts it against the limit.
+   * Runs a call and counts it against the limit on concurrent calls.
    *
-   * @throws GrpcError at the limit, if this call would give its client at least as many calls as any other client has
+   * @throws GrpcError if the limit is reached and this call would give its client at least as many calls as any other
+   *   client has
    */
   async *#runCall(serve: GrpcServices['serve'], call: GrpcCall, client: string): AsyncGenerator<Buffer> {
     const ended = new AbortController()
@@ -245,7 +249,7 @@ export class GrpcPorts {
     let responses: AsyncIterator<Buffer> | undefined
     try {
       responses = (await serve({ ...call, signal }))[Symbol.asyncIterator]()
-      // `yield*` would retain the last response until the next one arrives.
+      // Avoid `yield*`, which would keep the last response in memory until the next one arrives.
       while (await hasNext(responses, fresh)) yield fresh.pop()!
     } finally {
       this.#calls.leave(client, running)

@@ -79,8 +79,8 @@ export type GrpcHandler = (call: GrpcCall) => AsyncIterable<Buffer>
 /** Per-connection resource limits and timeouts. */
 export interface GrpcLimits {
   /**
-   * Maximum concurrent calls per connection. High, because a remote datacenter's server subscribes for all its proxies
-   * on one connection.
+   * Maximum concurrent calls per connection. The limit is high because a server in another datacenter sends the
+   * subscriptions of all its proxies over one connection.
    */
   readonly calls: number
   readonly requestBytes: number
@@ -371,7 +371,7 @@ function finish(stream: ServerHttp2Stream, status: GrpcStatus, text: string): vo
   }
   stream.once('wantTrailers', () => {
     stream.sendTrailers(trailers)
-    // A stream that is closed in the same event-loop tick never sends its trailers.
+    // Defer closing, because a stream that is closed in the same event-loop tick never sends its trailers.
     setImmediate(() => stopReading(stream))
   })
   stream.end()

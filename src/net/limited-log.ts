@@ -1,33 +1,42 @@
 /**
- * A rate-limited log that unauthenticated clients cannot flood: at most one line per subject and interval, with a count
- * of suppressed lines.
+ * A rate-limited log that unauthenticated clients cannot flood. Each message has a rate-limit key (`subject`). At most
+ * one line is written per key and interval, with a count of suppressed lines.
  */
 import { type Clock, type LogFields, type Logger, systemClock } from '#base'
 
 export const LOG_INTERVAL_MS = 10_000
-/** A subject that recurs within this time counts as ongoing. After that, it counts as new. */
+/**
+ * If a rate-limit key is logged again within this time, the problem counts as ongoing. After a longer gap, it counts as
+ * a new problem.
+ */
 const RECURRENCE_WINDOW_MS = 300_000
-/** Maximum tracked subjects. Any further subjects share one entry. */
+/** Maximum number of rate-limit keys that are tracked. All further keys share one rate limit. */
 export const MAX_SUBJECTS = 256
 const OTHERS = 'others'
 
 type Level = 'debug' | 'warn' | 'error'
 
-/** Rate-limits warnings that remote peers can trigger. A subject's next line reports how many were suppressed. */
+/**
+ * Rate-limits warnings that remote clients can trigger. The next line logged for a rate-limit key reports how many
+ * lines were suppressed.
+ */
 export class LimitedLog {
   readonly #log: Logger
   readonly #clock: Clock
   readonly #maxSubjects: number
   readonly #subjects = new Map<string, { untilMs: number; suppressed: number }>()
 
-  /** @param maxSubjects - also the maximum lines per interval, so keep it small if clients choose the subjects */
+  /**
+   * @param maxSubjects - the maximum number of rate-limit keys, which also bounds the lines per interval; keep it small
+   *   if clients control the keys
+   */
   constructor(log: Logger, clock: Clock = systemClock, maxSubjects = MAX_SUBJECTS) {
     this.#maxSubjects = maxSubjects
     this.#log = log
     this.#clock = clock
   }
 
-  /** Warns unless the same subject was warned about less than ten seconds ago. */
+  /** Logs a warning, unless a warning with the same rate-limit key (`subject`) was logged less than ten seconds ago. */
   warn(subject: string, message: string, fields: LogFields = {}): void {
     this.#write(subject, () => 'warn', message, fields)
   }

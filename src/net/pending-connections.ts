@@ -23,8 +23,8 @@ export interface PendingConnectionsOptions {
 
 interface PendingConnection extends Pending {
   /**
-   * Cleared once the connection is established or closed. Sockets are large, and this object may be garbage-collected
-   * long after it is removed from a Set.
+   * Cleared once the connection is established or closed, so that the large socket object can be freed. This entry
+   * itself may be garbage-collected long after its removal from a Set.
    */
   socket: Socket | undefined
   readonly key: string

@@ -1,10 +1,10 @@
 /**
  * The limiter for connections that have not yet completed their handshake or sent their first request.
  *
- * At the limit, a new connection is not refused. Instead, the oldest connection of the address with the most pending
- * connections is closed. Clients that connect and send nothing therefore cannot lock others out, even if all clients
- * share one address, as they do behind a gateway. A burst of thousands of connections, as after a restart, gets a short
- * grace period.
+ * At the limit, a new connection is not refused. Instead, the limiter finds the address with the most pending
+ * connections and closes its oldest connection. Clients that connect and send nothing therefore cannot lock others out,
+ * even if all clients share one address, as they do behind a gateway. New connections may exceed the limit for a short
+ * grace period, to absorb a burst of thousands such as after a restart.
  */
 import { FairSlots } from '#base'
 

@@ -5,16 +5,19 @@
 import { type HanseError, type Metrics, SharedBytes } from '#base'
 import { netError } from './errors.ts'
 
-/** Twice the largest message. */
+/** The default budget: twice the maximum size of an RPC message. */
 export const MAX_REQUEST_MEMORY_BYTES = 128 * 1024 * 1024
 
 /** A connection or stream whose request bytes are counted. */
 export interface RequestHolder {
-  /** Closes the holder, because it held the most memory when the budget ran out. */
+  /** Closes the connection or stream. Called when the budget is exceeded and this one uses the most memory. */
   evict(error: HanseError): void
 }
 
-/** Counts the request bytes that a server holds. Above the limit, it evicts the largest holder. */
+/**
+ * Counts the request bytes that a server holds. Above the limit, it closes the connection or stream that uses the most
+ * memory.
+ */
 export class RequestMemory {
   readonly #bytes: SharedBytes<RequestHolder>
   readonly #metrics: Metrics | undefined

@@ -20,8 +20,8 @@ export const MAX_RPC_HEADER_BYTES = 256 * 1024
 const SCALAR_BYTES = [4, 8, 1, 2, 4, 8, 1, 2, 4, 8, 2, 3, 5, 9, 17]
 
 /**
- * Codes followed by a length field of `size` bytes. `values` is the number of nested values per counted element; if it
- * is 0, the length counts bytes, plus `extra`.
+ * The msgpack type codes that are followed by a length field of `size` bytes. For arrays and maps, `values` is the
+ * number of nested values per element. For other types `values` is 0, and the payload is the length plus `extra` bytes.
  */
 const LENGTH_CODES = new Map<number, { readonly size: number; readonly values: number; readonly extra: number }>([
   [0xc4, { size: 1, values: 0, extra: 0 }],

@@ -2,13 +2,13 @@
  * The RPC connection pool: yamux sessions to other servers, with reuse of idle streams.
  *
  * A target starts with one connection and gets another when the existing ones reach their call limit. The last
- * connection is reserved for this server's own calls, so that pings, refreshes of cached ACL tokens and replication
- * succeed regardless of client load.
+ * connection is reserved for this server's internal calls, so that pings, refreshes of cached ACL tokens and
+ * replication succeed regardless of client load.
  *
  * Everything is bounded: connections, calls and idle streams per connection, dial time and call time. At the connection
  * limit, the least recently used idle connection is evicted. A cancelled call resets its stream. A session that is dead
- * or going away is abandoned, and the next call dials again. The caller supplies the dial function (gateway or direct,
- * TLS or not); forwarding and retries happen above this layer.
+ * or has received GoAway is abandoned, and the next call dials again. The pool's owner supplies the dial function
+ * (gateway or direct, TLS or not); forwarding and retries happen above this layer.
  *
  * Source: docs/protocol/rpc.md §5 (pool), §13 (timeouts).
  */
@@ -39,13 +39,13 @@ export type RpcDial = (target: RpcTarget, alpn: string, signal: AbortSignal) => 
 
 /** The pool's size limits, and its dial, call and idle timeouts. */
 export interface RpcPoolLimits {
-  /** Maximum connections to all targets. More than the number of servers in a federation. */
+  /** Maximum total connections across all target servers. Chosen to exceed the number of servers in a federation. */
   readonly connections: number
   /** Maximum connections to one target for calls made on behalf of clients. */
   readonly connectionsPerTarget: number
   /**
-   * Maximum concurrent calls. Half the stream limit, because a stream that we close still counts until the peer closes
-   * it too.
+   * Maximum concurrent calls per connection. Half of yamux's stream limit, because a stream that we close still counts
+   * until the remote server closes it too.
    */
   readonly callsPerConnection: number
   readonly idleStreamsPerConnection: number

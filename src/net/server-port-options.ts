@@ -18,8 +18,8 @@ export interface ConnectionInfo {
   /** The URIs in the client's certificate. Empty unless our CA signed it. */
   readonly peerUris: readonly string[]
   /**
-   * Whether the certificate is from the client agents' CA, in which case the peer is not a server, regardless of its
-   * names.
+   * Whether the certificate was signed by the client agents' CA. If so, the remote end is not a server, whatever names
+   * the certificate has.
    */
   readonly clientAgent: boolean
   /** Identifies the client for connection limits: by its certificate if our CA signed it, otherwise by its address. */
@@ -38,9 +38,9 @@ export interface ServerPortHandlers {
 
 /** Support for auto-encrypt client agents, whose certificates the servers issue from the mesh CA. */
 export interface ClientAgents {
-  /** Returns the PEM roots of that CA. Called for every TLS connection. */
+  /** Returns the PEM roots of the CA that signs client agent certificates. Called for every TLS connection. */
   readonly caPem: () => string
-  /** Whether a certificate from that CA with these URIs belongs to a client agent that may connect. */
+  /** Whether a client agent may connect, given the URIs in its verified certificate. */
   readonly admits: (uris: readonly string[]) => boolean
   /** Serves an agent that has no certificate yet. The stream is closed after a fixed timeout, even if it is active. */
   readonly serve: (stream: Duplex, info: ConnectionInfo) => void
@@ -49,13 +49,14 @@ export interface ClientAgents {
 /** Connection limits of the port, by connection state. */
 export interface ServerPortLimits {
   /**
-   * Maximum established connections, whose protocol is known. Above this limit, the oldest connection of the client
-   * with the most connections is closed.
+   * Maximum established connections, meaning those that have selected a protocol. Above this limit, the client with the
+   * most connections has its oldest connection closed.
    */
   readonly connections: number
   /**
    * Maximum established connections per client, or 0 for no limit. A client is identified by its certificate if our CA
-   * signed it, since one gateway address can carry many clients, and otherwise by its address.
+   * signed it, and otherwise by its address. Certificates are preferred because many clients can share one gateway's
+   * address.
    */
   readonly connectionsPerClient: number
   /** Maximum connections that have not yet selected a protocol. */
@@ -87,11 +88,14 @@ export interface ServerPortOptions {
   /** Whether to refuse every connection that is not mTLS. Also called for every connection. */
   readonly verifyIncoming: () => boolean
   /**
-   * Whether a client certificate with these names may use native TLS (from the first byte), as servers of other
-   * datacenters do. By default, any certificate from our CA may.
+   * Whether a client whose certificate has these names may use native TLS (TLS without a leading protocol byte), as
+   * servers of other datacenters do. By default, any certificate from our CA is accepted.
    */
   readonly admits?: (peerNames: readonly string[]) => boolean
-  /** If absent, only certificates from the identity's CA are accepted, and certificate-less TLS (byte 7) is refused. */
+  /**
+   * Enables auto-encrypt. If absent, only certificates from the CA in `identity` are accepted, and TLS without a client
+   * certificate (protocol byte 7) is refused.
+   */
   readonly clientAgents?: ClientAgents | undefined
   readonly handlers: ServerPortHandlers
   readonly limits?: Partial<ServerPortLimits>

@@ -35,7 +35,10 @@ import {
 import { clientAuthContextOf, sameIdentity, type TlsIdentity } from './tls-identity.ts'
 import { YamuxSession } from './yamux-session.ts'
 
-/** A connection's first byte, which selects the protocol. Values from `firstNativeTls` up start a TLS record. */
+/**
+ * The values of a connection's first byte, which selects the protocol. A value of `firstNativeTls` or higher is the
+ * start of a TLS record.
+ */
 export const FIRST_BYTE = {
   rpc: 0,
   tls: 3,
@@ -69,7 +72,7 @@ const PROTOCOL_OF_ALPN = new Map<string, Protocol>([
 const MAX_AUTO_ENCRYPT_CONNECTIONS = 128
 const AUTO_ENCRYPT_TIMEOUT_MS = 30_000
 
-/** Frame batches processed per event-loop tick, across all multiplexed connections. */
+/** Maximum batches of yamux frames processed per event-loop tick, across all multiplexed connections. */
 const BATCHES_PER_TICK = 16
 
 interface TlsServers {
@@ -79,9 +82,9 @@ interface TlsServers {
   readonly verifyIncoming: boolean
   /** TLS from the first byte. A client certificate is always required. */
   readonly native: TlsServer
-  /** TLS after byte 3. */
+  /** TLS that starts after protocol byte 3, for the local datacenter. */
   readonly inner: TlsServer
-  /** TLS after byte 7. No client certificate is requested. */
+  /** TLS that starts after protocol byte 7, for auto-encrypt. No client certificate is requested. */
   readonly withoutCertificate: TlsServer
 }
 

@@ -251,7 +251,9 @@ function onConsumed(state: YamuxState, id: number, bytes: number, out: YamuxEffe
   stream.consumed = 0
 }
 
-/** The driver closes a stream only after its last write was reported as written. */
+/**
+ * No data can be pending here: the session ends a stream only after the stream's last write was reported as `written`.
+ */
 function onEnd(state: YamuxState, id: number, out: YamuxEffect[]) {
   const stream = state.streams.get(id)
   if (!stream || stream.finSent) return

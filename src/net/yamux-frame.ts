@@ -23,7 +23,10 @@ export interface FrameHeader {
   readonly flags: number
   /** 0 for ping and go away. */
   readonly stream: number
-  /** Payload bytes, window delta, opaque ping value or go-away code, by type. */
+  /**
+   * Depends on the frame type: the payload size (data), the window increment (window update), an opaque value (ping),
+   * or an error code (go away).
+   */
   readonly length: number
 }
 

@@ -32,7 +32,8 @@ export const MAX_QUEUED_CONTROL_BYTES = 1024 * 1024
 /** Payloads up to this size are concatenated with their header, to make one write instead of two. */
 const MAX_COPIED_PAYLOAD_BYTES = 1024
 /**
- * After this process stalls, a pong may be waiting unread in the socket. This is the extra time allowed for reading it.
+ * Extra time allowed before a keepalive times out. After this process stalls, the pong may already be waiting unread in
+ * the socket.
  */
 const STALL_GRACE_MS = 200
 /** How long a closed session may take to flush its last bytes. */

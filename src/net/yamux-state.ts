@@ -25,7 +25,7 @@ export const MAX_STREAM_ID = 0xffff_ffff
 export interface StreamState {
   sendWindow: number
   recvWindow: number
-  /** Bytes the user has read since the last window update. */
+  /** Bytes that the application has read from the stream since the last window update. */
   consumed: number
   /** Written bytes that the send window does not yet allow to be sent. */
   pending: Buffer | undefined
@@ -33,7 +33,7 @@ export interface StreamState {
   ending: boolean
   finSent: boolean
   finReceived: boolean
-  /** Set while our open waits for its ACK. */
+  /** When we opened the stream. Undefined once the peer has acknowledged the open. */
   unackedSinceMs: number | undefined
 }
 

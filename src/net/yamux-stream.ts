@@ -57,7 +57,7 @@ export class YamuxStream extends Duplex {
 
   #report(): void {
     const byBytes = this.#unreadBytes - this.#reportedBytes
-    // Update first, because the owner may destroy this stream during the call.
+    // Update the counter before notifying the session, because the session may destroy this stream during the call.
     this.#reportedBytes = this.#unreadBytes
     if (byBytes !== 0) this.#owner.unreadChanged(byBytes)
   }

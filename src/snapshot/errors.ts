@@ -1,5 +1,6 @@
 /**
- * Snapshot errors: files that are not snapshots, are truncated or modified, or cannot be restored by this release.
+ * Snapshot errors: files that are not snapshots, are truncated or modified, or cannot be restored by this Hanse
+ * version.
  */
 import { errorTable } from '#base'
 

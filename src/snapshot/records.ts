@@ -1,7 +1,8 @@
 /**
- * The format of state.bin: stored records in key order, each as two 32-bit big-endian lengths, the key and the value.
+ * The format of state.bin: stored records in key order. Each record is the key length and the value length (32-bit
+ * big-endian), followed by the key and the value.
  *
- * It is read as a stream with arbitrary chunk boundaries, buffering at most one record.
+ * The file is read as a stream with arbitrary chunk boundaries, buffering at most one record.
  */
 import { snapshotError } from './errors.ts'
 import { MAX_RECORD_BYTES, MAX_RECORD_KEY_BYTES } from './limits.ts'

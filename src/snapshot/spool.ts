@@ -1,7 +1,7 @@
 /**
- * A temporary file for a snapshot's records while they are collected or verified. It is on disk because the records may
- * not fit in memory, and unlinked because they contain keys and tokens. It disappears when it is closed or the process
- * dies.
+ * A temporary file for a snapshot's records while they are collected or verified. The records go to disk because they
+ * may not fit in memory. The file is unlinked immediately because the records contain private keys and tokens, so it
+ * disappears when it is closed or the process dies.
  */
 import { randomUUID } from 'node:crypto'
 import { writeSync } from 'node:fs'

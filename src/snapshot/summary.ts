@@ -1,7 +1,8 @@
 /**
  * Summarizes a snapshot's contents: record counts and sizes by type.
  *
- * Types are named as in Consul's `snapshot inspect`. A table that is not listed keeps its own name.
+ * Types are named as in Consul's `snapshot inspect`. For a table without an entry in TYPE_OF_TABLE, the table name is
+ * used as the type.
  */
 import { recordBytes, type SnapshotRecord } from './records.ts'
 

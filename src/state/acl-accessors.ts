@@ -2,7 +2,8 @@
  * Read (ReadTx) and write (WriteTx) accessors for the ACL tables.
  *
  * Names of policies, roles and auth methods are unique, ignoring case. To enforce this across servers, a write that
- * takes a name touches that name's guard key. Objects are validated by the RPC handlers, not here.
+ * claims a name also writes a guard key for that name (see slots.ts), so that concurrent claims conflict. Objects are
+ * validated by the RPC handlers, not here.
  */
 import { foldCase } from '#base'
 import type { ACLAuthMethod, ACLBindingRule, ACLPolicy, ACLRole, ACLToken } from '#codec'
@@ -53,8 +54,8 @@ export interface AclRolesReader {
 
 export interface AclAuthMethodsReader {
   /**
-   * Looks up an auth method, ignoring case. If an earlier release created several that differ only in case, each is
-   * found only by its exact name.
+   * Looks up an auth method, ignoring case. If an earlier Hanse version created several methods whose names differ only
+   * in case, each is found only by its exact name.
    */
   get(name: string): ACLAuthMethod | undefined
   all(): readonly ACLAuthMethod[]
@@ -82,8 +83,8 @@ export interface AclWrites {
   /** Prevents two servers from concurrently giving the same secret to two tokens. Call it before putting the token. */
   claimAclSecret(secret: string): void
   /**
-   * Makes the commit fail if another server has written a local token since the read. Effective only while a new
-   * primary is awaiting confirmation.
+   * Makes the commit fail if another server has written a local token since the read. Effective only while a rebuilt
+   * primary datacenter awaits operator confirmation.
    */
   relyOnLocalTokens(): void
   deleteAclToken(accessor: string): boolean
@@ -96,7 +97,9 @@ export interface AclWrites {
   deleteAclAuthMethod(name: string): boolean
   putAclBindingRule(rule: ACLBindingRule): boolean
   deleteAclBindingRule(id: string): boolean
-  /** Records an ACL bootstrap in this transaction, including a repeat after a reset. */
+  /**
+   * Records that ACLs were bootstrapped in this transaction. Also used when they are bootstrapped again after a reset.
+   */
   putAclBootstrap(): boolean
 }
 
@@ -113,15 +116,18 @@ export function aclReads(source: Source): AclReads {
     source.see(table.bucketTopic(index, value))
     return table.bucket(index, value)?.map((row) => row.value) ?? []
   }
-  /** Reads the single record with a unique index value, tracked as a point read by key. */
+  /**
+   * Looks up a record through a unique secondary index. The read is tracked as if the record had been read by its key.
+   */
   const only = <T extends object>(table: Table<T>, index: string, value: string): T | undefined => {
     source.see(table.bucketTopic(index, value))
     const [found] = table.bucket(index, value) ?? []
     return found && one(table, found.key)
   }
   /**
-   * While a replicated policy or role replaces a local one, a secondary has two with the same name. Return the newer
-   * one, which will remain: a token linked to the older one would lose its deny rules.
+   * While a replicated policy or role is replacing a local one, a secondary datacenter briefly has two objects with the
+   * same name. Return the newer object, which will remain. A token linked to the older object would lose that object's
+   * deny rules when it is deleted.
    */
   const latestNamed = <T extends { readonly CreateIndex: number }>(table: Table<T>, name: string): T | undefined => {
     source.see(table.bucketTopic('name', foldCase(name)))
@@ -174,8 +180,8 @@ export function aclReads(source: Source): AclReads {
 const rulesGuard = (method: string): string => `binding-rules:${method}`
 
 /**
- * Guard key that stands for the list of all local tokens. Switching to a new primary depends on that list, and a list
- * cannot be a commit condition.
+ * Guard key that stands for the list of all local tokens. Switching to a new primary datacenter requires that list to
+ * be unchanged, but a commit can only be conditional on individual keys.
  */
 const LOCAL_TOKENS_GUARD = 'local-tokens'
 

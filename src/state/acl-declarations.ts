@@ -1,8 +1,8 @@
 /**
  * Declares the ACL tables: tokens, policies, roles, auth methods, binding rules and the bootstrap record.
  *
- * Tokens are keyed by accessor ID. The secret is only an in-memory index, so that it appears in no store key and in no
- * watch topic name outside this directory.
+ * Tokens are keyed by accessor ID. Lookups by secret use an in-memory index, so that a secret never appears in a store
+ * key, or in a watch topic name outside this directory.
  */
 import { foldCase } from '#base'
 import { ACLAuthMethod, ACLBindingRule, ACLPolicy, ACLRole, ACLToken, string, struct, uint } from '#codec'

@@ -9,7 +9,9 @@ import { CAConfiguration, CARoot, list, map, string, struct, uint } from '#codec
 import { joinKey } from './keys.ts'
 import type { TableDeclaration } from './table.ts'
 
-/** The federation's roots as this datacenter trusts and serves them, and its own CA configuration. */
+/**
+ * The federation's CA roots that this datacenter trusts and serves, together with this datacenter's CA configuration.
+ */
 export const StoredRoots = struct('StoredRoots', {
   ClusterID: string,
   Configuration: CAConfiguration,

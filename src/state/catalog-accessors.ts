@@ -3,8 +3,8 @@
  * invariants: a service needs its node, and a service check needs its service. Deleting a node or service cascades to
  * its children and invalidates dependent sessions. Checks carry a copy of their service's name and tags.
  *
- * Guard keys (slots.ts) enforce the invariants across servers: a write that adds to an existing node touches the node's
- * guard, and a cascading delete requires the guard to be unchanged.
+ * Guard keys (slots.ts) enforce the invariants across servers. A write that adds a record to an existing node also
+ * writes the node's guard key, and a cascading delete commits only if that key is unchanged.
  */
 import { foldCase } from '#base'
 import type { CheckServiceNode, HealthCheck, Node, NodeCoordinate, NodeService, ServiceVirtualIp } from '#codec'
@@ -58,9 +58,9 @@ export interface ServicesReader {
    */
   records(): readonly NodeService[]
   /**
-   * Only proxies, gateways and Connect-native instances; watches fire only when these change. Do not return this read's
-   * index to clients: servers of earlier releases leave no tombstone for an instance that drops out of this set, so the
-   * index could decrease.
+   * Returns only proxies, gateways and Connect-native instances, and watches fire only when these change. Do not return
+   * this read's index to clients, because it could decrease: servers running earlier Hanse versions write no tombstone
+   * when an instance drops out of this set.
    */
   ofMesh(): readonly NodeService[]
   /**
@@ -110,8 +110,8 @@ export interface CatalogReads {
 
 export interface CatalogWrites {
   /**
-   * If another node has this ID, this is a rename: the old node and its children are deleted in the same transaction
-   * that writes their replacements.
+   * Puts a node. If a node with another name has the same ID, the put is a rename: the old node and its children are
+   * deleted in the same transaction that writes their replacements.
    */
   putNode(node: Node): boolean
   /** Deletes a node with its services, checks and coordinates, and invalidates its sessions. */
@@ -315,9 +315,9 @@ const nodeGuard = (node: string): string => `node:${node}`
 const nodeIdGuard = (id: string): string => `node-id:${id}`
 
 /**
- * Touches a node's guard when a record is added to the node. This is unnecessary if the same write creates the node:
- * any transaction that relies on the guard has also read the node or one of its records, and that read already causes a
- * conflict.
+ * Writes a node's guard key when a record is added to the node, so that a concurrent deletion of the node conflicts.
+ * This is skipped if the same write creates the node. In that case a deleting transaction already conflicts, because it
+ * has read the node or one of the node's records.
  */
 function addToNode(plan: WritePlan, key: string): void {
   if (!plan.creates(plan.tables().nodes, key)) plan.touchGuard(nodeGuard(key))
@@ -365,7 +365,8 @@ function nodeWrites(plan: WritePlan): Pick<CatalogWrites, 'putNode' | 'deleteNod
       const old = nodes.get(key)
       const namesake = node.ID === '' ? undefined : [...(nodes.bucket('id', foldCase(node.ID)) ?? [])][0]
       const renamed = namesake !== undefined && namesake.key !== key ? namesake.value : undefined
-      // Not bulk: the caller that renames a node has read its children in order to move them to the new node.
+      // Delete in a single transaction (not `bulk`), because the calling function has read the node's children in order
+      // to move them to the renamed node.
       if (renamed) deleteNode(renamed.Node, false)
       if (node.ID !== '' && foldCase(node.ID) !== foldCase(old?.value.ID ?? ''))
         plan.takeGuard(nodeIdGuard(foldCase(node.ID)))
@@ -375,7 +376,7 @@ function nodeWrites(plan: WritePlan): Pick<CatalogWrites, 'putNode' | 'deleteNod
   }
 }
 
-/** Updates the records that copy a node's name, after the name's case has changed. */
+/** Updates the records that contain a node's name, after the name has changed only in letter case. */
 function updateNodeNameCase(plan: WritePlan, key: string, name: string): void {
   const { checks, coordinates } = plan.tables()
   plan.relyOnGuard(nodeGuard(key))

@@ -54,12 +54,13 @@ export const servicesTable: TableDeclaration<NodeService> = {
   matchesKey: (service, key) => rawKey(firstPart(key), service.ID) === key,
   indexes: {
     node: { of: (_, key) => [firstPart(key)] },
-    // The `name` topic covers instances and their nodes. The `health` and `connectHealth` topics also cover their
-    // checks.
+    // The `name` watch topic fires on changes to a service's instances and their nodes. The `health` and
+    // `connectHealth` topics also fire on changes to the instances' checks.
     name: { of: ({ Service }) => [foldCase(Service)], wider: 'health' },
     kind: { of: ({ Kind }) => [Kind] },
     connect: { of: connectTarget, wider: 'connectHealth' },
-    // A single bucket. It uses the table's tombstone slot, which every deletion writes anyway.
+    // This index puts all mesh instances under a single value. It shares the table's tombstone slot, which every
+    // deletion writes anyway.
     mesh: { of: ({ Kind, Connect }) => (Kind !== '' || Connect.Native ? [''] : []), slot: () => 'services' },
   },
   slots: (key) => [`services.node:${firstPart(key)}`],
@@ -72,7 +73,10 @@ export const servicesTable: TableDeclaration<NodeService> = {
   },
 }
 
-/** The index value for one instance's checks. An empty ID selects the node's own checks. */
+/**
+ * The secondary-index value under which one instance's checks are listed. An empty service ID selects the node-level
+ * checks.
+ */
 export const instanceKey = (node: string, serviceId: string): string => joinKey('checks', foldCase(node), serviceId)
 
 export const checksTable: TableDeclaration<HealthCheck> = {

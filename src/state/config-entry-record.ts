@@ -16,7 +16,7 @@ import type { RecordSchema } from './records.ts'
 
 export const configEntryShape: RecordSchema<ConfigEntry> = {
   kindName: 'ConfigEntry',
-  // The fields common to all entries. The state sets the two indexes.
+  // The fields common to all entries. The state layer sets CreateIndex and ModifyIndex.
   fields: { Kind: true, Meta: true, Hash: true, CreateIndex: true, ModifyIndex: true },
   zero: ServiceDefaults.zero,
   isEmpty: () => false,
@@ -24,7 +24,7 @@ export const configEntryShape: RecordSchema<ConfigEntry> = {
     writer.string(entry.Kind)
     writer.raw(encodeConfigEntry(entry))
   },
-  /** @throws TypeError for a kind from a later release */
+  /** @throws TypeError for a kind that was added in a later Hanse version */
   read(reader) {
     const kind = reader.string()
     if (!isConfigEntryKind(kind)) throw new TypeError(`unknown kind "${kind}"`)

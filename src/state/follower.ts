@@ -25,11 +25,11 @@ const RELOAD_CODES: ReadonlySet<string> = new Set<ErrorCode<typeof storeError | 
   'STORE_HISTORY_GONE',
   'STATE_STREAM_LOST',
 ])
-/** Maximum consecutive loads that find the header changed by another server. */
+/** Maximum consecutive reloads when another server keeps changing the store's header record (index-base.ts). */
 const MAX_LOADS = 8
 /**
- * Name of the lease that lets only one server at a time migrate old records. If all servers migrated at once, conflicts
- * would exhaust the load attempts of some of them.
+ * Name of the lease that lets only one server at a time migrate old records. If all servers migrated at once, their
+ * writes would conflict, and some servers would run out of load attempts.
  */
 const MIGRATION_LEASE = 'migration'
 const MIGRATION_TTL_MS = 15_000
@@ -145,7 +145,10 @@ export class StoreFollower {
     return () => void this.#onReplaced.delete(own)
   }
 
-  /** Reloads until no old-schema records remain and the index base used for loading matches the stored index base. */
+  /**
+   * Loads the store repeatedly until two conditions hold: no old-schema records remain, and the index base used for the
+   * load equals the stored index base.
+   */
   async #load(): Promise<LoadedTables> {
     let lease: Lease | undefined
     try {
@@ -296,7 +299,8 @@ export class StoreFollower {
     log.warn('Store change stream ended, reloading the state', { error: messageOf(cause) })
     this.#unsubscribe()
     const code = codeOf(cause)
-    // For these errors, waiters are resolved after the reload: the store is healthy and revisions continue.
+    // Fail the waiters only if the store has failed. After an error in RELOAD_CODES the store is healthy and revisions
+    // keep increasing, so the waiters resolve after the reload.
     if (!RELOAD_CODES.has(code ?? '')) this.#lose(cause)
     void this.#restart()
   }

@@ -1,5 +1,6 @@
 /**
- * The state's header record in the store: the schema version, and the base that is added to revisions to form indexes.
+ * The state's header record in the store. It holds the schema version and the index base, an offset that is added to a
+ * store revision to form a Raft-style index such as X-Consul-Index.
  *
  * Clients remember indexes. When the store is recreated (by a restore or an engine change), its revisions start low
  * again, so the base is set to keep indexes above the highest one ever returned.
@@ -8,7 +9,7 @@ import { META_PREFIX, STORE_VERSION } from '#store'
 import { stateError } from './errors.ts'
 
 export const HEADER_KEY = `${META_PREFIX}state`
-/** The schema version of the keys and records that this release writes. One number covers all stored data. */
+/** The schema version of the keys and records that this build of Hanse writes. One number covers all stored data. */
 export const STATE_SCHEMA_VERSION: number = STORE_VERSION
 
 /** The decoded header record. `indexBase` is added to a revision to make an index. */

@@ -6,8 +6,8 @@ import { DirEntry } from '#codec'
 import type { TableDeclaration } from './table.ts'
 
 /**
- * Number of directory levels with their own tombstone slots; deeper levels share one. Each level costs one extra key
- * per deletion.
+ * Number of KV directory levels that get separate tombstone slots. Deeper directories use their ancestor's slot. Each
+ * level costs one extra store key per deletion.
  */
 const KV_SLOT_DEPTH = 3
 

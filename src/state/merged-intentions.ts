@@ -1,9 +1,9 @@
 /**
- * Merges the intentions of two services whose names are now treated as equal. Pure.
+ * Merges the service-intentions entries of two services whose names become equal after a migration. Pure.
  *
- * A caller is allowed only if both entries allowed it. If one entry does not mention a caller, the wildcard-destination
- * intentions or the default policy would decide, and those are unknown here. In that case the other entry's allow rule
- * is dropped, and its L7 permissions become a deny rule.
+ * A source service is allowed only if both entries allowed it. If one entry does not mention a source, the decision
+ * would fall to wildcard-destination intentions or the default policy, which are unknown here. For such a source, an
+ * allow in the other entry is dropped, and L7 permissions in the other entry are replaced by a deny.
  */
 import { foldCase } from '#base'
 import { type ServiceIntentions, type SourceIntention, sourcesWithoutDatacenters } from '#codec'
@@ -28,7 +28,10 @@ export function intersectIntentions(entry: ServiceIntentions, other: ServiceInte
   return { ...entry, Sources: textOf(entry.JWT) === textOf(other.JWT) ? Sources : Sources.map(denied) }
 }
 
-/** Returns the stricter of both entries' rules for a source, or undefined if an allow is dropped. */
+/**
+ * Returns the stricter of the two entries' intentions for a source. Returns undefined if one entry allows the source
+ * and the other does not mention it.
+ */
 function strictest(
   source: SourceIntention,
   both: readonly (readonly SourceIntention[])[],

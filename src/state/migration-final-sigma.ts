@@ -64,14 +64,15 @@ export const finalSigma: Migration = {
       const place = parseKey(record.key)
       return place ? [{ place, record, isOld: place.owner.includes('ς') }] : []
     })
-    // Services and checks do not prove that a node name is taken, because an interrupted migration may have left them.
+    // Ignore services and checks when finding the node names in use, because an interrupted migration may have left
+    // them without their node.
     const named = all.filter(({ place }) => isNode(place) || !NODE_TABLES.has(place.table))
     /** Names in use, with their original spelling. */
     const taken = new Map<string, string>()
     for (const { place, record, isOld } of named) {
       if (!isOld) taken.set(idOf(place, place.owner), spellingOf(place, record))
     }
-    /** The suffix for each old owner. */
+    /** The suffix assigned to each node or config entry that is stored under an old key. */
     const suffixes = new Map<string, string>()
     const suffixOf = ({ table, owner }: KeyParts) => suffixes.get(rawKey(String(NODE_TABLES.has(table)), owner)) ?? ''
     const renamed: RenamedRecord[] = []
@@ -83,7 +84,7 @@ export const finalSigma: Migration = {
       if (suffix !== '') renamed.push(renamedTo(place, spelling, suffix))
     }
     const limited = limitIntentions(named, suffixOf, taken)
-    // The store is reloaded after these steps.
+    // Return only these steps for now. The migration continues after they are committed and the store is reloaded.
     if (limited.steps.length > 0) return limited
     const revisions = new Map(records.map(({ key, modRevision }) => [key, modRevision]))
     const steps = all
@@ -109,8 +110,8 @@ function renamedTo(place: KeyParts, from: string, suffix: string): RenamedRecord
 }
 
 /**
- * Restricts each intentions entry that keeps its name to what the colliding, renamed entries also allow, and saves the
- * original entry under a suffixed name.
+ * Handles service-intentions entries whose names collide. The entry that keeps the name is restricted to what the
+ * renamed entries also allow, and its original version is saved under a suffixed name.
  */
 function limitIntentions(
   named: readonly ParsedRecord[],
@@ -161,10 +162,11 @@ function sessionsOfRenamed(records: readonly StoredRecord[], suffixOf: (place: K
 }
 
 /**
- * Returns '' or the first free suffix, such as "-2". A name is also free if the record that has it is spelled the same
- * way: that record is the same object, which an earlier release has since rewritten under the old key.
+ * Returns '' if the name is free, or else the first free suffix, such as "-2". A name also counts as free if the record
+ * that holds it has the same name under the old rule (plain lower-casing). Both records are then the same object, which
+ * an earlier Hanse version wrote again under the old key.
  *
- * @param first - 2 for a copy, which always needs a suffix
+ * @param first - the first suffix number to try; pass 2 for a saved original, which always needs a suffix
  */
 function freeSuffix(place: KeyParts, spelling: string, taken: ReadonlyMap<string, string>, first = 1): string {
   for (let number = first; ; number++) {

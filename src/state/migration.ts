@@ -8,7 +8,9 @@ import type { StoredRecord, Write } from '#store'
 export interface Migration {
   /** The target schema version. */
   readonly schema: number
-  /** Whether the migration needs to see the record under this key, old or not. */
+  /**
+   * Whether the migration needs the record under this key as input, even if that record is already in the new schema.
+   */
   concerns(key: string): boolean
   /** Whether the record under this key has an earlier schema and must not be loaded into a table. */
   isOld(key: string): boolean
@@ -23,7 +25,7 @@ export interface MigrationPlan {
   readonly renamed: readonly RenamedRecord[]
 }
 
-/** A record that was renamed because its name collides under this release's rules. */
+/** A record that a migration renamed, because its name collides with another under the new schema's naming rules. */
 export interface RenamedRecord {
   readonly what: string
   readonly from: string

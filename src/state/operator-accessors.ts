@@ -21,7 +21,10 @@ export interface OperatorReads {
   followedPrimary(): FollowedPrimary | undefined
   /** Returns the index at which a server last started replicating from the primary, or 0 if none has. */
   replicationTermIndex(): number
-  /** Returns undefined until the first server has initialized the data set. */
+  /**
+   * Returns the record that uniquely identifies this datacenter's store, or undefined until the first server has
+   * created it.
+   */
   dataSet(): DataSet | undefined
 }
 

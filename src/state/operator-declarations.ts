@@ -1,6 +1,6 @@
 /**
  * Declares the datacenter-level tables: federation states, and single-record tables for the autopilot configuration,
- * the primary that this datacenter replicates from, the replication term and the data set ID.
+ * the primary that this datacenter replicates from, the replication term and the store's unique ID (`DataSet`).
  */
 import { AutopilotConfig, DataSet, FederationState, FollowedPrimary, ReplicationTerm } from '#codec'
 import { joinKey } from './keys.ts'

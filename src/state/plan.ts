@@ -13,7 +13,10 @@ import type { Row, Table } from './table.ts'
 import type { Tables } from './tables.ts'
 import type { RecordVersion, Topic } from './watches.ts'
 
-/** Maximum keys per round of a bulk deletion. It leaves room in the transaction for the accompanying keys. */
+/**
+ * Maximum keys per round (one transaction) of a bulk deletion. The limit leaves room in the transaction for the write's
+ * other keys.
+ */
 const MAX_ROUND_KEYS = 96
 /** Maximum bytes of keys and values per round. A larger record gets a round to itself. */
 const MAX_ROUND_BYTES = MAX_TRANSACTION_BYTES - 4 * MAX_KEY_BYTES
@@ -50,7 +53,7 @@ interface PlanOptions {
 }
 
 interface PutOptions {
-  /** The CreateIndex that a renamed node keeps. */
+  /** The CreateIndex that a renamed node inherits from its old record. */
   readonly inherit?: number | undefined
   /** Whether the change is part of a bulk change that may span several transactions. */
   readonly bulk?: boolean
@@ -65,11 +68,14 @@ export class WritePlan {
   #writes = new Map<string, Planned>()
   #bulk = new Map<string, Planned>()
   #conditions = new Map<string, number>()
-  /** ACL preconditions of the whole write. Many writes share them, so these keys are not locked in the WriteGate. */
+  /**
+   * The versions of the ACL records that authorized this write, which must be unchanged at the commit. Many writes
+   * share these keys, so they are not locked in the WriteGate.
+   */
   #preconditions: readonly RecordVersion[] = []
   /**
-   * For each existing record that this write changes, the tombstone slots of the lists that no longer contain the
-   * record.
+   * For each existing record that this write changes, a function that returns the tombstone slots to update: one for
+   * each query result that the record drops out of.
    */
   #tombstones = new Map<string, () => Iterable<string>>()
   #undo: (() => void)[] = []
@@ -118,7 +124,10 @@ export class WritePlan {
     return this.#resumed
   }
 
-  /** How many bulk deletions to attempt at a time: one more than fits, to detect whether any remain. */
+  /**
+   * How many records a bulk deletion should fetch at a time: one more than fits in a round, to detect whether another
+   * round is needed.
+   */
   get bulkLimit(): number {
     return 1 + (this.#whole ? MAX_TRANSACTION_KEYS : MAX_ROUND_KEYS)
   }
@@ -138,7 +147,7 @@ export class WritePlan {
     return this.#undo.length > 0
   }
 
-  /** Tracks a point read as a commit condition. */
+  /** Makes the commit conditional on a record that was read by key being unchanged. */
   see({ record }: Topic): void {
     if (record) this.#rely(record.key, record.revision)
   }
@@ -155,7 +164,7 @@ export class WritePlan {
     return this.#writes.get(table.storedKey(key))?.expect === 0
   }
 
-  /** Makes the commit fail if another write has touched this guard in the meantime. */
+  /** Makes the commit fail if another write has written this guard key (see slots.ts) in the meantime. */
   relyOnGuard(name: string): void {
     const key = this.#tables.guards.keyOf(name)
     const revision = this.#tables.guards.revisionOf(name)
@@ -164,13 +173,16 @@ export class WritePlan {
     else this.#conditions.set(key, revision)
   }
 
-  /** Makes concurrent writes that rely on this guard fail. Any number of writes may touch a guard concurrently. */
+  /**
+   * Writes a guard key, so that concurrent writes that called relyOnGuard() for it fail. Writes that only call
+   * touchGuard() do not conflict with each other.
+   */
   touchGuard(name: string): void {
     const key = this.#tables.guards.keyOf(name)
     this.#write(this.#writes, key, PLACEHOLDER, this.#conditions.get(key) ?? this.#writes.get(key)?.expect)
   }
 
-  /** Touches a guard exclusively: only one of several concurrent transactions succeeds. */
+  /** Writes a guard key by compare-and-set, so that only one of several concurrent transactions succeeds. */
   takeGuard(name: string): void {
     this.touchGuard(name)
     this.relyOnGuard(name)
@@ -218,7 +230,10 @@ export class WritePlan {
     this.#endFullRound()
   }
 
-  /** Selects the map for a change, first ending the round if a bulk change does not fit. */
+  /**
+   * Returns the map that a change is recorded in: ordinary writes or bulk writes. If a bulk change does not fit in the
+   * current round, ends the round instead.
+   */
   #targetFor(bulk: boolean | undefined, stored: string, bytes: Buffer | null): Map<string, Planned> {
     if (!bulk || this.#whole) return this.#writes
     const own = Buffer.byteLength(stored) + (bytes?.byteLength ?? 0)
@@ -320,7 +335,10 @@ export class WritePlan {
   }
 }
 
-/** Serializes writes to a table whose records are validated against each other. */
+/**
+ * Makes concurrent writes to a table conflict, so that they commit one at a time. For tables whose records are
+ * validated against each other.
+ */
 export function serializeTableWrites(
   plan: WritePlan,
   table: 'config-entries' | 'virtual-addresses',

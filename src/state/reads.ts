@@ -1,6 +1,6 @@
 /**
- * Assembles a ReadTx from the accessors of each table family. Every accessor registers its watch topic with `see`
- * before reading.
+ * Assembles a ReadTx from the accessors of all tables. Before reading, every accessor calls `see` to record the watch
+ * topic that its result depends on.
  */
 import { aclReads } from './acl-accessors.ts'
 import { caReads } from './ca-accessors.ts'

@@ -30,7 +30,7 @@ export class RecordJson {
   readonly #tables = new Tables(0)
 
   /**
-   * Returns a record's JSON, or only its key and size if this release does not know its table.
+   * Returns a record's JSON, or only its key and size if this Hanse version does not know the record's table.
    *
    * @throws STATE_RECORD_CORRUPT, STATE_SCHEMA_NEWER
    */

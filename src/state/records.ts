@@ -14,7 +14,7 @@ export interface RecordSchema<T> extends Kind<T> {
   readonly fields: Readonly<Record<string, unknown>>
 }
 
-/** The index fields that the state sets on schemas that have them. */
+/** CreateIndex and ModifyIndex, which the state layer sets on every record whose schema has them. */
 interface Indexes {
   readonly CreateIndex?: number
   readonly ModifyIndex?: number

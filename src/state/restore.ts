@@ -3,7 +3,8 @@
  *
  * A dump contains the stored bytes, so it works with any engine and machine. A restore adapts the dump to the target
  * store:
- * - The target keeps its data set ID, and records which data set the restored data originated in.
+ * - The target store keeps its unique ID (`DataSet`), and records the ID of the store in which the restored data
+ *   originated.
  * - The index base is set so that no index decreases.
  * - Every record that is missing from the dump counts as just deleted.
  * - Certificate serial numbers skip far past any that may have been issued since the dump.
@@ -45,7 +46,7 @@ export async function dump(engine: Engine, onRecords: (records: readonly KeyValu
   return { index: Math.max(1, revision + header.indexBase), schema: header.schema }
 }
 
-/** Validates that this release can load a record. A record that fails must not be restored. */
+/** Checks that this Hanse version can load a dumped record. A record that fails the check must not be restored. */
 export class RecordCheck {
   readonly #tables = new Tables(0)
 
@@ -67,7 +68,7 @@ const CATCH_ALL_TOMBSTONE_KEY = new Slots('left').catchAllKey
  * Yields the dumped records ready for storage, with the dump's store metadata replaced by this store's.
  *
  * @param header - this store's schema version and index base
- * @param dataSet - the current data set; if undefined, the dump's data set is adopted
+ * @param dataSet - this store's identity record; if undefined, the store adopts the identity in the dump
  */
 export async function* prepareRestoredRecords(
   records: AsyncIterable<readonly KeyValueRecord[]>,
@@ -85,7 +86,8 @@ export async function* prepareRestoredRecords(
   for await (const batch of records) {
     const next: KeyValueRecord[] = []
     for (const record of batch) {
-      // The signing CA record and the roots record both sort before the data set record.
+      // Records arrive in key order, so the signing CA and the roots have both been seen by the time the DataSet record
+      // arrives.
       if (record.key === SIGNING_CA_KEY) authority = decodeSigningCa(record)
       if (dataSet && record.key === ROOTS_KEY && !hasRootKey(rootsIn(record), authority)) {
         lacksRootKey = Boolean(rootsIn(record).Roots?.length)
@@ -121,8 +123,9 @@ const rootsIn = ({ value }: KeyValueRecord): StoredRoots =>
   decodeRecord(StoredRoots, caRootsTable.name, rootsKey, value)
 
 /**
- * Whether a dump contains the active root's private key, as a primary's dump does. Roots are public, so without this
- * check a forged dump could impersonate another datacenter, whose secondaries would then replicate from it.
+ * Whether a dump contains the private key of the active CA root, as a primary datacenter's dump does. Root certificates
+ * are public, so without this check a forged dump could impersonate another datacenter, whose secondaries would then
+ * replicate from the impostor.
  */
 export function hasRootKey({ Roots }: StoredRoots, authority: StoredSigningCa | undefined): boolean {
   const [root, another] = Roots?.filter(({ Active }) => Active) ?? []

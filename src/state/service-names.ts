@@ -2,9 +2,9 @@
  * The list of service names and their tags, maintained incrementally so that watches fire only when a name or tag
  * changes.
  *
- * Tags are ordered by instance, so a service's tags are recomputed and compared whenever its instances change. The
- * distinct spellings and tags of each service are counted, so that the scan of its instances can stop once it has found
- * them all, usually after one instance.
+ * The order of a service's tags depends on the order of its instances, so the tags are recomputed and compared whenever
+ * an instance changes. To make that cheap, each service's distinct tags and name spellings (letter case variants) are
+ * counted. The scan of the instances stops once it has found them all, usually after one instance.
  */
 import { foldCase } from '#base'
 import type { NodeService } from '#codec'

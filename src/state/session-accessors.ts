@@ -2,9 +2,11 @@
  * Read (ReadTx) and write (WriteTx) accessors for sessions and KV locks, including session invalidation.
  *
  * Two invariants hold after every transaction on any server: a locked key's session exists, and a session's node and
- * checks exist and are not critical. Guard keys enforce them for keys that a transaction does not compare. Creating a
- * session touches its node's sessions guard, acquiring a lock touches the session's locks guard, and invalidating
- * sessions requires both guards to be unchanged.
+ * checks exist and are not critical. Guard keys (slots.ts) enforce the invariants for keys that a transaction does not
+ * compare:
+ * - Creating a session writes the guard for the sessions of its node.
+ * - Acquiring a lock writes the guard for the locks of its session.
+ * - Invalidating sessions requires both guards to be unchanged.
  */
 import type { DirEntry, Session } from '#codec'
 import { checkKey, instanceKey, nodeKey } from './catalog-declarations.ts'
@@ -179,7 +181,7 @@ function invalidateSession(plan: WritePlan, { key, value }: Row<Session>): void 
   const { sessions, sessionRenewals } = plan.tables()
   releaseLocks(plan, key, value)
   deleteQueriesOfSession(plan, key)
-  // A session without its renewal record would never expire.
+  // Write the session and its renewal record atomically, because a session without that record would never expire.
   plan.together(() => {
     plan.delete(sessionRenewals, key, true)
     plan.delete(sessions, key, true)
@@ -191,7 +193,8 @@ function releaseLocks(plan: WritePlan, session: string, how: Pick<Session, 'Beha
   plan.relyOnGuard(locksGuard(session))
   const held = [...(kv.bucket('session', session) ?? [])]
   for (const { key, value } of held) {
-    // Write the delay first, so that no round commits the release without it.
+    // Write the lock-delay first, so that a write that spans several transactions never releases the lock before the
+    // delay is stored.
     if (how.LockDelay > 0) plan.put(lockDelays, key, LockDelay.of({ Key: key, DelayNs: how.LockDelay }), { bulk: true })
     if (how.Behavior === 'delete') plan.delete(kv, key, true)
     else plan.put(kv, key, { ...value, Session: '' }, { bulk: true })

@@ -1,6 +1,6 @@
 /**
- * Tombstones and guards, kept in a fixed number of hash slots. A tombstone slot holds the revision of the last deletion
- * that hashed to it.
+ * Tombstones and guard keys, stored in a fixed number of hash slots. A tombstone slot holds the revision of the last
+ * deletion that hashed to it.
  *
  * A query's index must not decrease when the record with the highest index is deleted or stops matching (a check that
  * turns critical leaves the passing list). Each deletion therefore also writes a small key `meta/left/<slot>` in the
@@ -8,15 +8,15 @@
  * among its records and its tombstone slot, so it is the same on every server and after every restart. If two topics
  * share a slot, a deletion from one raises the other's index; this fires no watch and costs at most one extra poll.
  *
- * Guards work the same way: a transaction touches `meta/guard/<slot>` so that a concurrent transaction can detect the
- * conflict.
+ * A guard key, `meta/guard/<slot>`, makes two transactions conflict even though they share no record. One transaction
+ * writes the guard key, and the other requires its revision to be unchanged.
  */
 import { META_PREFIX } from '#store'
 
 /**
- * Name of the catch-all key. Writing this one key has the same effect as writing every slot. It is used by a
- * transaction with no room for all its tombstones, and by a restore, after which any missing record may just have been
- * deleted.
+ * Name of the catch-all slot. Writing this one key has the same effect as writing every slot. A transaction uses it
+ * when there is no room for all its tombstones. A restore also uses it, because the restore may have deleted any
+ * record.
  */
 const CATCH_ALL_SLOT = 'all'
 
@@ -68,7 +68,7 @@ export class Slots {
     if (revision > (this.#revisions[slot] ?? 0)) this.#revisions[slot] = revision
   }
 
-  /** Applies a stored key. Returns false if it is not one of these slots. */
+  /** Records the revision of a slot's store key. Returns false if the key does not belong to these slots. */
   take(key: string, revision: number): boolean {
     if (!this.has(key)) return false
     const text = key.slice(this.#prefix.length)

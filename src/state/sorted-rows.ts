@@ -9,7 +9,7 @@
 export const MAX_CHUNK_ROWS = 128
 
 export interface Ordered {
-  /** See sortKeyOf(). */
+  /** The row's sort key. See sortKeyOf(). */
   readonly order: string
 }
 
@@ -19,8 +19,9 @@ export class SortedRows<R extends Ordered> {
    */
   #held: R[][] | R
   /**
-   * A separator key between each pair of chunks: above every key of the first, and at most the lowest key of the
-   * second. Searching these touches a quarter of the memory that searching the chunks would.
+   * A separator key between each pair of adjacent chunks. It is greater than every key in the left chunk, and at most
+   * the lowest key in the right chunk. Searching the separators touches a quarter of the memory that searching the
+   * chunks would.
    */
   #bounds: string[] | undefined
   #size: number

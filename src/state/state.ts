@@ -30,7 +30,7 @@ export interface StateOptions {
   readonly log: Logger
   readonly metrics: Metrics
   readonly datacenter: string
-  /** The minimum index: the highest index that clients saw before a restore or an engine change. */
+  /** The minimum index: the highest index that clients saw before a restore or a switch to another storage engine. */
   readonly indexFloor?: number
 }
 
@@ -47,8 +47,8 @@ export interface WriteOptions {
    */
   readonly whole?: boolean
   /**
-   * The watch of the read that authorized this write. The records that the read fetched by key must be unchanged at the
-   * commit.
+   * The watch returned by the ACL read that authorized this write. Every record that the ACL read fetched by key must
+   * be unchanged at the commit.
    */
   readonly preconditions?: Watch | undefined
 }
@@ -64,7 +64,10 @@ interface Run<T> {
   readonly planned: PlannedTransaction | undefined
 }
 
-/** The result of one attempt: either ready to commit, with its keys locked until `release`, or blocked on a key. */
+/**
+ * The result of one attempt to run a write. Either the write is ready to commit and its keys are locked until
+ * `release`, or it is blocked on a key that another write holds.
+ */
 interface Attempt<T> extends Run<T> {
   readonly release: (() => void) | undefined
   readonly blockedBy: string | undefined
@@ -153,13 +156,14 @@ export class State {
     await this.#follower.applied(revision)
   }
 
-  /** Whether the store still has an earlier schema version, which the earlier release can read. */
+  /** Whether the store still has an earlier schema version, so that the previous Hanse version can still read it. */
   get hasEarlierSchema(): boolean {
     return this.#follower.schema < STATE_SCHEMA_VERSION
   }
 
   /**
-   * Raises the store's schema version to this release's. Earlier releases then fail to open it, with an explanation.
+   * Raises the store's schema version to the current one. Earlier Hanse versions then refuse to open the store, and
+   * report why.
    */
   raiseSchema(): Promise<void> {
     return this.#follower.raiseSchema()
@@ -216,8 +220,9 @@ export class State {
   ): Promise<StateWriteResult<T>> {
     let resumed = false
     let caughtUp = false
-    // Compare with the revision at which the callback started: it has missed every later change, including changes that
-    // were applied before the barrier.
+    // Waits for a read barrier, then checks whether any change was applied since the callback started. The callback's
+    // starting revision is the reference, because the callback also missed changes that were applied before the
+    // barrier.
     const mustRunAgain = async (begunAt: number) => {
       if (caughtUp) return false
       caughtUp = true
@@ -228,7 +233,8 @@ export class State {
       const begunAt = this.#follower.revision
       let attempt: Attempt<T>
       try {
-        // The first round was authorized, so later rounds run without the ACL preconditions.
+        // Only the first transaction of a bulk write checks the ACL preconditions. Once that has committed, the write
+        // is authorized.
         const how = { whole, resumed, preconditions: resumed ? undefined : preconditions }
         attempt = this.#runOnce(work, how, conflicts > 0)
         while (attempt.blockedBy !== undefined) {

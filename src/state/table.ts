@@ -1,10 +1,12 @@
 /**
  * An in-memory table: rows by key, buckets of rows by secondary index, and watch topics for both.
  *
- * A table is declared by its name, key, schema and indexes, from which its stored form, topics and tombstones are
- * derived. `set()` changes only rows and buckets, while `touch()` and `leave()` record the index of the change, so a
- * write can apply changes tentatively and roll them back without a trace. Most writes read only single records, so
- * tentative changes are applied to the buckets lazily, when a bucket is read.
+ * A table is declared by its name, key, schema and secondary indexes. Its stored form, topics and tombstones are
+ * derived from that declaration.
+ *
+ * `set()` changes only rows and buckets. The Raft-style index of a change is recorded separately, by `touch()` and
+ * `leave()`. A write can therefore apply changes tentatively and roll them back without a trace. Most writes read only
+ * single records, so tentative changes are applied to the buckets lazily, when a bucket is read.
  */
 import type { CheckServiceNode } from '#codec'
 import { stateError } from './errors.ts'
@@ -14,7 +16,7 @@ import type { Slots } from './slots.ts'
 import { SortedRows } from './sorted-rows.ts'
 import type { Topic } from './watches.ts'
 
-/** An in-memory record, with its key and the revisions from which its indexes are derived. */
+/** An in-memory record, with its key and the store revisions from which its CreateIndex and ModifyIndex are derived. */
 export interface Row<T> {
   readonly key: string
   readonly order: string
@@ -22,7 +24,7 @@ export interface Row<T> {
   readonly value: T
   /** The revision of the last write. Adding the index base gives the ModifyIndex. */
   readonly revision: number
-  /** The CreateIndex as stored, which is 0 unless it was inherited. */
+  /** The CreateIndex as stored. It is 0 unless a renamed record inherited the CreateIndex of its predecessor. */
   readonly inherited: number
   /**
    * A memoized service instance with its node and checks. Invalidated when the instance, its node or a check changes.
@@ -33,9 +35,15 @@ export interface Row<T> {
 export interface IndexDeclaration<T> {
   /** Returns the values under which the record is indexed. */
   of(record: T, key: string): readonly string[]
-  /** Returns the name of a value's tombstone slot. A coarser slot lets a deletion write fewer keys. */
+  /**
+   * Returns the name of the tombstone slot for an indexed value. If several values share a slot, a deletion writes
+   * fewer keys.
+   */
   slot?(value: string): string
-  /** The name of a second watch topic over the same buckets, for queries that also read related records. */
+  /**
+   * The name of a second watch topic for the same secondary index. That topic also fires when related records change,
+   * such as an instance's checks.
+   */
   readonly wider?: string
 }
 
@@ -47,8 +55,8 @@ export interface TableDeclaration<T extends object> {
   matchesKey(record: T, key: string): boolean
   readonly indexes: Readonly<Record<string, IndexDeclaration<T>>>
   /**
-   * The tombstone slots to update when a record is deleted. The first slot supplies the index of a read of the missing
-   * record. By default, each key hashes to a slot by itself.
+   * The tombstone slots to update when a record is deleted. A later read of the deleted key takes its index from the
+   * first of these slots. By default, the slot is chosen by hashing the key.
    */
   slots?(key: string): readonly string[]
   /** Returns a decoded record in a form that takes less memory. */
@@ -57,9 +65,12 @@ export interface TableDeclaration<T extends object> {
 
 /** The rows with one value of a secondary index. */
 class Bucket<T> extends SortedRows<Row<T>> {
-  /** The highest index at which the bucket's query result changed. Undefined after a load, until first requested. */
+  /**
+   * The Raft-style index of the last change to the bucket's query result. After a load, it is undefined until first
+   * requested.
+   */
   index: number | undefined
-  /** The same index for the wider topic (see IndexDeclaration.wider). */
+  /** Like `index`, but also counts changes to related records (see IndexDeclaration.wider). */
   widerIndex: number | undefined
 
   constructor(first: Row<T>, index: number | undefined) {
@@ -75,7 +86,10 @@ interface Index<T> {
   readonly buckets: Map<string, Bucket<T>>
 }
 
-/** A named view of an index's buckets, with its own change index. */
+/**
+ * A watchable view of a secondary index. `changed` names the Bucket field that holds the index of the view's last
+ * change.
+ */
 interface List<T> {
   readonly of: Index<T>
   readonly changed: 'index' | 'widerIndex'
@@ -88,8 +102,8 @@ interface TableOptions<T> {
   /** Called for every row that is added or removed, tentatively or permanently. */
   readonly onSet?: ((row: Row<T>) => void) | undefined
   /**
-   * Returns the highest index of a row and of the related records that a list includes. Defaults to the row's own
-   * index.
+   * Returns the index of the last change to a row or to any related record that the given list returns with it.
+   * Defaults to the row's ModifyIndex.
    */
   readonly lastChange?: ((row: Row<T>, list: string) => number) | undefined
 }
@@ -100,7 +114,7 @@ export interface ChangeTracker {
   readonly revision: number
   /** Undefined during a load, when there are no watches yet. */
   readonly touched?: Set<string>
-  /** Adds the watched prefixes of a key. */
+  /** Marks as changed every watched prefix that matches the key. */
   touchPrefixes?(table: string, key: string): void
 }
 
@@ -153,7 +167,7 @@ export class Table<T extends object> {
     return this.#lists.get(list)?.of.buckets.get(value)
   }
 
-  /** Returns the values of an index that have at least one row. */
+  /** Returns the values of a secondary index that have at least one row. */
   valuesOf(index: string): readonly string[] {
     this.flushTentative()
     const buckets = this.#lists.get(index)?.of.buckets ?? new Map<string, Bucket<T>>()
@@ -180,7 +194,7 @@ export class Table<T extends object> {
     return { bytes, record: this.decode(key, bytes) }
   }
 
-  /** Creates a row from a decoded record and sets its indexes. */
+  /** Creates a row from a decoded record, and sets the record's CreateIndex and ModifyIndex. */
   stamp(record: T, key: string, createRevision: number, revision: number): Row<T> {
     const inherited = createIndexOf(record)
     const indexes = {

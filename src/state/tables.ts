@@ -72,8 +72,8 @@ import { type ChangeTracker, type Row, Table, type TableDeclaration, values } fr
 import { prefixTopicId, type Topic } from './watches.ts'
 
 /**
- * The service lists whose results include an instance's node, and the lists whose results also include the instance's
- * checks.
+ * The watch topics of the services table that fire when an instance's node changes. WITH_CHECKS lists those that also
+ * fire when one of the instance's checks changes.
  */
 const WITH_NODE = ['name', 'kind', 'connect', 'health', 'connectHealth']
 const WITH_CHECKS = ['health', 'connectHealth']
@@ -86,7 +86,10 @@ interface Applier {
   json(key: string, value: Uint8Array): Json
 }
 
-/** A join to the services table: the instances that include a record, and the affected lists. */
+/**
+ * Links another table to the services table: finds the instances whose query results include a record, and names the
+ * watch topics to fire when that record changes.
+ */
 interface Join<T> {
   affected(row: Row<T>): readonly Row<NodeService>[]
   readonly lists: readonly string[]
@@ -262,7 +265,8 @@ export class Tables {
       if (this.services.bucket('node', key)) this.services.touchAll({ index: revision + this.base, revision })
     }
     for (const row of this.services.rows) this.names.markDirty(undefined, row)
-    // The index of the list's last change is not stored, so use the last change to any instance as an upper bound.
+    // The index at which the list of service names last changed is not stored, so use the last change to any instance
+    // as an upper bound.
     this.names.update(this.services.allTopic().index())
     this.names.raise(this.services.allTopic().index())
   }
@@ -298,7 +302,7 @@ export class Tables {
     }
   }
 
-  /** The checks of an instance: its node's, then its own. */
+  /** Returns the checks that apply to an instance: the node-level checks, then the service checks. */
   checksOf(node: string, serviceId: string): readonly HealthCheck[] {
     const ofNode = values(this.checks.bucket('instance', instanceKey(node, '')))
     if (serviceId === '') return ofNode
@@ -323,11 +327,17 @@ export class Tables {
   }
 }
 
-/** The data source of accessors: the tables, and `see`, which tracks each topic for the read's index and watch. */
+/**
+ * What the read accessors read from: the tables, plus `see`, which records each topic that the read depends on. The
+ * read's index and watch are computed from those topics.
+ */
 export interface ReadSource {
   /** Returns the current tables. @throws STATE_TRANSACTION_OVER */
   tables(): Tables
   see(topic: Topic): void
-  /** True while a write has tentative changes, which data derived from the tables does not reflect. */
+  /**
+   * True while a write has uncommitted changes in the tables. Derived data, such as the list of service names, does not
+   * include those changes.
+   */
   readonly trying: boolean
 }

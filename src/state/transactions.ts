@@ -57,8 +57,8 @@ export interface WriteTx
    */
   readonly pendingIndex: number
   /**
-   * Whether part of this write's bulk deletion is already committed. The callback must then continue, even if its
-   * conditions no longer hold.
+   * Whether an earlier transaction of this write's bulk deletion is already committed. If so, the callback must finish
+   * the deletion, even if the conditions it checked at first no longer hold.
    */
   readonly resumed: boolean
 }

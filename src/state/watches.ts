@@ -1,9 +1,10 @@
 /**
  * Watch topics and the watches on them, which implement blocking queries.
  *
- * A topic is a unit of change: a record, the records under one index value, or a key prefix. A read tracks its topics,
- * and its watch is registered with them only while it has a callback. After a batch is applied, each affected watch
- * fires once, however many of its topics changed.
+ * A topic is a unit of change: a record, the records under one secondary-index value, or a key prefix. Each read
+ * collects the topics that it depends on and returns a watch. The watch is registered with those topics only while a
+ * callback is waiting on it. After a batch is applied, each affected watch fires once, however many of its topics
+ * changed.
  */
 
 /** A record's store key and mod revision. The revision is 0 if the record does not exist. */
@@ -93,8 +94,8 @@ export class Watches {
   }
 
   /**
-   * Removes and returns all registered watches, after the tables were replaced. Unregistered watches detect this when
-   * `fired` is read.
+   * Removes and returns all registered watches, after the tables were replaced. A watch that is not registered notices
+   * the replacement when its `fired` property is read.
    */
   takeAll(): ReadonlySet<StateWatch> {
     this.#generation++

@@ -1,13 +1,14 @@
 /**
  * Adaptive group commit delay: how long a batch waits for more transactions.
  *
- * On etcd or a slow disk, a batch of one takes about as long as a batch of many, and a sequential writer sends its next
- * write as soon as it gets a response. The next batch therefore waits for the writers of the previous batch: it is sent
- * once it has as many transactions as the previous batch had, plus those that were already queued.
+ * On etcd or a slow disk, committing one transaction takes about as long as committing many. A sequential writer sends
+ * its next write as soon as it gets a response, so the writers of the previous batch are likely to write again
+ * immediately. The next batch therefore waits for them. It is sent once its size equals the size of the previous batch
+ * plus the number of transactions that were already queued.
  *
  * The wait is limited to a multiple of the previous batch's duration. The multiple grows (up to 2) while the expected
- * writers arrive and shrinks when they do not, so that writers with random timing are not delayed. A single writer
- * never waits.
+ * writes arrive and shrinks when they do not, so that writers with random timing are not delayed. A single writer never
+ * waits.
  */
 import type { Clock } from '#base'
 

@@ -11,7 +11,10 @@ import { storeError } from './errors.ts'
 export const MAX_RETAINED_BATCHES = 1024
 /** Maximum bytes of keys and values in the retained batches. */
 export const MAX_RETAINED_BYTES = 16_777_216
-/** Higher limits that apply while a subscriber is loading and needs every batch that arrives meanwhile. */
+/**
+ * Higher retention limits that apply while a subscriber is loading the store, because that subscriber will need every
+ * batch committed during the load.
+ */
 const MAX_HELD_BATCHES = 131_072
 const MAX_HELD_BYTES = 268_435_456
 
@@ -42,7 +45,10 @@ export class ChangeLog {
   #retainedBatches = 0
   #retainedBytes = 0
   #holds = 0
-  /** The revision before the oldest retained batch. A subscriber that starts after this revision misses nothing. */
+  /**
+   * The revision before the oldest retained batch. This is the lowest `after` value that subscribe() can serve without
+   * a gap.
+   */
   #floor: number
   #revision: number
   #lastBatch: number
@@ -68,7 +74,7 @@ export class ChangeLog {
     return this.#lastBatch
   }
 
-  /** Advances the revision without a batch, when the revisions in between changed only unrelated keys. */
+  /** Advances the revision without a batch. Used when the skipped revisions changed only keys outside this store. */
   advance(revision: number): void {
     this.#revision = Math.max(this.#revision, revision)
   }
@@ -156,8 +162,8 @@ export class ChangeLog {
   }
 
   /**
-   * Notifies the subscriber in a microtask, so that an exception from its callback does not look like a failure of the
-   * writer.
+   * Ends a subscription and calls its `onLost` in a microtask, so that an exception from the callback does not appear
+   * to be a failed write.
    */
   #lose(subscriber: Subscriber, error: unknown): void {
     if (this.#subscribers.delete(subscriber)) queueMicrotask(() => subscriber.onLost(error))

@@ -26,8 +26,8 @@ export interface Write {
   /** The required mod revision of the key: 0 if the key must not exist, undefined for no condition. */
   readonly expect?: number | undefined
   /**
-   * The decoded value, to save the writer from decoding it again. The object is not stored, but the engine attaches it
-   * to the resulting change if the object is still available then.
+   * The decoded form of `value`, so that the writing server need not decode it again. The object is not persisted. The
+   * engine attaches it to the resulting Change if the engine still holds the object at that point.
    */
   readonly record?: object | undefined
 }
@@ -67,7 +67,7 @@ export interface StoredRecord {
 /** The result of `load()`: a consistent snapshot at one revision. */
 export interface LoadResult {
   readonly revision: number
-  /** Changes whenever the whole store is replaced, by any server, even if this process was not notified. */
+  /** Changes whenever any server replaces the whole store, even if this process missed the notification. */
   readonly generation: number
 }
 
@@ -85,7 +85,7 @@ export interface Change {
   /** The revision that created the key, or 0 for a deletion. */
   readonly createRevision: number
   readonly modRevision: number
-  /** See Write. */
+  /** The decoded form of `value`, if the writer supplied it. See Write. */
   readonly record?: object | undefined
 }
 
@@ -97,7 +97,10 @@ export interface ChangeBatch {
 
 /** The holder name and TTL of a lease. */
 export interface LeaseOptions {
-  /** How long other servers wait after the holder stops renewing, in milliseconds. Single-process engines ignore it. */
+  /**
+   * How long the lease stays valid after the holder stops renewing it, in milliseconds. Single-process engines ignore
+   * the TTL.
+   */
   readonly ttlMs: number
   /** The name of the requesting server, which other servers see as the holder. */
   readonly holder: string
@@ -116,7 +119,7 @@ export interface Lease {
    * @throws the abort reason of `signal`; STORE_CLOSED
    */
   acquire(signal?: AbortSignal): Promise<AbortSignal>
-  /** Releases the lease or stops waiting for it. Does nothing if neither applies. */
+  /** Releases the lease, or cancels a pending acquire(). Otherwise does nothing. */
   release(): Promise<void>
   /** Returns the name of the current holder. */
   holder(): Promise<string | undefined>
@@ -136,10 +139,14 @@ export interface Engine {
   load(onRecords: (batch: readonly StoredRecord[]) => void): Promise<LoadResult>
 
   /**
-   * Delivers every batch after `afterRevision`, in order and without gaps, starting with existing batches. `onLost` is
-   * called at most once and ends the subscription: history was compacted (STORE_HISTORY_GONE: reload), the store was
-   * replaced (STORE_REPLACED: reload), the engine failed, or `onBatch` threw. Closing the engine or calling the
-   * returned function ends the subscription without calling `onLost`.
+   * Delivers every batch after `afterRevision`, in order and without gaps, starting with existing batches.
+   *
+   * `onLost` is called at most once and ends the subscription. The possible causes are:
+   * - History was compacted (STORE_HISTORY_GONE). The subscriber must reload.
+   * - The store was replaced (STORE_REPLACED). The subscriber must reload.
+   * - The engine failed, or `onBatch` threw.
+   *
+   * Closing the engine or calling the returned function ends the subscription without calling `onLost`.
    */
   subscribe(afterRevision: number, onBatch: (batch: ChangeBatch) => void, onLost: (error: unknown) => void): () => void
 
@@ -168,7 +175,8 @@ export interface Engine {
   replaceAll(records: AsyncIterable<readonly KeyValueRecord[]>): Promise<{ readonly revision: number }>
 
   /**
-   * Marks the store with this release's format version (version.ts), after which earlier releases cannot open it.
+   * Marks the store with this Hanse version's storage format (version.ts), after which earlier Hanse versions cannot
+   * open the store.
    *
    * @throws STORE_FULL, STORE_FAILED, STORE_CLOSED, STORE_UNREACHABLE
    */
@@ -181,8 +189,8 @@ export interface Engine {
   barrier(): Promise<number>
 
   /**
-   * Milliseconds since the stream was last known to include every write acknowledged by any server. Always 0 for a
-   * single-process engine.
+   * Milliseconds since the change stream was last known to include every write acknowledged by any server. Always 0 for
+   * a single-process engine.
    */
   staleMs(): number
 

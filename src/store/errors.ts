@@ -6,7 +6,7 @@
  */
 import { type ErrorCode, errorTable, type HanseError } from '#base'
 
-/** The facts of an error about a storage location, as the engine's thread reports them. */
+/** The details of an error about a storage location, as the engine's worker thread reports them. */
 type PathErrorFacts = { path: string; reason: string }
 
 const RESTORE_HINT = 'Move the directory aside and start with an empty one, then restore the last snapshot'
@@ -136,7 +136,7 @@ export const storeError = errorTable({
   },
 })
 
-/** Error codes about a storage location. All have the facts `path` and `reason`. */
+/** Codes of errors about a storage location. Each such error has `path` and `reason` in its `facts`. */
 export const PATH_ERROR_CODES = [
   'STORE_LOCKED',
   'STORE_UNWRITABLE',

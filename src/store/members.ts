@@ -1,13 +1,13 @@
 /**
- * The operator's view of the storage engine's members: listing and removing them.
+ * Lists and removes the members of the storage cluster (etcd members), for the operator API.
  *
- * A single-process engine has one member, which cannot be removed. If members are added and removed along with servers,
- * the component that manages them implements this interface.
+ * A single-process engine has one member, which cannot be removed. When each Hanse server runs a member, the component
+ * that manages those members implements this interface.
  */
 
-/** One member of the engine. */
+/** One member of the storage cluster, such as an etcd member. */
 export interface StoreMember {
-  /** The name of the co-located server. Empty for a member that has not started. */
+  /** The name of the Hanse server that runs this member. Empty for a member that has not started. */
   readonly name: string
   /** Whether the member votes in the quorum. */
   readonly voter: boolean
@@ -21,5 +21,5 @@ export interface StoreMembers {
   remove(name: string): Promise<void>
 }
 
-/** The members of an engine that the servers do not manage. */
+/** The no-op implementation, for an embedded or external engine whose members Hanse does not manage. */
 export const NO_MEMBERS: StoreMembers = { list: async () => undefined, remove: async () => undefined }

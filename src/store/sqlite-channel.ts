@@ -20,7 +20,8 @@ function errorOf({ code, path, reason }: SqliteFailure): Error {
 }
 
 /**
- * The thread allocates few, short-lived objects. Without a limit, the runtime reserves several times as much memory.
+ * Size limit of the worker thread's young-generation heap. The thread allocates only a few short-lived objects, and
+ * without a limit V8 reserves several times as much memory.
  */
 const YOUNG_GENERATION_MB = 3
 

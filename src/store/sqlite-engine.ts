@@ -32,8 +32,8 @@ import { checkTransaction } from './transaction.ts'
 const DEFAULT_MAX_BYTES = 8_589_934_592
 
 /**
- * Threshold for a slow commit. After a slow commit, the next batch waits for the previous batch's writers to send their
- * next writes, because that takes less time than an extra commit.
+ * A commit that takes longer than this counts as slow. After a slow commit, the next batch waits briefly for follow-up
+ * writes (see batch-delay.ts), because waiting costs less than an extra commit.
  */
 const SLOW_COMMIT_MS = 5
 /**
@@ -126,7 +126,7 @@ class SqliteEngine implements Engine {
         const batch = unpackRecords((await page).records)
         const last = batch.at(-1)
         if (!last) return { revision, generation: this.#replacements }
-        // The thread reads the next page meanwhile.
+        // Request the next page now, so that the worker thread reads it while this page is processed.
         page = pageAfter(Buffer.from(last.key))
         try {
           onRecords(batch)

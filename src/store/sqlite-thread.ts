@@ -90,5 +90,6 @@ respond(() => {
   port.on('message', (request: SqliteRequest) => serve(database, request))
   return { kind: 'opened', revision: database.revision }
 })
-// Flush now, so that another server that starts while this one runs can reuse the thread's compiled code.
+// Flush the V8 compile cache now, so that other Hanse servers started while this process is running can reuse the
+// thread's compiled code.
 flushCompileCache()

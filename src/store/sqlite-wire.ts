@@ -17,7 +17,9 @@ export const ANY_REVISION = -1
 /** Sentinel revision for a transaction whose conditions failed. */
 export const CONFLICTED = -1
 
-/** Transactions, one entry per key; `bytes` has key, value, key, value, … */
+/**
+ * Transactions packed for the worker thread, with one entry per key. `bytes` holds the keys and values in alternation.
+ */
 export interface PackedTransactions {
   /**
    * For each transaction: its number of entries (writes first, then conditions). Then for each entry: the key length,
@@ -28,8 +30,10 @@ export interface PackedTransactions {
 }
 
 /**
- * Packed transaction results. On success: the revision, then for each entry the key's create revision, DELETED, or 0 if
- * unchanged. On conflict: CONFLICTED, then for each entry 1 if its condition failed and 0 otherwise.
+ * The results of a batch of transactions, packed as numbers.
+ * - A successful transaction: its revision, then one number per entry (the key's create revision, DELETED, or 0 if
+ *   unchanged).
+ * - A conflicting transaction: CONFLICTED, then one number per entry (1 if its condition failed, otherwise 0).
  */
 export type PackedOutcomes = Float64Array
 

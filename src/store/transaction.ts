@@ -29,7 +29,7 @@ function checkExpect(expect: number): void {
   }
 }
 
-/** Tracks the last key of a replacement, to check that keys are in ascending order. */
+/** Tracks the last key passed to Engine.replaceAll(), to check that keys are in ascending order. */
 export interface KeyOrderCursor {
   last: Uint8Array
 }

@@ -5,5 +5,5 @@
  * Version 1 is the original format. Version 2 rewrites some records; see migration-final-sigma.ts in state/.
  */
 
-/** The version that this release writes. */
+/** The storage format version that this build of Hanse writes. */
 export const STORE_VERSION = 2

@@ -7,9 +7,12 @@
  */
 import { filterError } from './bexpr-errors.ts'
 
-/** Maximum steps across all records: about 100 ms. One short pattern on 10,000 instances takes about 200,000. */
+/**
+ * Maximum evaluation steps of one filter across all records of a list: about 100 ms. One short pattern on 10,000
+ * service instances takes about 200,000 steps.
+ */
 export const MAX_FILTER_STEPS = 4_000_000
-/** Maximum total states of a filter's regular expressions, after `{n,m}` is expanded. */
+/** Maximum total automaton states of a filter's regular expressions, after `{n,m}` is expanded. */
 export const MAX_FILTER_STATES = 10_000
 /** Characters searched or compared per step. */
 const CHARACTERS_PER_STEP = 16
@@ -30,18 +33,18 @@ export class FilterBudget {
     if (!this.tryTake(steps)) throw filterError('FILTER_TOO_COSTLY', { limit: this.#limit })
   }
 
-  /** Charges for comparing or searching a text. @throws HanseError FILTER_TOO_COSTLY */
+  /** Charges the budget for comparing or searching a string of this length. @throws HanseError FILTER_TOO_COSTLY */
   takeText(characters: number): void {
     this.take(1 + Math.floor(characters / CHARACTERS_PER_STEP))
   }
 
-  /** Counts the steps of compiling a pattern, and returns whether they are within the limit. */
+  /** Charges the budget for compiling a pattern. Returns false if the step limit is exceeded. */
   tryTake(steps: number): boolean {
     this.#steps += steps
     return this.#steps <= this.#limit
   }
 
-  /** Counts the states of a pattern, and returns whether they are within the limit. */
+  /** Adds a pattern's automaton states to the filter's total. Returns false if the state limit is exceeded. */
   addStates(states: number): boolean {
     this.#states += states
     return this.#states <= MAX_FILTER_STATES

@@ -5,8 +5,8 @@ import { errorTable } from '#base'
 
 export const filterError = errorTable({
   /**
-   * Status 500 rather than 400, to match Consul. Callers that use another prefix (`Filter for subset "v1" …`) read the
-   * `problem` fact.
+   * Status 500 rather than 400, to match Consul. Code that needs another message prefix (`Filter for subset "v1" …`)
+   * reads the bare message from the error's `facts.problem`.
    */
   FILTER_INVALID: {
     status: 500,

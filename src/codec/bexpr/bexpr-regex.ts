@@ -9,7 +9,7 @@
 import { type ParsedRegex, parseRegex, RegexCompileError, type RegexLimits } from '../regex/re2-parse.ts'
 import { FilterBudget } from './bexpr-budget.ts'
 
-/** Limits for the patterns of filters, events, queries and templates. */
+/** Size limits for the regular expressions in filters, user events, prepared queries and templates. */
 export const FILTER_REGEX_LIMITS: RegexLimits = { characters: 1000, states: 5000, byteStates: 1_000_000 }
 
 /** Base cost of building a DFA state. Each instruction in the state adds to it. */
@@ -32,8 +32,8 @@ export function compileRegex(pattern: string, work = new FilterBudget()): (text:
 }
 
 /**
- * Compiles a parsed pattern. Each match is charged to its `work` budget and throws FILTER_TOO_COSTLY when the budget is
- * exhausted.
+ * Compiles a parsed pattern into a match function. That function charges the `work` budget passed to it, and throws
+ * FILTER_TOO_COSTLY when the budget is exhausted.
  */
 export function meteredMatcher({ set, states }: ParsedRegex): (text: string, work: FilterBudget) => boolean {
   set.compile()
@@ -54,7 +54,8 @@ export function meteredMatcher({ set, states }: ParsedRegex): (text: string, wor
   const matchSet = dfa.matchSet.bind(dfa)
   dfa.matchSet = (input, position, anchor) => {
     const found = matchSet(input, position, anchor)
-    // The state cache thrashes, and re2js is about to match the whole text again with its NFA.
+    // The DFA state cache is thrashing, so re2js is about to match the whole text again with its NFA. Charge for that
+    // pass.
     if (found === null) charged.take(characters * states)
     return found
   }

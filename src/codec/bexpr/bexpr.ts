@@ -14,8 +14,13 @@ import { type FilterNode, type FilterOperator, FilterSyntaxError, parseFilter } 
 import { compileRegex } from './bexpr-regex.ts'
 
 /**
- * The type of one field: `number` is an integer, `list` a list of strings, `map` a map of strings, `{…}` an object,
- * `[{…}]` a list of objects (matches if any element matches), and `{'*': …}` a map whose values have the given type.
+ * The type of a filterable field:
+ * - `number`: an integer
+ * - `list`: a list of strings
+ * - `map`: a map of strings
+ * - `{…}`: an object
+ * - `[{…}]`: a list of objects, which matches if any element matches
+ * - `{'*': …}`: a map whose values have the given type
  */
 export type FilterField =
   | 'string'
@@ -48,7 +53,7 @@ export function compileFilter(text: string, fields: FilterFields): Filter {
 /**
  * Checks only the syntax, for filters whose records have no fixed schema (service-resolver subsets).
  *
- * @throws HanseError FILTER_INVALID, whose `problem` fact is the message without its prefix
+ * @throws HanseError FILTER_INVALID; `facts.problem` holds the message without its prefix
  */
 export function checkFilterSyntax(text: string): void {
   withFilterError(() => parseFilter(text))

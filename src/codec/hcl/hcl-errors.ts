@@ -1,8 +1,8 @@
 /**
  * Errors for HCL and JSON configuration text: encoding, syntax, size and depth.
  *
- * The `problem` fact is the parser's message without file or position. Callers that need another format (ACL rules: `At
- * 1:8: …`) build it from `line`, `column` and `problem`.
+ * An error's `facts.problem` is the parser's message without file or position. Code that needs another format (ACL
+ * rules: `At 1:8: …`) builds the message from `line`, `column` and `problem`.
  */
 import { errorTable } from '#base'
 

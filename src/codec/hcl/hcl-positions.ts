@@ -7,7 +7,7 @@
 
 /** Maximum input length in characters. Far above any real configuration; the store's largest entry is 512 KB. */
 export const MAX_TEXT_CHARACTERS = 4 * 1024 * 1024
-/** Maximum number of values of any type in one text. An ACL rule counts as two. */
+/** Maximum number of values of any type in one HCL or JSON document. An ACL rule counts as two values. */
 export const MAX_TEXT_VALUES = 500_000
 
 /** A parsed configuration value. Integers above 2^53 lose precision, as with JSON.parse. */

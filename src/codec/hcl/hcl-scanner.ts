@@ -88,7 +88,7 @@ export class HclScanner {
     this.#skipBlank()
     const at = this.#position()
     const char = this.#text[this.#at]
-    // One column beyond the end, as HCL itself reports it.
+    // EOF is positioned one column past the end of the input, as the HCL library reports it.
     if (char === undefined) return { type: 'EOF', text: '', value: '', at: { line: at.line, column: at.column + 1 } }
     const punctuation = PUNCTUATION[char]
     if (punctuation) return this.#token(punctuation, char, char, at)

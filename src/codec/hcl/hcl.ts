@@ -54,7 +54,10 @@ class HclParser {
   #token: Token
   #depth = 0
   #values = 0
-  /** Lists known to contain only objects, so that they are not rescanned for each of 100,000 blocks. */
+  /**
+   * Lists known to contain only objects. Without this cache, a list would be rescanned each time a repeated block is
+   * appended, possibly 100,000 times.
+   */
   readonly #objectLists = new Set<TextValue[]>()
 
   constructor(text: string, source: TextSource) {

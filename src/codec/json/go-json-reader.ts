@@ -12,7 +12,10 @@ import type { Position, TextSource } from '../hcl/hcl-positions.ts'
 /** Maximum nesting depth. Go allows 10,000, but no API body comes near 200. */
 export const MAX_JSON_DEPTH = 200
 
-/** Maximum objects and lists in one untrusted document. Each takes far more memory than its two characters. */
+/**
+ * Maximum objects and lists in one untrusted document. An empty `{}` or `[]` is only two characters of input, but takes
+ * far more memory once parsed.
+ */
 export const MAX_JSON_OBJECTS = 32_768
 
 /** A parsed JSON value. A bigint appears only when `bigIntegers` is on. */

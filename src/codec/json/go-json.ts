@@ -40,8 +40,8 @@ export function goJson(value: unknown, options: GoJsonOptions = {}): string {
 
 const HTML = /[<>&\u2028\u2029]/g
 /**
- * JSON.stringify escapes a lone surrogate, whereas Go writes U+FFFD. The pattern can also match an escaped backslash
- * before a `u`.
+ * Finds a lone surrogate in the output of JSON.stringify, which escapes it where Go would write U+FFFD. The pattern can
+ * also match an escaped backslash before a `u`.
  */
 const LONE_SURROGATE = /\\ud[89a-f]/
 
@@ -50,8 +50,8 @@ function escaped(char: string): string {
 }
 
 /**
- * Whether the fast path applies: JSON.stringify is several times faster and, apart from escapes, gives the same text.
- * Its output differs for BigInt, bytes, maps, −0, infinities and class instances.
+ * Whether a value can be encoded with JSON.stringify, which is several times faster and, apart from escapes, gives the
+ * same text as Go. False for BigInt, bytes, maps, −0, infinities and class instances, where the output would differ.
  */
 function isPlain(value: unknown, depth: number): boolean {
   switch (typeof value) {

@@ -36,8 +36,8 @@ export class MsgpackReader {
   readonly buffer: Buffer
   offset: number
   /**
-   * Called for each list record that fails to decode, with the record decoded without its schema; decoding then
-   * continues. If unset, one bad record fails the whole message.
+   * Called for each list record that fails to decode with its schema. The callback receives the record as an untyped
+   * value, and decoding then continues. If unset, one bad record fails the whole message.
    */
   onUnreadable: OnUnreadable | undefined
   readonly #limits: MsgpackLimits
@@ -61,7 +61,7 @@ export class MsgpackReader {
   items<T>(count: number, read: () => T, untyped: () => MsgpackValue = () => this.value()): T[] {
     const out: T[] = []
     const { onUnreadable } = this
-    // Skip nothing inside an item: dropping part of a record would change its meaning.
+    // Disable record skipping inside an item: dropping part of a record would change the record's meaning.
     this.onUnreadable = undefined
     for (let left = count; left > 0; left--) {
       const at = this.offset

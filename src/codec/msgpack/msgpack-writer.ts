@@ -2,8 +2,8 @@
  * Encodes the legacy msgpack dialect used by memberlist, Serf and server RPC.
  *
  * Unlike current msgpack, both strings and byte strings are encoded as raw (a0.., da, db), never as str8 (d9) or bin
- * (c4..c6), because peers drop packets that contain those types. The decoder is more lenient (msgpack-reader.ts). A
- * value's type comes from the schema that decodes it (schema.ts).
+ * (c4..c6), because Consul agents drop packets that contain those types. The decoder is more lenient
+ * (msgpack-reader.ts). A value's type comes from the schema that decodes it (schema.ts).
  *
  * Source: docs/protocol/gossip.md §1, docs/protocol/rpc.md §4.
  */

@@ -8,7 +8,7 @@ const INITIAL_BYTES = 4_096
 /** Maximum size of a buffer that is retained for reuse. */
 const MAX_RETAINED_BYTES = 262_144
 
-/** Undefined while a message is being written. */
+/** The buffer available for reuse. Undefined while a writer is using it. */
 let spare: Buffer | undefined
 
 /** Returns a buffer to write to. It may contain bytes of earlier messages. */

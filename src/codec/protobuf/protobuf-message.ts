@@ -3,7 +3,7 @@
  * TypeScript type.
  *
  * Fields are written in declaration order, which is field number order. Zero values are omitted, except for `nested`
- * fields, which peers always write. Unknown fields are skipped. Absent lists and maps decode as `null`.
+ * fields, which Consul always writes. Unknown fields are skipped. Absent lists and maps decode as `null`.
  */
 import { codecError } from '../errors.ts'
 import { MAX_DEPTH } from '../msgpack/msgpack-reader.ts'
@@ -45,7 +45,8 @@ type Fields = Readonly<Record<string, ProtobufField<unknown>>>
 type Shape<F> = { readonly [K in keyof F]: F[K] extends ProtobufField<infer T> ? T : never }
 
 export function message<F extends Fields>(fields: F): ProtobufMessage<Shape<F>> {
-  // The value types can be erased, because each value is looked up by its field's name.
+  // Widening to `unknown` is safe, because each value is looked up by field name and so always matches its field's
+  // codec.
   const entries = Object.entries<ProtobufField<unknown>>(fields)
   // Field numbers are small, and an array is faster than a Map.
   const byNumber: { readonly name: string; readonly field: ProtobufField<unknown> }[] = []

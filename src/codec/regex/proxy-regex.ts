@@ -19,7 +19,10 @@ const UNKNOWN_TO_ENVOY = new Set(
   Emoji_Presentation Extended_Pictographic Hex_Digit Lowercase Math Quotation_Mark Terminal_Punctuation Uppercase White_Space
   Beria_Erfe Garay Gurung_Khema Kirat_Rai Ol_Onal Sidetic Sunuwar Tai_Yo Todhri Tolong_Siki Tulu_Tigalari`.split(/\s+/),
 )
-/** Quoted text, a Unicode class, a hexadecimal or an octal escape, or any other escape. */
+/**
+ * Matches one escape in a pattern: quoted text (`\Q…\E`), a Unicode class, a hexadecimal or octal code, or any other
+ * escaped character.
+ */
 const ESCAPE = /\\(?:Q.*?(?:\\E|$)|[pP]\{\^?(\w+)\}|x\{([0-9a-fA-F]+)\}|([0-7]{3})|.)/gs
 const MAX_BYTE = 0xff
 

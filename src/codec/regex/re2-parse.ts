@@ -31,7 +31,10 @@ export interface RegexLimits extends RegexSize {
 
 /** A parsed pattern that is within its limits. */
 export interface ParsedRegex extends RegexSize {
-  /** Holds this one pattern. A set, unlike `RE2JS`, parses without compiling and matches with the DFA alone. */
+  /**
+   * An RE2Set that contains only this pattern. Unlike the `RE2JS` class, RE2Set can parse without compiling, and
+   * matches using only the DFA.
+   */
   readonly set: Engine.RE2Set
 }
 
@@ -65,7 +68,10 @@ export function parseRegex(pattern: string, { limits, work, whole = false, cache
 
 const STEPS_PER_PATTERN = 500
 const STEPS_PER_CHARACTER = 30
-/** At some characters the parser scans the rest of the pattern. */
+/**
+ * Cost of parser lookahead, in characters per budget step. For some pattern characters, the parser scans the entire
+ * rest of the pattern.
+ */
 const SEARCHED_CHARACTERS_PER_STEP = 100
 const STEPS_PER_UNICODE_CLASS = 10_000
 const STEPS_PER_REPETITION = 100
@@ -99,13 +105,14 @@ interface SyntaxNode {
 
 const OP = { literal: 2, class: 3, anyButNewline: 4, any: 5, capture: 12, concat: 17 } as const
 /**
- * Upper bound of byte states for one character. It covers `.`, and a case-insensitive letter with all its case
- * variants.
+ * Upper bound of the C++ RE2 instructions (`byteStates`) for one pattern character. The bound also holds for `.`, and
+ * for a case-insensitive letter with all its case variants.
  */
 const BYTE_STATES_PER_CHARACTER = 12
 
 function sizeOf(node: SyntaxNode, known: Map<SyntaxNode, RegexSize>): RegexSize {
-  // Not recursive: `a{0,1000}` nests two thousand nodes, and groups nest these again.
+  // Iterate instead of recursing: `a{0,1000}` expands to a tree two thousand nodes deep, and groups can nest such
+  // trees.
   for (const pending = [node]; pending.length > 0; ) {
     const next = pending.at(-1) ?? node
     const unmeasured = known.has(next) ? [] : next.subs.filter((sub) => !known.has(sub))
@@ -131,7 +138,10 @@ function ownSize({ op, subs, runes }: SyntaxNode): RegexSize {
   return { states, byteStates: states }
 }
 
-/** Counts a byte range and a branch per range, plus more for each UTF-8 prefix that the range starts or crosses. */
+/**
+ * Estimates the C++ RE2 instructions for a character class. Each range costs one byte-range instruction and one branch,
+ * plus more for each UTF-8 prefix that the range starts or crosses.
+ */
 function classByteStates(ranges: ArrayLike<number>): number {
   let states = 1
   for (let at = 0; at < ranges.length; at += 2) {

@@ -9,8 +9,8 @@ import { checkNestingDepth, type Json, type Kind, setKey } from './kind.ts'
 import { rawJson } from './kind-scalars.ts'
 
 /**
- * A schemaless value, as in opaque `Config` maps. Numbers are float64 on the wire, as Go decodes them from JSON.
- * Integers that a peer encoded as integers are held as bigint, so that they are re-encoded as integers.
+ * A schemaless value, as in opaque `Config` maps. Numbers are float64 on the wire, as Go decodes them from JSON. A
+ * number that arrived as a msgpack integer is held as a bigint, so that it is re-encoded as an integer.
  */
 export const any: Kind<MsgpackValue> = {
   kindName: 'any',

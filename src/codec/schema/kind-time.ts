@@ -28,7 +28,10 @@ export const time: Kind<string> = {
 
 const TIME_TEXT = /^(\d{4})-(\d\d)-(\d\d)T(\d\d):(\d\d):(\d\d)(?:\.(\d{1,9}))?(Z|[+-]\d\d:\d\d)$/
 
-/** RFC 3339 text → version 1, int64 seconds since the year 1, int32 nanoseconds, int16 zone minutes (-1: UTC). */
+/**
+ * Converts RFC 3339 text to Go's binary time format: a version byte (1), int64 seconds since the year 1, int32
+ * nanoseconds, and the zone offset in minutes as int16 (-1 for UTC).
+ */
 export function timeToBytes(text: string): Buffer {
   const match = TIME_TEXT.exec(text)
   if (!match) throw codecError('TIME_TEXT', { text })

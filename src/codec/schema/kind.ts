@@ -38,13 +38,13 @@ export type KindStructure =
 
 /** Per-field overrides, like Go struct tags: the JSON name, and when the field is omitted. */
 export interface FieldTraits {
-  /** Not sent when empty (Go's `omitempty` for the codec). */
+  /** Omit the field from msgpack when it is empty, like Go's `omitempty`. */
   readonly wireOmitEmpty?: boolean
   readonly jsonOmitEmpty?: boolean
   readonly jsonName?: string
-  /** false: never in JSON. */
+  /** Set to false to exclude the field from JSON. */
   readonly json?: boolean
-  /** false: never on the wire. */
+  /** Set to false to exclude the field from msgpack. */
   readonly wire?: boolean
 }
 

@@ -1,9 +1,10 @@
 /**
- * Backward-compatible encoding of lists that carry fields unknown to earlier releases and to Consul.
+ * Backward-compatible encoding of intention lists whose items have fields unknown to Consul and to earlier Hanse
+ * versions.
  *
- * An older decoder skips unknown fields, so it would apply a rule meant for some callers to all of them. The well-known
- * field therefore carries a conservative version that is safe on its own, and an extra field, which older decoders
- * skip, carries the full list.
+ * An older decoder skips unknown fields, so it would apply an intention that is restricted to one source datacenter to
+ * all datacenters. The standard field therefore carries a conservative version of the list that is safe on its own. An
+ * extra field, which older decoders skip, carries the full list.
  */
 import { jsonOmitEmpty, type Struct, struct, wireOmitEmpty } from './schema.ts'
 
@@ -12,13 +13,16 @@ export interface LegacyForm<T> {
   readonly field: keyof T & string
   /** The name of the extra field that carries the full list. */
   readonly fullField: string
-  /** Returns the conservative version for older decoders, or undefined if they understand the value as it is. */
+  /**
+   * Returns a conservative version of the value for older decoders, or undefined if they can already interpret the
+   * value correctly.
+   */
   downgrade(value: T): T | undefined
 }
 
 /**
- * Wraps a struct so that it is encoded in both forms when necessary, in msgpack and in JSON. Decoding always yields the
- * full value.
+ * Wraps a struct so that msgpack and JSON carry both the downgraded and the full value whenever a downgrade is needed.
+ * Decoding always yields the full value.
  */
 export function withLegacyForm<T extends object>(
   plain: Struct<T>,
@@ -46,19 +50,19 @@ export function withLegacyForm<T extends object>(
 }
 
 export interface CallerRuleAccessors<T> {
-  /** Returns the caller datacenter that an item is restricted to, or empty for all datacenters. */
+  /** Returns the source datacenter that an intention is restricted to, or empty for all datacenters. */
   datacenterOf(item: T): string
-  /** Returns a key that identifies an item's callers, ignoring their datacenter. */
+  /** Returns a key that identifies an intention's source, ignoring the source datacenter. */
   callersOf(item: T): string
-  /** Returns a version of the item that denies its callers in all datacenters. */
+  /** Returns a version of the intention that denies its source in all datacenters. */
   denied(item: T): T
 }
 
 /**
- * Downgrades caller rules for a decoder that does not know caller datacenters. Any caller that has a
- * datacenter-specific rule gets a single deny rule for all datacenters.
+ * Downgrades intentions for a decoder that does not support source datacenters. If a source has any datacenter-specific
+ * intention, all intentions of that source are replaced by one deny for all datacenters.
  *
- * @returns undefined if no rule specifies a datacenter
+ * @returns undefined if no intention specifies a datacenter
  */
 export function withoutDatacenters<T>(
   items: readonly (T | null)[] | null,

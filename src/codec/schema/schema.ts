@@ -2,9 +2,9 @@
  * Struct schemas: the fields of a type, how each is encoded in msgpack and JSON, and when it is omitted.
  *
  * The msgpack codec, the JSON codec and the TypeScript type are all derived from one schema. Fields are declared in the
- * order of Consul's JSON; on the wire they are sorted by name, as Consul agents send them. Anything that a peer may
- * send as nil (lists, maps, byte strings, pointers) is `null` here, because nil and empty encode differently in both
- * msgpack and JSON.
+ * order of Consul's JSON; on the wire they are sorted by name, as Consul agents send them. Anything that Go may send as
+ * nil (lists, maps, byte strings, pointers) is `null` here, because nil and empty encode differently in both msgpack
+ * and JSON.
  *
  * Source: docs/protocol/gossip.md §1 (reading rules), docs/protocol/rpc.md §4.
  */
@@ -96,10 +96,12 @@ export function struct<F extends Fields>(name: string, declared: F): Struct<Shap
   // A field's kind is looked up by field name, so value and kind always match.
   const fields: Fields = declared
   const entries = Object.entries(fields)
-  // Copying a template is faster than building each record. All records share its values, so they must not be mutated.
+  // Copying a template is faster than building each record. All records share the template's values, so those values
+  // must not be mutated.
   const template = lazy(() => {
     const values = Object.fromEntries(entries.map(([field, kind]) => [field, Object.freeze(kind.zero())]))
-    // Copy it: V8 stores an object built key by key in dictionary mode, which is a hundred times slower to copy.
+    // Return a spread copy: V8 stores an object built key by key in dictionary mode, which would make the template a
+    // hundred times slower to copy.
     return { ...values }
   })
   // Lazy, because a process declares hundreds of types and uses only a few.
@@ -140,7 +142,8 @@ export function struct<F extends Fields>(name: string, declared: F): Struct<Shap
       const { all, byName } = wire()
       let expected = 0
       for (let i = 0; i < count; i++) {
-        // Peers write fields in this order, so a name can usually be compared as bytes without being decoded.
+        // Senders write fields in this same order, so a field name can usually be compared with the expected name as
+        // bytes, without being decoded.
         const next = all[expected]
         const entry = next !== undefined && reader.consumeIfNext(next.name) ? next : byName.get(reader.string())
         if (entry === undefined) reader.skip()

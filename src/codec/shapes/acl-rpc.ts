@@ -93,8 +93,8 @@ export const ACLTokenResponse = struct('ACLTokenResponse', {
   Redacted: bool,
   SourceDatacenter: string,
   /**
-   * Hanse extension: the identity of the responding datacenter at the time of the read. Null if the server does not
-   * send it.
+   * Hanse extension: the IndexedCARoots fields that identified the responding datacenter at the time of the read. Null
+   * if the server does not send them.
    */
   SourceRoots: wireOnly(wireOmitEmpty(pointer(PrimaryRoots))),
   ...expansion,
@@ -241,8 +241,8 @@ export const RemoteACLAuthorizationRequest = struct('RemoteACLAuthorizationReque
 export type RemoteACLAuthorizationRequest = ReturnType<typeof RemoteACLAuthorizationRequest.of>
 
 /**
- * Dry run: evaluates what `Rules`, combined with the policies, roles and identities linked to `Holder`, would allow in
- * a datacenter. Nothing is stored.
+ * Dry run of ACL rules in a datacenter. Evaluates `Rules` together with the policies, roles and identities linked to
+ * the token in `Holder`. Nothing is stored.
  */
 export const ACLPreviewRequest = struct('ACLPreviewRequest', {
   ...write,
@@ -258,7 +258,10 @@ const ACLPreviewRule = struct('ACLPreviewRule', {
   Access: string,
   Intentions: string,
 })
-/** The merged rules, with one entry per name, and the requested decisions. */
+/**
+ * Response to ACLPreviewRequest: the merged ACL rules, with one entry per resource name, and the requested
+ * authorization decisions.
+ */
 export const ACLPreview = struct('ACLPreview', {
   DefaultPolicy: string,
   Rules: list(ACLPreviewRule),

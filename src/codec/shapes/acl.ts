@@ -27,8 +27,8 @@ import {
 import { raftIndex, waitNs } from './common.ts'
 
 /**
- * A TTL in nanoseconds, rounded beyond 2^53 (104 days). JSON uses "1h30m" or a number of nanoseconds. Errors use Go's
- * wording, as in the test vectors.
+ * A TTL in nanoseconds. Values above 2^53 (104 days) are rounded. JSON uses "1h30m" or a number of nanoseconds. Errors
+ * use Go's wording, as in the test vectors.
  */
 const ttlNs: Kind<number> = {
   ...waitNs,
@@ -48,7 +48,7 @@ const ttl: Kind<number> = withJson(ttlNs, {
   },
 })
 
-/** A link by ID, name or both. Responses include both. */
+/** A reference to a policy or role, by ID, name or both. Responses include both. */
 export const ACLLink = struct('ACLLink', { ID: jsonOmitEmpty(string), Name: jsonOmitEmpty(string) })
 export type ACLLink = ReturnType<typeof ACLLink.of>
 

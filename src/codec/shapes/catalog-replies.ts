@@ -85,14 +85,14 @@ export type ServiceInfo = ReturnType<typeof ServiceInfo.of>
 /** Response with the instances behind a gateway. */
 export const IndexedServiceDump = struct('IndexedServiceDump', { Dump: list(ServiceInfo), ...queryMeta })
 export type IndexedServiceDump = ReturnType<typeof IndexedServiceDump.of>
-/** Response with the services exported to each peer, by peer name. */
+/** Response with the services exported to each cluster peer, by peer name. */
 export const IndexedExportedServiceList = struct('IndexedExportedServiceList', {
   Services: map(list(ServiceName)),
   ...queryMeta,
 })
 export type IndexedExportedServiceList = ReturnType<typeof IndexedExportedServiceList.of>
 
-/** Response with the peers' services that a service may call. */
+/** Response with the services imported from cluster peers that a given service may call. */
 export const IndexedPeeredServiceList = struct('IndexedPeeredServiceList', {
   Services: list(PeeredServiceName),
   ...queryMeta,

@@ -50,7 +50,7 @@ export const DEFAULT_WEIGHTS: Weights = Object.freeze(Weights.of({ Passing: 1, W
 export const ServicePort = struct('ServicePort', {
   Name: string,
   Port: int,
-  /** Whether this port is used for callers that specify no port name. */
+  /** Whether this port is used when a downstream specifies no port name. */
   Default: jsonOmitEmpty(bool),
 })
 export type ServicePort = ReturnType<typeof ServicePort.of>
@@ -108,7 +108,7 @@ export const ConnectProxyConfig = struct('ConnectProxyConfig', {
   DestinationServiceID: jsonOmitEmpty(string),
   LocalServiceAddress: jsonOmitEmpty(string),
   LocalServicePort: jsonOmitEmpty(int),
-  /** The service ports that callers may select by name. */
+  /** The service ports that downstreams may select by name. */
   LocalServicePorts: wireOmitEmpty(jsonOmitEmpty(list(ServicePort))),
   LocalServiceSocketPath: jsonOmitEmpty(string),
   Mode: string,

@@ -158,7 +158,7 @@ const serviceDefaultsBytes = withLegacyForm(serviceDefaults, {
   fullField: 'RateLimitsOfInstances',
   downgrade: (value) => (value.RateLimits === null ? undefined : { ...value, RateLimits: null }),
 })
-/** The `service-defaults` entry: a service's protocol, and settings for its proxies and its callers. */
+/** The `service-defaults` entry: a service's protocol, and settings for its proxies and its downstreams. */
 export const ServiceDefaults: typeof serviceDefaults = {
   ...serviceDefaults,
   write: serviceDefaultsBytes.write,

@@ -2,8 +2,8 @@
  * Config entry schemas for ingress and terminating gateways, exported services, sameness groups and JWT providers. The
  * API gateway has a separate file.
  *
- * A datacenter stores and replicates all of these, even kinds that it does not act on. They must be declared, because
- * decoding drops entries of undeclared kinds.
+ * A datacenter stores and replicates all of these kinds, even those that it does not act on. Every kind needs a schema
+ * here, because decoding drops entries of unknown kinds.
  */
 import { jsonOnly, pointer, bytes as rawBytes, withJson } from '../schema/schema.ts'
 import { entryTail, PassiveHealthCheck } from './config-entries-defaults.ts'
@@ -83,8 +83,8 @@ export const TerminatingGateway = record('TerminatingGatewayConfigEntry', {
 export type TerminatingGateway = ReturnType<typeof TerminatingGateway.of>
 
 /**
- * The `exported-services` entry: the services that peers and partitions may call. Like `sameness-group`, it has no kind
- * on the wire.
+ * The `exported-services` entry: the services that cluster peers and partitions may call. As with `sameness-group`, the
+ * msgpack encoding has no `Kind` field.
  */
 export const ExportedServices = record('ExportedServicesConfigEntry', {
   Kind: jsonOnly(constant('exported-services')),

@@ -60,7 +60,7 @@ export type IntentionPermission = ReturnType<typeof IntentionPermission.of>
 /** One source in a service-intentions entry, and whether it may call the destination. */
 export const SourceIntention = record('SourceIntention', {
   Name: text,
-  /** Restricts the source to callers in this datacenter. Empty matches all datacenters. */
+  /** Restricts the source to service instances in this datacenter. Empty matches all datacenters. */
   Datacenter: wireOmitEmpty(omit(text)),
   Action: omit(text),
   Permissions: omit(list(pointer(IntentionPermission))),
@@ -77,8 +77,8 @@ export const SourceIntention = record('SourceIntention', {
 export type SourceIntention = ReturnType<typeof SourceIntention.of>
 
 /**
- * Downgrades sources for a consumer that ignores caller datacenters: a source that is restricted to a datacenter is
- * denied in all datacenters. Returns undefined if no source is restricted.
+ * Downgrades intention sources for software that ignores a source's `Datacenter`: a source that is restricted to a
+ * datacenter is denied in all datacenters. Returns undefined if no source is restricted.
  */
 export const sourcesWithoutDatacenters = (sources: ServiceIntentions['Sources']) =>
   withoutDatacenters(sources, {
@@ -102,7 +102,10 @@ const entryBytes = withLegacyForm(entry, {
     return Sources && { ...value, Sources }
   },
 })
-/** The `service-intentions` entry: the callers allowed or denied for the service that the entry is named after. */
+/**
+ * The `service-intentions` entry: the source services that are allowed or denied access to one destination. The entry's
+ * name is the destination service.
+ */
 export const ServiceIntentions: typeof entry = { ...entry, write: entryBytes.write, read: entryBytes.read }
 export type ServiceIntentions = ReturnType<typeof ServiceIntentions.of>
 
@@ -117,7 +120,7 @@ export const Intention = struct('Intention', {
   SourcePartition: jsonOmitEmpty(string),
   SourceNS: string,
   SourceName: string,
-  /** Restricts the source to callers in this datacenter. Empty matches all datacenters. */
+  /** Restricts the source to service instances in this datacenter. Empty matches all datacenters. */
   SourceDatacenter: wireOmitEmpty(jsonOmitEmpty(string)),
   DestinationPartition: jsonOmitEmpty(string),
   DestinationNS: string,
@@ -137,7 +140,7 @@ export const Intention = struct('Intention', {
 export type Intention = ReturnType<typeof Intention.of>
 
 const IntentionServiceName = struct('ServiceName', { Name: string })
-/** A change to one source of an entry. */
+/** A change to one source of a service-intentions entry. */
 export const IntentionMutation = struct('IntentionMutation', {
   ID: string,
   Destination: IntentionServiceName,
@@ -154,8 +157,9 @@ const intentionRequest = struct('IntentionRequest', {
   CAS: wireOmitEmpty(bool),
 })
 /**
- * Creates, updates or deletes an intention, depending on `Op`. A server that does not support caller datacenters would
- * apply the change to the all-datacenters intention, so it receives an invalid `Op` instead.
+ * Creates, updates or deletes an intention, depending on `Op`. A server that does not support source datacenters would
+ * apply a datacenter-specific change to the intention for all datacenters. Such a change is therefore sent with an
+ * invalid `Op`, which that server rejects, and the real operation goes in `OpWithDatacenter`.
  */
 export const IntentionRequest = withLegacyForm(intentionRequest, {
   field: 'Op',
@@ -187,7 +191,7 @@ const IntentionQueryCheck = struct('IntentionQueryCheck', {
   SourcePartition: string,
   DestinationPartition: string,
   SourceType: string,
-  /** The caller's datacenter. Empty means the queried datacenter. */
+  /** The datacenter of the source service. Empty means the queried datacenter. */
   SourceDatacenter: wireOmitEmpty(string),
 })
 const IntentionQueryExact = struct('IntentionQueryExact', {
@@ -201,7 +205,10 @@ const IntentionQueryExact = struct('IntentionQueryExact', {
   SourceSamenessGroup: string,
   SourceDatacenter: wireOmitEmpty(string),
 })
-/** Queries one intention by ID or by names, the intentions that match a service, or whether a call is allowed. */
+/**
+ * An intention query. It reads one intention (by ID, or by source and destination), lists the intentions that match a
+ * service, or checks whether a call is allowed.
+ */
 export const IntentionQueryRequest = struct('IntentionQueryRequest', {
   Datacenter: string,
   IntentionID: string,

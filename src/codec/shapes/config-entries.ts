@@ -1,8 +1,8 @@
 /**
  * The union of all config entry kinds, and the RPC bodies that carry them.
  *
- * These RPCs use a custom body: one raw string of further msgpack values, with the kind before the entry so that the
- * decoder knows which type to create. proxy-defaults is always wrapped in an additional raw string.
+ * These RPCs use a custom body: a sequence of msgpack values wrapped in one raw string. The kind precedes the entry, so
+ * that the decoder knows which type to create. proxy-defaults is always wrapped in an additional raw string.
  *
  * Source: docs/protocol/rpc.md §4.
  */
@@ -120,7 +120,10 @@ function readEntry(kind: ConfigEntryKind, reader: MsgpackReader, depth: number):
   return kind === 'proxy-defaults' ? wrappedProxyDefaults.read(reader, depth) : structOf(kind).read(reader, depth)
 }
 
-/** Encodes one entry for storage or hashing. The bytes may not include the kind, so the decoder must know it. */
+/**
+ * Encodes one entry for storage or hashing. Not every entry encodes its kind, so the kind must be passed separately
+ * when decoding.
+ */
 export function encodeConfigEntry(entry: ConfigEntry): Buffer {
   return encode(structOf(entry.Kind), entry)
 }

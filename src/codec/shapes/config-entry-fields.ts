@@ -103,10 +103,10 @@ export const lenientUint: Kind<number> = lenient(schema.uint, (json, path, optio
   return 0
 })
 
-/** A write index, clamped at 2^53. */
+/** A Raft-style index such as `ModifyIndex`, clamped at 2^53. */
 export const lenientIndex: Kind<number> = { ...lenientUint, read: schema.clampedInt.read }
 
-/** Hashes use all 64 bits. */
+/** A full 64-bit unsigned integer, as needed for hashes. */
 export const lenientUint64: Kind<number | bigint> = lenient(schema.uint64, (json, path, options) =>
   typeof json === 'bigint' && json >= 0n ? json : lenientUint.fromJson(json, path, options),
 )
@@ -153,7 +153,10 @@ export const duration: Kind<Nanoseconds> = {
   toJson: formatDuration,
   traits: { jsonOmitEmpty: true },
 }
-/** Nanoseconds on the wire and in JSON, where Consul shows some durations as numbers. */
+/**
+ * A duration that is a number of nanoseconds both on the wire and in JSON. Consul's JSON uses this form for some
+ * fields.
+ */
 export const durationNumber: Kind<Nanoseconds> = { ...lenient(schema.int64, readDuration), kindName: 'duration' }
 
 export const lenientTime: Kind<string> = lenient(schema.time, (json, path, options) => {

@@ -55,8 +55,8 @@ export const IndexedCARoots = struct('IndexedCARoots', {
   TrustDomain: string,
   Roots: list(CARoot),
   /**
-   * Hanse extension: `DataSet` is the ID of the datacenter's data set. `DataOrigin` is the ID of the data set in which
-   * the data originated, which differs after a restore; it is empty if unknown.
+   * Hanse extension: `DataSet` is the unique ID of the datacenter's store. `DataOrigin` is the ID of the store in which
+   * the data was first created, or empty if unknown. The two IDs differ after a snapshot restore.
    */
   DataSet: wireOnly(wireOmitEmpty(string)),
   DataOrigin: wireOnly(wireOmitEmpty(string)),
@@ -64,7 +64,7 @@ export const IndexedCARoots = struct('IndexedCARoots', {
 })
 export type IndexedCARoots = ReturnType<typeof IndexedCARoots.of>
 
-/** Checks with an agent whether a client certificate with this URI may connect to `Target`. */
+/** Request to an agent to authorize a connection to `Target` from a client whose certificate has this URI. */
 export const ConnectAuthorizeRequest = struct('ConnectAuthorizeRequest', {
   Target: string,
   ClientCertURI: string,
@@ -107,7 +107,7 @@ export type IssuedCert = ReturnType<typeof IssuedCert.of>
 export const SignedResponse = struct('SignedResponse', {
   IssuedCert,
   ConnectCARoots: IndexedCARoots,
-  /** PEM of the CAs that issued the servers' own certificates. */
+  /** PEM of the CAs that issued the servers' TLS certificates for RPC. */
   ManualCARoots: list(string),
   GossipKey: string,
   VerifyServerHostname: bool,

@@ -69,7 +69,7 @@ export const EtcdCompare = message({
   createRevision: count(5),
   modRevision: count(6),
   value: encoded(7),
-  /** Every key of the range is compared. */
+  /** If set, the comparison applies to every key from `key` up to but excluding `rangeEnd`. */
   rangeEnd: text(64),
 })
 export type EtcdCompare = MessageOf<typeof EtcdCompare>
@@ -109,7 +109,7 @@ export const EtcdWatchCreate = message({
   fragment: flag(8),
 })
 export const EtcdWatch = message({ create: optional(1, EtcdWatchCreate) })
-/** 0 is a put. */
+/** The watch event type for a deletion. Type 0 is a put. */
 export const ETCD_EVENT_DELETE = 1
 /** A key change reported by a watch. */
 export const EtcdEvent = message({ type: count(1), kv: optional(2, EtcdKeyValue) })

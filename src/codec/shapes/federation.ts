@@ -17,7 +17,10 @@ export const FederationState = struct('FederationState', {
   MeshGateways: list(CheckServiceNode),
   UpdatedAt: time,
   PrimaryModifyIndex: uint,
-  /** Hanse extension: the reporting servers, which distinguish two datacenters with the same name. */
+  /**
+   * Hanse extension: the servers that reported this state. They are used to distinguish two datacenters with the same
+   * name.
+   */
   Servers: wireOnly(wireOmitEmpty(list(ReportingServer))),
   /**
    * Hanse extension: the datacenter's mesh services, for which every other datacenter allocates its own virtual IPs.
@@ -28,42 +31,45 @@ export const FederationState = struct('FederationState', {
 export type FederationState = ReturnType<typeof FederationState.of>
 
 /**
- * Maps local policy and role IDs to the IDs of their copies in a primary. Objects with the same ID in both are omitted.
+ * Maps the IDs of this datacenter's policies and roles to the IDs that they received when they were copied to a primary
+ * datacenter. Objects whose ID did not change are omitted.
  */
 export const CopiedAclIds = struct('KeptCopies', { Policies: map(string), Roles: map(string) })
 export type CopiedAclIds = ReturnType<typeof CopiedAclIds.of>
 
 /**
- * The primary that a secondary replicates from. A rebuilt primary has the same name but a different cluster ID or
- * different data; replication then pauses until an operator confirms the new primary. Until then, the new primary is
- * called "offered".
+ * The primary datacenter that a secondary replicates from. A rebuilt primary has the same name but a different cluster
+ * ID or different data. Replication then pauses until an operator confirms the rebuilt primary. The `Offered…` fields
+ * describe a primary that awaits confirmation.
  */
 export const FollowedPrimary = struct('FollowedPrimary', {
   Datacenter: string,
-  /** The ID in the mesh's trust domain, generated once per primary. Empty until the ID has first been replicated. */
+  /**
+   * The primary's cluster ID, which is generated once and is part of the mesh's trust domain. Empty until the ID has
+   * first been replicated.
+   */
   ClusterID: string,
   /**
-   * The cluster ID of a rebuilt primary that awaits confirmation. Empty if neither the primary's ID nor its data has
-   * changed.
+   * The cluster ID of a rebuilt primary that awaits operator confirmation. Empty if the primary has not been rebuilt.
    */
   Offered: string,
   OfferedAt: time,
   /**
-   * Hanse extension: the data set and data origin (see IndexedCARoots) of the confirmed primary, and the data origin of
-   * the offered primary. The cluster ID is not enough, because a rebuilt cluster can be configured with the old ID.
-   * DataOrigin is empty until the primary reports it.
+   * Hanse extension: `DataSet` and `DataOrigin` identify the confirmed primary's store (see IndexedCARoots). The data
+   * origin of a primary that awaits confirmation is recorded too. The cluster ID alone is not enough, because a rebuilt
+   * cluster can be configured with the old ID. `DataOrigin` is empty until the primary reports it.
    */
   DataSet: wireOnly(wireOmitEmpty(string)),
   DataOrigin: wireOnly(wireOmitEmpty(string)),
   OfferedDataOrigin: wireOnly(wireOmitEmpty(string)),
   /**
-   * Hanse extension: whether the release that wrote this record also clears it when the datacenter becomes the primary.
-   * Earlier releases did not.
+   * Hanse extension: true if this record was written by a Hanse version that clears the record when the datacenter is
+   * promoted to primary. Earlier versions left the record in place.
    */
   EndIsNoted: wireOnly(wireOmitEmpty(bool)),
   /**
-   * Hanse extension: the ACL objects copied from this datacenter to the offered primary, or to the confirmed primary if
-   * none is offered. Null if unknown.
+   * Hanse extension: the ACL objects that this datacenter has copied to the primary. Refers to the primary that awaits
+   * confirmation if there is one, and otherwise to the confirmed primary. Null if unknown.
    */
   Copies: wireOnly(pointer(CopiedAclIds)),
   ...raftIndex,
@@ -72,7 +78,7 @@ export type FollowedPrimary = ReturnType<typeof FollowedPrimary.of>
 
 /**
  * Hanse extension: a fencing token for replication. A server writes this record before it starts replicating from the
- * primary. The previous replicator sees the change and stops writing.
+ * primary. The server that was replicating until then sees the change and stops writing.
  */
 export const ReplicationTerm = struct('CopyingTerm', { Number: uint, ...raftIndex })
 export type ReplicationTerm = ReturnType<typeof ReplicationTerm.of>

@@ -7,10 +7,10 @@ import { bool, int, jsonOmitEmpty, jsonOnly, list, map, pointer, string, struct 
 import { CheckServiceNode } from './catalog.ts'
 import { QuerySource, queryMeta, queryOptions, raftIndex } from './common.ts'
 
-/** Clients send these fields, but only "default" exists. */
+/** Clients send a partition and a namespace, but Hanse supports only "default" for each. */
 const tenancy = { Partition: jsonOnly(jsonOmitEmpty(string)), Namespace: jsonOnly(jsonOmitEmpty(string)) }
 
-/** A datacenter or peer to query when there are no local instances. */
+/** A datacenter or cluster peer to query when there are no local instances. */
 export const QueryFailoverTarget = struct('QueryFailoverTarget', {
   Peer: jsonOmitEmpty(string),
   Datacenter: jsonOmitEmpty(string),
@@ -34,9 +34,9 @@ export const ServiceQuery = struct('ServiceQuery', {
   Failover: QueryFailoverOptions,
   OnlyPassing: bool,
   IgnoreCheckIDs: list(string),
-  /** A node, `_agent` or `_ip`. */
+  /** Where to measure distance from when sorting instances: a node name, `_agent` or `_ip`. */
   Near: string,
-  /** Tags that instances must have, or must not have where the tag begins with `!`. */
+  /** Tags that instances must have. A leading `!` marks a tag that they must not have. */
   Tags: list(string),
   NodeMeta: map(string),
   ServiceMeta: map(string),
@@ -65,7 +65,7 @@ export const PreparedQuery = struct('PreparedQuery', {
   Name: string,
   /** The query is deleted when this session is invalidated. */
   Session: string,
-  /** Secret: the token that the query executes with. If empty, the caller's token is used. */
+  /** Secret: the ACL token that the query executes with. If empty, the token of the execute request is used. */
   Token: string,
   Template: QueryTemplateOptions,
   Service: ServiceQuery,

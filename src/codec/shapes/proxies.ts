@@ -8,7 +8,7 @@ import { queryOptions } from './common.ts'
 /** An xDS update that Envoy rejected (NACK). `Kind` is secrets, clusters, endpoints, listeners or routes. */
 export const ProxyNack = struct('ProxyRefusal', {
   Kind: string,
-  /** All resources in the rejected update. The reason identifies the offending one. */
+  /** The names of all resources in the rejected update. `Reason` identifies the invalid resource. */
   Names: list(string),
   /** Envoy's error message. */
   Reason: string,

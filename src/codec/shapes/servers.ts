@@ -59,25 +59,28 @@ export const AutopilotSetConfigRequest = struct('AutopilotSetConfigRequest', {
 export type AutopilotSetConfigRequest = ReturnType<typeof AutopilotSetConfigRequest.of>
 
 /**
- * Hanse extension: identifies a datacenter's data. Generated once and preserved across restarts and storage engine
- * changes. Servers with different IDs belong to different datacenters, regardless of name. `SinceMs` is the creation
- * time in Unix milliseconds.
+ * Hanse extension: the unique identity of a datacenter's store. The ID is generated once and preserved across restarts
+ * and storage engine changes. Servers with different IDs belong to different datacenters, even if the datacenter names
+ * are equal. `SinceMs` is the creation time in Unix milliseconds.
  */
 export const DataSet = struct('DataSet', {
   ID: string,
   SinceMs: uint,
   /**
-   * For restored data, the ID of the data set in which the data originated, or UNKNOWN_ORIGIN. Empty if the data
-   * originated in this data set.
+   * For data restored from a snapshot, the ID of the store in which the data was first created, or UNKNOWN_ORIGIN.
+   * Empty if the data was created in this store.
    */
   Origin: wireOmitEmpty(string),
   ...raftIndex,
 })
 export type DataSet = ReturnType<typeof DataSet.of>
-/** The origin of data written by an earlier release that did not record origins. */
+/** The `Origin` value for data written by an earlier Hanse version that did not record where data was first created. */
 export const UNKNOWN_ORIGIN = 'unknown'
 
-/** One server's own statistics. `LastContact` is its maximum staleness, as a string. */
+/**
+ * The Raft-style statistics that a server reports about itself. `LastContact` is the maximum staleness of the server's
+ * data, as a duration string.
+ */
 export const RaftStats = struct('RaftStats', { LastContact: string, LastTerm: uint, LastIndex: uint })
 export type RaftStats = ReturnType<typeof RaftStats.of>
 

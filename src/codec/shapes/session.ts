@@ -9,7 +9,7 @@ import { goJsonError } from '../json/go-json-errors.ts'
 import { jsonOmitEmpty, type Kind, list, string, struct, withJson } from '../schema/schema.ts'
 import { queryMeta, queryOptions, raftIndex, waitNs } from './common.ts'
 
-/** Numbers below this threshold are seconds; all others are nanoseconds. */
+/** A lock-delay number in JSON input is read as seconds if it is below this threshold, and as nanoseconds otherwise. */
 const MIN_LOCK_DELAY_NS = 1000
 const NS_PER_SECOND = 1_000_000_000
 
@@ -58,7 +58,7 @@ export const SessionRequest = struct('SessionRequest', {
 })
 export type SessionRequest = ReturnType<typeof SessionRequest.of>
 
-/** Reads or renews a session. Peers send the ID in both fields. */
+/** Reads or renews a session. Consul agents send the session ID in both ID fields. */
 export const SessionSpecificRequest = struct('SessionSpecificRequest', {
   Datacenter: string,
   SessionID: string,

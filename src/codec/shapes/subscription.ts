@@ -44,7 +44,10 @@ export const TOPIC_NAMES: readonly string[] = [
 
 export const NamedSubject = message({ Key: text(1), Namespace: text(2), Partition: text(3), PeerName: text(4) })
 
-/** Older servers identify the subject with `Key`, `Namespace`, `Partition` and `PeerName`. */
+/**
+ * A subscription to one topic. Older servers identify the service to watch with `Key`, `Namespace`, `Partition` and
+ * `PeerName`.
+ */
 export const SubscribeRequest = message({
   Topic: count(1),
   Key: text(2),
@@ -59,14 +62,17 @@ export const SubscribeRequest = message({
 })
 export type SubscribeRequest = MessageOf<typeof SubscribeRequest>
 
-/** A message that was empty in every recording. */
+/** A message that was always empty in the recorded Consul traffic. */
 const EmptyMessage = message({})
 const EMPTY_MESSAGE_VALUE = {}
 const RaftIndexMessage = message({ CreateIndex: count(1), ModifyIndex: count(2) })
 const WeightsMessage = message({ Passing: int32(1), Warning: int32(2) })
 const AddressMessage = message({ Address: text(1), Port: int32(2) })
 const MeshGatewayMessage = message({ Mode: text(1) })
-/** Four messages that are always present and were empty in every recording. */
+/**
+ * A check definition. Its four nested messages are always present, and were always empty in the recorded Consul
+ * traffic.
+ */
 const DefinitionMessage = message({
   Sixth: nested(6, EmptyMessage),
   Seventh: nested(7, EmptyMessage),

@@ -10,9 +10,9 @@ export const IntentionDecisionSummary = struct('IntentionDecisionSummary', {
   Allowed: bool,
   /** Whether the decision depends on L7 permissions. */
   HasPermissions: bool,
-  /** The source of the deciding intention: "kubernetes", or empty. */
+  /** The external system that manages the deciding intention: "kubernetes", or empty. */
   ExternalSource: string,
-  /** Whether the intention names both services. */
+  /** Whether the intention names both services exactly, without a wildcard. */
   HasExact: bool,
   /** Whether calls that match no intention are allowed. */
   DefaultAllow: bool,

@@ -60,7 +60,7 @@ export type TxnRequest = ReturnType<typeof TxnRequest.of>
 export const TxnReadRequest = struct('TxnReadRequest', { Datacenter: string, Ops: list(TxnOp), ...queryOptions })
 export type TxnReadRequest = ReturnType<typeof TxnReadRequest.of>
 
-/** A check's nil tags are null here, whereas other responses show []. */
+/** A check in a transaction result. Its JSON shows nil tags as null, whereas other responses show []. */
 const TxnCheck = withJson(HealthCheck, {
   toJson: (check) => Object.assign(Object(HealthCheck.toJson(check)), { ServiceTags: check.ServiceTags }),
   fromJson: HealthCheck.fromJson,

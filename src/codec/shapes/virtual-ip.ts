@@ -25,7 +25,7 @@ export const AssignServiceManualVIPsRequest = struct('AssignServiceManualVIPsReq
   ...queryOptions,
 })
 export type AssignServiceManualVIPsRequest = ReturnType<typeof AssignServiceManualVIPsRequest.of>
-/** Reports whether the service is in the mesh, and which other services lost these addresses. */
+/** Reports whether the service is in the mesh, and from which other services the virtual IPs were unassigned. */
 export const AssignServiceManualVIPsResponse = struct('AssignServiceManualVIPsResponse', {
   Found: bool,
   UnassignedFrom: list(PeeredServiceName),
@@ -44,7 +44,7 @@ export const VirtualUpstream = struct('VirtualUpstream', {
   Manual: list(string),
   /** Whether instances may also be dialed directly at their own addresses. */
   DialedDirectly: bool,
-  /** The mesh gateway mode for a remote service, unless the caller's settings override it. */
+  /** The mesh gateway mode for a service in another datacenter, unless the downstream proxy's settings override it. */
   MeshGateway: string,
   /** For a destination outside the mesh, the addresses that are dialed instead of the virtual IP. */
   Destination: pointer(DestinationConfig),

@@ -50,7 +50,10 @@ export const NAME_TAG = { dns: 0x82, uri: 0x86, ip: 0x87 } as const
 /** An empty Name, the subject of the mesh's leaf and intermediate certificates. */
 export const EMPTY_NAME = derSequence()
 
-/** A Name with only a common name. The mesh writes it as PrintableString, the TLS tools as UTF8String. */
+/**
+ * Encodes an X.509 Name with only a common name. The mesh CA encodes it as PrintableString, and the `tls` CLI commands
+ * as UTF8String.
+ */
 export function distinguishedName(commonName: string, tag: number = DER_TAG.utf8String): Buffer {
   const pair = derSequence(derOid(OID.commonName), derValue(tag, Buffer.from(commonName)))
   return derSequence(derValue(DER_TAG.set, pair))

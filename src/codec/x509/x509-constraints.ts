@@ -35,7 +35,7 @@ export function maxPathLength(certificate: X509Certificate): number {
   return limit ? limit.content.reduce((sum, byte) => sum * 256 + byte, 0) : Number.POSITIVE_INFINITY
 }
 
-/** Returns the first URI that the name constraints of a CA certificate do not allow. */
+/** Returns the first URI that violates the name constraints of a CA certificate. */
 function forbiddenUri(ca: X509Certificate, uris: readonly string[]): string | undefined {
   const subtrees = itemsOf(ca, OID.nameConstraints) ?? []
   const hostsIn = (listTag: number) =>

@@ -35,7 +35,7 @@ export interface MeshCertificate extends AlternativeNames {
   /** A Name in DER: `EMPTY_NAME`, `distinguishedName()`, or the exact subject bytes of another certificate. */
   readonly subject: Buffer
   readonly publicKey: KeyObject
-  /** The key identifier to reuse, if another certificate for this key already has one. */
+  /** The subject key identifier to use. Set it to match an existing certificate for the same key. */
   readonly keyId?: Buffer | undefined
   readonly notBeforeMs: number
   readonly notAfterMs: number
@@ -54,7 +54,7 @@ export interface IssuerName {
 
 /** A CA certificate with its private key, parsed once and reused for signing. */
 export interface Signer extends IssuerName {
-  /** A secret. Printing it shows no key material. */
+  /** The CA's private key, which is a secret. Printing a KeyObject shows no key material. */
   readonly key: KeyObject
   readonly certPem: string
   readonly notAfterMs: number

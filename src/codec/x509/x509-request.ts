@@ -27,7 +27,7 @@ import { cryptoErrorMessage } from './x509-read.ts'
 export const MAX_REQUEST_CHARACTERS = 16_384
 export const MAX_REQUEST_NAMES = 64
 const MIN_RSA_BITS = 2048
-/** Verifying a signature with a larger key is too expensive for one request. */
+/** Maximum RSA key size in a CSR. Verifying a signature from a larger key is too expensive for one request. */
 const MAX_RSA_BITS = 8192
 const MAX_RSA_EXPONENT = 0xffff_ffffn
 const CURVES = ['secp224r1', 'prime256v1', 'secp384r1', 'secp521r1']

@@ -2,10 +2,11 @@
  * The etcd gRPC client. It fails over from member to member until one responds or the caller's deadline passes.
  *
  * Every call is safe to retry: reads have no effect, and writes carry comparisons that make a duplicate a no-op (see
- * committer.ts). A lost response is therefore retried here, and callers need not track which member is alive.
+ * committer.ts). A request whose response is lost is therefore retried here, and calling code need not track which
+ * member is alive.
  *
- * The first response pins the cluster ID. A member of another cluster, or a member that has been rolled back, is
- * skipped. If that applies to all members, the call fails with STORE_OTHER_ETCD.
+ * The first response pins the etcd cluster ID. A member is skipped if it belongs to another cluster or its data has
+ * been rolled back. If all members are skipped, the call fails with STORE_OTHER_ETCD.
  */
 import {
   ChannelCredentials,
@@ -25,8 +26,8 @@ import { type EtcdHeader, type EtcdMethod, status as statusMethod } from './meth
 /** Timeout of the first attempt, after which the next member is tried. It doubles with each attempt. */
 const ATTEMPT_TIMEOUT_MS = 2_000
 /**
- * Backoff after every member has been tried once without delay. Short, because callers are waiting and an election
- * takes under a second.
+ * Backoff between retries, applied once every member has been tried. It is short because requests are waiting and an
+ * etcd election takes under a second.
  */
 const RETRY_BACKOFF: BackoffLimits = { minMs: 50, maxMs: 500 }
 /** Timeout for a member's status request during leader discovery. */
@@ -150,8 +151,8 @@ export class EtcdClient {
   }
 
   /**
-   * Queries all members to discover the leader, if it is unknown. Leader-routed calls then go to that member until it
-   * fails or a new term begins.
+   * Queries all members to discover the etcd leader, if it is unknown. Calls that prefer the leader then go to that
+   * member until it fails or a new Raft term begins.
    */
   async findLeader(): Promise<void> {
     if (this.#closed || this.#leader !== undefined) return
@@ -162,7 +163,8 @@ export class EtcdClient {
       return header.member === leader ? { member, term: header.term } : undefined
     })
     const answers = await Promise.allSettled(asked)
-    // A deposed leader claims leadership until it learns of its successor, but with an older term.
+    // Accept only a leader in the latest Raft term: a deposed leader still claims leadership, with an older term, until
+    // it learns of its successor.
     const found = answers.flatMap((answer) => (answer.status === 'fulfilled' && answer.value ? [answer.value] : []))
     const leader = found.find(({ term }) => term === this.#term)?.member
     this.#leader = this.#members.find((member) => member === leader)
@@ -313,8 +315,8 @@ function connect(endpoint: string, identity: EtcdIdentity | undefined, maxReplyB
 }
 
 /**
- * Clients with the same identity share one connection per member. The gRPC library shares a connection only between
- * clients that use the same credentials object.
+ * Caches gRPC credentials per TLS identity, so that clients with the same identity share one connection per member. The
+ * gRPC library shares a connection only between clients that use the same credentials object.
  */
 const credentialsCache = new WeakMap<EtcdIdentity, ChannelCredentials>()
 

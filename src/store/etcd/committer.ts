@@ -1,9 +1,10 @@
 /**
  * The write path of the etcd engine: commits batches of transactions sequentially, each exactly once.
  *
- * Every server has its own key (its fencing token), which each of its batches compares and writes. If a response is
- * lost, the same batch is resent: if the first attempt was applied, the token has changed and its value identifies this
- * batch. An abandoned batch is fenced off by advancing the token before anything else is written.
+ * Every Hanse server has an etcd key that serves as its fencing token. Each batch compares and then rewrites that key.
+ * If a response is lost, the same batch is resent. If the first attempt was applied, the comparison fails and the
+ * token's value shows that this batch wrote it. After giving up on a batch, the server advances the token before
+ * writing anything else, so that the batch cannot be applied late.
  *
  * Together, the fencing tokens of all servers also show whether anything was committed since a given revision. A
  * transaction that is too large for per-key comparisons uses that check as its only condition (large.ts).
@@ -37,7 +38,7 @@ export const COMMIT_TIMEOUT_MS = 10_000
 const MAX_UNDELIVERED_BATCHES = 8
 /** Errors that every queued transaction would hit too. */
 const QUEUE_FATAL_CODES = ['STORE_UNREACHABLE', 'STORE_REPLACED', 'STORE_OTHER_ETCD'] as const
-/** Maximum attempts to write the fencing token while it keeps changing. */
+/** Maximum attempts to advance the fencing token when its compare-and-set keeps failing. */
 const MAX_TOKEN_ATTEMPTS = 4
 
 export interface EtcdCommitterOptions {
@@ -52,9 +53,9 @@ export interface EtcdCommitterOptions {
   /** Resolves with the change log once every subscriber has received all changes up to a revision. */
   readonly delivered: (revision: number) => Promise<{ readonly lastBatch: number; has(revision: number): boolean }>
   /**
-   * Called when a write finds that its generation no longer exists at a revision.
+   * Called when a write finds that the generation it targets (see keyspace.ts) is no longer current at `revision`.
    *
-   * @throws if the cause is not a replacement of the store
+   * @throws if the generation is missing for a reason other than a restore
    */
   readonly onReplaced: (revision: number) => Promise<void>
 }
@@ -82,7 +83,7 @@ export class EtcdCommitter {
   #pumping: Promise<void> | undefined
   /** The write lock: resolves when the current batch or other exclusive task has finished. */
   #writeLock = Promise.resolve()
-  /** When each large transaction first hit contention. */
+  /** The time at which each large transaction first had to be retried because another server committed concurrently. */
   readonly #contended = new WeakMap<QueuedTransaction, number>()
   /** Batches that are committed but not yet delivered to subscribers. */
   readonly #undelivered = new Set<Promise<void>>()
@@ -94,10 +95,10 @@ export class EtcdCommitter {
   }
 
   /**
-   * Starts writing to a generation. Call it under the write lock. It advances the fencing token, which fences off any
-   * in-flight write from an earlier process of this server.
+   * Starts writing to a generation, and must be called under the write lock. Advances the fencing token, so that any
+   * in-flight write from an earlier process of this server fails.
    *
-   * @param token - the fencing token's revision, if it was just written
+   * @param token - the fencing token's revision, if the token was just written
    * @returns the fencing token's revision
    */
   async start(keys: Generation, token?: number): Promise<number> {
@@ -175,7 +176,7 @@ export class EtcdCommitter {
       }
     } catch (error) {
       this.#fail(batch, error)
-      // The queued transactions would wait just as long for the same error.
+      // Fail the queued transactions now, because each would wait for the same timeout and then get the same error.
       if (storeError.is(error, ...QUEUE_FATAL_CODES)) this.#queue.fail(error)
     }
     return batch.length
@@ -233,8 +234,10 @@ export class EtcdCommitter {
   }
 
   /**
-   * @returns undefined if a comparison other than the fencing token's failed; otherwise the commit revision, and the
-   *   reply unless it was lost
+   * Sends an etcd transaction that is conditional on this server's fencing token.
+   *
+   * @returns the commit revision and etcd's reply (absent if the reply was lost), or undefined if a comparison on a
+   *   record failed
    * @throws STORE_REPLACED, STORE_WRITER_CLASH
    */
   async #sendFenced(

@@ -35,9 +35,9 @@ import { discard, sweep, writeDraft } from './replacement.ts'
 import { knownFault } from './versions.ts'
 
 /**
- * Records per page during a load: for small records, and for records that may be up to 1 MiB each. Pages are limited
- * because an etcd member holds each response in memory twice, even a response that the client then rejects as too
- * large.
+ * Records per page during a load. The first limit is for small records, and the second for records of up to 1 MiB each.
+ * Pages are limited because an etcd member holds each response in memory twice, even a response that the client then
+ * rejects as too large.
  */
 const PAGE_RECORDS = 250
 const PAGE_LARGE_RECORDS = 16
@@ -45,10 +45,11 @@ const PAGE_LARGE_RECORDS = 16
 const PAGE_BYTES = 4_194_304
 /** Total timeout for an etcd read across all attempts. */
 const READ_TIMEOUT_MS = 10_000
-/** How long changes are retained after a load, so that the loader can subscribe. */
+/** How long change batches are retained after a load, so that the code that loaded the store has time to subscribe. */
 const LOAD_RETENTION_MS = 1_000
 /**
- * Interval between checks that the stream is current. Below the two seconds of staleness that default reads tolerate.
+ * Interval between checks that the change stream is up to date. Shorter than the two seconds of staleness that reads in
+ * the default consistency mode tolerate.
  */
 const HEARTBEAT_INTERVAL_MS = 1_500
 /** Interval between etcd leader discoveries. */
@@ -108,7 +109,7 @@ class OpenEtcd implements EtcdEngine {
   readonly #timers: Timer[] = []
   /** The error code of the last heartbeat, if it failed. */
   #heartbeatError: string | undefined
-  /** When etcd last confirmed that the stream is current. */
+  /** When etcd last confirmed that the change stream is up to date. */
   #confirmedMs: number
   #barrier: { readonly begun: boolean; readonly promise: Promise<number> } | undefined
   #closing: Promise<void> | undefined
@@ -157,7 +158,7 @@ class OpenEtcd implements EtcdEngine {
     sweepAgain()
     void this.#client.findLeader()
     void this.#warnAboutVersion().catch(() => {
-      // The status call may be denied, and is only needed for the warning.
+      // Ignore the error: etcd may deny the status call, which is needed only for the version warning.
     })
     this.#timers.push(
       clock.every(HEARTBEAT_INTERVAL_MS, () => void this.#heartbeat()),
@@ -172,7 +173,7 @@ class OpenEtcd implements EtcdEngine {
     if (fault !== undefined) this.#options.log.warn(fault)
   }
 
-  /** Checks that the stream is current, and logs when the check starts or stops failing. */
+  /** Checks that the change stream is up to date, and logs when the check starts or stops failing. */
   async #heartbeat(): Promise<void> {
     const { log } = this.#options
     try {
@@ -266,7 +267,8 @@ class OpenEtcd implements EtcdEngine {
       const { kvs, header } = await this.#read(prefixRange(keys.writers, { keysOnly: true }))
       const revision = header?.revision ?? 0
       if (this.#tracker.hasOwnToken(kvs, keys)) return { keys, revision, lastCommit: highest(kvs) }
-      // If this server's fencing token is missing, the generation was replaced and does not reflect the latest commit.
+      // This server's fencing token is missing, so a restore has replaced the generation. The remaining tokens do not
+      // show the latest commit.
       await this.#tracker.verify()
       await watcher.replaced(revision)
     }

@@ -1,8 +1,9 @@
 /**
- * Tracks the datacenter's current generation of etcd keys, feeding one watch into one change log.
+ * Tracks the datacenter's current generation (its complete set of records in etcd; see keyspace.ts), and feeds the
+ * generation's watch events into the change log.
  *
- * It resyncs after a compaction, and switches to the next generation when any server replaces the store. Callers wait
- * here until the watch has delivered a revision, even across such restarts.
+ * The tracker resyncs after a compaction, and switches to the next generation when any server replaces the store. Reads
+ * and writes use it to wait until the watch has delivered a revision, even if the watch restarts meanwhile.
  */
 import { type Clock, type Logger, messageOf } from '#base'
 import type { EtcdKeyValue } from '#codec'
@@ -41,7 +42,7 @@ export class GenerationTracker {
   #watcher: Watcher | undefined
   /** Resolves when the watch has been re-established. */
   #watchReady = Promise.resolve()
-  /** Whether this server is publishing a generation. */
+  /** Whether this server is in the middle of making a restored generation current. */
   #publishing = false
   /** The store's unique name, as recorded in etcd. */
   #store = ''
@@ -60,7 +61,7 @@ export class GenerationTracker {
     return this.#log
   }
 
-  /** Resolves when the watch is running. @throws the error that prevents it */
+  /** Resolves when the watch is running. @throws the error that prevents the watch from starting */
   get ready(): Promise<void> {
     return this.#watchReady
   }
@@ -76,7 +77,7 @@ export class GenerationTracker {
     return verifyStoreIdentity(client, keyspace, datacenter, this.#store)
   }
 
-  /** Called when a write finds that its generation is gone at a revision. */
+  /** Called when a write finds that the generation it targets is no longer current at `revision`. */
   async replaced(revision: number): Promise<void> {
     await this.verify()
     void this.#watcher?.replaced(revision)
@@ -122,7 +123,10 @@ export class GenerationTracker {
     return keys.writer(this.#options.writer)
   }
 
-  /** Whether a generation has this server's fencing token. If not, the generation was replaced. */
+  /**
+   * Whether this server's fencing token is among a generation's tokens. A missing token means that the generation was
+   * replaced.
+   */
   hasOwnToken(tokens: readonly EtcdKeyValue[] | null, keys: Generation): boolean {
     const own = this.#ownTokenKey(keys)
     return tokens?.some(({ key }) => key === own) ?? false
@@ -140,7 +144,7 @@ export class GenerationTracker {
         // would fail if etcd is full.
         if (this.#watcher === undefined) await this.begin()
       })
-      // Callers that await the promise get the error too.
+      // Only log here. Code that awaits the promise still receives the error.
       this.#watchReady.catch((error: unknown) => {
         if (this.#closed) return
         log.warn('failed to watch etcd, retrying', { error: messageOf(error) })

@@ -36,7 +36,7 @@ export function watchKey(client: EtcdClient, key: string, after: number, handler
     try {
       if (header) client.check(header)
     } catch {
-      // A different etcd cluster responded. The next call will report the error.
+      // A different etcd cluster responded. Treat the stream as broken; the next etcd request will report the error.
       return broke()
     }
     if (canceled) return broke()

@@ -62,7 +62,10 @@ export class Keyspace {
 /** The current generation's number, and the revision at which it became current. */
 export interface GenerationRef {
   readonly number: number
-  /** The revision that published the generation. Records written earlier are reported with this revision. */
+  /**
+   * The revision at which the generation became current. Records that a restore wrote before then are reported with
+   * this revision.
+   */
   readonly floor: number
 }
 
@@ -74,7 +77,10 @@ export class Generation {
   readonly writers: string
   readonly #records: string
 
-  /** The real etcd mod revisions of records that were written before the floor and have not changed since. */
+  /**
+   * The real etcd mod revisions of records that a restore wrote before the generation became current (`floor`) and that
+   * have not changed since.
+   */
   readonly #early = new Map<string, number>()
 
   constructor(prefix: string, { number, floor }: GenerationRef) {

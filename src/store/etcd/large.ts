@@ -11,10 +11,16 @@ import type { Generation } from './keyspace.ts'
 import { expectNoneAfter, expectRevision, groupOf, putOf, readOf, writeOf } from './operations.ts'
 import { countExpectations, expectationsOf, expectedKeys, type FencingToken, MAX_OPERATIONS } from './write-batch.ts'
 
-/** Half of etcd's limit, which counts the comparisons of the outer transaction and the writes of a group together. */
+/**
+ * Maximum writes per nested transaction. Half of etcd's operation limit, because etcd counts the outer transaction's
+ * comparisons and a nested transaction's writes together.
+ */
 const MAX_GROUP_OPERATIONS = MAX_OPERATIONS / 2
 
-/** Whether the transaction's conditions must be checked by reading before the commit. */
+/**
+ * Whether the transaction has too many conditions for etcd to compare, so that they must be checked by a read before
+ * the commit.
+ */
 export function needsFence(transaction: Transaction): boolean {
   return countExpectations(transaction) >= MAX_GROUP_OPERATIONS
 }

@@ -1,10 +1,10 @@
 /**
  * Leases for leader election on etcd: a key that its holder keeps rewriting.
  *
- * A waiting server watches the key and takes over when the key is deleted or has not changed for its TTL, counted from
- * when *that* server first saw the current value. The holder counts from when it *sent* its last acknowledged write,
- * and so stops earlier. Two servers therefore never hold a lease at once, whatever the network does, and no clocks are
- * compared.
+ * A waiting server watches the key and takes over when the key is deleted or has not changed for its TTL. The waiting
+ * server counts the TTL from when it first *saw* the current value. The holder counts from when it *sent* its last
+ * acknowledged write, so the lease always expires first for the holder. Two servers therefore never hold a lease at
+ * once, whatever the network does, and no clocks are compared.
  *
  * etcd's native leases are not used: a frozen etcd leader that resumes expires leases that its successor has renewed
  * (seen with 3.5.1), so another server could take over before the holder knew.
@@ -26,8 +26,8 @@ const RENEWALS_PER_TTL = 3
 /** Extra time that other servers wait beyond the TTL, because the holder's timer may fire late. */
 const GRACE_MS = 250
 /**
- * Maximum attempts to write a claim. A write is retried when it finds that an earlier write of the same holder was
- * applied late.
+ * Maximum attempts to write a lease key. A write is retried if it conflicts with an earlier write by the same holder
+ * that etcd applied late.
  */
 const MAX_WRITE_ATTEMPTS = 3
 /** Timeout for calls that do not affect lease safety. */
@@ -45,7 +45,7 @@ export interface LeasesOptions {
 /** The value stored in a lease key. */
 interface Claim {
   readonly holder: string
-  /** Identifies this acquisition, even among those of the same server. */
+  /** Identifies this acquisition of the lease, and distinguishes it from other acquisitions by the same server. */
   readonly token: string
   /** Counts the writes since this acquisition. */
   readonly turn: number
@@ -190,7 +190,7 @@ export class EtcdLeases {
       const stored = await this.#write(key, own, claim?.modRevision ?? 0, limits)
       if (stored === undefined) return undefined
       const holding: HeldLease = { key, controller: new AbortController(), claim: stored, timers: [] }
-      // A caller that aborted meanwhile must not block other servers.
+      // If the acquisition was cancelled meanwhile, release the lease so that it does not block other servers.
       if (stop.aborted) await this.#release(holding, stop.reason)
       else this.#hold(name, holding, ttlMs, sentMs)
       stop.throwIfAborted()
@@ -216,7 +216,7 @@ export class EtcdLeases {
       if (reply.succeeded) return { ...claim, modRevision: reply.header?.revision ?? 0 }
       const found = parseClaim(keyValueAt(reply, 0))
       if (found?.token !== claim.token) return undefined
-      // A retry after a lost response finds its own write.
+      // The response to an earlier attempt was lost, but that attempt wrote this same claim.
       if (found.turn === claim.turn) return found
       // An earlier write that timed out was applied after all, so continue from its revision.
       expect = found.modRevision
@@ -255,7 +255,7 @@ export class EtcdLeases {
           confirm(startedMs)
         }
       } catch {
-        // Retried until the TTL expires.
+        // Ignore the error: the renewal is retried until the TTL expires.
       } finally {
         renewing = false
       }
@@ -274,7 +274,7 @@ export class EtcdLeases {
   /** Deletes the key if it still holds this acquisition's claim. */
   async #free({ key, claim: { token } }: HeldLease): Promise<void> {
     const limits = { timeoutMs: RELEASE_TIMEOUT_MS }
-    // Two attempts, because a renewal may be in flight.
+    // Try twice, because an in-flight renewal can make the first compare-and-delete fail.
     for (let attempt = 0; attempt < 2; attempt++) {
       const claim = await this.#read(key, limits)
       if (claim?.token !== token) return

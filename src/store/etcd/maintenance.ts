@@ -1,12 +1,12 @@
 /**
- * Maintenance of the managed etcd members, which have no operator: compaction, defragmentation and NOSPACE alarms.
+ * Automatic maintenance of the etcd members that Hanse runs itself: compaction, defragmentation and NOSPACE alarms.
  *
  * A member's database file does not shrink after a compaction, and its size counts against the quota. At the quota,
  * etcd rejects every write, including deletes, until the alarm is disarmed. Members are therefore defragmented well
  * before that, one at a time, because a member serves no requests meanwhile. The leader goes last and transfers
  * leadership first.
  *
- * One server maintains all members. The caller selects that server without a store lease, because a full etcd cannot
+ * One Hanse server maintains all members. That server is selected without a store lease, because a full etcd cannot
  * grant leases.
  */
 import { type Logger, messageOf, sleep, type Timer } from '#base'
@@ -19,11 +19,14 @@ const CHECK_INTERVAL_MS = 30_000
 const CALL_TIMEOUT_MS = 5_000
 /** Time allowed for rewriting an 8 GiB file on a slow disk. */
 const DEFRAGMENT_TIMEOUT_MS = 600_000
-/** Fraction of the quota above which history is retained for about three minutes instead of ten. */
+/** When the database exceeds this fraction of the quota, history is retained for about three minutes instead of ten. */
 const SHORT_HISTORY_RATIO = 0.6
 /** A member is defragmented when its free space exceeds this fraction of the quota. */
 const DEFRAGMENT_RATIO = 0.25
-/** The defragmentation threshold for a member that has reached its quota, as a fraction of its file size. */
+/**
+ * For a member that has reached its quota: it is defragmented when its free space exceeds this fraction of its file
+ * size.
+ */
 const DEFRAGMENT_RATIO_WHEN_FULL = 0.02
 /**
  * Usage thresholds, as fractions of the quota. Each logs one warning, and does not warn again until usage has dropped
@@ -32,8 +35,8 @@ const DEFRAGMENT_RATIO_WHEN_FULL = 0.02
 const WARNING_RATIOS = [0.5, 0.7, 0.9]
 const WARNING_RESET_RATIO = 0.4
 /**
- * Number of maintenance checks that the shortened history spans. The history cannot be very short, because a server
- * that loads gigabytes reads every page at the revision at which its load began.
+ * How much history is retained when the database is large, in maintenance check intervals. It cannot be much shorter: a
+ * server may need to load gigabytes, and reads every page at the revision at which its load began.
  */
 const HISTORY_CHECKS = 6
 /** How long startup waits for another server to free space. */
@@ -98,7 +101,7 @@ export class EtcdMaintenance {
     this.#checking = true
     try {
       const full = await this.#fullMembers()
-      // Startup waits for this check, so during startup space is reclaimed only if etcd is full.
+      // Startup blocks on the first check, so that check reclaims space only if etcd is full.
       if (this.#options.isResponsible() && (full.length > 0 || this.#timer !== undefined))
         await this.#reclaimSpace(full)
       return full.length > 0
@@ -113,8 +116,8 @@ export class EtcdMaintenance {
   }
 
   /**
-   * Returns the members with a NOSPACE alarm. Listing alarms writes to etcd's log, so a status request first checks
-   * whether there are any.
+   * Returns the members with a NOSPACE alarm. Listing alarms writes to etcd's Raft log, so a status request first
+   * checks whether any alarm is active.
    */
   async #fullMembers(): Promise<readonly bigint[]> {
     const endpoints = this.#options.endpoints()
@@ -152,8 +155,8 @@ export class EtcdMaintenance {
     for (;;) {
       const members = await this.#members()
       this.#warn(Math.max(0, ...members.map(({ fileBytes, freeBytes }) => fileBytes - freeBytes)))
-      // Defragmentation blocks a member, which would lose quorum if another member is already down. That does not
-      // matter if etcd is full, because it accepts no writes anyway.
+      // Defragmentation blocks a member, so the cluster could lose quorum if another member is already down. That risk
+      // is accepted if etcd is full, because a full etcd accepts no writes anyway.
       if (!isFull && members.length < this.#options.endpoints().length) return
       const next = members.find(({ id, fileBytes, freeBytes }) => !done.has(id) && freeBytes > least(fileBytes))
       if (next === undefined) return
@@ -162,7 +165,10 @@ export class EtcdMaintenance {
     }
   }
 
-  /** Compacts history: all of it if etcd is full, or everything older than a few checks if the database is large. */
+  /**
+   * Compacts etcd's history. If etcd is full, all history is discarded. If the database is merely large, history older
+   * than HISTORY_CHECKS checks is discarded.
+   */
   async #compact(isFull: boolean): Promise<number> {
     const { header, dbBytes } = await this.#call(this.#options.endpoints(), status, {})
     const revision = header?.revision ?? 0
@@ -183,8 +189,8 @@ export class EtcdMaintenance {
 
   /**
    * Forces etcd to update its reported sizes. etcd 3.4 counts compacted pages as in use until a later commit, which
-   * never comes while no client writes. An unused lease causes two commits, when it is granted and when it expires, and
-   * changes no key and no revision.
+   * never comes while no client writes. This method therefore grants an etcd lease and never uses it. The grant and the
+   * expiry each cause a commit without changing any key or revision.
    */
   async #refreshSizes(): Promise<void> {
     try {

@@ -11,7 +11,10 @@ export const MEMBER_QUOTA_BYTES = 8_589_934_592
  * can be deleted.
  */
 const DELETE_HEADROOM_BYTES = 536_870_912
-/** How long etcd retains history for lagging servers. A server that is further behind reloads. */
+/**
+ * How long etcd retains history for Hanse servers whose watch is lagging. A server that lags by more must reload the
+ * store.
+ */
 const COMPACTION_RETENTION = '10m'
 
 /** The mTLS files, used for both client and peer connections. */
@@ -91,7 +94,8 @@ export function memberArguments(options: EtcdMemberOptions, { help }: EtcdBinary
     }
     given['client-cert-allowed-hostname'] = tls.allowedName
     given['peer-cert-allowed-hostname'] = tls.allowedName
-    // Certificates identify servers, not the source address of a connection.
+    // Do not require a peer's source IP address to appear in its certificate. The certificate alone identifies the
+    // server.
     for (const flag of ['experimental-peer-skip-client-san-verification', 'peer-skip-client-san-verification']) {
       if (help.includes(`--${flag} `)) given[flag] = 'true'
     }

@@ -57,9 +57,11 @@ function reasonOf(error: Error & { killed?: boolean | undefined }, argument: str
 }
 
 /**
- * An etcd member has little work, because servers read from memory and batch their writes. One core handles the full
- * write load, and an idle member uses a fifth less CPU than with several threads waking each other. Compared with a
- * GOGC of 50, a GOGC of 25 saves 3 MiB and costs an eighth more CPU at full write load.
+ * Go runtime settings for etcd. A member has little work, because Hanse servers read from memory and batch their
+ * writes.
+ * - GOMAXPROCS=1: one core handles the full write load. An idle member uses a fifth less CPU than with several threads,
+ *   which keep waking each other.
+ * - GOGC=25: saves 3 MiB compared with 50, and costs an eighth more CPU at full write load.
  */
 const GO_RUNTIME_DEFAULTS = { GOMAXPROCS: '1', GOGC: '25' }
 

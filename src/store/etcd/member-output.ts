@@ -79,7 +79,7 @@ export class MemberOutput {
   }
 }
 
-/** The level at which an etcd log line is logged by the server. */
+/** The level at which the Hanse server logs a line of etcd's output. */
 export type EtcdLogLevel = 'debug' | 'info' | 'warn' | 'error'
 const LEVELS: Readonly<Record<string, EtcdLogLevel>> = { warn: 'warn', error: 'error', fatal: 'error', panic: 'error' }
 const MAX_TEXT_CHARACTERS = 500

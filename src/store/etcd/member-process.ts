@@ -21,7 +21,10 @@ const RESTART_BACKOFF: BackoffLimits = { minMs: 500, maxMs: 10_000 }
 const STABLE_UPTIME_MS = 30_000
 /** Grace period between SIGTERM and SIGKILL. */
 const STOP_TIMEOUT_MS = 10_000
-/** Grace period for a member to exit after its removal from the cluster. Some versions keep running idle. */
+/**
+ * How long to wait for a member to exit after its removal from the cluster. Some etcd versions stay running, idle,
+ * instead of exiting.
+ */
 const REMOVED_EXIT_TIMEOUT_MS = 2_000
 /** Number of output lines that an error includes. */
 const MAX_LAST_LINES = 5
@@ -112,7 +115,8 @@ export class EtcdMemberProcess {
       spawn(binary, this.#arguments, {
         stdio: ['ignore', descriptor, descriptor],
         env: memberEnvironment(),
-        // Ctrl-C in a terminal signals the whole process group, but the member must stop after its server.
+        // Run etcd in a separate process group. Ctrl-C in a terminal signals the whole group, but etcd must keep
+        // running until the Hanse server has stopped.
         detached: true,
       }),
     )
@@ -132,7 +136,7 @@ export class EtcdMemberProcess {
     try {
       writeMemberPidFile(this.#pidFile, child.pid)
     } catch (error) {
-      // Without the PID file, the next server process could not find this member.
+      // Kill the member: without the PID file, the next server process could not find and stop it.
       child.kill('SIGKILL')
       throw error
     }

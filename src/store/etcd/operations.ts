@@ -74,7 +74,10 @@ export const readOf = (key: string, options: Partial<typeof NO_RANGE> = {}): Etc
   delete: null,
   group: null,
 })
-/** A nested transaction. It has its own operation limit (`--max-txn-ops`), reduced by the number of groups. */
+/**
+ * A nested transaction. It gets a separate operation limit: `--max-txn-ops` minus the number of nested transactions in
+ * its parent.
+ */
 export const groupOf = (success: readonly EtcdOperation[]): EtcdOperation => ({
   range: null,
   put: null,

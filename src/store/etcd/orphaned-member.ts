@@ -1,8 +1,9 @@
 /**
- * Finds and stops an etcd member left running by a killed server, using the PID file next to its data.
+ * Finds and stops an etcd member left running by a killed Hanse server, using the PID file next to the member's data.
  *
- * PIDs are reused, so a process counts as the member only if it was started with this data directory. If the member's
- * server is still running, two servers share one data directory, and the member is left alone.
+ * PIDs are reused, so a process counts as the member only if it was started with this data directory. If the server
+ * that started the member is still running, then two servers are configured with the same data directory, and the
+ * member is left alone.
  */
 import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'

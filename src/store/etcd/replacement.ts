@@ -1,11 +1,11 @@
 /**
  * Replaces all data in etcd, for a restore. The records are written to a draft generation that nothing reads, and one
- * transaction then makes it current. That transaction also deletes the old generation's fencing tokens, so that no
- * server can write to it and every server notices.
+ * transaction then makes the draft current. That transaction also deletes the old generation's fencing tokens, so that
+ * no server can write to the old generation and every server notices the switch.
  *
- * A draft is marked by a key under an etcd lease while it is written. A draft without a marker was left by a crash, and
- * `sweep()` deletes it. Every write to a draft requires the marker to be unchanged; otherwise a retried call that etcd
- * applies late could write to a generation that is live by then.
+ * While a draft is being written, it has a marker key that is attached to an etcd lease. A draft without a marker was
+ * left by a crash, and `sweep()` deletes it. Every write to a draft requires the marker to be unchanged; otherwise a
+ * retried call that etcd applies late could write to a generation that is live by then.
  */
 import { type Clock, sleep } from '#base'
 import type { EtcdOperation } from '#codec'
@@ -20,7 +20,7 @@ import { deleteOf, expectRevision, expectValue, keyValueAt, prefixRange, putOf, 
 import { MAX_OPERATIONS } from './write-batch.ts'
 
 const CALL_TIMEOUT_MS = 10_000
-/** How long a draft outlives its writer. */
+/** TTL of a draft's marker key: how long an unfinished restore is protected from cleanup after its server dies. */
 const DRAFT_TTL_SECONDS = 60
 const RENEW_INTERVAL_MS = 15_000
 /** Timeout for a lease renewal, and the delay before retrying on another member. */
@@ -94,7 +94,7 @@ export async function writeDraft(
 async function begin({ client, keyspace }: ReplacementOptions): Promise<Draft> {
   const limits = { timeoutMs: CALL_TIMEOUT_MS }
   const { id: lease } = await client.call(leaseGrant, { ttlSeconds: DRAFT_TTL_SECONDS }, limits)
-  // A revision is unique, so it serves as the generation number.
+  // etcd revisions are unique, so use one as the new generation's number.
   const { header } = await client.call(
     txn,
     { compare: [], success: [putOf(keyspace.drafts, Buffer.of())], failure: [] },
@@ -195,7 +195,7 @@ export async function discard(options: ReplacementOptions, draft: Draft): Promis
   await sweep(options)
 }
 
-/** Deletes generations that are neither current nor being written. Foreign keys are skipped. */
+/** Deletes generations that are neither current nor being written. Keys that Hanse did not create are skipped. */
 export async function sweep({ client, keyspace }: ReplacementOptions): Promise<void> {
   const limits = { timeoutMs: CALL_TIMEOUT_MS }
   let after = keyspace.generations

@@ -21,7 +21,7 @@ import { watch } from './methods.ts'
 const STALL_TIMEOUT_MS = 1_000
 /** Delay between attempts to open the stream. */
 const REOPEN_DELAY_MS = 100
-/** How long to wait for the stream to report a store replacement that was already detected by other means. */
+/** How long to wait for the watch to report a restore that a read or write has already detected. */
 const REPLACEMENT_TIMEOUT_MS = 2_000
 
 export interface WatcherOptions {
@@ -231,8 +231,8 @@ export class Watcher {
   }
 
   /**
-   * Call when the generation is known to be replaced. Resolves once the stream has reached the replacement and ended,
-   * so that earlier writes are still delivered.
+   * Call when the generation is known to be replaced. Resolves once the watch has delivered every write that preceded
+   * the replacement and has ended.
    */
   async replaced(revision: number): Promise<void> {
     const ended = this.reached(Number.POSITIVE_INFINITY).catch(() => {})

@@ -1,12 +1,12 @@
 /**
  * Combines many engine transactions into one etcd transaction, and maps the result back to each. Pure.
  *
- * Transactions share a batch only if none writes a key that another compares or writes, so the batch equals any serial
- * order. If one comparison fails, etcd applies nothing. The keys' revisions are then read, and the transactions whose
- * conditions hold are retried without the others.
+ * Transactions share a batch only if none writes a key that another compares or writes, so the result is the same as
+ * running them serially in any order. If one comparison fails, etcd applies nothing. The keys' revisions are then read,
+ * and the transactions whose conditions hold are retried without the others.
  *
- * Each batch also compares and writes the writer's fencing token. A resent batch is therefore applied once, and a batch
- * for a replaced generation, whose tokens are deleted, is never applied.
+ * Each batch also compares and writes the server's fencing token, so a resent batch is applied only once. A restore
+ * deletes the old generation's tokens, so a batch for that generation is never applied.
  */
 import type { EtcdCompare, EtcdOperation, EtcdTxn, EtcdTxnReply } from '#codec'
 import type { QueuedTransaction } from '../commit-queue.ts'
